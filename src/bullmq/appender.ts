@@ -65,5 +65,8 @@ export class Appender {
 
 /** Unlike a due time, a delay does not depend on the difference between this clock and the node's. */
 function withDelay(record: JobRecord, nowMs: number): JobRecord {
-  return record.at === undefined ? record : { ...record, at: undefined, afterMs: Math.ceil(Number(record.at) - nowMs) };
+  if (record.at === undefined) return record;
+  // Jobs with equal delays keep their order only if the time that they have waited here does not count.
+  const sinceMs = record.value.opts.timestamp === undefined ? record.value.timestamp : nowMs;
+  return { ...record, at: undefined, afterMs: Math.ceil(Number(record.at) - sinceMs) };
 }

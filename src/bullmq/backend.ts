@@ -20,7 +20,7 @@ import { unsupported } from './errors.ts';
 import { keepHouse } from './housekeeping.ts';
 import { limitOf } from './limiter.ts';
 import { countsOf, countsPerPriority, pageOf } from './lists.ts';
-import { describeJob, findJob, stateOf } from './lookup.ts';
+import { describeJob, findJob, pendingChanges, stateOf } from './lookup.ts';
 import { persist } from './outages.ts';
 import { awaitOutcome, isOwnEnd, type Outcome, outcomeOf } from './outcomes.ts';
 import { checkJobOptions, isRepeatable } from './records.ts';
@@ -407,8 +407,11 @@ function checkNewJob({ name, data = '', opts }: JobJson): void {
   if (isRepeatable(opts)) throw unsupported('the option repeat outside of queue.add()');
 }
 
-function add(store: Store, { name, data = '{}', opts, timestamp, repeatJobKey }: JobJson): Promise<string> {
+async function add(store: Store, { name, data = '{}', opts, timestamp, repeatJobKey }: JobJson): Promise<string> {
   const job = { name, data: JSON.parse(data), opts, timestamp, repeatJobKey };
+  // An earlier remove() frees the id first. Other jobs do not wait, so that they keep their order.
+  const pending = opts.jobId && pendingChanges(store, opts.jobId);
+  if (pending) await pending;
   if (opts.deduplication) keepHouse(store);
-  return opts.deduplication ? addDeduplicated(store, job) : addJob(store, job, data.length);
+  return await (opts.deduplication ? addDeduplicated(store, job) : addJob(store, job, data.length));
 }

@@ -68,10 +68,11 @@ async function claimAndAdd(store: Store, job: StoredJob): Promise<string> {
   const { id: deduplicationId, ttl = 0, extend, replace } = job.opts.deduplication!;
   for (;;) {
     const { cell, claim: old, holder } = await standingOf(store, deduplicationId);
-    // On Redis, a due job stays delayed until a worker asks for it.
-    const replaces = holder?.state === 'waiting' ? debounces(job) : Boolean(replace) && holder?.state === 'postponed';
+    const replaces = Boolean(replace) && holder?.state === 'postponed';
     const atMs = Date.now();
-    const untilMs = ttl > 0 ? atMs + Math.ceil(ttl) : undefined;
+    // A ttl that equals the delay must end before the job starts, or it would suppress a later update.
+    const sinceMs = debounces(job) ? job.timestamp : atMs;
+    const untilMs = ttl > 0 ? sinceMs + Math.ceil(ttl) : undefined;
     // BullMQ refuses a jobId with one colon, so no other job has this name.
     let claim = old ?? { name: `:${randomUUID()}`, atMs, untilMs };
     if (holder === undefined && claim.untilMs === undefined && ttl > 0) claim = { ...claim, untilMs };
@@ -86,7 +87,7 @@ async function claimAndAdd(store: Store, job: StoredJob): Promise<string> {
       await store.cells.update<Claim>(cell.name, (now) => (now?.name === claim.name ? { ...now, ref } : now));
     }
     const jobId = store.ids.automaticIdOf(ref);
-    const deduplicatedJobId = replaces ? store.ids.automaticIdOf(holder!.job) : undefined;
+    const deduplicatedJobId = replaces ? store.ids.automaticIdOf(holder.job) : undefined;
     if (replaces) store.events.emit('removed', { jobId: deduplicatedJobId, prev: 'delayed' });
     if (replaces || !isNew) store.events.emit('deduplicated', { jobId, deduplicationId, deduplicatedJobId });
     if (isNew) announceJob(store, jobId, job);

@@ -1,29 +1,30 @@
 /**
  * A queue has one `holdMs`, after which the jobs of a dead or blocked process return. No worker may lose a lock early,
- * so that is the longest `lockDuration` in use. Each worker announces its own in a cell, at its start and then hourly.
+ * so it follows the longest `lockDuration` in use. Each worker announces its own in a cell, at its start and hourly.
  */
 import { describeQueue } from './settings.ts';
 import type { Store } from './store.ts';
 import { HOUR_MS } from './timing.ts';
 
-interface Hold {
-  readonly holdMs: number;
-  readonly announcedMs: number;
-}
+/** When each `holdMs` was last announced. */
+type Holds = Readonly<Record<string, number>>;
 
 export const HOLD = 'hold';
 export const HOLD_MS_MIN = 1_000;
 export const ANNOUNCE_MS: number = HOUR_MS;
 /** An announcement also outlasts a process that is blocked for the longest `holdMs`. */
 const EXPIRY_MS = 3 * HOUR_MS;
+/** A client relies on 90% of a lease, and its last heartbeat can be a quarter of it ago. */
+const USABLE_SHARE = 0.625;
 
 export async function announceHold(store: Store, lockMs: number): Promise<void> {
-  const own = { holdMs: Math.max(HOLD_MS_MIN, Math.min(lockMs, HOUR_MS)), announcedMs: Date.now() };
-  const longer = (old: Hold = own): Hold =>
-    old.holdMs > own.holdMs && own.announcedMs - old.announcedMs < EXPIRY_MS ? old : own;
+  const [ownMs, nowMs] = [Math.max(HOLD_MS_MIN, Math.min(Math.ceil(lockMs / USABLE_SHARE), HOUR_MS)), Date.now()];
+  const announce = (old: Holds = {}): Holds =>
+    Object.fromEntries([...Object.entries(old).filter(([, atMs]) => nowMs - atMs < EXPIRY_MS), [ownMs, nowMs]]);
   // A change of the setting can overwrite that of another worker, so both are read again.
   for (;;) {
-    const { holdMs } = (await store.cells.update(HOLD, longer))!;
+    const holds = await store.cells.update(HOLD, announce);
+    const holdMs = Math.max(...Object.keys(holds!).map(Number));
     if ((await describeQueue(store)).holdMs === holdMs) return;
     await store.queue.set({ holdMs });
   }

@@ -74,6 +74,12 @@ export class Journals {
     });
   }
 
+  /** Waits for the writes that the application has not awaited. */
+  async flush(ref: string): Promise<void> {
+    await this.#turns.pending(ref);
+    await this.#turns.pending(`${ref}/logs`);
+  }
+
   #use<T>(name: string, until: AbortSignal | undefined, work: (stream: Stream<unknown>) => Promise<T>): Promise<T> {
     const attempt = (): Promise<T> => this.#turns.bounded(() => work(this.#steps.stream(`${this.#queue}/${name}`)));
     return this.#turns.run(name, until === undefined ? attempt : () => persist(until, attempt));

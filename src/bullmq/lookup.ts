@@ -71,6 +71,10 @@ export function changing<T>({ turns }: Store, id: string, work: () => Promise<T>
   return turns.run(`job/${id}`, work);
 }
 
+export function pendingChanges({ turns }: Store, id: string): Promise<unknown> | undefined {
+  return turns.pending(`job/${id}`);
+}
+
 export async function expectJob(store: Store, id: string, command: string, state?: JobState): Promise<FoundJob> {
   const job = await findJob(store, id);
   if (job === undefined) throw missingJob(id, command);

@@ -129,6 +129,7 @@ async function settle(
   try {
     const { repeatJobKey, timestamp } = job.json;
     if (repeatJobKey !== undefined) await persist(store.closed, () => noteLastRun(store, repeatJobKey, id, timestamp));
+    await store.journals.flush(lease.id);
     const settlement = await prepare(job);
     const settling = leases.settle(lease, settlement);
     next = takeNext?.();

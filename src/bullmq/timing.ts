@@ -72,6 +72,12 @@ export class Turns {
     return this.run(String(this.#lane), work);
   }
 
+  /** Resolves when the calls so far have ended. @returns undefined if there are none. */
+  pending(key: string): Promise<unknown> | undefined {
+    const last = this.#last.get(key);
+    return last && Promise.allSettled([last]);
+  }
+
   async run<T>(key: string, work: () => Promise<T>): Promise<T> {
     const own = this.#last.get(key)?.then(work, work) ?? work();
     this.#last.set(key, own);

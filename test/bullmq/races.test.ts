@@ -6,6 +6,7 @@ import { Appender } from '../../src/bullmq/appender.ts';
 import { Backend } from '../../src/bullmq/backend.ts';
 import { Cells } from '../../src/bullmq/cells.ts';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
+import { Notices } from '../../src/bullmq/notices.ts';
 import type { Scheduler } from '../../src/bullmq/schedulers.ts';
 import { Turns } from '../../src/bullmq/timing.ts';
 import { LogError } from '../../src/client/index.ts';
@@ -179,15 +180,15 @@ test('removing a scheduler removes a run that has become due', async () => {
   expect(await app.queue.count()).toBe(0);
 });
 
-test('the lease of a queue is the longest lockDuration that a worker has announced recently', async () => {
+test('the lease of a queue follows the longest lockDuration that a worker has announced recently', async () => {
   const start = (lockDuration: number): unknown => app.worker(null, { lockDuration }).getNextJob(TOKEN);
   const holdMs = async () => (await broker.client().admin.describeQueue('bull.mails', 'bull.mails')).holdMs;
   await Promise.all([5_000, 300_000, 2_000].map(start));
   await start(4_000);
-  expect(await holdMs()).toBe(300_000);
-  await cells.update('hold', () => ({ holdMs: 300_000, announcedMs: Date.now() - 3 * HOUR_MS }));
+  expect(await holdMs()).toBe(480_000);
+  await cells.update<object>('hold', (old) => ({ ...old, 480000: Date.now() - 3 * HOUR_MS }));
   await start(4_000);
-  expect(await holdMs()).toBe(4_000);
+  expect(await holdMs()).toBe(8_000);
 });
 
 test.for([1, 2])('extendLock() keeps a job that blocks the event loop, with concurrency %i', async (concurrency) => {
@@ -195,7 +196,7 @@ test.for([1, 2])('extendLock() keeps a job that blocks the event loop, with conc
   app.worker(
     async (job, token) => {
       for (let round = 0; round < 4; round++) {
-        block(2_000);
+        block(2_900);
         answers.push(await job.extendLock(token!, 3_000));
       }
     },
@@ -252,9 +253,44 @@ test('an update that is retried does not overwrite a later one', async () => {
 
 test('a timeout also fails the jobs that have waited behind the list', async () => {
   const enqueue = vi.fn().mockRejectedValue(new LogError('TIMEOUT'));
-  const appender = new Appender({ enqueue } as never, {} as never);
+  const appender = new Appender({ enqueue } as never, new Notices(cells));
   const record = { value: { name: 'a', data: 1, opts: {}, timestamp: 1 } };
   const ends = await Promise.allSettled([1, 2, 3].map(() => appender.append(record, 1_000_000)));
   expect(ends.map(({ status }) => status)).toEqual(['rejected', 'rejected', 'rejected']);
   expect(enqueue).toHaveBeenCalledOnce();
+});
+
+test('a debounced job that has started suppresses no update, although its add() was slow', async () => {
+  const opts = { delay: 1_000, deduplication: { id: 'x', ttl: 1_000, extend: true, replace: true } };
+  const adding = app.queue.add('old', {}, opts);
+  block(300);
+  await adding;
+  await app.take();
+  await app.queue.add('new', {}, opts);
+  expect(namesOf(await app.queue.getDelayed())).toEqual(['new']);
+});
+
+test('jobs with one delay get all of it in every list, and so keep their order', async () => {
+  const enqueue = vi.fn((list: { afterMs: number }[]) => sleep(20, list));
+  const appender = new Appender({ enqueue } as never, new Notices(cells));
+  const record = { value: { name: 'a', data: 1, opts: {}, timestamp: Date.now() }, at: Date.now() + 500 };
+  await Promise.all([1, 2].map(() => appender.append(record, 1_000_000)));
+  expect(enqueue.mock.calls).toMatchObject([[[{ afterMs: 500 }]], [[{ afterMs: 500 }]]]);
+});
+
+test('add() does not overtake a removal', async () => {
+  await app.queue.add('old', {}, { jobId: 'one' });
+  vi.spyOn(Turns.prototype, 'bounded').mockImplementationOnce((work) => sleep(100).then(work));
+  await Promise.all([app.queue.remove('one'), app.queue.add('new', {}, { jobId: 'one' })]);
+  expect(namesOf(await app.queue.getWaiting())).toEqual(['new']);
+});
+
+test('a completion does not overtake an update', async () => {
+  await app.queue.add('a', 0);
+  const job = await app.take();
+  vi.spyOn(Turns.prototype, 'bounded').mockImplementationOnce((work) => sleep(100).then(work));
+  const updating = job.updateData(1);
+  await job.moveToCompleted(1, TOKEN, false);
+  expect((await app.queue.getJob(job.id!))?.data).toBe(1);
+  await updating;
 });

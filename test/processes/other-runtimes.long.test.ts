@@ -192,23 +192,20 @@ test('Jest runs the client and the test broker without configuration, also with 
 });
 
 // Version 15 bundles with webpack, and version 16 with Turbopack.
-test.each(['15.5.31', '16.5.3'])(
-  "the tutorial's route appends after a production build of Next.js %s",
-  async (next) => {
-    const broker = await startBroker();
-    const route = exampleOf('frameworks', 'Next.js').replace(
-      "'127.0.0.1:4437'",
-      `'${OTHER_HOST}:${broker.port}', { discover: false }`,
-    );
-    const project = await installed({ 'app/orders/route.js': route }, { next, react: '19.3.1', 'react-dom': '19.3.1' });
-    const program = 'node_modules/.bin/next';
-    await run(project, [program, 'build']);
-    const url = await serve(project, '/', (port) => [program, 'start', '--hostname', '127.0.0.1', '--port', `${port}`]);
-    const order = { item: 'green tea'.repeat(20) };
-    expect((await fetch(`${url}/orders`, { method: 'POST', body: JSON.stringify(order) })).status).toBe(200);
-    expect(await broker.orders()).toEqual([order]);
-  },
-);
+test.each(['15.5.31', '16.5.3'])("the manual's route appends after a production build of Next.js %s", async (next) => {
+  const broker = await startBroker();
+  const route = exampleOf('frameworks', 'Next.js').replace(
+    "'127.0.0.1:4437'",
+    `'${OTHER_HOST}:${broker.port}', { discover: false }`,
+  );
+  const project = await installed({ 'app/orders/route.js': route }, { next, react: '19.3.1', 'react-dom': '19.3.1' });
+  const program = 'node_modules/.bin/next';
+  await run(project, [program, 'build']);
+  const url = await serve(project, '/', (port) => [program, 'start', '--hostname', '127.0.0.1', '--port', `${port}`]);
+  const order = { item: 'green tea'.repeat(20) };
+  expect((await fetch(`${url}/orders`, { method: 'POST', body: JSON.stringify(order) })).status).toBe(200);
+  expect(await broker.orders()).toEqual([order]);
+});
 
 test("the manual's NestJS module provides a client, and drains it", async () => {
   const { port, orders } = await startBroker();

@@ -139,7 +139,7 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
       const lease = this.#leaseOf(job);
       return lease !== undefined && this.#isValid(lease, clock.monotonicMs());
     };
-    if (!isHeld()) return false;
+    if (!this.renew(job)) return false;
     this.#confirmMs = calledMs;
     this.#schedule();
     await this.#changes.until(() => !isHeld() || this.#partition!.confirmedMs >= calledMs);

@@ -81,7 +81,7 @@ export interface JobLeases<V, K = Uint8Array> {
    */
   renew(job: JobLease, options?: Pick<TakeOptions, 'leaseMs'>): boolean;
   /**
-   * Sends a heartbeat now, so that the job survives a blocked event loop for nearly the queue's `holdMs`.
+   * Renews a job, and awaits a heartbeat, which a blocked event loop would prevent.
    * @returns false if this handle does not hold the job.
    */
   confirm(job: JobLease): Promise<boolean>;

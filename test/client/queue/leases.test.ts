@@ -6,6 +6,7 @@ import type { LeaseSettlement, QueueOptions } from '../../../src/client/index.ts
 import { Queues } from '../../../src/features/queues/index.ts';
 import { createBroker } from '../../../src/index.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
+import { block } from '../../support/virtual/block.ts';
 import { connect, shareBroker } from '../support/shared-broker.ts';
 
 shareBroker();
@@ -244,4 +245,14 @@ test.each([12, 13])('the calls need feature level 13, with a limit of %i', async
   ]);
   const outcome = featureLevelMax === 13 ? { status: 'fulfilled' } : { reason: { code: 'UNSUPPORTED' } };
   expect(calls).toMatchObject([outcome, outcome, outcome]);
+});
+
+test('confirm() keeps a job through blocked event loops, but does not revive it', async () => {
+  const { queue, leases, next } = await setUp();
+  await queue.enqueue(NAMED);
+  const job = await next();
+  for (const blockedMs of [1_500, 1_500, 1_500, 2_000]) {
+    block(blockedMs);
+    expect(await leases.confirm(job)).toBe(blockedMs < 2_000);
+  }
 });
