@@ -25,8 +25,8 @@ export class Appender {
     this.#notices = notices;
   }
 
-  /** @param chars The length of the job's data, if it is known. */
-  append(record: JobRecord, chars = 0): Promise<Enqueued> {
+  /** @param chars The length of the job's data. */
+  append(record: JobRecord, chars: number = JSON.stringify(record.value.data).length): Promise<Enqueued> {
     if (!this.#isSending) process.nextTick(() => void this.#sendAll());
     this.#isSending = true;
     return new Promise((resolve, reject) => this.#waiting.push({ record, chars, resolve, reject }));

@@ -1,7 +1,7 @@
 /** The small values that the processes of a queue share. A cell is the last record of a stream in TOPIC.state. */
 import { type Client, type Folded, json, type ListedStream, type Stream, type StreamVersion } from '../client/index.ts';
 import { unless } from './errors.ts';
-import { Turns } from './timing.ts';
+import { Turns } from './turns.ts';
 
 export interface Cell<T> {
   readonly name: string;

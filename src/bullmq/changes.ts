@@ -9,7 +9,7 @@ import { mapBounded } from './sequences.ts';
 import type { Store } from './store.ts';
 
 /** The advice for a change that needs another record. */
-const ADD_AGAIN = 'Remove the job, and add it again';
+const ADD_AGAIN = 'Add a new job instead, and remove this one';
 
 export async function updateJob(store: Store, id: string, command: string, notes: JobNotes): Promise<void> {
   const lease = store.active.get(id)?.lease;

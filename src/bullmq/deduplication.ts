@@ -19,13 +19,6 @@ interface Claim {
   readonly ref?: string;
 }
 
-/** The calls with one deduplication id that wait for their turn. They add at most one job. */
-export interface Burst {
-  readonly mode: string;
-  readonly added: Promise<string>;
-  job: StoredJob;
-}
-
 type Holder = Pick<ListedJob, 'job' | 'state'>;
 
 interface Standing {
@@ -39,25 +32,15 @@ export const CLAIMS = 'deduplication/';
 /** How long a claim without a `ttl` waits for its job. */
 const UNUSED_MS = 60_000;
 
-/** @returns the id of the job, or of the one that it duplicates. */
+/** Calls that wait together add at most one job. @returns its id, or that of the one that they duplicate. */
 export async function addDeduplicated(store: Store, job: StoredJob): Promise<string> {
   const { id: deduplicationId } = job.opts.deduplication!;
-  const mode = JSON.stringify([job.opts.deduplication, debounces(job)]);
-  const open = store.bursts.get(deduplicationId);
-  if (open?.mode === mode) {
-    if (debounces(job)) open.job = job;
-    const jobId = await open.added;
-    store.events.emit('deduplicated', { jobId, deduplicationId });
-    return jobId;
-  }
-  const added = store.turns.run(CLAIMS + deduplicationId, async (): Promise<string> => {
-    await new Promise((resolve) => process.nextTick(resolve));
-    if (store.bursts.get(deduplicationId) === burst) store.bursts.delete(deduplicationId);
-    return await claimAndAdd(store, burst.job);
-  });
-  const burst: Burst = { mode, job, added };
-  store.bursts.set(deduplicationId, burst);
-  return await added;
+  const kind = JSON.stringify([job.opts.deduplication, debounces(job)]);
+  const [jobId, later] = await store.turns.share(CLAIMS + deduplicationId, kind, job, (jobs) =>
+    claimAndAdd(store, jobs.at(debounces(job) ? -1 : 0)!),
+  );
+  if (later > 0) store.events.emit('deduplicated', { jobId, deduplicationId });
+  return jobId;
 }
 
 function debounces({ opts }: StoredJob): boolean {
@@ -77,14 +60,15 @@ async function claimAndAdd(store: Store, job: StoredJob): Promise<string> {
     let claim = old ?? { name: `:${randomUUID()}`, atMs, untilMs };
     if (holder === undefined && claim.untilMs === undefined && ttl > 0) claim = { ...claim, untilMs };
     if (extend && ttl > 0 && (replaces || !replace)) claim = { ...claim, untilMs };
-    if (claim !== old && !(await store.cells.swap(cell, claim))) continue;
+    // A replacement extends the claim afterwards, so that its failure suppresses no later job.
+    if (claim !== old && !replaces && !(await store.cells.swap(cell, claim))) continue;
     const keepNameMs = Math.max(0, (claim.untilMs ?? 0) - atMs);
     const { id: ref, isNew } =
       holder === undefined || replaces
         ? await store.appender.append({ ...recordOf(job), name: claim.name, keepNameMs, replace: replaces })
         : { id: holder.job, isNew: false };
     if (isNew && keepNameMs > 0) {
-      await store.cells.update<Claim>(cell.name, (now) => (now?.name === claim.name ? { ...now, ref } : now));
+      await store.cells.update<Claim>(cell.name, (now) => (now?.name === claim.name ? { ...claim, ref } : now));
     }
     const jobId = store.ids.automaticIdOf(ref);
     const deduplicatedJobId = replaces ? store.ids.automaticIdOf(holder.job) : undefined;
@@ -134,6 +118,6 @@ async function standingOf(store: Store, id: string): Promise<Standing> {
 }
 
 function isInForce({ atMs, untilMs }: Claim, holder: Holder | undefined): boolean {
-  if (untilMs !== undefined) return true;
+  if (untilMs !== undefined) return Date.now() < untilMs;
   return holder === undefined ? Date.now() < atMs + UNUSED_MS : isQueued(holder) || holder.state === 'running';
 }

@@ -7,10 +7,12 @@ import type { LogRecord, Stream, Topic } from '../client/index.ts';
 import { hasCode, unless } from './errors.ts';
 import { persist } from './outages.ts';
 import type { JobNotes } from './records.ts';
-import { Turns } from './timing.ts';
+import { Turns } from './turns.ts';
 
 const NOTES_MAX = 32;
 const COUNTED_JOBS_MAX = 2_000;
+const BATCH_ROWS_MAX = 1_000;
+const BATCH_CHARS_MAX = 100_000;
 const RELOCATED_HEADER = 'logdrive-relocated';
 
 export class Journals {
@@ -40,8 +42,12 @@ export class Journals {
     });
   }
 
+  /** Of the waiting notes with the same fields, only the last is written. */
   async note(ref: string, notes: JobNotes, until?: AbortSignal): Promise<void> {
-    await this.#use(ref, until, (stream) => stream.append(notes));
+    const [, later] = await this.#turns.share(ref, Object.keys(notes).join(), notes, (all) =>
+      this.#request(ref, until, (stream) => stream.append(all.at(-1))),
+    );
+    if (later > 0) return;
     // A long job may report its progress for hours without a read.
     const writes = (this.#writes.get(ref) ?? 0) + 1;
     this.#writes.delete(ref);
@@ -56,22 +62,18 @@ export class Journals {
 
   /** @returns the number of rows. */
   async log(ref: string, row: string, keep?: number, until?: AbortSignal): Promise<number> {
-    let isStored = false;
-    const { records } = await this.#use(`${ref}/logs`, until, async (stream) => {
-      if (!isStored) await stream.append(String(row));
-      isStored = true;
-      return await stream.info();
+    const name = `${ref}/logs`;
+    const [count, later] = await this.#turns.share(name, String(keep), String(row), async (rows) => {
+      for (const batch of batchesOf(rows)) await this.#request(name, until, (stream) => stream.appendBatch(batch));
+      const { records } = await this.#request(name, until, (stream) => stream.info());
+      if (keep && records > keep) await this.#request(name, until, (stream) => keepLast(stream, keep));
+      return records;
     });
-    if (!keep || records <= keep) return records;
-    await this.trimLogs(ref, keep, until);
-    return keep;
+    return Math.min(count - later, keep || count);
   }
 
-  trimLogs(ref: string, keep: number, until?: AbortSignal): Promise<void> {
-    return this.#use(`${ref}/logs`, until, async (stream) => {
-      const lastRemoved = (await recordsOf(stream)).at(-keep - 1);
-      if (lastRemoved !== undefined) await stream.trim(lastRemoved.offset + 1);
-    });
+  trimLogs(ref: string, keep: number): Promise<void> {
+    return this.#use(`${ref}/logs`, undefined, (stream) => keepLast(stream, keep));
   }
 
   /** Waits for the writes that the application has not awaited. */
@@ -81,9 +83,27 @@ export class Journals {
   }
 
   #use<T>(name: string, until: AbortSignal | undefined, work: (stream: Stream<unknown>) => Promise<T>): Promise<T> {
-    const attempt = (): Promise<T> => this.#turns.bounded(() => work(this.#steps.stream(`${this.#queue}/${name}`)));
-    return this.#turns.run(name, until === undefined ? attempt : () => persist(until, attempt));
+    return this.#turns.run(name, () => this.#request(name, until, work));
   }
+
+  #request<T>(name: string, until: AbortSignal | undefined, work: (stream: Stream<unknown>) => Promise<T>): Promise<T> {
+    const attempt = (): Promise<T> => this.#turns.bounded(() => work(this.#steps.stream(`${this.#queue}/${name}`)));
+    return until === undefined ? attempt() : persist(until, attempt);
+  }
+}
+
+function* batchesOf(rows: readonly string[]): Generator<string[]> {
+  for (let at = 0; at < rows.length; ) {
+    const first = at;
+    const end = Math.min(rows.length, at + BATCH_ROWS_MAX);
+    for (let chars = 0; at < end && chars < BATCH_CHARS_MAX; ) chars += rows[at++]!.length;
+    yield rows.slice(first, at);
+  }
+}
+
+async function keepLast(stream: Stream<unknown>, keep: number): Promise<void> {
+  const lastRemoved = (await recordsOf(stream)).at(-keep - 1);
+  if (lastRemoved !== undefined) await stream.trim(lastRemoved.offset + 1);
 }
 
 /** A node moves old streams to the end of the log. An interrupted move leaves copies behind their originals. */

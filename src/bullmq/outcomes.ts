@@ -16,7 +16,7 @@ export type Outcome = [status: number, value: string];
 const [MISSING, UNFINISHED, COMPLETED, FAILED] = [-1, 0, 1, 2];
 const POLL_MS_MIN = 1_000;
 const POLL_MS_MAX = 15_000;
-/** A job that is removed at its end leaves its result only in its event, which gets this long to arrive. */
+/** A job that is removed at its end leaves its result only in its event, which gets at least this long. */
 const EVENT_MS = 2_000;
 
 export async function outcomeOf(store: Store, id: string): Promise<Outcome> {
@@ -40,7 +40,8 @@ export async function awaitOutcome(
     for (let pollMs = POLL_MS_MIN; !closed.aborted && isAwaited(); pollMs = Math.min(2 * pollMs, POLL_MS_MAX)) {
       const outcome = await persist(closed, () => outcomeOf(store, id));
       if (outcome[0] > UNFINISHED) return outcome;
-      await sleep(outcome[0] === MISSING ? EVENT_MS : pollMs, closed);
+      const eventMs = pollMs === POLL_MS_MIN ? EVENT_MS : POLL_MS_MAX;
+      await sleep(outcome[0] === MISSING ? eventMs : pollMs, closed);
       if (outcome[0] === MISSING) return [MISSING, missingJob(key, 'isFinished').message];
     }
     return [UNFINISHED, ''];

@@ -43,7 +43,8 @@ export function extendLock({ active }: Store, id: string, token: string, ms: num
   if (ms > job.lockMs)
     throw unsupported(`extendLock() for longer than lockDuration, ${job.lockMs} ms. Raise lockDuration`);
   const isHeld = job.leases.renew(job.lease, { leaseMs: Math.ceil(ms) });
-  if (!isHeld) active.delete(id);
+  if (isHeld) void job.leases.confirm(job.lease);
+  else active.delete(id);
   return isHeld;
 }
 
@@ -101,13 +102,21 @@ export function requeue(
     // A job that keeps its place looks new to the next worker.
     if (keepsPlace) await persist(store.closed, () => store.notices.announceNotes(job.lease.id));
     await note(store, job, { ...attemptOf(job, failure !== undefined), ...failure, delay: delay ?? 0 });
-    const when = { afterMs: Math.max(0, Math.ceil(dueMs - Date.now())), priority: rankOf(job.json.priority) };
+    // Without any delay, a postponed job would return ahead of the waiting ones.
+    const afterMs = delay === undefined ? 0 : Math.max(1, Math.ceil(dueMs - Date.now()));
+    const when = { afterMs, priority: rankOf(job.json.priority) };
     if (failure !== undefined) return { how: 'retry', ...when, reason: reasonOf(failure) };
     return keepsPlace ? { how: 'return' } : { how: 'postpone', ...when };
   });
 }
 
-async function settle(
+/** A sandboxed processor does not await its moves. The first one must end the lock before the next one looks at it. */
+function settle(...call: Parameters<typeof settleNow>): Promise<Next | undefined> {
+  const [{ turns }, { id }] = call;
+  return turns.run(`end/${id}`, () => settleNow(...call));
+}
+
+async function settleNow(
   store: Store,
   { id, token = ANY_TOKEN, takeNext }: Ending,
   command: string,

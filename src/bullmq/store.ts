@@ -3,7 +3,6 @@ import type { JobJson } from 'bullmq';
 import { type Client, type JobLeases, json, type LeasedJob, utf8, type WorkQueue } from '../client/index.ts';
 import { Appender } from './appender.ts';
 import { Cells } from './cells.ts';
-import type { Burst } from './deduplication.ts';
 import { unless } from './errors.ts';
 import { Events } from './events.ts';
 import { Journals } from './journals.ts';
@@ -13,7 +12,8 @@ import { JobIds } from './names.ts';
 import { Notices } from './notices.ts';
 import type { StoredJob } from './records.ts';
 import { Retention } from './retention.ts';
-import { DAY_MS, type Report, Turns } from './timing.ts';
+import { DAY_MS, type Report } from './timing.ts';
+import { Turns } from './turns.ts';
 
 /** A job that a worker of this process has taken. */
 export interface ActiveJob {
@@ -39,8 +39,6 @@ export interface Store {
   readonly metrics: Metrics;
   readonly limiter: Limiter;
   readonly turns: Turns;
-  /** The latest burst of each deduplication id, until its turn begins. */
-  readonly bursts: Map<string, Burst>;
   /** The active jobs by their BullMQ id. */
   readonly active: Map<string, ActiveJob>;
   /** Aborts when the last object of the queue has closed. */
@@ -84,7 +82,6 @@ export async function openStore(client: Client, topic: string, closed: AbortSign
     metrics: new Metrics(cells, report),
     limiter: new Limiter(cells),
     turns: new Turns(),
-    bursts: new Map(),
     active: new Map(),
     closed,
     report,

@@ -3,7 +3,6 @@ import { nodePlatform, type Platform } from '../client/index.ts';
 
 export const HOUR_MS = 3_600_000;
 export const DAY_MS: number = 24 * HOUR_MS;
-const LANES = 64;
 
 export type Timer = ReturnType<Platform['timers']['after']>;
 export type Report = (error: unknown) => void;
@@ -58,33 +57,5 @@ export class Deferred {
       return this.#work().catch(this.#report);
     });
     return this.#last;
-  }
-}
-
-/** Runs the calls with the same key one after the other. */
-export class Turns {
-  readonly #last = new Map<string, Promise<unknown>>();
-  #lane = 0;
-
-  /** Runs only a few such calls at a time, so that thousands of them do not overload a node. */
-  bounded<T>(work: () => Promise<T>): Promise<T> {
-    this.#lane = (this.#lane + 1) % LANES;
-    return this.run(String(this.#lane), work);
-  }
-
-  /** Resolves when the calls so far have ended. @returns undefined if there are none. */
-  pending(key: string): Promise<unknown> | undefined {
-    const last = this.#last.get(key);
-    return last && Promise.allSettled([last]);
-  }
-
-  async run<T>(key: string, work: () => Promise<T>): Promise<T> {
-    const own = this.#last.get(key)?.then(work, work) ?? work();
-    this.#last.set(key, own);
-    try {
-      return await own;
-    } finally {
-      if (this.#last.get(key) === own) this.#last.delete(key);
-    }
   }
 }

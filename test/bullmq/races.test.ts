@@ -8,7 +8,7 @@ import { Cells } from '../../src/bullmq/cells.ts';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
 import { Notices } from '../../src/bullmq/notices.ts';
 import type { Scheduler } from '../../src/bullmq/schedulers.ts';
-import { Turns } from '../../src/bullmq/timing.ts';
+import { Turns } from '../../src/bullmq/turns.ts';
 import { LogError } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { block } from '../support/virtual/block.ts';
@@ -293,4 +293,33 @@ test('a completion does not overtake an update', async () => {
   await job.moveToCompleted(1, TOKEN, false);
   expect((await app.queue.getJob(job.id!))?.data).toBe(1);
   await updating;
+});
+
+test('a flood of progress and log rows takes few requests, and keeps its order', async () => {
+  await app.queue.add('a', {});
+  const job = await app.take();
+  const requests = vi.spyOn(Turns.prototype, 'bounded');
+  const rows = Array.from({ length: 2_500 }, (_, at) => at + 1);
+  const ends = await Promise.all(rows.map((row) => Promise.all([job.log(`${row}`), job.updateProgress(row)])));
+  expect(requests).toHaveBeenCalledTimes(5);
+  expect(ends.map(([count]) => count)).toEqual(rows);
+  expect((await app.queue.getJobLogs(job.id!)).logs).toEqual(rows.map(String));
+  expect((await app.queue.getJob(job.id!))?.progress).toBe(2_500);
+});
+
+test.for(['fails', 'is slow'])('a debounce keeps the last update if a replacement %s', async (fault) => {
+  const opts = { delay: 1_000, deduplication: { id: 'x', ttl: 1_000, extend: true, replace: true } };
+  await app.queue.add('old', {}, opts);
+  await sleep(800);
+  if (fault === 'fails') {
+    vi.spyOn(Appender.prototype, 'append').mockRejectedValueOnce(new Error('crash'));
+    await expect(app.queue.add('new', {}, opts)).rejects.toThrow('crash');
+    await app.take();
+  } else {
+    vi.spyOn(Turns.prototype, 'bounded')
+      .mockImplementationOnce((readClaim) => readClaim())
+      .mockImplementationOnce((findHolder) => app.take().then(findHolder));
+  }
+  await app.queue.add('new', {}, opts);
+  expect(namesOf(await app.queue.getDelayed())).toEqual(['new']);
 });

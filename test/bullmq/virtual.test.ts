@@ -52,7 +52,7 @@ test.for<[string, JobsOptions]>([
 test('unsupported calls name themselves', async () => {
   expect(() => new FlowProducer({ connection: {} }, createBackendFactory(broker.client()))).toThrow('FlowProducer');
   const job = await app.queue.add('a', {}, { delay: HOUR_MS });
-  await expect(job.changeDelay(1)).rejects.toThrow('changeDelay(). Remove the job');
+  await expect(job.changeDelay(1)).rejects.toThrow('changeDelay(). Add a new job');
   await expect(job.changePriority({ priority: 1 })).rejects.toThrow('changePriority() outside');
   await job.promote();
   await expect((await app.take()).extendLock(TOKEN, 2 * HOUR_MS)).rejects.toThrow('longer than lockDuration');

@@ -52,6 +52,22 @@ export const MANAGING: Scenarios = {
     expect(namesOf(await app.queue.getDelayed())).toEqual(['c']);
   },
 
+  async 'a job that yields or fails returns behind the waiting ones'(app) {
+    for (const name of 'abc') await app.queue.add(name, {}, { attempts: 2 });
+    await (await app.take()).moveToFailed(new Error('once'), TOKEN);
+    await (await app.take()).moveToDelayed(Date.now(), TOKEN);
+    expect(namesOf([await app.take(), await app.take(), await app.take()])).toEqual([...'cab']);
+  },
+
+  async 'the first of two moves wins'(app) {
+    await app.queue.add('a', {});
+    const job = await app.take();
+    const moving = job.moveToDelayed(Date.now() + HOUR_MS, TOKEN);
+    await expect(job.moveToCompleted(1, TOKEN, false)).rejects.toThrow('Missing lock');
+    await moving;
+    expect(await job.getState()).toBe('delayed');
+  },
+
   async 'the options of a scheduled run add a plain job'(app) {
     await app.queue.upsertJobScheduler('tick', { every: HOUR_MS });
     const { opts } = await app.take();

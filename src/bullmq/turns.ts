@@ -1,0 +1,64 @@
+/** Orders the calls of a process, merges those that wait together, and bounds how many run at once. */
+
+const LANES = 64;
+
+interface Group {
+  readonly items: unknown[];
+  readonly result: Promise<unknown>;
+}
+
+/** Runs the calls with the same key one after the other. */
+export class Turns {
+  readonly #last = new Map<string, Promise<unknown>>();
+  /** The groups that calls of share() can still join, by key and kind. */
+  readonly #groups = new Map<string, Map<string, Group>>();
+  #lane = 0;
+
+  /** Runs only a few such calls at a time, so that thousands of them do not overload a node. */
+  bounded<T>(work: () => Promise<T>): Promise<T> {
+    this.#lane = (this.#lane + 1) % LANES;
+    return this.run(String(this.#lane), work);
+  }
+
+  /**
+   * The calls of one `kind` that wait for a key share a turn, in which the first one's `work` gets all their items.
+   * @returns the shared result, and the number of later items.
+   */
+  async share<I, T>(key: string, kind: string, item: I, work: (items: I[]) => Promise<T>): Promise<[T, number]> {
+    const groups = this.#groups.get(key) ?? new Map<string, Group>();
+    let group = groups.get(kind);
+    if (group === undefined) {
+      const items: I[] = [];
+      const result = this.run(key, async () => {
+        await new Promise((resolve) => process.nextTick(resolve));
+        groups.delete(kind);
+        return await work(items);
+      });
+      group = { items, result };
+      this.#groups.set(key, groups.set(kind, group));
+    }
+    const count = group.items.push(item);
+    return [(await group.result) as T, group.items.length - count];
+  }
+
+  /** Resolves when the calls so far have ended. @returns undefined if there are none. */
+  pending(key: string): Promise<unknown> | undefined {
+    const last = this.#last.get(key);
+    return last && Promise.allSettled([last]);
+  }
+
+  async run<T>(key: string, work: () => Promise<T>): Promise<T> {
+    // Later calls must not overtake this one by joining an earlier group.
+    this.#groups.delete(key);
+    const own = this.#last.get(key)?.then(work, work) ?? work();
+    this.#last.set(key, own);
+    try {
+      return await own;
+    } finally {
+      if (this.#last.get(key) === own) {
+        this.#last.delete(key);
+        this.#groups.delete(key);
+      }
+    }
+  }
+}
