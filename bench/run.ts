@@ -14,7 +14,7 @@ import { loadResults, renderComparison } from './compare.ts';
 import { measureDiskLimit } from './disk-limit.ts';
 import { describeMachine, repositoryRoot } from './machine.ts';
 import { loadMeasured, measurePlan } from './manual/measure.ts';
-import { missingFigures, renderPage } from './manual/page.ts';
+import { missingFigures, renderPage, renderReadme } from './manual/page.ts';
 import { PLAN } from './manual/plan.ts';
 import { chosenPeers, PEER_TEXTS } from './peers/index.ts';
 import { install } from './peers/install.ts';
@@ -80,7 +80,7 @@ function usage(): string {
     'npm run bench                       the scenario `mixed`, beside its last result',
     'npm run bench -- NAME [options]     one scenario',
     'npm run bench -- all                every scenario with its defaults, each in a separate process',
-    'npm run bench -- manual             measures and writes the tables of docs/performance.md',
+    'npm run bench -- manual             measures and writes the tables of README.md and docs/performance.md',
     ...optionLines({ ...MANUAL_OPTIONS, ...MANUAL_TEXTS }),
     'npm run bench -- manual-write       writes those tables from the stored results',
     'npm run bench -- compare A B        compares two results, or two directories of results',
@@ -185,17 +185,19 @@ function manualDir({ out }: Flags): string {
   return join(out, 'manual');
 }
 
-/** Writes what was measured, and fails if the page is incomplete. */
+/** Writes what was measured, and fails if anything is missing. */
 async function writeManual(out: string): Promise<number> {
   const page = join(repositoryRoot(), 'docs/performance.md');
+  const readme = join(repositoryRoot(), 'README.md');
   const measured = await loadMeasured(PLAN, out);
   await writeFile(page, renderPage(await readFile(page, 'utf8'), measured));
+  await writeFile(readme, renderReadme(await readFile(readme, 'utf8'), measured));
   const gaps = [
     ...PLAN.filter((step) => !measured.some((each) => each.step === step)).map(({ command }) => command),
     ...measured.flatMap((each) => missingFigures(each).map((name) => `${each.step.command}: figure "${name}"`)),
     ...measured.flatMap(({ result }) => result.notes?.filter((note) => / FAILED\b| is skipped/.test(note)) ?? []),
   ];
-  log(`wrote ${page} from ${measured.length} of ${PLAN.length} results in ${out}`);
+  log(`wrote ${readme} and ${page} from ${measured.length} of ${PLAN.length} results in ${out}`);
   for (const gap of gaps) log(`left out: ${gap}`);
   return gaps.length > 0 ? EXIT_FAILED : 0;
 }

@@ -1,11 +1,11 @@
-/** Runs the steps of a plan that have no stored result yet. Each result is stored in a directory of its own. */
+/** Runs the steps of a plan that have no complete result yet. Each result is stored in a directory of its own. */
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { loadResults } from '../compare.ts';
 import type { Machine } from '../machine.ts';
 import type { Outcome } from '../scenario-process.ts';
-import { type Measured, originOf } from './page.ts';
+import { type Measured, missingFigures, originOf } from './page.ts';
 import type { Step } from './plan.ts';
 
 /** A step is stopped when it takes this many times as long as expected. */
@@ -44,7 +44,8 @@ export async function measurePlan(plan: readonly Step[], context: PlanRun): Prom
     // The check is repeated for each step, because the checkout may change during the run.
     const stored = await loadMeasured(plan, out);
     checkOrigin(await context.machine(), stored, out);
-    if (context.again === undefined && stored.some((each) => each.step === step)) continue;
+    const isComplete = stored.some((each) => each.step === step && missingFigures(each).length === 0);
+    if (context.again === undefined && isComplete) continue;
     const begunMs = context.nowMs();
     const [expectedMs, leftMs] = [step.seconds * 1_000, deadlineMs - begunMs];
     if (expectedMs > leftMs) {

@@ -1,34 +1,22 @@
-/** Renders stored results into the marked sections of docs/performance.md. Whatever was not measured is left out. */
-import { durabilityOf } from '../bench-cluster.ts';
+/**
+ * Renders stored results into the marked sections of README.md and docs/performance.md. Whatever was not measured is
+ * left out.
+ */
 import type { Machine } from '../machine.ts';
-import type { JobRatioName, RatioName } from '../peers/peer.ts';
 import type { Ratio, Result } from '../result.ts';
 import { median } from '../statistics.ts';
-import { type OwnStep, type PeerStep, SECTIONS, type Step } from './plan.ts';
+import { type Comparison, PAIRS_MIN, SECTIONS, type Step, WINDOW_SECONDS_MIN } from './plan.ts';
 
-export interface Measured<S extends Step = Step> {
-  readonly step: S;
+export interface Measured {
+  readonly step: Step;
   readonly result: Result;
 }
 
-const FAILOVER = 'failover gap';
-const NOT_MEASURED = 'Not measured.';
-/** The size of logdrive's cluster in every comparison. */
-const PAIRED_NODES = 3;
+interface Compared extends Comparison {
+  readonly ratio: Ratio;
+}
 
-const PEER_COLUMNS: Readonly<Record<Exclude<RatioName, typeof FAILOVER | JobRatioName>, string>> = {
-  'produce 100 B': 'Batches',
-  'produce 1 KiB': 'Batches, 1 KiB',
-  'consume 100 B': 'Reading',
-  'one in flight p50': 'One append, p50',
-  'one in flight p99': 'p99',
-  'one in flight p50, cold': 'p50, cold',
-  singles: '200 connections',
-  'HTTP POST': 'HTTP',
-  work: 'Bulk jobs',
-  '100 partitions': '100 partitions',
-  '1,000 partitions': '1,000',
-};
+const NOT_MEASURED = 'Not measured.';
 
 /** The commit and the machine in words. Results may share a page only if this text is the same for all of them. */
 export function originOf({ commit, cpu, cores, memoryBytes, kernel, fileSystem, node }: Machine): string {
@@ -38,21 +26,41 @@ export function originOf({ commit, cpu, cores, memoryBytes, kernel, fileSystem, 
 
 /** @throws if there are no results, if they have different origins, or if the page lacks a marker. */
 export function renderPage(page: string, measured: readonly Measured[]): string {
-  const own = measured.filter((each): each is Measured<OwnStep> => 'rows' in each.step);
-  const peers = measured.filter((each): each is Measured<PeerStep> => 'peer' in each.step);
   const blocks: (readonly [name: string, text: string])[] = [
     ['machine', machineText(measured.map(({ result }) => result))],
-    ...SECTIONS.map((name) => [name, sectionText(own.filter(({ step }) => step.section === name))] as const),
-    ['ratios', ratioTable(peers)],
-    ['peers', peerTable(peers)],
+    ...SECTIONS.map((name) => [name, sectionText(measured.filter(({ step }) => step.section === name))] as const),
+    ['peers', peerTable(measured)],
   ];
   return blocks.reduce((text, [name, block]) => replaceBlock(text, name, block), page);
 }
 
-/** The figures that the rows of a step name, but that its result does not contain. */
+/** @throws as renderPage() does. */
+export function renderReadme(readme: string, measured: readonly Measured[]): string {
+  const origin = commonOrigin(measured.map(({ result }) => result));
+  const compared = measured.flatMap(comparedIn).filter(({ isInReadme }) => isInReadme);
+  return replaceBlock(readme, 'speed', `${comparisonTable(compared)}\n\nMeasured at ${origin}.`);
+}
+
+/** The figures and ratios that a step names, but that its result does not provide. */
 export function missingFigures({ step, result }: Measured): string[] {
-  const names = 'rows' in step ? step.rows.flatMap(([, ...figures]) => figures) : [];
-  return names.filter((name) => !result.figures.some((figure) => figure.name === name));
+  const names = step.rows.flatMap(([, ...figures]) => figures);
+  return [
+    ...names.filter((name) => !result.figures.some((figure) => figure.name === name)),
+    ...step.comparisons.map(({ work }) => work).filter((work) => publishable(result, work) === undefined),
+  ];
+}
+
+/** A ratio can have too few pairs if the other system failed between two of them. */
+function publishable({ ratios = [], options: { seconds = 0 } }: Result, work: string): Ratio | undefined {
+  if (seconds < WINDOW_SECONDS_MIN) return undefined;
+  return ratios.find((ratio) => ratio.work === work && ratio.ratios.length >= PAIRS_MIN);
+}
+
+function comparedIn({ step, result }: Measured): Compared[] {
+  return step.comparisons.flatMap((comparison) => {
+    const ratio = publishable(result, comparison.work);
+    return ratio === undefined ? [] : [{ ...comparison, ratio }];
+  });
 }
 
 function replaceBlock(page: string, name: string, block: string): string {
@@ -63,43 +71,36 @@ function replaceBlock(page: string, name: string, block: string): string {
   return `${page.slice(0, start + open.length)}\n${block}\n\n${page.slice(end)}`;
 }
 
-function machineText(results: readonly Result[]): string {
+function commonOrigin(results: readonly Result[]): string {
   const origins = [...new Set(results.map(({ machine }) => originOf(machine)))];
   if (origins.length === 0) throw new Error('there are no results to write');
   if (origins.length > 1) throw new Error(`the results mix commits or machines: ${origins.join('; ')}`);
+  return origins[0]!;
+}
+
+function machineText(results: readonly Result[]): string {
   const flushes = results.map(({ diskLimit }) => diskLimit.flush4KiBMsP50);
-  return `Measured at ${origins[0]}.\nA durable 4 KiB write to its disk takes ${summary(flushes, 'ms')}.`;
+  return `Measured at ${commonOrigin(results)}.\nA durable 4 KiB write to its disk takes ${summary(flushes, 'ms')}.`;
 }
 
-function sectionText(measured: readonly Measured<OwnStep>[]): string {
-  const withRows = measured.filter(({ step }) => step.rows.length > 0);
-  const tables = [...(withRows.length > 0 ? [ownTable(withRows)] : []), ...pairTables(measured)];
-  return tables.length === 0 ? NOT_MEASURED : tables.join('\n\n');
+function sectionText(measured: readonly Measured[]): string {
+  const tables = [comparisonTable(measured.flatMap(comparedIn)), ownTable(measured)];
+  return tables.filter((text) => text !== NOT_MEASURED).join('\n\n') || NOT_MEASURED;
 }
 
-/** One table for each other system, below a line with the durability of both sides. */
-function pairTables(measured: readonly Measured<OwnStep>[]): string[] {
-  const all = measured.flatMap(({ step, result: { ratios = [], machine } }) =>
-    ratios.map((ratio) => ({ ratio, command: `\`${step.command}\``, fileSystem: machine.fileSystem })),
-  );
-  return [...new Set(all.map(({ ratio }) => ratio.client))].map((client) => {
-    const own = all.filter(({ ratio }) => ratio.client === client);
-    const commands = [...new Set(own.map(({ command }) => command))].join(', ');
-    const rows = own.map(({ ratio }) => [
-      ratio.work,
-      ...[ratio.logdriveMedian, ratio.peerMedian].map((value) => summary([value], ratio.unit)),
-      speedup(ratio),
-    ]);
-    return [
-      `**${client}** on ${own[0]!.ratio.peer}.`,
-      `logdrive: ${durabilityOf(PAIRED_NODES, own[0]!.fileSystem)}. Measured with ${commands}.`,
-      '',
-      table(['Load', 'logdrive', client, "logdrive's advantage"], rows),
-    ].join('\n');
-  });
+function comparisonTable(compared: readonly Compared[]): string {
+  const rows = compared.map(({ label, nodes, other, ratio }) => [
+    label,
+    `${nodes}`,
+    summary([ratio.logdriveMedian], ratio.unit),
+    other,
+    summary([ratio.peerMedian], ratio.unit),
+    speedup(ratio),
+  ]);
+  return table(['Load', 'Nodes', 'logdrive', 'Other system', 'Its result', "logdrive's advantage"], rows);
 }
 
-function ownTable(measured: readonly Measured<OwnStep>[]): string {
+function ownTable(measured: readonly Measured[]): string {
   const rows = measured.flatMap(({ step, result }) =>
     step.rows
       .flatMap(([label, ...names]) => {
@@ -112,21 +113,6 @@ function ownTable(measured: readonly Measured<OwnStep>[]): string {
   return table(['Command', 'Measurement', 'Result'], rows);
 }
 
-/** Several steps may measure the same system and client. They share a row. */
-function ratioTable(measured: readonly Measured<PeerStep>[]): string {
-  const all = measured.flatMap(({ step, result: { ratios = [] } }) =>
-    ratios.map((ratio) => ({ label: `${step.peer}: ${ratio.client}`, ratio })),
-  );
-  const rows = [...new Set(all.map(({ label }) => label))].map((label) => [
-    label,
-    ...Object.keys(PEER_COLUMNS).map((work) => {
-      const found = all.find((each) => each.label === label && each.ratio.work === work);
-      return found === undefined ? '' : speedup(found.ratio);
-    }),
-  ]);
-  return table(['System: client', ...Object.values(PEER_COLUMNS)], rows);
-}
-
 /** How many times as fast logdrive is, also where the figure is a time. It is bold where the peer wins. */
 function speedup({ ratios, better }: Ratio): string {
   const factors = better === 'higher' ? ratios : ratios.map((ratio) => 1 / ratio);
@@ -134,17 +120,12 @@ function speedup({ ratios, better }: Ratio): string {
   return median(factors) < 1 ? `**${text}**` : text;
 }
 
-function peerTable(measured: readonly Measured<PeerStep>[]): string {
-  const rows = measured.flatMap(({ step, result: { ratios = [], figures } }) => {
-    const system = ratios[0]?.peer;
-    if (system === undefined) return [];
-    const pauses = [system, 'logdrive'].flatMap((label) =>
-      figures.filter(({ name }) => name.startsWith(`${FAILOVER}: ${label}`)),
-    );
-    const failover = pauses.length === 2 ? pauses.map(({ samples, unit }) => summary(samples, unit)).join('; ') : '';
-    return [[`\`${step.command}\``, system, failover]];
+function peerTable(measured: readonly Measured[]): string {
+  const rows = measured.flatMap((each) => {
+    const systems = new Map(comparedIn(each).map(({ ratio }) => [ratio.peer, ratio.client]));
+    return [...systems].map((cells, at) => [at === 0 ? `\`${each.step.command}\`` : '', ...cells]);
   });
-  return table(['Command', 'System', 'Failover pause: peer; logdrive'], rows);
+  return table(['Command', 'Other system', 'Its client'], rows);
 }
 
 function table(head: readonly string[], rows: readonly (readonly string[])[]): string {

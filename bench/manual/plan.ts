@@ -1,82 +1,167 @@
 /**
- * The measurements of docs/performance.md, most important first, and the table rows that they fill. Sizes are chosen so
- * that the plan takes about 50 minutes on two cores.
+ * The measurements of README.md and docs/performance.md, those of the README first, and the table rows that they fill.
+ * Sizes are chosen so that the plan takes about 40 minutes on two cores.
  */
+import type { RatioName } from '../peers/peer.ts';
 
-/** The marked sections of the page. Each shows the rows of its steps, and then their ratios to other systems. */
-export const SECTIONS = ['queues', 'delays', 'log', 'pipelines', 'jobs', 'readers', 'scale', 'operations'] as const;
+/** The marked sections of docs/performance.md. Each shows the comparisons of its steps, and then their rows. */
+export const SECTIONS = [
+  'logs',
+  'readers',
+  'queues',
+  'bullmq',
+  'delays',
+  'log',
+  'pipelines',
+  'jobs',
+  'scale',
+  'operations',
+] as const;
+
+/** Ratios from fewer pairs or shorter windows do not repeat, and are not published. */
+export const PAIRS_MIN = 5;
+export const WINDOW_SECONDS_MIN = 5;
 
 /** The label of a row, and the names of the figures that it shows. */
 export type Row = readonly [label: string, ...figures: string[]];
 
-interface Command {
+/** A row that shows logdrive beside another system. */
+export interface Comparison {
+  readonly label: string;
+  /** The name of the ratio in the result. */
+  readonly work: string;
+  /** The size of logdrive's cluster. */
+  readonly nodes: number;
+  /** The other system and its durability, in short. Its version comes from the result. */
+  readonly other: string;
+  readonly isInReadme: boolean;
+}
+
+export interface Step {
   /** The arguments after `npm run bench --`, separated by spaces. They also identify the stored result. */
   readonly command: string;
   /** The expected duration on two idle cores, from which the time limit is derived. */
   readonly seconds: number;
-}
-
-export interface OwnStep extends Command {
   readonly section: (typeof SECTIONS)[number];
   readonly rows: readonly Row[];
+  readonly comparisons: readonly Comparison[];
 }
 
-export interface PeerStep extends Command {
-  /** The other system and its durability, in short. Its version comes from the result. */
-  readonly peer: string;
+const WINDOWS = `--seconds ${WINDOW_SECONDS_MIN} --repeats ${PAIRS_MIN}`;
+
+/** The systems of `peers`, by their names for --only. */
+const SYSTEMS = {
+  kafka: { section: 'logs', nodes: 3, other: 'Kafka, 3 nodes, not flushed' },
+  'nats-always': { section: 'logs', nodes: 3, other: 'NATS JetStream, 3 nodes, flushed' },
+  nats: { section: 'logs', nodes: 3, other: 'NATS JetStream, 3 nodes, not flushed' },
+  redis: { section: 'logs', nodes: 1, other: 'One Redis, flushed' },
+  bullmq: { section: 'queues', nodes: 3, other: 'BullMQ, one Redis, flushed each second' },
+  'bullmq-always': { section: 'queues', nodes: 1, other: 'BullMQ, one Redis, flushed' },
+  'pg-boss': { section: 'queues', nodes: 3, other: 'pg-boss, one PostgreSQL, flushed' },
+} as const;
+
+/** The ratios of each load of `peers`, with their labels. The README shows only the first ratio of a load. */
+const LOADS = {
+  batches: [['produce 100 B', 'Appends in batches']],
+  'batches-1k': [['produce 1 KiB', 'Appends in batches, records of 1 KiB']],
+  append: [
+    ['one in flight p50', 'One append at a time, p50'],
+    ['one in flight p99', 'The same, p99'],
+  ],
+  singles: [['singles', 'Single appends from 200 connections']],
+  reading: [['consume 100 B', 'Reading a backlog']],
+  partitions: [['1,000 partitions', 'Single appends to 1,000 partitions']],
+  named: [['50 awaiting callers, 50 handlers, names and results', 'Named jobs from 50 awaiting callers']],
+  arrivals: [
+    ['independent arrivals: time to start, p50', 'Time to start a job at 200 arrivals/s, p50'],
+    ['independent arrivals: time to start, p99', 'The same, p99'],
+    ['independent arrivals: CPU time per job', 'The same, CPU time per job'],
+  ],
+  enqueue: [['one named enqueue at a time, p50', 'One named enqueue at a time, p50']],
+  bulk: [['bulk: lists of 500, 500 handlers', 'Jobs in lists of 500']],
+} as const satisfies Record<string, readonly (readonly [RatioName, string])[]>;
+
+function own(section: Step['section'], seconds: number, command: string, ...rows: Row[]): Step {
+  return { section, seconds, command, rows, comparisons: [] };
 }
 
-export type Step = OwnStep | PeerStep;
-
-function own(section: OwnStep['section'], seconds: number, command: string, ...rows: Row[]): OwnStep {
-  return { section, seconds, command, rows };
+/** Each load is a step with new servers, so that neither its failure nor its data affects another. */
+function peer(system: keyof typeof SYSTEMS, load: keyof typeof LOADS, seconds: number, ...flags: string[]): Step {
+  const { section, nodes, other } = SYSTEMS[system];
+  const command = [`peers --only ${system} --loads ${load} --nodes ${nodes}`, ...flags, WINDOWS].join(' ');
+  const comparisons = LOADS[load].map(([work, label]) => ({ label, work, nodes, other, isInReadme: false }));
+  return { section, seconds, command, rows: [], comparisons };
 }
 
-function peer(name: string, seconds: number, command: string): PeerStep {
-  return { peer: name, seconds, command };
+/** Shows the first comparison of a step in the README too. */
+function inReadme(step: Step): Step {
+  return { ...step, comparisons: step.comparisons.map((each, at) => ({ ...each, isInReadme: at === 0 })) };
 }
 
 function delayRow(label: string, figure: string): Row {
   return [label, figure, `${figure}, in floors`];
 }
 
-function readersRow(label: string, system: string): Row {
-  const figures = ['CPU time per delivery', 'time to the last reader', 'peak memory per reader'];
-  return [label, ...figures.map((figure) => `${system}: ${figure}`)];
+function readersBeside(system: string, other: string): Comparison[] {
+  const sides = { nodes: 1, other, isInReadme: false };
+  return [
+    { label: 'Time for a record to reach 5,000 readers', work: `time to the last reader, beside ${system}`, ...sides },
+    { label: 'The same, CPU time per delivery', work: `CPU time per delivery, beside ${system}`, ...sides },
+  ];
+}
+
+function bullmqLoad(label: string, load: string): Comparison[] {
+  const sides = { nodes: 1, other: 'One Redis, flushed each second', isInReadme: false };
+  return [
+    { label, work: `${load}: rate`, ...sides },
+    { label: 'The same, CPU time per job', work: `${load}: CPU time per job`, ...sides },
+  ];
 }
 
 export const PLAN: readonly Step[] = [
-  own('queues', 135, 'peers --only bullmq --seconds 1'),
-  own('queues', 260, 'peers --only pg-boss --seconds 3'),
+  inReadme(peer('kafka', 'batches', 145, '--client platformatic --warm-ups 5')),
+  inReadme(peer('kafka', 'batches-1k', 145, '--client platformatic --warm-ups 5')),
+  inReadme(peer('nats-always', 'append', 100, '--client single')),
+  inReadme(peer('redis', 'singles', 70)),
+  inReadme(peer('redis', 'reading', 80)),
+  inReadme({
+    ...own('readers', 190, `readers --records 1 ${WINDOWS}`, [
+      'Peak memory per reader: logdrive; JetStream; NATS core; `ws`',
+      ...['logdrive', 'NATS JetStream', 'NATS core', 'ws'].map((system) => `${system}: peak memory per reader`),
+    ]),
+    comparisons: [
+      ...readersBeside('NATS JetStream', 'NATS JetStream, 1 node, not flushed'),
+      ...readersBeside('NATS core', 'NATS core, stores nothing'),
+      ...readersBeside('ws', 'A bare `ws` broadcast, stores nothing'),
+    ],
+  }),
+  inReadme(peer('bullmq', 'bulk', 80)),
+  inReadme(peer('bullmq', 'named', 85)),
+  inReadme(peer('bullmq', 'arrivals', 100)),
+  peer('bullmq-always', 'arrivals', 95),
+  peer('redis', 'append', 75),
+  {
+    ...own('bullmq', 290, `bullmq --jobs 1000 ${WINDOWS}`),
+    comparisons: [
+      ...bullmqLoad('`addBulk()` of 500, concurrency 50', 'addBulk(), concurrency 50'),
+      ...bullmqLoad('10 awaiting callers, concurrency 10', '10 producers, concurrency 10'),
+      ...bullmqLoad('1 awaiting caller, concurrency 1', '1 producer, concurrency 1'),
+      ...bullmqLoad('1 caller that awaits each `completed` event', 'one job at a time'),
+    ],
+  },
+  peer('nats-always', 'batches', 70, '--client fast'),
   own(
     'delays',
-    135,
-    'delays --megabytes 40 --seconds 1',
+    70,
+    'delays --megabytes 40 --seconds 1 --compare 0',
     delayRow('One `append()` at a time, p50', 'lone append, p50'),
     delayRow('`producer.send()` at 100 records/s, p50', 'steady send(), p50'),
     delayRow('500 callers that await `append()`, p50', '500 callers, p50'),
     delayRow('20 appends/s beside a bulk load on 12 partitions, p50', 'beside a bulk load, p50'),
     delayRow('The same, p90', 'beside a bulk load, p90'),
     ['Rate of that bulk load', 'bulk load'],
-  ),
-  own(
-    'readers',
-    150,
-    'readers',
-    readersRow('logdrive', 'logdrive'),
-    readersRow('A bare `ws` broadcast', 'ws'),
-    readersRow('NATS core', 'NATS core'),
-    readersRow('NATS JetStream', 'NATS JetStream'),
-    ["logdrive's CPU time, relative to `ws`", 'CPU time ÷ ws'],
-  ),
-  own('log', 18, 'produce --repeats 3', ['Batched appends', 'acknowledged']),
-  own('log', 14, 'produce --size 1024 --records 100000 --repeats 3', ['Batched appends, 1 KiB', 'acknowledged values']),
-  own(
-    'log',
-    30,
-    'latency --seconds 1 --repeats 3',
-    ['One append at a time, p50; p99', 'append() p50', 'append() p99'],
-    ['Cold, p50', 'append() p50, cold'],
+    ['One named `enqueue()` at a time, p50', 'one named enqueue at a time, p50'],
+    ['Busy share of 10 handlers of 20 ms', 'busy share of 10 handlers of 20 ms'],
   ),
   own('log', 15, 'singles --seconds 2 --repeats 3', [
     '200 connections, one append in flight each',
@@ -88,7 +173,6 @@ export const PLAN: readonly Step[] = [
     '10,000 records/s, due to consumed, p50',
     '10,000 records/s, due to consumed, p99',
   ]),
-  own('log', 15, 'consume --repeats 3', ['Reading by record; by batch', 'for await (record)', 'batches()']),
   own('operations', 22, 'failover --kills 5 --seconds 2', [
     'Pause in appends after SIGKILL of the leader',
     'longest time between two acks',
@@ -106,9 +190,6 @@ export const PLAN: readonly Step[] = [
     ['Lag at 10,000 records/s, p99', 'lag, p99'],
     ['One round of state, 50 ms round trip', 'round of state'],
   ),
-  peer('NATS, flushed', 80, 'peers --only nats-always --seconds 0.7'),
-  peer('NATS, not flushed', 130, 'peers --only nats --seconds 0.7 --kills 1'),
-  peer('Redis, flushed, no replica', 55, 'peers --only redis --seconds 0.5'),
   own('jobs', 30, 'work --records 100000 --repeats 3', ['Jobs appended and completed, 150 handlers', 'settled']),
   own('jobs', 14, 'job-result --jobs 25 --repeats 3', [
     '`enqueue()` to `result()` on an idle cluster',
@@ -126,7 +207,6 @@ export const PLAN: readonly Step[] = [
     ['A million named reminders with ordered keys: added memory, largest node', 'memory beyond an idle node'],
     ['SIGKILL of their leader to the next job', 'kill to first job'],
   ),
-  own('queues', 15, 'job-list'),
   own(
     'operations',
     20,
@@ -150,26 +230,23 @@ export const PLAN: readonly Step[] = [
     ['Restart until all are indexed', 'restart of a node until all streams are there'],
   ),
   own('scale', 35, 'idle --seconds 10', ['1,000 idle partitions: share of a core per node', 'of one core, a node']),
-  peer('Kafka, not flushed', 500, 'peers --only kafka --seconds 1 --repeats 2 --kills 1'),
   own(
     'pipelines',
-    240,
-    'pipelines',
+    70,
+    'pipelines --seconds 2 --repeats 3 --compare 0',
     ['A sink whose call takes 5 ms: `run()`; plain `batches()` with a `save()` for each', 'sink, run()', 'sink, loop'],
-    ['Ratio of the two', 'sink, ratio'],
     [
       'Eight partitions, 10 ms per record: `concurrency` 8; 1',
       'slow records, concurrency 8',
       'slow records, concurrency 1',
     ],
-    ['Ratio of the two', 'slow records, ratio'],
   ),
   own('log', 20, 'tls --repeats 3', ['Throughput with TLS, relative to plaintext', 'share']),
   own('scale', 20, 'fanout --records 5000 --repeats 3', [
     'Deliveries to 1,000 subscribers',
     'delivered to 1000 subscribers of 1 nodes',
   ]),
-  peer('NATS, not flushed', 115, 'peers --only nats --partitions 1000 --seconds 1 --repeats 2'),
-  peer('NATS, flushed', 135, 'peers --only nats-always --partitions 1000 --seconds 1 --repeats 2'),
-  peer('etcd', 90, 'peers --only etcd --seconds 1 --kills 1'),
+  peer('bullmq', 'enqueue', 100, '--warm 6000'),
+  peer('pg-boss', 'enqueue', 125, '--warm 6000'),
+  peer('nats', 'partitions', 150, '--client single --partitions 1000'),
 ];

@@ -1,17 +1,25 @@
-/** BullMQ on one Redis that flushes once a second, as BullMQ's users usually run it. */
+/** BullMQ on one Redis, which flushes once a second, as its users usually run it, or on every write. */
 import { randomUUID } from 'node:crypto';
 import type { Driver, JobQueue, JobValue, PortSettings, QueuePeer, QueueSpec } from './peer.ts';
 import type { PeersDir } from './peers-dir.ts';
 import { missingRedis, startRedis } from './redis.ts';
 
-export const bullmq: QueuePeer = {
-  name: 'bullmq',
-  missing: async (tools) => [...missingRedis(), ...tools.missingPackages(['bullmq'])],
-  async start(context, tools, dir, env) {
-    const { settings, ...server } = await startRedis(context, dir, 'everysec', env);
-    return { ...server, clients: [{ label: `BullMQ ${tools.packageVersion('bullmq')}`, driver: 'bullmq', settings }] };
-  },
-};
+export const bullmq: QueuePeer = bullmqPeer('bullmq', 'everysec');
+export const bullmqAlways: QueuePeer = bullmqPeer('bullmq-always', 'always');
+
+function bullmqPeer(name: string, appendfsync: 'everysec' | 'always'): QueuePeer {
+  return {
+    name,
+    missing: async (tools) => [...missingRedis(), ...tools.missingPackages(['bullmq', 'ioredis'])],
+    async start(context, tools, dir, env) {
+      const { settings, ...server } = await startRedis(context, dir, appendfsync, env);
+      return {
+        ...server,
+        clients: [{ label: `BullMQ ${tools.packageVersion('bullmq')}`, driver: 'bullmq', settings }],
+      };
+    },
+  };
+}
 
 // The types of the library that are used here.
 interface Connected {
@@ -61,7 +69,7 @@ async function openQueue(library: Library, port: number, spec: QueueSpec): Promi
     add: (value, client) => queues[client]!.add('job', value, options()),
     addAll: (values) => queues[0]!.addBulk(values.map((data) => ({ name: 'job', data, opts: options() }))),
     async work(handler) {
-      const settings = { connection, ...(handlers !== undefined && { concurrency: handlers }) };
+      const settings = { connection, concurrency: handlers };
       worker = await ready(new library.Worker(name, async ({ data }) => handler(data), settings));
     },
     async drain() {

@@ -1,7 +1,6 @@
 /**
  * The client process for one system: opens a driver and runs one task after the other, as requested by the bench over
- * the IPC channel. It exits when the channel closes. Its child processes (the Java tools) are in its process group,
- * which the bench kills.
+ * the IPC channel. It exits when the channel closes.
  */
 import { openDriver } from './drivers.ts';
 import { arriving, looping, oneAtATime } from './job-loads.ts';
@@ -93,6 +92,8 @@ const CALLS: ClientCalls = {
       'work',
       'spread',
       'openQueue',
+      'consumesOnce',
+      'polls',
     ] as const;
     const offered = names.filter((each) => opened?.[each] !== undefined);
     return Object.fromEntries(offered.map((each) => [each, true]));

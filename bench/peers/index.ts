@@ -1,6 +1,6 @@
 /** All systems in the order of the comparison, and the options that select them. */
 import type { TextSpec } from '../scenario.ts';
-import { bullmq } from './bullmq.ts';
+import { bullmq, bullmqAlways } from './bullmq.ts';
 import { etcd } from './etcd.ts';
 import { kafka } from './kafka.ts';
 import { natsPeer } from './nats.ts';
@@ -20,6 +20,7 @@ export const PEERS: readonly Peer[] = [
   redis,
   rabbitmq,
   ...QUEUE_PEERS,
+  bullmqAlways,
 ];
 
 const ALL = 'all';

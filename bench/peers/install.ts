@@ -16,7 +16,7 @@ const VERSIONS = {
   kafka: '4.1.2',
 } as const;
 
-/** The latest versions that support Node.js 20. pg-boss needs Node.js 22.12. */
+/** These versions support Node.js 20, except that pg-boss needs Node.js 22.12. */
 const PACKAGES: Readonly<Record<string, string>> = {
   '@nats-io/transport-node': '3.4.0',
   '@nats-io/jetstream': '3.4.0',
@@ -24,7 +24,8 @@ const PACKAGES: Readonly<Record<string, string>> = {
   '@platformatic/kafka': '1.35.0',
   redis: '6.3.1',
   amqplib: '2.3.1',
-  bullmq: '5.81.6',
+  bullmq: '6.9.0',
+  ioredis: '5.11.1',
   'pg-boss': '12.40.0',
   '@durable-streams/server': '0.3.7',
 };
@@ -74,7 +75,7 @@ const STEPS: readonly Step[] = [
   {
     what: 'npm clients',
     needs: 'npm',
-    peers: ['nats', 'nats-always', 'kafka', 'redis', 'rabbitmq', 'bullmq', 'pg-boss'],
+    peers: ['nats', 'nats-always', 'kafka', 'redis', 'rabbitmq', 'bullmq', 'bullmq-always', 'pg-boss'],
     async run(tools) {
       await mkdir(tools.npmDir, { recursive: true });
       await writeFile(

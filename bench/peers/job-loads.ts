@@ -9,15 +9,19 @@ import type { JobQueue, JobValue, Throughput } from './peer.ts';
 /** Gives a job about 100 bytes of JSON. */
 const TEXT = Buffer.from(makeValues(1, 80)[0]!).toString();
 /** The share of the first samples that is not counted, because connections open and windows grow meanwhile. */
-const RAMP_SHARE = 0.1;
+export const RAMP_SHARE = 0.1;
+
+export type Until = { readonly seconds: number } | { readonly jobs: number };
 
 export interface LoopingLoad {
   readonly callers: number;
+  /** The callers of single jobs are spread over this many clients. Default: 1. */
+  readonly clients?: number;
   /** Adds lists of this many jobs. Default: single jobs. */
   readonly list?: number;
   /** The callers pause while this many jobs wait, so that the workers keep up. */
   readonly backlog: number;
-  readonly until: { readonly seconds: number } | { readonly jobs: number };
+  readonly until: Until;
 }
 
 export interface ArrivingLoad {
@@ -43,6 +47,11 @@ class Ledger {
 
   get waiting(): number {
     return this.created - this.#ran.size;
+  }
+
+  /** @returns a function that tells whether the load should create another job. */
+  limit(until: Until): () => boolean {
+    return 'jobs' in until ? () => this.created < until.jobs : untilTimeIsUp(until.seconds, 1);
   }
 
   next(): JobValue {
@@ -86,19 +95,21 @@ class Ledger {
 }
 
 /** Each caller awaits its call, and then makes the next. The time ends with the completion of the last job. */
-export async function looping(queue: JobQueue, { callers, list, backlog, until }: LoopingLoad): Promise<Throughput> {
+export async function looping(
+  queue: JobQueue,
+  { callers, clients = 1, list, backlog, until }: LoopingLoad,
+): Promise<Throughput> {
   const ledger = new Ledger();
-  const waitingMax = Math.min(backlog, queue.backlogMax ?? backlog);
   await queue.work((job) => ledger.run(job));
   return timed(async () => {
-    const isMore = 'jobs' in until ? () => ledger.created < until.jobs : untilTimeIsUp(until.seconds, 1);
-    const call = async (): Promise<void> => {
+    const isMore = ledger.limit(until);
+    const call = async (client: number): Promise<void> => {
       while (isMore()) {
-        if (ledger.waiting >= waitingMax) await ledger.halved();
-        else await (list === undefined ? queue.add(ledger.next(), 0) : queue.addAll(ledger.list(list)));
+        if (ledger.waiting >= backlog) await ledger.halved();
+        else await (list === undefined ? queue.add(ledger.next(), client) : queue.addAll(ledger.list(list)));
       }
     };
-    await Promise.all(Array.from({ length: callers }, call));
+    await Promise.all(Array.from({ length: callers }, (_, caller) => call(caller % clients)));
     return ledger.finish(queue);
   });
 }
@@ -119,10 +130,11 @@ export async function arriving(queue: JobQueue, { clients, perSecond, jobs }: Ar
 }
 
 /** Adds one job at a time. The worker starts afterwards. @returns the duration of the calls, in ms. */
-export async function oneAtATime(queue: JobQueue, { jobs }: { readonly jobs: number }): Promise<Distribution> {
+export async function oneAtATime(queue: JobQueue, until: Until): Promise<Distribution> {
   const ledger = new Ledger();
   const tookMs: number[] = [];
-  while (ledger.created < jobs) {
+  const isMore = ledger.limit(until);
+  while (isMore()) {
     const begunMs = performance.now();
     await queue.add(ledger.next(), 0);
     tookMs.push(performance.now() - begunMs);

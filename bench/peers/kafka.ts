@@ -1,6 +1,6 @@
 /**
  * Kafka with three combined KRaft nodes, and topics with three replicas and min.insync.replicas 2. Kafka does not flush
- * before it acknowledges. The work is done by its Java tools and two JavaScript libraries.
+ * before it acknowledges. The work is done by two JavaScript libraries.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
@@ -90,12 +90,6 @@ async function start(context: BenchContext, tools: PeersDir, dir: string): Promi
   return {
     label: `Kafka ${version}, R${NODES}, acks=all, not flushed`,
     clients: [
-      {
-        label: `ProducerPerformance and ConsumerPerformance (Java) ${tools.jarVersion('kafka-tools')}`,
-        driver: 'kafka-java',
-        settings,
-        targets: { 'produce 100 B': 3, 'consume 100 B': 1.5, 'produce 1 KiB': 1.7 },
-      },
       {
         label: `kafkajs ${tools.packageVersion('kafkajs')}`,
         driver: 'kafkajs',

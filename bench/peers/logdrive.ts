@@ -1,4 +1,4 @@
-/** logdrive as one of the compared systems: three nodes, used with its client library and over HTTP. */
+/** logdrive as one of the compared systems: a cluster, used with its client library and over HTTP. */
 import { randomUUID } from 'node:crypto';
 import { type Client, connect, type Worker } from '../../src/client/index.ts';
 import { deadLettersOf, stepsTopicOf } from '../../src/protocol/index.ts';
@@ -29,18 +29,19 @@ interface LogdriveSettings {
   readonly ids: readonly string[];
 }
 
-export async function startLogdrive(context: BenchContext, dir: string): Promise<RunningPeer> {
-  const cluster = await BenchCluster.start({ ...context, dir }, { nodes: NODES });
+export async function startLogdrive(context: BenchContext, dir: string, nodes: number = NODES): Promise<RunningPeer> {
+  const cluster = await BenchCluster.start({ ...context, dir }, { nodes });
   const settings: LogdriveSettings = { servers: cluster.servers, ids: cluster.nodes.map((node) => node.id) };
   const clients: readonly ClientSpec[] = [
     { label: `its client library, commit ${context.machine.commit}`, driver: 'logdrive', settings },
   ];
   return {
-    label: `logdrive, ${durabilityOf(NODES, context.machine.fileSystem)}`,
+    label: `logdrive, ${durabilityOf(nodes, context.machine.fileSystem)}`,
     clients,
     groupClients: clients,
     look: () => Promise.all(cluster.nodes.map(async (node) => ({ name: node.id, sample: await node.sample() }))),
-    killNode: (at) => cluster.nodes[at]!.kill(),
+    // A smaller cluster has no majority without its leader.
+    ...(nodes >= 3 && { killNode: (at: number) => cluster.nodes[at]!.kill() }),
     async restartNode(at) {
       cluster.nodes[at]!.start();
       await cluster.nodes[at]!.ready();
@@ -130,7 +131,7 @@ export async function openQueue(servers: readonly string[], spec: QueueSpec): Pr
     add: (value, client) => producers[client]!.queue.enqueue(jobOf(value)),
     addAll: (values) => producers[0]!.queue.enqueue(values.map(jobOf)),
     async work(handler) {
-      worker = own.queue.work(({ value }) => handler(value), handlers === undefined ? {} : { concurrency: handlers });
+      worker = own.queue.work(({ value }) => handler(value), { concurrency: handlers });
     },
     drain: async () => worker?.drain(),
     async remove() {

@@ -6,24 +6,34 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { useOf } from '../bench-cluster.ts';
 import { type Figure, figureOf, type ProcessUse, type Ratio } from '../result.ts';
 import type { BenchContext } from '../scenario.ts';
+import { turns } from '../turns.ts';
 import { ClientProcess } from './client-process.ts';
-import { JOB_WORKS, warmUpQueue } from './job-rounds.ts';
+import { JOB_WORKS } from './job-rounds.ts';
 import type { ClientSpec, NamedSample, RatioName, RunningPeer } from './peer.ts';
 import type { PeersDir } from './peers-dir.ts';
 import { ratioOf } from './ratios.ts';
-import { type Contestant, type Numbers, specOf, spreadOver, WORKS, type Work, warmUpClient } from './rounds.ts';
+import { type Contestant, type Numbers, specOf, spreadOver, WORKS, type Work } from './rounds.ts';
 
 const FAILOVER = { loops: 16, size: 100, settleMs: 500, watchMs: 2_000, timeoutMs: 60_000 };
 const LEADER_MS_MAX = 30_000;
 const POLL_MS = 100;
 const FEW_PARTITIONS = 100;
 
+/** The names for --loads. */
+export const LOADS: readonly string[] = [
+  ...[...WORKS, ...JOB_WORKS].map(({ name }) => name),
+  ...['failover', 'few-partitions', 'partitions'],
+];
+
 export interface PairingOptions {
+  readonly loads: readonly string[];
+  /** Rounds of each load that are not counted. */
+  readonly warmUps: number;
   readonly seconds: number;
   readonly repeats: number;
   readonly connections: number;
   readonly kills: number;
-  /** Jobs in the warm-up of a job queue. */
+  /** Jobs in the warm-up of each job load. */
   readonly warm: number;
   /** Above 0, only the load on many partitions is measured. */
   readonly partitions: number;
@@ -32,7 +42,7 @@ export interface PairingOptions {
 export class Pairing {
   /** Failures, as sentences. */
   readonly failures: string[] = [];
-  /** Resources of servers and clients on both sides during the counted repeats of the last rounds. */
+  /** Resources of servers and clients on both sides during all loads but the failover. */
   processes: readonly ProcessUse[] = [];
   readonly #context: BenchContext;
   readonly #ours: Contestant;
@@ -59,24 +69,15 @@ export class Pairing {
   }
 
   async run(options: PairingOptions): Promise<void> {
-    const { partitions, kills } = options;
-    if (this.#theirs.some(({ offer }) => offer.openQueue === true)) {
-      // Job queues have no partitions.
-      if (partitions === 0) await this.#runJobs(options);
-      return;
+    const { partitions, kills, loads } = options;
+    const before = await this.#look();
+    for (const work of worksFor(partitions)) {
+      if (loads.includes(work.name)) await this.#rounds(work, options);
     }
-    const takesPart = ({ offer }: Contestant): boolean => partitions === 0 || offer.spread === true;
-    await this.#warmUp([this.#ours]);
-    await this.#warmUp(this.#theirs.filter(takesPart));
-    if (partitions > 0) {
-      // The larger set is created after the smaller one was measured, because idle partitions cost CPU time too.
-      if (partitions > FEW_PARTITIONS) await this.#rounds([spreadOver(FEW_PARTITIONS)], options);
-      await this.#rounds([spreadOver(partitions)], options);
-      return;
-    }
-    await this.#rounds(WORKS, options);
+    const after = await this.#look();
+    this.processes = after.map(({ name, sample }, at) => useOf(name, before[at]!.sample, sample));
     const opponent = this.#theirs.find(canFailOver);
-    if (opponent === undefined) return;
+    if (opponent === undefined || !canFailOver(this.#ours) || partitions > 0 || !loads.includes('failover')) return;
     for (const contestant of [this.#ours, opponent]) {
       await this.#attempt(contestant, { name: 'failover' }, async () => {
         await this.#failovers(contestant, kills);
@@ -107,39 +108,21 @@ export class Pairing {
     );
   }
 
-  async #runJobs(options: PairingOptions): Promise<void> {
-    for (const client of [this.#ours, ...this.#theirs]) {
-      await this.#attempt(client, { name: 'warm-up' }, () => warmUpQueue(client, options.warm));
+  async #rounds(work: Work, { seconds, repeats, connections, warm, warmUps }: PairingOptions): Promise<void> {
+    const opponents = this.#theirs.filter(({ offer }) => work.offers(offer));
+    if (opponents.length === 0) return;
+    const sides = [this.#ours, ...opponents];
+    for (const side of sides) {
+      const cold = await this.#attempt(side, work, async () => (await work.warm?.(side, warm)) ?? {});
+      // Only the first client of a system finds its servers cold.
+      if (side === this.#ours || side === opponents[0]) keep(side, cold);
     }
-    await this.#rounds(JOB_WORKS, options);
-  }
-
-  /** Only the first client of a system finds its servers cold, so only its figure is kept. */
-  async #warmUp(clients: readonly Contestant[]): Promise<void> {
-    for (const [at, client] of clients.filter(({ offer }) => offer.sender === true).entries()) {
-      const cold = await this.#attempt(client, { name: 'warm-up' }, () => warmUpClient(client));
-      if (at === 0) keep(client, cold);
+    const hasFailed = ({ failed }: Contestant): boolean => failed.has(work.name);
+    for (const { side, repeat, isCounted } of turns(sides, repeats, warmUps)) {
+      if (hasFailed(side) || opponents.every(hasFailed)) continue;
+      const numbers = await this.#attempt(side, work, () => work.measure(side, { repeat, seconds, connections }));
+      if (isCounted) keep(side, numbers);
     }
-  }
-
-  async #rounds(works: readonly Work[], { seconds, repeats, connections }: PairingOptions): Promise<void> {
-    // The first round is not counted: it warms up the code that single appends do not reach.
-    let before: readonly NamedSample[] = [];
-    for (let repeat = 0; repeat <= repeats; repeat++) {
-      if (repeat === 1) before = await this.#look();
-      const round = { repeat, seconds, connections };
-      for (const work of works) {
-        const opponents = this.#theirs.filter((each) => work.offers(each.offer) && !each.failed.has(work.name));
-        if (opponents.length === 0) continue;
-        const order = repeat % 2 === 0 ? [this.#ours, ...opponents] : [...opponents, this.#ours];
-        for (const contestant of order) {
-          const numbers = await this.#attempt(contestant, work, () => work.measure(contestant, round));
-          if (repeat > 0) keep(contestant, numbers);
-        }
-      }
-    }
-    const after = await this.#look();
-    this.processes = after.map(({ name, sample }, at) => useOf(name, before[at]!.sample, sample));
   }
 
   async #look(): Promise<readonly NamedSample[]> {
@@ -193,6 +176,13 @@ export class Pairing {
     await process.call('stopLoad', {});
     samples.set('failover gap', gaps);
   }
+}
+
+function worksFor(partitions: number): readonly Work[] {
+  if (partitions === 0) return [...WORKS, ...JOB_WORKS];
+  // The larger set is created after the smaller one was measured, because idle partitions cost CPU time too.
+  const few = partitions > FEW_PARTITIONS ? [spreadOver('few-partitions', FEW_PARTITIONS)] : [];
+  return [...few, spreadOver('partitions', partitions)];
 }
 
 function canFailOver({ system, offer }: Contestant): boolean {

@@ -49,6 +49,8 @@ export interface Driver {
   work?(topic: string, load: ProduceLoad): Promise<Throughput>;
   /** Creates a job queue, and connects its clients. */
   openQueue?(spec: QueueSpec): Promise<JobQueue>;
+  /** True if the worker polls, so that the rate of awaiting callers would depend on its polling interval. */
+  readonly polls?: true;
   /** Creates partitions for spread(), as many topics or streams as the system needs for them. */
   createPartitions?(name: string, partitions: number): Promise<void>;
   /** Keeps one record in flight on each of these partitions for the given time. */
@@ -64,15 +66,13 @@ export interface QueueSpec {
   readonly name: string;
   /**
    * 'plain': no names, and no results. 'named': each job has a unique name, and its result is stored. 'default': no
-   * option is given to the queue, its jobs or its worker.
+   * names, but results, as with the defaults of `client.queue()`.
    */
   readonly jobs: 'plain' | 'named' | 'default';
-  /** How many jobs may run at a time. It is given unless `jobs` is 'default'. */
-  readonly handlers?: number;
+  /** How many jobs may run at a time. */
+  readonly handlers: number;
   /** Clients that add jobs, each with its own connections. The worker has another. Default: 1. */
   readonly clients?: number;
-  /** Many callers add single jobs as fast as they can, so a library may be tuned for rate instead of latency. */
-  readonly isSaturated?: boolean;
 }
 
 export interface JobValue {
@@ -81,8 +81,6 @@ export interface JobValue {
 }
 
 export interface JobQueue {
-  /** Limits the waiting jobs if the worker is so slow that the backlog of a load would take minutes. */
-  readonly backlogMax?: number;
   /** Resolves when the job is acknowledged. */
   add(job: JobValue, client: number): Promise<unknown>;
   addAll(jobs: readonly JobValue[]): Promise<unknown>;
@@ -115,7 +113,17 @@ export interface Throughput {
 /** The methods of an opened driver. */
 export type Offer = Partial<
   Record<
-    'sender' | 'produce' | 'consume' | 'httpRequest' | 'leader' | 'singlesOverHttp' | 'work' | 'spread' | 'openQueue',
+    | 'sender'
+    | 'produce'
+    | 'consume'
+    | 'httpRequest'
+    | 'leader'
+    | 'singlesOverHttp'
+    | 'work'
+    | 'spread'
+    | 'openQueue'
+    | 'consumesOnce'
+    | 'polls',
     true
   >
 >;
@@ -127,7 +135,6 @@ export type DriverName =
   | 'etcd'
   | 'kafkajs'
   | 'platformatic'
-  | 'kafka-java'
   | 'redis'
   | 'bullmq'
   | 'pg-boss'
@@ -161,7 +168,6 @@ export type JobRatioName =
   | '50 awaiting callers, 50 handlers'
   | '50 awaiting callers, 50 handlers, names and results'
   | '50 awaiting callers, 10 handlers, names and results'
-  | '50 awaiting callers, default settings'
   | 'independent arrivals: time to start, p50'
   | 'independent arrivals: time to start, p99'
   | 'independent arrivals: CPU time per job'

@@ -1,8 +1,7 @@
 /**
- * pg-boss on one PostgreSQL. By default, a worker fetches one job every two seconds. So every load but that of the
- * default settings uses the options that pg-boss documents for speed: the shortest polling interval,
- * `burstWhenBatchFull`, a table for the queue alone, and a `batchSize` of as many jobs as the load has handlers.
- * LISTEN/NOTIFY starts jobs sooner, but lowers the rate of many single calls, so saturated loads only poll.
+ * pg-boss on one PostgreSQL. By default, a worker fetches one job every two seconds. So the loads use the options that
+ * pg-boss documents for speed: LISTEN/NOTIFY, the shortest polling interval, `burstWhenBatchFull`, a table for the
+ * queue alone, and a `batchSize` of as many jobs as the load has handlers.
  */
 import { randomUUID } from 'node:crypto';
 import type { Driver, JobQueue, JobValue, PortSettings, QueuePeer, QueueSpec } from './peer.ts';
@@ -48,14 +47,13 @@ export async function openPgBoss({ port }: PortSettings, tools: PeersDir): Promi
     // pg-boss has queues only.
     createTopic: async () => undefined,
     openQueue: (spec) => openQueue(library, port, spec),
+    polls: true,
     close: async () => undefined,
   };
 }
 
 async function openQueue(library: Library, port: number, spec: QueueSpec): Promise<JobQueue> {
-  const { name, jobs, handlers, clients = 1, isSaturated = false } = spec;
-  const isTuned = jobs !== 'default';
-  const notify = isTuned && !isSaturated;
+  const { name, jobs, handlers, clients = 1 } = spec;
   const errors: Error[] = [];
   const start = async (options: object): Promise<Boss> => {
     const boss = new library.PgBoss({ host: '127.0.0.1', port, user: POSTGRES_USER, database: 'postgres', ...options });
@@ -63,15 +61,15 @@ async function openQueue(library: Library, port: number, spec: QueueSpec): Promi
     await boss.start();
     return boss;
   };
-  const worker = await start({ useListenNotify: notify });
-  await worker.createQueue(name, isTuned ? { notify, partition: true } : {});
+  const worker = await start({ useListenNotify: true });
+  await worker.createQueue(name, { notify: true, partition: true });
   const producers = await Promise.all(
     Array.from({ length: clients }, () => start({ supervise: false, schedule: false })),
   );
   const options = (): object => (jobs === 'named' ? { id: randomUUID() } : {});
   let workerId = '';
   return {
-    ...(isTuned ? { wake: () => worker.notifyWorker(workerId) } : { backlogMax: 1 }),
+    wake: () => worker.notifyWorker(workerId),
     add: (value, client) => producers[client]!.send(name, value, options()),
     addAll: (values) =>
       producers[0]!.insert(
@@ -80,7 +78,7 @@ async function openQueue(library: Library, port: number, spec: QueueSpec): Promi
       ),
     async work(handler) {
       // Without `perJobResults`, the results of a batch are not stored.
-      const settings = isTuned ? { ...FAST_POLLING, batchSize: handlers, perJobResults: jobs === 'named' } : {};
+      const settings = { ...FAST_POLLING, batchSize: handlers, perJobResults: jobs !== 'plain' };
       const run = async ({ id, data }: Job): Promise<object> => ({
         id,
         status: 'completed',

@@ -7,7 +7,7 @@ import type { ClientSpec, Offer, PartitionsName, RatioName, RunningPeer } from '
 const SMALL_BYTES = 100;
 const LARGE_BYTES = 1_024;
 const HTTP_CONNECTIONS = 100;
-const CREATE_PARTITIONS_MS_MAX = 300_000;
+export const WARM_UP_MS_MAX = 300_000;
 /** A pause after a load on many partitions, so that the delayed writes of one system do not slow the next. */
 const SETTLE_MS = 700;
 
@@ -27,7 +27,6 @@ const SPECS: Readonly<Record<RatioName, Spec>> = {
   '50 awaiting callers, 50 handlers': { unit: 'jobs/s', better: 'higher' },
   '50 awaiting callers, 50 handlers, names and results': { unit: 'jobs/s', better: 'higher' },
   '50 awaiting callers, 10 handlers, names and results': { unit: 'jobs/s', better: 'higher' },
-  '50 awaiting callers, default settings': { unit: 'jobs/s', better: 'higher' },
   'independent arrivals: time to start, p50': { unit: 'ms', better: 'lower' },
   'independent arrivals: time to start, p99': { unit: 'ms', better: 'lower' },
   'independent arrivals: CPU time per job': { unit: 'ms', better: 'lower' },
@@ -51,50 +50,77 @@ export interface Contestant {
   readonly samples: Map<RatioName, number[]>;
   /** Kinds of work that have failed and are skipped. */
   readonly failed: Set<string>;
+  /** The number of records in the topic of the load `reading`, while that topic exists. */
+  backlog?: number | undefined;
 }
 
 export type Numbers = Partial<Record<RatioName, number>>;
 
 export interface Round {
-  /** 0 is the warm-up. */
+  /** Counts from 0, including the warm-up rounds. */
   readonly repeat: number;
   readonly seconds: number;
   readonly connections: number;
 }
 
 export interface Work {
+  /** Name for --loads. */
   readonly name: string;
   offers(offer: Offer): boolean;
+  /** Runs the same number of the load's operations on every system, before the first round. @returns cold figures. */
+  warm?(contestant: Contestant, jobs: number): Promise<Numbers>;
   measure(contestant: Contestant, round: Round): Promise<Numbers>;
 }
 
-/** The same number of single appends for every client. */
-export async function warmUpClient({ process, id }: Contestant): Promise<Numbers> {
-  const topic = `warm-up-${id}`;
-  await process.call('createTopic', { topic });
-  const { p50Ms } = await process.call('firstAppends', { topic, size: SMALL_BYTES });
-  return { 'one in flight p50, cold': p50Ms };
-}
-
 export const WORKS: readonly Work[] = [
+  // This load comes first, because its cold figure needs new servers.
   {
-    name: 'small',
-    offers: ({ produce }) => produce === true,
-    async measure({ process, offer, id }, { repeat, seconds }) {
-      const topic = `small-${id}-${repeat}`;
+    name: 'append',
+    offers: ({ sender }) => sender === true,
+    async warm({ process, id }) {
+      const topic = `warm-up-${id}`;
       await process.call('createTopic', { topic });
-      const produced = await process.call('produce', { topic, size: SMALL_BYTES, seconds });
-      const numbers: Numbers = { 'produce 100 B': produced.records / produced.seconds };
-      if (offer.consume === true) {
-        const read = await process.call('consume', { topic, records: produced.records, seconds });
-        numbers['consume 100 B'] = read.records / read.seconds;
-      }
-      await process.call('deleteTopic', { topic });
-      return numbers;
+      const { p50Ms } = await process.call('firstAppends', { topic, size: SMALL_BYTES }, WARM_UP_MS_MAX);
+      return { 'one in flight p50, cold': p50Ms };
+    },
+    async measure({ process, id }, { repeat, seconds }) {
+      const topic = `latency-${id}-${repeat}`;
+      await process.call('createTopic', { topic });
+      const { ms } = await process.call('singles', { topic, size: SMALL_BYTES, seconds, connections: 1 });
+      return { 'one in flight p50': ms.p50, 'one in flight p99': ms.p99 };
     },
   },
   {
-    name: 'large',
+    name: 'batches',
+    offers: ({ produce }) => produce === true,
+    async measure({ process, id }, { repeat, seconds }) {
+      const topic = `small-${id}-${repeat}`;
+      await process.call('createTopic', { topic });
+      const { records, seconds: took } = await process.call('produce', { topic, size: SMALL_BYTES, seconds });
+      await process.call('deleteTopic', { topic });
+      return { 'produce 100 B': records / took };
+    },
+  },
+  {
+    name: 'reading',
+    offers: ({ produce, consume }) => produce === true && consume === true,
+    async measure(contestant, { seconds }) {
+      const { process, offer, id } = contestant;
+      const topic = `reading-${id}`;
+      if (contestant.backlog === undefined) {
+        await process.call('createTopic', { topic });
+        contestant.backlog = (await process.call('produce', { topic, size: SMALL_BYTES, seconds })).records;
+      }
+      const read = await process.call('consume', { topic, records: contestant.backlog, seconds });
+      if (offer.consumesOnce === true) {
+        await process.call('deleteTopic', { topic });
+        contestant.backlog = undefined;
+      }
+      return { 'consume 100 B': read.records / read.seconds };
+    },
+  },
+  {
+    name: 'batches-1k',
     offers: ({ produce }) => produce === true,
     async measure({ process, id }, { repeat, seconds }) {
       const topic = `large-${id}-${repeat}`;
@@ -102,16 +128,6 @@ export const WORKS: readonly Work[] = [
       const { records, seconds: took } = await process.call('produce', { topic, size: LARGE_BYTES, seconds });
       await process.call('deleteTopic', { topic });
       return { 'produce 1 KiB': (records * LARGE_BYTES) / took / 1e6 };
-    },
-  },
-  {
-    name: 'one in flight',
-    offers: ({ sender }) => sender === true,
-    async measure({ process, id }, { repeat, seconds }) {
-      const topic = `latency-${id}-${repeat}`;
-      await process.call('createTopic', { topic });
-      const { ms } = await process.call('singles', { topic, size: SMALL_BYTES, seconds, connections: 1 });
-      return { 'one in flight p50': ms.p50, 'one in flight p99': ms.p99 };
     },
   },
   {
@@ -126,7 +142,7 @@ export const WORKS: readonly Work[] = [
     },
   },
   {
-    name: 'HTTP POST',
+    name: 'http',
     offers: ({ httpRequest }) => httpRequest === true,
     async measure({ process, id }, { repeat, seconds }) {
       const topic = `http-${id}-${repeat}`;
@@ -150,14 +166,14 @@ export const WORKS: readonly Work[] = [
 ];
 
 /** One append in flight on each of many partitions. The warm-up creates them, and all repeats use them. */
-export function spreadOver(partitions: number): Work {
-  const name: PartitionsName = `${partitions.toLocaleString('en')} partitions`;
+export function spreadOver(name: string, partitions: number): Work {
+  const figure: PartitionsName = `${partitions.toLocaleString('en')} partitions`;
   return {
     name,
     offers: ({ spread }) => spread === true,
     async measure({ process, id }, { repeat, seconds }) {
       const topic = `spread-${id}-${partitions}`;
-      if (repeat === 0) await process.call('createPartitions', { topic, partitions }, CREATE_PARTITIONS_MS_MAX);
+      if (repeat === 0) await process.call('createPartitions', { topic, partitions }, WARM_UP_MS_MAX);
       const { records, seconds: took } = await process.call('spread', {
         topic,
         partitions,
@@ -165,7 +181,7 @@ export function spreadOver(partitions: number): Work {
         seconds,
       });
       await delay(SETTLE_MS);
-      return { [name]: records / took };
+      return { [figure]: records / took };
     },
   };
 }

@@ -2,7 +2,6 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import type { KafkaSettings } from '../peers/kafka.ts';
-import { parseProducerPerformance } from '../peers/kafka-java.ts';
 import { type Batch, type Library, openKafkajs } from '../peers/kafkajs.ts';
 import type { PeersDir } from '../peers/peers-dir.ts';
 import { ProcessGroup } from '../process-group.ts';
@@ -39,8 +38,15 @@ export async function fillKafka(
     ...['--producer-props', `bootstrap.servers=${settings.brokers.join(',')}`, ...PRODUCER_PROPERTIES],
   ];
   const tool = new ProcessGroup(cleanup, { name: 'ProducerPerformance', program: 'java', cwd: dir, args });
-  const sent = parseProducerPerformance(await tool.output(FILL_MS_MAX)).records;
+  const sent = recordsSent(await tool.output(FILL_MS_MAX));
   if (sent !== records) throw new Error(`Kafka took ${sent} of ${records} records`);
+}
+
+/** Reads the tool's last line, which is the summary: '100000 records sent, 52083.3 records/sec, ...'. */
+export function recordsSent(output: string): number {
+  const last = [...output.matchAll(/(\d+) records sent/g)].at(-1);
+  if (last === undefined) throw new Error(`ProducerPerformance printed no result: ${output.slice(-1_000)}`);
+  return Number(last[1]);
 }
 
 export async function readWithEachBatch(

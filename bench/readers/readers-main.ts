@@ -1,9 +1,10 @@
 /**
- * The producer and all readers of one system. It reports when they are connected. For each number that it then
- * receives, it publishes that many records, one at a time, and answers with the time to the last reader of each.
+ * The producer and all readers of one system. It reports when they are connected. For each turn that it then
+ * receives, it publishes records, one at a time, and answers with the time to the last reader of each.
  */
-import { forEachBelow } from '../peers/pace.ts';
+import { forEachBelow, untilTimeIsUp } from '../peers/pace.ts';
 import { type FeedSettings, openFeed } from './feeds.ts';
+import type { TurnLength } from './sides.ts';
 
 const CONNECTING_AT_ONCE = 50;
 
@@ -36,9 +37,10 @@ async function publishOne(): Promise<number> {
   return await served;
 }
 
-process.on('message', async (records: number) => {
+process.on('message', async ({ records, seconds }: TurnLength) => {
   const times: number[] = [];
-  while (times.length < records) times.push(await publishOne());
+  const isTimeLeft = untilTimeIsUp(seconds, 1);
+  while (times.length < records || isTimeLeft()) times.push(await publishOne());
   process.send!(times);
 });
 process.send!([]);

@@ -7,6 +7,7 @@ import { freePorts } from '../../bin/crash-lab/free-ports.ts';
 import { BenchCluster } from '../bench-cluster.ts';
 import { repositoryRoot } from '../machine.ts';
 import type { PeersDir } from '../peers/peers-dir.ts';
+import { versionOf } from '../peers/servers.ts';
 import { listens, ProcessGroup, type ProcessGroupOptions } from '../process-group.ts';
 import { type ProcessSample, sampleProcess } from '../process-use.ts';
 import type { BenchContext } from '../scenario.ts';
@@ -17,26 +18,44 @@ const ANSWER_MS_MAX = 180_000;
 
 export interface Server {
   readonly label: string;
+  /** The server with its version and durability. */
+  readonly peer: string;
+  /** The library of the readers. */
+  readonly client: string;
   readonly system: FeedSettings['system'];
   readonly url: string;
   sample(): Promise<ProcessSample>;
 }
 
+/** A turn ends when it has reached both numbers. */
+export interface TurnLength {
+  readonly records: number;
+  readonly seconds: number;
+}
+
 /** Publishes records one at a time. @returns the time to the last reader of each, in ms. */
-export type Publish = (records: number) => Promise<number[]>;
+export type Publish = (length: TurnLength) => Promise<number[]>;
 
 export async function startLogdrive(context: BenchContext, readers: number): Promise<Server> {
   const flags = ['--limits-connections-max', `${readers + 100}`];
   const cluster = await BenchCluster.start(context, { nodes: 1, name: 'logdrive', flags });
   await cluster.createTopic(FEED);
-  return { label: 'logdrive', system: 'logdrive', url: cluster.servers[0]!, sample: () => cluster.nodes[0]!.sample() };
+  return {
+    label: 'logdrive',
+    peer: 'logdrive, one node',
+    client: 'its client library',
+    system: 'logdrive',
+    url: cluster.servers[0]!,
+    sample: () => cluster.nodes[0]!.sample(),
+  };
 }
 
 export async function startBroadcast(context: BenchContext): Promise<Server> {
   const [port] = (await freePorts(1)) as [number];
   // The semi-space size is that of the nodes.
   const args = ['--max-semi-space-size=8', builtFile('broadcast-main.js'), `${port}`];
-  return await startServer(context, 'ws', port, { name: 'ws', program: process.execPath, args, cwd: context.dir });
+  const names = { system: 'ws', peer: 'A bare broadcast that stores nothing', client: 'ws' } as const;
+  return await startServer(context, names, port, { name: 'ws', program: process.execPath, args, cwd: context.dir });
 }
 
 export async function startNats(context: BenchContext, tools: PeersDir, system: 'nats' | 'jetstream'): Promise<Server> {
@@ -48,19 +67,21 @@ export async function startNats(context: BenchContext, tools: PeersDir, system: 
   await writeFile(join(cwd, 'nats.conf'), `${settings.join('\n')}\n`);
   const name = system === 'nats' ? 'NATS core' : 'NATS JetStream';
   const program = tools.program('nats-server');
-  return await startServer(context, system, port, { name, program, args: ['-c', 'nats.conf'], cwd });
+  const peer = `${name} ${await versionOf(context, program)}, one server, ${system === 'nats' ? 'stores nothing' : 'not flushed'}`;
+  const client = `nats.js ${tools.packageVersion('@nats-io/jetstream')}`;
+  return await startServer(context, { system, peer, client }, port, { name, program, args: ['-c', 'nats.conf'], cwd });
 }
 
 async function startServer(
   context: BenchContext,
-  system: Server['system'],
+  names: Pick<Server, 'system' | 'peer' | 'client'>,
   port: number,
   options: ProcessGroupOptions,
 ): Promise<Server> {
   const server = new ProcessGroup(context.cleanup, options);
   server.start();
   await server.ready(() => listens(port));
-  return { label: options.name, system, url: `ws://127.0.0.1:${port}`, sample: () => sampleProcess(server.pid!) };
+  return { label: options.name, ...names, url: `ws://127.0.0.1:${port}`, sample: () => sampleProcess(server.pid!) };
 }
 
 /** Resolves when all readers are at the tail. */
@@ -85,8 +106,8 @@ export async function startReaders(
     return message[0] as number[];
   };
   await answer();
-  return (records) => {
-    child.send(records);
+  return (length) => {
+    child.send(length);
     return answer();
   };
 }

@@ -1,28 +1,34 @@
 /** One BullMQ application on logdrive and on Redis, in turns: the CPU time that it and its server spend per job. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
+import { createRequire } from 'node:module';
 import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
 import type { Load } from '../bullmq/application.ts';
+import { ratioOf } from '../peers/ratios.ts';
 import { missingRedis, startRedis } from '../peers/redis.ts';
 import { type ProcessSample, sampleProcess } from '../process-use.ts';
-import { type Figure, figureOf } from '../result.ts';
-import { type BenchContext, defineScenario, nameOfRepeat, type Scenario } from '../scenario.ts';
+import { type Figure, figureOf, type Ratio } from '../result.ts';
+import { type BenchContext, defineScenario, type Scenario } from '../scenario.ts';
+import { turns } from '../turns.ts';
 
 const APPLICATION = new URL('../bullmq/application.js', import.meta.url);
 const REGISTER = 'logdrive/bullmq/register';
 const RATIO_TARGET = 3;
+/** A run gets this many times the jobs that would fill its time at the previous rate. */
+const JOBS_MARGIN = 1.1;
 
 /** Times per job, in ms. */
-type Cost = Readonly<Record<'application' | 'server' | 'elapsed', number>>;
+export type Cost = Readonly<Record<'application' | 'server' | 'elapsed', number>>;
 
 export const bullmq: Scenario = defineScenario({
   name: 'bullmq',
   description: 'CPU time per job of BullMQ on one node, compared with BullMQ on Redis.',
   options: {
-    jobs: { default: 5_000, least: 1_000, description: 'jobs per repeat; the serial loads have fewer' },
+    jobs: { default: 5_000, least: 1_000, description: 'minimum jobs per repeat; the serial loads have fewer' },
+    seconds: { default: 0, least: 0, description: 'minimum duration of a repeat' },
     repeats: { default: 3, least: 1, description: 'repeats, after one that is not counted' },
   },
-  async run(context, { jobs, repeats }) {
+  async run(context, { jobs, seconds, repeats }) {
     for (const missing of missingRedis()) throw new Error(`this scenario needs ${missing}`);
     const cluster = await BenchCluster.start(context, { nodes: 1 });
     const redis = await startRedis(context, context.dir, 'everysec');
@@ -37,36 +43,68 @@ export const bullmq: Scenario = defineScenario({
       { name: 'one job at a time', ...serial, jobs: Math.ceil(jobs / 20), awaitsJobs: true },
     ];
     const figures: Figure[] = [];
+    const ratios: Ratio[] = [];
+    const { version } = createRequire(import.meta.url)('bullmq/package.json') as { readonly version: string };
     for (const load of loads) {
       const costs = { logdrive: [] as Cost[], Redis: [] as Cost[] };
-      for (let repeat = 0; repeat <= repeats; repeat += 1) {
-        const [own, other] = [await onLogdrive(load), await onRedis(load)];
-        context.log(`${load.name}, ${nameOfRepeat(repeat)}: ${textOf(own)}; on Redis ${textOf(other)}`);
-        if (repeat === 0) continue;
-        costs.logdrive.push(own);
-        costs.Redis.push(other);
+      const windows = { logdrive: windowsOf(onLogdrive, load, seconds), Redis: windowsOf(onRedis, load, seconds) };
+      for (const { side, isCounted } of turns(['logdrive', 'Redis'] as const, repeats)) {
+        const cost = await windows[side]();
+        context.log(`${load.name}, on ${side}${isCounted ? '' : ', warm-up'}: ${textOf(cost)}`);
+        if (isCounted) costs[side].push(cost);
       }
       for (const [system, each] of Object.entries(costs)) {
-        const [name, rates] = [`${load.name}, on ${system}`, each.map(({ elapsed }) => 1_000 / elapsed)];
+        const [name, rates] = [`${load.name}, on ${system}`, each.map(rateOf)];
         figures.push(figureOf({ name: `${name}: CPU time per job`, unit: 'ms', better: 'lower' }, each.map(cpuOf)));
         figures.push(figureOf({ name: `${name}: rate`, unit: 'jobs/s', better: 'higher' }, rates));
       }
-      const ratios = costs.logdrive.map((own, at) => cpuOf(own) / cpuOf(costs.Redis[at]!));
-      figures.push(
-        figureOf({ name: `${load.name}: CPU ratio`, unit: 'x', better: 'lower', target: RATIO_TARGET }, ratios),
+      const pairsOf = (read: (cost: Cost) => number) => ({
+        peer: redis.label,
+        client: `BullMQ ${version}`,
+        logdrive: costs.logdrive.map(read),
+        theirs: costs.Redis.map(read),
+      });
+      const cpu = {
+        name: `${load.name}: CPU time per job`,
+        unit: 'ms',
+        better: 'lower',
+        target: RATIO_TARGET,
+      } as const;
+      ratios.push(
+        ratioOf({ spec: { name: `${load.name}: rate`, unit: 'jobs/s', better: 'higher' }, ...pairsOf(rateOf) }),
+        ratioOf({ spec: cpu, ...pairsOf(cpuOf) }),
       );
     }
     return {
       durability: durabilityOf(1, context.machine.fileSystem),
       figures,
+      ratios,
       notes: [
-        `The peer is ${redis.label}.`,
         'One process has the Queue, the Worker and the QueueEvents. Jobs have removeOnComplete.',
         'CPU times are the sum of that process and the server.',
       ],
     };
   },
 });
+
+/**
+ * The application takes a number of jobs, which is derived from its previous rate. If it finishes early, it runs again.
+ * @returns a function that measures the load for at least `seconds`.
+ */
+export function windowsOf(run: (load: Load) => Promise<Cost>, load: Load, seconds: number): () => Promise<Cost> {
+  let msPerJob = Number.POSITIVE_INFINITY;
+  return async () => {
+    const sum = { jobs: 0, application: 0, server: 0, elapsed: 0 };
+    do {
+      const jobs = Math.max(load.jobs, Math.ceil((JOBS_MARGIN * (seconds * 1_000 - sum.elapsed)) / msPerJob));
+      const cost = await run({ ...load, jobs });
+      sum.jobs += jobs;
+      for (const part of ['application', 'server', 'elapsed'] as const) sum[part] += jobs * cost[part];
+      msPerJob = sum.elapsed / sum.jobs;
+    } while (sum.elapsed < seconds * 1_000);
+    return { application: sum.application / sum.jobs, server: sum.server / sum.jobs, elapsed: msPerJob };
+  };
+}
 
 /** @param server The node to use instead of Redis. @returns a function that measures a load. */
 function startApplication(
@@ -94,10 +132,14 @@ function startApplication(
   };
 }
 
+function rateOf({ elapsed }: Cost): number {
+  return 1_000 / elapsed;
+}
+
 function cpuOf({ application, server }: Cost): number {
   return application + server;
 }
 
-function textOf({ application, server }: Cost): string {
-  return `application ${application.toFixed(3)} ms, server ${server.toFixed(3)} ms`;
+function textOf({ application, server, elapsed }: Cost): string {
+  return `application ${application.toFixed(3)} ms, server ${server.toFixed(3)} ms, elapsed ${elapsed.toFixed(3)} ms`;
 }

@@ -39,6 +39,7 @@ const OPTIONS = {
   iops: { default: 3_000, least: 1, description: 'limit of flushes per second of each volume' },
   seconds: { default: 1.5, least: 0.2, description: 'duration of each load in seconds' },
   repeats: { default: 3, least: 1, description: 'repeats, after one that is not counted' },
+  compare: { default: 1, least: 0, description: '0 skips the other systems' },
 } as const;
 
 type Options = OptionValues<typeof OPTIONS>;
@@ -71,7 +72,7 @@ export const delays: Scenario = defineScenario({
       `The floor is ${floorMsOf(options)} ms. All clients share one process; the bulk load has its own thread.`,
     ];
     const opponents: Opponent[] = [];
-    for (const peer of QUEUE_PEERS) {
+    for (const peer of options.compare === 0 ? [] : QUEUE_PEERS) {
       const missing = await peer.missing(tools);
       if (missing.length > 0) notes.push(`${peer.name} is skipped; missing: ${missing.join('; ')}.`);
       else opponents.push(await startOpponent(context, tools, peer, options, env));

@@ -5,10 +5,11 @@
  */
 import { mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { durabilityOf } from '../bench-cluster.ts';
 import { Cleanup, removeDir } from '../cleanup.ts';
 import { chosenPeers, PEER_TEXTS } from '../peers/index.ts';
 import { startLogdrive } from '../peers/logdrive.ts';
-import { Pairing, type PairingOptions } from '../peers/pairing.ts';
+import { LOADS, Pairing, type PairingOptions } from '../peers/pairing.ts';
 import type { Peer } from '../peers/peer.ts';
 import { PeersDir } from '../peers/peers-dir.ts';
 import type { Figure, ProcessUse, Ratio } from '../result.ts';
@@ -18,7 +19,7 @@ import { WARM_UP_OPERATIONS } from '../warm-up.ts';
 const NOTES = [
   'The name of each figure contains system, version, replicas and durability; logdrive flushes on a majority.',
   'Each client library runs in its own process, on the same processors as the servers.',
-  'The resources of processes are totals over all counted repeats, including the time in which they were idle.',
+  'The resources of processes are totals over all loads, including warm-ups and the time in which they were idle.',
 ];
 
 export const peers: Scenario = defineScenario({
@@ -26,19 +27,35 @@ export const peers: Scenario = defineScenario({
   description: 'BullMQ, pg-boss, Kafka, NATS, etcd, Redis and RabbitMQ: the same work in the same run, as ratios.',
   options: {
     seconds: { default: 1.5, least: 0.1, description: 'duration of each measurement in seconds' },
-    repeats: { default: 3, least: 1, description: 'pairs of measurements, after one that is not counted' },
+    repeats: { default: 3, least: 1, description: 'pairs of measurements' },
+    'warm-ups': { default: 1, least: 1, description: 'pairs before those, which are not counted' },
+    nodes: { default: 3, least: 1, description: 'nodes of logdrive' },
     connections: { default: 200, least: 1, description: 'number of connections with one record in flight each' },
     kills: { default: 2, least: 0, description: 'number of killed leaders on each side' },
-    warm: { default: WARM_UP_OPERATIONS, least: 1, description: 'jobs in the warm-up of a job queue' },
+    warm: { default: WARM_UP_OPERATIONS, least: 1, description: 'jobs in the warm-up of each job load' },
     partitions: {
       default: 0,
       least: 0,
       description: 'measure only one append in flight on each of 100 partitions, then on each of this many',
     },
   },
-  texts: PEER_TEXTS,
+  texts: {
+    ...PEER_TEXTS,
+    loads: {
+      default: 'all',
+      description: `names, separated by commas: ${LOADS.join(',')}`,
+      check: (text) => void chosenLoads(text),
+    },
+    client: { default: '', description: "measures only the other system's clients whose label contains this text" },
+  },
   async run(context, options, texts) {
     const tools = new PeersDir(resolve(texts['peers-dir']!));
+    const choice = {
+      ...options,
+      warmUps: options['warm-ups'],
+      loads: chosenLoads(texts.loads!),
+      client: texts.client!,
+    };
     const figures: Figure[] = [];
     const ratios: Ratio[] = [];
     const processes: ProcessUse[] = [];
@@ -54,7 +71,7 @@ export const peers: Scenario = defineScenario({
         continue;
       }
       try {
-        const pairing = await compareWith(context, tools, peer, options);
+        const pairing = await compareWith(context, tools, peer, choice);
         figures.push(...pairing.figures());
         ratios.push(...pairing.ratios());
         processes.push(...pairing.processes.map((use) => ({ ...use, name: `${peer.name}: ${use.name}` })));
@@ -66,7 +83,7 @@ export const peers: Scenario = defineScenario({
       }
     }
     return {
-      durability: 'as each figure says; logdrive: fsync on a majority of 3 nodes',
+      durability: `as each figure says; logdrive: ${durabilityOf(options.nodes, context.machine.fileSystem)}`,
       figures,
       ratios,
       processes,
@@ -75,12 +92,22 @@ export const peers: Scenario = defineScenario({
   },
 });
 
+/** @throws RangeError for an unknown name. */
+function chosenLoads(text: string): readonly string[] {
+  if (text === 'all') return LOADS;
+  const names = text.split(',').map((name) => name.trim());
+  const unknown = names.find((name) => !LOADS.includes(name));
+  if (unknown !== undefined)
+    throw new RangeError(`--loads: unknown load "${unknown}"; known loads: ${LOADS.join(', ')}`);
+  return names;
+}
+
 /** Everything that was started is stopped afterwards, so that the next pair has the machine for itself. */
 async function compareWith(
   context: BenchContext,
   tools: PeersDir,
   peer: Peer,
-  options: PairingOptions,
+  options: PairingOptions & { readonly nodes: number; readonly client: string },
 ): Promise<Pairing> {
   const cleanup = new Cleanup();
   context.cleanup.defer(peer.name, () => cleanup.run());
@@ -90,9 +117,15 @@ async function compareWith(
   for (const each of [dir, ourDir, theirDir]) await mkdir(each);
   try {
     const own = { ...context, cleanup };
-    const ours = await startLogdrive(own, ourDir);
+    const ours = await startLogdrive(own, ourDir, options.nodes);
     const theirs = await peer.start(own, tools, theirDir);
-    const pairing = await Pairing.open(own, tools, ours, theirs);
+    const clients = theirs.clients.filter(({ label }) => label.includes(options.client));
+    if (clients.length === 0) {
+      throw new RangeError(
+        `--client: "${options.client}" is in none of ${theirs.clients.map(({ label }) => label).join('; ')}`,
+      );
+    }
+    const pairing = await Pairing.open(own, tools, ours, { ...theirs, clients });
     await pairing.run(options);
     return pairing;
   } finally {

@@ -16,6 +16,7 @@ import { fill, readInLoop, readWithRun } from '../pipelines/logdrive.ts';
 import { type Backlog, Meter } from '../pipelines/meter.ts';
 import { type Figure, figureOf } from '../result.ts';
 import { defineScenario, nameOfRepeat, type Scenario } from '../scenario.ts';
+import { turns } from '../turns.ts';
 
 const NODES = 3;
 const SIZE = 100;
@@ -48,18 +49,17 @@ export const pipelines: Scenario = defineScenario({
     records: { default: 100_000, least: 2, description: 'records in the backlog' },
     seconds: { default: 3, least: 0.1, description: 'seconds of one measurement' },
     repeats: { default: 5, least: 1, description: 'repeats, after one that is not counted' },
+    compare: { default: 1, least: 0, description: '0 skips Kafka' },
   },
   texts: { 'peers-dir': PEER_TEXTS['peers-dir'] },
-  async run(context, { records, seconds, repeats }, texts) {
+  async run(context, { records, seconds, repeats, compare }, texts) {
     async function measure({ name, backlog, sides }: Load): Promise<Rates> {
       const rates: Rates = [[], []];
-      for (let repeat = 0; repeat <= repeats; repeat++) {
-        for (const at of repeat % 2 === 0 ? ([0, 1] as const) : ([1, 0] as const)) {
-          const meter = new Meter(backlog, seconds);
-          await sides[at].read(meter);
-          context.log(`${nameOfRepeat(repeat)}, ${name}, ${sides[at].name}: ${Math.round(meter.perSecond)} records/s`);
-          if (repeat > 0) rates[at].push(meter.perSecond);
-        }
+      for (const { side: at, repeat, isCounted } of turns([0, 1] as const, repeats)) {
+        const meter = new Meter(backlog, seconds);
+        await sides[at].read(meter);
+        context.log(`${nameOfRepeat(repeat)}, ${name}, ${sides[at].name}: ${Math.round(meter.perSecond)} records/s`);
+        if (isCounted) rates[at].push(meter.perSecond);
       }
       return rates;
     }
@@ -93,6 +93,7 @@ export const pipelines: Scenario = defineScenario({
     for (const load of loads) figures.push(...figuresOf(load, await measure(load)));
 
     const durability = durabilityOf(NODES, context.machine.fileSystem);
+    if (compare === 0) return { durability, figures };
     const tools = new PeersDir(resolve(texts['peers-dir']!));
     const notes = (await kafka.missing(tools)).map((each) => `Kafka is skipped; missing: ${each}.`);
     if (notes.length > 0) return { durability, figures, notes };

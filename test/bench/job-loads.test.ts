@@ -84,10 +84,10 @@ describe('looping callers', () => {
     expect(records).toBeGreaterThan(90);
   });
 
-  test('keep to the smaller backlog of a slow system', async () => {
-    const queue = Object.assign(new FakeQueue(), { backlogMax: 1 });
-    await finish(looping(queue, { callers: 10, backlog: 20, until: { jobs: 5 } }));
-    expect([queue.waitingMax, queue.ran]).toEqual([1, 5]);
+  test('spread over their clients', async () => {
+    const queue = new FakeQueue();
+    await finish(looping(queue, { callers: 4, clients: 3, backlog: 20, until: { jobs: 8 } }));
+    expect([...queue.clients]).toEqual([0, 1, 2]);
   });
 });
 
@@ -105,6 +105,7 @@ test.each<[string, (job: JobValue) => JobValue[]]>([
 
 test('one call at a time measures the calls alone', async () => {
   expect(await finish(oneAtATime(new FakeQueue(), { jobs: 5 }))).toMatchObject({ count: 5, min: ADD_MS, max: ADD_MS });
+  expect(await finish(oneAtATime(new FakeQueue(), { seconds: 0.1 }))).toMatchObject({ count: 100 / ADD_MS });
 });
 
 test('arrivals use every client, and count from the planned time, so that a queue that falls behind shows', async () => {

@@ -5,24 +5,52 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Machine, repositoryRoot } from '../../bench/machine.ts';
 import { loadMeasured, measurePlan } from '../../bench/manual/measure.ts';
-import { type Measured, missingFigures, renderPage } from '../../bench/manual/page.ts';
-import { type OwnStep, PLAN } from '../../bench/manual/plan.ts';
+import { type Measured, missingFigures, renderPage, renderReadme } from '../../bench/manual/page.ts';
+import { PLAN, type Step } from '../../bench/manual/plan.ts';
 import { ratioOf } from '../../bench/peers/ratios.ts';
-import { figureOf } from '../../bench/result.ts';
 import { optionValues } from '../../bench/scenario.ts';
 import { type Outcome, runScenarioProcess } from '../../bench/scenario-process.ts';
+import { windowsOf } from '../../bench/scenarios/bullmq.ts';
 import { SCENARIOS } from '../../bench/scenarios/index.ts';
+import { turns } from '../../bench/turns.ts';
 import { delay, resultOf, speed } from './results.ts';
 
 const PAGE = readFileSync(join(repositoryRoot(), 'docs/performance.md'), 'utf8');
+const README = readFileSync(join(repositoryRoot(), 'README.md'), 'utf8');
 const MACHINE = resultOf([]).machine;
 
-const stepOf = (command: string, ...rows: OwnStep['rows']): OwnStep => ({ command, seconds: 10, section: 'log', rows });
+const stepOf = (command: string, ...rows: Step['rows']): Step => ({
+  command,
+  seconds: 10,
+  section: 'log',
+  rows,
+  comparisons: [],
+});
 
 const PRODUCE: Measured = {
   step: stepOf('produce --repeats 3', ['Both', 'acknowledged', 'p50'], ['Absent', 'p99'], ['Time', 'p50']),
   result: resultOf([speed([1_234_567, 987_654, 1_050_000]), delay([0.5678])]),
 };
+
+/** A rate that logdrive wins, and a time that it loses. The README shows the time. */
+function comparison(seconds: number, logdrive: readonly number[]): Measured {
+  const sides = { peer: 'Other 1.2', client: 'other.js 3.4', logdrive, theirs: logdrive.map(() => 2) };
+  const ratios = [
+    ratioOf({ ...sides, spec: { name: 'rate', unit: 'jobs/s', better: 'higher' } }),
+    ratioOf({ ...sides, spec: { name: 'time', unit: 'ms', better: 'lower' } }),
+  ];
+  const comparisons = ratios.map(({ work }) => ({
+    label: `A ${work}`,
+    work,
+    nodes: 3,
+    other: 'Other',
+    isInReadme: work === 'time',
+  }));
+  return {
+    step: { ...stepOf('peers --only other'), comparisons },
+    result: resultOf([], { ratios, options: { seconds } }),
+  };
+}
 
 function block(page: string, name: string): string[] {
   return page.split(`<!--bench:${name}-->`)[1]!.split(`<!--/bench:${name}-->`)[0]!.trim().split('\n');
@@ -39,7 +67,7 @@ describe('the page', () => {
       '|| Time | 0.57 ms |',
     ]);
     expect(missingFigures(PRODUCE)).toEqual(['p99']);
-    expect(block(page, 'ratios')).toEqual(['Not measured.']);
+    expect(block(page, 'logs')).toEqual(['Not measured.']);
   });
 
   test('keeps its prose, and does not change when it is written again', () => {
@@ -49,52 +77,31 @@ describe('the page', () => {
     expect(renderPage(page, [PRODUCE])).toBe(page);
   });
 
-  test('inverts ratios of times, and marks where the peer wins', () => {
-    const sides = { peer: 'Other 1.2', client: 'other.js 3.4', logdrive: [4, 8, 6], theirs: [2, 2, 2] };
-    const ms = { unit: 'ms', better: 'lower' } as const;
-    const ratios = [
-      ratioOf({ ...sides, spec: { name: 'produce 100 B', unit: 'records/s', better: 'higher' } }),
-      ratioOf({ ...sides, spec: { name: 'one in flight p50', ...ms } }),
-    ];
-    const figures = [
-      figureOf({ name: 'failover gap: logdrive, flushed; its client, beside Other 1.2', ...ms }, [80]),
-      figureOf({ name: 'failover gap: Other 1.2; other.js 3.4', ...ms }, [3_000]),
-    ];
-    const step = { command: 'peers --only other', seconds: 10, peer: 'Other' };
-    const page = renderPage(PAGE, [{ step, result: resultOf(figures, { ratios }) }]);
-    expect(block(page, 'ratios').slice(2)).toEqual([
-      '| Other: other.js 3.4 | 3 (2–4) ||| **0.33 (0.25–0.5)** ||||||||',
+  test('shows both sides, inverts ratios of times, and marks where the peer wins', () => {
+    const page = renderPage(PAGE, [comparison(5, [4, 8, 6, 6, 6])]);
+    expect(block(page, 'log').slice(2)).toEqual([
+      '| A rate | 3 | 6 jobs/s | Other | 2 jobs/s | 3 (2–4) |',
+      '| A time | 3 | 6 ms | Other | 2 ms | **0.33 (0.25–0.5)** |',
     ]);
-    expect(block(page, 'peers').slice(2)).toEqual(['| `peers --only other` | Other 1.2 | 3,000 ms; 80 ms |']);
+    expect(block(page, 'peers').slice(2)).toEqual(['| `peers --only other` | Other 1.2 | other.js 3.4 |']);
   });
 
-  test("shows both sides of a job queue's loads below their durability, with all ratios in one direction", () => {
-    const sides = { peer: 'Store 7, not flushed', client: 'Jobs 5', logdrive: [4], theirs: [2] };
-    const measured = [
-      { command: 'peers --only jobs', spec: { name: 'bulk', unit: 'jobs/s', better: 'higher' } as const },
-      { command: 'job-list', spec: { name: 'listing', unit: 'ms', better: 'lower' } as const },
-    ].map(({ command, spec }) => ({
-      step: { ...stepOf(command), section: 'queues' as const },
-      result: resultOf([], { ratios: [ratioOf({ ...sides, spec })] }),
-    }));
-    expect(block(renderPage(PAGE, measured), 'queues')).toEqual([
-      '**Jobs 5** on Store 7, not flushed.',
-      'logdrive: fsync on a majority of 3 nodes. Measured with `peers --only jobs`, `job-list`.',
+  test('shares the chosen rows and the origin with the README', () => {
+    const measured = [PRODUCE, comparison(5, [4, 8, 6, 6, 6])];
+    const page = renderPage(PAGE, measured);
+    expect(block(renderReadme(README, measured), 'speed').slice(2)).toEqual([
+      block(page, 'log')[3],
       '',
-      "| Load | logdrive | Jobs 5 | logdrive's advantage |",
-      '|---|---|---|---|',
-      '| bulk | 4 jobs/s | 2 jobs/s | 2 |',
-      '| listing | 4 ms | 2 ms | **0.5** |',
+      block(page, 'machine')[0],
     ]);
   });
 
-  test('joins the steps that measure one system and client in one row', () => {
-    const measured = ['produce 100 B', '1,000 partitions'].map((name, at) => {
-      const spec = { name, unit: 'records/s', better: 'higher' } as const;
-      const ratios = [ratioOf({ spec, peer: 'Other 1.2', client: 'other.js', logdrive: [4 + at], theirs: [2] })];
-      return { step: { command: `peers ${at}`, seconds: 10, peer: 'Other' }, result: resultOf([], { ratios }) };
-    });
-    expect(block(renderPage(PAGE, measured), 'ratios').slice(2)).toEqual(['| Other: other.js | 2 |||||||||| 2.5 |']);
+  test.each([
+    ['short windows', comparison(3, [4, 4, 4, 4, 4])],
+    ['four pairs', comparison(5, [4, 4, 4, 4])],
+  ])('has no ratio from %s', (_, measured) => {
+    expect(block(renderPage(PAGE, [measured]), 'log')).toEqual(['Not measured.']);
+    expect(missingFigures(measured)).toEqual(['rate', 'time']);
   });
 
   test.each([{ commit: '1234567' }, { cpu: 'Other CPU' }, { node: 'v24.0.0' }])('refuses to mix in %j', (change) => {
@@ -114,11 +121,34 @@ test.each(PLAN.map(({ command }) => command))('the plan names a scenario and val
   const given: Record<string, string> = Object.fromEntries(options.map((option) => option.split(' ')));
   expect(Object.keys({ ...scenario.options, ...scenario.texts })).toEqual(expect.arrayContaining(Object.keys(given)));
   optionValues(scenario.options, given);
-  if (given.only !== undefined) scenario.texts!.only!.check!(given.only);
+  for (const [option, text] of Object.entries(given)) scenario.texts?.[option]?.check?.(text);
+});
+
+test('sides alternate at going first, and warm-ups are not counted', () => {
+  const order = [...turns(['a', 'b'], 3, 2)].map(({ side, isCounted }) => (isCounted ? side.toUpperCase() : side));
+  expect(order.join('')).toBe('abbaABBAAB');
+});
+
+test('a window of counted jobs lasts its time, also if the application becomes faster', async () => {
+  let [elapsed, spentMs] = [0, 0];
+  const load = { name: 'load', jobs: 10, producers: 1, batch: 1, concurrency: 1 };
+  const measure = windowsOf(
+    async ({ jobs }) => {
+      spentMs += jobs * elapsed;
+      return { application: 2, server: 3, elapsed };
+    },
+    load,
+    5,
+  );
+  for (elapsed of [8, 8, 2]) {
+    spentMs = 0;
+    expect(await measure()).toEqual({ application: 2, server: 3, elapsed });
+    expect(Math.floor(spentMs / 1_000)).toBe(5);
+  }
 });
 
 describe('a run of the plan', () => {
-  const plan = ['a', 'b', 'c'].map((command) => stepOf(command));
+  const plan = ['a', 'b', 'c'].map((command) => stepOf(command, ['Time', 'p50']));
   let out = '';
   beforeEach(async () => {
     out = await mkdtemp(join(tmpdir(), 'logdrive-test-'));
@@ -130,7 +160,7 @@ describe('a run of the plan', () => {
     outcomes: Record<string, Outcome>,
     machine: Machine = MACHINE,
     budgetMs = 100_000,
-    again?: OwnStep[],
+    again?: Step[],
   ) {
     const ran: string[] = [];
     await measurePlan(plan, {
@@ -162,6 +192,12 @@ describe('a run of the plan', () => {
     await expect(run({}, { ...MACHINE, commit: '1234567' }, 100_000, [plan[1]!])).rejects.toThrow('has results of');
     expect(await run({}, MACHINE, 100_000, [plan[1]!])).toEqual(['b 30000']);
     expect((await loadMeasured(plan, out)).map(({ step }) => step.command)).toEqual(['b', 'c']);
+  });
+
+  test('measures a step again if its result lacks a figure', async () => {
+    await run({});
+    writeFileSync(join(out, 'b/result.json'), JSON.stringify(resultOf([speed([1])])));
+    expect(await run({})).toEqual(['b 30000']);
   });
 
   test('keeps to its time', async () => {

@@ -8,13 +8,13 @@ import { Cleanup } from '../../bench/cleanup.ts';
 import { describeMachine } from '../../bench/machine.ts';
 import { chosenPeers, PEERS } from '../../bench/peers/index.ts';
 import { install } from '../../bench/peers/install.ts';
-import { parseConsumerPerformance, parseProducerPerformance } from '../../bench/peers/kafka-java.ts';
 import { forEachBelow, inLanes, untilTimeIsUp } from '../../bench/peers/pace.ts';
 import type { Peer } from '../../bench/peers/peer.ts';
 import { onPath, PeersDir } from '../../bench/peers/peers-dir.ts';
 import { ratioOf } from '../../bench/peers/ratios.ts';
 import { startServers } from '../../bench/peers/servers.ts';
 import { longestGap } from '../../bench/peers/works.ts';
+import { recordsSent } from '../../bench/pipelines/kafka.ts';
 import { ratioTable, renderResult, table } from '../../bench/print.ts';
 import { ProcessGroup } from '../../bench/process-group.ts';
 import { sampleProcess } from '../../bench/process-use.ts';
@@ -46,8 +46,12 @@ describe('a system that is not installed', () => {
   test('is skipped with a message that explains how to install it', async () => {
     const lines: string[] = [];
     const context = await contextOf(new Cleanup(), lines);
-    const numbers = { seconds: 1, repeats: 1, connections: 1, kills: 0, partitions: 0 };
-    const measured = await peers.run(context, numbers, { 'peers-dir': join(dir, 'none'), only: 'nats,etcd' });
+    const numbers = { seconds: 1, repeats: 1, connections: 1, kills: 0, partitions: 0, nodes: 3 };
+    const measured = await peers.run(context, numbers, {
+      'peers-dir': join(dir, 'none'),
+      only: 'nats,etcd',
+      loads: 'all',
+    });
     expect(lines).toEqual([
       expect.stringMatching(/^nats is skipped.*none\/bin\/nats-server.*@nats-io\/jetstream.*peers-install/),
       expect.stringMatching(/^etcd is skipped.*none\/bin\/etcd \(npm run bench -- peers-install\)/),
@@ -71,7 +75,7 @@ describe('a system that is not installed', () => {
 });
 
 describe('a system that fails', () => {
-  const numbers = { seconds: 1, repeats: 1, connections: 1, kills: 0, partitions: 0 };
+  const numbers = { seconds: 1, repeats: 1, connections: 1, kills: 0, partitions: 0, nodes: 3 };
   /** Installed, as far as one can see; but nothing that is a server. */
   async function brokenTools(): Promise<string> {
     const tools = new PeersDir(join(dir, 'peers'));
@@ -84,7 +88,11 @@ describe('a system that fails', () => {
     const cleanup = new Cleanup();
     const lines: string[] = [];
     const tools = await brokenTools();
-    const measured = await peers.run(await contextOf(cleanup, lines), numbers, { 'peers-dir': tools, only: 'etcd' });
+    const measured = await peers.run(await contextOf(cleanup, lines), numbers, {
+      'peers-dir': tools,
+      only: 'etcd',
+      loads: 'all',
+    });
     expect(measured.notes).toContainEqual(expect.stringMatching(/^etcd FAILED: .*this is no etcd.*code 7/s));
     const nodes = /nodes run with pids (.*)/.exec(lines.join('\n'))![1]!.split(', ').map(Number);
     expect(await Promise.all(nodes.map(isAlive))).toEqual([false, false, false]);
@@ -97,7 +105,11 @@ describe('a system that fails', () => {
     const context = await contextOf(cleanup);
     // The cleanup starts while the first nodes are starting.
     const log = (): void => void cleanup.run();
-    const running = peers.run({ ...context, log }, numbers, { 'peers-dir': await brokenTools(), only: 'etcd' });
+    const running = peers.run({ ...context, log }, numbers, {
+      'peers-dir': await brokenTools(),
+      only: 'etcd',
+      loads: 'all',
+    });
     await expect(running).rejects.toThrow(/n\d could not be started|cannot start|ended/);
     expect(await readdir(dir)).toEqual(['peers']);
   });
@@ -259,15 +271,8 @@ describe("what Kafka's own tools print", () => {
       '150000 records sent, 29994.0 records/sec (2.86 MB/sec), 812.1 ms avg latency, 1390.0 ms max latency.',
       '400000 records sent, 200000.0 records/sec (19.07 MB/sec), 600.12 ms avg latency, 1400.00 ms max latency, 9 ms 50th.',
     ].join('\n');
-    expect(parseProducerPerformance(output)).toEqual({ records: 400_000, seconds: 2 });
-    expect(() => parseProducerPerformance('Exception in thread "main"')).toThrow(/no result: Exception in thread/);
-  });
-
-  test('excludes the time for joining the consumer group', () => {
-    const line =
-      '2026-01-01 10:00:00:000, 2026-01-01 10:00:05:000, 38.1, 7.6, 400000, 80000.0, 3000, 2000, 19.0, 200000.0';
-    expect(parseConsumerPerformance(`WARN something, else\n${line}\n`)).toEqual({ records: 400_000, seconds: 2 });
-    expect(() => parseConsumerPerformance('WARNING: Exiting before consuming')).toThrow(/no result: WARNING/);
+    expect(recordsSent(output)).toBe(400_000);
+    expect(() => recordsSent('Exception in thread "main"')).toThrow(/no result: Exception in thread/);
   });
 });
 

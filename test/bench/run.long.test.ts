@@ -43,6 +43,7 @@ describe('the runner', () => {
     [['raft-core', '--speed', '9'], /--speed/],
     [['compare', 'one'], /compare requires two paths/],
     [['peers', '--only', 'etcd,zookeeper'], /--only: unknown system "zookeeper"; known systems: nats, /],
+    [['peers', '--loads', 'append,nothing'], /--loads: unknown load "nothing"; known loads: append, /],
     [['peers-install', '--only', 'zookeeper'], /--only: unknown system "zookeeper"/],
   ])('rejects %j and prints the usage', async (args, reason) => {
     const { code, stderr } = await bench(args);
@@ -118,7 +119,7 @@ test('a small run of `readers` skips NATS if it is missing, and leaves no files'
   const { code, stdout, stderr } = await bench(['readers', '--json', ...sizes, ...inDir(dir)]);
   expect({ code, stderr }).toMatchObject({ code: 0 });
   const result = checkResult(JSON.parse(stdout), 'stdout');
-  const missing = missingFigures({ step: PLAN.find(({ command }) => command === 'readers')!, result });
+  const missing = missingFigures({ step: PLAN.find(({ section }) => section === 'readers')!, result });
   expect(missing.filter((name) => /^(logdrive|ws):/.test(name))).toEqual([]);
   expect(result.notes).toContainEqual(expect.stringMatching(/^NATS is skipped/));
   expect(await readdir(dir)).toEqual(['results']);
@@ -129,7 +130,7 @@ test('a small run of `pipelines` skips Kafka if it is missing, and leaves no fil
   const { code, stdout, stderr } = await bench(['pipelines', '--json', ...sizes, ...inDir(dir)]);
   expect({ code, stderr }).toMatchObject({ code: 0 });
   const result = checkResult(JSON.parse(stdout), 'stdout');
-  expect(missingFigures({ step: PLAN.find(({ command }) => command === 'pipelines')!, result })).toEqual([]);
+  expect(missingFigures({ step: PLAN.find(({ section }) => section === 'pipelines')!, result })).toEqual([]);
   expect(result.notes).toContainEqual(expect.stringMatching(/^Kafka is skipped/));
   expect(await readdir(dir)).toEqual(['results']);
 });
