@@ -60,7 +60,8 @@ async function start(context: BenchContext, tools: PeersDir, dir: string): Promi
   const ports = await freePorts(2 * NODES);
   const [brokerPorts, controllerPorts] = [ports.slice(0, NODES), ports.slice(NODES)];
   const classPath = join(tools.jarsDir, '*');
-  const clusterId = randomBytes(16).toString('base64url');
+  // The storage tool would read an id that begins with a dash as an option.
+  const clusterId = randomBytes(16).toString('base64url').replace(/^-/, 'A');
   const java = (name: string, args: readonly string[]): ProcessGroup =>
     new ProcessGroup(context.cleanup, {
       name,
