@@ -6,17 +6,16 @@
  *   2. It gets its records, which are read back, and its queues, positions and delayed records. It is demoted for the
  *      last, so that none is delivered early. If that is impossible, they follow in step 4.
  *   3. Once all topics are complete, each is promoted after its related ones. That opens it, and starts a timeline.
- *      The stored schedules of another cluster get their receipts first. The topic that holds them opens before that.
  *   4. The schedules of clients and the remaining delayed records are imported.
  *
  * After a crash, every topic is missing, closed, or lacks only step 4. While one is closed, a repeated restore fences
  * the earlier run, continues the records at their tails, and imports the state again, which nobody has changed.
- * Apart from receipts, it never writes to a topic that the earlier run has opened.
+ * It never writes to a topic that the earlier run has opened.
  *
  * Below feature level 10, the topics are ordinary ones from the start, and their jobs get new ids.
  */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
-import { LogError, SCHEDULES_TOPIC, stepsTopicOf } from '../../src/protocol/index.ts';
+import { SCHEDULES_TOPIC, stepsTopicOf } from '../../src/protocol/index.ts';
 import { isUnknownField } from '../../src/protocol/refusals.ts';
 import { isClosedForRestore } from '../../src/protocol/restores.ts';
 import { countOf } from '../cli/render.ts';
@@ -28,15 +27,11 @@ import {
   DELAYED,
   type Imported,
   type ImportOptions,
-  type ItemId,
   importState,
   isImportable,
   pausedItem,
   renamedItem,
-  STATE_TOPIC,
-  STORED_SCHEDULES,
   type StateItem,
-  writeReceipts,
 } from '../state/index.ts';
 import type { Files } from './files.ts';
 import { type BackupSource, withBackup } from './reader.ts';
@@ -184,34 +179,12 @@ async function importAndOpen(
     const early = { ...optionsFor(some), stage: 'activate', mirrorEpoch } as const;
     reportDelayed(report, await importState(early, itemsOf(restoring, isEarly)));
   }
-  const open = (some: readonly Target[]): Promise<void> => concurrently(some, ({ info }) => promote(restoring, info));
-  await open(copies.filter(({ name }) => name === STATE_TOPIC));
-  await receiveSchedules(restoring, prepared);
-  for (const some of relatedFirst(copies)) await open(some.filter(({ name }) => name !== STATE_TOPIC));
+  for (const some of relatedFirst(copies)) await concurrently(some, ({ info }) => promote(restoring, info));
   onOpen();
   const late = itemsOf(restoring, (item) => !isEarly(item));
   const activated = await importState({ ...optionsFor(claimed), stage: 'activate' }, late);
   reportDelayed(report, activated);
   return new Map([...activated, ...prepared]);
-}
-
-/** Without receipts, a failback would keep the schedules that are deleted here, and its promotion would start them. */
-async function receiveSchedules(restoring: Restoring, prepared: ReadonlyMap<string, Imported>): Promise<void> {
-  const { client, file, report } = restoring;
-  const { clusterId } = file.backup.plan;
-  const hasSchedules = [...prepared.values()].some(({ schedules }) => schedules > 0);
-  if (!hasSchedules || clusterId === (await client.admin.cluster()).clusterId) return;
-  const ids: ItemId[] = [];
-  for await (const { feature, topic, key } of itemsOf(restoring, (item) => item.feature === STORED_SCHEDULES)) {
-    if (!prepared.get(topic)!.skippedSchedules.has(key)) ids.push({ feature, topic, key });
-  }
-  try {
-    await writeReceipts(client, clusterId, ids);
-  } catch (error) {
-    if (!LogError.is(error) || error.retriable) throw error;
-    const advice = 'If you delete one before a failback, delete it in the original cluster too.';
-    report.warn(`the stored schedules could not be recorded in topic ${STATE_TOPIC}. ${advice} ${error.message}`);
-  }
 }
 
 /** The topics that can get all their delayed records before the promotion. */

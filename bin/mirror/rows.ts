@@ -5,10 +5,9 @@
 import type { Client } from '../../src/client/index.ts';
 import { BATCH_OVERHEAD_BYTES, decodeRecords } from '../../src/protocol/index.ts';
 import { isRefusal } from '../copy/refusal.ts';
-import { ensureStateTopic, STATE_TOPIC } from '../state/index.ts';
 import { type LockHolder, type RowRecord, RowWriter } from './row-writer.ts';
 
-export { STATE_TOPIC };
+export const STATE_TOPIC = 'logdrive-mirror';
 
 /** No word contains a space. */
 export type RowKey = readonly [clusterId: string, kind: string, topic: string, ...rest: readonly string[]];
@@ -58,7 +57,7 @@ export class Rows {
     const readClaim = async (): Promise<Buffer | undefined> => {
       await this.refresh();
       if (this.#position !== undefined) return this.get(key)?.value;
-      await ensureStateTopic(client);
+      await this.#ensureTopic();
       return undefined;
     };
     this.#writer = new RowWriter({ ...holder, client, topic: STATE_TOPIC, claimKey: bytesOf(key), readClaim });
@@ -141,8 +140,12 @@ export class Rows {
 
   async #append(batch: readonly RowRecord[]): Promise<number | undefined> {
     if (this.#writer !== undefined) return await this.#writer.append(batch);
-    if (this.#position === undefined) await ensureStateTopic(this.#client);
+    if (this.#position === undefined) await this.#ensureTopic();
     return (await this.#client.topic(STATE_TOPIC).appendBatch(batch)).lastOffset;
+  }
+
+  async #ensureTopic(): Promise<void> {
+    await this.#client.admin.ensureTopic({ name: STATE_TOPIC, compaction: {} });
   }
 
   /**

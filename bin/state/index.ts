@@ -58,7 +58,6 @@ export {
   spansIn,
   withPendingHistory,
 } from './queue-items.ts';
-export { ensureStateTopic, receiptKeyOf, STATE_TOPIC, writeReceipts } from './receipts.ts';
 export { scheduleItem } from './schedules.ts';
 export { STORED_SCHEDULES } from './stored-schedules.ts';
 export type { SavedDeadJobs, SavedGroup, SavedQueue, TopicState } from './summary.ts';

@@ -1,12 +1,11 @@
 /** Backups and mirrors carry stored schedules, and only one cluster runs them. */
 // @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
-import { STATE_TOPIC } from '../../../bin/mirror/rows.ts';
 import { exportState } from '../../../bin/state/index.ts';
 import { ScheduleAuthors } from '../../../src/api/schedule-authors.ts';
 import { type Client, LogError } from '../../../src/client/index.ts';
 import { logdrive } from '../../support/command.ts';
-import { AS_RESTORE, Scene } from '../backup/support/scene.ts';
+import { Scene } from '../backup/support/scene.ts';
 import { copy, HOUR_MS, intercepted, listOf, Mirror, Region, until } from './support.ts';
 
 const HOURLY = { everyMs: HOUR_MS, missed: 'all' } as const;
@@ -89,44 +88,6 @@ test('a failback keeps a schedule that the promotion could not import', async ()
   await copy(us, eu, ['mails'], { topics: ['mails'] });
   await eu.promote();
   expect(await statusesIn(eu)).toEqual(['taken waiting 0']);
-});
-
-test.each(['lacks', 'has'])('a failback follows deletions after a restore that %s the state topic', async (how) => {
-  await using scene = await Scene.start();
-  await using eu = await Region.start();
-  await using us = await Region.start();
-  await eu.admin.createTopic({ name: 'mails' });
-  if (how === 'has') await eu.admin.createTopic({ name: STATE_TOPIC, compaction: {} });
-  for (const name of ['deleted', 'taken']) await eu.admin.storeSchedule(name, HOURLY, recordOf(name));
-  await scene.save('backup', { client: eu.client });
-  await eu.admin.storeSchedule('unsaved', HOURLY, recordOf('unsaved'));
-  await us.admin.createTopic({ name: 'local' });
-  await us.admin.storeSchedule('taken', HOURLY, { topic: 'local', value: 'local' });
-  const failing = intercepted(us.client, (method, _, call) =>
-    method === 'ensureTopic' ? Promise.reject(new LogError('TIMEOUT')) : call(),
-  );
-  await expect(scene.restore('backup', { client: failing })).rejects.toMatchObject({ code: 'TIMEOUT' });
-  await scene.restore('backup', { client: us.client });
-  await us.admin.deleteSchedule('deleted');
-  await copy(us, eu, ['mails'], { topics: ['mails'] });
-  await eu.promote();
-  expect(await statusesIn(eu)).toEqual(['taken waiting 0', 'unsaved waiting 0']);
-});
-
-test('a restore that may not write receipts warns, unless it is into the same cluster', async () => {
-  await using scene = await Scene.start();
-  const { source, target, eu, lines } = scene;
-  await source.admin.createTopic({ name: 'mails' });
-  await source.admin.storeSchedule('digest', HOURLY, recordOf('digest'));
-  await scene.save();
-  await source.admin.deleteTopic('mails');
-  for (const [warnings, into] of [eu.client(AS_RESTORE), target].entries()) {
-    const client = intercepted(into, (method, _, call) =>
-      method === 'ensureTopic' ? Promise.reject(new LogError('FORBIDDEN')) : call(),
-    );
-    expect(await scene.restore('backup', { client })).toMatchObject({ schedules: 1 });
-    expect(lines.filter((line) => line.includes('failback'))).toHaveLength(warnings);
-  }
 });
 
 test('a promotion starts only the schedules of its topics', async () => {
