@@ -12,8 +12,8 @@
  *     meanwhile, so a later run cannot supersede one that may be done. A leader writes only within its term.
  *   - Whoever finds a target asks that partition with a fence (broker/delivery.ts). If the record has arrived, the run
  *     is done. Otherwise it never will, even from a deposed leader, and the next attempt uses a new producer id.
- *   - If the table has lost entries, the partition may have a later epoch. Those entries had gone past this run, so it
- *     is done.
+ *   - If the table has lost entries, a later run may make the partition refuse the fence. Those entries had gone
+ *     past this run, so it is done.
  */
 import { onLogError } from '../../base/background.ts';
 import type { AppendRequest, Caller } from '../../broker/api.ts';
@@ -133,7 +133,6 @@ export class Runs {
       await this.#rows.sliced(append);
     } catch (error) {
       if (!LogError.is(error)) throw error;
-      if (error.code === 'PRODUCER_FENCED') return await this.#finish(sent, dueMs);
       return await this.#fail(sent, () => (error.outcome === 'none' ? { ...state, target: undefined } : state), error);
     }
     return await this.#finish(sent, dueMs);

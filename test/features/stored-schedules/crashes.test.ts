@@ -2,6 +2,7 @@
 // @module-tag slow
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { ScheduleAuthors } from '../../../src/api/schedule-authors.ts';
+import { Produce } from '../../../src/broker/produce.ts';
 import { LogError } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { HOUR_MS, HOURLY, MAIL, type Scene, startScene } from './support.ts';
@@ -111,6 +112,19 @@ test.each([
   for (let hour = 0; hour < 2; hour += 1) await pass(HOUR_MS);
   expect(await values()).toHaveLength(3);
   expect(await admin.describeSchedule('digest')).toMatchObject({ runs: 3, status: 'waiting' });
+});
+
+test('a run that lost entries have only fenced is still appended', async () => {
+  const { admin, broker, values } = await startScene();
+  await admin.storeSchedule('digest', HOURLY, MAIL);
+  const { append } = Produce.prototype;
+  vi.spyOn(Produce.prototype, 'append').mockImplementationOnce(async function (this: Produce, request, ...rest) {
+    await append.call(this, { ...request, isFence: true }, rest[0]);
+    return await append.call(this, request, ...rest);
+  });
+  await broker.advance(HOUR_MS);
+  await eventually(async () => (await admin.describeSchedule('digest')).runs === 1, { what: 'the run' });
+  expect(await values()).toHaveLength(1);
 });
 
 test('a topic that answers no append holds up only its own schedules', async () => {
