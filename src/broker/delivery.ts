@@ -31,8 +31,8 @@
  *
  * A source that has lost entries would reuse their sequences, and the target would drop new records as duplicates. Its
  * senders therefore ask the target for its epoch before their first new batch, and skip to a higher one. Asking changes
- * nothing, so a crash or a deposed leader does no harm. The new epoch also exceeds the time in seconds, because the
- * request of a lost batch may still be on its way.
+ * nothing, so a crash or a deposed leader does no harm. The new epoch also exceeds the time in seconds. That guards
+ * against a lost batch whose request is still on its way, provided that the clock has passed its epoch.
  *
  * The loss can also put a batch back in flight after the target has seen a later epoch. Nobody can tell whether that
  * batch arrived, so it is aborted and sent again, like the records of the lost batches after it.
@@ -168,6 +168,11 @@ export class Sender<Batch> {
     return this.#task === undefined;
   }
 
+  /** Whether this sender holds the result of a probe. Each probe takes an epoch, which should not outrun the clock. */
+  get isWorthKeeping(): boolean {
+    return this.#probed.producerId !== undefined && this.#stall === undefined && this.#source.state() !== undefined;
+  }
+
   /** Whether the target is demoted. */
   get isSuspended(): boolean {
     return this.#context.catalog().topicOfGroup(this.#target)?.demotion !== undefined;
@@ -231,7 +236,7 @@ export class Sender<Batch> {
       const epochMin = Math.max(this.#probed.epoch, scaledEpoch(this.#epochMin, source.firstEpoch?.() ?? 0));
       const id = nextId(state, env.clock.nowMs(), epochMin);
       if (log.mayHaveForked && this.#probed.producerId !== source.producerId(id.epoch)) {
-        await this.#probe(id.epoch);
+        await this.#probe(id.epoch, batch);
         continue;
       }
       if (!(await source.begin(batch, id))) return;
@@ -239,8 +244,8 @@ export class Sender<Batch> {
     }
   }
 
-  /** Asks whether the target has a later epoch. It confirms its leadership only if it has none, and reports a gap. */
-  async #probe(epoch: number): Promise<void> {
+  /** The target answers PRODUCER_FENCED with its epoch if that is later, and otherwise SEQUENCE_GAP. */
+  async #probe(epoch: number, waiting: Batch): Promise<void> {
     const producer = { id: this.#source.producerId(epoch), epoch, sequence: PROBE_SEQUENCE };
     // A compacted topic demands a key.
     const record = { key: Buffer.from('probe'), value: new Uint8Array(0) };
@@ -248,9 +253,11 @@ export class Sender<Batch> {
     try {
       await this.#context.append({ ...this.#requestTo(this.#topic()), producer, batch, isAnywhere: true });
     } catch (error) {
-      if (!LogError.is(error) || !OUT_OF_SEQUENCE.includes(error.code)) throw error;
+      if (!LogError.is(error)) throw error;
       if (error.code === 'SEQUENCE_GAP') this.#probed = { epoch: epoch + 1, producerId: producer.id };
-      else this.#probed = { epoch: error.details.epoch ?? epoch + 1 };
+      else if (error.code === 'PRODUCER_FENCED') this.#probed = { epoch: error.details.epoch ?? epoch + 1 };
+      else if (error.code !== 'FORBIDDEN') throw error;
+      else if (!this.isSuspended) await this.#source.onAborted(waiting, error);
     }
   }
 

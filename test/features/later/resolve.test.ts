@@ -24,3 +24,16 @@ test.each([true, false])('a doubt ends with the delivery of its batch (drop: %s)
   await logs.time.advance(12_000);
   expect([logs.valuesOf(1), records]).toEqual([['first', 'second'], 0]);
 });
+
+test('after a loss, records can be dropped if their target refuses even the probe', async () => {
+  const logs = new LaterLogs({ mayHaveForked: true });
+  await logs.time.advance(100);
+  logs.hasCopies = true;
+  void logs.accept(1, 'refused', 10);
+  await logs.time.advance(3_000);
+  const [records] = await Promise.all([logs.leader.resolve([1], true), logs.time.advance(100)]);
+  logs.hasCopies = false;
+  void logs.accept(1, 'next', 10);
+  await logs.time.advance(12_000);
+  expect([logs.valuesOf(1), records]).toEqual([['next'], 1]);
+});

@@ -87,7 +87,7 @@ export class DeadLetterLeader {
     if (unwanted.length > 0) this.#drops.run(() => Promise.all(unwanted.map((queue) => this.#dropUnwanted(queue))));
     for (const [key, delivery] of this.#deliveries) {
       if (active.has(delivery)) this.#send(delivery);
-      else if (delivery.sender.isIdle) this.#deliveries.delete(key);
+      else if (delivery.sender.isIdle && !delivery.sender.isWorthKeeping) this.#deliveries.delete(key);
     }
     for (const [queue, reason] of withoutTopic) {
       if (!this.#withoutTopic.has(queue)) env.logger.warn({ queue }, `rejected records wait: ${reason}`);

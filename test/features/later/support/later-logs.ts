@@ -74,6 +74,9 @@ export class LaterLogs {
   fateOf: (step: Step) => Fate = () => 'done';
   /** Whether `.later` has no memory for the streams that a move to an added partition needs. */
   refusesMoves = false;
+  /** Whether the targets are copies, which refuse every request. */
+  hasCopies = false;
+  readonly #mayHaveForked: boolean;
   leader: LaterLeader;
   outbox!: OutboxLeader;
   /** The batches of `.later`. */
@@ -89,7 +92,8 @@ export class LaterLogs {
   #term = 0;
   #late: (() => unknown)[] = [];
 
-  constructor() {
+  constructor({ mayHaveForked = false }: { readonly mayHaveForked?: boolean } = {}) {
+    this.#mayHaveForked = mayHaveForked;
     const at = (index: number) => ({ index, appendTimeMs: 0 });
     const topic = (name: string) => ({ kind: 'create-topic', name, partitions: 1, replicas: 1, retention: {} });
     const birth = { kind: 'birth', clusterId: 'c', nodes: [{ id: 'n1', diskUuid: 'd1' }] };
@@ -193,6 +197,7 @@ export class LaterLogs {
     };
     const log: StreamLog = {
       reads: this.#reads(),
+      mayHaveForked: this.#mayHaveForked,
       checkProducer: ({ id, epoch, sequence }) => {
         const baseOffset = this.#known.get(`${id} ${epoch} ${sequence}`);
         if (baseOffset === undefined) return { kind: 'new' };
@@ -296,6 +301,7 @@ export class LaterLogs {
     if (placed === undefined) throw new LogError('TOPIC_NOT_FOUND');
     const target = this.targets.get(placed.partitions[partition]!.groupId)!;
     let records = decodeRecords(batch);
+    if (this.hasCopies) throw new LogError('FORBIDDEN');
     if (target.isFull) throw new LogError('STORAGE_FULL');
     if (batch.length > (target.bytesMax ?? batch.length)) throw new LogError('TOO_LARGE');
     const isFenced = request.isFence === true && target.producers.mayFence(producer!);

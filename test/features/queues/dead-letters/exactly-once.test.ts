@@ -100,6 +100,19 @@ describe('every rejected record is a dead letter once', () => {
     expect(numbersIn(logs)).toEqual([0, 1, 2, 3]);
   });
 
+  test('after a loss, in one epoch however often the sender is idle', async () => {
+    const logs = new TwoLogs();
+    logs.mayHaveForked = true;
+    logs.elect();
+    for (let at = 0; at < 3; at += 1) {
+      logs.reject(values(at, 1));
+      await logs.run();
+      logs.leader.tick();
+    }
+    expect(numbersIn(logs)).toEqual([0, 1, 2]);
+    expect([...logs.machine.get('send')!.targets.values()]).toMatchObject([{ sequence: 3 }]);
+  });
+
   test('after a second loss, if the request of a lost batch arrives just before the next batch', async () => {
     const logs = new TwoLogs();
     logs.mayHaveForked = true;
