@@ -7,8 +7,8 @@ import type { Store } from './store.ts';
 /** @returns the BullMQ id of the job. */
 export async function addJob(store: Store, job: StoredJob, chars?: number): Promise<string> {
   const record = recordOf(job);
-  let { id: ref, isNew } = await store.appender.append(record, chars);
-  if (!isNew && (await freeIfGone(store, ref))) ({ id: ref, isNew } = await store.appender.append(record, chars));
+  let { id: ref, isNew, wasTaken } = await store.appender.append(record, chars);
+  if (wasTaken && (await freeIfGone(store, ref))) ({ id: ref, isNew } = await store.appender.append(record, chars));
   const jobId = store.ids.idOf(ref, job);
   if (job.opts.jobId) jobOffsets.set(job.opts, offsetOf(ref));
   if (isNew) announceJob(store, jobId, job);

@@ -4,10 +4,15 @@ import { hasCode } from './errors.ts';
 import type { Notices } from './notices.ts';
 import type { JobRecord, StoredJob } from './records.ts';
 
+interface Appended extends Enqueued {
+  /** Whether the name was already taken before this list. */
+  readonly wasTaken: boolean;
+}
+
 interface Waiting {
   readonly record: JobRecord;
   readonly chars: number;
-  readonly resolve: (enqueued: Enqueued) => void;
+  readonly resolve: (appended: Appended) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -26,7 +31,7 @@ export class Appender {
   }
 
   /** @param chars The length of the job's data. */
-  append(record: JobRecord, chars: number = JSON.stringify(record.value.data).length): Promise<Enqueued> {
+  append(record: JobRecord, chars: number = JSON.stringify(record.value.data).length): Promise<Appended> {
     if (!this.#isSending) process.nextTick(() => void this.#sendAll());
     this.#isSending = true;
     return new Promise((resolve, reject) => this.#waiting.push({ record, chars, resolve, reject }));
@@ -48,7 +53,8 @@ export class Appender {
       if (list.some(({ record }) => record.value.opts.priority)) await this.#notices.announcePriorities();
       const nowMs = Date.now();
       const results = await this.#queue.enqueue(list.map(({ record }) => withDelay(record, nowMs)));
-      for (const [at, { resolve }] of list.entries()) resolve(results[at]!);
+      const created = new Set(results.filter(({ isNew }) => isNew).map(({ id }) => id));
+      for (const [at, result] of results.entries()) list[at]!.resolve({ ...result, wasTaken: !created.has(result.id) });
     } catch (error) {
       if (list.length > 1 && hasCode(error, 'TOO_LARGE', 'INVALID') && error.outcome === 'none') {
         // One refused job must not fail the calls that happen to share its list.

@@ -114,15 +114,12 @@ export class Backend extends WithoutFlows implements IQueueBackend {
   }
 
   extendLock(id: string, token: string, ms: number): Promise<number> {
-    return this.run(async (store) => {
-      const job = store.active.get(id);
-      // The caller may block the event loop next, so the node must know of this renewal.
-      return Number(extendLock(store, id, token, ms) && (await job!.leases.confirm(job!.lease)));
-    });
+    // The caller may block the event loop next, so the node must know of this renewal.
+    return this.run(async (store) => ((await extendLock(store, id, token, ms)) ? 1 : 0));
   }
 
   extendLocks(ids: string[], tokens: string[], ms: number): Promise<string[]> {
-    return this.run((store) => ids.filter((id, at) => !extendLock(store, id, tokens[at]!, ms)));
+    return this.run((store) => ids.filter((id, at) => extendLock(store, id, tokens[at]!, ms) === undefined));
   }
 
   async updateData({ id }: Identified, value: unknown): Promise<void> {

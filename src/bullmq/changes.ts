@@ -9,7 +9,7 @@ import { mapBounded } from './sequences.ts';
 import type { Store } from './store.ts';
 
 /** The advice for a change that needs another record. */
-const ADD_AGAIN = 'Add a new job instead, and remove this one';
+const ADD_AGAIN = 'Add a job with another id instead, and remove this one';
 
 export async function updateJob(store: Store, id: string, command: string, notes: JobNotes): Promise<void> {
   const lease = store.active.get(id)?.lease;
@@ -23,7 +23,7 @@ export async function updateJob(store: Store, id: string, command: string, notes
 
 export async function updateProgress(store: Store, jobId: string, progress: JobProgress): Promise<void> {
   const data = JSON.stringify(progress) ?? 'null';
-  const isActive = store.active.has(jobId);
+  const isActive = store.active.get(jobId) !== undefined;
   // The event of an active job must precede that of its end, even if the processor does not await this call.
   if (isActive) store.events.emit('progress', { jobId, data });
   await updateJob(store, jobId, 'updateProgress', { progress: JSON.parse(data) });

@@ -49,6 +49,7 @@ function debounces({ opts }: StoredJob): boolean {
 
 async function claimAndAdd(store: Store, job: StoredJob): Promise<string> {
   const { id: deduplicationId, ttl = 0, extend, replace } = job.opts.deduplication!;
+  let overtakenBy: string | undefined;
   for (;;) {
     const { cell, claim: old, holder } = await standingOf(store, deduplicationId);
     const replaces = Boolean(replace) && holder?.state === 'postponed';
@@ -67,6 +68,11 @@ async function claimAndAdd(store: Store, job: StoredJob): Promise<string> {
       holder === undefined || replaces
         ? await store.appender.append({ ...recordOf(job), name: claim.name, keepNameMs, replace: replaces })
         : { id: holder.job, isNew: false };
+    if (replace && holder === undefined && !isNew && ref !== overtakenBy) {
+      // Another process has stored its job first, which the next pass replaces.
+      overtakenBy = ref;
+      continue;
+    }
     if (isNew && keepNameMs > 0) {
       await store.cells.update<Claim>(cell.name, (now) => (now?.name === claim.name ? { ...claim, ref } : now));
     }

@@ -42,11 +42,13 @@ export class Journals {
     });
   }
 
-  /** Of the waiting notes with the same fields, only the last is written. */
+  /** Small notes that wait together become one record. */
   async note(ref: string, notes: JobNotes, until?: AbortSignal): Promise<void> {
-    const [, later] = await this.#turns.share(ref, Object.keys(notes).join(), notes, (all) =>
-      this.#request(ref, until, (stream) => stream.append(all.at(-1))),
-    );
+    const [, later] = await this.#turns.share(ref, kindOf('notes', notes), notes, (all) => {
+      const sum: JobNotes = {};
+      for (const one of all) Object.assign(sum, one);
+      return this.#request(ref, until, (stream) => stream.append(sum));
+    });
     if (later > 0) return;
     // A long job may report its progress for hours without a read.
     const writes = (this.#writes.get(ref) ?? 0) + 1;
@@ -63,12 +65,17 @@ export class Journals {
   /** @returns the number of rows. */
   async log(ref: string, row: string, keep?: number, until?: AbortSignal): Promise<number> {
     const name = `${ref}/logs`;
-    const [count, later] = await this.#turns.share(name, String(keep), String(row), async (rows) => {
-      for (const batch of batchesOf(rows)) await this.#request(name, until, (stream) => stream.appendBatch(batch));
-      const { records } = await this.#request(name, until, (stream) => stream.info());
-      if (keep && records > keep) await this.#request(name, until, (stream) => keepLast(stream, keep));
-      return records;
-    });
+    const [count, later] = await this.#turns.share(
+      name,
+      kindOf(String(keep), String(row)),
+      String(row),
+      async (rows) => {
+        for (const batch of batchesOf(rows)) await this.#request(name, until, (stream) => stream.appendBatch(batch));
+        const { records } = await this.#request(name, until, (stream) => stream.info());
+        if (keep && records > keep) await this.#request(name, until, (stream) => keepLast(stream, keep));
+        return records;
+      },
+    );
     return Math.min(count - later, keep || count);
   }
 
@@ -90,6 +97,11 @@ export class Journals {
     const attempt = (): Promise<T> => this.#turns.bounded(() => work(this.#steps.stream(`${this.#queue}/${name}`)));
     return until === undefined ? attempt() : persist(until, attempt);
   }
+}
+
+/** A value that may be too large for a record shares no turn, so that it fails alone. */
+function kindOf(kind: string, value: unknown): string | symbol {
+  return JSON.stringify(value).length > BATCH_CHARS_MAX ? Symbol() : kind;
 }
 
 function* batchesOf(rows: readonly string[]): Generator<string[]> {

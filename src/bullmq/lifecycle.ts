@@ -142,13 +142,17 @@ export class Lifecycle extends EventEmitter {
     return call;
   }
 
-  /** Takes a worker's next job together with a settlement, which a failure here must not fail. */
-  protected async takeNext(store: Store, token: string): Promise<Next> {
+  /**
+   * Takes a worker's next job together with a settlement, which a failure here must not fail.
+   * @returns undefined if it could not look, because NO_JOB makes BullMQ emit `drained`.
+   */
+  protected async takeNext(store: Store, token: string): Promise<Next | undefined> {
     try {
-      return (await this.#takerOf(store)?.next(token, false)) ?? NO_JOB;
+      const next = await this.#takerOf(store)?.next(token, false);
+      return next === NO_JOB && this.#isInterrupted ? undefined : next;
     } catch (error) {
       this.#report(error);
-      return NO_JOB;
+      return undefined;
     }
   }
 

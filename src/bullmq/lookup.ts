@@ -53,6 +53,8 @@ export async function inspect(
 /** When a job last started or ended, or else when it was added. A dead letter is written some time after the end. */
 export async function changedMsOf({ journals }: Store, job: FoundJob): Promise<number> {
   if (job.state === 'dead') return (await journals.notes(job.job)).finishedOn ?? job.deadSinceMs ?? Date.now();
+  if (stateOf(job) === 'prioritized') return job.value.timestamp;
+  if (isQueued(job)) return (await journals.notes(job.job)).processedOn || job.value.timestamp;
   return (job.result as JobNotes | undefined)?.finishedOn ?? job.finishedMs ?? job.startedMs ?? job.value.timestamp;
 }
 

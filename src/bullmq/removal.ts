@@ -6,7 +6,7 @@ import { jobsOf } from './lists.ts';
 import { changedMsOf, changing, type FoundJob, findJob, isQueued, stateOf } from './lookup.ts';
 import { NOTICES } from './notices.ts';
 import { isCurrentRun, listSchedulers, reviveScheduler, SCHEDULERS } from './schedulers.ts';
-import { mapBounded } from './sequences.ts';
+import { mapBounded, REQUESTS_AT_ONCE } from './sequences.ts';
 import { flushStore, type Store } from './store.ts';
 
 /** @returns false if the job is active. */
@@ -42,19 +42,21 @@ export async function drain(store: Store, withDelayed: boolean): Promise<void> {
 
 /** Removes the jobs of a state that have not changed since `untilMs`. Active jobs are locked. @returns their ids. */
 export async function clean(store: Store, type: string, untilMs: number, limit: number): Promise<string[]> {
-  async function* oldJobs(): AsyncGenerator<FoundJob> {
-    let count = 0;
-    for await (const job of jobsOf(store, type)) {
-      const changedMs = await changedMsOf(store, job);
-      if (changedMs > untilMs && type === 'completed') return;
-      if (changedMs > untilMs || job.state === 'running' || (await isProtected(store, job))) continue;
-      yield job;
-      if (++count === limit) return;
-    }
+  const ids: string[] = [];
+  const candidates: FoundJob[] = [];
+  const removeOld = async (job: FoundJob): Promise<string | undefined> => {
+    if ((await changedMsOf(store, job)) > untilMs || (await isProtected(store, job))) return undefined;
+    return (await drop(store, job)) ? store.ids.idOf(job.job, job.value) : undefined;
+  };
+  // BullMQ takes a short result for the end, so the limit counts removals rather than candidates.
+  const wanted = limit > 0 ? limit : Number.POSITIVE_INFINITY;
+  for await (const job of jobsOf(store, type)) {
+    if (type === 'completed' && (await changedMsOf(store, job)) > untilMs) break;
+    if (job.state === 'running' || (isQueued(job) && job.value.timestamp > untilMs)) continue;
+    if (candidates.push(job) < Math.min(REQUESTS_AT_ONCE, wanted - ids.length)) continue;
+    if (ids.push(...(await mapBounded(candidates.splice(0), removeOld))) >= wanted) break;
   }
-  const ids = await mapBounded(oldJobs(), async (job) =>
-    (await drop(store, job)) ? store.ids.idOf(job.job, job.value) : undefined,
-  );
+  ids.push(...(await mapBounded(candidates, removeOld)));
   store.events.emit('cleaned', { count: ids.length });
   return ids;
 }

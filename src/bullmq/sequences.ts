@@ -1,6 +1,6 @@
 /** Ranges of lists, and requests for many items. */
 
-const REQUESTS_AT_ONCE = 64;
+export const REQUESTS_AT_ONCE = 64;
 
 /** The items from `start` to `end`, both included. A negative index counts from the end. */
 export function rangeOf<T>(items: readonly T[], start: number, end: number): T[] {

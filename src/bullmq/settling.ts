@@ -4,13 +4,14 @@
  */
 import type { WorkerOptions } from 'bullmq';
 import type { LeaseSettlement } from '../client/index.ts';
+import type { ActiveJob } from './active.ts';
 import { hasCode, missingLock, unsupported, wrongState, wrongToken } from './errors.ts';
 import { expectJob } from './lookup.ts';
 import { persist } from './outages.ts';
 import { type JobNotes, rankOf } from './records.ts';
 import { type KeepOption, keepOf } from './retention.ts';
 import { noteLastRun } from './schedulers.ts';
-import type { ActiveJob, Store } from './store.ts';
+import type { Store } from './store.ts';
 import type { Next } from './taker.ts';
 import { HOUR_MS } from './timing.ts';
 
@@ -21,7 +22,7 @@ export interface Ending {
   readonly token: string | undefined;
   readonly options: Partial<WorkerOptions>;
   /** Takes the worker's next job. It does not throw. */
-  readonly takeNext?: (() => Promise<Next>) | undefined;
+  readonly takeNext?: (() => Promise<Next | undefined>) | undefined;
 }
 
 export interface Finished {
@@ -36,16 +37,14 @@ const RESULT_BYTES_MAX = 16_000;
 const REASON_CHARS_MAX = 16_000;
 const TRACES_CHARS_MAX = 128_000;
 
-export function extendLock({ active }: Store, id: string, token: string, ms: number): boolean {
+/** @returns undefined if the lock is known to be lost, or else whether the node confirms it. */
+export function extendLock({ active }: Store, id: string, token: string, ms: number): Promise<boolean> | undefined {
   const job = active.get(id);
-  if (job?.token !== token) return false;
+  if (job === undefined || job.token !== token) return undefined;
   // The node knows only the queue's lease, which a blocked process would lose.
   if (ms > job.lockMs)
     throw unsupported(`extendLock() for longer than lockDuration, ${job.lockMs} ms. Raise lockDuration`);
-  const isHeld = job.leases.renew(job.lease, { leaseMs: Math.ceil(ms) });
-  if (isHeld) void job.leases.confirm(job.lease);
-  else active.delete(id);
-  return isHeld;
+  return active.lock(job, Math.ceil(ms)) ? job.leases.confirm(job.lease) : undefined;
 }
 
 export async function complete(store: Store, ending: Ending, value: unknown, option: KeepOption): Promise<Finished> {
@@ -127,14 +126,12 @@ async function settleNow(
   if (job === undefined) throw await refusalOf(store, id, token, command);
   if (token !== ANY_TOKEN && token !== job.token) throw wrongToken(id, command);
   const { lease, leases } = job;
-  const forget = (): unknown => store.active.get(id) === job && store.active.delete(id);
   // BullMQ has stopped renewing the lock, which must outlast the writing of the notes.
-  if (!leases.renew(lease, { leaseMs: HOUR_MS })) {
-    forget();
+  if (!store.active.lock(job, HOUR_MS)) {
     await expectJob(store, id, command);
     throw missingLock(id, command);
   }
-  let next: Promise<Next> | undefined;
+  let next: Promise<Next | undefined> | undefined;
   try {
     const { repeatJobKey, timestamp } = job.json;
     if (repeatJobKey !== undefined) await persist(store.closed, () => noteLastRun(store, repeatJobKey, id, timestamp));
@@ -145,11 +142,11 @@ async function settleNow(
     await settling;
   } catch (error) {
     // BullMQ now tries to fail the job. If it cannot, the job stalls.
-    if (!leases.renew(lease, { leaseMs: job.lockMs })) forget();
+    store.active.lock(job);
     await undoTake(store, await next);
     throw hasCode(error, 'NOT_HELD') ? missingLock(id, command) : error;
   }
-  forget();
+  store.active.forget(job);
   report(job);
   return await next;
 }
@@ -157,19 +154,17 @@ async function settleNow(
 async function undoTake({ active, report }: Store, next: Next | undefined): Promise<void> {
   const job = active.get(next?.[1] ?? '');
   if (job === undefined) return;
-  active.delete(job.json.id);
+  active.forget(job);
   await job.leases.settle(job.lease, { how: 'return' }).catch(report);
 }
 
 async function refusalOf(store: Store, id: string, token: string, command: string): Promise<Error> {
   const { state } = await expectJob(store, id, command);
-  if (state === 'running')
-    return missingLock(id, `${command}. The logdrive back end lets only the process that holds the lock end a job.`);
-  return token === ANY_TOKEN ? wrongState(id, 'active', command) : missingLock(id, command);
+  return token === ANY_TOKEN && state !== 'running' ? wrongState(id, 'active', command) : missingLock(id, command);
 }
 
 function finished({ active, events }: Store, result: Next | undefined, finishedOn: number): Finished {
-  if (result?.length === 0 && active.size === 0) events.emitOnce('drained');
+  if (result?.length === 0 && active.all().length === 0) events.emitOnce('drained');
   return { result, finishedOn };
 }
 

@@ -1,6 +1,6 @@
 /** The topics of one BullMQ queue, and the state that its Queue, Worker and QueueEvents objects share in a process. */
-import type { JobJson } from 'bullmq';
-import { type Client, type JobLeases, json, type LeasedJob, utf8, type WorkQueue } from '../client/index.ts';
+import { type Client, json, utf8, type WorkQueue } from '../client/index.ts';
+import { ActiveJobs } from './active.ts';
 import { Appender } from './appender.ts';
 import { Cells } from './cells.ts';
 import { unless } from './errors.ts';
@@ -14,16 +14,6 @@ import type { StoredJob } from './records.ts';
 import { Retention } from './retention.ts';
 import { DAY_MS, type Report } from './timing.ts';
 import { Turns } from './turns.ts';
-
-/** A job that a worker of this process has taken. */
-export interface ActiveJob {
-  readonly lease: LeasedJob<StoredJob, string>;
-  readonly leases: JobLeases<StoredJob, string>;
-  readonly json: JobJson;
-  readonly token: string;
-  /** The `lockDuration` of its worker. */
-  readonly lockMs: number;
-}
 
 export interface Store {
   readonly client: Client;
@@ -39,8 +29,7 @@ export interface Store {
   readonly metrics: Metrics;
   readonly limiter: Limiter;
   readonly turns: Turns;
-  /** The active jobs by their BullMQ id. */
-  readonly active: Map<string, ActiveJob>;
+  readonly active: ActiveJobs;
   /** Aborts when the last object of the queue has closed. */
   readonly closed: AbortSignal;
   /** Emits the failure of background work as an `error` event. */
@@ -82,7 +71,7 @@ export async function openStore(client: Client, topic: string, closed: AbortSign
     metrics: new Metrics(cells, report),
     limiter: new Limiter(cells),
     turns: new Turns(),
-    active: new Map(),
+    active: new ActiveJobs(),
     closed,
     report,
     keptHouseMs: 0,

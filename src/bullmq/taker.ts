@@ -5,6 +5,7 @@
 import { setMaxListeners } from 'node:events';
 import type { JobJson, WorkerOptions } from 'bullmq';
 import type { JobLeases, LeasedJob } from '../client/index.ts';
+import type { ActiveJob } from './active.ts';
 import { unless } from './errors.ts';
 import { ANNOUNCE_MS, announceHold, HOLD_MS_MIN } from './hold.ts';
 import { keepHouse } from './housekeeping.ts';
@@ -44,8 +45,6 @@ export class Taker {
   #returnTimer: Timer | undefined;
   #interruption = new AbortController();
   #notice: Notice = {};
-  /** Set for the rest of the tick in which a take has emptied the queue. */
-  #isExhausted = false;
   #hasAnnounced = false;
   readonly #closer = new AbortController();
 
@@ -53,6 +52,8 @@ export class Taker {
     this.#store = store;
     this.#options = options;
     this.#lockMs = Math.ceil(options.lockDuration ?? 30_000);
+    // While BullMQ sleeps for a rate limit, it neither starts nor renews a job that another slot has taken.
+    options.maximumRateLimitDelay = Math.min(options.maximumRateLimitDelay ?? this.#lockMs, this.#lockMs / 4);
     this.#leases = store.queue.leases();
     this.resume();
     void this.#keepAnnouncing();
@@ -60,15 +61,13 @@ export class Taker {
 
   /** Starts a job if there is one. After a settlement in the same tick, both share a request. */
   async next(token: string, isFilling: boolean): Promise<Next> {
-    if (isFilling && this.#isExhausted && this.#ready.length === 0) return NO_JOB;
     const limited = this.#ready.length > 0 ? 0 : await this.#take(isFilling ? this.#freeSlots() : 1, 0);
     for (let job = this.#ready.shift(); job !== undefined; job = this.#ready.shift()) {
       const { lease, json } = job;
       const refusedMs = await this.#admit(job);
       if (refusedMs > 0) return [undefined, undefined, refusedMs];
-      if (!this.#leases.renew(lease, { leaseMs: this.#lockMs })) continue;
+      if (!this.#store.active.lock({ lease, json, token, leases: this.#leases, lockMs: this.#lockMs })) continue;
       json.processedOn = Date.now();
-      this.#store.active.set(json.id, { lease, json, token, leases: this.#leases, lockMs: this.#lockMs });
       this.#store.events.emit('active', { jobId: json.id, prev: 'waiting' });
       // A due time makes BullMQ start the job at once. It would otherwise first fill all slots, without renewing locks.
       return [json, json.id, 0, isFilling ? json.processedOn : 0];
@@ -103,9 +102,9 @@ export class Taker {
     this.#closer.abort();
     this.#returnTimer?.cancel();
     const { active, closed, report } = this.#store;
-    if (this.#ownIds().length === 0) return await this.#leases.close();
+    if (this.#ownJobs().length === 0) return await this.#leases.close();
     const abandon = (): Promise<void> => {
-      for (const id of this.#ownIds()) active.delete(id);
+      for (const job of this.#ownJobs()) active.forget(job);
       return this.#leases.close({ abandon: true });
     };
     sleep(this.#lockMs + HOLD_MS_MIN, closed)
@@ -145,12 +144,6 @@ export class Taker {
     }
     this.#returnTimer?.cancel();
     this.#returnTimer = timers.after(READY_MS, () => this.#giveBack(this.#ready.splice(0)));
-    if (limit === undefined && leases.length < slots) {
-      this.#isExhausted = true;
-      process.nextTick(() => {
-        this.#isExhausted = false;
-      });
-    }
     return 0;
   }
 
@@ -160,7 +153,7 @@ export class Taker {
     const limit = limitOf(this.#notice, this.#options.limiter);
     let isAdmitted = false;
     try {
-      isAdmitted = limit === undefined || (await limiter.admit(limit));
+      isAdmitted = limit === undefined || Boolean(job.json.deferredFailure) || (await limiter.admit(limit));
     } finally {
       if (!isAdmitted) this.#giveBack([job, ...this.#ready.splice(0)]);
     }
@@ -208,12 +201,15 @@ export class Taker {
     }
   }
 
-  #ownIds(): string[] {
-    return [...this.#store.active.values()].filter(({ leases }) => leases === this.#leases).map(({ json }) => json.id);
+  #ownJobs(): ActiveJob[] {
+    return this.#store.active.all().filter(({ leases }) => leases === this.#leases);
   }
 
   #freeSlots(): number {
-    return Math.max(1, Math.min(TAKEN_AT_ONCE_MAX, Math.floor(this.#options.concurrency ?? 1) - this.#ownIds().length));
+    return Math.max(
+      1,
+      Math.min(TAKEN_AT_ONCE_MAX, Math.floor(this.#options.concurrency ?? 1) - this.#ownJobs().length),
+    );
   }
 
   async #keepAnnouncing(): Promise<void> {

@@ -3,6 +3,7 @@
 const LANES = 64;
 
 interface Group {
+  readonly kind: string | symbol;
   readonly items: unknown[];
   readonly result: Promise<unknown>;
 }
@@ -10,8 +11,8 @@ interface Group {
 /** Runs the calls with the same key one after the other. */
 export class Turns {
   readonly #last = new Map<string, Promise<unknown>>();
-  /** The groups that calls of share() can still join, by key and kind. */
-  readonly #groups = new Map<string, Map<string, Group>>();
+  /** The last turn of each key, while calls of share() can join it. */
+  readonly #groups = new Map<string, Group>();
   #lane = 0;
 
   /** Runs only a few such calls at a time, so that thousands of them do not overload a node. */
@@ -21,21 +22,25 @@ export class Turns {
   }
 
   /**
-   * The calls of one `kind` that wait for a key share a turn, in which the first one's `work` gets all their items.
+   * Consecutive calls of one `kind` share a turn that has not begun. The first `work` gets all their items.
    * @returns the shared result, and the number of later items.
    */
-  async share<I, T>(key: string, kind: string, item: I, work: (items: I[]) => Promise<T>): Promise<[T, number]> {
-    const groups = this.#groups.get(key) ?? new Map<string, Group>();
-    let group = groups.get(kind);
-    if (group === undefined) {
+  async share<I, T>(
+    key: string,
+    kind: string | symbol,
+    item: I,
+    work: (items: I[]) => Promise<T>,
+  ): Promise<[T, number]> {
+    let group = this.#groups.get(key);
+    if (group?.kind !== kind) {
       const items: I[] = [];
       const result = this.run(key, async () => {
         await new Promise((resolve) => process.nextTick(resolve));
-        groups.delete(kind);
+        if (this.#groups.get(key) === group) this.#groups.delete(key);
         return await work(items);
       });
-      group = { items, result };
-      this.#groups.set(key, groups.set(kind, group));
+      group = { kind, items, result };
+      this.#groups.set(key, group);
     }
     const count = group.items.push(item);
     return [(await group.result) as T, group.items.length - count];
@@ -55,10 +60,7 @@ export class Turns {
     try {
       return await own;
     } finally {
-      if (this.#last.get(key) === own) {
-        this.#last.delete(key);
-        this.#groups.delete(key);
-      }
+      if (this.#last.get(key) === own) this.#last.delete(key);
     }
   }
 }

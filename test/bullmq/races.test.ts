@@ -6,7 +6,9 @@ import { Appender } from '../../src/bullmq/appender.ts';
 import { Backend } from '../../src/bullmq/backend.ts';
 import { Cells } from '../../src/bullmq/cells.ts';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
+import { Journals } from '../../src/bullmq/journals.ts';
 import { Notices } from '../../src/bullmq/notices.ts';
+import { Retention } from '../../src/bullmq/retention.ts';
 import type { Scheduler } from '../../src/bullmq/schedulers.ts';
 import { Turns } from '../../src/bullmq/turns.ts';
 import { LogError } from '../../src/client/index.ts';
@@ -29,6 +31,13 @@ afterEach(async () => {
   await using _ = broker;
   await app[Symbol.asyncDispose]();
 });
+
+function slowDownSchedulers(): void {
+  const { updateJobSchedulerNextMillis: advance } = Backend.prototype;
+  vi.spyOn(Backend.prototype, 'updateJobSchedulerNextMillis').mockImplementation(function (this: Backend, ...args) {
+    return sleep(400).then(() => advance.apply(this, args));
+  });
+}
 
 test('a stall counts once, however often its job returns, and the next one counts again', async () => {
   await app.queue.add('a', {}, { attempts: 2 });
@@ -209,10 +218,7 @@ test.for([1, 2])('extendLock() keeps a job that blocks the event loop, with conc
 test('no lock expires while a worker slowly fills its slots', async () => {
   const keys = [...'abcdefghij'];
   for (const key of keys) await app.queue.upsertJobScheduler(key, { every: HOUR_MS });
-  const { updateJobSchedulerNextMillis: advance } = Backend.prototype;
-  vi.spyOn(Backend.prototype, 'updateJobSchedulerNextMillis').mockImplementation(function (this: Backend, ...args) {
-    return sleep(400).then(() => advance.apply(this, args));
-  });
+  slowDownSchedulers();
   const names: string[] = [];
   app.worker(({ name }) => sleep(500, names.push(name)), { concurrency: 10, lockDuration: 3_000 });
   await until(async () => (await app.queue.getCompletedCount()) === keys.length);
@@ -322,4 +328,75 @@ test.for(['fails', 'is slow'])('a debounce keeps the last update if a replacemen
   }
   await app.queue.add('new', {}, opts);
   expect(namesOf(await app.queue.getDelayed())).toEqual(['new']);
+});
+
+test('no lock expires while a worker waits for its rate limit', async () => {
+  for (const ms of [100, 300]) await app.queue.add('plain', { ms });
+  await app.queue.upsertJobScheduler('tick', { every: HOUR_MS });
+  slowDownSchedulers();
+  app.worker(({ data }) => sleep(data.ms), {
+    concurrency: 2,
+    lockDuration: 3_000,
+    limiter: { max: 3, duration: HOUR_MS },
+  });
+  await until(async () => (await app.queue.getCompletedCount()) === 3);
+});
+
+test('a worker is not drained because large jobs have filled a response', async () => {
+  for (const name of 'abcd') await app.queue.add(name, 'x'.repeat(600_000));
+  const worker = app.worker(null, { concurrency: 10 });
+  for (const name of 'abcd') expect((await worker.getNextJob(TOKEN, { block: false }))?.name).toBe(name);
+});
+
+test('a log row that is too large fails alone', async () => {
+  await app.queue.add('a', {});
+  const job = await app.take();
+  const ends = await Promise.allSettled([1, 2 ** 21, 1].map((length) => job.log('x'.repeat(length))));
+  expect(ends).toMatchObject([{ value: 1 }, { reason: { code: 'TOO_LARGE' } }, { value: 2 }]);
+});
+
+test('a jobId that a list repeats runs once, however slow lookups are', async () => {
+  const processor = vi.fn(async () => 1);
+  app.worker(processor);
+  await sleep(100);
+  vi.spyOn(Retention.prototype, 'flush').mockImplementationOnce(() => sleep(500));
+  await app.queue.addBulk([1, 2].map((data) => ({ name: 'a', data, opts: { jobId: 'one', removeOnComplete: true } })));
+  await sleep(500);
+  expect(processor).toHaveBeenCalledOnce();
+});
+
+test('of the first two debounces, the later arrival wins', async () => {
+  const opts = { delay: HOUR_MS, deduplication: { id: 'x', replace: true } };
+  vi.spyOn(Appender.prototype, 'append').mockImplementationOnce(async function (this: Appender, record) {
+    await app.producer().add('earlier', {}, opts);
+    return await this.append(record);
+  });
+  await app.queue.add('later', {}, opts);
+  expect(namesOf(await app.queue.getDelayed())).toEqual(['later']);
+});
+
+test('a process that has abandoned a job updates the next one with its id', async () => {
+  const add = (): unknown => app.queue.add('a', 1, { jobId: 'one', removeOnComplete: true });
+  await add();
+  const abandoned = await app.take({ lockDuration: 50 });
+  await (await app.take()).moveToCompleted(1, TOKEN, false);
+  await add();
+  await abandoned.updateData(2);
+  expect((await app.take()).data).toBe(2);
+});
+
+test('clean() reaches its limit although a worker takes one of its candidates', async () => {
+  for (const name of 'abcd') await app.queue.add(name, {});
+  vi.spyOn(Journals.prototype, 'notes').mockImplementationOnce(() => app.take().then(() => ({})));
+  expect(await app.queue.clean(0, 2, 'wait')).toHaveLength(2);
+  expect(namesOf(await app.queue.getWaiting())).toEqual(['d']);
+});
+
+test('a worker that closes during a completion is not drained', async () => {
+  for (const name of 'ab') await app.queue.add(name, {});
+  const onDrained = vi.fn();
+  const worker = app.worker(async () => void setImmediate(() => worker.close())).on('drained', onDrained);
+  await until(async () => (await app.queue.getCompletedCount()) === 1);
+  await worker.close();
+  expect(onDrained).not.toHaveBeenCalled();
 });

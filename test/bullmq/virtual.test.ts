@@ -52,11 +52,11 @@ test.for<[string, JobsOptions]>([
 test('unsupported calls name themselves', async () => {
   expect(() => new FlowProducer({ connection: {} }, createBackendFactory(broker.client()))).toThrow('FlowProducer');
   const job = await app.queue.add('a', {}, { delay: HOUR_MS });
-  await expect(job.changeDelay(1)).rejects.toThrow('changeDelay(). Add a new job');
+  await expect(job.changeDelay(1)).rejects.toThrow('changeDelay(). Add a job');
   await expect(job.changePriority({ priority: 1 })).rejects.toThrow('changePriority() outside');
   await job.promote();
   await expect((await app.take()).extendLock(TOKEN, 2 * HOUR_MS)).rejects.toThrow('longer than lockDuration');
-  await expect(job.moveToCompleted(1, TOKEN)).rejects.toThrow('only the process that holds the lock');
+  await expect(job.moveToCompleted(1, TOKEN)).rejects.toThrow('Missing lock');
   const done = await app.queue.add('b', {});
   await (await app.take()).moveToCompleted(1, TOKEN, false);
   await expect(done.retry('completed')).rejects.toThrow('retrying a completed job');

@@ -47,9 +47,12 @@ export const MANAGING: Scenarios = {
   },
 
   async 'replace keeps the last data of a list'(app) {
-    const opts = { delay: HOUR_MS, deduplication: { id: 'x', replace: true } };
-    await app.queue.addBulk([...'abc'].map((name) => ({ name, data: {}, opts })));
-    expect(namesOf(await app.queue.getDelayed())).toEqual(['c']);
+    const optsOf = (name: string) => ({
+      delay: HOUR_MS,
+      deduplication: { id: 'x', replace: true, extend: name === 'b' },
+    });
+    await app.queue.addBulk([...'abcd'].map((name) => ({ name, data: {}, opts: optsOf(name) })));
+    expect(namesOf(await app.queue.getDelayed())).toEqual(['d']);
   },
 
   async 'a job that yields or fails returns behind the waiting ones'(app) {
@@ -66,6 +69,14 @@ export const MANAGING: Scenarios = {
     await expect(job.moveToCompleted(1, TOKEN, false)).rejects.toThrow('Missing lock');
     await moving;
     expect(await job.getState()).toBe('delayed');
+  },
+
+  async 'clean() spares an old job that has just run'(app) {
+    for (const name of 'abc') await app.queue.add(name, {}, { timestamp: Date.now() - 2 * HOUR_MS });
+    await (await app.take()).moveToDelayed(Date.now() + HOUR_MS, TOKEN);
+    await (await app.take()).moveToWait(TOKEN);
+    for (const state of ['delayed', 'wait'] as const) await app.queue.clean(HOUR_MS, 0, state);
+    expect(namesOf(await app.queue.getJobs()).sort()).toEqual(['a', 'b']);
   },
 
   async 'the options of a scheduled run add a plain job'(app) {
