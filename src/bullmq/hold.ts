@@ -14,13 +14,16 @@ export const HOLD_MS_MIN = 1_000;
 export const ANNOUNCE_MS: number = HOUR_MS;
 /** An announcement also outlasts a process that is blocked for the longest `holdMs`. */
 const EXPIRY_MS = 3 * HOUR_MS;
+/** Times are rounded up to this, so that the workers of a deployment do not compete to write the cell. */
+const GRAIN_MS = 60_000;
 /** A client relies on 90% of a lease, and its last heartbeat can be a quarter of it ago. */
 const USABLE_SHARE = 0.625;
 
 export async function announceHold(store: Store, lockMs: number): Promise<void> {
   const [ownMs, nowMs] = [Math.max(HOLD_MS_MIN, Math.min(Math.ceil(lockMs / USABLE_SHARE), HOUR_MS)), Date.now()];
+  const own = [ownMs, Math.ceil(nowMs / GRAIN_MS) * GRAIN_MS];
   const announce = (old: Holds = {}): Holds =>
-    Object.fromEntries([...Object.entries(old).filter(([, atMs]) => nowMs - atMs < EXPIRY_MS), [ownMs, nowMs]]);
+    Object.fromEntries([...Object.entries(old).filter(([, atMs]) => nowMs - atMs < EXPIRY_MS), own]);
   // A change of the setting can overwrite that of another worker, so both are read again.
   for (;;) {
     const holds = await store.cells.update(HOLD, announce);
