@@ -11,10 +11,18 @@ import { bestAdditions } from './coverage.ts';
 import { GATE_SEEDS } from './gate-seeds.ts';
 import { addTally, LEDGER, NO_TALLY, recordRun, type Tally, tallyOf } from './ledger.ts';
 import { LOSS_KINDS } from './losses/plan.ts';
-import { FEATURE_CLIENTS, KINDS } from './plan.ts';
-import { APPLICATIONS } from './regions/applications/all.ts';
+import { KINDS } from './plan.ts';
 import { REGION_KINDS } from './regions/plan.ts';
-import { EXIT_CODES, type FailureKind, flagsOf, type Outcome, planOf, replayCommand, runSeed } from './run-seed.ts';
+import {
+  EXIT_CODES,
+  type FailureKind,
+  flagsOf,
+  type Outcome,
+  otherClients,
+  planOf,
+  replayCommand,
+  runSeed,
+} from './run-seed.ts';
 import { shrink } from './shrink.ts';
 import type { SimulationOptions } from './simulation.ts';
 
@@ -78,8 +86,8 @@ function settings(): Settings {
   });
   const { regions, losses, nodes, 'chaos-ms': chaosMs } = values;
   const needed = values.with?.split(',') ?? [];
-  const others = (regions ? Object.keys(APPLICATIONS) : FEATURE_CLIENTS).filter((name) => !needed.includes(name));
-  const omitted = [...(values.without?.split(',') ?? []), ...(values.alone && !losses ? others : [])];
+  const others = values.alone ? otherClients({ regions, losses }, needed) : [];
+  const omitted = [...(values.without?.split(',') ?? []), ...others];
   const without = omitted.length > 0 ? omitted : undefined;
   const kinds = losses ? LOSS_KINDS : regions ? REGION_KINDS : KINDS;
   const unknown = [...needed, ...(without ?? [])].filter((name) => !kinds.includes(name));

@@ -2,7 +2,8 @@
 import { Violation } from './invariants/view.ts';
 import { LossesPlan } from './losses/plan.ts';
 import { simulateLosses } from './losses/simulation.ts';
-import { Plan } from './plan.ts';
+import { FEATURE_CLIENTS, Plan } from './plan.ts';
+import { APPLICATIONS } from './regions/applications/all.ts';
 import { RegionsPlan } from './regions/plan.ts';
 import { simulateRegions } from './regions/simulation.ts';
 import { LivenessFailure, type Report, type SimulationOptions, simulate } from './simulation.ts';
@@ -22,6 +23,12 @@ export type Outcome =
 export function planOf(options: SimulationOptions): Pick<Plan, 'kinds' | 'chaosMs'> {
   if (options.losses === true) return new LossesPlan(options);
   return options.regions === true ? new RegionsPlan(options) : new Plan(options);
+}
+
+/** The kinds to leave out so that the clients among `kept` run alone. */
+export function otherClients({ regions, losses }: Omit<SimulationOptions, 'seed'>, kept: readonly string[]): string[] {
+  if (losses === true) return [];
+  return (regions === true ? Object.keys(APPLICATIONS) : FEATURE_CLIENTS).filter((name) => !kept.includes(name));
 }
 
 /** A run that crashed is repeated with stack traces. Collecting them in every run would take too long. */

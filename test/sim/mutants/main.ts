@@ -12,9 +12,10 @@ import { MUTANTS, TESTED_MUTANTS } from './all.ts';
 import type { Mutant } from './mutant.ts';
 import { parseResults, RESULTS_FILE, type Row, renderResults, summaryOf, tallyText } from './results.ts';
 import { createFolder, simulateMutant } from './simulate-mutant.ts';
-import { isFoundByTest } from './test-mutant.ts';
+import { testMutant } from './test-mutant.ts';
 
 const ALL = [...MUTANTS, ...TESTED_MUTANTS];
+const PRINTED_LENGTH_MAX = 500;
 
 const { values } = parseArgs({
   options: {
@@ -48,15 +49,13 @@ const folder = await createFolder(root);
 try {
   for (const mutant of MUTANTS) {
     if (!isWanted(mutant.id)) continue;
-    const row = await rowOf(mutant);
-    process.stdout.write(`${mutant.id}: ${row.foundBy ?? 'SURVIVED'} (${row.seed})\n`);
-    await save(row);
+    await save(await rowOf(mutant));
   }
   for (const mutant of TESTED_MUTANTS) {
     if (!isWanted(mutant.id)) continue;
-    const foundBy = (await isFoundByTest(root, mutant)) ? mutant.test : undefined;
-    process.stdout.write(`${mutant.id}: ${foundBy ?? 'SURVIVED'}\n`);
-    await save({ id: mutant.id, foundBy, seed: 0, at });
+    const failure = await testMutant(root, mutant);
+    print(mutant, failure ?? 'SURVIVED');
+    await save({ id: mutant.id, foundBy: failure === undefined ? undefined : mutant.test, seed: 0, at });
   }
 } finally {
   await rm(folder, { recursive: true });
@@ -83,9 +82,15 @@ async function rowOf(mutant: Mutant): Promise<Row> {
   const verdict = await simulateMutant(root, folder, mutant, limits, (seed, failure) => {
     process.stderr.write(`seed ${seed} also fails without ${mutant.id}: ${failure}\n`);
   });
+  print(mutant, verdict.kind === 'found' ? `seed ${verdict.seed}: ${verdict.failure}` : `SURVIVED (${verdict.seeds})`);
   return verdict.kind === 'found'
     ? { id: mutant.id, foundBy: summaryOf(verdict.failure), seed: verdict.seed, at }
     : { id: mutant.id, foundBy: undefined, seed: verdict.seeds, at };
+}
+
+/** The beginning of a failure shows whether the mistake has caused it, or has only changed the seed's history. */
+function print({ id }: Mutant, result: string): void {
+  process.stdout.write(`${id}: ${result.slice(0, PRINTED_LENGTH_MAX).replaceAll('\n', '\n  ')}\n`);
 }
 
 async function recorded(): Promise<Row[]> {

@@ -20,6 +20,8 @@ export interface Mutant {
   readonly regions?: readonly string[];
   /** Likewise for runs that damage groups of one and two replicas. */
   readonly losses?: readonly string[];
+  /** Only seeds with these kinds are tried, without the clients of other features, as by `npm run sim -- --alone`. */
+  readonly alone?: readonly string[];
 }
 
 /** One that the simulation cannot show. */

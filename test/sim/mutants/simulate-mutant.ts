@@ -9,7 +9,8 @@ import { join, relative } from 'node:path';
 import { createInterface } from 'node:readline';
 import { build, type Plugin } from 'esbuild';
 import { type Mutant, patch } from './mutant.ts';
-import type { SeedReport } from './worker.ts';
+import { HANG_SIGNAL } from './watchdog.ts';
+import type { Mode, SeedReport } from './worker.ts';
 
 export interface Limits {
   readonly firstSeed: number;
@@ -26,9 +27,6 @@ export type Verdict =
 
 /** How one process of the simulator ended. */
 type Ending = Extract<Verdict, { kind: 'found' }> | { readonly kind: 'survived' };
-
-/** A seed takes seconds. One that takes this long hangs, which counts as a failure. */
-const HANG_MS = 90_000;
 
 /** The endings without a mutant, by bundle, kind of run and seed. One seed often finds several mutants. */
 const baselines = new Map<string, Ending>();
@@ -104,8 +102,8 @@ export async function simulateMutant(
   return { kind: 'survived', seeds: passed };
 }
 
-function modeOf({ regions, losses }: Mutant): string {
-  return losses !== undefined ? 'losses' : regions !== undefined ? 'regions' : 'cluster';
+function modeOf({ regions, losses, alone }: Mutant): string {
+  return JSON.stringify({ regions: regions !== undefined, losses: losses !== undefined, alone } satisfies Mode);
 }
 
 /** Runs a bundle over seeds, at low priority. */
@@ -134,10 +132,8 @@ function run(
     let isOutOfTime = false;
     const startedMs = Date.now();
     const nextSeed = (): number => (last === undefined ? firstSeed : last.seed + 1);
-    const hanging = setTimeout(() => child.kill('SIGKILL'), HANG_MS);
     createInterface({ input: child.stdout }).on('line', (line) => {
       last = JSON.parse(line) as SeedReport;
-      hanging.refresh();
       if (last.isSkipped === false) onPassed?.();
       if (last.failure !== undefined || Date.now() - startedMs < minutes * 60_000) return;
       isOutOfTime = true;
@@ -147,11 +143,13 @@ function run(
       errorOutput = `${errorOutput}${bytes}`.slice(-8_000);
     });
     child.on('error', reject);
-    child.on('close', (code) => {
-      clearTimeout(hanging);
+    child.on('close', (code, signal) => {
       if (last?.failure !== undefined) resolve({ kind: 'found', seed: last.seed, failure: last.failure });
       else if (code === 0 || isOutOfTime) resolve({ kind: 'survived' });
-      else if (code === null) resolve({ kind: 'found', seed: nextSeed(), failure: 'liveness: the run does not end' });
+      else if (signal === HANG_SIGNAL)
+        resolve({ kind: 'found', seed: nextSeed(), failure: 'liveness: the run does not end' });
+      // Node.js aborts when its heap is full. Other signals come from outside, and say nothing about the mutant.
+      else if (signal !== null && signal !== 'SIGABRT') reject(new Error(`${signal} ended the run of ${mutant.id}`));
       else resolve({ kind: 'found', seed: nextSeed(), failure: `crash: ${errorLineIn(errorOutput)}` });
     });
   });

@@ -7,15 +7,17 @@ import { type Mutant, patch, type TestedMutant } from './mutant.ts';
 /** The test files that have passed without a mutant in this process. */
 const PASSED = new Set<string>();
 
-export async function isFoundByTest(root: string, mutant: TestedMutant): Promise<boolean> {
-  if (!PASSED.has(mutant.test) && !(await passes(root, mutant.test, undefined))) {
-    throw new Error(`${mutant.test} fails without ${mutant.id}, too`);
-  }
+/** Returns the failure that the mutant causes, or undefined if it survives. */
+export async function testMutant(root: string, mutant: TestedMutant): Promise<string | undefined> {
+  const unchanged = PASSED.has(mutant.test) ? undefined : await failureOf(root, mutant.test, undefined);
+  if (unchanged !== undefined) throw new Error(`${mutant.test} fails without ${mutant.id}, too: ${unchanged}`);
   PASSED.add(mutant.test);
-  return !(await passes(root, mutant.test, mutant));
+  const failure = await failureOf(root, mutant.test, mutant);
+  if (failure?.includes('ReferenceError')) throw new Error(`${mutant.id} does not run: ${failure}`);
+  return failure;
 }
 
-async function passes(root: string, test: string, mutant: Mutant | undefined): Promise<boolean> {
+async function failureOf(root: string, test: string, mutant: Mutant | undefined): Promise<string | undefined> {
   const files = new Set(mutant?.edits.map(({ file }) => file));
   const patching = {
     name: 'mutant',
@@ -31,6 +33,8 @@ async function passes(root: string, test: string, mutant: Mutant | undefined): P
   const vitest = await startVitest('test', [], { ...options, config: false, reporters: [{}] }, { plugins: [patching] });
   const modules = vitest.state.getTestModules();
   const isPassed = modules.length === 1 && modules.every((module) => module.ok());
+  const [failed] = modules.flatMap((module) => [...module.children.allTests('failed')]);
+  const [error] = failed?.result().errors ?? modules.flatMap((module) => module.errors());
   await vitest.close();
-  return isPassed;
+  return isPassed ? undefined : `${failed?.fullName ?? test}: ${error?.name}: ${error?.message}`;
 }

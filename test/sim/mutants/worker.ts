@@ -2,13 +2,24 @@
  * The process that simulates a mutant: this file is bundled with the mistake in it. It runs one seed after the other
  * and prints one JSON line for each, until a seed fails or there are no more.
  *
- *   node worker.js <first seed> <seeds> <cluster|regions|losses> [kind...]
+ *   node worker.js <first seed> <seeds> <mode as JSON> [kind...]
  *
  * With kinds of faults or clients, it skips the seeds that do not have all of them. It exits with 0 if all passed, with
  * 1 if one failed, and with another code if it crashed.
  */
 import { writeSync } from 'node:fs';
-import { planOf, runSeed } from '../run-seed.ts';
+import { otherClients, planOf, runSeed } from '../run-seed.ts';
+import { startWatchdog } from './watchdog.ts';
+
+/** A seed takes seconds. One that takes this much CPU time hangs. */
+const HANG_MS = 90_000;
+
+/** Together with a seed, the mode determines a run. */
+export interface Mode {
+  readonly regions: boolean;
+  readonly losses: boolean;
+  readonly alone: readonly string[] | undefined;
+}
 
 /** One line about one seed; `failure` holds the error and its causes. */
 export interface SeedReport {
@@ -29,9 +40,13 @@ function describeError(error: unknown): string {
 }
 
 const [first, count] = process.argv.slice(2).map(Number) as [number, number];
-const [mode, ...needed] = process.argv.slice(4);
+const { alone, ...world } = JSON.parse(process.argv[4]!) as Mode;
+const needed = [...process.argv.slice(5), ...(alone ?? [])];
+const without = alone === undefined ? [] : otherClients(world, alone);
+const noteProgress = startWatchdog(HANG_MS);
 for (let seed = first; seed < first + count; seed += 1) {
-  const options = { seed, regions: mode === 'regions', losses: mode === 'losses' };
+  noteProgress();
+  const options = { ...world, seed, without };
   const { kinds } = planOf(options);
   const outcome = needed.every((kind) => kinds.includes(kind)) ? await runSeed(options) : undefined;
   if (outcome !== undefined && outcome.kind !== 'ok') {

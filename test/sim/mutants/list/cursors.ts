@@ -10,19 +10,22 @@ export const CURSOR_MUTANTS: readonly Mutant[] = [
     id: 'cursor-ignores-timelines',
     mistake: 'A cursor continues beyond the fork of a restore or promotion.',
     edits: [{ file: FETCH, from: 'start.offset > fork', to: 'false' }],
-    regions: ['cursors', 'restore'],
+    regions: ['restore'],
+    alone: ['cursors'],
   },
   {
     id: 'cursor-fails-at-the-fork',
     mistake: 'A cursor fails although a move has kept exactly the records before it.',
     edits: [{ file: FETCH, from: 'start.offset > fork', to: 'start.offset >= fork' }],
-    regions: ['cursors', 'restore'],
+    regions: ['restore'],
+    alone: ['cursors'],
   },
   {
     id: 'cursor-of-any-log',
     mistake: 'An unrelated topic accepts a cursor.',
     edits: [{ file: FETCH, from: 'throw otherLog(topic.name, partition)', to: 'return undefined' }],
-    regions: ['cursors', 'restore'],
+    regions: ['restore'],
+    alone: ['cursors'],
   },
   {
     id: 'cursor-ignores-terms',
@@ -40,6 +43,7 @@ export const CURSOR_MUTANTS: readonly Mutant[] = [
     id: 'cursor-keeps-old-term',
     mistake: 'A subscription does not report a new term, so its cursor takes a new leader for a loss.',
     edits: [{ file: 'src/server/websocket/subscription.ts', from: 'this.#isOutdated(reader.stamp())', to: 'false' }],
+    alone: [],
   },
 ];
 

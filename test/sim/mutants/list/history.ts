@@ -6,6 +6,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     id: 'dropped-job-completed',
     mistake: 'A dropped job reads as completed.',
     edits: [{ file: 'src/features/queues/machine/queue.ts', from: 'this.#noteDropped(jobs, nowMs, cause);', to: '' }],
+    alone: ['job-history'],
   },
   {
     id: 'trimmed-job-completed',
@@ -17,6 +18,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
         to: '',
       },
     ],
+    alone: ['job-history'],
   },
   {
     id: 'history-recorded-early',
@@ -28,6 +30,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
         to: "await this.#log.propose({ kind: 'recorded', queue, before }); await appendToStreams(",
       },
     ],
+    alone: ['job-history'],
   },
   {
     id: 'history-removes-later-rows',
@@ -39,11 +42,13 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
         to: 'splice(0)',
       },
     ],
+    alone: ['job-history'],
   },
   {
     id: 'history-without-steps',
     mistake: 'A worker deletes the steps of a job that has a history.',
     edits: [{ file: 'src/client/queue/steps.ts', from: 'if (hasHistory()) return;', to: '' }],
+    alone: ['job-history'],
   },
   {
     id: 'eviction-without-equal-parts',
@@ -55,6 +60,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
         to: '0',
       },
     ],
+    alone: ['job-history'],
   },
   {
     id: 'eviction-of-unfinished-jobs',
@@ -66,6 +72,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
         to: 'selected.add(stream);',
       },
     ],
+    alone: ['job-history'],
   },
   {
     id: 'drops-not-exported',
@@ -77,7 +84,8 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
         to: '',
       },
     ],
-    regions: ['job-history'],
+    regions: [],
+    alone: ['job-history'],
   },
   {
     id: 'pending-history-not-exported',
@@ -89,7 +97,8 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
         to: '',
       },
     ],
-    regions: ['job-history'],
+    regions: [],
+    alone: ['job-history'],
   },
   {
     id: 'kept-name-expires',

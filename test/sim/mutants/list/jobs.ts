@@ -19,6 +19,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     id: 'delayed-job-dropped-as-waiting',
     mistake: 'A drop by state takes a delayed job for a waiting one until the leader has read ahead to it.',
     edits: [{ file: JOB_CHANGES, from: 'if (!needsMarks) return undefined;', to: 'return undefined;' }],
+    alone: ['drop-jobs'],
   },
   {
     id: 'delayed-job-counted-as-waiting',
@@ -30,6 +31,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
         to: '',
       },
     ],
+    alone: ['drop-jobs'],
   },
   {
     id: 'queue-set-unconditionally',

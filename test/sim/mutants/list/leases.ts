@@ -30,30 +30,36 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
       { file: LEASES, from: 'Math.max(worker.untilMs, nowMs + settings.holdMs)', to: 'nowMs' },
       { file: LEASES, from: 'isSilent(worker.untilMs, 0, nowMs)', to: 'isSilent(worker.untilMs, holdMs, nowMs)' },
     ],
+    alone: ['worker-leases'],
   },
   {
     id: 'lease-duration-forgotten',
     mistake: 'A new leader assumes that all leases last for the current `holdMs`.',
     edits: [{ file: LEASES, from: 'log.state?.leaseMs ?? 0', to: '0' }],
+    alone: ['worker-leases'],
   },
   {
     id: 'given-up-job-not-reported',
     mistake: 'A worker stops listing a started job that it has given up, and so gets the same delivery again.',
     edits: [{ file: CLIENT, from: 'if (job.isBegun) this.#pending', to: 'if (false) this.#pending' }],
+    alone: ['worker-leases'],
   },
   {
     id: 'unlisted-job-always-resent',
     mistake: 'A worker that restarts under its name gets its jobs again, and no delivery is counted.',
     edits: [{ file: LEASES, from: 'mayResend === true || !this.#hasLevel', to: 'true' }],
+    alone: ['worker-leases'],
   },
   {
     id: 'free-handlers-cut-first',
     mistake: 'A request above the limit of a worker loses its free handlers instead of its prefetching.',
     edits: [{ file: 'src/protocol/leases.ts', from: 'Math.max(0, ahead - excess)', to: 'ahead' }],
+    alone: ['worker-leases'],
   },
   {
     id: 'surplus-uses-the-rate',
     mistake: 'A job that a full worker returns has used up its slot of the rate.',
     edits: [{ file: LEADER, from: "jobs.intent.kind === 'surplus'", to: 'false' }],
+    alone: ['prioritized-worker'],
   },
 ];

@@ -9,6 +9,7 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
     id: 'letter-of-open-job-expires',
     mistake: 'Retention by age removes the dead letter of a redriven job.',
     edits: [{ file: 'src/node/maintenance.ts', from: 'await this.#parts.release(partition, before)', to: 'before' }],
+    alone: ['redrives'],
   },
   {
     id: 'erased-job-ignores-letter',
@@ -20,11 +21,13 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
         to: 'offset < this.#reads.earliest && this.#copies.isOpen(offset)',
       },
     ],
+    alone: ['redrives'],
   },
   {
     id: 'idle-stream-takes-its-jobs',
     mistake: 'An idle stream is deleted with its unfinished jobs.',
     edits: [{ file: `${QUEUES}/unfinished-streams.ts`, from: 'after < last', to: 'false' }],
+    alone: ['redrives'],
   },
   {
     id: 'job-id-in-headers',
@@ -33,6 +36,7 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
       { file: `${QUEUES}/leader/dispatch/letter-copies.ts`, from: 'key !== ORIGIN_HEADER || !hasOwnId', to: 'true' },
       { file: 'src/client/queue/client-job.ts', from: 'producerHeaders(record.headers)', to: 'record.headers' },
     ],
+    alone: ['redrives'],
   },
   {
     id: 'order-barrier-inferred',
@@ -44,21 +48,25 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
         to: 'false',
       },
     ],
+    alone: ['growing-order'],
   },
   {
     id: 'order-barrier-holds-no-key',
     mistake: 'A job in an added partition overtakes an older job of its key.',
     edits: [{ file: KEYED, from: 'barrier?.holds(keyHash) === true', to: 'false' }],
+    alone: ['growing-order'],
   },
   {
     id: 'growth-without-cut',
     mistake: 'A key that moves between existing partitions overtakes its older jobs.',
     edits: [{ file: `${QUEUES}/leader/keys/order-cuts.ts`, from: 'count % partitions.length === 0', to: 'true' }],
+    alone: ['growing-order'],
   },
   {
     id: 'postponed-keys-fill-index',
     mistake: 'The keys of postponed jobs stay in the read-ahead index until it is full.',
     edits: [{ file: KEYED, from: 'if (!isIdle) return;', to: 'if (!isIdle || !mayDispatch) return;' }],
+    alone: ['growing-order'],
   },
   {
     id: 'blocked-key-fills-read-ahead',
@@ -66,6 +74,7 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
     edits: [
       { file: `${QUEUES}/leader/keys/passed-keys.ts`, from: 'sizeOf(key) < this.#share;', to: 'this.#share > 0;' },
     ],
+    alone: ['crowded-queue'],
   },
   {
     id: 'busy-key-fills-open-jobs',
@@ -73,16 +82,19 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
     edits: [
       { file: `${QUEUES}/leader/keys/open-shares.ts`, from: '+ key.chosen < this.#share', to: '+ key.chosen < 0' },
     ],
+    alone: ['crowded-queue'],
   },
   {
     id: 'deleted-queue-forgets-letter-topic',
     mistake: 'A new leader does not know the dead-letter topic of a deleted queue.',
     edits: [{ file: `${QUEUES}/dead-letters/leader.ts`, from: ' ?? machine.get(queue)?.letterTopic', to: '' }],
+    alone: ['deleted-queues'],
   },
   {
     id: 'nested-race-loser-blocks',
     mistake: 'A wait that has lost a nested race still blocks its job.',
     edits: [{ file: 'src/client/queue/attempt.ts', from: 'group.hasLostNestedRace(races)', to: 'false' }],
+    alone: ['steps'],
   },
   {
     id: 'held-job-names-no-blocker',

@@ -37,11 +37,13 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
     id: 'names-unlimited',
     mistake: 'A full table of names accepts further ones.',
     edits: [{ file: `${LEADER}/options/name-check.ts`, from: 'added.size >= room', to: 'false' }],
+    alone: ['job-options'],
   },
   {
     id: 'size-limit-carries-nothing',
     mistake: 'A size limit removes waiting jobs, although their copies fit.',
     edits: [{ file: `${LEADER}/carrying/carrier.ts`, from: 'return room >= 0;', to: 'return false;' }],
+    alone: ['job-options'],
   },
   {
     id: 'replaced-job-kept',
@@ -148,6 +150,7 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
     edits: [
       { file: `${MACHINE}/queues.ts`, from: ' && !queue.isParked(offset) && !isBlocked(queue.name, offset)', to: '' },
     ],
+    alone: ['job-options'],
   },
   {
     id: 'parked-job-forgotten',
@@ -155,6 +158,7 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
     edits: [
       { file: `${LEADER}/keys/inherited-jobs.ts`, from: 'this.#parts.onParked({ offset, keyHash })', to: 'continue' },
     ],
+    alone: ['job-options'],
   },
   {
     id: 'parcels-not-imported',

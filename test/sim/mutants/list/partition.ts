@@ -84,6 +84,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
         to: 'if (!stored.has(lastIndex)) continue;',
       },
     ],
+    alone: [],
   },
   {
     id: 'oldest-snapshot-dropped',
@@ -92,6 +93,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
       { file: 'src/partition/snapshots/surplus.ts', from: '[baseIndex, indexes.at(-1)]', to: '[indexes.at(-1)]' },
       { file: 'storage/log/log-base.ts', from: 'index !== segments.base.index && isUnwanted', to: 'isUnwanted' },
     ],
+    alone: [],
   },
   {
     id: 'read-uncommitted-from-disk',

@@ -77,6 +77,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     id: 'redriven-out-of-order',
     mistake: 'A redriven job does not join the order of its key, so later jobs overtake it.',
     edits: [{ file: KEYED, from: 'this.#inherited.inherit(offset, job.keyHash);', to: 'void job;' }],
+    alone: ['job-options'],
   },
   {
     id: 'run-now-needs-an-answer',

@@ -14,11 +14,13 @@ export const RECLAIMING_MUTANTS: readonly Mutant[] = [
       { file: RELOCATION, from: 'row.last + 1}', to: 'Number.MAX_SAFE_INTEGER}' },
       { file: JOB_STREAMS, from: "state === 'running' ? 'in-use' : 'needed'", to: "'needed'" },
     ],
+    alone: ['steps'],
   },
   {
     id: 'relocation-keeps-last-step',
     mistake: 'A relocation copies only the last step of a job.',
     edits: [{ file: RELOCATION, from: 'it.keepsLastOnly && copy', to: 'copy' }],
+    alone: ['steps'],
   },
   {
     id: 'limits-remove-steps',

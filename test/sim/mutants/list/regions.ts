@@ -52,7 +52,8 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     id: 'switch-ignores-prepared',
     mistake: 'A switch does not wait for the verdicts of prepared records.',
     edits: [{ file: SWITCH, from: 'await this.#waitWhile(() => this.#missingVerdict(open));', to: '' }],
-    regions: ['switch', 'delayed', 'forgotten'],
+    regions: ['switch', 'forgotten'],
+    alone: ['delayed'],
   },
   {
     id: 'failback-keeps-due',
@@ -61,19 +62,22 @@ export const REGION_MUTANTS: readonly Mutant[] = [
       { file: ADOPTION, from: 'if (canDemote) await discardDelayed(', to: 'if (false) await discardDelayed(' },
       { file: 'src/features/later/leader.ts', from: 'if (this.#isDemoted(target)) await', to: 'if (false) await' },
     ],
-    regions: ['switch', 'delayed', 'steady'],
+    regions: ['switch', 'steady'],
+    alone: ['delayed'],
   },
   {
     id: 'failback-drops-prepared',
     mistake: 'A failback deletes a topic that has prepared records, without a flag.',
     edits: [{ file: ADOPTION, from: 'isReplaced && seesPrepared', to: 'false' }],
-    regions: ['promote', 'delayed'],
+    regions: ['promote'],
+    alone: ['delayed'],
   },
   {
     id: 'mirror-demotes-unasked',
     mistake: 'A mirror demotes a topic that has data of its own, without a flag.',
     edits: [{ file: ADOPTION, from: '|| assessment.isForkNamed', to: '|| true' }],
-    regions: ['promote', 'delayed'],
+    regions: ['promote'],
+    alone: ['delayed'],
   },
   {
     id: 'settings-not-compared',
@@ -109,13 +113,15 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     id: 'erased-steps-ignored',
     mistake: 'A backup keeps a job open whose steps were erased before they were saved.',
     edits: [{ file: 'bin/backup/erased-steps.ts', from: 'this.#overtaken.add(topic);', to: 'return;' }],
-    regions: ['restore', 'steps', 'streams', 'slow-link'],
+    regions: ['restore', 'slow-link'],
+    alone: ['steps', 'streams'],
   },
   {
     id: 'increment-misses-tombstone',
     mistake: 'An increment continues a compacted topic although tombstones have expired since its parent.',
     edits: [{ file: 'bin/backup/increment.ts', from: 'throw new StaleParentError(planned);', to: 'return;' }],
-    regions: ['restore', 'repository', 'compaction'],
+    regions: ['restore', 'repository'],
+    alone: ['compaction'],
   },
   {
     id: 'chain-skips-trimmed-block',
@@ -134,6 +140,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     mistake: 'A chain is removed as soon as the next one has begun.',
     edits: [{ file: `${REPOSITORY}/removal.ts`, from: 'nowMs - keepMs - Math', to: 'nowMs + 0 * Math' }],
     regions: ['restore', 'repository'],
+    alone: ['groups'],
   },
   {
     id: 'failed-commit-has-no-effect',
@@ -142,6 +149,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
       { file: `${REPOSITORY}/repository-writer.ts`, from: '<= number) throw error;', to: '<= number) return false;' },
     ],
     regions: ['restore', 'repository', 'store-faults'],
+    alone: ['groups'],
   },
   {
     id: 'expired-number-counts',
@@ -154,6 +162,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
       },
     ],
     regions: ['restore', 'repository', 'store-faults'],
+    alone: ['groups'],
   },
   {
     id: 'drilled-topic-hidden',

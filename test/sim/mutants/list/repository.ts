@@ -11,6 +11,7 @@ export const REPOSITORY_MUTANTS: readonly Mutant[] = [
       { file: `${REPOSITORY}/removal.ts`, from: 'successor.chain.base?.file === name', to: 'number >= keptFrom' },
     ],
     regions: ['restore', 'repository'],
+    alone: ['groups'],
   },
   {
     id: 'section-spans-topics',

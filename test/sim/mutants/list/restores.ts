@@ -20,6 +20,7 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
     edits: [
       { file: 'bin/backup/renaming.ts', from: 'optionsHeaderOf(options, name,', to: 'optionsHeaderOf(options, saved,' },
     ],
-    regions: ['restore', 'live-restore', 'job-options'],
+    regions: ['restore', 'live-restore'],
+    alone: ['job-options'],
   },
 ];

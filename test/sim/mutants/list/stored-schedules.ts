@@ -9,6 +9,7 @@ export const STORED_SCHEDULE_MUTANTS: readonly Mutant[] = [
     id: 'stored-run-lost',
     mistake: 'A run of a stored schedule whose outcome is unknown counts as done, although its record never arrived.',
     edits: [{ file: RUNS, from: 'if (hasArrived) return', to: 'if (true) return' }],
+    alone: ['stored-schedules'],
   },
 ];
 

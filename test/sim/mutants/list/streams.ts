@@ -59,6 +59,7 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
         to: 'policy.keepsCursors === true ? page.filter(({ stream }) => stream === undefined) :',
       },
     ],
+    alone: ['streams', 'trim-deleted'],
   },
   {
     id: 'trimmed-stream-loses-cursor',
@@ -70,5 +71,6 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
         to: 'false',
       },
     ],
+    alone: ['streams', 'trim-deleted'],
   },
 ];
