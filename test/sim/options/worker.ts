@@ -25,6 +25,8 @@ export const POISON = 'poison';
 export const SLEEPER = 'sleeper';
 /** A job whose value begins with this is rejected on its first attempt. */
 export const DOOMED = 'doomed';
+/** A job whose value begins with this is doomed, and postponed by a day on its second attempt. */
+export const DOOMED_SLEEPER: string = `${DOOMED} ${SLEEPER}`;
 /** One more than any small `maxCrashes`. */
 const POISONED_ATTEMPTS = 3;
 
@@ -56,7 +58,7 @@ async function handle(parts: WorkerParts, job: Job<string, string>): Promise<voi
   if (run.isRedriven === true) own.count('redriven job with options started');
   if (run.isLate) own.count('job of a later queue started');
   if (run.job.isCarried === true) own.count('carried job started');
-  const sleeps = job.value.startsWith(SLEEPER) && run.attempts.size === 1;
+  const sleeps = run.attempts.size <= 2 && job.value.startsWith(run.attempts.size === 1 ? SLEEPER : DOOMED_SLEEPER);
   const dies = job.value.startsWith(DOOMED) && run.attempts.size === 1;
   const how = sleeps ? 'postpone' : dies ? 'reject' : isEnding() ? 'ack' : random.pick(ENDS);
   try {

@@ -25,7 +25,7 @@ import { Producer } from './producer.ts';
 import { drawScenario, type Scenario, TOPIC } from './scenario.ts';
 import { excessOf, surplusOf } from './stored-bytes.ts';
 import { isUnfinished, type QueueRules, type Run, shown } from './story.ts';
-import { DOOMED, POISON, SLEEPER, workOf } from './worker.ts';
+import { DOOMED, DOOMED_SLEEPER, POISON, SLEEPER, workOf } from './worker.ts';
 
 const NAME = 'job-options';
 /** Few calls succeed during the faults, so the clients go on after the others have stopped, which costs little. */
@@ -35,9 +35,12 @@ const SETTLE_MS = 30_000;
 const FEW_NAMES = 8;
 /** A key that no drawn job has, so that only its reminder could block it. */
 const QUIET_KEY = 'zoe';
+const REMINDER = { value: 'reminder', key: QUIET_KEY, afterMs: JOB_DELAY_MS_MAX };
 const SLEEPING_KEY = 'yan';
 /** How long an urgent job has to start, although it must not. */
 const URGENT_MS = 300;
+/** Enough time for an attempt and its dead letter in a calm cluster. */
+const ATTEMPT_MS = 700;
 const FILLERS_PER_LIST = 4;
 
 export const JOB_OPTIONS: Workload = {
@@ -133,6 +136,8 @@ class Errands implements WorkloadRun {
     // A running worker takes up to a minute to notice a new partition.
     if (scenario.addsPartition) await members.drain();
     await this.#finish(it, producer, members);
+    await this.#followRedriven(it, producer);
+    await this.#overfillNames(producer);
     await members.drain();
   }
 
@@ -143,11 +148,10 @@ class Errands implements WorkloadRun {
       settleDelayed(it, () => members.startAll() ?? problemOf(), SETTLE_MS);
     const shrink = (): Promise<void> =>
       settle(async () => (await this.#wake(it, oracle.runnable())) ?? this.#surplus());
-    const reminder = { value: 'reminder', key: QUIET_KEY, afterMs: JOB_DELAY_MS_MAX };
     const nightly = { value: 'nightly', name: 'nightly', keepNameMs: 0 };
     const isOrdered = this.#queues.some(({ order }) => order !== undefined);
     members.startAll();
-    await producer.send([reminder]);
+    await producer.send([REMINDER]);
     if (isOrdered) await producer.send([SLEEPER, 'errand'].map((value) => ({ value, key: SLEEPING_KEY })));
     if (isOrdered) await moveLeaders(it, this.#context.view(), TOPIC);
     await producer.send([{ value: 'errand', key: QUIET_KEY }]);
@@ -170,9 +174,29 @@ class Errands implements WorkloadRun {
     await settle(async () => (await this.#wake(it, oracle.unfinished)) ?? this.#surplus());
     if (this.#scenario.retention?.maxBytes === undefined) return;
     // Now the copy of a reminder certainly fits.
-    await producer.send([reminder]);
+    await producer.send([REMINDER]);
     await this.#fill(producer);
     await shrink();
+  }
+
+  /** Sends a job that must wait, because a redriven job of its key sleeps. */
+  async #followRedriven(it: SimClient, producer: Producer): Promise<void> {
+    const queue = this.#queues.find(({ order }) => order !== undefined);
+    if (queue === undefined || !this.#scenario.hasRedrives) return;
+    await producer.send([{ value: DOOMED_SLEEPER, key: SLEEPING_KEY }]);
+    await it.sleep(ATTEMPT_MS);
+    await it.sdk.admin.redriveQueue(TOPIC, queue.name).catch(none);
+    await it.sleep(ATTEMPT_MS);
+    await producer.send([{ value: 'errand', key: SLEEPING_KEY }]);
+    await it.sleep(URGENT_MS);
+  }
+
+  /** Fills a small table of names with reminders, and asks for one more name. */
+  async #overfillNames(producer: Producer): Promise<void> {
+    if (this.#context.options.queueLimits?.get(TOPIC)?.names === undefined) return;
+    const reminders = Array.from({ length: FEW_NAMES + 1 }, (_, at) => ({ ...REMINDER, name: `reminder-${at}` }));
+    await producer.send(reminders.slice(0, FEW_NAMES));
+    await producer.send(reminders.slice(FEW_NAMES));
   }
 
   /** Sends ordinary jobs to the partition of the reminder: enough to exceed a size limit, or else one list. */

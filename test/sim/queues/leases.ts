@@ -30,6 +30,9 @@ const LONG_JOB_MS = 4_000;
 const SETTLE_MS = 60_000;
 /** The values of jobs: one appends many short ones, and long ones run while `holdMs` is lowered. */
 const [FAN_OUT, SHORT, LONG] = ['fan-out', 's', 'long'];
+/** This job pauses its worker until that gives it up, which is often before the leader does. */
+const STALLING = 'stalling';
+const STALL_MS = 0.9 * SESSION_MS_MIN;
 const FAN_OUT_JOBS = 2.2 * WORKER_JOBS_MAX;
 const UNLIMITED = { paused: false, ratePerSecond: null, ratePerKey: null, holdMs: SESSION_MS_MIN, backoffMs: [0] };
 
@@ -102,20 +105,28 @@ class ChangingQueue {
       return this.#unfinished();
     };
     await settle(it, drained, SETTLE_MS);
-    await (isFlood ? retry(it, [], () => this.#append(it, FAN_OUT, 1)) : this.#lowerHoldMs());
+    await (isFlood ? retry(it, [], () => this.#append(it, FAN_OUT, 1)) : this.#lowerHoldMs(slots));
     await settle(it, drained, SETTLE_MS);
     end.abort();
+    await members.drain();
+    // New workers take this job, because the others may have been relying on longer leases.
+    await retry(it, [], () => this.#append(it, STALLING, 1));
+    await settle(it, drained, SETTLE_MS);
     await members.drain();
   }
 
   /** During the faults, a lease rarely lasts long enough for this. New key rules also replace the queue's leader. */
-  async #lowerHoldMs(): Promise<void> {
+  async #lowerHoldMs(slots: readonly string[]): Promise<void> {
     const it = this.#it;
     const set = (change: QueueChanges) => retry(it, [], () => it.sdk.admin.setQueue(this.#topic, QUEUE, change));
     await set({ holdMs: this.#holdMsMax, order: 'none', perKey: null });
     await it.sleep(SESSION_MS_MIN / 2);
     await retry(it, [], () => this.#append(it, LONG, 2));
     await it.sleep(it.random.below(SESSION_MS_MIN));
+    // A worker that hears of the change renews its lease in time, so one is cut off.
+    const { nodes, network } = it.world.cluster;
+    const silent = it.random.pick(slots);
+    for (const node of nodes.keys()) network.stall(silent, node, LONG_JOB_MS);
     await set({ holdMs: SESSION_MS_MIN, perKey: it.random.pick([null, 2]) });
   }
 
@@ -197,6 +208,11 @@ class ChangingQueue {
     if (this.#mode !== 'flood' && !world.isOver) await own.sleep(random.below(random.pick([10, LONG_JOB_MS])));
     if (job.value === SHORT) await own.sleep(SHORT_JOB_MS);
     if (job.value === LONG && job.deliveries === 1) await own.sleep(LONG_JOB_MS);
+    if (job.value === STALLING && job.deliveries === 1) {
+      await own.sleep(SHORT_JOB_MS);
+      own.process.pause(STALL_MS);
+      await own.sleep(SESSION_MS_MIN);
+    }
     isOver = true;
     if (!world.isOver && random.chance(0.2)) throw new Error('The renderer is busy.');
   }

@@ -14,13 +14,14 @@ import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';
 import { Violation } from '../invariants/view.ts';
 import type { Workload, WorkloadContext } from '../workloads/workload.ts';
-import { listOf, none, settleDelayed, untilOver } from './settling.ts';
+import { listOf, moveLeaders, none, settleDelayed, untilOver } from './settling.ts';
 
 const [TOPIC, LETTERS, FAN_OUT] = ['claims', 'claims.dead', 'payouts'];
 const QUEUE = 'pay';
 const SETTINGS = { name: QUEUE, holdMs: SESSION_MS, maxDeliveries: 10_000, backoffMs: [10] };
 /** Long enough for retention and erasing to overtake a job. */
 const WAIT_MS = 4_000;
+const STREAM_IDLE_MS = 1_000;
 
 export const REDRIVES: Workload = {
   name: 'redrives',
@@ -50,7 +51,7 @@ class Claims {
     const { random, sdk } = it;
     const { admin } = sdk;
     const streams = random.chance(0.5);
-    const idle = streams && { streams, retention: { streamIdleMs: 1_000 } };
+    const idle = streams && { streams, retention: { streamIdleMs: STREAM_IDLE_MS } };
     await retry(it, [], () => admin.ensureTopic({ name: TOPIC, ...idle }));
     await retry(it, [], () => admin.ensureTopic({ name: FAN_OUT }));
     await retry(it, [], () => admin.ensureQueue({ topic: TOPIC, ...SETTINGS }));
@@ -78,11 +79,28 @@ class Claims {
     await it.sleep(WAIT_MS);
     this.#isApproved = true;
     await untilOver(it);
-    await settleDelayed(it, () => {
+    await this.#untilFinished();
+    if (streams) await this.#outlastIdleScan();
+    await Promise.all(workers.map((worker) => worker.drain().catch(none)));
+  }
+
+  /** A leader looks for idle streams only once a minute, but a new one does so at once. */
+  async #outlastIdleScan(): Promise<void> {
+    const it = this.#it;
+    this.#isApproved = false;
+    await this.#append('patient', this.#owed);
+    await it.sleep(STREAM_IDLE_MS);
+    await moveLeaders(it, this.#context.view(), TOPIC);
+    await it.sleep(WAIT_MS);
+    this.#isApproved = true;
+    await this.#untilFinished();
+  }
+
+  #untilFinished(): Promise<void> {
+    return settleDelayed(this.#it, () => {
       const left = [...this.#owed].find((value) => !this.#finished.has(value));
       return left && `job "${left}" has not finished`;
     });
-    await Promise.all(workers.map((worker) => worker.drain().catch(none)));
   }
 
   #trimThrough(offset: number): Promise<unknown> {
