@@ -200,6 +200,28 @@ test('steps that exceed a batch survive an interrupted relocation, each once', a
   expect([it.done, it.special().length]).toEqual([[['large', 1, 2]], 7]);
 });
 
+test.each(['an append', 'a deletion'])('a relocation yields to %s that overtakes it', async (change) => {
+  const it = await shop();
+  const stream = it.client.topic('orders.steps', utf8).stream(`ship/${await it.add('sleeper')}`);
+  const values = async () => {
+    const read: string[] = [];
+    for await (const { value } of stream.read({ follow: false })) read.push(value);
+    return read;
+  };
+  const before = await values();
+  const { append } = Partition.prototype;
+  const spy = vi.spyOn(Partition.prototype, 'append').mockImplementation(async function (this: Partition, ...args) {
+    if (Buffer.from(args[0]).includes('logdrive-relocated-last')) {
+      spy.mockRestore();
+      await (change === 'an append' ? stream.append('late') : stream.delete());
+    }
+    return await append.apply(this, args);
+  });
+  onTestFinished(() => spy.mockRestore());
+  await untilTrimmed(it);
+  expect(await values()).toEqual(change === 'an append' ? [...before, 'late'] : []);
+});
+
 test('many sleeping jobs are not copied while that frees little', async () => {
   const it = await shop();
   await it.pass(1, 'sleeper');

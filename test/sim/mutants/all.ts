@@ -32,7 +32,7 @@ import { RESTORE_MUTANTS } from './list/restores.ts';
 import { SLOW_DISK_MUTANTS, TESTED_SLOW_DISK_MUTANTS } from './list/slow-disks.ts';
 import { STORAGE_MUTANTS } from './list/storage.ts';
 import { STORED_SCHEDULE_MUTANTS, TESTED_STORED_SCHEDULE_MUTANTS } from './list/stored-schedules.ts';
-import { STREAM_MUTANTS } from './list/streams.ts';
+import { STREAM_MUTANTS, TESTED_STREAM_MUTANTS } from './list/streams.ts';
 import { TESTED_MUTANTS as OTHER_TESTED_MUTANTS } from './list/tested.ts';
 import { WAIT_MUTANTS } from './list/waits.ts';
 import type { Mutant, TestedMutant } from './mutant.ts';
@@ -57,6 +57,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_CURSOR_MUTANTS,
   ...TESTED_FORK_MUTANTS,
   ...TESTED_STORED_SCHEDULE_MUTANTS,
+  ...TESTED_STREAM_MUTANTS,
 ];
 
 /** Those that a seed of the simulator has to find. */

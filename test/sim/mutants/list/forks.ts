@@ -280,4 +280,22 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
     edits: [{ file: 'bin/state/groups.ts', from: 'VERDICTS.set(client, verdicts.latest);', to: '' }],
     test: BACKUP_TEST,
   },
+  {
+    id: 'sender-skips-probe',
+    mistake: 'After a loss, a sender does not ask which epoch its target has seen.',
+    edits: [{ file: 'src/broker/delivery.ts', from: 'log.mayHaveForked && ', to: 'false && ' }],
+    test: 'test/features/queues/dead-letters/exactly-once.test.ts',
+  },
+  {
+    id: 'failback-trim-passes-group',
+    mistake: 'After a failback, a mirror trims a copy past the position of a group that it has yet to replace.',
+    edits: [{ file: ROUND, from: ' && !isReplaced', to: ' && false' }],
+    test: RUNNING_TEST,
+  },
+  {
+    id: 'forwarded-read-hides-loss',
+    mistake: 'A node forwards a read, and ignores a loss that its own catalog does not show yet.',
+    edits: [{ file: 'src/broker/fetch.ts', from: 'hasLaterLoss(head.lineage, known)', to: 'false' }],
+    test: LOSS_TEST,
+  },
 ];

@@ -1,5 +1,5 @@
 /** Mistakes in the leases of workers, their budgets, and the rates of their queues. */
-import type { Mutant } from '../mutant.ts';
+import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const LEASES = 'src/features/queues/leader/workers/leases.ts';
 const LEADER = 'src/features/queues/leader/queue-leader.ts';
@@ -51,15 +51,18 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     alone: ['worker-leases'],
   },
   {
-    id: 'free-handlers-cut-first',
-    mistake: 'A request above the limit of a worker loses its free handlers instead of its prefetching.',
-    edits: [{ file: 'src/protocol/leases.ts', from: 'Math.max(0, ahead - excess)', to: 'ahead' }],
-    alone: ['worker-leases'],
-  },
-  {
     id: 'surplus-uses-the-rate',
     mistake: 'A job that a full worker returns has used up its slot of the rate.',
     edits: [{ file: LEADER, from: "jobs.intent.kind === 'surplus'", to: 'false' }],
     alone: ['prioritized-worker'],
+  },
+];
+
+export const TESTED_LEASE_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'free-handlers-cut-first',
+    mistake: 'A request above the limit of a worker loses its free handlers instead of its prefetching.',
+    edits: [{ file: 'src/protocol/leases.ts', from: 'Math.max(0, ahead - excess)', to: 'ahead' }],
+    test: 'test/features/queues/leases.test.ts',
   },
 ];

@@ -130,7 +130,7 @@ export const TESTED_PROVEN_LOSS_MUTANTS: readonly TestedMutant[] = [
     edits: [
       { file: 'src/broker/delivery.ts', from: 'Math.floor(context.env.clock.nowMs() / 1_000) % 2 ** 32', to: '1_000' },
     ],
-    test,
+    test: 'test/features/queues/dead-letters/exactly-once.test.ts',
   },
   {
     id: 'dead-letters-ignore-loss',

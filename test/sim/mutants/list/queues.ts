@@ -1,7 +1,7 @@
 /** Mistakes in work queues and their dead letters: in the state machine, in its leader, in the relay and in the
  *  client. */
 import type { Mutant, TestedMutant } from '../mutant.ts';
-import { LEASE_MUTANTS } from './leases.ts';
+import { LEASE_MUTANTS, TESTED_LEASE_MUTANTS } from './leases.ts';
 
 const QUEUE = 'src/features/queues/machine/queue.ts';
 const LEADER = 'src/features/queues/leader/queue-leader.ts';
@@ -152,4 +152,5 @@ export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
     test: 'test/features/queues/keys.test.ts',
     edits: [{ file: QUEUE, from: 'this.removed.add(job);', to: 'void job;' }],
   },
+  ...TESTED_LEASE_MUTANTS,
 ];

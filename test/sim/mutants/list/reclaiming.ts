@@ -7,16 +7,6 @@ const TEST = 'test/features/queues/steps-retention.test.ts';
 
 export const RECLAIMING_MUTANTS: readonly Mutant[] = [
   {
-    id: 'relocation-without-version',
-    mistake: 'A relocation hides what was appended to its stream meanwhile, or revives a deleted stream.',
-    edits: [
-      { file: RELOCATION, from: 'undefined, { ifVersion })', to: 'undefined, {})' },
-      { file: RELOCATION, from: 'row.last + 1}', to: 'Number.MAX_SAFE_INTEGER}' },
-      { file: JOB_STREAMS, from: "state === 'running' ? 'in-use' : 'needed'", to: "'needed'" },
-    ],
-    alone: ['steps'],
-  },
-  {
     id: 'relocation-keeps-last-step',
     mistake: 'A relocation copies only the last step of a job.',
     edits: [{ file: RELOCATION, from: 'it.keepsLastOnly && copy', to: 'copy' }],
@@ -37,5 +27,11 @@ export const TESTED_RECLAIMING_MUTANTS: readonly TestedMutant[] = [
     mistake: 'The steps of a running job are relocated, which costs it an attempt.',
     test: TEST,
     edits: [{ file: JOB_STREAMS, from: "state === 'running' ? 'in-use' : 'needed'", to: "'needed'" }],
+  },
+  {
+    id: 'relocation-without-version',
+    mistake: 'A relocation puts its copies behind a record that was appended meanwhile, or revives a deleted stream.',
+    edits: [{ file: RELOCATION, from: 'undefined, { ifVersion })', to: 'undefined, {})' }],
+    test: TEST,
   },
 ];

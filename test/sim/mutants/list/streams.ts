@@ -1,5 +1,5 @@
 /** Mistakes in the index by stream, and in the checks of appends that use it. */
-import type { Mutant } from '../mutant.ts';
+import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const INDEX = 'src/partition/streams/stream-index.ts';
 const QUEUE = 'src/partition/replication/append-queue.ts';
@@ -61,6 +61,9 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
     ],
     alone: ['streams', 'trim-deleted'],
   },
+];
+
+export const TESTED_STREAM_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'trimmed-stream-loses-cursor',
     mistake: 'The trim of deleted streams passes the offset at which readers of a trimmed stream continue.',
@@ -71,6 +74,6 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
         to: 'false',
       },
     ],
-    alone: ['streams', 'trim-deleted'],
+    test: 'test/features/streams/trim-deleted.test.ts',
   },
 ];
