@@ -63,6 +63,6 @@ export const TESTED_LEASE_MUTANTS: readonly TestedMutant[] = [
     id: 'free-handlers-cut-first',
     mistake: 'A request above the limit of a worker loses its free handlers instead of its prefetching.',
     edits: [{ file: 'src/protocol/leases.ts', from: 'Math.max(0, ahead - excess)', to: 'ahead' }],
-    test: 'test/features/queues/leases.test.ts',
+    test: 'test/protocol/job-demand.test.ts',
   },
 ];
