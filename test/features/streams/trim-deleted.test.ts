@@ -1,8 +1,9 @@
 /** With `retention.trimDeleted`, the log of deleted streams is freed, and the other streams notice nothing. */
 // @module-tag slow
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { setDemotion } from '../../../bin/copy/demotion.ts';
 import { type RetentionSpec, utf8 } from '../../../src/client/index.ts';
+import { Eraser } from '../../../src/partition/streams/eraser.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
@@ -65,9 +66,15 @@ test('the log of idle streams is freed entirely', async () => {
 });
 
 test.each([
-  ['some', ['new']],
-  ['all', []],
-])('a reader that has missed nothing continues after %s records of its stream were trimmed', async (_, left) => {
+  ['some', true, ['new']],
+  ['some', false, ['new']],
+  ['all', true, []],
+  ['all', false, []],
+])('a reader that has missed nothing continues after a trim of %s records (erasing: %s)', async (_, erases, left) => {
+  // Erasing merges these small segments, and the stream's live record then keeps the reader's offset anyway.
+  const erasing = vi.spyOn(Eraser.prototype, 'isDue');
+  if (!erases) erasing.mockResolvedValue(false);
+  onTestFinished(() => erasing.mockRestore());
   const it = await start(undefined, { nodes: 3 });
   const ann = it.topic.stream('ann');
   await ann.append('oldest');
