@@ -136,6 +136,22 @@ describe('a backup', () => {
     expect((await copy.enqueue(jobs)).map(({ isNew }) => isNew)).toEqual([true, false, false]);
   });
 
+  test('keeps an overdue job between the earlier and later jobs of its priority', async () => {
+    await using scene = await Scene.start();
+    const queue = await scene.source.queue('mails');
+    await queue.enqueue(['running', 'earlier'].map((value) => ({ value, priority: 1 })));
+    await queue.enqueue({ value: 'overdue', priority: 1, afterMs: 1_000 });
+    for (const broker of [scene.eu, scene.us]) await broker.advance(2_000);
+    await queue.enqueue({ value: 'later', priority: 1 });
+    await queue.leases().take({ max: 1, waitMs: 5_000 });
+    await scene.save();
+    await scene.restore();
+    const leases = (await scene.target.queue('mails')).leases();
+    for (const value of ['running', 'earlier', 'overdue', 'later']) {
+      expect(await leases.take({ max: 1, waitMs: 5_000 })).toMatchObject([{ value }]);
+    }
+  });
+
   test('keeps the names and records of jobs that have ended', async () => {
     await using scene = await Scene.start();
     const check = await fillEnded(scene.eu, scene.source);

@@ -25,7 +25,13 @@ test('finds many jobs that are due at once, in small pieces, and each once', asy
     postpone(queue, offset, offset, 6_000);
     candidates.add(offset, 6_000);
   };
-  const candidates = new Candidates({ nextTick, queue: () => queue, found: () => undefined });
+  const candidates = new Candidates({
+    nextTick,
+    queue: () => queue,
+    found: () => undefined,
+    nowMs: () => 1,
+    offsetOfTime: async () => 0,
+  });
   candidates.tick(false, 0);
   expect(candidates.nextDueMs).toBe(5_000);
   await eventually(() => turns > 40, { what: '40 ticks' });

@@ -48,6 +48,8 @@ async function candidatesOf(
     nextTick: async () => atYield(candidates),
     queue: () => queue,
     found: () => undefined,
+    nowMs: () => 1,
+    offsetOfTime: async () => 0,
   });
   await candidates.readAhead();
   return candidates;
@@ -224,6 +226,8 @@ test('a job whose key cannot be read at first still blocks that key', async () =
     nextTick: async () => undefined,
     queue: () => queue,
     found: () => undefined,
+    nowMs: () => 1,
+    offsetOfTime: async () => 0,
   });
   await candidates.readAhead();
   await candidates.readAhead();
@@ -342,6 +346,8 @@ test.each(['postponed', 'running'])('dropped jobs behind a %s job leave the inde
     nextTick: async () => undefined,
     queue: () => queue,
     found: () => undefined,
+    nowMs: () => 1,
+    offsetOfTime: async () => 0,
   });
   // Reads and sweeps need only microtasks here, so they end before the next event-loop tick.
   const tick = async (): Promise<void> => {

@@ -42,6 +42,8 @@ class Partition {
       nextTick: async () => undefined,
       queue: () => queue,
       found: () => undefined,
+      nowMs: () => 1,
+      offsetOfTime: async () => 0,
     });
   }
 

@@ -2,6 +2,7 @@
 // @module-tag slow
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../../src/broker/topics.ts';
+import { Reads } from '../../../src/partition/reads.ts';
 import { partitionOfKey } from '../../../src/protocol/index.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { appendTo } from './dead-letters/support/queue-cluster.ts';
@@ -25,6 +26,41 @@ describe.each(RULES)('with %o', (settings) => {
     await enqueue(cluster, JOBS);
     if (isNew) await changeLeader(cluster);
     expect(await order(cluster)).toEqual(EXPECTED);
+  });
+
+  describe.each([false, true])('equal priorities start as they became due (new leader: %s)', (isNew) => {
+    test('whether they were returned, delayed, retried or redriven', async () => {
+      const cluster = await withQueue(0, { ...settings, backoffMs: [3_000] });
+      await enqueue(cluster, [urgent('a redriven'), urgent('b retried'), urgent('c returned')]);
+      await settle(cluster, (await poll(cluster, { max: 1 })).taken, { how: 'reject' });
+      await settle(cluster, (await poll(cluster, { max: 1 })).taken, { how: 'return', delayMs: 3_000 });
+      await settle(cluster, (await poll(cluster, { max: 1 })).taken, { how: 'retry', delayMs: 0 });
+      await enqueue(cluster, [['d delayed', { priority: 1, afterMs: 1_000 }]]);
+      for (const value of ['e 0', 'f 2', 'g 4']) {
+        await enqueue(cluster, [urgent(value)]);
+        await cluster.time.advance(2_000);
+      }
+      await cluster.wait(cluster.broker('n1').run('redriveQueue', PLACE));
+      await enqueue(cluster, [urgent('h 6')]);
+      if (isNew) await changeLeader(cluster);
+      await enqueue(cluster, [urgent('i last')]);
+      expect((await order(cluster)).join()).toBe('c returned,e 0,d delayed,f 2,b retried,g 4,a redriven,h 6,i last');
+    });
+
+    test('in a backlog that takes several turns to load', async () => {
+      const cluster = await withQueue(0, settings);
+      const backlog = (name: string) => many(2_500, (at) => urgent(`${name}${at}`));
+      const delayed = many(50, (at) => [`delayed${at}`, { priority: 1, afterMs: 5_000 - at }]);
+      await enqueue(cluster, [...delayed, ...backlog('before')]);
+      await cluster.time.advance(6_000);
+      await enqueue(cluster, backlog('after'));
+      if (isNew) await changeLeader(cluster);
+      const expected = [...backlog('before'), ...delayed.toReversed(), ...backlog('after')].map(([value]) => value);
+      const responses = await runAll(cluster, { max: 1_000 });
+      const starts = responses.map((values) => new Set(values));
+      expect(starts).toEqual(responses.map(({ length }) => new Set(expected.splice(0, length))));
+      expect(expected).toEqual([]);
+    });
   });
 
   test('a response lists its jobs by priority, prefetches them, and leaves out the lowest when it is full', async () => {
@@ -226,4 +262,16 @@ test('a job that is appended without options waits behind urgent ones', async ()
   await appendTo(cluster, 'mails', [{ value: Buffer.from('plain') }]);
   await enqueue(cluster, [urgent('urgent')]);
   expect(await order(cluster)).toEqual(['urgent', 'plain']);
+});
+
+test('an overdue job takes its place in log order if its time cannot be looked up', async () => {
+  const cluster = await withQueue(0);
+  await enqueue(cluster, [urgent('first'), ['delayed', { priority: 1, afterMs: 500 }], urgent('last')]);
+  await cluster.time.advance(1_000);
+  const lookup = vi
+    .spyOn(Reads.prototype, 'offsetOfTime')
+    .mockResolvedValue({ kind: 'damaged', file: 'segment', position: 0 });
+  onTestFinished(() => lookup.mockRestore());
+  await changeLeader(cluster);
+  expect(await order(cluster)).toEqual(['first', 'delayed', 'last']);
 });

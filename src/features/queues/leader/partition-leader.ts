@@ -446,7 +446,7 @@ export class PartitionLeader implements Leader {
     const { unscannedBelow, orderBarrier: tails } = imported;
     const commands = [
       importCommand(name, imported, this.log.reads, this.machine.carried),
-      ...importOptionState(name, imported, this.log.reads.tail),
+      ...importOptionState(name, imported, this.log.reads.tail, this.#context.host.catalog.level),
       ...importOutcomes(name, imported, this.log.reads.tail),
     ];
     if (tails !== undefined) commands.push({ kind: 'barrier', queue: name, tails, isPassed: false });
@@ -593,9 +593,9 @@ export class PartitionLeader implements Leader {
 
   #start({ id: topicId, name: topic }: CatalogTopic, partition: number, name: string): void {
     if (this.#isEnded || this.#queues.has(name)) return;
-    const { machine, log, admission } = this;
+    const { groupId, machine, log, admission } = this;
     const rules = rulesOf(this.#context.host.catalog.topicById(topicId), name);
-    const queue = { topicId, topic, partition, name, rules, machine, admission, log };
+    const queue = { groupId, topicId, topic, partition, name, rules, machine, admission, log };
     this.#skipTrimmed(name);
     this.#queues.set(name, new QueueLeader(this.#context, queue));
     for (const [wake, awaited] of this.#startWaiters) if (awaited === name) wake();

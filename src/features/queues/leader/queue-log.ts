@@ -16,6 +16,7 @@ import type { JobAdmission } from './options/job-admission.ts';
 const SETTLING: readonly QueueCommand['kind'][] = ['settle', 'skip', 'drop', 'cancel'];
 
 export interface QueuePartition {
+  readonly groupId: number;
   readonly topicId: number;
   readonly topic: string;
   readonly partition: number;

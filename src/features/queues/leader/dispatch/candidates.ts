@@ -17,6 +17,7 @@ import {
   type WantedRange,
 } from '../../machine/index.ts';
 import type { Block } from './blockers.ts';
+import type { OffsetOfTime } from './due-order.ts';
 import { type LaneJob, PriorityLanes } from './priority-lanes.ts';
 
 export type MayTake = (offset: number) => boolean;
@@ -24,7 +25,9 @@ export type MayTake = (offset: number) => boolean;
 export interface CandidatesParts {
   /** Yields to the event loop, because many queues may read at the same time. See onePerTick(). */
   nextTick(): Promise<void>;
+  nowMs(): number;
   queue(): Queue | undefined;
+  readonly offsetOfTime: OffsetOfTime;
   /** Reports that there may be new candidates. `nonJobs` are markers and deleted records, which must be skipped. */
   found(nonJobs: readonly OffsetRange[]): void;
   /** Whether the partition admits job options. Without them, a delayed job is like a retry that holds no key. */
@@ -100,9 +103,11 @@ export class Candidates {
     for (const [offset, record] of queue?.open ?? []) {
       if (record.worker !== undefined) continue;
       const lane = queue?.priorityOf(offset) || undefined;
-      if (!isUnstarted(record)) this.#addDelayed(offset, record.dueMs, lane);
-      else if (lane === undefined) this.#unstarted.push({ dueMs: 0, order: offset });
-      else this.#unloaded.push(offset);
+      if (isUnstarted(record)) {
+        if (lane === undefined) this.#unstarted.push({ dueMs: 0, order: offset });
+        else this.#unloaded.push(offset);
+      } else if (lane !== undefined && record.dueMs === 0) this.lanes.putBack(offset, lane);
+      else this.#addDelayed(offset, record.dueMs, lane);
     }
     this.#unloaded.sort((a, b) => b - a);
   }
@@ -143,12 +148,12 @@ export class Candidates {
     else if (lane === undefined) this.#returned.push(offset);
     // An open job was returned or lost, and keeps its place.
     else if (queue?.open.has(offset) === true) this.lanes.putBack(offset, lane);
-    else this.lanes.add(offset, lane);
+    else this.lanes.arrivalsOf(lane).add(offset, this.#parts.nowMs());
   }
 
   #addDelayed(offset: number, dueMs: number, lane: number | undefined): void {
     if (lane === undefined) this.#delayed.push({ dueMs, order: offset });
-    else this.lanes.addDelayed(offset, lane, dueMs);
+    else this.lanes.arrivalsOf(lane).addDelayed(offset, dueMs);
   }
 
   /** Whether the job is parked, and waits among the new records of its key. Otherwise it is like a due retry. */
@@ -484,7 +489,8 @@ export class Candidates {
   }
 
   #file(nowMs: number): void {
-    if (this.lanes.isUnused || !this.hasKeys) return;
+    // Filing fixes the order, so it waits for the whole first load.
+    if (this.lanes.isUnused || !this.hasKeys || this.#mayMissUrgent) return;
     this.#filedMs = nowMs;
     this.lanes.file(nowMs);
     if (!this.#isFiling && this.lanes.isFiling) void this.#fileRest();
@@ -493,7 +499,8 @@ export class Candidates {
   /** Lower priorities wait until the due jobs are filed, so that must not depend on how often workers ask. */
   async #fileRest(): Promise<void> {
     this.#isFiling = true;
-    while (this.lanes.isFiling) {
+    while (this.lanes.isFiling && !this.isEnded) {
+      await this.lanes.locate(this.#parts.offsetOfTime);
       await this.#parts.nextTick();
       this.lanes.file(this.#filedMs);
       this.#parts.found([]);
@@ -514,20 +521,22 @@ export class Candidates {
     }
     this.#lookup = undefined;
     this.#knownUntilMs = untilMs;
+    if (!this.#mayMissUrgent) return;
     this.#mayMissUrgent = false;
+    this.#file(this.#parts.nowMs());
   }
 
   /** @returns the offset at which to continue, or undefined at the end. */
   #lookUpSome(from: number, untilMs: number): number | undefined {
     let left = JOBS_AT_ONCE;
-    for (const { offset, timeMs } of this.#parts.queue()?.postponed.within(this.#knownUntilMs, untilMs, from) ?? []) {
+    const rows = this.#parts.queue()?.postponed.within(this.#knownUntilMs, untilMs, from) ?? [];
+    for (const { offset, timeMs, readyMs = 0 } of rows) {
       if (left === 0) return offset;
       left -= 1;
       if (timeMs === 0 && this.isParkedRecord(offset)) continue;
       const lane = this.laneOf(offset);
       this.#loadUnstarted(offset);
-      // The rows come in log order, so a backlog of jobs without a delay needs no sorting.
-      if (lane !== undefined && timeMs === 0) this.lanes.add(offset, lane);
+      if (lane !== undefined && timeMs === 0) this.lanes.arrivalsOf(lane).inherit(offset, readyMs);
       else this.#addDelayed(offset, timeMs, lane);
     }
     this.#loadUnstarted(Number.POSITIVE_INFINITY);
@@ -538,7 +547,8 @@ export class Candidates {
     while ((this.#unloaded.at(-1) ?? before) < before) {
       const offset = this.#unloaded.pop()!;
       const lane = this.laneOf(offset);
-      if (lane !== undefined) this.lanes.add(offset, lane);
+      if (lane !== undefined)
+        this.lanes.arrivalsOf(lane).inherit(offset, this.#parts.queue()?.find(offset)?.readyMs ?? 0);
     }
   }
 

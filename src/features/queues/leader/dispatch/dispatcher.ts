@@ -43,7 +43,7 @@ import { exhaustionOf, isAtMostOnce, isLastChance, policyOf } from '../workers/r
 import type { Worker } from '../workers/worker.ts';
 import { AdmissionGate } from './admission-gate.ts';
 import { type Block, blockBy, reasonOf } from './blockers.ts';
-import { Candidates, type IsWanted, type MayTake } from './candidates.ts';
+import { Candidates, type CandidatesParts, type IsWanted, type MayTake } from './candidates.ts';
 import { letterCopies } from './letter-copies.ts';
 import { PoisonJobs } from './poison-jobs.ts';
 import { byPriority, type PrioritizedRange, readInOrder } from './priority-read.ts';
@@ -140,7 +140,18 @@ export class Dispatcher {
     const { reads } = queue.log;
     const state = (): Queue | undefined => log.state;
     const found = (nonJobs: readonly OffsetRange[]): void => this.#found(nonJobs);
-    const parts = { nextTick, queue: state, found, hasOptions: () => queue.machine.admitted.isOn };
+    const parts: CandidatesParts = {
+      nextTick,
+      nowMs: () => env.clock.nowMs(),
+      queue: state,
+      async offsetOfTime(timeMs) {
+        const outcome = await context.host.get(queue.groupId)?.reads.offsetOfTime(timeMs);
+        // An unreadable record must not block the queue, so an overdue job then takes its place in log order.
+        return outcome?.kind === 'offset' ? outcome.offset : 0;
+      },
+      found,
+      hasOptions: () => queue.machine.admitted.isOn,
+    };
     const onLowered = (): void => this.candidates.tick(true, env.clock.nowMs());
     const barrier = OrderBarrier.of(context, queue, log, onLowered);
     const cuts = rules?.isOrdered === true ? new OrderCuts(context, queue, log, onLowered) : undefined;

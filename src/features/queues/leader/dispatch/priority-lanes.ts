@@ -7,6 +7,7 @@
  */
 import { type Due, DueQueue } from '../../../../base/due-queue.ts';
 import { Fifo } from '../../../../base/fifo.ts';
+import { DueOrder, type OffsetOfTime } from './due-order.ts';
 
 export interface LaneParts {
   /** The hash of the key that the job takes turns under. Jobs without a key, or without key rules, have 0. */
@@ -68,12 +69,10 @@ class KeyJobs {
 
 class Lane {
   readonly priority: number;
-  /** Jobs that are not due yet. `order` is their offset. */
-  readonly delayed = new DueQueue<Due>();
   /** Unfiled jobs that have had their turn in vain: they were left out of a response, returned or lost. */
   readonly putBack = new Fifo<number>();
-  /** The other unfiled jobs. */
-  readonly arrived = new Fifo<number>();
+  /** The other unfiled jobs, including those that are not due yet. */
+  readonly arrived = new DueOrder();
   readonly byKey = new Map<number, KeyJobs>();
   filed = 0;
   /** One extra turn for each job that was put back, in log order. They precede the regular turns. */
@@ -86,11 +85,7 @@ class Lane {
   }
 
   hasUnfiled(nowMs: number): boolean {
-    return this.putBack.length + this.arrived.length > 0 || this.hasBecomeDue(nowMs);
-  }
-
-  hasBecomeDue(nowMs: number): boolean {
-    return (this.delayed.first?.dueMs ?? Number.POSITIVE_INFINITY) <= nowMs;
+    return this.putBack.length > 0 || this.arrived.hasDue(nowMs);
   }
 
   get isFull(): boolean {
@@ -138,13 +133,9 @@ export class PriorityLanes {
     return this.#lanes.length === 0;
   }
 
-  /** Adds a job that is due behind the others of its priority. */
-  add(offset: number, priority: number): void {
-    this.#laneOf(priority).arrived.push(offset);
-  }
-
-  addDelayed(offset: number, priority: number, dueMs: number): void {
-    this.#laneOf(priority).delayed.push({ dueMs, order: offset });
+  /** Where the jobs of a priority are added, unless they have had their turn. */
+  arrivalsOf(priority: number): Pick<DueOrder, 'add' | 'inherit' | 'addDelayed'> {
+    return this.#laneOf(priority).arrived;
   }
 
   /** Adds a job that has had its turn in vain, in front of the others of its priority. */
@@ -154,7 +145,7 @@ export class PriorityLanes {
 
   /** The earliest due time of a delayed job, or Infinity. */
   get nextDueMs(): number {
-    return Math.min(...this.#lanes.map(({ delayed }) => delayed.first?.dueMs ?? Number.POSITIVE_INFINITY));
+    return Math.min(...this.#lanes.map(({ arrived }) => arrived.nextDueMs));
   }
 
   /** An estimate of how many jobs could start. @param perKey How many jobs of a key may run at a time. */
@@ -162,7 +153,7 @@ export class PriorityLanes {
     let count = 0;
     for (const { putBack, arrived, byKey, filed, owed, turns } of this.#lanes) {
       const ofKeys = (owed.length + turns.length) * perKey + (byKey.get(0)?.size ?? 0);
-      count += putBack.length + arrived.length + Math.min(filed, ofKeys);
+      count += putBack.length + arrived.readyCount + Math.min(filed, ofKeys);
     }
     return count;
   }
@@ -173,25 +164,31 @@ export class PriorityLanes {
     this.#passesLeft = PASSED_AT_ONCE;
     let left = FILED_AT_ONCE;
     for (const lane of this.#lanes) {
-      for (; left > 0 && lane.putBack.length > 0; left -= 1) this.#file(lane, lane.putBack, true);
-      for (; left > 0 && lane.hasBecomeDue(nowMs); left -= 1) {
-        lane.arrived.push(lane.delayed.first!.order);
-        lane.delayed.pop();
-        if (!lane.isFull) this.#file(lane, lane.arrived, false);
+      for (; left > 0 && lane.putBack.length > 0; left -= 1) this.#file(lane, lane.putBack.shift()!, true);
+      for (; left > 0 && !lane.isFull; left -= 1) {
+        const offset = lane.arrived.shift(nowMs);
+        if (offset === undefined) break;
+        this.#file(lane, offset, false);
       }
-      for (; left > 0 && lane.arrived.length > 0 && !lane.isFull; left -= 1) this.#file(lane, lane.arrived, false);
       if (lane.hasUnfiled(nowMs)) return;
     }
   }
 
-  /** Whether file() has left work that another call would do. */
+  /** Whether file() has left work that another call would do, after locate(). */
   get isFiling(): boolean {
-    const lane = this.#lanes.find((each) => each.hasUnfiled(this.#filedMs));
-    return lane !== undefined && !lane.isFull;
+    return this.#firstUnfiled?.isFull === false;
   }
 
-  #file(lane: Lane, unfiled: Fifo<number>, isPutBack: boolean): void {
-    const offset = unfiled.shift()!;
+  /** See DueOrder.locate(). */
+  async locate(offsetOfTime: OffsetOfTime): Promise<void> {
+    await this.#firstUnfiled?.arrived.locate(this.#filedMs, offsetOfTime);
+  }
+
+  get #firstUnfiled(): Lane | undefined {
+    return this.#lanes.find((lane) => lane.hasUnfiled(this.#filedMs));
+  }
+
+  #file(lane: Lane, offset: number, isPutBack: boolean): void {
     const keyHash = this.#parts.keyOf(offset);
     const jobs = lane.byKey.get(keyHash) ?? new KeyJobs(keyHash);
     lane.byKey.set(keyHash, jobs);

@@ -47,13 +47,23 @@ export function hasOptionState({ standing, isDeferred, isParked, readyMs }: Part
   return (standing ?? isDeferred ?? isParked ?? readyMs) !== undefined;
 }
 
-/** The commands that follow the `import` of a page. New jobs reuse the offsets from `tail` on. */
+/** A due job without a time must not get that of its import, because it would lose its place among the others. */
+function keptUndated(job: PartitionExportedJob): PartitionExportedJob {
+  return job.state === 'open' && job.timeMs === 0 ? { ...job, readyMs: job.readyMs ?? 0 } : job;
+}
+
+/**
+ * The commands that follow the `import` of a page. New jobs reuse the offsets from `tail` on.
+ * @param level The cluster's feature level.
+ */
 export function importOptionState(
   queue: string,
   { jobs: all, replaced = [] }: Pick<JobExportPage, 'jobs' | 'replaced'>,
   tail: number,
+  level: number,
 ): readonly QueueCommand[] {
-  const jobs = all.filter(hasOptionState).map(({ offset, standing, isDeferred = false, isParked = false, readyMs }) => {
+  const withState = (level < OPTIONS_LEVEL ? all : all.map(keptUndated)).filter(hasOptionState);
+  const jobs = withState.map(({ offset, standing, isDeferred = false, isParked = false, readyMs }) => {
     return {
       offset,
       standing: standing && { ...standing, priority: standing.priority },
