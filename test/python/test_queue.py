@@ -220,8 +220,8 @@ def test_a_node_that_refuses_to_mark_last_attempts_still_names_its_jobs(client, 
     queue, send = client.queue(name), client._transport.send
 
     async def send_to_old_node(request):
-        if "lastAttempt" in request.path:
-            raise logdrive.LogError("INVALID", 'unknown parameter "lastAttempt"; known are names, stalled')
+        if "/take" in request.path and "lastAttempt" in request.body:
+            raise logdrive.LogError("INVALID", 'unknown member "lastAttempt"; known are worker, topicId')
         return await send(request)
 
     monkeypatch.setattr(client._transport, "send", send_to_old_node)

@@ -28,7 +28,6 @@ _PATIENCE_FRACTION = 0.3
 _OLD_NODE_PATIENCE = 2.5
 #: A node that refuses a parameter is asked again after this many seconds, because it may have been upgraded.
 _REFUSAL_TIME = 5.0
-_LAST_ATTEMPT = "&lastAttempt=true"
 
 
 class Lease(NamedTuple):
@@ -99,7 +98,10 @@ class Takes:
             if self._is_node_current:
                 self._sequence += 1
                 body |= {"partial": not is_last, "resend": True, "sequence": self._sequence}
-            path = self._path + self._query()
+            now = time.monotonic()
+            path = self._path + ("" if now < self._nameless_until else "?names=true&stalled=true")
+            if now >= max(self._nameless_until, self._unmarked_until):
+                body["lastAttempt"] = True
             if self.stuck and path != self._path:
                 body["stuck"] = [lease._asdict() for lease in self.stuck]
             request = Request("POST", path, body, idempotent=True, wait_ms=wait_ms, is_canceled=is_canceled)
@@ -113,7 +115,7 @@ class Takes:
                 if path != self._path and is_unknown_field(refusal, "names"):
                     self._nameless_until = time.monotonic() + _REFUSAL_TIME
                     continue
-                if path.endswith(_LAST_ATTEMPT) and is_unknown_field(refusal, "lastAttempt"):
+                if "lastAttempt" in body and is_unknown_field(refusal, "lastAttempt"):
                     self._unmarked_until = time.monotonic() + _REFUSAL_TIME
                     continue
                 if not refusal.retriable and self._adapt(refusal.code, settle, progress):
@@ -141,12 +143,6 @@ class Takes:
             if lease.partition not in self.unavailable:
                 del self.settlements[lease]
         return response
-
-    def _query(self) -> str:
-        now = time.monotonic()
-        if now < self._nameless_until:
-            return ""
-        return "?names=true&stalled=true" + ("" if now < self._unmarked_until else _LAST_ATTEMPT)
 
     def _adapt(self, code: str, settle: Mapping[Lease, Json], progress: Mapping[Lease, Json]) -> bool:
         """Make the next request avoid a refusal, and tell whether that is possible."""

@@ -134,7 +134,7 @@ export class Routes {
         query: 'own',
         run: async (request, reply, broker) => {
           const { method, headers, params, query, body } = request;
-          checkNames(query, ['names', 'stalled', 'lastAttempt'], 'parameter');
+          checkNames(query, ['names', 'stalled'], 'parameter');
           expectNoVersion(method, headers);
           const dependencies = { ...this.#readDependencies(reply, broker), latencies: this.#takeLatencies };
           const names = params as { readonly topic: string; readonly queue: string };
@@ -142,7 +142,6 @@ export class Routes {
             ...names,
             showsNames: isOptedIn(request, 'names'),
             showsStalled: isOptedIn(request, 'stalled'),
-            showsLast: isOptedIn(request, 'lastAttempt'),
           };
           const answer = await takeJobs(dependencies, wanted, body, this.#world.signalOf(reply));
           this.#warnings.add(reply, this.#world.env.logger, numberWarning(reply.request));

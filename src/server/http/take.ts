@@ -101,6 +101,7 @@ interface TakeFields {
   readonly partial: boolean;
   /** The worker lists or settles every job that it has started, so any other may be sent again. */
   readonly mayResend: boolean;
+  readonly showsLast: boolean;
   /** Increases with each request of the worker, so that the leader recognizes one that was overtaken. */
   readonly sequence: number | undefined;
 }
@@ -121,14 +122,13 @@ export async function takeJobs(
     queue,
     showsNames = false,
     showsStalled = false,
-    showsLast = false,
-  }: Pick<QueueNames, 'topic' | 'queue'> & Partial<Pick<QueueNames, 'showsNames' | 'showsStalled' | 'showsLast'>>,
+  }: Pick<QueueNames, 'topic' | 'queue'> & Partial<Pick<QueueNames, 'showsNames' | 'showsStalled'>>,
   body: unknown,
   signal: AbortSignal,
 ): Promise<string> {
   const { broker, env, turns, onRead } = dependencies;
   const fields = await fieldsOf(body, env.timers);
-  const { partition, waitMs } = fields;
+  const { partition, waitMs, showsLast } = fields;
   const { clusterId, id: topicId, partitions: count, queues } = await broker.findTopic(topic, fields.topicId);
   const all = partition === undefined ? Array.from({ length: count }, (_, at) => at) : [partition];
   if (all.length > PARTITIONS_MAX) {
@@ -484,9 +484,10 @@ async function fieldsOf(body: unknown, timers: Timers): Promise<TakeFields> {
     'resend',
     'sequence',
     'stuck',
+    'lastAttempt',
   ];
   const given = objectOf(parseJson(bytes), allowed, 'the body');
-  const { worker, topicId, partition, held, settle, max, waitMs, partial, resend, sequence } = given;
+  const { worker, topicId, partition, held, settle, max, waitMs, partial, resend, sequence, lastAttempt } = given;
   const workerName = FIELD_CHECKS.text(worker, 'worker');
   const settled = listOf(settle, 'settle').map((job) => withoutUnset(objectOf(job, SETTLEMENT, 'each of settle')));
   return {
@@ -502,6 +503,7 @@ async function fieldsOf(body: unknown, timers: Timers): Promise<TakeFields> {
     partial: partial !== undefined && FIELD_CHECKS.flag(partial, 'partial'),
     mayResend: resend !== undefined && FIELD_CHECKS.flag(resend, 'resend'),
     sequence: sequence === undefined ? undefined : integerOf(sequence, 'sequence', 1),
+    showsLast: lastAttempt !== undefined && FIELD_CHECKS.flag(lastAttempt, 'lastAttempt'),
   };
 }
 

@@ -234,7 +234,6 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
         path('queue'),
         query('names', FLAG, 'Adds `name` to each job that has one.'),
         query('stalled', FLAG, 'Adds `stalled` to each job that has come back after a lost lease.'),
-        query('lastAttempt', FLAG, 'Adds `isLastAttempt` to each job.'),
       ],
       body: json(requests.take),
       responses: { 200: json(responses.taken) },

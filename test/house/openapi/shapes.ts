@@ -214,6 +214,8 @@ interface TakeRequest {
   sequence?: number;
   /** Jobs, even lost ones, whose handler still runs a minute after it was told to stop. Operators see them. */
   stuck?: JobLease[];
+  /** Adds `isLastAttempt` to each job. */
+  lastAttempt?: boolean;
 }
 
 interface TakenJob extends JobLease, Content {
@@ -224,7 +226,7 @@ interface TakenJob extends JobLease, Content {
   name?: string;
   /** Present with `?stalled=true`, if the previous delivery ended with a lost lease. */
   stalled?: boolean;
-  /** Present with `?lastAttempt=true`: whether the job becomes dead if this delivery fails. */
+  /** Present with `lastAttempt`: whether the job becomes dead if this delivery fails. */
   isLastAttempt?: boolean;
   deliveries: number;
   timestamp: number;
