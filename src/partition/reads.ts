@@ -606,6 +606,13 @@ export class Reads {
     return this.#fromDisk(() => this.#readFromDisk(offset, bytesMax));
   }
 
+  /** The append time of a record, if its entry is in memory. */
+  cachedAppendTimeOf(offset: Offset): number | undefined {
+    const { cache } = this.#parts;
+    const index = cache.indexOfOffset(offset);
+    return index === undefined ? undefined : cache.get(index)?.header.appendTimeMs;
+  }
+
   /** The first readable offset whose append time is at or after `timestampMs`. */
   offsetOfTime(timestampMs: number): Promise<OffsetOutcome> {
     return this.#fromDisk(async () => {

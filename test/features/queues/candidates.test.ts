@@ -29,7 +29,7 @@ test('finds many jobs that are due at once, in small pieces, and each once', asy
     nextTick,
     queue: () => queue,
     found: () => undefined,
-    nowMs: () => 1,
+    cachedAppendTimeOf: () => undefined,
     offsetOfTime: async () => 0,
   });
   candidates.tick(false, 0);

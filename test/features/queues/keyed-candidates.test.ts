@@ -48,7 +48,7 @@ async function candidatesOf(
     nextTick: async () => atYield(candidates),
     queue: () => queue,
     found: () => undefined,
-    nowMs: () => 1,
+    cachedAppendTimeOf: () => undefined,
     offsetOfTime: async () => 0,
   });
   await candidates.readAhead();
@@ -226,7 +226,7 @@ test('a job whose key cannot be read at first still blocks that key', async () =
     nextTick: async () => undefined,
     queue: () => queue,
     found: () => undefined,
-    nowMs: () => 1,
+    cachedAppendTimeOf: () => undefined,
     offsetOfTime: async () => 0,
   });
   await candidates.readAhead();
@@ -346,7 +346,7 @@ test.each(['postponed', 'running'])('dropped jobs behind a %s job leave the inde
     nextTick: async () => undefined,
     queue: () => queue,
     found: () => undefined,
-    nowMs: () => 1,
+    cachedAppendTimeOf: () => undefined,
     offsetOfTime: async () => 0,
   });
   // Reads and sweeps need only microtasks here, so they end before the next event-loop tick.

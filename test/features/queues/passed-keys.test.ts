@@ -42,7 +42,7 @@ class Partition {
       nextTick: async () => undefined,
       queue: () => queue,
       found: () => undefined,
-      nowMs: () => 1,
+      cachedAppendTimeOf: () => undefined,
       offsetOfTime: async () => 0,
     });
   }

@@ -264,14 +264,26 @@ test('a job that is appended without options waits behind urgent ones', async ()
   expect(await order(cluster)).toEqual(['urgent', 'plain']);
 });
 
-test('an overdue job takes its place in log order if its time cannot be looked up', async () => {
+test.each([
+  ['busy', ['first', 'last', 'delayed']],
+  ['damaged', ['first', 'delayed', 'last']],
+] as const)('if the log is %s when a due time is looked up, the order is %j', async (kind, expected) => {
   const cluster = await withQueue(0);
   await enqueue(cluster, [urgent('first'), ['delayed', { priority: 1, afterMs: 500 }], urgent('last')]);
   await cluster.time.advance(1_000);
   const lookup = vi
     .spyOn(Reads.prototype, 'offsetOfTime')
-    .mockResolvedValue({ kind: 'damaged', file: 'segment', position: 0 });
+    .mockResolvedValueOnce({ kind, file: 'segment', position: 0 });
   onTestFinished(() => lookup.mockRestore());
   await changeLeader(cluster);
-  expect(await order(cluster)).toEqual(['first', 'delayed', 'last']);
+  expect(await order(cluster)).toEqual(expected);
+});
+
+test('a queue that is created later starts jobs as they became due', async () => {
+  const cluster = await withQueue(0);
+  await enqueue(cluster, [urgent('first'), ['third', { priority: 1, afterMs: 500 }], urgent('second')]);
+  await cluster.time.advance(1_000);
+  await enqueue(cluster, [urgent('last')]);
+  await cluster.wait(cluster.broker('n1').run('createQueue', { ...PLACE, queue: 'late' }));
+  expect(await order(cluster, { queue: 'late' })).toEqual(['first', 'second', 'third', 'last']);
 });

@@ -446,7 +446,7 @@ export class PartitionLeader implements Leader {
     const { unscannedBelow, orderBarrier: tails } = imported;
     const commands = [
       importCommand(name, imported, this.log.reads, this.machine.carried),
-      ...importOptionState(name, imported, this.log.reads.tail, this.#context.host.catalog.level),
+      ...importOptionState(name, imported, this.log.reads, this.#context.host.catalog.level),
       ...importOutcomes(name, imported, this.log.reads.tail),
     ];
     if (tails !== undefined) commands.push({ kind: 'barrier', queue: name, tails, isPassed: false });

@@ -25,9 +25,9 @@ export type MayTake = (offset: number) => boolean;
 export interface CandidatesParts {
   /** Yields to the event loop, because many queues may read at the same time. See onePerTick(). */
   nextTick(): Promise<void>;
-  nowMs(): number;
   queue(): Queue | undefined;
   readonly offsetOfTime: OffsetOfTime;
+  cachedAppendTimeOf(offset: number): number | undefined;
   /** Reports that there may be new candidates. `nonJobs` are markers and deleted records, which must be skipped. */
   found(nonJobs: readonly OffsetRange[]): void;
   /** Whether the partition admits job options. Without them, a delayed job is like a retry that holds no key. */
@@ -87,7 +87,7 @@ export class Candidates {
   #isFiling = false;
   /** The time at which due jobs were last promoted. */
   #promotedMs = 0;
-  /** The time at which the lanes were last filed. */
+  /** The time up to which jobs in the lanes count as due. */
   #filedMs = 0;
 
   constructor(parts: CandidatesParts) {
@@ -148,7 +148,13 @@ export class Candidates {
     else if (lane === undefined) this.#returned.push(offset);
     // An open job was returned or lost, and keeps its place.
     else if (queue?.open.has(offset) === true) this.lanes.putBack(offset, lane);
-    else this.lanes.arrivalsOf(lane).add(offset, this.#parts.nowMs());
+    else this.lanes.arrivalsOf(lane).add(offset, this.#dueSinceOf(offset));
+  }
+
+  /** 0 if only the log on disk knows it. */
+  #dueSinceOf(offset: number): number {
+    const { dueMs, readyMs } = this.#parts.queue()?.find(offset) ?? {};
+    return dueMs || readyMs || (this.#parts.cachedAppendTimeOf(offset) ?? 0);
   }
 
   #addDelayed(offset: number, dueMs: number, lane: number | undefined): void {
@@ -484,14 +490,15 @@ export class Candidates {
 
   /** To be called at the start and every TICK_MS. @param _mayBeUnblocked Any key may have become free. */
   tick(_mayBeUnblocked: boolean, nowMs: number): void {
+    this.#filedMs = nowMs;
     if (this.#lookup === undefined && nowMs + WINDOW_MS / 2 >= this.#knownUntilMs) void this.#lookUp(nowMs + WINDOW_MS);
     this.#file(nowMs);
   }
 
   #file(nowMs: number): void {
+    this.#filedMs = nowMs;
     // Filing fixes the order, so it waits for the whole first load.
     if (this.lanes.isUnused || !this.hasKeys || this.#mayMissUrgent) return;
-    this.#filedMs = nowMs;
     this.lanes.file(nowMs);
     if (!this.#isFiling && this.lanes.isFiling) void this.#fileRest();
   }
@@ -521,9 +528,8 @@ export class Candidates {
     }
     this.#lookup = undefined;
     this.#knownUntilMs = untilMs;
-    if (!this.#mayMissUrgent) return;
     this.#mayMissUrgent = false;
-    this.#file(this.#parts.nowMs());
+    this.#file(this.#filedMs);
   }
 
   /** @returns the offset at which to continue, or undefined at the end. */
@@ -536,7 +542,7 @@ export class Candidates {
       if (timeMs === 0 && this.isParkedRecord(offset)) continue;
       const lane = this.laneOf(offset);
       this.#loadUnstarted(offset);
-      if (lane !== undefined && timeMs === 0) this.lanes.arrivalsOf(lane).inherit(offset, readyMs);
+      if (lane !== undefined && timeMs === 0) this.lanes.arrivalsOf(lane).add(offset, readyMs);
       else this.#addDelayed(offset, timeMs, lane);
     }
     this.#loadUnstarted(Number.POSITIVE_INFINITY);
@@ -547,8 +553,7 @@ export class Candidates {
     while ((this.#unloaded.at(-1) ?? before) < before) {
       const offset = this.#unloaded.pop()!;
       const lane = this.laneOf(offset);
-      if (lane !== undefined)
-        this.lanes.arrivalsOf(lane).inherit(offset, this.#parts.queue()?.find(offset)?.readyMs ?? 0);
+      if (lane !== undefined) this.lanes.arrivalsOf(lane).add(offset, this.#parts.queue()?.find(offset)?.readyMs ?? 0);
     }
   }
 

@@ -6,7 +6,9 @@
  * log, so it never commits alone, and the record is read afterward. If the round is lost, this leader's term is over.
  */
 import type { TimerHandle } from '../../../../base/env.ts';
+import { sleep } from '../../../../base/sleep.ts';
 import { REQUEST_MS } from '../../../../broker/leader-requests.ts';
+import { TICK_MS } from '../../../../broker/running-time.ts';
 import type { AnswerOf } from '../../../../cluster/index.ts';
 import type { CatalogQueue } from '../../../../machines/index.ts';
 import type { ProposedRecords } from '../../../../partition/index.ts';
@@ -142,13 +144,9 @@ export class Dispatcher {
     const found = (nonJobs: readonly OffsetRange[]): void => this.#found(nonJobs);
     const parts: CandidatesParts = {
       nextTick,
-      nowMs: () => env.clock.nowMs(),
       queue: state,
-      async offsetOfTime(timeMs) {
-        const outcome = await context.host.get(queue.groupId)?.reads.offsetOfTime(timeMs);
-        // An unreadable record must not block the queue, so an overdue job then takes its place in log order.
-        return outcome?.kind === 'offset' ? outcome.offset : 0;
-      },
+      cachedAppendTimeOf: (offset) => context.host.get(queue.groupId)?.reads.cachedAppendTimeOf(offset),
+      offsetOfTime: (timeMs) => this.#offsetOfTime(timeMs),
       found,
       hasOptions: () => queue.machine.admitted.isOn,
     };
@@ -829,6 +827,17 @@ export class Dispatcher {
     // If the command fails, the next leader finds these records again.
     if (ranges.length > 0) this.#log.inBackground(this.#skipErased(ranges));
     this.wake();
+  }
+
+  /** A damaged record must not block the queue. The result is then 0, which leaves the jobs in log order. */
+  async #offsetOfTime(timeMs: number): Promise<number> {
+    const { env, host } = this.#context;
+    for (;;) {
+      const outcome = await host.get(this.#queue.groupId)?.reads.offsetOfTime(timeMs);
+      if (outcome?.kind === 'offset') return outcome.offset;
+      if (outcome?.kind !== 'busy' || this.#log.isEnded) return 0;
+      await sleep(env.timers, TICK_MS);
+    }
   }
 
   /** The waiting jobs in gaps that have no dead letter to run from. They would block their keys until they are due. */

@@ -1,8 +1,8 @@
 /**
  * Puts the jobs of one priority into the order in which they became due.
  *
- * The state has no time for a job that was due when it was appended, so a new leader knows these *undated* jobs only in
- * log order. It places an overdue job among them by the offset that the log had reached at that job's time.
+ * The state has no time for a job that was due when it was appended, so a leader knows a backlog of these *undated* jobs
+ * only in log order. It places another job among them by the offset that the log had reached at that job's time.
  */
 import { type Due, DueQueue } from '../../../../base/due-queue.ts';
 import { Fifo } from '../../../../base/fifo.ts';
@@ -15,9 +15,10 @@ export class DueOrder {
   /** Jobs that are due whatever the clock says. In both queues, `order` is the offset. */
   readonly #ready = new DueQueue<Due>();
   readonly #delayed = new DueQueue<Due>();
-  #lastReadyMs = 0;
   /** The result of the last locate(). */
   #located = { timeMs: 0, offset: 0 };
+  /** How far locate() looks ahead. It doubles, so that a long run of dated jobs takes few lookups. */
+  #strideMs = 0;
 
   /** The number of jobs without a delay. */
   get readyCount(): number {
@@ -29,14 +30,8 @@ export class DueOrder {
     return this.#delayed.first?.dueMs ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Adds a job that is due from now on. It follows the other ready jobs even if the clock was set back. */
-  add(offset: number, nowMs: number): void {
-    this.inherit(offset, Math.max(nowMs, this.#lastReadyMs));
-  }
-
-  /** Adds a job that has been due since a time. The time of undated jobs is 0, and they must come in log order. */
-  inherit(offset: number, sinceMs: number): void {
-    this.#lastReadyMs = Math.max(this.#lastReadyMs, sinceMs);
+  /** Adds a job that has been due since a time. Undated jobs have the time 0, and keep the order of the calls. */
+  add(offset: number, sinceMs: number): void {
     if (sinceMs === 0) this.#undated.push(offset);
     else this.#ready.push({ dueMs: sinceMs, order: offset });
   }
@@ -55,8 +50,7 @@ export class DueOrder {
     const { first } = dated;
     if (first === undefined) return this.#undated.shift();
     if (this.#needsLocating(first)) return undefined;
-    const undated = this.#undated.peek() ?? Number.POSITIVE_INFINITY;
-    if (undated < Math.max(first.order, this.#located.offset)) return this.#undated.shift();
+    if (this.#firstUndated < Math.max(first.order, this.#located.offset)) return this.#undated.shift();
     dated.pop();
     return first.order;
   }
@@ -65,7 +59,14 @@ export class DueOrder {
   async locate(nowMs: number, offsetOfTime: OffsetOfTime): Promise<void> {
     const { first } = this.#datedAt(nowMs);
     if (first === undefined || !this.#needsLocating(first)) return;
-    this.#located = { timeMs: first.dueMs, offset: await offsetOfTime(first.dueMs) };
+    const timeMs = Math.max(first.dueMs, Math.min(first.dueMs + this.#strideMs, nowMs));
+    const offset = await offsetOfTime(timeMs);
+    this.#located = { timeMs, offset };
+    this.#strideMs = offset <= this.#firstUndated ? 2 * this.#strideMs + 1 : 0;
+  }
+
+  get #firstUndated(): number {
+    return this.#undated.peek() ?? Number.POSITIVE_INFINITY;
   }
 
   /** The queue whose first job became due first. */
@@ -73,8 +74,10 @@ export class DueOrder {
     return this.nextDueMs <= Math.min(nowMs, this.#ready.first?.dueMs ?? nowMs) ? this.#delayed : this.#ready;
   }
 
-  /** No job is due before its append, so the undated jobs below its offset precede it in any case. */
   #needsLocating({ dueMs, order }: Due): boolean {
-    return (this.#undated.peek() ?? order) > order && dueMs !== this.#located.timeMs;
+    // No job is due before its append, so the undated jobs below its offset precede it in any case.
+    if (this.#undated.length === 0 || this.#firstUndated < order) return false;
+    const { timeMs, offset } = this.#located;
+    return offset <= this.#firstUndated ? dueMs > timeMs : dueMs !== timeMs;
   }
 }

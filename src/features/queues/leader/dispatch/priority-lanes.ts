@@ -134,7 +134,7 @@ export class PriorityLanes {
   }
 
   /** Where the jobs of a priority are added, unless they have had their turn. */
-  arrivalsOf(priority: number): Pick<DueOrder, 'add' | 'inherit' | 'addDelayed'> {
+  arrivalsOf(priority: number): Pick<DueOrder, 'add' | 'addDelayed'> {
     return this.#laneOf(priority).arrived;
   }
 

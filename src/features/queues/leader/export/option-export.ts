@@ -48,8 +48,10 @@ export function hasOptionState({ standing, isDeferred, isParked, readyMs }: Part
 }
 
 /** A due job without a time must not get that of its import, because it would lose its place among the others. */
-function keptUndated(job: PartitionExportedJob): PartitionExportedJob {
-  return job.state === 'open' && job.timeMs === 0 ? { ...job, readyMs: job.readyMs ?? 0 } : job;
+function keptUndated(job: PartitionExportedJob, earliest: number): PartitionExportedJob {
+  return job.state === 'open' && job.timeMs === 0 && job.offset >= earliest
+    ? { ...job, readyMs: job.readyMs ?? 0 }
+    : job;
 }
 
 /**
@@ -59,10 +61,10 @@ function keptUndated(job: PartitionExportedJob): PartitionExportedJob {
 export function importOptionState(
   queue: string,
   { jobs: all, replaced = [] }: Pick<JobExportPage, 'jobs' | 'replaced'>,
-  tail: number,
+  { earliest, tail }: { readonly earliest: number; readonly tail: number },
   level: number,
 ): readonly QueueCommand[] {
-  const withState = (level < OPTIONS_LEVEL ? all : all.map(keptUndated)).filter(hasOptionState);
+  const withState = (level < OPTIONS_LEVEL ? all : all.map((job) => keptUndated(job, earliest))).filter(hasOptionState);
   const jobs = withState.map(({ offset, standing, isDeferred = false, isParked = false, readyMs }) => {
     return {
       offset,
