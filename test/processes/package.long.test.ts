@@ -96,7 +96,7 @@ const PACKED: readonly RegExp[] = [
   /^dist\/browser\/client\.js$/,
   /^dist\/console\/[\w.-]+$/,
   /^dist\/docs\/openapi\.json$/,
-  /^dist\/commonjs\/(\w+\.cjs|types\/[\w/-]+\.d\.cts)$/,
+  /^dist\/commonjs\/([\w-]+\.cjs|types\/[\w/-]+\.d\.cts)$/,
   /^dist\/(src|storage)\/[\w/-]+\.(js|d\.ts)$/,
   /^docs\/[\w/.@-]+\.(md|mjs|go|java|sh|html|json|yaml|proto|service|png)$/,
   /^docs\/deploy\/Dockerfile$/,

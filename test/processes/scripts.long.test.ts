@@ -39,7 +39,7 @@ const RUNS: Readonly<Record<string, readonly [readonly string[], RegExp]>> = {
     ['1', '10', 'today'],
     /(client: \d+ calls, 0 failed.*){2}\n0 acknowledged values lost, 0 repeated/s,
   ],
-  mutants: [['--only', 'lease-kept-in-pause'], /lease-kept-in-pause: test\/partition/],
+  mutants: [['--only', 'lease-kept-in-pause'], /lease-kept-in-pause: a lease > .*AssertionError/],
 };
 
 /** Scripts that are started elsewhere, with the file that does it. */
