@@ -98,9 +98,8 @@ describe('a compacted topic', () => {
     await eventually(isThere, { what: 'the topic to be made' });
     interrupted.process.kill('SIGKILL');
     await interrupted.finished();
-    expect((await logdrive(words)).stderr).toContain('TOPIC_EXISTS');
-    await logdriveOk(['topic', 'rm', TOPIC, '--yes', '-s', target.servers]);
-    await logdriveOk(words);
+    // If the kill came too late, the topic is complete already.
+    expect((await logdrive(words)).stderr).toMatch(/resuming an interrupted restore|TOPIC_EXISTS/);
 
     const reader = await connect(target.servers);
     for (const [partition, { earliest, tail }] of partitions.entries()) {
