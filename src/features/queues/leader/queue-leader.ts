@@ -206,7 +206,8 @@ export class QueueLeader {
     return ended;
   }
 
-  async take(request: TakeRequest, signal?: AbortSignal): Promise<TakeAnswer> {
+  async take(sent: TakeRequest, signal?: AbortSignal): Promise<TakeAnswer> {
+    const request = this.#leases.departures.screen(sent, this.#context.time.nowMs);
     const revocation = this.#leases.revocationOf(request.worker);
     if (revocation !== undefined) await revocation;
     const { settings, state } = this.#log;

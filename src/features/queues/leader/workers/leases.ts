@@ -20,6 +20,7 @@ import {
 import type { Dispatcher } from '../dispatch/dispatcher.ts';
 import { limitsOf, type QueueLimits } from '../limits.ts';
 import type { QueueLog, QueuePartition } from '../queue-log.ts';
+import { Departures } from './departures.ts';
 import { LeaseDurations } from './lease-durations.ts';
 import { isIn, RemovedLeases } from './removed-leases.ts';
 import { isAtMostOnce, policyOf, type RetryPolicy } from './retry-policy.ts';
@@ -43,6 +44,7 @@ export interface Renewal {
 
 export class Leases {
   readonly stalled: StalledJobs;
+  readonly departures: Departures = new Departures();
   readonly #context: QueueContext;
   readonly #queue: QueuePartition;
   readonly #log: QueueLog;
@@ -160,6 +162,7 @@ export class Leases {
       }
     }
     this.#removed.expire(leaseMs, nowMs);
+    this.departures.expire(nowMs);
     this.stalled.tick(state);
     const stopped = state.removed.all.filter((job) => !this.#running.has(deliveryKey(job)));
     if (stopped.length > 0 && !this.#isStoringStopped) this.#log.inBackground(this.#storeStopped(stopped));
