@@ -167,6 +167,8 @@ class Thumbnails implements WorkloadRun {
     const { completed } = (await admin.describeQueue(TOPIC, QUEUE, { completed: true }).catch(none)) ?? {};
     if (listed === undefined || completed !== listed.length)
       return `${TOPIC} counts ${completed} completed jobs, and lists ${listed?.length}`;
+    // Another workload may have given each history a tiny share.
+    if (this.#context.options.historyStreamsMax !== undefined) return undefined;
     const lost = [...this.#completed].find((offset) => !this.#exposed.has(offset) && !listed.includes(offset));
     if (lost !== undefined) return `the completed job at offset ${lost} of ${TOPIC} is lost`;
     const finished = await listOf(admin.listJobs(TOPIC, QUEUE, { state: 'finished' })).catch(none);

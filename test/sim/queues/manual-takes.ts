@@ -186,6 +186,8 @@ class Transcripts implements WorkloadRun {
       const job = `the job at offset ${offset} of ${TOPIC}`;
       if (end === undefined) return `${job} has not ended`;
       if (end.discard === true && listed.has(offset)) throw new Violation(`${job} was discarded, and is listed`);
+      // Another workload may have given each history a tiny share.
+      if (end.how === 'ack' && this.#context.options.historyStreamsMax !== undefined) continue;
       if (end.discard !== true && removal === undefined && !listed.has(offset)) return `${job} is lost`;
     }
     return undefined;
