@@ -15,7 +15,7 @@ import { HOUR_MS, trueTimeMs } from '../workloads/skip-time.ts';
 import type { Workload, WorkloadRun } from '../workloads/workload.ts';
 import { none, settle, untilOver } from './settling.ts';
 
-const TOPIC = 'notices';
+const TOPIC = 'letters';
 const QUEUE = 'post';
 const KEEP_MS = 30 * HOUR_MS;
 /** How long a finished job is owed. The rest is a margin for wrong clocks. */
