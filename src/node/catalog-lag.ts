@@ -163,8 +163,9 @@ export class CatalogLag {
 
   #update(): void {
     if (this.#isBehind !== this.#overdue > this.#applied) this.#setBehind(!this.#isBehind);
-    if (this.#contact !== undefined) {
-      if (this.#lacksContact()) return;
+    if (this.#lacksContact()) return;
+    // A node that has founded its cluster alone learns of the other members only when its catalog is loaded.
+    if (this.#contact !== undefined && (this.#parts.members() !== 1 || this.#ticks >= this.#contact.untilTick)) {
       this.#contact = undefined;
       for (const waiter of this.#waiters.takeAll()) this.#waiters.push({ ...waiter, index: this.#known });
     }
