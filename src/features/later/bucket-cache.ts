@@ -89,6 +89,7 @@ export class BucketCache {
         const delayed = bucketOf(record) >= 0 ? readDelayed(record) : undefined;
         if (typeof delayed === 'object') found.set(delayed.offset, delayed);
       },
+      this.#parts.timers,
     );
     return offsets.flatMap((offset) => found.get(offset) ?? []);
   }

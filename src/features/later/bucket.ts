@@ -37,7 +37,7 @@ const OFFSETS_AT_ONCE = 10_000;
 /** If this many wanted records lie within this many offsets, they are read in one range of this many bytes. */
 const NEAR = { records: 16, offsets: 1_000, bytes: 256 * 1024 } as const;
 /** Records that are read in one event-loop tick: a million of them may be due at midnight. */
-const READ_AT_ONCE = 1_000;
+const READ_AT_ONCE = 250;
 /** Delayed batches per append to a target. */
 const BATCHES_MAX = 2_000;
 
@@ -136,16 +136,10 @@ export class Bucket {
     const earliestNew = new Map<number, Due>();
     const canceled: number[] = [];
     const delivered: number[] = [];
-    let [lastOffset, left] = [afterOffset, READ_AT_ONCE];
-    const pause = async (): Promise<void> => {
-      if (left > 0) return;
-      left = READ_AT_ONCE;
-      await endOfTick(timers);
-    };
+    let lastOffset = afterOffset;
     for (let isMore = true; isMore; ) {
       const offsets = await offsetsAfter(reads, this.#name, lastOffset);
       const visit = (record: DecodedRecord): void => {
-        left -= 1;
         if (record.key === undefined || Buffer.compare(record.key, this.#name) !== 0) return;
         this.#firstOffset = Math.min(this.#firstOffset, record.offset);
         const delayed = readDelayed(record);
@@ -157,7 +151,7 @@ export class Bucket {
         const earliest = earliestNew.get(target);
         if (earliest === undefined || isAfter(earliest, delayed)) earliestNew.set(target, { dueMs, id });
       };
-      await readAt(reads, offsets, visit, pause);
+      await readAt(reads, offsets, visit, timers);
       if (builder.rows.size > indexedMax) await runInChunks(builder.shrink(Math.floor(indexedMax / 2)), timers);
       lastOffset = offsets.at(-1) ?? lastOffset;
       isMore = offsets.length === OFFSETS_AT_ONCE;
@@ -295,14 +289,15 @@ export async function offsetsAfter(
 
 /**
  * Calls `visit` for the records at these ascending offsets. Erased records are left out.
- * @param pause Awaited between two reads.
+ * @param timers With them, a long read yields to the event loop.
  */
 export async function readAt(
   reads: Pick<LaterReads, 'read' | 'earliest'>,
   offsets: readonly number[],
   visit: (record: DecodedRecord) => void,
-  pause?: () => Promise<void>,
+  timers?: BucketParts['timers'],
 ): Promise<void> {
+  let yieldAt = READ_AT_ONCE;
   for (let at = 0; at < offsets.length; ) {
     const offset = offsets[at]!;
     if (offset < reads.earliest) {
@@ -321,8 +316,10 @@ export async function readAt(
         const record = records?.get(offsets[at]!);
         if (record !== undefined) visit(record);
       }
+      if (timers === undefined || at < yieldAt) continue;
+      yieldAt = at + READ_AT_ONCE;
+      await endOfTick(timers);
     }
     while (at < offsets.length && offsets[at]! < outcome.nextOffset) at += 1;
-    await pause?.();
   }
 }

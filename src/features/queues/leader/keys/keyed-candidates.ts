@@ -57,7 +57,7 @@ export interface KeyedParts extends CandidatesParts, Pick<ReadAheadParts, 'reads
 }
 
 /** How many keys are visited between two yields. */
-const KEYS_AT_ONCE = 5_000;
+const KEYS_AT_ONCE = 1_000;
 /** The limit for keys with due retries. */
 const RETRYING_MAX = 100_000;
 /** Beyond this number of resting keys, further ones stay in the index. */

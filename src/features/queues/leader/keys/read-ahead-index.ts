@@ -32,7 +32,7 @@ export interface ReadAheadParts extends CandidatesParts {
 }
 
 /** How many records are indexed between two yields. */
-const RECORDS_AT_ONCE = 2_000;
+const RECORDS_AT_ONCE = 500;
 /** A key uses as much memory as this many records. */
 const RECORDS_PER_KEY = 32;
 
