@@ -36,6 +36,7 @@ import {
 import { RESTORE_CLIENT_ID } from '../../protocol/restores.ts';
 import { toLogError } from '../socket/client-errors.ts';
 import type { ClientSocket, ClientSocketEvents } from '../socket/client-socket.ts';
+import { Inbox } from './inbox.ts';
 import { Pacer } from './pacer.ts';
 import { BUSY_RETRY_MS, RequestPools } from './request-pools.ts';
 import { answerRequest } from './requests.ts';
@@ -92,6 +93,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   /** One for each request in flight. Aborted when the session ends, so that waiting reads return. */
   readonly #requests = new Set<AbortController>();
   readonly #pools: RequestPools;
+  readonly #inbox: Inbox;
   /** The deadline of HELLO, and after the login the heartbeat. */
   #timer: TimerHandle;
   /** Whether canSend() has been false since the last waking. Otherwise no subscription waits for the send queue. */
@@ -142,6 +144,11 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     this.#options = options;
     this.#onEnd = onEnd;
     this.#pools = new RequestPools(options.batchBytesMax);
+    this.#inbox = new Inbox({
+      timers: env.timers,
+      handle: (frame) => this.#handle(frame),
+      requests: () => this.#requests.size,
+    });
     this.#timer = env.timers.after(HELLO_MS, () =>
       this.#refuse(new LogError('TIMEOUT', `no HELLO within ${HELLO_MS} ms`, { outcome: 'none' })),
     );
@@ -157,9 +164,9 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     try {
       const frame = decodeFrame(bytes, 'client');
       // Undefined: a kind of a later version that may be ignored.
-      if (frame !== undefined) this.#onFrame(frame);
+      if (frame !== undefined) this.#inbox.receive(frame, bytes.length);
     } catch (error) {
-      // Framing is lost, or the client breaks the protocol: nothing that follows could be trusted.
+      // Framing is lost: nothing that follows could be trusted.
       this.#refuse(this.toLogError(error));
     }
   }
@@ -193,6 +200,11 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   }
 
   onClose(): void {
+    this.#inbox.flush();
+    this.#end();
+  }
+
+  #end(): void {
     if (this.#state === 'closed') return;
     this.#state = 'closed';
     this.#timer.cancel();
@@ -260,7 +272,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     if (this.#state === 'closed') return;
     this.#pacer?.flush();
     this.#socket.close(code, reason);
-    this.onClose();
+    this.#end();
   }
 
   // Subscriptions call these methods.
@@ -373,6 +385,16 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   }
 
   // Messages.
+
+  #handle(frame: Frame): void {
+    if (this.#state === 'closed') return;
+    try {
+      this.#onFrame(frame);
+    } catch (error) {
+      // The client breaks the protocol.
+      this.#refuse(this.toLogError(error));
+    }
+  }
 
   #onFrame(frame: Frame): void {
     const { channel, message, payload } = frame;
