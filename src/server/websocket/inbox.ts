@@ -6,6 +6,7 @@ import type { Timers } from '../../base/env.ts';
 import { Fifo } from '../../base/fifo.ts';
 import type { Frame } from '../../protocol/index.ts';
 
+/** Between two calls of Timers.soon(), of which a real tick runs up to two rounds. */
 const REQUESTS_AT_ONCE = 50;
 /** A larger backlog is handled at once, so that the limits of the session apply to it. */
 const WAITING_BYTES_MAX = 256 * 1024;

@@ -164,7 +164,9 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     try {
       const frame = decodeFrame(bytes, 'client');
       // Undefined: a kind of a later version that may be ignored.
-      if (frame !== undefined) this.#inbox.receive(frame, bytes.length);
+      if (frame === undefined) return;
+      if (this.#leaving === undefined) this.#inbox.receive(frame, bytes.length);
+      else this.#handle(frame);
     } catch (error) {
       // Framing is lost: nothing that follows could be trusted.
       this.#refuse(this.toLogError(error));
@@ -262,6 +264,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
    * Reads that only wait come back now.
    */
   leave(reason: string): void {
+    this.#inbox.flush();
     this.#leaving = reason;
     this.goAway(reason, 0);
     for (const request of this.#requests) request.abort();

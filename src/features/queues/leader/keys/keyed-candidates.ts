@@ -57,7 +57,9 @@ export interface KeyedParts extends CandidatesParts, Pick<ReadAheadParts, 'reads
 }
 
 /** How many keys are visited between two yields. */
-const KEYS_AT_ONCE = 1_000;
+const KEYS_AT_ONCE = 5_000;
+/** The same for a sweep, which shares its ticks with the other work of a new leader. */
+const SWEPT_AT_ONCE = 1_000;
 /** The limit for keys with due retries. */
 const RETRYING_MAX = 100_000;
 /** Beyond this number of resting keys, further ones stay in the index. */
@@ -770,7 +772,7 @@ export class KeyedCandidates extends Candidates {
     this.#isSweeping = true;
     let visits = 0;
     for (const key of this.#keys.values()) {
-      if (visits % KEYS_AT_ONCE === 0) await this.#parts.nextTick();
+      if (visits % SWEPT_AT_ONCE === 0) await this.#parts.nextTick();
       visits += 1;
       const queue = this.#parts.queue();
       if (queue === undefined || this.isEnded) break;
@@ -778,13 +780,13 @@ export class KeyedCandidates extends Candidates {
     }
     // Inherited jobs that were trimmed are forgotten only when their key is looked at.
     for (const keyHash of this.#inherited.keyHashes()) {
-      if (visits % KEYS_AT_ONCE === 0) await this.#parts.nextTick();
+      if (visits % SWEPT_AT_ONCE === 0) await this.#parts.nextTick();
       visits += 1;
       if (this.isEnded) break;
       this.#resumeInherited(keyHash);
     }
     for (const keyHash of this.lanes.keyHashes()) {
-      if (visits % KEYS_AT_ONCE === 0) await this.#parts.nextTick();
+      if (visits % SWEPT_AT_ONCE === 0) await this.#parts.nextTick();
       visits += 1;
       if (this.isEnded) break;
       this.lanes.wake(keyHash);
