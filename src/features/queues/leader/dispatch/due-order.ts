@@ -1,8 +1,8 @@
 /**
  * Puts the jobs of one priority into the order in which they became due.
  *
- * The state has no time for a job that was due when it was appended, so a leader knows a backlog of these *undated* jobs
- * only in log order. It places another job among them by the offset that the log had reached at that job's time.
+ * The state has no time for a job that was due when it was appended, so a leader knows a backlog of these *undated*
+ * jobs only in log order. It places another job among them by the offset that the log had reached at that job's time.
  */
 import { type Due, DueQueue } from '../../../../base/due-queue.ts';
 import { Fifo } from '../../../../base/fifo.ts';
