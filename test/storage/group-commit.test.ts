@@ -107,6 +107,24 @@ describe('group commit', () => {
     await log.flush();
   });
 
+  test('no snapshot is installed before an earlier hard state is durable', async () => {
+    const disk = new ModelDisk();
+    const { log } = await openLog(disk);
+    const held = holdCalls(disk, 'writeDurable', 'hard-state');
+    const saving = log.saveHardState({ term: 2, votedFor: undefined });
+    const point = { index: 70, term: 2, nextOffset: 900, appendTimeMs: 1, chain: log.lastChain };
+    const installing = log.installSnapshot({ ...point, state: new Uint8Array(5) });
+    const termsAfterPowerCut = async () => {
+      const { lastTerm, hardState } = (await openLog(disk.flushedCopy())).log;
+      return [lastTerm, hardState.term];
+    };
+    await new Promise(setImmediate);
+    expect(await termsAfterPowerCut()).toEqual([0, 0]);
+    held.release();
+    await Promise.all([saving, installing]);
+    expect(await termsAfterPowerCut()).toEqual([2, 2]);
+  });
+
   test('a hard state does not wait for a flush of entries in flight', async () => {
     const disk = new ModelDisk();
     const { log } = await openLog(disk);
