@@ -2,7 +2,7 @@
  * Opens the log of a partition and brings its state up to date: what Partition.open() does before there is a partition.
  * Events of the log that come meanwhile either reach the partition later, or do not matter yet.
  */
-import type { EntryId, Log, Marker } from '../../storage/index.ts';
+import { type EntryId, type Log, type Marker, StorageError } from '../../storage/index.ts';
 import { runInChunks } from '../base/chunks.ts';
 import { journalUse } from './journal-use.ts';
 import type { PartitionDependencies, PartitionEvents, PartitionOptions } from './options.ts';
@@ -75,6 +75,7 @@ export async function openReplayed(
     },
   });
   try {
+    expectCurrentHardState(log);
     const state = new PartitionState(createMachine?.(), log.firstOffset);
     const snapshot = log.latestSnapshot;
     if (snapshot !== undefined) state.adopt(snapshot, await runInChunks(state.decode(snapshot.state), timers));
@@ -121,4 +122,11 @@ export async function openReplayed(
     await log.close();
     throw error;
   }
+}
+
+/** A term is durable before its entries. An older hard state may lack a vote, so it counts as lost. */
+function expectCurrentHardState({ lastTerm, hardState: { term } }: Log): void {
+  if (term >= lastTerm) return;
+  const what = `it has term ${term}, but the log ends in term ${lastTerm}`;
+  throw new StorageError('CORRUPT', `the disk has lost a write of the hard state: ${what}`);
 }

@@ -4,6 +4,9 @@
  * nothing, and does not participate until it has rejoined (R19, W26, F50).
  */
 import { afterEach, describe, expect, test } from 'vitest';
+import { readWhole } from '../../storage/disk/small-file.ts';
+import { encodeFirstHardState } from '../../storage/log/hard-state.ts';
+import { decodeManifest } from '../../storage/log/manifest.ts';
 import { crashAll, endLater } from './support/endings.ts';
 import { append, readToTail } from './support/records.ts';
 import { SimCluster } from './support/sim-cluster.ts';
@@ -73,6 +76,18 @@ const LOSSES: readonly { readonly what: string; readonly lose: Loss; readonly na
     what: 'both slots of the hard state are damaged',
     lose: (cluster, id, log) => spoil(cluster, id, `${log}/hard-state`),
     named: 'hard-state',
+  },
+  {
+    what: 'the hard state is older than the entries',
+    lose: async (cluster, id, log) => {
+      const { disk } = cluster.node(id);
+      const { manifest } = decodeManifest(await readWhole(disk, `${log}/manifest`), 'manifest')!;
+      const file = await disk.open(`${log}/hard-state`, 'write');
+      await file.write(0, encodeFirstHardState(manifest));
+      await file.flush();
+      await file.close();
+    },
+    named: 'the disk has lost a write of the hard state',
   },
   {
     what: 'the manifest is gone',
