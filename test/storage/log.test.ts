@@ -343,6 +343,24 @@ describe('snapshots and trims', () => {
     await expect(openLog(disk)).rejects.toMatchObject({ code: 'CORRUPT' });
   });
 
+  test('a missing snapshot of the base counts as damaged, although a later one opens the log', async () => {
+    const disk = new MemoryDisk();
+    const { log, directory } = await logOf([{}], disk);
+    for (const state of ['one', 'two']) {
+      log.append(nextEntries(log, [{}]));
+      await log.roll();
+      await log.saveSnapshot(snapshotOf(log, bytesOf(state, 20)));
+    }
+    await log.trimPrefix(3);
+    await directory.close();
+    await disk.remove('/data/logs/0000000001/snapshot-0000000000000002');
+    const again = (await openLog(disk, { segmentBytes: SEGMENT_BYTES })).log;
+    await expect(again.snapshotAt(2)).rejects.toMatchObject({ code: 'CORRUPT' });
+    await expect(again.verifySnapshots()).rejects.toMatchObject({ code: 'CORRUPT' });
+    expect(await again.trimPrefix(4)).toBe(4);
+    await again.verifySnapshots();
+  });
+
   test('a snapshot of many parts is read as it was written, and a damaged byte in any part is detected', async () => {
     const disk = new MemoryDisk();
     const { log, directory } = await logOf([{}, {}], disk);
