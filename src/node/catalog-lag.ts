@@ -142,7 +142,10 @@ export class CatalogLag {
 
   tick(): void {
     this.#ticks += 1;
-    if (this.#wasPaused()) this.#awaitContact();
+    // A founder can dial no peer before its catalog is loaded, so its wait begins only then.
+    const isLoading = this.#applied === 0 && this.#parts.members() === 1;
+    if (isLoading) this.#contact = undefined;
+    if (isLoading || this.#wasPaused()) this.#awaitContact();
     this.#tickedMs = this.#parts.env.clock.monotonicMs();
     if (this.#known > this.#applied) this.#trackMissing();
     this.#update();
