@@ -95,9 +95,10 @@ export class PeerFrameReader {
   /**
    * Calls `onFrame` for each frame that `chunk` completes; it may keep the body. Stops early when `onFrame` returns
    * false.
+   * @returns the number of bytes that were read.
    * @throws PeerFrameError when the stream is broken; nothing more may be pushed then.
    */
-  push(chunk: Buffer, onFrame: (kind: PeerFrameKind, body: Uint8Array) => boolean): void {
+  push(chunk: Buffer, onFrame: (kind: PeerFrameKind, body: Uint8Array) => boolean): number {
     let at = 0;
     while (at < chunk.length) {
       if (this.#body === undefined) {
@@ -105,7 +106,7 @@ export class PeerFrameReader {
         chunk.copy(this.#head, this.#headFilled, at, at + taken);
         at += taken;
         this.#headFilled += taken;
-        if (this.#headFilled < PEER_HEAD_BYTES) return;
+        if (this.#headFilled < PEER_HEAD_BYTES) break;
         const bodyBytes = this.#checkHead();
         if (chunk.length - at >= bodyBytes) {
           const body = chunk.subarray(at, at + bodyBytes);
@@ -113,7 +114,7 @@ export class PeerFrameReader {
           this.#headFilled = 0;
           // A small view would keep the whole chunk of the socket alive for as long as its entry is cached.
           const isSmall = bodyBytes * 2 < chunk.buffer.byteLength;
-          if (!this.#deliver(isSmall ? new Uint8Array(body) : body, onFrame)) return;
+          if (!this.#deliver(isSmall ? new Uint8Array(body) : body, onFrame)) break;
           continue;
         }
         this.#body = Buffer.allocUnsafeSlow(bodyBytes);
@@ -123,12 +124,13 @@ export class PeerFrameReader {
       chunk.copy(this.#body, this.#bodyFilled, at, at + taken);
       at += taken;
       this.#bodyFilled += taken;
-      if (this.#bodyFilled < this.#body.length) return;
+      if (this.#bodyFilled < this.#body.length) break;
       const body = this.#body;
       this.#body = undefined;
       this.#headFilled = 0;
-      if (!this.#deliver(body, onFrame)) return;
+      if (!this.#deliver(body, onFrame)) break;
     }
+    return at;
   }
 
   /** @returns the length of the body. */

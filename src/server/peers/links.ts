@@ -132,7 +132,7 @@ export class PeerLinks implements Peers {
     this.#metrics = metrics;
     this.#options = options;
     const { crc32c } = options;
-    this.#socketContext = { timers: env.timers, metrics, crc32c, sentCrc32c: sharedCrc32c(crc32c) };
+    this.#socketContext = { clock: env.clock, timers: env.timers, metrics, crc32c, sentCrc32c: sharedCrc32c(crc32c) };
     for (const [id, address] of Object.entries(options.peers)) if (id !== options.nodeId) this.#know(id, address);
     this.#server = createServer((socket) => this.#onSocket(socket));
     this.#port = new TlsOrPlain(env, metrics, this.#server, {

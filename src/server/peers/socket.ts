@@ -6,7 +6,7 @@
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import type { Timers } from '../../base/env.ts';
+import type { Clock, Timers } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { Lane } from '../../partition/index.ts';
 import type { Crc32c } from '../../protocol/index.ts';
@@ -26,6 +26,8 @@ import {
 export const HUNG_UP = 'closed by the other side';
 /** A batch frame is closed at this size even within a tick, so that the receiver can begin while the rest is sent. */
 const BATCH_FRAME_BYTES = 1024 * 1024;
+/** How much of a tick the bulk lane of one peer may use. Node.js would read 2 MiB of a follower's backlog at once. */
+const SLICE_MS = 10;
 
 const NO_CRC: Crc32c = () => 0;
 
@@ -36,6 +38,7 @@ export interface PeerSocketHandler {
 }
 
 export interface PeerSocketContext {
+  readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly timers: Timers;
   readonly metrics: Metrics;
   readonly crc32c: Crc32c;
@@ -57,6 +60,8 @@ export class PeerSocket {
   #messageBytes = 0;
   #isBatchDue = false;
   #isClosed = false;
+  /** When the slice of this tick ends, if it has begun. */
+  #sliceEndMs: number | undefined;
   /** TLS protects the frames, so all but the first are sent without a checksum. */
   #isProtected = false;
   /** Grows whenever bytes arrive; a peer is silent while it does not. */
@@ -177,16 +182,31 @@ export class PeerSocket {
   #onData(chunk: Buffer): void {
     if (this.#isClosed) return;
     this.receivedChunks++;
-    this.#context.metrics.add('logdrive_peer_bytes_received_total', chunk.length, { lane: this.name });
+    const { clock, metrics } = this.#context;
+    const endMs = this.name === 'bulk' ? this.#beginSlice() : Number.POSITIVE_INFINITY;
     try {
-      this.#reader.push(chunk, (kind, body) => {
+      const bytes = this.#reader.push(chunk, (kind, body) => {
         this.#handler.onFrame(kind, body);
-        return !this.#isClosed;
+        if (clock.monotonicMs() >= endMs) this.#socket.pause();
+        return !this.#isClosed && !this.#socket.isPaused();
       });
+      metrics.add('logdrive_peer_bytes_received_total', bytes, { lane: this.name });
+      if (bytes < chunk.length && !this.#isClosed) this.#socket.unshift(chunk.subarray(bytes));
     } catch (error) {
       // Only invalid frames close the socket; a failed assertion in a handler must end the process.
       if ((error as Error).name !== 'PeerFrameError') throw error;
       this.destroy((error as Error).message);
     }
+  }
+
+  /** @returns the time from which further frames wait for the next tick. */
+  #beginSlice(): number {
+    if (this.#sliceEndMs !== undefined) return this.#sliceEndMs;
+    this.#context.timers.soon(() => {
+      this.#sliceEndMs = undefined;
+      this.#socket.resume();
+    });
+    this.#sliceEndMs = this.#context.clock.monotonicMs() + SLICE_MS;
+    return this.#sliceEndMs;
   }
 }
