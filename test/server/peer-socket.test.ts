@@ -23,6 +23,10 @@ test.each([
     },
     onClose: () => handled.push('.'),
   });
+  // Other work between two chunks does not count.
+  stream.on('data', () => {
+    nowMs += 30;
+  });
   const bodies = [...'abcdefg'].map((letter) => Buffer.from(letter));
   const bytes = Buffer.concat(bodies.flatMap((body, at) => [encodePeerHead('batch', at, [body], crc32c), body]));
   for (let at = 0; at < bytes.length; at += size) stream.write(bytes.subarray(at, at + size));

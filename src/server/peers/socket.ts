@@ -60,8 +60,8 @@ export class PeerSocket {
   #messageBytes = 0;
   #isBatchDue = false;
   #isClosed = false;
-  /** When the slice of this tick ends, if it has begun. */
-  #sliceEndMs: number | undefined;
+  /** The time spent on the frames of this tick, if it has had any. */
+  #busyMs: number | undefined;
   /** TLS protects the frames, so all but the first are sent without a checksum. */
   #isProtected = false;
   /** Grows whenever bytes arrive; a peer is silent while it does not. */
@@ -183,11 +183,11 @@ export class PeerSocket {
     if (this.#isClosed) return;
     this.receivedChunks++;
     const { clock, metrics } = this.#context;
-    const endMs = this.name === 'bulk' ? this.#beginSlice() : Number.POSITIVE_INFINITY;
     try {
       const bytes = this.#reader.push(chunk, (kind, body) => {
+        const beganMs = clock.monotonicMs();
         this.#handler.onFrame(kind, body);
-        if (clock.monotonicMs() >= endMs) this.#socket.pause();
+        if (this.name === 'bulk') this.#charge(clock.monotonicMs() - beganMs);
         return !this.#isClosed && !this.#socket.isPaused();
       });
       metrics.add('logdrive_peer_bytes_received_total', bytes, { lane: this.name });
@@ -199,14 +199,15 @@ export class PeerSocket {
     }
   }
 
-  /** @returns the time from which further frames wait for the next tick. */
-  #beginSlice(): number {
-    if (this.#sliceEndMs !== undefined) return this.#sliceEndMs;
-    this.#context.timers.soon(() => {
-      this.#sliceEndMs = undefined;
-      this.#socket.resume();
-    });
-    this.#sliceEndMs = this.#context.clock.monotonicMs() + SLICE_MS;
-    return this.#sliceEndMs;
+  /** Pauses reading until the end of the tick once its slice is used up. */
+  #charge(ms: number): void {
+    if (this.#busyMs === undefined) {
+      this.#context.timers.soon(() => {
+        this.#busyMs = undefined;
+        this.#socket.resume();
+      });
+    }
+    this.#busyMs = (this.#busyMs ?? 0) + ms;
+    if (this.#busyMs >= SLICE_MS) this.#socket.pause();
   }
 }
