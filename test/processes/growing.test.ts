@@ -1,4 +1,5 @@
-/** Three nodes become six while a client appends: real processes, from the command line. */
+/** The procedures of docs/growing.md: real processes, from the command line. */
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
@@ -17,6 +18,42 @@ async function newcomer(cluster: TestCluster, id: string): Promise<TestNode> {
   const peers = [...cluster.nodes, { id, peerPort }].map((node) => `${node.id}=127.0.0.1:${node.peerPort}`).join(',');
   return new TestNode({ id, dataDir: join(cluster.dir, id), clientPort, peerPort, peers });
 }
+
+test('one node becomes three, and the others then restore its lost catalog', async () => {
+  await using cluster = await TestCluster.create({ start: false });
+  const [first, ...added] = cluster.nodes as [TestNode, TestNode, TestNode];
+  const { id, dataDir, clientPort, peerPort } = first;
+  const run = (...words: string[]): ReturnType<typeof logdriveOk> => logdriveOk([...words, '-s', first.address]);
+  const alone = new TestNode({ id, dataDir, clientPort, peerPort, peers: '' });
+  try {
+    alone.start();
+    await alone.ready();
+    await run('topic', 'create', 'orders');
+  } finally {
+    await alone.kill();
+  }
+  first.start();
+  await first.ready();
+  await using client = await connect(first.address, { requestTimeoutMs: HANG_MS });
+  const orders = client.topic('orders', utf8);
+  await orders.append({ value: 'alone' });
+  for (const node of added) {
+    node.start();
+    await eventually(async () => node.log.includes('node started'), { what: `${node.id} to run` });
+    await run('cluster', 'add', node.id, '--peer-address', `127.0.0.1:${node.peerPort}`);
+  }
+  const states = async (): Promise<string> => (await client.admin.cluster()).nodes.map(({ state }) => state).join();
+  await eventually(async () => (await states()) === 'member,member,member', { what: 'three members' });
+  await run('topic', 'replicas', 'orders', '3');
+  await run('cluster', 'balance', '--wait');
+  expect((await client.admin.describeTopic('orders')).partitions[0]!.replicas).toHaveLength(3);
+  await first.kill();
+  await rm(join(dataDir, 'logs/0000000000/hard-state'));
+  first.start();
+  await eventually(async () => first.log.includes('a replica has rejoined'), { what: 'the catalog to rejoin' });
+  await first.ready();
+  expect(await orders.append({ value: 'together' })).toMatchObject({ offset: 1 });
+});
 
 test('three nodes become six under load: all get their share, no append fails, and no record is lost', async () => {
   await using cluster = await TestCluster.create();
