@@ -144,9 +144,9 @@ export class StreamIndex {
     return this.#hasClosed;
   }
 
-  /** The number of streams that are not deleted. One that was recently deleted and created again is not counted. */
+  /** The number of streams that are not deleted. */
   get liveStreams(): number {
-    return Math.max(0, this.#table.size - this.countDeletions(this.#forgotten, Number.POSITIVE_INFINITY));
+    return this.#table.live;
   }
 
   get size(): StreamIndexSize {

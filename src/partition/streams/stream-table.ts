@@ -71,9 +71,15 @@ interface Part {
 export class StreamTable {
   readonly #parts: (Part | undefined)[] = Array.from({ length: PARTS }, () => undefined);
   #size = 0;
+  #deleted = 0;
 
   get size(): number {
     return this.#size;
+  }
+
+  /** The number of streams that are not deleted. */
+  get live(): number {
+    return this.#size - this.#deleted;
   }
 
   get bytes(): number {
@@ -107,6 +113,8 @@ export class StreamTable {
       this.#size += 1;
     }
     const { rows } = part;
+    if ((rows[at + 3]! & DELETED) !== 0) this.#deleted -= 1;
+    if (isDeleted) this.#deleted += 1;
     rows[at] = a;
     rows[at + 1] = b;
     rows[at + 2] = last | 0;
@@ -122,6 +130,7 @@ export class StreamTable {
     if (rows[free + 3] === 0) return;
     part.size -= 1;
     this.#size -= 1;
+    if ((rows[free + 3]! & DELETED) !== 0) this.#deleted -= 1;
     // Later rows move up if they would have used this slot had it been free, so deleted rows need no tombstones.
     for (let at = next(rows, free); rows[at + 3] !== 0; at = next(rows, at)) {
       const home = homeOf(rows, rows[at + 1]!);
@@ -149,6 +158,7 @@ export class StreamTable {
         if (rows[at + 3] === 0) continue;
         read(rows, at, row);
         if (row.last >= offset || isKept(row, { a: rows[at]!, b: rows[at + 1]! })) left.push(at);
+        else if (row.isDeleted) this.#deleted -= 1;
       }
       if (left.length === part.size) continue;
       this.#size -= part.size - left.length;

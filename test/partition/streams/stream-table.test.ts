@@ -56,6 +56,10 @@ describe('the table', () => {
     }
     expect(table.size).toBe(model.size);
     for (let at = 0; at < 4_000; at += 1) expect(read(table, text(`s${at}`))).toEqual(model.get(`s${at}`));
+    const live = [...model.values()].filter(({ isDeleted }) => !isDeleted);
+    expect(table.live).toBe(live.length);
+    Array.from(table.deleteBelow(2 ** 40));
+    expect(table.live).toBe(live.filter(({ last }) => last >= 2 ** 40).length);
   });
 
   test('uses at most 50 bytes per stream', { tags: 'slow' }, () => {
