@@ -6,6 +6,7 @@
 import { appendFileSync, openSync, readSync } from 'node:fs';
 import { Session } from 'node:inspector';
 import { PerformanceObserver } from 'node:perf_hooks';
+import { setFlagsFromString } from 'node:v8';
 import { isMainThread } from 'node:worker_threads';
 
 /** Between two looks. A turn counts with what ran since the look before it. */
@@ -22,6 +23,8 @@ function watch(limitMs) {
   const counter = openSync(`/proc/self/task/${process.pid}/schedstat`, 'r');
   const text = Buffer.alloc(64);
   const usedMs = () => Number(text.latin1Slice(0, readSync(counter, text, 0, text.length, 0)).split(' ')[0]) / 1e6;
+  // Node.js does not report the steps of incremental marking. Without them, all marking is part of a reported pause.
+  setFlagsFromString('--no-incremental-marking');
   const collections = [];
   new PerformanceObserver((list) => collections.push(...list.getEntries())).observe({ entryTypes: ['gc'] });
   const profile = TURNS_PROFILE === '1' ? startProfile() : undefined;
