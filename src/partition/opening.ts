@@ -75,7 +75,6 @@ export async function openReplayed(
     },
   });
   try {
-    expectCurrentHardState(log);
     const state = new PartitionState(createMachine?.(), log.firstOffset);
     const snapshot = log.latestSnapshot;
     if (snapshot !== undefined) state.adopt(snapshot, await runInChunks(state.decode(snapshot.state), timers));
@@ -106,6 +105,7 @@ export async function openReplayed(
         recovering.close();
       },
     );
+    expectCurrentHardState(log);
     const setListener = (by: LogListener): void => {
       listener = by;
       mayJournal = journalUse(dependencies, () => state.membership ?? options.membership);
