@@ -39,16 +39,24 @@ export function destroyEnd(node: SimNode, log: number, spared: number, random: P
 export function destroyAcceptableEnd(node: SimNode, log: number, random: Prng): Damage | undefined {
   const [path] = activeSegments(node, [log]);
   if (path === undefined) return undefined;
+  return destroyEnd(node, log, hintedFrames(node, path), random);
+}
+
+/** The number of frames that hold the entries up to the manifest's commit hint. */
+function hintedFrames(node: SimNode, path: string): number {
   const bytes = node.disk.peek(path);
   const { diskUuid, active, commitHint } = manifestBeside(node, path)!;
   const keptBefore = (frame: number): number =>
     endOfFrames(Uint8Array.from(bytes).fill(0, frame), diskUuid, active).index;
-  return destroyEnd(node, log, framesOf(bytes).filter((frame) => keptBefore(frame) < commitHint).length, random);
+  return framesOf(bytes).filter((frame) => keptBefore(frame) < commitHint).length;
 }
 
-/** Whether the active segment of a log contains the text. */
+/** Whether the active segment of a log contains the text, and only above the manifest's commit hint. */
 export function endsWith(node: SimNode, log: number, text: string): boolean {
-  return activeSegments(node, [log]).some((path) => Buffer.from(node.disk.peek(path)).includes(text));
+  return activeSegments(node, [log]).some((path) => {
+    const bytes = Buffer.from(node.disk.peek(path));
+    return bytes.indexOf(text) >= (framesOf(bytes)[hintedFrames(node, path)] ?? bytes.length);
+  });
 }
 
 /** Zeroes the active segment from the first occurrence of the text on. */
