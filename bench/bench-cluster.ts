@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { freePorts } from '../bin/crash-lab/free-ports.ts';
+import { freePorts } from '../src/tools/crash-lab/free-ports.ts';
 import { BenchNode } from './bench-node.ts';
 import { createCertificates } from './certificates.ts';
 import { isVolatile } from './machine.ts';

@@ -1,7 +1,7 @@
 /** Certificates for the nodes of a bench, which all run on this machine and share one. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { newAuthorities, createCertificates as writeCertificates } from '../bin/cert/authority-folder.ts';
+import { newAuthorities, createCertificates as writeCertificates } from '../bin/commands/cert/authority-folder.ts';
 
 export interface BenchCertificates {
   /** The CA certificate, as PEM text. */

@@ -3,7 +3,7 @@
  * protocol, checks and Raft. It requires a C compiler.
  */
 import { join } from 'node:path';
-import { freePorts } from '../bin/crash-lab/free-ports.ts';
+import { freePorts } from '../src/tools/crash-lab/free-ports.ts';
 import { repositoryRoot } from './machine.ts';
 import { ProcessGroup } from './process-group.ts';
 import type { BenchContext } from './scenario.ts';

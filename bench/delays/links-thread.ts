@@ -1,6 +1,6 @@
 /** The thread of links.ts: opens one relay for each link, and reports their ports. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { Relay } from '../../bin/crash-lab/relay.ts';
+import { Relay } from '../../src/tools/crash-lab/relay.ts';
 import type { Link } from './links.ts';
 
 async function open({ port, roundTripMs }: Link): Promise<number> {

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { chmod, chown } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
-import { freePorts } from '../../bin/crash-lab/free-ports.ts';
+import { freePorts } from '../../src/tools/crash-lab/free-ports.ts';
 import { ProcessGroup } from '../process-group.ts';
 import { sampleFamily } from '../process-use.ts';
 import type { BenchContext } from '../scenario.ts';

@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { freePorts } from '../../bin/crash-lab/free-ports.ts';
+import { freePorts } from '../../src/tools/crash-lab/free-ports.ts';
 import { listens, ProcessGroup } from '../process-group.ts';
 import type { BenchContext } from '../scenario.ts';
 import type { Peer, RunningPeer } from './peer.ts';

@@ -2,7 +2,7 @@
  * Redis with one process and one stream per topic. With `appendfsync always` it flushes on one disk before it responds.
  * It is not replicated, so its guarantees are weaker than those of the others.
  */
-import { freePorts } from '../../bin/crash-lab/free-ports.ts';
+import { freePorts } from '../../src/tools/crash-lab/free-ports.ts';
 import { listens, ProcessGroup } from '../process-group.ts';
 import type { BenchContext } from '../scenario.ts';
 import { inLanes, timed } from './pace.ts';

@@ -3,7 +3,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { freePorts } from '../../bin/crash-lab/free-ports.ts';
+import { freePorts } from '../../src/tools/crash-lab/free-ports.ts';
 import { BenchCluster } from '../bench-cluster.ts';
 import { repositoryRoot } from '../machine.ts';
 import type { PeersDir } from '../peers/peers-dir.ts';

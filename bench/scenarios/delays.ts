@@ -4,7 +4,7 @@
  */
 import { mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { freePorts } from '../../bin/crash-lab/free-ports.ts';
+import { freePorts } from '../../src/tools/crash-lab/free-ports.ts';
 import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
 import { besideBulk, loopingAppends, steadySends } from '../delays/appends.ts';
 import { startBulkLoad } from '../delays/bulk-load.ts';

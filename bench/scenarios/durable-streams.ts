@@ -4,7 +4,7 @@
  */
 import { resolve } from 'node:path';
 import autocannon from 'autocannon';
-import { freePorts } from '../../bin/crash-lab/free-ports.ts';
+import { freePorts } from '../../src/tools/crash-lab/free-ports.ts';
 import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
 import { makeValues } from '../payload.ts';
 import { PEER_TEXTS } from '../peers/index.ts';

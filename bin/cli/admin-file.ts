@@ -4,10 +4,10 @@
  */
 import { readFile, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import { UsageError } from '../../src/base/usage-error.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import type { AdminFileContent } from '../../src/server/index.ts';
 import { NodeDisk } from '../../storage/index.ts';
-import { UsageError } from './exit.ts';
 
 /** @throws UsageError for a wrong directory or account, LogError CONNECTION if no node runs there. */
 export async function readAdminFile(dataDir: string): Promise<AdminFileContent> {

@@ -10,7 +10,7 @@ import { constants } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { isatty } from 'node:tty';
-import { UsageError } from '../cli/exit.ts';
+import { UsageError } from '../../src/base/usage-error.ts';
 import { EXIT_SIGNALLED } from './signals.ts';
 
 const SIGNAL_MAX = 31;

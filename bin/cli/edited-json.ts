@@ -1,5 +1,5 @@
+import { UsageError } from '../../src/base/usage-error.ts';
 import { parseWithRepeatedKeys, replacedKeyWarning, withoutComments } from '../../src/config/text.ts';
-import { UsageError } from './exit.ts';
 
 /**
  * Parses JSON that people may have edited: it allows comments and trailing commas.

@@ -3,6 +3,8 @@
  * other error, 2 invalid arguments or input, 3 no connection, 4-6 retry later, 7 not found, 8 conflict, 9 not allowed,
  * 130 interrupted.
  */
+
+import { UsageError } from '../../src/base/usage-error.ts';
 import { ERROR_TABLE, LogError } from '../../src/protocol/index.ts';
 
 export const EXIT_OK = 0;
@@ -10,11 +12,6 @@ export const EXIT_OTHER = 1;
 export const EXIT_USAGE = 2;
 /** 128 + SIGINT, as shells report it. */
 export const EXIT_INTERRUPTED = 130;
-
-/** An invalid flag, argument or value. */
-export class UsageError extends Error {
-  override readonly name = 'UsageError';
-}
 
 /** Ends the command with this exit code. The command has already printed the reason. */
 export class ExitError extends Error {

@@ -1,10 +1,10 @@
 /** Reads public keys in the common formats: a JSON Web Key, a key set, PEM or DER. */
 import { createPublicKey, type JsonWebKey, type KeyObject } from 'node:crypto';
+import { UsageError } from '../../src/base/usage-error.ts';
 import { pemParts } from '../../src/config/pem.ts';
 import { readPemFile } from '../../src/config/text-file.ts';
 import type { PublicKey } from '../../src/protocol/index.ts';
 import { parseEditedJson } from './edited-json.ts';
-import { UsageError } from './exit.ts';
 
 /** Returns only the public part of each key. @throws UsageError that does not quote the file's content. */
 export function readPublicKeys(flag: string, file: string, warn: (line: string) => void): readonly PublicKey[] {

@@ -1,8 +1,8 @@
 /** Waits for nodes that join or leave the cluster. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { UsageError } from '../../src/base/usage-error.ts';
 import { type Client, LogError } from '../../src/client/index.ts';
 import type { Flags, Invocation } from './command.ts';
-import { UsageError } from './exit.ts';
 import { parseDurationMs } from './values.ts';
 
 export const START_TIMEOUT_FLAG: Flags = {

@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { UsageError } from '../../src/base/usage-error.ts';
 import { parseAddress } from '../../src/config/config.ts';
 import { ADDRESS } from '../../src/config/text.ts';
-import { UsageError } from './exit.ts';
 
 export interface MetricsServer {
   readonly port: number;

@@ -1,9 +1,9 @@
 /** Shows replicas that move between nodes, and waits for them. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { countOf, formatBytes } from '../../src/base/format.ts';
 import { type BalanceStatus, type Client, LogError } from '../../src/client/index.ts';
 import type { ReplicaMove } from '../../src/protocol/index.ts';
 import type { Flags } from './command.ts';
-import { countOf, formatBytes } from './render.ts';
 import type { Terminal } from './terminal.ts';
 
 export const WAIT_FLAG: Flags = {

@@ -1,11 +1,12 @@
 /** Opens a client for one command, from the flags that all client commands share. */
+
+import { UsageError } from '../../src/base/usage-error.ts';
 import { type Client, type ConnectOptions, connect } from '../../src/client/index.ts';
 import { connectToLocalNode, type LocalNode } from '../../src/client/local-node.ts';
 import { tokenIn, variableIn } from '../../src/config/text.ts';
 import { certificateReader, readTextFile } from '../../src/config/text-file.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { CLIENT_FLAGS, DATA_DIR_VARIABLE, type Invocation, TOKEN_VARIABLE } from './command.ts';
-import { UsageError } from './exit.ts';
 import { parseTimeoutMs } from './values.ts';
 
 /** The connect timeout is long enough for an election, and short enough to report a wrong address quickly. */

@@ -56,23 +56,6 @@ function nullForUndefined(_: string, value: unknown): unknown {
   return value === undefined ? null : value;
 }
 
-/** Formats 1234567 as 1,234,567, for table output. */
-export function groupDigits(count: number): string {
-  return String(count).replace(/\B(?=(\d{3})+$)/g, ',');
-}
-
-/** Formats a count with its noun: `1 record`, `2,000 records`. */
-export function countOf(count: number, noun: string): string {
-  return `${groupDigits(count)} ${noun}${count === 1 ? '' : 's'}`;
-}
-
-export function formatBytes(bytes: number): string {
-  if (bytes < 1e3) return `${bytes} B`;
-  const units = ['kB', 'MB', 'GB', 'TB'];
-  const power = Math.min(Math.floor(Math.log10(bytes) / 3), units.length);
-  return `${(bytes / 1e3 ** power).toFixed(1)} ${units[power - 1]}`;
-}
-
 /** How long ago something was, in its largest whole unit: 45s, 3m, 2h, 10d. */
 export function formatAge(ms: number): string {
   const seconds = Math.max(0, Math.floor(ms / 1e3));

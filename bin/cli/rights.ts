@@ -1,8 +1,9 @@
 /** The flags that grant permissions to users and token issuers. */
+
+import { UsageError } from '../../src/base/usage-error.ts';
 import { itemsOf } from '../../src/config/text.ts';
 import { type Rights, stepsTopicOf, TOPIC_RIGHTS, topicNameProblem } from '../../src/protocol/index.ts';
 import type { Flag, Flags, Invocation } from './command.ts';
-import { UsageError } from './exit.ts';
 
 const MEANINGS = {
   append: 'Allow appending to these topics or streams (chats/u42~*).',

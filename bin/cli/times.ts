@@ -1,6 +1,6 @@
 /** Parses the times and start positions in flags. A doubtful time is accepted with a warning. */
 import { epochMs, timeOf } from '../../src/base/times.ts';
-import { UsageError } from './exit.ts';
+import { UsageError } from '../../src/base/usage-error.ts';
 import type { Terminal } from './terminal.ts';
 import { wholeNumber } from './values.ts';
 

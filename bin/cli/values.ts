@@ -2,6 +2,8 @@
  * Parses the values of flags: counts, sizes, durations, levels, headers. An invalid value is a UsageError that names
  * the flag, the value and the accepted forms.
  */
+
+import { UsageError } from '../../src/base/usage-error.ts';
 import { durationMs, sizeBytes } from '../../src/config/text.ts';
 import {
   LogError,
@@ -11,7 +13,6 @@ import {
   SESSION_MS_MAX,
   SESSION_MS_MIN,
 } from '../../src/protocol/index.ts';
-import { UsageError } from './exit.ts';
 import { formatDuration } from './render.ts';
 
 /** Parses digits, also grouped as this program prints them: 1504 and 1,504. Returns NaN for other text. */

@@ -1,8 +1,8 @@
 /** `logdrive cluster accept-end`: shows what the logs of one running node have lost, and continues without it. */
 import { createInterface } from 'node:readline/promises';
+import { UsageError } from '../../src/base/usage-error.ts';
 import type { Client, LogEndInfo } from '../../src/client/index.ts';
 import { CLIENT_FLAGS, type Command, type Invocation } from '../cli/command.ts';
-import { UsageError } from '../cli/exit.ts';
 import { withClient } from '../cli/open-client.ts';
 import { renderDocument } from '../cli/render.ts';
 import { parseCount } from '../cli/values.ts';

@@ -1,13 +1,15 @@
 /** `logdrive schedule store | pause | resume | resume-restored`: schedules that the cluster runs itself. */
+
+import { countOf } from '../../src/base/format.ts';
 import { parseJson } from '../../src/base/json.ts';
+import { UsageError } from '../../src/base/usage-error.ts';
 import type { Client, StoredSchedule } from '../../src/client/index.ts';
 import { LogError, STORED_RECORD_BYTES_MAX } from '../../src/protocol/index.ts';
 import { CLIENT_FLAGS, type Command, type Flags, type Invocation } from '../cli/command.ts';
-import { UsageError } from '../cli/exit.ts';
 import { withClient } from '../cli/open-client.ts';
-import { countOf, renderDocument } from '../cli/render.ts';
+import { renderDocument } from '../cli/render.ts';
 import { parseCount, parseDurationMs, parseHeader } from '../cli/values.ts';
-import { JOB_FLAGS, jobPlanOf } from '../produce/enqueue.ts';
+import { JOB_FLAGS, jobPlanOf } from './produce/enqueue.ts';
 import { describeSchedule, isRefusal } from './schedule.ts';
 
 const RESUMED_AT_ONCE = 100;

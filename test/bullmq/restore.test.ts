@@ -2,7 +2,7 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
-import { Scene } from '../bin/backup/support/scene.ts';
+import { Scene } from '../tools/backup/support/scene.ts';
 import { Application, HOUR_MS, namesOf } from './scenarios/application.ts';
 
 test('jobs keep their ids and notes, schedulers continue, and the id of a lost job is not used again', async () => {

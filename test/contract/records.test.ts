@@ -3,7 +3,7 @@
  * and what one of them shows can be sent again as it is.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { jsonFormat } from '../../bin/consume/record-format.ts';
+import { jsonFormat } from '../../bin/commands/consume/record-format.ts';
 import { type Client, connect, type LogRecord } from '../../src/client/index.ts';
 import { LiveCluster } from '../e2e/support/live-cluster.ts';
 import { eventually } from '../support/eventually.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { atRest } from '../../bin/crash-lab/episode.ts';
+import { atRest } from '../../src/tools/crash-lab/episode.ts';
 
 test('reads the replicas again if the tail has changed in the meantime', async () => {
   const log = ['a', 'b'];

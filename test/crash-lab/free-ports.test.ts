@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { freePorts } from '../../bin/crash-lab/free-ports.ts';
+import { freePorts } from '../../src/tools/crash-lab/free-ports.ts';
 
-const BUILT = new URL('../../dist/bin/crash-lab/free-ports.js', import.meta.url);
+const BUILT = new URL('../../dist/src/tools/crash-lab/free-ports.js', import.meta.url);
 
 const portsOfClusters = async (clusters: number): Promise<number[]> =>
   (await Promise.all(Array.from({ length: clusters }, () => freePorts(6)))).flat();

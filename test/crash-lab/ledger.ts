@@ -1,6 +1,6 @@
 /** The recorded run of the lab: its report is in ledger.jsonl, which record.sh replaces. results.md shows it. */
 import { readFileSync } from 'node:fs';
-import type { LabReport } from '../../bin/crash-lab/report.ts';
+import type { LabReport } from '../../src/tools/crash-lab/report.ts';
 
 export const LEDGER = 'test/crash-lab/ledger.jsonl';
 

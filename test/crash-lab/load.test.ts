@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { readThrough } from '../../bin/crash-lab/load.ts';
+import { readThrough } from '../../src/tools/crash-lab/load.ts';
 
 const offsetIn = (path: string): number => Number(/offset=(\d+)/.exec(path)![1]);
 

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { describe, expect, test } from 'vitest';
-import { Namespaces, whyNoNamespaces } from '../../bin/crash-lab/namespaces.ts';
+import { Namespaces, whyNoNamespaces } from '../../src/tools/crash-lab/namespaces.ts';
 import { eventually } from '../support/eventually.ts';
 
 const WHY_NOT = whyNoNamespaces();

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Fault, FaultGroup } from '../../bin/crash-lab/faults/fault.ts';
-import { FAULTS, FaultSelector } from '../../bin/crash-lab/plan.ts';
+import type { Fault, FaultGroup } from '../../src/tools/crash-lab/faults/fault.ts';
+import { FAULTS, FaultSelector } from '../../src/tools/crash-lab/plan.ts';
 import { Prng } from '../raft/support/prng.ts';
 
 function fault(group: FaultGroup, name: string, events = 1): Fault {

@@ -1,7 +1,7 @@
 /** results.md shows what the ledger holds, and explains every run that was not good. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import type { LabReport } from '../../bin/crash-lab/report.ts';
+import type { LabReport } from '../../src/tools/crash-lab/report.ts';
 import { expectPart } from '../support/document-part.ts';
 import { LEDGER, readLedger, resultOf, troublesOf } from './ledger.ts';
 import { runsText } from './results.ts';

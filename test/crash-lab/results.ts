@@ -1,5 +1,5 @@
 /** The runs of the lab, as results.md shows them. `UPDATE_DOCS=1` writes the page again (results.test.ts). */
-import { isGood, type LabReport } from '../../bin/crash-lab/report.ts';
+import { isGood, type LabReport } from '../../src/tools/crash-lab/report.ts';
 
 export function runsText(reports: readonly LabReport[]): string {
   const sum = (of: (report: LabReport) => number): number => reports.reduce((total, each) => total + of(each), 0);

@@ -1,12 +1,12 @@
 /** Running readers, groups, tokens and event ids notice another cluster and a fork (P4). */
 // @module-tag slow
 import { describe, expect, test, vi } from 'vitest';
-import { PartitionCopy } from '../../bin/mirror/partition-copy.ts';
 import { utf8 } from '../../src/client/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
-import { Mirror, Region, until } from '../bin/mirror/support.ts';
+import { PartitionCopy } from '../../src/tools/mirror/partition-copy.ts';
 import { logdriveOk } from '../support/command.ts';
 import { foundClustersAt } from '../support/initial-level.ts';
+import { Mirror, Region, until } from '../tools/mirror/support.ts';
 import { ReplaceableNode } from './support/replaceable-node.ts';
 import { events, failure, forkAt, take, WAYS } from './support/resuming.ts';
 

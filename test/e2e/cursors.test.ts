@@ -3,9 +3,9 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../src/broker/topics.ts';
 import { utf8 } from '../../src/client/index.ts';
-import { Scene } from '../bin/backup/support/scene.ts';
-import { copy, Region } from '../bin/mirror/support.ts';
 import { foundClustersAt } from '../support/initial-level.ts';
+import { Scene } from '../tools/backup/support/scene.ts';
+import { copy, Region } from '../tools/mirror/support.ts';
 import { ReplaceableNode } from './support/replaceable-node.ts';
 import { failure, forkAt, take, WAYS } from './support/resuming.ts';
 

@@ -4,8 +4,8 @@
  */
 // @module-tag slow
 import { afterEach, expect, test } from 'vitest';
-import { type Counts, checkHistory, describeAnomalies, Recorder } from '../../bin/crash-lab/history/index.ts';
 import { type Client, connect, LogError, type Topic, utf8 } from '../../src/client/index.ts';
+import { type Counts, checkHistory, describeAnomalies, Recorder } from '../../src/tools/crash-lab/history/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { LiveCluster } from './support/live-cluster.ts';
 

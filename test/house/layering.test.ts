@@ -26,8 +26,7 @@ interface Module {
 
 const BELOW_BROKER: readonly string[] = ['node', 'cluster', 'partition', 'machines', 'protocol', 'base'];
 
-/** What backups and mirrors may import. Of 'bin', they use the errors and formats of the command line. */
-const BELOW_BIN: readonly string[] = ['bin', 'client', 'protocol', 'storage', 'config', 'config-text', 'base'];
+const BELOW_TOOLS: readonly string[] = ['client', 'protocol', 'storage', 'base'];
 
 /** Each folder of src/features is a module, so a new feature needs no entry here. */
 const FEATURES: readonly string[] = readdirSync(join(ROOT, 'src/features'));
@@ -195,24 +194,30 @@ const MODULES: readonly Module[] = [
     packages: ['node:*'],
   },
   { name: 'embedded', at: 'src/index.ts', modules: ['server', 'client'], packages: [] },
-  // These four must come before 'bin', which contains them.
   {
     name: 'copy',
-    at: 'bin/copy/',
+    at: 'src/tools/copy/',
     isOpen: true,
-    modules: ['client', 'protocol', 'storage'],
+    modules: BELOW_TOOLS,
     packages: ['node:crypto'],
   },
-  { name: 'state', at: 'bin/state/', modules: ['copy', ...BELOW_BIN], packages: ['node:*'] },
+  { name: 'state', at: 'src/tools/state/', modules: ['copy', ...BELOW_TOOLS], packages: ['node:*'] },
   {
     name: 'backup',
-    at: 'bin/backup/',
+    at: 'src/tools/backup/',
     isOpen: true,
-    modules: ['copy', 'state', 'text-file', ...BELOW_BIN],
+    modules: ['copy', 'state', 'text-file', ...BELOW_TOOLS],
     packages: ['node:*'],
     homes: { 's3/requests.ts': ['aws4fetch'], 's3/xml.ts': ['@rgrove/parse-xml'] },
   },
-  { name: 'mirror', at: 'bin/mirror/', isOpen: true, modules: ['copy', 'state', ...BELOW_BIN], packages: ['node:*'] },
+  {
+    name: 'mirror',
+    at: 'src/tools/mirror/',
+    isOpen: true,
+    modules: ['copy', 'state', ...BELOW_TOOLS],
+    packages: ['node:*'],
+  },
+  { name: 'crash-lab', at: 'src/tools/crash-lab/', isOpen: true, modules: BELOW_TOOLS, packages: ['node:*'] },
   // The command line shows errors and limits from the protocol's tables.
   {
     name: 'bin',
@@ -221,6 +226,7 @@ const MODULES: readonly Module[] = [
     modules: [
       'backup',
       'mirror',
+      'crash-lab',
       'server',
       'client',
       'storage',
@@ -240,7 +246,7 @@ const MODULES: readonly Module[] = [
       'build/command-line.ts': ['esbuild'],
       'build/console.ts': ['esbuild'],
       'build/lean-client.ts': ['esbuild'],
-      'cert/authority.ts': ['@peculiar/x509'],
+      'commands/cert/authority.ts': ['@peculiar/x509'],
     },
   },
 ];
@@ -292,6 +298,20 @@ function problemOfPackage(module: Module, path: string, name: string): string | 
   return isAllowed || (name.startsWith('node:') && allowed.includes('node:*')) ? undefined : 'not allowed here';
 }
 
+function cyclesIn(edges: ReadonlyMap<string, readonly string[]>): string[] {
+  const done = new Set<string>();
+  const cycles: string[] = [];
+  const visit = (name: string, above: readonly string[]): void => {
+    const at = above.indexOf(name);
+    if (at !== -1) cycles.push([...above.slice(at), name].join(' -> '));
+    if (at !== -1 || done.has(name)) return;
+    for (const next of edges.get(name) ?? []) visit(next, [...above, name]);
+    done.add(name);
+  };
+  for (const name of edges.keys()) visit(name, []);
+  return cycles;
+}
+
 describe('layering', () => {
   test('finds sources and imports', () => {
     expect(sources.length).toBeGreaterThan(50);
@@ -303,18 +323,23 @@ describe('layering', () => {
   });
 
   test('finds no import cycle, types included', () => {
-    const byPath = new Map(sources.map((file) => [file.path, file]));
-    const done = new Set<string>();
-    const circles: string[] = [];
-    const visit = (path: string, above: readonly string[]): void => {
-      const at = above.indexOf(path);
-      if (at !== -1) circles.push([...above.slice(at), path].join(' -> '));
-      if (at !== -1 || done.has(path)) return;
-      for (const next of byPath.get(path)?.imports ?? []) if (byPath.has(next)) visit(next, [...above, path]);
-      done.add(path);
+    expect(cyclesIn(new Map(sources.map((file) => [file.path, file.imports])))).toEqual([]);
+  });
+
+  test('allows no cycle between modules', () => {
+    const allowed = new Map(MODULES.map(({ name, modules }) => [name, modules]));
+    expect(cyclesIn(allowed)).toEqual([]);
+    expect(cyclesIn(allowed.set('backup', ['bin']))).toEqual(['backup -> bin -> backup']);
+  });
+
+  test('allows no import of the command line, and only it and other tools may import a tool', () => {
+    const importersOf = (folder: string): string[] => {
+      const names = MODULES.filter(({ at }) => at.startsWith(folder)).map(({ name }) => name);
+      const others = MODULES.filter(({ name }) => !names.includes(name));
+      return others.filter(({ modules }) => modules.some((name) => names.includes(name))).map(({ at }) => at);
     };
-    for (const file of sources) visit(file.path, []);
-    expect(circles).toEqual([]);
+    expect(importersOf('bin/')).toEqual([]);
+    expect(importersOf('src/tools/')).toEqual(['bin/']);
   });
 
   test('a public entry point lists its exports, and any other index.ts has only modules of its folder', () => {
@@ -352,7 +377,7 @@ describe('layering', () => {
     ) as Record<'dependencies' | 'optionalDependencies' | 'peerDependencies', object>;
     const installed = Object.keys({ ...dependencies, ...optionalDependencies, ...peerDependencies });
     const packages = sources
-      .filter((file) => !/^(bin|src\/console)\//.test(file.path))
+      .filter((file) => !/^(bin|src\/console|src\/tools)\//.test(file.path))
       .flatMap((file) => file.imports.filter((name) => !name.startsWith('node:') && !/\.(c?ts|tsx|json)$/.test(name)));
     expect(packages).toContain('prom-client');
     expect(packages.filter((name) => !installed.some((one) => name === one || name.startsWith(`${one}/`)))).toEqual([]);
@@ -378,8 +403,10 @@ describe('layering', () => {
     ]) {
       expect(problemsOf(file(`src/${path}/x.ts`, `src/${target}`)), `${path} imports ${target}`).toHaveLength(1);
     }
-    expect(problemsOf(file('bin/state/x.ts', 'bin/backup/format.ts'))).toHaveLength(1);
-    expect(problemsOf(file('bin/copy/x.ts', 'bin/state/index.ts'))).toHaveLength(1);
+    expect(problemsOf(file('src/tools/state/x.ts', 'src/tools/backup/format.ts'))).toHaveLength(1);
+    expect(problemsOf(file('src/tools/copy/x.ts', 'src/tools/state/index.ts'))).toHaveLength(1);
+    expect(problemsOf(file('src/tools/backup/x.ts', 'bin/cli/exit.ts'))).toHaveLength(1);
+    expect(problemsOf(file('src/server/x.ts', 'src/tools/copy/steps.ts'))).toHaveLength(1);
     expect(problemsOf(file('src/server/x.ts', 'pino'))).toHaveLength(1);
     expect(problemsOf(file('src/elsewhere/x.ts'))).toHaveLength(1);
     expect(problemsOf(file('src/broker/x.ts', 'src/partition/index.ts', 'src/broker/y.ts', 'node:assert'))).toEqual([]);

@@ -6,15 +6,15 @@ import { readdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { BACKUP_METRICS } from '../../bin/backup/repository/continuous.ts';
-import type { PointRow } from '../../bin/backup/repository/points.ts';
 import { type Client, connect, type Job, utf8 } from '../../src/client/index.ts';
-import { listOf } from '../bin/backup/support/scene.ts';
+import { BACKUP_METRICS } from '../../src/tools/backup/repository/continuous.ts';
+import type { PointRow } from '../../src/tools/backup/repository/points.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
 import { startSeaweed } from '../support/seaweedfs.ts';
 import { skipWithout } from '../support/tools.ts';
+import { listOf } from '../tools/backup/support/scene.ts';
 import { LOGDRIVE, Running } from './support/command-line.ts';
 import { TestCluster } from './support/test-cluster.ts';
 

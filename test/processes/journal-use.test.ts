@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { journaledEntries } from '../../bin/crash-lab/files.ts';
 import { connect } from '../../src/client/index.ts';
+import { journaledEntries } from '../../src/tools/crash-lab/files.ts';
 import { eventually } from '../support/eventually.ts';
 import { TestCluster } from './support/test-cluster.ts';
 

@@ -1,8 +1,8 @@
 /** Elections after torn writes, with real processes. */
 import { appendFile, readFile, truncate } from 'node:fs/promises';
 import { expect, test } from 'vitest';
-import { listedSegments } from '../../bin/crash-lab/files.ts';
 import { connect, utf8 } from '../../src/client/index.ts';
+import { listedSegments } from '../../src/tools/crash-lab/files.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';

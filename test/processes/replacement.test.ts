@@ -1,7 +1,7 @@
 /** A lost node is replaced by an empty one while clients write: real processes, from the command line. */
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { checkHistory, describeAnomalies } from '../../bin/crash-lab/history/index.ts';
+import { checkHistory, describeAnomalies } from '../../src/tools/crash-lab/history/index.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';

@@ -3,12 +3,12 @@ import { execFile } from 'node:child_process';
 import { readdir, readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { FolderStore } from '../../bin/backup/folder-store.ts';
-import { RepositoryWriter } from '../../bin/backup/repository/repository-writer.ts';
-import { restorePoint } from '../../bin/backup/repository/restore-point.ts';
 import { nodePlatform, utf8 } from '../../src/client/index.ts';
-import { listOf, Scene } from '../bin/backup/support/scene.ts';
+import { FolderStore } from '../../src/tools/backup/folder-store.ts';
+import { RepositoryWriter } from '../../src/tools/backup/repository/repository-writer.ts';
+import { restorePoint } from '../../src/tools/backup/repository/restore-point.ts';
 import { hasReleased, Released, type Version } from '../support/released.ts';
+import { listOf, Scene } from '../tools/backup/support/scene.ts';
 import { expectFilled, fill, startNode } from './support/backup-node.ts';
 
 /** Saves a node with the command line of a release. @returns the format version of the file. */

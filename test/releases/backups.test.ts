@@ -2,15 +2,23 @@
 // @module-tag slow
 import { rename, truncate } from 'node:fs/promises';
 import { expect, test } from 'vitest';
-import { readBlocks } from '../../bin/backup/reader.ts';
 import { type Client, utf8 } from '../../src/client/index.ts';
 import { type Broker, createBroker } from '../../src/index.ts';
 import type { TestBroker } from '../../src/testing/index.ts';
-import { withoutJobs, withoutLeaders } from '../bin/backup/support/outages.ts';
-import { createJobs, DAY_MS, delayInEachPartition, jobsIn, listOf, Scene, work } from '../bin/backup/support/scene.ts';
-import { copy, Region } from '../bin/mirror/support.ts';
+import { readBlocks } from '../../src/tools/backup/reader.ts';
 import { logdriveOk } from '../support/command.ts';
 import { hasReleased, Released, VERSIONS } from '../support/released.ts';
+import { withoutJobs, withoutLeaders } from '../tools/backup/support/outages.ts';
+import {
+  createJobs,
+  DAY_MS,
+  delayInEachPartition,
+  jobsIn,
+  listOf,
+  Scene,
+  work,
+} from '../tools/backup/support/scene.ts';
+import { copy, Region } from '../tools/mirror/support.ts';
 import { expectFilled, fill, startNode } from './support/backup-node.ts';
 
 test.runIf(hasReleased).each(VERSIONS)('a backup of a node of %s restores', async (version) => {

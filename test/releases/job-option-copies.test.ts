@@ -2,10 +2,10 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { type Client, utf8 } from '../../src/client/index.ts';
-import { DAY_MS, Scene } from '../bin/backup/support/scene.ts';
-import { Mirror, Region } from '../bin/mirror/support.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { hasReleased, Released } from '../support/released.ts';
+import { DAY_MS, Scene } from '../tools/backup/support/scene.ts';
+import { Mirror, Region } from '../tools/mirror/support.ts';
 import { startNode } from './support/backup-node.ts';
 
 async function fill(client: Client): Promise<void> {

@@ -1,8 +1,8 @@
 /** Going back to 0.4.0, which has no journal. */
 import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
-import { journaledEntries } from '../../bin/crash-lab/files.ts';
 import { connect, utf8 } from '../../src/client/index.ts';
+import { journaledEntries } from '../../src/tools/crash-lab/files.ts';
 import { inspectJournal, NodeDisk } from '../../storage/index.ts';
 import { replicated } from '../processes/support/replicated.ts';
 import { TestCluster } from '../processes/support/test-cluster.ts';

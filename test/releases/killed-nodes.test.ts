@@ -1,7 +1,7 @@
 /** Today's nodes on the files of a cluster of 0.5.0 that was killed, with its latest entries only in the journals. */
 import { expect, test } from 'vitest';
-import { journaledEntries } from '../../bin/crash-lab/files.ts';
 import { connect, utf8 } from '../../src/client/index.ts';
+import { journaledEntries } from '../../src/tools/crash-lab/files.ts';
 import { TestCluster } from '../processes/support/test-cluster.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';

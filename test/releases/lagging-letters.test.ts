@@ -4,14 +4,22 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { FAILED_ROUNDS_MAX, HeldExports } from '../../bin/mirror/held-export.ts';
 import { type Client, LogError, utf8 } from '../../src/client/index.ts';
 import { createBroker } from '../../src/index.ts';
 import type { TestBroker } from '../../src/testing/index.ts';
-import { withoutJobs, withoutLeaders } from '../bin/backup/support/outages.ts';
-import { createJobs, jobsIn, lettersWritten, work } from '../bin/backup/support/scene.ts';
-import { copy, intercepted, Mirror, Region, until, withLaggingCatalog, withoutRecords } from '../bin/mirror/support.ts';
+import { FAILED_ROUNDS_MAX, HeldExports } from '../../src/tools/mirror/held-export.ts';
 import { hasReleased, Released } from '../support/released.ts';
+import { withoutJobs, withoutLeaders } from '../tools/backup/support/outages.ts';
+import { createJobs, jobsIn, lettersWritten, work } from '../tools/backup/support/scene.ts';
+import {
+  copy,
+  intercepted,
+  Mirror,
+  Region,
+  until,
+  withLaggingCatalog,
+  withoutRecords,
+} from '../tools/mirror/support.ts';
 
 const TOPICS = ['orders', 'orders.dead'];
 

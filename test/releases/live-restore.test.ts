@@ -2,11 +2,11 @@
 // @module-tag slow
 import { existsSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
-import { createJobs, Scene } from '../bin/backup/support/scene.ts';
-import { intercepted, Region } from '../bin/mirror/support.ts';
 import { logdrive } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released, VERSIONS } from '../support/released.ts';
+import { createJobs, Scene } from '../tools/backup/support/scene.ts';
+import { intercepted, Region } from '../tools/mirror/support.ts';
 
 /** Leaves `orders` with its records, and without its queue and positions. */
 async function halfRestore(scene: Scene, { client: target }: Region): Promise<void> {

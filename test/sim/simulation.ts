@@ -4,8 +4,8 @@
  * the end the history checker examines what clients saw, and all replicas are compared (docs/simulation.md).
  */
 
-import { type Counts, checkHistory, describeAnomalies, Recorder } from '../../bin/crash-lab/history/index.ts';
 import { CATALOG_GROUP } from '../../src/machines/catalog/catalog.ts';
+import { type Counts, checkHistory, describeAnomalies, Recorder } from '../../src/tools/crash-lab/history/index.ts';
 import { Prng } from '../raft/support/prng.ts';
 import { type ClientWorld, type PlatformChange, SimClient } from './clients/client-world.ts';
 import type { DirectChanges } from './clients/direct-changes.ts';

@@ -5,8 +5,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createAuthority, createCertificate, type Validity } from '../../bin/cert/authority.ts';
-import { createFiles } from '../../bin/cert/new-files.ts';
+import { createAuthority, createCertificate, type Validity } from '../../bin/commands/cert/authority.ts';
+import { createFiles } from '../../bin/commands/cert/new-files.ts';
 
 const DAY_MS = 86_400_000;
 

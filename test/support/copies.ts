@@ -1,7 +1,8 @@
 /** Copies topics between clusters as a mirror does, but at the moments that a test chooses. */
-import { CopyWriter } from '../../bin/copy/copy-writer.ts';
+
 import type { Client, TopicInfo } from '../../src/client/index.ts';
 import { historyOf } from '../../src/protocol/index.ts';
+import { CopyWriter } from '../../src/tools/copy/copy-writer.ts';
 
 export const EPOCH = 1;
 

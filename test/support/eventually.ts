@@ -3,7 +3,7 @@
  * real-time tests it would race the machine, so there only the test timeout ends a wait: see hang-detector.ts.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import * as timed from '../../bin/crash-lab/eventually.ts';
+import * as timed from '../../src/tools/crash-lab/eventually.ts';
 
 export interface Wait {
   readonly describe: () => string;

@@ -1,2 +1,2 @@
 /** Free ports for real processes, as the crash lab chooses them. */
-export { freePorts } from '../../bin/crash-lab/free-ports.ts';
+export { freePorts } from '../../src/tools/crash-lab/free-ports.ts';

@@ -4,7 +4,7 @@
  * possible sequence of choices.
  */
 
-import { Prng } from '../../bin/crash-lab/prng.ts';
+import { Prng } from '../../src/tools/crash-lab/prng.ts';
 import type { Choose, Inode } from './model-inode.ts';
 
 /** Returns a generator of numbers in [0, 1) that depend only on the seed. */

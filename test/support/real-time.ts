@@ -10,7 +10,7 @@ const REAL_TIME: readonly string[] = [
   'test/bench/peers.test.ts',
   'test/bench/run.long.test.ts',
   'test/bench/volume.test.ts',
-  'test/bin/backup/s3-store.test.ts',
+  'test/tools/backup/s3-store.test.ts',
   'test/bin/cli/child-program.test.ts',
   'test/bin/client-package.test.ts',
   'test/bullmq/',
@@ -47,7 +47,7 @@ const REAL_TIME: readonly string[] = [
   'test/e2e/slow-link.test.ts',
   // TLS
   'test/bin/cert/',
-  'test/bin/mirror/secure-mirror.test.ts',
+  'test/tools/mirror/secure-mirror.test.ts',
   'test/client/replaced-ca.test.ts',
   'test/client/tls.test.ts',
   'test/client/webhook/tls.test.ts',

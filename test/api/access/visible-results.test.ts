@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { SavedQueue } from '../../../bin/state/index.ts';
-import { importState, itemsOfSummary } from '../../../bin/state/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
+import type { SavedQueue } from '../../../src/tools/state/index.ts';
+import { importState, itemsOfSummary } from '../../../src/tools/state/index.ts';
 
 test('a queue names its dead-letter topic only to users who may know it', async () => {
   await using broker = await testBroker();

@@ -1,11 +1,11 @@
-import '../../../bin/cert/reflection.ts';
+import '../../../bin/commands/cert/reflection.ts';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PemConverter, X509CertificateGenerator } from '@peculiar/x509';
 import { expect, test } from 'vitest';
-import { readAuthorities } from '../../../bin/cert/authority-folder.ts';
-import { createFiles } from '../../../bin/cert/new-files.ts';
+import { readAuthorities } from '../../../bin/commands/cert/authority-folder.ts';
+import { createFiles } from '../../../bin/commands/cert/new-files.ts';
 
 test('names an authority of another tool whose key cannot sign here', async () => {
   const algorithm = { name: 'ECDSA', namedCurve: 'P-384', hash: 'SHA-384' };

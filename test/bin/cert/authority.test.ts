@@ -12,7 +12,7 @@ import {
   createCertificate,
   type KeyedCertificate,
   signAuthority,
-} from '../../../bin/cert/authority.ts';
+} from '../../../bin/commands/cert/authority.ts';
 import { checkedCertificate } from '../../../src/server/tls/certificate.ts';
 import { type TestCertificates, testCertificates } from '../../support/certificates.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseNodes } from '../../../bin/cert/node-hosts.ts';
+import { parseNodes } from '../../../bin/commands/cert/node-hosts.ts';
 
 test('reads the hosts of each node, in the form that requests contain', () => {
   expect(parseNodes(['n1=10.0.0.1', 'n2=N2.Example., [fd00::1],*.example', 'n3=büro.example,app_n3'])).toEqual([

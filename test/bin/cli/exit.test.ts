@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { ExitError, errorDocument, errorLines, exitCodeOf, UsageError } from '../../../bin/cli/exit.ts';
+import { ExitError, errorDocument, errorLines, exitCodeOf } from '../../../bin/cli/exit.ts';
+import { UsageError } from '../../../src/base/usage-error.ts';
 import { ERROR_TABLE, type ErrorCode, LogError } from '../../../src/protocol/index.ts';
 
 describe('exit codes', () => {

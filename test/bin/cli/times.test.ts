@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { UsageError } from '../../../bin/cli/exit.ts';
 import { parseStartPosition, parseTime, type StartPosition } from '../../../bin/cli/times.ts';
+import { UsageError } from '../../../src/base/usage-error.ts';
 
 let warnings: string[];
 const terminal = { warn: (line: string): void => void warnings.push(line) };

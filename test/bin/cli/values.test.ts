@@ -1,6 +1,5 @@
 import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
-import { UsageError } from '../../../bin/cli/exit.ts';
 import {
   parseBytes,
   parseCount,
@@ -10,6 +9,7 @@ import {
   shellWord,
   unescapeBytes,
 } from '../../../bin/cli/values.ts';
+import { UsageError } from '../../../src/base/usage-error.ts';
 
 describe('numbers, sizes and durations', () => {
   test('a count is a whole number with a lower bound', () => {

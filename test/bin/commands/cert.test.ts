@@ -5,8 +5,8 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { createAuthority } from '../../../bin/cert/authority.ts';
-import { createFiles } from '../../../bin/cert/new-files.ts';
+import { createAuthority } from '../../../bin/commands/cert/authority.ts';
+import { createFiles } from '../../../bin/commands/cert/new-files.ts';
 import { type Finished, logdrive, logdriveOk } from '../../support/command.ts';
 
 const DAY_MS = 86_400_000;

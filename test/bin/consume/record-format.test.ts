@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { UsageError } from '../../../bin/cli/exit.ts';
 import {
   type ConsumedRecord,
   jsonFormat,
   parseRecordFormat,
   type RecordFormat,
-} from '../../../bin/consume/record-format.ts';
+} from '../../../bin/commands/consume/record-format.ts';
+import { UsageError } from '../../../src/base/usage-error.ts';
 
 const record: ConsumedRecord = {
   topic: 'orders',

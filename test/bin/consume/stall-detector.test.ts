@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { IDLE_TICKS, StallDetector } from '../../../bin/consume/stall-detector.ts';
+import { IDLE_TICKS, StallDetector } from '../../../bin/commands/consume/stall-detector.ts';
 import type { LogError } from '../../../src/client/index.ts';
 
 function setUp(limitMs?: number) {

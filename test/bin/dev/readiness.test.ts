@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { whyNotReady } from '../../../bin/dev/readiness.ts';
+import { whyNotReady } from '../../../bin/commands/dev/readiness.ts';
 import { createBroker } from '../../../src/index.ts';
 
 test('a ready node is not reported as unresponsive, and a stopped one is', async (context) => {

@@ -1,5 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { type ChildEvents, READY_TIMEOUT_MS, RESTART_DELAY_MS_MAX, Supervisor } from '../../../bin/dev/supervisor.ts';
+import {
+  type ChildEvents,
+  READY_TIMEOUT_MS,
+  RESTART_DELAY_MS_MAX,
+  Supervisor,
+} from '../../../bin/commands/dev/supervisor.ts';
 
 /** Simulated processes and timers. */
 class World {

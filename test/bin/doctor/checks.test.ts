@@ -1,19 +1,19 @@
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { diagnose } from '../../../bin/commands/doctor.ts';
-import { checkFileSystem, checkSpace, mountOf } from '../../../bin/doctor/file-system-check.ts';
-import { checkFlush, type FlushReadings } from '../../../bin/doctor/flush-check.ts';
-import { percentile, timeWrites } from '../../../bin/doctor/flush-timing.ts';
-import { checkJournal } from '../../../bin/doctor/journal-check.ts';
+import { diagnose } from '../../../bin/commands/doctor/doctor.ts';
+import { checkFileSystem, checkSpace, mountOf } from '../../../bin/commands/doctor/file-system-check.ts';
+import { checkFlush, type FlushReadings } from '../../../bin/commands/doctor/flush-check.ts';
+import { percentile, timeWrites } from '../../../bin/commands/doctor/flush-timing.ts';
+import { checkJournal } from '../../../bin/commands/doctor/journal-check.ts';
 import {
   checkMemory,
   checkOpenFiles,
   checkRuntime,
   memoryLimitOf,
   openFilesOf,
-} from '../../../bin/doctor/limits-check.ts';
-import { type Readings, takeReadings } from '../../../bin/doctor/readings.ts';
-import { checkClock, checkEventLoop, proposeTimeouts } from '../../../bin/doctor/timing-check.ts';
+} from '../../../bin/commands/doctor/limits-check.ts';
+import { type Readings, takeReadings } from '../../../bin/commands/doctor/readings.ts';
+import { checkClock, checkEventLoop, proposeTimeouts } from '../../../bin/commands/doctor/timing-check.ts';
 
 const MiB = 2 ** 20;
 const GiB = 2 ** 30;

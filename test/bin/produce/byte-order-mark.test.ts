@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { UsageError } from '../../../bin/cli/exit.ts';
-import { withoutByteOrderMark } from '../../../bin/produce/byte-order-mark.ts';
+import { withoutByteOrderMark } from '../../../bin/commands/produce/byte-order-mark.ts';
+import { UsageError } from '../../../src/base/usage-error.ts';
 
 async function read(...chunks: readonly (readonly number[])[]): Promise<number[]> {
   const input = (async function* () {

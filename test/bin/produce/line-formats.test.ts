@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { jsonFormat, textFormat } from '../../../bin/produce/line-formats.ts';
+import { jsonFormat, textFormat } from '../../../bin/commands/produce/line-formats.ts';
 
 const COMMON = { headers: [], partition: undefined, recordBytesMax: 1_000 };
 

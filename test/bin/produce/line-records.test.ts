@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { type TextOptions, textFormat } from '../../../bin/produce/line-formats.ts';
-import { type LineFormat, type LineRecord, LineRecords } from '../../../bin/produce/line-records.ts';
+import { type TextOptions, textFormat } from '../../../bin/commands/produce/line-formats.ts';
+import { type LineFormat, type LineRecord, LineRecords } from '../../../bin/commands/produce/line-records.ts';
 import { LogError } from '../../../src/client/index.ts';
 
 const text = (bytes: Uint8Array | undefined): string | undefined => bytes && Buffer.from(bytes).toString('latin1');

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { LineSplitter } from '../../../bin/produce/line-splitter.ts';
+import { LineSplitter } from '../../../bin/commands/produce/line-splitter.ts';
 
 interface Cut {
   readonly lines: string[];

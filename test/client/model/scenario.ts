@@ -1,7 +1,8 @@
 /** One seed: random steps on a topic that a lone reader and a consumer group read, compared with their models. */
-import { Prng } from '../../../bin/crash-lab/prng.ts';
+
 import { type Admin, LogError } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
+import { Prng } from '../../../src/tools/crash-lab/prng.ts';
 import { Consumer, SAVING, type Saving } from './consumer.ts';
 import { GROUP, GroupModel } from './group-model.ts';
 import { LoneReader } from './lone-reader.ts';

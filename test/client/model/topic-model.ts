@@ -1,9 +1,9 @@
 /** A topic as the manual describes it. Every change goes to both the model and the broker. */
 import { expect } from 'vitest';
-import type { Prng } from '../../../bin/crash-lab/prng.ts';
 import { type Client, type StartAt, type Topic, utf8 } from '../../../src/client/index.ts';
 import { partitionOfKey } from '../../../src/protocol/index.ts';
 import type { TestBroker } from '../../../src/testing/index.ts';
+import type { Prng } from '../../../src/tools/crash-lab/prng.ts';
 
 export const TOPIC = 'orders';
 export const PARKED = 'parked';

@@ -1,6 +1,7 @@
 /** What the parts of one seed share. */
-import type { Prng } from '../../../bin/crash-lab/prng.ts';
+
 import type { TestBroker } from '../../../src/testing/index.ts';
+import type { Prng } from '../../../src/tools/crash-lab/prng.ts';
 import type { TopicModel } from './topic-model.ts';
 
 export interface World {

@@ -4,11 +4,11 @@
  */
 
 import { createHash } from 'node:crypto';
-import { Prng } from '../../../bin/crash-lab/prng.ts';
 import type { Platform } from '../../../src/client/connection/platform.ts';
 import type { SocketLike } from '../../../src/client/connection/socket.ts';
 import { crc32cPortable } from '../../../src/protocol/index.ts';
 import { SimTime } from '../../../src/testing/sim-time.ts';
+import { Prng } from '../../../src/tools/crash-lab/prng.ts';
 
 /** Idle ticks of the real event loop after which the world is quiet: promises settle in between. */
 const QUIET_TURNS = 3;

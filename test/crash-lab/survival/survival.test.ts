@@ -1,8 +1,8 @@
 /** The tables of what survives which fault name tests, faults and results that exist, and leave none out. */
 import { existsSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { FAULTS } from '../../../bin/crash-lab/plan.ts';
-import type { LabReport } from '../../../bin/crash-lab/report.ts';
+import { FAULTS } from '../../../src/tools/crash-lab/plan.ts';
+import type { LabReport } from '../../../src/tools/crash-lab/report.ts';
 import { readSource } from '../../house/sources.ts';
 import { FAULT_GENERATIONS } from '../../sim/faults/all.ts';
 import { expectPart } from '../../support/document-part.ts';

@@ -3,7 +3,7 @@
  * of the crash lab and the faults of the simulator. `UPDATE_DOCS=1` writes both again (survival.test.ts).
  */
 
-import type { LabReport } from '../../../bin/crash-lab/report.ts';
+import type { LabReport } from '../../../src/tools/crash-lab/report.ts';
 import { resultOf } from '../ledger.ts';
 import { type Cell, STRUCK, type SurvivalRow } from './cell.ts';
 import { DISKS } from './disks.ts';

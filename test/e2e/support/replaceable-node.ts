@@ -2,9 +2,9 @@
 import { cpSync, mkdtempSync, readFileSync, rmSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { listedSegments } from '../../../bin/crash-lab/files.ts';
 import { type Client, connect, utf8 } from '../../../src/client/index.ts';
 import { createBroker } from '../../../src/index.ts';
+import { listedSegments } from '../../../src/tools/crash-lab/files.ts';
 import { logdriveOk } from '../../support/command.ts';
 
 type Broker = Awaited<ReturnType<typeof createBroker>>;

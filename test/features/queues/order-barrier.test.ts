@@ -2,9 +2,9 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { exportState, importState, type StateItem } from '../../../bin/state/index.ts';
 import { utf8 } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
+import { exportState, importState, type StateItem } from '../../../src/tools/state/index.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
 
 /** Appends jobs to partition 0, and adds partition 1. The first word of a value is its key. */

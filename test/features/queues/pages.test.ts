@@ -10,10 +10,10 @@ import { crc32c } from '../../../src/partition/index.ts';
 import { Reads } from '../../../src/partition/reads.ts';
 import { encodeRecordBatch, type LogError, type Rights } from '../../../src/protocol/index.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
-import { Scene } from '../../bin/backup/support/scene.ts';
 import { listOf } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
+import { Scene } from '../../tools/backup/support/scene.ts';
 
 const DAY_MS = 86_400_000;
 const QUEUE = { topic: 'mails', queue: 'send' };

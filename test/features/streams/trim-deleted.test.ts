@@ -1,10 +1,10 @@
 /** With `retention.trimDeleted`, the log of deleted streams is freed, and the other streams notice nothing. */
 // @module-tag slow
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { setDemotion } from '../../../bin/copy/demotion.ts';
 import { type RetentionSpec, utf8 } from '../../../src/client/index.ts';
 import { Eraser } from '../../../src/partition/streams/eraser.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
+import { setDemotion } from '../../../src/tools/copy/demotion.ts';
 import { eventually } from '../../support/eventually.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
 

@@ -4,13 +4,13 @@
  */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { serveLag } from '../../../bin/mirror/lag-server.ts';
+import { serveLag } from '../../../bin/commands/mirror/lag-server.ts';
 import { connect, utf8 } from '../../../src/client/index.ts';
-import { Mirror, Region } from '../../bin/mirror/support.ts';
 import { ALERTS, type Alert } from '../../deploy/support/monitoring.ts';
 import { Command } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
 import { freePorts } from '../../support/free-ports.ts';
+import { Mirror, Region } from '../../tools/mirror/support.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { FAULTS, FLAGS, LIMITS, type Scene, WITHOUT_FAULT } from './support/faults.ts';
 import { HAS_PROMETHEUS, Prometheus } from './support/prometheus.ts';

@@ -1,6 +1,6 @@
 /** A cluster under load, and the check that all replicas keep what it acknowledged. */
 import { expect } from 'vitest';
-import { type Counts, checkHistory, describeAnomalies } from '../../../bin/crash-lab/history/index.ts';
+import { type Counts, checkHistory, describeAnomalies } from '../../../src/tools/crash-lab/history/index.ts';
 import { logdriveOk } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
 import { Load, partitionOf, type ReadRecord, readAll } from './load.ts';

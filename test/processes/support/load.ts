@@ -3,8 +3,8 @@
  * all results in one history, and read everything back at the end.
  */
 
-import { Recorder } from '../../../bin/crash-lab/history/index.ts';
 import { type Client, connect, LogError } from '../../../src/client/index.ts';
+import { Recorder } from '../../../src/tools/crash-lab/history/index.ts';
 import { HANG_MS } from '../../support/real-time.ts';
 import type { TestNode } from './test-node.ts';
 

@@ -1,5 +1,5 @@
 /** A node process that runs the executable of this build. Its waits follow test/support/eventually.ts. */
-import { type NodeExit, NodeProcess, type NodeProcessOptions } from '../../../bin/crash-lab/node-process.ts';
+import { type NodeExit, NodeProcess, type NodeProcessOptions } from '../../../src/tools/crash-lab/node-process.ts';
 import { eventually, hasDeadlines, within } from '../../support/eventually.ts';
 import { LOGDRIVE } from './command-line.ts';
 

@@ -1,7 +1,7 @@
 /** What the fuzz tests share: a seeded source of bytes, and the one outcome damaged input may have. */
 import { expect } from 'vitest';
-import { Prng } from '../../../bin/crash-lab/prng.ts';
 import { LogError } from '../../../src/protocol/index.ts';
+import { Prng } from '../../../src/tools/crash-lab/prng.ts';
 import { firstSeed } from '../../support/amount.ts';
 
 /** Printed by every failure; `TEST_SEED=n` tries another. */

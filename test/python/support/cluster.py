@@ -12,7 +12,7 @@ from support.relay import Relay
 
 EXECUTABLE = ROOT / "dist/bin/logdrive.cjs"
 #: Nothing listens on a node's port while it restarts. So each process of pytest has its own ports, which are below the
-#: ephemeral range and below those of bin/crash-lab/free-ports.ts.
+#: ephemeral range and below those of src/tools/crash-lab/free-ports.ts.
 FIRST_PORT = 10_000 + 1_000 * int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
 PORTS = iter(range(FIRST_PORT, FIRST_PORT + 1_000))
 

@@ -1,2 +1,2 @@
 /** The random numbers of the crash lab: the same seed gives the same run. */
-export { Prng } from '../../../bin/crash-lab/prng.ts';
+export { Prng } from '../../../src/tools/crash-lab/prng.ts';

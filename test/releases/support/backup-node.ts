@@ -1,8 +1,8 @@
 /** A node of a release, and the data that the backup tests give it. */
 import { expect, onTestFinished } from 'vitest';
 import { type Client, connect, utf8 } from '../../../src/client/index.ts';
-import { DAY_MS, listOf } from '../../bin/backup/support/scene.ts';
 import { Released, type Version } from '../../support/released.ts';
+import { DAY_MS, listOf } from '../../tools/backup/support/scene.ts';
 
 export async function startNode(version: Version): Promise<{ readonly client: Client; readonly address: string }> {
   const { createBroker } = await (await Released.build(version)).module('logdrive');

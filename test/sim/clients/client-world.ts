@@ -1,10 +1,10 @@
 /** What simulated clients share: process, client library, randomness, and the history for the history checker. */
 import { createHash } from 'node:crypto';
-import type { Answer, Recorder } from '../../../bin/crash-lab/history/index.ts';
 import { type Client, createClient } from '../../../src/client/client.ts';
 import type { Platform } from '../../../src/client/connection/platform.ts';
 import { crc32cPortable, LogError } from '../../../src/protocol/index.ts';
 import { RESTORE_CLIENT_ID } from '../../../src/protocol/restores.ts';
+import type { Answer, Recorder } from '../../../src/tools/crash-lab/history/index.ts';
 import { Prng } from '../../raft/support/prng.ts';
 import type { SimCluster } from '../world/cluster.ts';
 import type { SimProcess } from '../world/process.ts';

@@ -4,8 +4,8 @@
  * that both logs share.
  */
 
-import type { Answer } from '../../../bin/crash-lab/history/index.ts';
 import { decodeRecords } from '../../../src/protocol/index.ts';
+import type { Answer } from '../../../src/tools/crash-lab/history/index.ts';
 import { failure } from './client-world.ts';
 import {
   batchOf,

@@ -4,10 +4,10 @@
  * library never sends. A response is lost with the process of the node: the call then has an unknown result.
  */
 
-import type { Answer, Call } from '../../../bin/crash-lab/history/index.ts';
 import type { Broker } from '../../../src/api/index.ts';
 import type { Partition } from '../../../src/partition/index.ts';
 import { crc32cPortable, encodeRecordBatch } from '../../../src/protocol/index.ts';
+import type { Answer, Call } from '../../../src/tools/crash-lab/history/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import type { SimNode } from '../world/cluster.ts';
 import { EPOCH_MS } from '../world/process.ts';

@@ -4,8 +4,8 @@
  * ones replace them soon, and some have a key of their own.
  */
 
-import type { Sighting } from '../../../bin/crash-lab/history/index.ts';
 import type { RecordHeader } from '../../../src/protocol/index.ts';
+import type { Sighting } from '../../../src/tools/crash-lab/history/index.ts';
 import { crc32c } from '../../../storage/index.ts';
 import type { SimTopic } from './client-world.ts';
 

@@ -1,8 +1,8 @@
 /** Reads every replica to its end through its own broker, for the history checker. */
 import { isDeepStrictEqual } from 'node:util';
-import type { Recorder, Sighting } from '../../../bin/crash-lab/history/index.ts';
 import type { Broker } from '../../../src/api/index.ts';
 import { decodeRecords, LogError } from '../../../src/protocol/index.ts';
+import type { Recorder, Sighting } from '../../../src/tools/crash-lab/history/index.ts';
 import type { SimTopic } from '../clients/client-world.ts';
 import { sightingOf } from '../clients/records.ts';
 import type { SimCluster } from '../world/cluster.ts';

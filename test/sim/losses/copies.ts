@@ -1,13 +1,13 @@
 /** The backups or the mirror of a run with forks. Both copy into a second cluster, which has no faults. */
-import { RepositoryWriter } from '../../../bin/backup/repository/repository-writer.ts';
-import { restorePoint } from '../../../bin/backup/repository/restore-point.ts';
-import type { Report } from '../../../bin/backup/summary.ts';
-import { runMirror } from '../../../bin/mirror/mirror.ts';
-import { MirrorState, stateRows } from '../../../bin/mirror/state.ts';
-import { readStatus } from '../../../bin/mirror/status.ts';
-import { INTERVALS, type Intervals } from '../../../bin/mirror/timing.ts';
-import { queuesIn } from '../../../bin/state/queue-items.ts';
-import { MemoryObjects } from '../../bin/backup/support/memory-store.ts';
+import { RepositoryWriter } from '../../../src/tools/backup/repository/repository-writer.ts';
+import { restorePoint } from '../../../src/tools/backup/repository/restore-point.ts';
+import type { Report } from '../../../src/tools/backup/summary.ts';
+import { runMirror } from '../../../src/tools/mirror/mirror.ts';
+import { MirrorState, stateRows } from '../../../src/tools/mirror/state.ts';
+import { readStatus } from '../../../src/tools/mirror/status.ts';
+import { INTERVALS, type Intervals } from '../../../src/tools/mirror/timing.ts';
+import { queuesIn } from '../../../src/tools/state/queue-items.ts';
+import { MemoryObjects } from '../../tools/backup/support/memory-store.ts';
 import { orUndefined, type SimClient } from '../clients/client-world.ts';
 import { SESSION_MS } from '../groups/members.ts';
 import { Violation } from '../invariants/view.ts';

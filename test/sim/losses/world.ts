@@ -1,8 +1,8 @@
 /** The cluster of a run with losses, and the means to call its nodes. */
 
-import { Recorder } from '../../../bin/crash-lab/history/index.ts';
 import type { BrokerApi } from '../../../src/api/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
+import { Recorder } from '../../../src/tools/crash-lab/history/index.ts';
 import { SimClient } from '../clients/client-world.ts';
 import { lineText } from '../end/describe-cluster.ts';
 import { LivenessFailure, type SimulationOptions } from '../simulation.ts';

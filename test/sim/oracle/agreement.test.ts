@@ -5,7 +5,7 @@ import {
   describeAnomalies,
   encodeHistory,
   type HistoryEvent,
-} from '../../../bin/crash-lab/history/index.ts';
+} from '../../../src/tools/crash-lab/history/index.ts';
 import { Prng } from '../../raft/support/prng.ts';
 import { goodHistory, mutatedHistory } from './random-history.ts';
 import { isExplained } from './search.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { checkHistory, decodeHistory, encodeHistory, RULES } from '../../../bin/crash-lab/history/index.ts';
+import { checkHistory, decodeHistory, encodeHistory, RULES } from '../../../src/tools/crash-lab/history/index.ts';
 import { BAD_HISTORIES } from './bad-histories.ts';
 
 const namesOf = (events: Parameters<typeof checkHistory>[0]): string[] => [

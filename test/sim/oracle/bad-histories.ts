@@ -1,6 +1,6 @@
 /** A small bad history for each anomaly, with a similar good one. */
 
-import type { Producer } from '../../../bin/crash-lab/history/index.ts';
+import type { Producer } from '../../../src/tools/crash-lab/history/index.ts';
 import { at, type BadHistory, type Build, pair } from './describe.ts';
 
 const tuple = (epoch: number, sequence: number): { producer: Producer } => ({ producer: { id: 'p', epoch, sequence } });

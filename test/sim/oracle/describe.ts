@@ -9,7 +9,7 @@ import {
   type Producer,
   Recorder,
   type Sighting,
-} from '../../../bin/crash-lab/history/index.ts';
+} from '../../../src/tools/crash-lab/history/index.ts';
 
 const P = 't/0';
 

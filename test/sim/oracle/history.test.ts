@@ -7,7 +7,7 @@ import {
   encodeHistory,
   type HistoryEvent,
   Recorder,
-} from '../../../bin/crash-lab/history/index.ts';
+} from '../../../src/tools/crash-lab/history/index.ts';
 import { amount } from '../../support/amount.ts';
 
 function history(): HistoryEvent[] {

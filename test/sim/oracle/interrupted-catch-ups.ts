@@ -2,7 +2,7 @@
  * Reports replicas that restart after they received compacted entries and before they caught up. Such a replica has
  * lost its read barrier (docs/known-limits.md, "Compaction"). The barrier is not consulted, so its defects show.
  */
-import type { Note } from '../../../bin/crash-lab/history/index.ts';
+import type { Note } from '../../../src/tools/crash-lab/history/index.ts';
 import type { Invariant } from '../invariants/view.ts';
 
 type Interruption = Omit<Extract<Note, { kind: 'catchUpInterrupted' }>, 'kind' | 'partition'>;

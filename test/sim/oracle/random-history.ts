@@ -9,7 +9,7 @@ import {
   type HistoryEvent,
   isCall,
   type Sighting,
-} from '../../../bin/crash-lab/history/history.ts';
+} from '../../../src/tools/crash-lab/history/history.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 
 const CALLS_MAX = 12;

@@ -6,7 +6,7 @@
  * It knows appends (plain and idempotent), reads from an offset at levels any and linearizable, tails, and one replica
  * at the end. A read at level any is a linearizable one that may have happened at any earlier time.
  */
-import type { Answer, Call, HistoryEvent, Sighting } from '../../../bin/crash-lab/history/history.ts';
+import type { Answer, Call, HistoryEvent, Sighting } from '../../../src/tools/crash-lab/history/history.ts';
 
 interface Step {
   readonly call: Call;

@@ -1,9 +1,10 @@
 /** Checks what applications see of a restore, and compares a topic that `--as` restores with its ordinary restore. */
-import type { BackupSummary } from '../../../bin/backup/summary.ts';
+
 import type { Client, JobInfo } from '../../../src/client/index.ts';
 import { DEMOTION_LEVEL, TIMELINES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { LogError, relatedTopicsOf } from '../../../src/protocol/index.ts';
 import { isBeingRestored } from '../../../src/protocol/restores.ts';
+import type { BackupSummary } from '../../../src/tools/backup/summary.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import type { Region } from './region.ts';

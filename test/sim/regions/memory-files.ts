@@ -1,5 +1,5 @@
 /** The files of the machine that saves and restores backups. They survive the death of a command. */
-import type { File, Files } from '../../../bin/backup/files.ts';
+import type { File, Files } from '../../../src/tools/backup/files.ts';
 
 export class MemoryFiles implements Files {
   readonly #files = new Map<string, MemoryFile>();

@@ -2,9 +2,9 @@
  * A mirror under a supervisor, its faults, and the operator who watches `mirror status` and reads the log. Every status
  * is checked against the logs of both clusters, and gives the recovery point of a promotion.
  */
-import { runMirror } from '../../../bin/mirror/mirror.ts';
-import { readStatus, type StatusRow } from '../../../bin/mirror/status.ts';
-import { INTERVALS, type Intervals } from '../../../bin/mirror/timing.ts';
+import { runMirror } from '../../../src/tools/mirror/mirror.ts';
+import { readStatus, type StatusRow } from '../../../src/tools/mirror/status.ts';
+import { INTERVALS, type Intervals } from '../../../src/tools/mirror/timing.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { awhile } from '../faults/fault.ts';
 import { SESSION_MS } from '../groups/members.ts';

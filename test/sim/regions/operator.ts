@@ -3,14 +3,14 @@
  * one as docs/losing-a-region.md and docs/backups.md say. After each move the oracles compare and continue.
  */
 
-import { restoreBackup } from '../../../bin/backup/restore.ts';
-import { saveBackup } from '../../../bin/backup/save.ts';
-import type { Report } from '../../../bin/backup/summary.ts';
-import { ignoring } from '../../../bin/copy/refusal.ts';
-import { promote } from '../../../bin/mirror/promotion.ts';
-import { demotedIn, reinstate } from '../../../bin/mirror/reinstatement.ts';
-import { switchOver } from '../../../bin/mirror/switch.ts';
 import { DEMOTION_LEVEL, TIMELINES_LEVEL } from '../../../src/protocol/feature-level.ts';
+import { restoreBackup } from '../../../src/tools/backup/restore.ts';
+import { saveBackup } from '../../../src/tools/backup/save.ts';
+import type { Report } from '../../../src/tools/backup/summary.ts';
+import { ignoring } from '../../../src/tools/copy/refusal.ts';
+import { promote } from '../../../src/tools/mirror/promotion.ts';
+import { demotedIn, reinstate } from '../../../src/tools/mirror/reinstatement.ts';
+import { switchOver } from '../../../src/tools/mirror/switch.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { APPLICATIONS } from './applications/all.ts';

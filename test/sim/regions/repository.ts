@@ -2,23 +2,24 @@
  * Continuous backups by two writers into one repository, which outlives the regions. Its oracle checks the recovery
  * points as a whole. The operator then restores a random one, to which all other oracles apply (P26).
  */
-import { openChain } from '../../../bin/backup/repository/chain.ts';
-import { ContinuousBackup } from '../../../bin/backup/repository/continuous.ts';
-import { RepositoryError } from '../../../bin/backup/repository/manifest.ts';
-import { listExisting, listPoints, type PointRow, pointAt } from '../../../bin/backup/repository/points.ts';
+
+import type { Client } from '../../../src/client/index.ts';
+import { LogError, SCHEDULES_TOPIC } from '../../../src/protocol/index.ts';
+import { openChain } from '../../../src/tools/backup/repository/chain.ts';
+import { ContinuousBackup } from '../../../src/tools/backup/repository/continuous.ts';
+import { RepositoryError } from '../../../src/tools/backup/repository/manifest.ts';
+import { listExisting, listPoints, type PointRow, pointAt } from '../../../src/tools/backup/repository/points.ts';
 import {
   type RepositoryOptions,
   RepositoryWriter,
   type SavedPoint,
   UnusableBaseError,
-} from '../../../bin/backup/repository/repository-writer.ts';
-import { inspectPoint, restorePoint, USERS } from '../../../bin/backup/repository/restore-point.ts';
-import { StoreError } from '../../../bin/backup/store.ts';
-import type { Report } from '../../../bin/backup/summary.ts';
-import type { Client } from '../../../src/client/index.ts';
-import { LogError, SCHEDULES_TOPIC } from '../../../src/protocol/index.ts';
-import { type Link, MemoryObjects } from '../../bin/backup/support/memory-store.ts';
+} from '../../../src/tools/backup/repository/repository-writer.ts';
+import { inspectPoint, restorePoint, USERS } from '../../../src/tools/backup/repository/restore-point.ts';
+import { StoreError } from '../../../src/tools/backup/store.ts';
+import type { Report } from '../../../src/tools/backup/summary.ts';
 import type { Prng } from '../../raft/support/prng.ts';
+import { type Link, MemoryObjects } from '../../tools/backup/support/memory-store.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import type { Restore } from './live-restore.ts';
 import type { Region } from './region.ts';

@@ -1,6 +1,7 @@
 /** What all parts of a run with two clusters share: time, processes, faults and the findings. */
-import { Recorder } from '../../../bin/crash-lab/history/index.ts';
+
 import type { LogError } from '../../../src/protocol/index.ts';
+import { Recorder } from '../../../src/tools/crash-lab/history/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import { type ClientWorld, failure, SimClient } from '../clients/client-world.ts';
 import { describeCluster } from '../end/describe-cluster.ts';

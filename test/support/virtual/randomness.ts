@@ -1,6 +1,6 @@
 /** Replaces the random numbers of the process with a seeded sequence. */
 import crypto from 'node:crypto';
-import { Prng } from '../../../bin/crash-lab/prng.ts';
+import { Prng } from '../../../src/tools/crash-lab/prng.ts';
 
 export function prngOf(seed: string): Prng {
   return new Prng(crypto.createHash('sha256').update(seed).digest().readUInt32BE());

@@ -69,7 +69,7 @@ export const TESTED_CURSOR_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'mirror-crosses-a-fork',
     mistake: 'A running mirror continues by offset after its source has lost records.',
-    edits: [{ file: 'bin/mirror/partition-copy.ts', from: 'await this.cursor.advance', to: 'void ' }],
+    edits: [{ file: 'src/tools/mirror/partition-copy.ts', from: 'await this.cursor.advance', to: 'void ' }],
     test,
   },
   {

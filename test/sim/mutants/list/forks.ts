@@ -2,14 +2,14 @@
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const COPIES = 'src/machines/catalog/copies.ts';
-const CURSOR = 'bin/mirror/source-cursor.ts';
+const CURSOR = 'src/tools/mirror/source-cursor.ts';
 const ELECTION = 'src/raft/election.ts';
 const HOST = 'src/node/host.ts';
-const ROUND = 'bin/mirror/round.ts';
+const ROUND = 'src/tools/mirror/round.ts';
 const TIMELINE = 'src/broker/loss-timeline.ts';
-const BACKUP_TEST = 'test/bin/backup/source-loss.test.ts';
-const MIRROR_TEST = 'test/bin/mirror/source-loss.test.ts';
-const RUNNING_TEST = 'test/bin/mirror/running-through-loss.test.ts';
+const BACKUP_TEST = 'test/tools/backup/source-loss.test.ts';
+const MIRROR_TEST = 'test/tools/mirror/source-loss.test.ts';
+const RUNNING_TEST = 'test/tools/mirror/running-through-loss.test.ts';
 const CATALOG_TEST = 'test/machines/catalog-forks.test.ts';
 const LOSS_TEST = 'test/broker/loss-timeline.test.ts';
 
@@ -23,7 +23,7 @@ export const FORK_MUTANTS: readonly Mutant[] = [
   {
     id: 'increment-ignores-cursor',
     mistake: 'An increment compares only the last batch of its parent.',
-    edits: [{ file: 'bin/backup/increment.ts', from: 'before?.term !== undefined', to: 'false' }],
+    edits: [{ file: 'src/tools/backup/increment.ts', from: 'before?.term !== undefined', to: 'false' }],
     losses: ['backups', 'earlier-level'],
   },
   {
@@ -187,7 +187,7 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'mirror-continues-after-a-loss',
     mistake: 'A mirror takes its copy over after a loss in the source, which deletes the stored state.',
-    edits: [{ file: 'bin/mirror/adoption.ts', from: '!this.#lacksLoss(confirmed, copy)', to: 'true' }],
+    edits: [{ file: 'src/tools/mirror/adoption.ts', from: '!this.#lacksLoss(confirmed, copy)', to: 'true' }],
     test: MIRROR_TEST,
   },
   {
@@ -205,7 +205,7 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'position-crosses-a-fork',
     mistake: 'A position from after a loss makes a group skip records of the copy.',
-    edits: [{ file: 'bin/state/groups.ts', from: 'isCurrent(position.partition)', to: 'true' }],
+    edits: [{ file: 'src/tools/state/groups.ts', from: 'isCurrent(position.partition)', to: 'true' }],
     test: RUNNING_TEST,
   },
   {
@@ -241,43 +241,43 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'failback-resets-a-partition',
     mistake: 'A partition without a leader in the first round of a failback repeats all its work.',
-    edits: [{ file: 'bin/mirror/adoption.ts', from: 'await state.setOwnState(copy.name, true);', to: '' }],
+    edits: [{ file: 'src/tools/mirror/adoption.ts', from: 'await state.setOwnState(copy.name, true);', to: '' }],
     test: RUNNING_TEST,
   },
   {
     id: 'mirror-trusts-stale-term',
     mistake: 'A term that a mirror of 0.6.0 has left stale is taken for a fork.',
-    edits: [{ file: 'bin/mirror/state.ts', from: 'progress.hasTerm !== true', to: 'false' }],
+    edits: [{ file: 'src/tools/mirror/state.ts', from: 'progress.hasTerm !== true', to: 'false' }],
     test: MIRROR_TEST,
   },
   {
     id: 'backup-reads-across-a-fork',
     mistake: 'A backup that has retried its reads through a rollback reports success.',
-    edits: [{ file: 'bin/backup/save.ts', from: 'partition, found.term)', to: 'partition, undefined)' }],
+    edits: [{ file: 'src/tools/backup/save.ts', from: 'partition, found.term)', to: 'partition, undefined)' }],
     test: BACKUP_TEST,
   },
   {
     id: 'backup-resumes-across-a-fork',
     mistake: 'A backup is resumed although its source has lost planned records.',
-    edits: [{ file: 'bin/backup/save.ts', from: 'if (saving.resume)', to: 'if (false)' }],
+    edits: [{ file: 'src/tools/backup/save.ts', from: 'if (saving.resume)', to: 'if (false)' }],
     test: BACKUP_TEST,
   },
   {
     id: 'revised-plan-hides-a-fork',
     mistake: 'A backup adopts the timeline of a loss of records that it has saved.',
-    edits: [{ file: 'bin/backup/plan.ts', from: 'now?.partitions[at]?.term', to: 'undefined' }],
+    edits: [{ file: 'src/tools/backup/plan.ts', from: 'now?.partitions[at]?.term', to: 'undefined' }],
     test: BACKUP_TEST,
   },
   {
     id: 'stale-position-exported',
     mistake: 'A group skips the records that replace lost ones in a restore or a promoted copy.',
-    edits: [{ file: 'bin/state/groups.ts', from: 'return verdict?.fork;', to: 'return undefined;' }],
+    edits: [{ file: 'src/tools/state/groups.ts', from: 'return verdict?.fork;', to: 'return undefined;' }],
     test: BACKUP_TEST,
   },
   {
     id: 'position-checked-every-round',
     mistake: 'Every round of a mirror checks each idle position again.',
-    edits: [{ file: 'bin/state/groups.ts', from: 'VERDICTS.set(client, verdicts.latest);', to: '' }],
+    edits: [{ file: 'src/tools/state/groups.ts', from: 'VERDICTS.set(client, verdicts.latest);', to: '' }],
     test: BACKUP_TEST,
   },
   {

@@ -39,7 +39,9 @@ export const NAME_MUTANTS: readonly Mutant[] = [
   {
     id: 'concurrency-not-imported',
     mistake: 'A restored or promoted queue loses its `concurrency`.',
-    edits: [{ file: 'bin/state/queue-import.ts', from: 'expiresAfterMs: _,', to: 'expiresAfterMs: _, concurrency,' }],
+    edits: [
+      { file: 'src/tools/state/queue-import.ts', from: 'expiresAfterMs: _,', to: 'expiresAfterMs: _, concurrency,' },
+    ],
     regions: ['named-jobs'],
   },
 ];
@@ -63,6 +65,6 @@ export const TESTED_NAME_MUTANTS: readonly TestedMutant[] = [
     id: 'deferred-during-import',
     mistake: 'A queue defers jobs before its import has said which ones were dropped.',
     edits: [{ file: MARKED, from: 'this.isActive && !this.mayImport;', to: 'this.isActive;' }],
-    test: 'test/bin/marked-jobs.test.ts',
+    test: 'test/tools/copy/marked-jobs.test.ts',
   },
 ];

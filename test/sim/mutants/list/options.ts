@@ -163,7 +163,7 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'parcels-not-imported',
     mistake: 'A restore or a promotion leaves out the records of carried jobs.',
-    edits: [{ file: 'bin/state/parcels.ts', from: "if (value.batches !== '') await", to: 'if (false) await' }],
+    edits: [{ file: 'src/tools/state/parcels.ts', from: "if (value.batches !== '') await", to: 'if (false) await' }],
     regions: ['job-options'],
   },
 ];

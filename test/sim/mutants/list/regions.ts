@@ -1,10 +1,10 @@
 /** Mistakes in backups, mirrors and promotions (P26). */
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
-const ADOPTION = 'bin/mirror/adoption.ts';
+const ADOPTION = 'src/tools/mirror/adoption.ts';
 const QUEUE = 'src/partition/replication/append-queue.ts';
-const REPOSITORY = 'bin/backup/repository';
-const SWITCH = 'bin/mirror/switch.ts';
+const REPOSITORY = 'src/tools/backup/repository';
+const SWITCH = 'src/tools/mirror/switch.ts';
 
 export const REGION_MUTANTS: readonly Mutant[] = [
   {
@@ -88,38 +88,38 @@ export const REGION_MUTANTS: readonly Mutant[] = [
   {
     id: 'lag-of-last-report',
     mistake: 'The status shows the lag at the time of the last report as the present one.',
-    edits: [{ file: 'bin/mirror/status.ts', from: 'nowMs - syncedAtMs', to: 'report.atMs - syncedAtMs' }],
+    edits: [{ file: 'src/tools/mirror/status.ts', from: 'nowMs - syncedAtMs', to: 'report.atMs - syncedAtMs' }],
     regions: ['promote'],
   },
   {
     id: 'tombstone-missed',
     mistake: 'A mirror crosses a gap in a compacted topic without comparing the keys.',
-    edits: [{ file: 'bin/mirror/partition-copy.ts', from: 'await lacksTombstone(this.#parts)', to: 'false' }],
+    edits: [{ file: 'src/tools/mirror/partition-copy.ts', from: 'await lacksTombstone(this.#parts)', to: 'false' }],
     regions: ['compaction', 'mirror-outage'],
   },
   {
     id: 'steps-deleted-early',
     mistake: 'A mirror copies the deletion of steps before the completion of their job.',
-    edits: [{ file: 'bin/mirror/topic-copy.ts', from: 'followed.releasedDeletions = 0', to: 'void 0' }],
+    edits: [{ file: 'src/tools/mirror/topic-copy.ts', from: 'followed.releasedDeletions = 0', to: 'void 0' }],
     regions: ['promote', 'steps'],
   },
   {
     id: 'retention-not-held',
     mistake: 'Retention removes completed jobs before a backup has saved them.',
-    edits: [{ file: 'bin/backup/plan.ts', from: 'await hold.acquire(before.map(settingsOf));', to: '' }],
+    edits: [{ file: 'src/tools/backup/plan.ts', from: 'await hold.acquire(before.map(settingsOf));', to: '' }],
     regions: ['restore', 'settled', 'slow-link'],
   },
   {
     id: 'erased-steps-ignored',
     mistake: 'A backup keeps a job open whose steps were erased before they were saved.',
-    edits: [{ file: 'bin/backup/erased-steps.ts', from: 'this.#overtaken.add(topic);', to: 'return;' }],
+    edits: [{ file: 'src/tools/backup/erased-steps.ts', from: 'this.#overtaken.add(topic);', to: 'return;' }],
     regions: ['restore', 'slow-link'],
     alone: ['steps', 'streams'],
   },
   {
     id: 'increment-misses-tombstone',
     mistake: 'An increment continues a compacted topic although tombstones have expired since its parent.',
-    edits: [{ file: 'bin/backup/increment.ts', from: 'throw new StaleParentError(planned);', to: 'return;' }],
+    edits: [{ file: 'src/tools/backup/increment.ts', from: 'throw new StaleParentError(planned);', to: 'return;' }],
     regions: ['restore', 'repository'],
     alone: ['compaction'],
   },
@@ -169,7 +169,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     mistake: 'The status omits a topic that a drill has left promoted.',
     edits: [
       {
-        file: 'bin/mirror/topic-copy.ts',
+        file: 'src/tools/mirror/topic-copy.ts',
         from: 'this.#isRefused = true',
         to: "this.#isRefused = !error.message.includes('promoted')",
       },
@@ -203,7 +203,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
   {
     id: 'old-schedule-wins',
     mistake: 'A promotion keeps the state of a schedule that a drill or an earlier life of the cluster has left.',
-    edits: [{ file: 'bin/state/schedules.ts', from: 'lastRunOf(stored.bytes) > lastRunOf(bytes)', to: 'true' }],
+    edits: [{ file: 'src/tools/state/schedules.ts', from: 'lastRunOf(stored.bytes) > lastRunOf(bytes)', to: 'true' }],
     regions: ['schedules', 'drill'],
   },
 ];
@@ -212,7 +212,7 @@ export const TESTED_REGION_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'gap-passed-early',
     mistake: 'The recovery point passes a compaction gap before the newer records of its keys are copied.',
-    edits: [{ file: 'bin/mirror/partition-copy.ts', from: 'this.#noteGap(read.tail);', to: '' }],
-    test: 'test/bin/mirror/recovery-point.test.ts',
+    edits: [{ file: 'src/tools/mirror/partition-copy.ts', from: 'this.#noteGap(read.tail);', to: '' }],
+    test: 'test/tools/mirror/recovery-point.test.ts',
   },
 ];

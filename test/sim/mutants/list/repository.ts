@@ -1,7 +1,7 @@
 /** Mistakes in the indexes, the shared state and the bases of a repository. */
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
-const REPOSITORY = 'bin/backup/repository';
+const REPOSITORY = 'src/tools/backup/repository';
 
 export const REPOSITORY_MUTANTS: readonly Mutant[] = [
   {
@@ -38,6 +38,6 @@ export const TESTED_REPOSITORY_MUTANTS: readonly TestedMutant[] = [
         to: 'previous?.end.index?.state.flatMap(([, pieces]) => pieces)',
       },
     ],
-    test: 'test/bin/backup/repository-bases.test.ts',
+    test: 'test/tools/backup/repository-bases.test.ts',
   },
 ];

@@ -11,14 +11,20 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   {
     id: 'restore-opens-jobs-first',
     mistake: 'A restore opens a topic before its steps and dead letters.',
-    edits: [{ file: 'bin/backup/restore.ts', from: 'relatedFirst(copies)', to: 'relatedFirst(copies).reverse()' }],
+    edits: [
+      { file: 'src/tools/backup/restore.ts', from: 'relatedFirst(copies)', to: 'relatedFirst(copies).reverse()' },
+    ],
     regions: ['restore', 'live-restore'],
   },
   {
     id: 'renamed-jobs-lose-options',
     mistake: 'The options of jobs that are restored under another name stay bound to the saved name.',
     edits: [
-      { file: 'bin/backup/renaming.ts', from: 'optionsHeaderOf(options, name,', to: 'optionsHeaderOf(options, saved,' },
+      {
+        file: 'src/tools/backup/renaming.ts',
+        from: 'optionsHeaderOf(options, name,',
+        to: 'optionsHeaderOf(options, saved,',
+      },
     ],
     regions: ['restore', 'live-restore'],
     alone: ['job-options'],

@@ -38,6 +38,6 @@ export const TESTED_STORED_SCHEDULE_MUTANTS: readonly TestedMutant[] = [
         to: 'if (false)',
       },
     ],
-    test: 'test/bin/mirror/stored-schedules.test.ts',
+    test: 'test/tools/mirror/stored-schedules.test.ts',
   },
 ];

@@ -181,15 +181,15 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     // A seed would have to lose the source after a trim is copied and before the dead letter of its job is.
     id: 'trim-before-dead-letter',
     mistake: 'A mirror follows a trim before it has copied the dead letters of the trimmed jobs.',
-    test: 'test/bin/mirror/trims.test.ts',
-    edits: [{ file: 'bin/mirror/topic-rounds.ts', from: 'return this.#hasQueues;', to: 'return false;' }],
+    test: 'test/tools/mirror/trims.test.ts',
+    edits: [{ file: 'src/tools/mirror/topic-rounds.ts', from: 'return this.#hasQueues;', to: 'return false;' }],
   },
   {
     // A seed would need a source that cannot list its dead jobs, and lose it while only the dead letters lag.
     id: 'state-before-dead-letter',
     mistake: 'A mirror stores the summary of a queue before it has copied the dead letters of its jobs.',
     test: 'test/releases/lagging-letters.test.ts',
-    edits: [{ file: 'bin/mirror/round.ts', from: 'isQueueItem(item) && isHolding(visit)', to: 'false' }],
+    edits: [{ file: 'src/tools/mirror/round.ts', from: 'isQueueItem(item) && isHolding(visit)', to: 'false' }],
   },
   {
     // Only one seed in thousands changes the catalog while its snapshot is written, and restarts from that snapshot.

@@ -1,0 +1,94 @@
+/**
+ * Output formats of `consume`: the value and \n (raw), one JSON line, or a format string like that of kcat, which is
+ * compiled to a list of writers. Raw and format strings write keys and values as bytes, without decoding them.
+ *
+ *   %o offset   %t topic   %p partition   %T timestamp (ms)   %k key   %s value
+ *   %K key bytes (-1: no key)   %S value bytes   %h headers as k=v,k=v   %% a percent sign   \n \t \r \0 \\ \xHH
+ */
+
+import { withContent } from '../../../src/base/json.ts';
+import { UsageError } from '../../../src/base/usage-error.ts';
+import type { LogRecord } from '../../../src/client/index.ts';
+import { unescapeBytes } from '../../cli/values.ts';
+
+export type ConsumedRecord = LogRecord<Uint8Array>;
+
+/** Passes the bytes of one record to `write`, which may keep them. */
+export type RecordFormat = (record: ConsumedRecord, write: (bytes: Uint8Array) => void) => void;
+
+const LINE_FEED = Buffer.from('\n');
+const NOTHING = Buffer.alloc(0);
+const EQUALS = Buffer.from('=');
+const COMMA = Buffer.from(',');
+
+export const rawFormat: RecordFormat = (record, write) => {
+  write(record.value);
+  write(LINE_FEED);
+};
+
+export const jsonFormat: RecordFormat = (record, write) => write(Buffer.from(`${JSON.stringify(jsonOf(record))}\n`));
+
+/** Writes a marker as it is stored: with an empty value, and its kind in a header. */
+export function withMarkers(format: RecordFormat): RecordFormat {
+  return (record, write) => format(record.marker === undefined ? record : { ...record, value: NOTHING }, write);
+}
+
+/** The document has the same fields as in the HTTP API, so that a line can be posted there. */
+function jsonOf(record: ConsumedRecord): Record<string, unknown> {
+  const place = {
+    topic: record.topic,
+    partition: record.partition,
+    offset: record.offset,
+    timestamp: record.timestamp,
+    ...(record.appendTime !== undefined && { appendTime: record.appendTime }),
+  };
+  return withContent(place, record);
+}
+
+function number(of: (record: ConsumedRecord) => number): RecordFormat {
+  return (record, write) => write(Buffer.from(String(of(record))));
+}
+
+const DIRECTIVES: Readonly<Record<string, RecordFormat>> = {
+  o: number((record) => record.offset),
+  p: number((record) => record.partition),
+  T: number((record) => record.timestamp),
+  S: number((record) => record.value.length),
+  K: number((record) => record.key?.length ?? -1),
+  t: (record, write) => write(Buffer.from(record.topic)),
+  k: (record, write) => write(record.key ?? NOTHING),
+  s: (record, write) => write(record.value),
+  h: writeHeaders,
+};
+
+function writeHeaders(record: ConsumedRecord, write: (bytes: Uint8Array) => void): void {
+  record.headers.forEach((header, at) => {
+    if (at > 0) write(COMMA);
+    write(Buffer.from(header.key));
+    write(EQUALS);
+    write(header.value);
+  });
+}
+
+/** Compiles the value of --format. */
+export function parseRecordFormat(text: string): RecordFormat {
+  if (text === 'raw') return rawFormat;
+  const writers: RecordFormat[] = [];
+  // Literal text between directives; %% is part of it.
+  for (const part of text.match(/%%|%.?|[^%]+/gs) ?? []) {
+    if (part === '%%' || !part.startsWith('%')) {
+      const literal = part === '%%' ? Buffer.from('%') : unescapeBytes(part);
+      writers.push((_, write) => write(literal));
+      continue;
+    }
+    const directive = DIRECTIVES[part.slice(1)];
+    if (directive === undefined) {
+      const known = Object.keys(DIRECTIVES).map((letter) => `%${letter}`);
+      throw new UsageError(`unknown directive '${part}' in --format; use ${known.join(' ')} and %%, or 'raw'`);
+    }
+    writers.push(directive);
+  }
+  return (record, write) => {
+    for (const writer of writers) writer(record, write);
+  };
+}

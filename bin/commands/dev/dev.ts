@@ -1,0 +1,246 @@
+/**
+ * `logdrive dev`: runs a cluster on this machine until Ctrl-C. Each node is a process with its own data directory.
+ * Without --data-dir the data is in a temporary directory that is deleted at the end.
+ *
+ * Node i uses port + 10 i for clients and the next port for peers. Each number of nodes has its own directories
+ * (`3-nodes/n1`), because a cluster of three nodes cannot continue as a cluster of one.
+ */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, relative, resolve } from 'node:path';
+import { UsageError } from '../../../src/base/usage-error.ts';
+import { ConfigError, loadConfig } from '../../../src/config/config.ts';
+import { type DiskLock, isStorageError, NodeDisk } from '../../../storage/index.ts';
+import type { Command, Invocation } from '../../cli/command.ts';
+import { EXIT_OTHER, ExitError } from '../../cli/exit.ts';
+import { STOP_SIGNALS, withoutCopies } from '../../cli/signals.ts';
+import type { Terminal } from '../../cli/terminal.ts';
+import { CLIENT_PORT, parseCount, shellWord } from '../../cli/values.ts';
+import { spawnNode } from './node-process.ts';
+import { whyNotReady } from './readiness.ts';
+import type { Security } from './security.ts';
+import { Supervisor } from './supervisor.ts';
+
+const NODES_MAX = 9;
+/** Distance between the ports of two nodes. */
+const PORT_STEP = 10;
+/** Value of shutdown.deadlineMs for the nodes. */
+const DRAIN_MS = 10_000;
+/** The supervisor waits longer than DRAIN_MS, so that a node can exit by itself. */
+const STOP_DEADLINE_MS = 12_000;
+
+export const dev: Command = {
+  flags: {
+    nodes: { kind: 'text', description: 'Number of nodes.', placeholder: 'N', defaultText: '3' },
+    'data-dir': {
+      kind: 'text',
+      description: 'Directory for the data. Default: a temporary directory, deleted at the end.',
+      placeholder: 'DIR',
+    },
+    port: {
+      kind: 'text',
+      description: `Client port of the first node. Its peer port is the next one; each further node is ${PORT_STEP} higher.`,
+      placeholder: 'PORT',
+      defaultText: String(CLIENT_PORT),
+    },
+    secure: { kind: 'switch', description: 'Use TLS certificates and tokens, as in production.' },
+    'log-level': {
+      kind: 'text',
+      description: 'Minimum log level of the nodes: debug, info, warn, error.',
+      placeholder: 'LEVEL',
+      defaultText: 'error',
+    },
+  },
+  examples: [
+    ['$0 dev --nodes 3 --data-dir ./data', 'three nodes with persistent data'],
+    ['$0 dev --secure', 'a cluster that requires TLS and tokens'],
+  ],
+  run: runDev,
+};
+
+interface DevNode {
+  readonly id: string;
+  readonly clientPort: number;
+  readonly peerPort: number;
+}
+
+interface DevCluster {
+  readonly nodes: readonly DevNode[];
+  readonly dir: string;
+  /** Undefined if clients need neither a certificate nor a token. */
+  readonly security: Security | undefined;
+}
+
+async function runDev(invocation: Invocation): Promise<void> {
+  const { terminal } = invocation;
+  const nodes = planNodes(
+    parseCount('--nodes', invocation.text('nodes')!, 1),
+    parseCount('--port', invocation.text('port')!),
+  );
+  const [dataDir, logLevel] = [invocation.text('data-dir'), invocation.text('log-level')!];
+  checkNodeFlags({ 'data-dir': dataDir, 'log-level': logLevel });
+  const root = dataDir === undefined ? await mkdtemp(join(tmpdir(), 'logdrive-dev-')) : resolve(dataDir);
+  const lock = await lockRoot(terminal, root);
+  try {
+    const clusterDir = join(root, `${nodes.length}-nodes`);
+    const security = invocation.isOn('secure') ? await securityOf(clusterDir, nodes) : undefined;
+    await runCluster(terminal, { nodes, dir: clusterDir, security }, logLevel);
+  } finally {
+    await lock.release();
+    if (dataDir === undefined) await rm(root, { recursive: true, force: true });
+  }
+}
+
+/** The flags are checked here, because otherwise every node would report the same error. @throws UsageError */
+function checkNodeFlags(flags: Readonly<Record<string, string | undefined>>): void {
+  try {
+    loadConfig({ flags });
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    throw new UsageError(error.problems.join('\n  '), { cause: error });
+  }
+}
+
+/**
+ * Locks the directory of the whole cluster. The locks of the nodes are not enough: while a node is being restarted, a
+ * second `dev` could take its directory.
+ */
+async function lockRoot(terminal: Terminal, root: string): Promise<DiskLock> {
+  const disk = new NodeDisk();
+  await disk.makeDirectory(root);
+  try {
+    return await disk.lock(join(root, 'dev.lock'), (error) => {
+      terminal.warn(`logdrive: ${error.message}`);
+      // The nodes exit when this process does.
+      process.exit(EXIT_OTHER);
+    });
+  } catch (error) {
+    if (!isStorageError(error, 'LOCKED')) throw error;
+    throw new Error(`${root} is used by process ${error.pid}: stop that cluster first, or use another --data-dir`, {
+      cause: error,
+    });
+  }
+}
+
+function planNodes(count: number, port: number): DevNode[] {
+  if (count > NODES_MAX) throw new UsageError(`--nodes must be at most ${NODES_MAX}, not ${count}`);
+  const nodes = Array.from({ length: count }, (_, at) => ({
+    id: `n${at + 1}`,
+    clientPort: port + PORT_STEP * at,
+    peerPort: port + PORT_STEP * at + 1,
+  }));
+  if (port === 0 || nodes.at(-1)!.peerPort > 65_535)
+    throw new UsageError(`--port ${port} leaves too few ports for ${count} nodes`);
+  return nodes;
+}
+
+/** The module is imported lazily, because it depends on the package that creates certificates. */
+async function securityOf(dir: string, nodes: readonly DevNode[]): Promise<Security> {
+  const { prepareSecurity } = await import('./security.ts');
+  return prepareSecurity(
+    dir,
+    nodes.map(({ id }) => id),
+  );
+}
+
+async function runCluster(terminal: Terminal, cluster: DevCluster, logLevel: string): Promise<void> {
+  const { nodes, dir, security } = cluster;
+  const flagsById = new Map(nodes.map((node) => [node.id, serveFlags(node, cluster, logLevel)]));
+  const supervisor = new Supervisor(
+    {
+      spawn: (id, events) =>
+        spawnNode({ flags: flagsById.get(id)!, onLine: (line) => terminal.warn(`${id} | ${line}`) }, events),
+      after: (delayMs, fn) => {
+        const timer = setTimeout(fn, delayMs);
+        return { cancel: () => clearTimeout(timer) };
+      },
+      monotonicMs: () => performance.now(),
+      log: (line) => terminal.warn(line),
+      whyNotReady: (id) => whyNotReady(join(dir, id), security?.ca),
+    },
+    { nodeIds: nodes.map((node) => node.id), stopDeadlineMs: STOP_DEADLINE_MS },
+  );
+  let signals = 0;
+  const onSignal = withoutCopies((signal) => {
+    signals++;
+    if (signals === 1) {
+      terminal.info(`${signal}: draining ${nodes.length === 1 ? 'the node' : 'the nodes'}; repeat to stop immediately`);
+      supervisor.stop();
+    } else supervisor.kill();
+  });
+  for (const signal of STOP_SIGNALS) process.on(signal, onSignal);
+  const onReady = async (): Promise<void> => {
+    await security?.createAdministrator(join(dir, nodes[0]!.id));
+    terminal.out.writeText(banner(cluster, (id) => supervisor.pidOf(id)));
+  };
+  supervisor.ready.then(onReady).catch((error: Error) => terminal.warn(`logdrive: ${error.message}`));
+  supervisor.start();
+  const end = await supervisor.ended;
+  for (const signal of STOP_SIGNALS) process.off(signal, onSignal);
+  if (end.kind === 'failed' || signals > 1) throw new ExitError(EXIT_OTHER);
+}
+
+function serveFlags(node: DevNode, { nodes, dir, security }: DevCluster, logLevel: string): string[] {
+  const peers = nodes.map((peer) => `${peer.id}=127.0.0.1:${peer.peerPort}`).join(',');
+  return [
+    ...['--node-id', node.id],
+    ...['--data-dir', join(dir, node.id)],
+    ...['--listen', `127.0.0.1:${node.clientPort}`],
+    ...['--peer-listen', `127.0.0.1:${node.peerPort}`],
+    ...['--peers', peers],
+    '--bootstrap',
+    ...(security === undefined ? [] : ['--tls-dir', security.tlsDirOf(node.id)]),
+    ...['--log-level', logLevel],
+    ...['--log-pretty', 'yes'],
+    ...['--shutdown-deadline-ms', String(DRAIN_MS)],
+  ];
+}
+
+/** The command that started this program, for use in examples. */
+function programName(): string {
+  const script = process.argv[1] ?? 'logdrive';
+  const shown = relative(process.cwd(), script);
+  return /\.c?js$/.test(script) ? `node ${shellWord(shown.startsWith('..') ? script : shown)}` : 'logdrive';
+}
+
+/** Suggests killing a node. `pid` is undefined in a single-node cluster, which gets no hint. */
+function killHint(pid: number | undefined): string[] {
+  return pid === undefined
+    ? []
+    : ['To test a failure: kill a node. The others continue, and the node is restarted:', '', `  kill -9 ${pid}`, ''];
+}
+
+/** Shows the variables for a client's shell. The token is not printed, because it could be copied from the screen. */
+function securityHint(security: Security | undefined): string[] {
+  if (security === undefined) return [];
+  const { caFile, tokenFile } = security;
+  const variables = `LOGDRIVE_CA=${shellWord(caFile)} LOGDRIVE_TOKEN="$(cat ${shellWord(tokenFile)})"`;
+  return ['Clients need the CA certificate and a token. In their terminal:', '', `  export ${variables}`, ''];
+}
+
+function banner({ nodes, dir, security }: DevCluster, pidOf: (id: string) => number | undefined): string {
+  const program = programName();
+  const [ws, http] = security === undefined ? ['ws', 'http'] : ['wss', 'https'];
+  // Without a scheme, clients on the same machine use no TLS.
+  const scheme = security === undefined ? '' : 'https://';
+  const servers = nodes.map((node) => `${scheme}127.0.0.1:${node.clientPort}`).join(',');
+  return [
+    `${nodes.length === 1 ? 'One node is' : `${nodes.length} nodes are`} ready, data in ${dir}. Ctrl-C stops.`,
+    '',
+    ...nodes.map(({ id, clientPort }) => {
+      const address = `127.0.0.1:${clientPort}`;
+      return `  ${id}  ${ws}://${address}/v1/ws  ${http}://${address}/v1  pid ${pidOf(id)}`;
+    }),
+    '',
+    `Look at the cluster in a browser: ${http}://127.0.0.1:${nodes[0]!.clientPort}/console/`,
+    '',
+    ...securityHint(security),
+    'In another terminal, append lines that you type (end with Ctrl-D), and read them:',
+    '',
+    `  ${program} produce hello --create -s ${servers}`,
+    `  ${program} consume hello -o earliest -s ${servers}`,
+    '',
+    ...killHint(pidOf(nodes[1]?.id ?? '')),
+    '',
+  ].join('\n');
+}

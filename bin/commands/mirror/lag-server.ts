@@ -1,0 +1,28 @@
+/** Reports the lag of a mirror for Prometheus. */
+
+import type { Lags } from '../../../src/tools/mirror/session.ts';
+import { type MetricsServer, serveMetrics } from '../../cli/metrics-server.ts';
+
+/** The gauges of a mirror, with their help texts. */
+export const MIRROR_METRICS = {
+  logdrive_mirror_active: 'Whether this mirror is copying. It is 0 on a standby, and until both clusters are reached.',
+  logdrive_mirror_lag_seconds: 'Age of the recovery point of a topic, with its steps and dead letters.',
+  logdrive_mirror_record_lag_seconds: 'Time since the copy of a topic had all records of its source.',
+} as const;
+
+function metricsOf(lags: Lags | undefined): string {
+  const byTopic = (values: Iterable<[string, number]> = []): readonly string[] =>
+    Array.from(values, ([topic, seconds]) => `{topic="${topic}"} ${Number.isFinite(seconds) ? seconds : '+Inf'}`);
+  const gauge = (name: keyof typeof MIRROR_METRICS, samples: readonly string[]): string =>
+    `# HELP ${name} ${MIRROR_METRICS[name]}\n# TYPE ${name} gauge\n${samples.map((one) => `${name}${one}\n`).join('')}`;
+  return [
+    gauge('logdrive_mirror_active', [lags === undefined ? ' 0' : ' 1']),
+    gauge('logdrive_mirror_lag_seconds', byTopic(lags?.recoveryAge())),
+    gauge('logdrive_mirror_record_lag_seconds', byTopic(lags?.recordLag())),
+  ].join('');
+}
+
+/** @param address `host:port`. */
+export function serveLag(address: string, lags: () => Lags | undefined): Promise<MetricsServer> {
+  return serveMetrics(address, () => metricsOf(lags()));
+}

@@ -1,0 +1,111 @@
+/**
+ * Converts lines into records: as text with an optional key, or as JSON in the format of `consume --json`. The whole
+ * input can also be one record.
+ */
+import { parseJson, recordOfJson } from '../../../src/base/json.ts';
+import { epochMs } from '../../../src/base/times.ts';
+import { LogError } from '../../../src/client/index.ts';
+import type { LineFormat, LineRecord } from './line-records.ts';
+
+/** Fields that are the same for all records of a run. */
+export interface CommonParts {
+  readonly headers: readonly { readonly key: string; readonly value: Uint8Array }[];
+  readonly partition: number | undefined;
+}
+
+export interface TextOptions extends CommonParts {
+  /** Separates key and value at its first occurrence. A line without it is a value without a key. */
+  readonly keySeparator: Uint8Array | undefined;
+  /** Lines end with \r\n, and the \r is not part of the record. */
+  readonly isCrlf: boolean;
+  readonly isWhole: boolean;
+  readonly recordBytesMax: number;
+  /** Called when the first line has a \r that is kept, which is rarely intended. */
+  readonly onCarriageReturn: (isAtEnd: boolean) => void;
+  /** Called for the first line without the separator, because the input may use a different one. */
+  readonly onNoKey: (lineNumber: number) => void;
+}
+
+const CARRIAGE_RETURN = 0x0d;
+const SPACE = 0x20;
+
+export function textFormat(options: TextOptions): LineFormat {
+  const { keySeparator, isCrlf, isWhole, recordBytesMax } = options;
+  const common = commonOf(options);
+  let isFirst = !isWhole;
+  let hasReported = keySeparator === undefined;
+  const recordOf = (bytes: Buffer, lineNumber: number): LineRecord => {
+    const hasReturn = bytes.at(-1) === CARRIAGE_RETURN;
+    if (isFirst && !(hasReturn && isCrlf) && bytes.includes(CARRIAGE_RETURN)) options.onCarriageReturn(hasReturn);
+    isFirst = false;
+    const line = hasReturn && isCrlf ? bytes.subarray(0, -1) : bytes;
+    const at = keySeparator === undefined ? -1 : line.indexOf(keySeparator);
+    if (at === -1) {
+      if (!hasReported) options.onNoKey(lineNumber);
+      hasReported = true;
+      return { value: line, ...common };
+    }
+    return { key: line.subarray(0, at), value: line.subarray(at + keySeparator!.length), ...common };
+  };
+  // Neither the separator nor the \r is part of the record.
+  return { recordOf, isWhole, lineBytesMax: recordBytesMax + (keySeparator?.length ?? 0) + (isCrlf ? 1 : 0) };
+}
+
+/** Bytes of a JSON line besides the record itself: topic, partition, offset, times, field names. */
+const JSON_OVERHEAD_BYTES = 65_536;
+
+export interface JsonOptions extends CommonParts {
+  readonly recordBytesMax: number;
+  /** Called for the first line whose timestamp is in 1970 to 1973 if read as ms, but recent if read as seconds. */
+  readonly onSeconds: (lineNumber: number) => void;
+}
+
+const ARRAY_ADVICE =
+  "the input looks like a JSON array, but --json takes one object per line (convert it with jq -c '.[]')";
+
+function parseLine(line: Buffer, isInArray: boolean): ReturnType<typeof recordOfJson> {
+  try {
+    return recordOfJson(parseJson(line, 'it'));
+  } catch (cause) {
+    throw isInArray && LogError.is(cause) ? new LogError('INVALID', ARRAY_ADVICE, { cause }) : cause;
+  }
+}
+
+/** Topic, partition and offset in the line are ignored. */
+export function jsonFormat({ recordBytesMax, onSeconds, ...common }: JsonOptions): LineFormat {
+  const { headers = [], ...others } = commonOf(common);
+  let hasReported = false;
+  let isArray: boolean | undefined;
+  const recordOf = (line: Buffer, lineNumber: number): LineRecord | undefined => {
+    if (line.every((byte) => byte === SPACE || byte === CARRIAGE_RETURN)) return undefined;
+    isArray ??= /^\s*\[\s*(\{|$)/.test(line.toString());
+    const { key, value, headers: own = [], timestampMs } = parseLine(line, isArray);
+    if (!hasReported && timestampMs !== undefined && epochMs(timestampMs) !== timestampMs) {
+      onSeconds(lineNumber);
+      hasReported = true;
+    }
+    return {
+      key,
+      value,
+      headers: [...own, ...headers],
+      ...(timestampMs !== undefined && { timestamp: timestampMs }),
+      ...others,
+    };
+  };
+  // JSON may need six characters for one byte (\u0000).
+  return { recordOf, isWhole: false, lineBytesMax: 6 * recordBytesMax + JSON_OVERHEAD_BYTES };
+}
+
+function commonOf({ headers, partition }: CommonParts): Partial<CommonParts> & Pick<LineRecord, 'partition'> {
+  return { ...(headers.length > 0 && { headers }), ...(partition !== undefined && { partition }) };
+}
+
+/** The format for a compacted topic, in which a line without a key is not a valid record. */
+export function requiringKeys(format: LineFormat): LineFormat {
+  const recordOf = (line: Buffer, lineNumber: number): LineRecord | undefined => {
+    const record = format.recordOf(line, lineNumber);
+    if (record === undefined || record.key !== undefined) return record;
+    throw new LogError('INVALID', 'it has no key, and the topic is compacted');
+  };
+  return { ...format, recordOf };
+}

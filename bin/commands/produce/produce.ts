@@ -1,0 +1,258 @@
+/**
+ * `logdrive produce`: appends each line of stdin as one record, or the whole of stdin as one record. The producer of
+ * the client library handles batches, retries, order and duplicates.
+ *
+ * A line over the limit is skipped and reported with its number; the exit code is then 2. After an interrupt the
+ * complete lines that were read so far are still appended.
+ */
+import { fstatSync } from 'node:fs';
+import { countOf, formatBytes, groupDigits } from '../../../src/base/format.ts';
+import { UsageError } from '../../../src/base/usage-error.ts';
+import type { Ack, Client, LogError, Producer, TopicInfo } from '../../../src/client/index.ts';
+import { RECORD_BYTES_MAX } from '../../../src/protocol/index.ts';
+import { CLIENT_FLAGS, type Command, type Invocation } from '../../cli/command.ts';
+import type { CommandProcess } from '../../cli/command-process.ts';
+import { EXIT_INTERRUPTED, EXIT_USAGE, ExitError, errorDocument, errorLines } from '../../cli/exit.ts';
+import { withClient } from '../../cli/open-client.ts';
+import { formatRate, renderDocument } from '../../cli/render.ts';
+import { onStopSignal } from '../../cli/signals.ts';
+import { parseCount, parseHeader, unescapeBytes } from '../../cli/values.ts';
+import { withoutByteOrderMark } from './byte-order-mark.ts';
+import { enqueueInput, JOB_FLAGS, jobPlanOf } from './enqueue.ts';
+import { FailFastProducer } from './fail-fast-producer.ts';
+import { jsonFormat, requiringKeys, textFormat } from './line-formats.ts';
+import { type LineCounts, type LineFormat, LineRecords } from './line-records.ts';
+
+/** The batch limit exceeds the producer's default, so that batches of short lines also reach the maximum size. */
+const BATCH_RECORDS = 20_000;
+const PROGRESS_PERIOD_MS = 200;
+/** Number of skipped lines that are reported one by one. */
+const REPORTED_LINES_MAX = 20;
+
+export const produce: Command = {
+  flags: {
+    ...CLIENT_FLAGS,
+    'key-separator': {
+      kind: 'text',
+      short: 'k',
+      description: 'Text between key and value in each line; may contain \\t and \\xHH.',
+      placeholder: 'SEP',
+    },
+    header: {
+      kind: 'list',
+      short: 'H',
+      description: "Header for every record; also accepts 'NAME: VALUE'. Repeatable.",
+      placeholder: 'NAME=VALUE',
+    },
+    partition: {
+      kind: 'text',
+      short: 'p',
+      description: 'Append to this partition. Default: chosen by key; records without a key are distributed.',
+      placeholder: 'N',
+    },
+    crlf: { kind: 'switch', description: 'Lines end with CR LF, as on Windows; the CR is removed.' },
+    json: { kind: 'switch', description: 'Each line is a JSON record as printed by consume --json.' },
+    whole: { kind: 'switch', description: 'Append all of stdin as one record.' },
+    create: { kind: 'switch', description: 'Create the topic if it does not exist.' },
+    ...JOB_FLAGS,
+  },
+  examples: [
+    ['$0 produce orders --create -k : < orders.txt', 'for lines such as 4711:{"item":1}'],
+    ['$0 produce mails --name order-7 --after 1d --replace < mail.txt', 'set or move a reminder'],
+    ['$0 produce mails --key ada --name welcome --priority 5 < mail.txt', 'enqueue an urgent job of a customer'],
+  ],
+  run: async (invocation) => {
+    // The flags are parsed before connecting, because an invalid flag must fail at once.
+    const plan = planOf(invocation);
+    const job = jobPlanOf(invocation);
+    await withClient(invocation, (client) =>
+      job === undefined ? runProduce(invocation, client, plan) : enqueueInput(invocation, client, plan.format, job),
+    );
+  },
+};
+
+/** The document that `--output json` prints at the end. */
+interface Summary {
+  readonly topic: string;
+  /** Number of acknowledged records. */
+  readonly records: number;
+  /** Size of their keys and values. */
+  readonly bytes: number;
+  /** Number of skipped lines. */
+  readonly rejected: number;
+  /** The offsets are undefined if nothing was appended, or if the topic has several partitions. */
+  readonly firstOffset: number | undefined;
+  readonly lastOffset: number | undefined;
+  readonly elapsedMs: number;
+}
+
+interface Plan {
+  readonly format: LineFormat;
+  readonly partition: number | undefined;
+}
+
+function planOf(invocation: Invocation): Plan {
+  const [separator, partitionText] = [invocation.text('key-separator'), invocation.text('partition')];
+  const [isJson, isCrlf, isWhole] = ['json', 'crlf', 'whole'].map((flag) => invocation.isOn(flag));
+  if (isWhole && (isCrlf || isJson)) throw new UsageError('--whole cannot be combined with --json or --crlf');
+  if (isJson && separator !== undefined) throw new UsageError('--json cannot be combined with --key-separator');
+  const partition = partitionText === undefined ? undefined : parseCount('--partition', partitionText);
+  const headers = invocation.list('header').map((text) => {
+    const { key, value } = parseHeader(text);
+    return { key, value: Buffer.from(value) };
+  });
+  const report = (what: string): void => invocation.terminal.info(`logdrive: ${what}`);
+  if (isJson) {
+    const onSeconds = (lineNumber: number): void =>
+      report(`line ${lineNumber} has a timestamp before 1974; timestamps are in ms, and this one may be in seconds`);
+    return { format: jsonFormat({ headers, partition, recordBytesMax: RECORD_BYTES_MAX, onSeconds }), partition };
+  }
+  const format = textFormat({
+    keySeparator: separator === undefined ? undefined : unescapeBytes(separator),
+    headers,
+    partition,
+    isCrlf: isCrlf === true,
+    isWhole: isWhole === true,
+    recordBytesMax: RECORD_BYTES_MAX,
+    onCarriageReturn: (isAtEnd) => {
+      const inside = "the first line has a CR inside, which is kept; if lines end with it, use tr '\\r' '\\n'";
+      const what = isAtEnd ? 'the first line ends with a CR, which is kept; use --crlf to remove it' : inside;
+      report(what);
+    },
+    onNoKey: (lineNumber) =>
+      report(`line ${lineNumber} has no '${separator}' (--key-separator); such lines become records without a key`),
+  });
+  return { format, partition };
+}
+
+async function runProduce(invocation: Invocation, client: Client, plan: Plan): Promise<void> {
+  const { process } = invocation;
+  const begunMs = performance.now();
+  const topic = await openTopic(client, invocation.argument('topic'), invocation.isOn('create'));
+  const producer = client.topic(topic.name).producer({ maxBatchRecords: BATCH_RECORDS });
+  const records = new FailFastProducer(producer, topic.streams === true, {
+    onRejected: (record, line, error) => lines.rejectSent(record, line, error),
+    onFailure: (error) => process.stdin.destroy(error as Error),
+  });
+  // If no line can have a key, the first one ends the command.
+  const mayHaveKeys = invocation.isOn('json') || invocation.text('key-separator') !== undefined;
+  const lines = new LineRecords(records, {
+    format: topic.compaction !== undefined && mayHaveKeys ? requiringKeys(plan.format) : plan.format,
+    recordBytesMax: RECORD_BYTES_MAX,
+    onRejected: (error) => reportRejected(invocation, lines.counts, error),
+  });
+  const input = plan.format.isWhole ? process.stdin : withoutByteOrderMark(process.stdin);
+  const isInterrupted = await appendAll(input, lines, records, producer, invocation);
+  const isOnePartition = plan.partition !== undefined || topic.partitions.length === 1;
+  const summary: Summary = {
+    topic: topic.name,
+    records: lines.counts.records,
+    bytes: lines.counts.recordBytes,
+    rejected: lines.counts.rejected,
+    firstOffset: isOnePartition ? records.firstOffset : undefined,
+    lastOffset: isOnePartition ? producer.lastAck?.offset : undefined,
+    elapsedMs: Math.round(performance.now() - begunMs),
+  };
+  invocation.terminal.out.writeText(renderDocument(invocation.output, summary, () => describeSummary(summary)));
+  if (isInterrupted) throw new ExitError(EXIT_INTERRUPTED);
+  if (summary.rejected > 0) throw new ExitError(EXIT_USAGE);
+}
+
+/** @throws LogError TOPIC_NOT_FOUND, unless --create is set. */
+async function openTopic(client: Client, name: string, mayCreate: boolean): Promise<TopicInfo> {
+  return mayCreate ? client.admin.ensureTopic({ name }) : client.admin.describeTopic(name);
+}
+
+/** Appends the input and waits for all acknowledgements. @returns true if an interrupt ended the input early. */
+async function appendAll(
+  input: AsyncIterable<Buffer>,
+  lines: LineRecords,
+  records: FailFastProducer,
+  producer: Producer<Uint8Array>,
+  invocation: Invocation,
+): Promise<boolean> {
+  const { terminal } = invocation;
+  try {
+    const isInterrupted = await feed(input, lines, invocation);
+    await records.flush();
+    return isInterrupted;
+  } catch (error) {
+    // After a failure the producer rejects further records. flush() throws the original error.
+    const first = await records.flush().then(
+      () => error,
+      (failure: unknown) => failure,
+    );
+    if (lines.counts.records > 0) {
+      const read = countOf(lines.counts.records, 'record');
+      terminal.warn(`logdrive: ${read} read; ${describeLast(producer.lastAck)}.`);
+    }
+    throw first;
+  } finally {
+    terminal.clearProgress();
+  }
+}
+
+function describeLast(last: Ack | undefined): string {
+  if (last === undefined) return 'none is acknowledged';
+  return `the last acknowledged one has offset ${last.offset} in partition ${last.partition}`;
+}
+
+/** Reads stdin until its end or an interrupt. @returns true if it was interrupted. */
+async function feed(
+  input: AsyncIterable<Buffer>,
+  lines: LineRecords,
+  { terminal, process }: Invocation,
+): Promise<boolean> {
+  const sizeBytes = inputBytes(process.stdin);
+  const begunMs = performance.now();
+  let shownMs = begunMs;
+  let isInterrupted = false;
+  const offSignals = onStopSignal(process, () => {
+    isInterrupted = true;
+    process.stdin.destroy();
+  });
+  try {
+    for await (const chunk of input) {
+      await lines.push(chunk);
+      const nowMs = performance.now();
+      if (!terminal.showsProgress || nowMs - shownMs < PROGRESS_PERIOD_MS) continue;
+      shownMs = nowMs;
+      terminal.progress(describeProgress(lines.counts, sizeBytes, nowMs - begunMs));
+    }
+    lines.end();
+  } catch (error) {
+    // Destroying the stream makes the loop throw. An incomplete last line is not appended.
+    if (!isInterrupted) throw error;
+  } finally {
+    offSignals();
+  }
+  return isInterrupted;
+}
+
+/** Size of stdin if it is a file; undefined for a pipe or a terminal. */
+function inputBytes({ fd }: CommandProcess['stdin']): number | undefined {
+  if (fd === undefined) return undefined;
+  const stat = fstatSync(fd);
+  // Node.js reads a directory like an empty file.
+  if (stat.isDirectory()) throw new UsageError('standard input is a directory; use a file or a pipe');
+  return stat.isFile() && stat.size > 0 ? stat.size : undefined;
+}
+
+function describeProgress(counts: LineCounts, sizeBytes: number | undefined, elapsedMs: number): string {
+  const share = sizeBytes === undefined ? '' : `, ${Math.floor((counts.inputBytes / sizeBytes) * 100)} %`;
+  return `${groupDigits(counts.records)} records, ${formatRate(counts.inputBytes, elapsedMs)}${share}`;
+}
+
+function describeSummary(summary: Summary): string {
+  const { records, bytes, rejected, firstOffset, lastOffset, elapsedMs } = summary;
+  const where = firstOffset === undefined ? '' : ` at offsets ${groupDigits(firstOffset)}..${groupDigits(lastOffset!)}`;
+  const skipped = rejected === 0 ? '' : `; skipped ${countOf(rejected, 'line')}`;
+  const took = `in ${(elapsedMs / 1e3).toFixed(1)} s, ${formatRate(bytes, elapsedMs)}`;
+  return `${countOf(records, 'record')} (${formatBytes(bytes)}) to ${summary.topic}${where} ${took}${skipped}\n`;
+}
+
+function reportRejected({ terminal, output }: Invocation, counts: LineCounts, error: LogError): void {
+  if (counts.rejected > REPORTED_LINES_MAX) return;
+  terminal.warn(output === 'table' ? errorLines(error)[0]! : JSON.stringify(errorDocument(error)));
+  if (counts.rejected === REPORTED_LINES_MAX) terminal.warn('logdrive: further skipped lines are only counted');
+}

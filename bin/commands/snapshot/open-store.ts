@@ -1,0 +1,30 @@
+/** Tells a repository from a backup file, and picks the store for its location. */
+import { stat } from 'node:fs/promises';
+import { UsageError } from '../../../src/base/usage-error.ts';
+import { FolderStore } from '../../../src/tools/backup/folder-store.ts';
+import { S3Store } from '../../../src/tools/backup/s3/store.ts';
+import type { Store } from '../../../src/tools/backup/store.ts';
+import type { Flags, Invocation } from '../../cli/command.ts';
+import { S3_FLAGS, s3SettingsOf } from './s3-flags.ts';
+
+const URL_SCHEME = /^([a-z][a-z0-9+.-]*):\/\//i;
+
+/** The flags that say how to reach a store. All `snapshot` commands have them. */
+export const STORE_FLAGS: Flags = S3_FLAGS;
+
+/** Whether a location is a URL, ends with a slash, or is an existing folder. */
+export async function isRepository(location: string): Promise<boolean> {
+  if (URL_SCHEME.test(location) || location.endsWith('/')) return true;
+  // Any other error is reported when the location is opened as a file.
+  return (await stat(location).catch(() => undefined))?.isDirectory() === true;
+}
+
+/** Sends no request, so it also succeeds while the store is away. @throws UsageError */
+export async function openStore(location: string, invocation: Invocation): Promise<Store> {
+  const scheme = URL_SCHEME.exec(location)?.[1];
+  if (scheme?.toLowerCase() === 's3') {
+    return new S3Store(s3SettingsOf(location, invocation), (line) => invocation.terminal.warn(line));
+  }
+  if (scheme !== undefined) throw new UsageError(`a repository is a folder or s3://BUCKET/FOLDER/, not ${scheme}://`);
+  return new FolderStore(location);
+}

@@ -1,0 +1,4 @@
+/** An invalid flag, argument or value. */
+export class UsageError extends Error {
+  override readonly name = 'UsageError';
+}

@@ -1,0 +1,135 @@
+/**
+ * An increment is a whole backup without the batches that its parent has. It holds retention, exports all state and
+ * plans its tails like any other, and then continues the parent's records as a resumed backup continues its own.
+ *
+ * A topic is saved whole if it is new, if its kind or timeline has changed, or if its log is no longer the one that the
+ * parent saved, as after a loss or when a disk was rolled back.
+ */
+import { historyOf, isSameTimeline, LogError, readBatchHeader } from '../../protocol/index.ts';
+import { lineageOf } from '../../protocol/lineage.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { findFork, isTrimmed, readFrom } from '../copy/read-batches.ts';
+import { ignoring } from '../copy/refusal.ts';
+import {
+  type BackupEnd,
+  type BackupPlan,
+  type InheritedPartition,
+  mayHaveGaps,
+  type SavedTopic,
+  TAIL_UNKNOWN,
+} from './format.ts';
+import { levelOf, type Saving, tailOf } from './plan.ts';
+import type { BackupCheck } from './reader.ts';
+import { nextOffsetOf, type PlannedRange } from './save-partition.ts';
+
+export interface Parent {
+  readonly file: string;
+  readonly sha256: string;
+  readonly plan: BackupPlan;
+  readonly end: BackupEnd;
+}
+
+/** The increment must be written again, with this topic saved whole. */
+export class StaleParentError extends Error {
+  override readonly name = 'StaleParentError';
+  readonly topicId: number;
+
+  constructor({ name, id }: SavedTopic) {
+    super(`${name} is saved whole, because its tombstones may have expired since the last recovery point`);
+    this.topicId = id;
+  }
+}
+
+/** Writes the parent block. @param excluded The ids of topics to save whole. */
+export async function inherit(saving: Saving, parent: Parent, excluded: ReadonlySet<number>): Promise<void> {
+  const { writer, report } = saving;
+  const { clusterId, topics } = writer.plan;
+  const indexes = new Map(parent.plan.topics.map(({ id }, at) => [id, at]));
+  const candidates = topics.flatMap((now, topic): readonly InheritedPartition[] => {
+    const at = indexes.get(now.id);
+    if (at === undefined || excluded.has(now.id) || parent.end.deleted?.includes(at) === true) return [];
+    if (!isSameKind(parent.plan.topics[at]!, now, clusterId)) return [];
+    return parent.end.topics[at]!.flatMap(({ earliest, tail, bytes, records = tail - earliest }, partition) => {
+      const lastBatch = parent.end.lastBatches?.[at]?.[partition];
+      return lastBatch && earliest < tail ? [{ topic, partition, earliest, tail, bytes, records, lastBatch }] : [];
+    });
+  });
+  const verdicts = new Map<InheritedPartition, Verdict | undefined>();
+  await concurrently(candidates, async (candidate) => {
+    const before = parent.plan.topics[indexes.get(topics[candidate.topic]!.id)!]!;
+    const verdict = compare(saving, candidate, before.partitions[candidate.partition]);
+    verdicts.set(candidate, await verdict.catch(ignoring('TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND')));
+  });
+  const diverged = new Set(candidates.filter((each) => verdicts.get(each) === 'diverged').map(({ topic }) => topic));
+  for (const topic of diverged) {
+    report.warn(`${topics[topic]!.name} is saved whole, because its log differs from that of the last recovery point`);
+  }
+  const partitions = candidates.filter((each) => verdicts.get(each) === 'continues' && !diverged.has(each.topic));
+  const { file, sha256, plan } = parent;
+  await writer.write({ kind: 'parent', parent: { file, sha256, takenAtMs: plan.takenAtMs, partitions } });
+}
+
+function isSameKind(before: SavedTopic, now: SavedTopic, clusterId: string): boolean {
+  const kindOf = ({ name, streams, streamsFrom, compaction }: SavedTopic): string =>
+    JSON.stringify([name, streams, streamsFrom, compaction?.tombstoneRetentionMs]);
+  if (kindOf(before) !== kindOf(now) || now.partitions.length < before.partitions.length) return false;
+  return isSameTimeline(historyOf(before, clusterId).at(-1)!, historyOf(now, clusterId).at(-1)!);
+}
+
+type Verdict = 'continues' | 'trimmed' | 'diverged';
+
+/**
+ * Compares the end of what the parent has saved with the source: first its cursor, and then its last batch, because
+ * earlier versions have no cursors.
+ * @param before The partition in the parent's plan.
+ */
+async function compare(
+  saving: Saving,
+  { topic, partition, tail, lastBatch }: InheritedPartition,
+  before: PlannedRange | undefined,
+): Promise<Verdict> {
+  const planned = saving.writer.plan.topics[topic]!;
+  const range = planned.partitions[partition]!;
+  const tailNow = range.tail === TAIL_UNKNOWN ? (await tailOf(saving, planned.name, partition)).offset : range.tail;
+  if (tailNow < tail) return 'diverged';
+  if (range.earliest >= tail) return 'trimmed';
+  const source = saving.client.topic(planned.name);
+  if (before?.term !== undefined) {
+    const seen = { lineage: lineageOf(planned, partition, saving.writer.plan.clusterId), term: before.term };
+    const end = { offset: Math.min(tail, before.tail), seen };
+    if ((await findFork(source, partition, end, levelOf(saving).level)) !== undefined) return 'diverged';
+  }
+  const read = await readFrom(source, partition, tail - 1, planned.id, 1);
+  if (isTrimmed(read)) return 'trimmed';
+  // The entry is damaged on every replica, so the parent has the only copy.
+  if (LogError.is(read)) return 'continues';
+  const batch = read.batches[0]?.bytes;
+  // Compaction and erasing remove batches and records, but keep the offsets of a batch.
+  const isSparse = mayHaveGaps(planned);
+  if (batch === undefined || readBatchHeader(batch).baseOffset >= tail) return isSparse ? 'continues' : 'diverged';
+  const { baseOffset, recordCount, crc } = readBatchHeader(batch);
+  if (baseOffset !== lastBatch.baseOffset || nextOffsetOf(batch) !== tail) return 'diverged';
+  return crc === lastBatch.crc || (isSparse && recordCount !== lastBatch.recordCount) ? 'continues' : 'diverged';
+}
+
+/**
+ * Called after a gap was found among the new records of a partition. If that hides an expired tombstone, the parent's
+ * record of the key would return. Half of the retention is a margin for the clocks of the nodes and of other writers.
+ * @throws StaleParentError
+ */
+export function expectTombstones({ env, writer }: Saving, topic: number, partition: number): void {
+  const { parent } = writer.check;
+  const planned = writer.plan.topics[topic]!;
+  if (parent === undefined || planned.compaction === undefined) return;
+  if (!parent.partitions.some((each) => each.topic === topic && each.partition === partition)) return;
+  const ageMs = env.clock.nowMs() - parent.takenAtMs;
+  if (ageMs < 0 || ageMs >= planned.compaction.tombstoneRetentionMs / 2) throw new StaleParentError(planned);
+}
+
+/** Adds what the next increment needs to an end block. */
+export function withLastBatches(end: BackupEnd, check: BackupCheck): BackupEnd {
+  const lastBatches = end.topics.map((saved, topic) =>
+    saved.map((_, partition) => check.progressOf(topic, partition)?.lastBatch ?? null),
+  );
+  return { ...end, lastBatches };
+}

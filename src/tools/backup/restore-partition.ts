@@ -1,0 +1,132 @@
+/** Loads the records of one partition from a backup at their offsets, and reads them back. */
+
+import { crc32c } from '../../../storage/index.ts';
+import type { Client } from '../../client/index.ts';
+import { LogError, readBatchHeader, splitBatches, thinBatch, visitKeys } from '../../protocol/index.ts';
+import { inOrder } from '../copy/concurrently.ts';
+import { CopyWriter } from '../copy/copy-writer.ts';
+import { erasedRecords, fillGaps, tombstones } from '../copy/fill-gaps.ts';
+import { MarkedJobsCheck } from '../copy/marked-jobs.ts';
+import { isTrimmed, readFrom } from '../copy/read-batches.ts';
+import { ifSameTopic } from '../copy/same-topic.ts';
+import { mayHaveGaps, type SavedPartition, type SavedTopic } from './format.ts';
+import type { BackupSource } from './reader.ts';
+import { nextOffsetOf } from './save-partition.ts';
+
+/** Position of the leader epoch in a batch: the only field that differs after a restore. */
+const LEADER_EPOCH_AT = 12;
+const LEADER_EPOCH_END = 16;
+
+export interface RestoredPartition {
+  readonly topic: SavedTopic;
+  readonly partition: number;
+  readonly saved: SavedPartition;
+  /** The first offset of the restored log. It is trimmed to the saved `earliest` afterward. */
+  readonly firstOffset: number;
+  /** The epoch of the topic while it is a copy. Undefined below feature level 10, where gaps need filler records. */
+  readonly mirrorEpoch: number | undefined;
+  /** The batches to append, in order. */
+  batches(): AsyncIterable<Uint8Array>;
+}
+
+/** @param at The index of the topic in the plan. */
+export function partitionsOf(
+  source: BackupSource,
+  at: number,
+  mirrorEpoch: number | undefined,
+): readonly RestoredPartition[] {
+  const { plan, end } = source.backup;
+  const topic = plan.topics[at]!;
+  const needsFiller = mayHaveGaps(topic) && mirrorEpoch === undefined;
+  return end.topics[at]!.map((saved, partition) => {
+    const { earliest, tail } = saved;
+    const { locations = [], firstOffset: first = tail, gapEnd = 0 } = source.blocksOf(at, partition) ?? {};
+    // Batches are appended whole, unless they are rewritten anyway.
+    const firstOffset = earliest === tail || needsFiller ? earliest : Math.min(earliest, Math.max(first, gapEnd));
+    async function* stored(): AsyncGenerator<Uint8Array> {
+      const sorted = [...locations].sort((a, b) => a.firstOffset - b.firstOffset);
+      for await (const { block } of inOrder(sorted, source.readsAhead, (location) => source.read(location))) {
+        if (block.kind !== 'batches') continue;
+        for (const batch of splitBatches(block.batches.batches)) if (nextOffsetOf(batch) > firstOffset) yield batch;
+      }
+    }
+    const batches = (): AsyncIterable<Uint8Array> =>
+      needsFiller ? fillGaps(stored(), firstOffset, topic.streams ? erasedRecords : tombstones) : stored();
+    return { topic, partition, saved, firstOffset, mirrorEpoch, batches };
+  });
+}
+
+/** Continues at the tail of the partition, which an interrupted restore may have filled in part. */
+export async function load(client: Client, topicId: number, restored: RestoredPartition): Promise<void> {
+  const { topic, partition, saved, firstOffset, mirrorEpoch, batches } = restored;
+  if (firstOffset === saved.tail) return;
+  const { offset: tail } = await client.topic(topic.name).tail(partition);
+  const asMirror = mirrorEpoch === undefined ? {} : { mirrorEpoch };
+  const appender = await client.topic(topic.name).batchAppender(partition, { ...asMirror, topicId });
+  const markedJobs = new MarkedJobsCheck(client, topic.name);
+  const writer = new CopyWriter(appender, tail, mirrorEpoch === undefined ? undefined : client);
+  try {
+    for await (const batch of batches()) {
+      if (nextOffsetOf(batch) <= tail) continue;
+      await markedJobs.admit([batch]);
+      await writer.write(batch);
+    }
+    await writer.settled();
+  } finally {
+    writer.close();
+  }
+  if (saved.earliest <= firstOffset) return;
+  await ifSameTopic(topicId, (same) =>
+    client.admin.trim(topic.name, saved.earliest, partition, { ...asMirror, ...same }),
+  );
+}
+
+/** Reads the restored records and compares them with the backup. @throws if they differ. */
+export async function verify(client: Client, restored: RestoredPartition): Promise<void> {
+  const { topic, partition, saved, batches } = restored;
+  const source = client.topic(topic.name);
+  const isSparse = mayHaveGaps(topic);
+  let found: readonly Uint8Array[] = [];
+  let at = 0;
+  for await (const batch of batches()) {
+    if (nextOffsetOf(batch) <= saved.earliest) continue;
+    const { baseOffset } = readBatchHeader(batch);
+    if (at === found.length) {
+      const read = await readFrom(source, partition, Math.max(baseOffset, saved.earliest));
+      // Below feature level 10, retention already applies to the restored topic.
+      if (isTrimmed(read)) break;
+      if (LogError.is(read)) throw read;
+      found = read.batches.map(({ bytes }) => bytes);
+      at = 0;
+    }
+    const next = found[at];
+    // Compaction and erasing may have removed records already.
+    if (isSparse && (next === undefined || readBatchHeader(next).baseOffset > baseOffset)) continue;
+    if (next === undefined || !isSameBatch(next, isSparse ? withRecordsOf(next, batch) : batch)) {
+      throw difference(restored, `the batch at ${baseOffset} differs`);
+    }
+    at += 1;
+  }
+  const { earliest, offset } = await source.tail(partition);
+  if (offset === saved.tail && earliest >= saved.earliest) return;
+  throw difference(restored, `offsets are [${earliest}, ${offset})`);
+}
+
+/** `batch` without the records that compaction has removed from `compacted`. */
+function withRecordsOf(compacted: Uint8Array, batch: Uint8Array): Uint8Array {
+  const kept = new Set<number>();
+  visitKeys(compacted, ({ offset }) => kept.add(offset));
+  return thinBatch(batch, ({ offset }) => kept.has(offset), crc32c);
+}
+
+function isSameBatch(a: Uint8Array, b: Uint8Array): boolean {
+  const same = (from: number, to?: number): boolean => Buffer.compare(a.subarray(from, to), b.subarray(from, to)) === 0;
+  return same(0, LEADER_EPOCH_AT) && same(LEADER_EPOCH_END);
+}
+
+function difference({ topic, partition }: RestoredPartition, what: string): LogError {
+  return new LogError(
+    'INTERNAL',
+    `The restored partition ${partition} of topic "${topic.name}" differs from the backup: ${what}.`,
+  );
+}

@@ -1,0 +1,77 @@
+/** Gives a restore a topic to fill: a new one, or the one that an interrupted run has left. */
+import type { TopicInfo } from '../../client/index.ts';
+import { historyOf } from '../../protocol/index.ts';
+import { backupSourceOf } from '../../protocol/restores.ts';
+import { ignoring, isRefusal } from '../copy/refusal.ts';
+import { sendRetention, specOf } from '../copy/topic-settings.ts';
+import { copyCondition, ifCopy } from '../state/index.ts';
+import { findTopic, isResumable, removeReplaceable } from './existing-topics.ts';
+import { partitionsOf } from './restore-partition.ts';
+import type { SelectedTopic, Selecting } from './restore-selection.ts';
+import { raisedSizeLimit } from './size-limit.ts';
+
+export interface Claiming extends Selecting {
+  readonly replicas?: number | undefined;
+  readonly nodes: number;
+}
+
+/** How often a restore replaces an empty topic that an application keeps creating. */
+const REPLACEMENTS_MAX = 10;
+
+/** @returns a closed copy, or an ordinary topic below feature level 10. */
+export async function claimTopic(claiming: Claiming, topic: SelectedTopic): Promise<TopicInfo> {
+  const { client, file } = claiming;
+  const { plan } = file.backup;
+  const replacing: Claiming = topic.isImplied ? { ...claiming, replaces: 'bare' } : claiming;
+  for (let attempt = 1; ; attempt += 1) {
+    const existing = await findTopic(client, topic.name);
+    if (isResumable(existing, plan, topic.saved)) return await takeOver(claiming, existing!);
+    if (existing !== undefined) await removeReplaceable(replacing, existing, plan.clusterId);
+    try {
+      return await createTopic(claiming, topic);
+    } catch (error) {
+      if (!isRefusal(error, 'TOPIC_EXISTS') || attempt === REPLACEMENTS_MAX) throw error;
+    }
+  }
+}
+
+/** The next epoch fences the earlier run, which may still be alive. The catalog grants each epoch once. */
+async function takeOver({ client, report }: Claiming, topic: TopicInfo): Promise<TopicInfo> {
+  const { name, id: topicId, timelines } = topic;
+  const mirror = { ...topic.mirror!, epoch: topic.mirror!.epoch + 1 };
+  await ifCopy(copyCondition(topic), (condition) =>
+    client.admin.run('setMirror', { topic: name, topicId, mirror, timelines, again: true, ...condition }),
+  );
+  report.info(`${name}: resuming an interrupted restore`);
+  return { ...topic, mirror };
+}
+
+async function createTopic(claiming: Claiming, { name, saved, at }: SelectedTopic): Promise<TopicInfo> {
+  const { client, file, nodes, report } = claiming;
+  const { plan, end } = file.backup;
+  const { clusterId } = plan;
+  // Streams may have been enabled after a saved tail. A marker below that offset would not close or delete its stream.
+  const streamsFrom = saved.streamsFrom?.map((from, partition) => Math.min(from, end.topics[at]![partition]!.tail));
+  const maxBytes = raisedSizeLimit(file, at);
+  if (maxBytes !== undefined) {
+    const what = `retention.maxBytes is ${maxBytes} instead of ${saved.retention.maxBytes}`;
+    const why = 'because the increments may have records that were compacted or erased since';
+    report.warn(`${name}: ${what}, ${why}. Set it back once this cluster has removed those`);
+  }
+  const retention = { ...saved.retention, ...(maxBytes !== undefined && { maxBytes }) };
+  const create = (epoch: number | undefined): Promise<TopicInfo> => {
+    const spec = specOf(
+      { ...saved, name, retention, ...(streamsFrom && { streamsFrom }) },
+      partitionsOf(file, at, epoch).map(({ firstOffset }) => firstOffset),
+      claiming.replicas ?? Math.min(saved.replicas, nodes),
+    );
+    const mark = { source: backupSourceOf(saved.name, plan.takenAtMs), clusterId, topicId: saved.id };
+    const copy = epoch !== undefined && { mirror: { ...mark, epoch }, timelines: historyOf(saved, clusterId) };
+    return sendRetention(
+      spec.retention,
+      (sent) => client.admin.createTopic({ ...spec, ...copy, retention: sent }),
+      ({ message }) => report.warn(`${name}: retention.trimDeleted was not restored. Set it again. ${message}`),
+    );
+  };
+  return (await create(1).catch(ignoring('UNSUPPORTED'))) ?? (await create(undefined));
+}

@@ -1,0 +1,265 @@
+/**
+ * Restores topics from a backup, while applications may be waiting for them.
+ *
+ *   1. Each topic is created as a copy with the saved history, which is closed to other callers and has no retention.
+ *      Topics come before their related ones, so that no job runs without its steps.
+ *   2. It gets its records, which are read back, and its queues, positions and delayed records. It is demoted for the
+ *      last, so that none is delivered early. If that is impossible, they follow in step 4.
+ *   3. Once all topics are complete, each is promoted after its related ones. That opens it, and starts a timeline.
+ *   4. The schedules of clients and the remaining delayed records are imported.
+ *
+ * After a crash, every topic is missing, closed, or lacks only step 4. While one is closed, a repeated restore fences
+ * the earlier run, continues the records at their tails, and imports the state again, which nobody has changed.
+ * It never writes to a topic that the earlier run has opened.
+ *
+ * Below feature level 10, the topics are ordinary ones from the start, and their jobs get new ids.
+ */
+
+import { countOf } from '../../base/format.ts';
+import type { Client, TopicInfo } from '../../client/index.ts';
+import { SCHEDULES_TOPIC, stepsTopicOf } from '../../protocol/index.ts';
+import { isUnknownField } from '../../protocol/refusals.ts';
+import { isClosedForRestore } from '../../protocol/restores.ts';
+import { concurrently, groupedBy } from '../copy/concurrently.ts';
+import { demotionObstacle, setDemotion } from '../copy/demotion.ts';
+import { isRefusal } from '../copy/refusal.ts';
+import {
+  copyCondition,
+  DELAYED,
+  type Imported,
+  type ImportOptions,
+  importState,
+  isImportable,
+  pausedItem,
+  renamedItem,
+  type StateItem,
+} from '../state/index.ts';
+import type { Files } from './files.ts';
+import { type BackupSource, withBackup } from './reader.ts';
+import { Renaming } from './renaming.ts';
+import { load, partitionsOf, type RestoredPartition, verify } from './restore-partition.ts';
+import { relatedFirst, type SelectedTopic, selectTopics, topicsWithoutSteps } from './restore-selection.ts';
+import { type Claiming, claimTopic } from './restore-topic.ts';
+import { savedItems } from './saved-state.ts';
+import { type BackupSummary, type Report, readSummarizedItems, summaryOf } from './summary.ts';
+
+export interface RestoreOptions {
+  /** A client whose id is RESTORE_CLIENT_ID. */
+  readonly client: Client;
+  readonly files: Files;
+  readonly path: string;
+  /** The topics to restore, along with their missing related ones. Empty: all topics and the schedules. */
+  readonly topics: readonly string[];
+  /** Another name for the one selected topic. */
+  readonly as?: string | undefined;
+  /** The replication factor. It defaults to the saved one, capped at the number of nodes. */
+  readonly replicas?: number | undefined;
+  readonly report: Report;
+}
+
+export interface SourceOptions extends Omit<RestoreOptions, 'files' | 'path'> {
+  /** Which of the named topics may be replaced. */
+  readonly replaces: 'empty' | 'letters';
+}
+
+interface Restoring extends Claiming {
+  /** The topics whose queues begin paused, because their jobs might repeat stored steps. */
+  readonly withoutSteps: ReadonlySet<string>;
+  /** The saved names of the selected topics, with SCHEDULES_TOPIC if the schedules are selected. */
+  readonly wanted: ReadonlySet<string>;
+}
+
+interface Target extends SelectedTopic {
+  readonly info: TopicInfo;
+}
+
+export function restoreBackup({ files, path, ...options }: RestoreOptions): Promise<BackupSummary> {
+  options.report.progress(`verifying ${path}`);
+  return withBackup(path, files, (source) => restoreFrom(source, { ...options, replaces: 'letters' }));
+}
+
+export async function restoreFrom(file: BackupSource, options: SourceOptions): Promise<BackupSummary> {
+  const { client, topics: names, as, report } = options;
+  const renaming = as === undefined ? undefined : new Renaming(names, as);
+  const selecting = { ...options, file, renaming, ...(renaming && { replaces: 'nothing' as const }) };
+  const { missing, kept } = await selectTopics(selecting, names);
+  const wanted = new Set(missing.map(({ saved }) => saved.name));
+  if (names.length === 0 || names.includes(SCHEDULES_TOPIC)) wanted.add(SCHEDULES_TOPIC);
+  await file.verify(wanted);
+  const claiming = { ...selecting, nodes: (await client.admin.cluster()).nodes.length };
+  const claimed: Target[] = [];
+  let isOpen = false;
+  try {
+    for (const topic of relatedFirst(missing).reverse().flat())
+      claimed.push({ ...topic, info: await claimTopic(claiming, topic) });
+    await loadRecords(claiming, claimed);
+    const infos = claimed.map(({ info }) => info);
+    const withoutSteps = await topicsWithoutSteps(selecting, kept, infos);
+    const restoring = { ...claiming, wanted, withoutSteps };
+    const imported = await importAndOpen(restoring, claimed, () => {
+      isOpen = true;
+    });
+    return await summarize(restoring, claimed, imported);
+  } catch (error) {
+    const advice = adviceAfter(error, claimed, isOpen);
+    if (claimed.length > 0) report.info(`logdrive: the restore failed; ${advice}: ${namesOf(claimed)}`);
+    throw error;
+  }
+}
+
+function adviceAfter(error: unknown, claimed: readonly Target[], isOpen: boolean): string {
+  if (!claimed.every(({ info }) => isClosedForRestore(info))) return 'delete these topics before you repeat it';
+  if (isOpen) return 'see "If a restore dies" in docs/backups.md for what may be missing. These topics are in use';
+  if (isRefusal(error, 'TOPIC_EXISTS')) return 'repeat it without the topic that is in use, or delete these topics';
+  if (isRefusal(error, 'FORBIDDEN')) return 'repeat it with any missing permission, or delete these topics';
+  return 'repeat it, or delete these topics';
+}
+
+async function loadRecords(claiming: Claiming, targets: readonly Target[]): Promise<void> {
+  const { client, report } = claiming;
+  const all = targets.flatMap((target) => partitionsIn(claiming, target).map((restored) => ({ target, restored })));
+  for (const { target, restored } of all) {
+    report.progress(`loading ${target.name}/${restored.partition}`);
+    await load(client, target.info.id, restored);
+  }
+  for (const { target, restored } of all) {
+    report.progress(`verifying ${target.name}/${restored.partition}`);
+    await verify(client, restored);
+  }
+}
+
+function partitionsIn({ file, renaming }: Claiming, { name, at, info }: Target): readonly RestoredPartition[] {
+  const partitions = partitionsOf(file, at, info.mirror?.epoch);
+  if (renaming === undefined) return partitions;
+  return partitions.map((partition) => ({
+    ...partition,
+    topic: { ...partition.topic, name },
+    async *batches() {
+      for await (const batch of partition.batches()) yield renaming.batchOf(batch);
+    },
+  }));
+}
+
+async function* itemsOf(
+  { file, wanted, withoutSteps, renaming }: Restoring,
+  isWanted: (item: StateItem) => boolean = () => true,
+): AsyncGenerator<StateItem> {
+  for await (const saved of savedItems(file, file.backup, wanted)) {
+    const item = renaming === undefined ? saved : renamedItem(saved, renaming);
+    if (item === undefined || !isWanted(item)) continue;
+    yield renaming !== undefined || withoutSteps.has(item.topic) ? pausedItem(item) : item;
+  }
+}
+
+/** @returns the groups, queues and schedules that were restored. */
+async function importAndOpen(
+  restoring: Restoring,
+  claimed: readonly Target[],
+  onOpen: () => void,
+): Promise<ReadonlyMap<string, Imported>> {
+  const { client, file, report } = restoring;
+  const { plan, end } = file.backup;
+  const optionsFor = (targets: readonly Target[]): Omit<ImportOptions, 'stage'> => ({
+    client,
+    tails: new Map(targets.map(({ name, at }) => [name, end.topics[at]!.map(({ tail }) => tail)])),
+    topicIds: new Map(targets.map(({ name, info }) => [name, info.id])),
+    keepsPositions: true,
+    holdsSchedules: true,
+    warn: (line) => report.warn(line),
+  });
+  const copies = claimed.filter(({ info }) => isClosedForRestore(info));
+  const conditions = new Map(copies.map(({ name, info }) => [name, copyCondition(info, info.mirror!.epoch)]));
+  const prepared = await importState({ ...optionsFor(claimed), stage: 'prepare', conditions }, itemsOf(restoring));
+  const withEarly = await topicsWithEarlyDelays(restoring, copies);
+  const isEarly = ({ feature, topic }: StateItem): boolean => feature === DELAYED && withEarly.has(topic);
+  const demoted = copies.filter(({ name }) => withEarly.has(name));
+  await concurrently(demoted, ({ info }) =>
+    setDemotion(client, info, { reason: 'restore', clusterId: plan.clusterId }),
+  );
+  for (const [mirrorEpoch, some] of groupedBy(demoted, ({ info }) => info.mirror!.epoch)) {
+    const early = { ...optionsFor(some), stage: 'activate', mirrorEpoch } as const;
+    reportDelayed(report, await importState(early, itemsOf(restoring, isEarly)));
+  }
+  for (const some of relatedFirst(copies)) await concurrently(some, ({ info }) => promote(restoring, info));
+  onOpen();
+  const late = itemsOf(restoring, (item) => !isEarly(item));
+  const activated = await importState({ ...optionsFor(claimed), stage: 'activate' }, late);
+  reportDelayed(report, activated);
+  return new Map([...activated, ...prepared]);
+}
+
+/** The topics that can get all their delayed records before the promotion. */
+async function topicsWithEarlyDelays(restoring: Restoring, targets: readonly Target[]): Promise<ReadonlySet<string>> {
+  const { client, report } = restoring;
+  const infos = new Map(targets.map(({ name, info }) => [name, info]));
+  const needsNewIds = new Map<string, boolean>();
+  for await (const item of itemsOf(restoring, ({ feature, topic }) => feature === DELAYED && infos.has(topic))) {
+    needsNewIds.set(item.topic, needsNewIds.get(item.topic) === true || !isImportable(item, infos.get(item.topic)!));
+  }
+  const names = new Set<string>();
+  await concurrently(needsNewIds, async ([name, isRenamed]) => {
+    const obstacle = isRenamed ? 'Some of them need new ids.' : await demotionObstacle(client, name);
+    if (obstacle === undefined) names.add(name);
+    else report.info(`${name} is writable before it has its delayed records. ${obstacle}`);
+  });
+  return names;
+}
+
+function reportDelayed(report: Report, imported: ReadonlyMap<string, Imported>): void {
+  for (const [name, { delayed }] of imported) {
+    if (delayed > 0) report.info(`${name}: ${countOf(delayed, 'delayed record')}`);
+  }
+}
+
+async function promote({ client: { admin }, renaming }: Restoring, { name, id, mirror }: TopicInfo): Promise<void> {
+  const fields = { topic: name, topicId: id, forgetSource: renaming === undefined };
+  try {
+    await admin.run('promoteTopic', { ...fields, mirrorEpoch: mirror!.epoch });
+  } catch (error) {
+    if (!isUnknownField(error, 'mirrorEpoch')) throw error;
+    await admin.run('promoteTopic', fields);
+  }
+}
+
+async function summarize(
+  { file, wanted, withoutSteps, renaming, report }: Restoring,
+  targets: readonly Target[],
+  imported: ReadonlyMap<string, Imported>,
+): Promise<BackupSummary> {
+  const summary = summaryOf(file.path, file.backup, await readSummarizedItems(file, file.backup, wanted));
+  const bySavedName = new Map(targets.map((target) => [target.saved.name, target]));
+  const saved = summary.topics.filter(({ name }) => bySavedName.has(name));
+  const withJobs = saved.filter(({ queues }) => queues.length > 0).map(({ name }) => bySavedName.get(name)!);
+  if (saved.length > 0) report.info('reads by time and retention by age count the restored records as appended now');
+  warnOfIds(report, withJobs);
+  const topics = saved.map((topic) => {
+    const { name } = bySavedName.get(topic.name)!;
+    const { groups = [], queues = [] } = imported.get(name) ?? {};
+    return { ...topic, name, groups: groups.sort((a, b) => (a.name < b.name ? -1 : 1)), queues };
+  });
+  for (const { name: topic, queues } of topics.filter(({ name }) => withoutSteps.has(name))) {
+    for (const { name } of queues) {
+      const what = `queue ${name} is paused, because its jobs repeat any saved steps that ${stepsTopicOf(topic)} lacks`;
+      const accept = `logdrive queue set ${topic} ${name} --no-paused`;
+      report.warn(`${topic}: ${what}. Delete both topics and restore them, or accept that with: ${accept}`);
+    }
+  }
+  for (const line of renaming?.adviceFor(topics) ?? []) report.warn(line);
+  return { ...summary, topics, schedules: [...imported.values()].reduce((sum, one) => sum + one.schedules, 0) };
+}
+
+function warnOfIds(report: Report, withJobs: readonly Target[]): void {
+  const withNewIds = withJobs.filter(({ info }) => info.timelines === undefined);
+  if (withNewIds.length > 0) {
+    const why = 'Keeping them needs every node running with version 0.4.0.';
+    report.warn(`the jobs of ${namesOf(withNewIds)} have new ids, so their steps run again. ${why}`);
+  }
+  if (withNewIds.length < withJobs.length) {
+    report.info('jobs keep their ids. Workers before 0.4.0 compute other ids, and run stored steps again');
+  }
+}
+
+function namesOf(targets: readonly Target[]): string {
+  const names = targets.map(({ name }) => name);
+  return names.sort().join(', ');
+}

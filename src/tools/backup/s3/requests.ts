@@ -1,0 +1,205 @@
+/**
+ * Sends signed requests to a bucket, and repeats those that fail for a reason that may pass. The signature covers the
+ * body, so the store refuses bytes that have changed on their way. Redirects are not followed.
+ */
+import { createHash, getFips } from 'node:crypto';
+import { once } from 'node:events';
+import * as http from 'node:http';
+import * as https from 'node:https';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { AwsV4Signer } from 'aws4fetch';
+import { escapeControls } from '../../../base/control-characters.ts';
+import { StoreError, type StoreErrorKind } from '../store.ts';
+import type { S3Settings } from './settings.ts';
+import { type Element, rootOf, textOf } from './xml.ts';
+
+export interface S3Request {
+  readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
+  /** The object's name below the prefix. Absent: the request is about the bucket. */
+  readonly name?: string;
+  readonly query?: Readonly<Record<string, string>>;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array;
+  /** The size of the largest body that a successful response may have, if it is not a document. */
+  readonly bytesMax?: number;
+  /** The root element of a successful response. Completing an upload can fail after its status 200. */
+  readonly document?: string;
+}
+
+export interface S3Response {
+  readonly status: number;
+  readonly headers: http.IncomingHttpHeaders;
+  readonly body: Buffer;
+  /** The parsed body, if the request names a document or has failed. */
+  readonly root: Element | undefined;
+}
+
+export interface S3Timing {
+  /** How long a connection may be silent while a request waits. */
+  readonly idleMs: number;
+  /** Waits before a retry, for at most `limitMs`. It rejects when the signal aborts. */
+  pause(limitMs: number, signal: AbortSignal): Promise<void>;
+}
+
+/** Pauses have random lengths, so that throttled clients do not return together. */
+export const S3_TIMING: S3Timing = {
+  idleMs: 60_000,
+  pause: (limitMs, signal) => sleep(limitMs * (0.5 + Math.random() / 2), undefined, { signal }),
+};
+
+/** The status of a read that begins beyond the end of its object. It counts as a success. */
+export const RANGE_BEYOND_END = 416;
+
+/** The pauses between the attempts of one request. */
+const PAUSES_MS = [200, 400, 800, 1_600, 3_200, 6_400, 12_800];
+/** A page of a list has at most 1,000 keys of 1,024 bytes, which encoding can triple. */
+const DOCUMENT_BYTES_MAX = 8 * 2 ** 20;
+/** The codes with a status below 500 after which Amazon advises a retry, and those of a body that was damaged. */
+const PASSING_CODES: readonly string[] = [
+  'RequestTimeout',
+  'OperationAborted',
+  'ConditionalRequestConflict',
+  'IncompleteBody',
+  'BadDigest',
+  'XAmzContentSHA256Mismatch',
+];
+const MISSING_CODES: readonly string[] = ['NoSuchKey', 'NoSuchUpload'];
+/** Matches the errors of a TLS handshake that only an operator can end. */
+const IS_TLS_ERROR = /CERT|SIGNATURE|^ERR_SSL_WRONG_VERSION|^EPROTO$/;
+const MESSAGE_CHARS_MAX = 300;
+
+/** The store lacks a feature that the request uses. */
+export class NotImplementedError extends StoreError {}
+
+export class S3Requests {
+  /** The bucket and prefix as an s3:// URL. */
+  readonly location: string;
+  readonly #settings: S3Settings;
+  readonly #timing: S3Timing;
+  readonly #transport: typeof http | typeof https;
+  readonly #agent: http.Agent;
+  readonly #closed: AbortController = new AbortController();
+
+  constructor(settings: S3Settings, timing: S3Timing) {
+    this.location = `s3://${settings.bucket}/${settings.prefix}`;
+    this.#settings = settings;
+    this.#timing = timing;
+    this.#transport = settings.bucketUrl.startsWith('https:') ? https : http;
+    this.#agent = new this.#transport.Agent({ keepAlive: true, ...(settings.ca !== undefined && { ca: settings.ca }) });
+  }
+
+  /** Returns a successful response. @throws StoreError */
+  async send(request: S3Request): Promise<S3Response> {
+    const { signal } = this.#closed;
+    for (let attempt = 0; ; attempt += 1) {
+      const result = await this.#attempt(request);
+      if (!(result instanceof StoreError)) return result;
+      const pauseMs = PAUSES_MS[attempt];
+      if (result.kind !== 'unavailable' || pauseMs === undefined) throw result;
+      await this.#timing.pause(pauseMs, signal).catch(() => Promise.reject(result));
+    }
+  }
+
+  /** Ends all requests and pauses. */
+  close(): void {
+    this.#closed.abort();
+    this.#agent.destroy();
+  }
+
+  /** Returns an error about a request. */
+  errorOf({ method, name = '' }: S3Request, kind: StoreErrorKind, what: string, cause?: unknown): StoreError {
+    const { host } = new URL(this.#settings.bucketUrl);
+    return new StoreError(kind, `${method} ${this.location}${name} at ${host}: ${what}`, { cause });
+  }
+
+  async #attempt(request: S3Request): Promise<S3Response | StoreError> {
+    let response: S3Response;
+    try {
+      response = await this.#exchange(request);
+    } catch (cause) {
+      if (cause instanceof StoreError) return cause;
+      const { code = '', message } = cause as NodeJS.ErrnoException;
+      return this.errorOf(request, IS_TLS_ERROR.test(code) ? 'refused' : 'unavailable', message.trim() || code, cause);
+    }
+    const { status, headers, root } = response;
+    if (status < 300 && (request.document === undefined || root?.name === request.document)) return response;
+    if (status === RANGE_BEYOND_END && request.headers?.range !== undefined) return response;
+    const code = textOf(root, 'Code');
+    const said = root?.name === 'Error' ? `${code}: ${textOf(root, 'Message')}` : 'the response is not one of S3';
+    const region = headers['x-amz-bucket-region'] ?? this.#settings.region;
+    const hint = region === this.#settings.region ? '' : ` (pass --s3-region ${region})`;
+    const what = escapeControls(`status ${status}, ${said.slice(0, MESSAGE_CHARS_MAX)}${hint}`);
+    const error = this.errorOf(request, kindOf(status, code), what);
+    return status === 501 || code === 'NotImplemented' ? new NotImplementedError('refused', error.message) : error;
+  }
+
+  async #exchange(request: S3Request): Promise<S3Response> {
+    const { method, body = new Uint8Array() } = request;
+    const { url, headers } = await new AwsV4Signer({
+      ...(await this.#settings.credentials(this.#closed.signal)),
+      service: 's3',
+      region: this.#settings.region,
+      method,
+      url: this.#urlOf(request),
+      headers: {
+        ...request.headers,
+        'x-amz-content-sha256': createHash('sha256').update(body).digest('hex'),
+        // Object Lock demands this checksum. In FIPS mode, computing it would throw.
+        ...(method === 'PUT' && !getFips() && { 'content-md5': createHash('md5').update(body).digest('base64') }),
+      },
+    }).sign();
+    this.#closed.signal.throwIfAborted();
+    const { idleMs } = this.#timing;
+    const options = { method, headers: Object.fromEntries(headers), agent: this.#agent, timeout: idleMs };
+    const outgoing = this.#transport.request(url, options);
+    const failed = new Promise<never>((_, reject) => {
+      outgoing.on('error', reject);
+      outgoing.on('timeout', () => reject(new Error(`the store was silent for ${idleMs} ms`)));
+    });
+    outgoing.end(body);
+    try {
+      const response = await Promise.race([failed, this.#receive(request, outgoing)]);
+      // The store has answered early, and the caller may reuse the body.
+      if (!outgoing.writableFinished) outgoing.destroy();
+      return response;
+    } catch (error) {
+      outgoing.destroy();
+      throw error;
+    }
+  }
+
+  async #receive(request: S3Request, outgoing: http.ClientRequest): Promise<S3Response> {
+    const [incoming] = (await once(outgoing, 'response')) as [http.IncomingMessage];
+    const { statusCode: status = 0, headers } = incoming;
+    const bytesMax = (status < 300 ? request.bytesMax : undefined) ?? DOCUMENT_BYTES_MAX;
+    const chunks: Buffer[] = [];
+    let bytes = 0;
+    for await (const chunk of incoming as AsyncIterable<Buffer>) {
+      bytes += chunk.length;
+      if (bytes > bytesMax) throw this.errorOf(request, 'refused', `the response has more than ${bytesMax} bytes`);
+      chunks.push(chunk);
+    }
+    const body = Buffer.concat(chunks);
+    return { status, headers, body, root: status >= 300 || request.document !== undefined ? rootOf(body) : undefined };
+  }
+
+  #urlOf({ name, query = {} }: S3Request): string {
+    const { bucketUrl, prefix } = this.#settings;
+    const path = name === undefined ? '' : `/${(prefix + name).split('/').map(encoded).join('/')}`;
+    const pairs = Object.entries(query).map(([field, value]) => `${field}=${encoded(value)}`);
+    return `${bucketUrl}${path}${pairs.length === 0 ? '' : `?${pairs.join('&')}`}`;
+  }
+}
+
+function kindOf(status: number, code: string): StoreErrorKind {
+  if (status === 412) return 'exists';
+  // A 404 without one of these codes is a missing bucket, or comes from a proxy.
+  if (MISSING_CODES.includes(code)) return 'missing';
+  const isPassing = status < 300 || status === 408 || status === 429 || (status >= 500 && status !== 501);
+  return isPassing || PASSING_CODES.includes(code) ? 'unavailable' : 'refused';
+}
+
+/** Encodes text as signatures do (RFC 3986). */
+function encoded(text: string): string {
+  return encodeURIComponent(text).replace(/[!'()*]/g, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`);
+}

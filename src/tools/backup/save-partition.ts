@@ -1,0 +1,102 @@
+/** Saves one partition of a running cluster, while replicas may lag and retention may delete old records. */
+import type { Client } from '../../client/index.ts';
+import { LogError, readBatchHeader } from '../../protocol/index.ts';
+import { isTrimmed, readFrom } from '../copy/read-batches.ts';
+import { mayHaveGaps, type SavedPartition } from './format.ts';
+import type { BackupWriter } from './writer.ts';
+
+/** The offsets of a partition when its backup began. */
+export interface PlannedRange {
+  readonly earliest: number;
+  readonly tail: number;
+  readonly term?: number;
+}
+
+export interface SavedPart {
+  readonly saved: SavedPartition;
+  /** The saved part ends at a damaged entry that no replica has intact. */
+  readonly damage: LogError | undefined;
+  /** The highest term that a read has reported; undefined if no read has succeeded. */
+  readonly term: number | undefined;
+}
+
+/** Saves the rest of a partition, up to the planned tail or an entry that is damaged on every replica. */
+export async function savePartition(
+  client: Pick<Client, 'topic'>,
+  writer: BackupWriter,
+  topic: number,
+  partition: number,
+  { earliest: plannedEarliest, tail: plannedTail }: PlannedRange,
+): Promise<SavedPart> {
+  const planned = writer.plan.topics[topic]!;
+  const source = client.topic(planned.name);
+  const { firstOffset = 0, gapEnd = 0, nextOffset } = writer.check.progressOf(topic, partition) ?? {};
+  // Retention may have deleted records during an earlier run as well.
+  let earliest = Math.max(plannedEarliest, firstOffset, gapEnd);
+  let offset = nextOffset ?? plannedEarliest;
+  // A revised tail that was read from a lagging replica may be below what is already saved.
+  const tail = Math.max(plannedTail, offset);
+  let damage: LogError | undefined;
+  let term: number | undefined;
+  while (offset < tail) {
+    const read = await readFrom(source, partition, offset, planned.id);
+    if (isTrimmed(read)) {
+      // Retention has deleted records since. Those that were saved are no longer part of the topic.
+      earliest = Math.min(read.details.earliest, tail);
+      offset = Math.max(offset, earliest);
+      // If the topic is switched to streams later, the skipped offsets would look like those of an erased stream.
+      if (writer.check.progressOf(topic, partition) !== undefined) {
+        await writer.write({ kind: 'trim', trim: { topic, partition, earliest } });
+      }
+      continue;
+    }
+    if (LogError.is(read)) {
+      damage = read;
+      break;
+    }
+    term = Math.max(term ?? 0, read.term);
+    const [first] = read.batches;
+    const baseOffset = first === undefined ? read.nextOffset : readBatchHeader(first.bytes).baseOffset;
+    if (baseOffset > offset) {
+      // A copy skips the records that the retention of its source had deleted, and trims up to there afterward.
+      // If the gap comes from an erased stream instead, the topic is planned again.
+      earliest = Math.min(baseOffset, tail);
+      offset = baseOffset;
+      continue;
+    }
+    // A block has no gaps, so a gap within this read is left to the next one.
+    const found: Uint8Array[] = [];
+    offset = baseOffset;
+    for (const { bytes } of read.batches) {
+      if (readBatchHeader(bytes).baseOffset > offset) break;
+      found.push(bytes);
+      offset = nextOffsetOf(bytes);
+    }
+    await writer.write({
+      kind: 'batches',
+      batches: { topic, partition, firstOffset: baseOffset, nextOffset: offset, batches: Buffer.concat(found) },
+    });
+  }
+  const progress = writer.check.progressOf(topic, partition);
+  const bytes = progress?.bytes ?? 0;
+  // Batches are saved whole, so the last one may reach beyond the planned tail. All records below that tail may also
+  // have been deleted by retention in the meantime.
+  const end = damage === undefined ? tail : offset;
+  return { saved: { earliest, tail: earliest < end ? progress!.nextOffset : end, bytes }, damage, term };
+}
+
+/** Returns the saved range of a partition that has become unreachable. */
+export function savedSoFar({ check }: BackupWriter, topic: number, partition: number): SavedPartition {
+  const planned = check.plan!.topics[topic]!;
+  const trimmedBelow = Math.max(planned.partitions[partition]!.earliest, check.trimOf(topic, partition));
+  const progress = check.progressOf(topic, partition);
+  const { firstOffset = 0, gapEnd = 0, nextOffset = 0, bytes = 0, records = 0 } = progress ?? {};
+  const earliest = Math.max(trimmedBelow, firstOffset, gapEnd);
+  if (earliest >= nextOffset) return { earliest, tail: earliest, bytes };
+  return { earliest, tail: nextOffset, bytes, ...(mayHaveGaps(planned) && { records }) };
+}
+
+export function nextOffsetOf(batch: Uint8Array): number {
+  const { baseOffset, lastOffsetDelta } = readBatchHeader(batch);
+  return baseOffset + lastOffsetDelta + 1;
+}

@@ -1,0 +1,408 @@
+/**
+ * Copies topics of a running cluster to one file or stream: the state of their features, and the committed records of
+ * each partition up to its tail at the start of the backup. The backup is not a snapshot of one point in time.
+ *
+ * Afterward, a topic is planned again and saved up to its new tails if its plan is outdated, or if it may have dead
+ * letters or carried jobs that the restore needs (new-dead-letters.ts, carried-jobs.ts). Each revision of the plan is a
+ * block of the file, and a resumed backup repeats these checks, so an interruption at any point loses nothing.
+ * Steps are saved first, and their jobs are exported again if any may have been erased meanwhile (erased-steps.ts).
+ *
+ * If a majority of the nodes is lost, `withoutMajority` saves what the remaining nodes know to be committed. That may
+ * be less than what was acknowledged, so the offsets are reported before any record is written.
+ */
+
+import { crc32c } from '../../../storage/index.ts';
+import { countOf, formatBytes, groupDigits } from '../../base/format.ts';
+import { UsageError } from '../../base/usage-error.ts';
+import type { Client, Tail, TopicInfo } from '../../client/index.ts';
+import { LogError, SCHEDULES_TOPIC } from '../../protocol/index.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { Lookups } from '../copy/lookups.ts';
+import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
+import type { Gap } from '../state/index.ts';
+import { CarriedJobs } from './carried-jobs.ts';
+import { ErasedSteps } from './erased-steps.ts';
+import type { Files } from './files.ts';
+import {
+  type BackupEnd,
+  type BackupPlan,
+  mayHaveGaps,
+  type SavedPartition,
+  type SavedTopic,
+  TAIL_UNKNOWN,
+} from './format.ts';
+import { expectTombstones } from './increment.ts';
+import { prepareNewDeadLetters } from './new-dead-letters.ts';
+import { omissionsOf } from './omissions.ts';
+import {
+  completeState,
+  deletedWarning,
+  isOutdated,
+  levelOf,
+  revisePlan,
+  type Saving,
+  tailOf,
+  writePlan,
+} from './plan.ts';
+import { RetentionHold } from './retention-hold.ts';
+import { expectSameLog } from './same-log.ts';
+import { saveCompacted } from './save-compacted.ts';
+import { type PlannedRange, type SavedPart, savedSoFar, savePartition } from './save-partition.ts';
+import type { ObjectWriter } from './store.ts';
+import { type BackupSummary, describeLoss, readSummarizedItems, summaryOf } from './summary.ts';
+import { recordTrim, unexplainedGapEnd } from './unrecorded-trims.ts';
+import { BackupWriter, partialOf } from './writer.ts';
+
+export interface SaveOptions extends Omit<Saving, 'lookups' | 'writer' | 'hold'> {
+  readonly files: Files;
+  readonly path: string;
+  /** The topics to save. An empty list selects all topics and the schedules. */
+  readonly topics: readonly string[];
+  /** Continues the partial file of an interrupted backup. */
+  readonly resume: boolean;
+}
+
+/** The parts of a backup that depend on where it goes. */
+export interface WriteOptions extends Omit<SaveOptions, 'files'>, Pick<BackupPlan, 'clusterId' | 'takenAtMs'> {
+  readonly writer: BackupWriter;
+  /** Whether the backup can be continued if it fails now. A stream lacks this, because it never can. */
+  isResumable?(): boolean;
+  /** Writes blocks between the plan and the records. */
+  afterPlan?(saving: Saving): Promise<void>;
+  /** Completes the end block. */
+  endOf?(end: BackupEnd): BackupEnd;
+}
+
+type Writing = Saving & WriteOptions & { readonly erasedSteps: ErasedSteps };
+
+/** A part of the cluster that was not saved, or not to its end. */
+type Missing = Pick<Gap, 'what' | 'error'>;
+
+export async function saveBackup(options: SaveOptions): Promise<BackupSummary> {
+  const { env, client, files, path, resume, report } = options;
+  if (await files.exists(path)) throw new UsageError(`${path} already exists`);
+  const clusterId = await clusterIdOf(client);
+  const writer = await openWriter(options, clusterId);
+  const takenAtMs = resume ? writer.plan.takenAtMs : env.clock.nowMs();
+  let atStart: readonly TopicInfo[];
+  try {
+    atStart = await writeBackup({ ...options, writer, clusterId, takenAtMs, isResumable: () => writer.isBegun });
+  } catch (error) {
+    await writer.abandon();
+    if (!writer.isBegun) await files.remove(partialOf(path));
+    else {
+      const advice = isRefusal(error, 'STALE_TOKEN') ? 'move or delete it' : 'continue with --resume';
+      report.info(`logdrive: ${partialOf(path)} contains the records saved so far; ${advice}`);
+    }
+    throw error;
+  }
+  return await summarize(options, writer, atStart);
+}
+
+/** Writes a backup strictly in sequence, as a pipe needs it. If it fails, the stream lacks the end block. */
+export async function streamBackup(
+  options: Omit<SaveOptions, 'files' | 'resume'>,
+  stream: ObjectWriter,
+): Promise<BackupSummary> {
+  const { env, client, path } = options;
+  const writer = BackupWriter.streamTo(path, stream);
+  const start = { clusterId: await clusterIdOf(client), takenAtMs: env.clock.nowMs() };
+  const atStart = await writeBackup({ ...options, ...start, writer, resume: false });
+  return await summarize(options, writer, atStart);
+}
+
+export async function clusterIdOf({ admin }: Client): Promise<string> {
+  const { clusterId } = await admin.cluster();
+  if (clusterId !== undefined) return clusterId;
+  throw new UsageError('the nodes have not formed a cluster yet: there is nothing to save');
+}
+
+/**
+ * Writes all blocks, and finishes the writer. The caller abandons it after a failure.
+ * @returns the topics as they were when the backup began. A resumed backup does not know them.
+ */
+export async function writeBackup(options: WriteOptions): Promise<readonly TopicInfo[]> {
+  const { client, path, writer, topics, resume, withoutMajority, clusterId, takenAtMs } = options;
+  const hold = new RetentionHold(options, crc32c(Buffer.from(`${takenAtMs} ${path}`)));
+  const parts = { ...options, lookups: new Lookups(client, withoutMajority), hold };
+  const saving = { ...parts, erasedSteps: new ErasedSteps(parts, resume) };
+  let atStart: readonly TopicInfo[] = [];
+  try {
+    if (resume) warnOfOtherTopics(saving);
+    if (writer.check.end === undefined) {
+      let gaps: readonly Gap[];
+      if (resume) {
+        await hold.acquire(writer.plan.topics);
+        gaps = await completeState(saving);
+      } else ({ gaps, atStart } = await writePlan(saving, { clusterId, takenAtMs }, topics));
+      // The records would be saved in vain.
+      if (options.isResumable === undefined && !withoutMajority && gaps.length > 0) throw incomplete(saving, gaps);
+      await options.afterPlan?.(saving);
+      const end = await saveRecords(saving, gaps);
+      await writer.write({ kind: 'end', end: options.endOf?.(end) ?? end });
+    }
+    await writer.finish();
+  } catch (error) {
+    // The holds of a backup that can be resumed stay until they expire.
+    await (options.isResumable?.() === true ? hold.stop() : hold.release());
+    throw error;
+  }
+  await hold.release();
+  return atStart;
+}
+
+/** Reports what a finished backup lacks. @param atStart The result of writeBackup(). */
+export async function summarize(
+  { client, path, report }: Pick<SaveOptions, 'client' | 'path' | 'report'>,
+  { plan, check, bytes, digest }: BackupWriter,
+  atStart: readonly TopicInfo[],
+): Promise<BackupSummary> {
+  const backup = { plan, end: check.end!, bytes, check };
+  const items = await readSummarizedItems(digest, backup);
+  try {
+    const omissions = await omissionsOf(client, backup, items, atStart);
+    for (const omission of omissions) report.info(`not in this backup: ${omission}`);
+  } catch (error) {
+    if (!LogError.is(error)) throw error;
+    report.warn(`the backup is complete, but what it leaves out cannot be listed. ${error.message}`);
+  }
+  const summary = summaryOf(path, backup, items);
+  for (const topic of summary.topics) if (topic.lostRecords > 0) report.warn(describeLoss(topic));
+  for (const { name } of summary.topics.filter(({ missedRecords }) => missedRecords !== undefined)) {
+    // The count is in the summary. Without it, continuous backups recognize this warning and do not repeat it.
+    const what = 'records were appended and removed between two recovery points, so no backup has them';
+    report.warn(`${name}: ${what}. If you need them, save more often or keep them longer`);
+  }
+  return summary;
+}
+
+async function openWriter({ files, path, resume }: SaveOptions, clusterId: string): Promise<BackupWriter> {
+  const partial = partialOf(path);
+  const hasPartial = await files.exists(partial);
+  if (!resume) {
+    if (hasPartial) throw new UsageError(`${partial} already exists: continue it with --resume, or delete it`);
+    return await BackupWriter.create(path, files);
+  }
+  if (!hasPartial) throw new UsageError(`cannot resume: ${partial} does not exist`);
+  const writer = await BackupWriter.resume(path, files);
+  if (writer.plan.clusterId === clusterId) return writer;
+  await writer.abandon();
+  throw new UsageError(`${partial} belongs to cluster ${writer.plan.clusterId}, but the nodes belong to ${clusterId}`);
+}
+
+/** The topics of a backup are those of its first attempt, as in every release. */
+function warnOfOtherTopics({ topics, writer: { plan }, report }: Writing): void {
+  if (topics.length === 0) return;
+  const planned = new Set(plan.topics.map(({ name }) => name));
+  if (plan.hasSchedules === true) planned.add(SCHEDULES_TOPIC);
+  const lacking = [...new Set(topics)].filter((name) => !planned.delete(name));
+  const differences = [
+    ...(lacking.length > 0 ? [`lacks ${lacking.join(', ')}`] : []),
+    ...(planned.size > 0 ? [`also contains ${[...planned].join(', ')}`] : []),
+  ];
+  if (differences.length === 0) return;
+  report.warn(`--resume keeps the topics of the first attempt, so the backup ${differences.join(' and ')}`);
+}
+
+/** @throws LogError when a part could not be reached, after all others were saved. */
+async function saveRecords(saving: Writing, gaps: readonly Gap[]): Promise<BackupEnd> {
+  const { writer, withoutMajority, report } = saving;
+  const distinct = [...new Map(gaps.map((gap) => [gap.what, gap])).values()];
+  const missing: Missing[] = withoutMajority ? [] : distinct;
+  for (const { what, error } of withoutMajority ? distinct : []) {
+    report.warn(`${what} are not saved completely: ${error.message}`);
+  }
+  const carried = new CarriedJobs(saving);
+  let saved: Awaited<ReturnType<typeof saveTopics>>;
+  do saved = await saveTopics(saving, missing);
+  while (missing.length === 0 && (await carried.exportIfOvertaken(saved)));
+  const planned = writer.plan.topics;
+  const deleted = [...planned.keys()].filter((at) => saved[at] === undefined);
+  for (const at of deleted) report.warn(deletedWarning(planned[at]!.name));
+  const topics = planned.map(
+    ({ partitions }, at) => saved[at] ?? partitions.map(() => ({ earliest: 0, tail: 0, bytes: 0 })),
+  );
+  if (missing.length > 0) throw incomplete(saving, missing);
+  return { topics, ...(deleted.length > 0 && { deleted }), ...(withoutMajority && { withoutMajority }) };
+}
+
+/** Reports each part that is missing. @returns the error that ends the backup. */
+function incomplete({ report }: Saving, missing: readonly Missing[]): LogError {
+  for (const { what, error } of missing) report.warn(`not saved completely: ${what}. ${error.message}`);
+  const { what, error } = missing[0]!;
+  const text = `The backup is not complete: ${countOf(missing.length, 'part')} could not be saved, first ${what}.`;
+  return new LogError(error.code, `${text} ${error.message}`, { outcome: 'none', cause: error });
+}
+
+/** Saves topics and revises the plan until nothing is left to add. @returns the result of saveTopic() for each one. */
+async function saveTopics(saving: Writing, missing: Missing[]): Promise<readonly (SavedPartition[] | undefined)[]> {
+  const { writer, withoutMajority, report } = saving;
+  const saved: (SavedPartition[] | undefined)[] = [];
+  let pending = new Set(writer.plan.topics.map(({ name }) => name));
+  let withLetters = new Set<string>();
+  /** The number of consecutive rounds that saved dead letters. */
+  let chain = 0;
+  for (let round = 0; pending.size > 0; round++) {
+    const { clusterId, topics } = writer.plan;
+    const atRisk = new Map<string, readonly SavedPartition[]>();
+    // Steps go first, because no hold keeps those of completed jobs from being erased.
+    const ordered = [...topics.entries()].sort(
+      ([, a], [, b]) => Number(b.endsAtTails ?? 0) - Number(a.endsAtTails ?? 0),
+    );
+    for (const [at, { name }] of ordered) {
+      if (!pending.has(name)) continue;
+      const before = saved[at];
+      let now = await saveTopic(saving, at, missing);
+      while (now !== undefined && missing.length === 0 && (await saving.erasedSteps.exportIfOvertaken(at))) {
+        now = await saveTopic(saving, at, missing);
+      }
+      const isTrimmed = now?.some(({ earliest }, partition) => earliest > (before?.[partition]?.earliest ?? 0));
+      const isRestarted = round === 0 && writer.check.stateStartOf(name) !== undefined;
+      if (now !== undefined && (isTrimmed === true || isRestarted)) atRisk.set(name, now);
+      saved[at] = now;
+    }
+    if (missing.length > 0) break;
+    const catalog = await readCatalog(saving);
+    // A dead-letter topic may have queues and trims of its own. No chain of such topics is longer than the plan.
+    chain = withLetters.size > 0 ? chain + 1 : 0;
+    for (const name of chain >= topics.length ? withLetters : []) {
+      if (atRisk.delete(name)) report.warn(`${name} is trimmed faster than it is saved, so dead jobs may be missing`);
+    }
+    withLetters = new Set(await prepareNewDeadLetters(saving, atRisk, catalog));
+    pending = new Set(withLetters);
+    for (const [at, topic] of topics.entries()) {
+      const now = catalog.get(topic.name);
+      if (saved[at] === undefined || now === undefined) pending.delete(topic.name);
+      else if (isOutdated(topic, now, clusterId)) pending.add(topic.name);
+    }
+    const wanted = [...pending].map((name) => catalog.get(name)!);
+    const kept = await revisePlan(saving, wanted, (now) => {
+      // Without a majority, every partition that is still reachable is saved, because there may be no later chance.
+      if (withoutMajority || withLetters.has(now.name)) return false;
+      const at = topics.findIndex(({ name }) => name === now.name);
+      return !mayHaveMetErasure(writer, at, saved[at]!, now);
+    });
+    for (const name of kept) pending.delete(name);
+    for (const name of pending.size === 0 ? kept : []) {
+      report.warn(`${name} gained partitions or streams, but a partition has no leader, so it is saved without them`);
+    }
+  }
+  return saved;
+}
+
+/** The topics of the cluster by name. */
+async function readCatalog({ lookups, writer }: Saving): Promise<ReadonlyMap<string, TopicInfo>> {
+  const catalog = new Map((await lookups.run('listTopics', {})).topics.map((topic) => [topic.name, topic]));
+  // A list says where streams begin only for the replicas of the node that answers. A description asks the leaders.
+  const withStreams = writer.plan.topics.filter(({ name }) => catalog.get(name)?.streams === true);
+  await concurrently(withStreams, async ({ name }) => {
+    const info = await lookups.run('describeTopic', { topic: name }).catch(ignoring('TOPIC_NOT_FOUND'));
+    if (info !== undefined) catalog.set(name, info);
+  });
+  return catalog;
+}
+
+/**
+ * Whether a topic that was planned without streams may have been read after one was erased. Such a plan takes the gap
+ * for a trim, and drops all records before it.
+ */
+function mayHaveMetErasure(
+  { plan, check }: BackupWriter,
+  at: number,
+  saved: readonly SavedPartition[],
+  now: SavedTopic,
+): boolean {
+  const planned = plan.topics[at]!;
+  if (now.streams === planned.streams) return false;
+  return saved.some(({ earliest }, partition) => {
+    const trimmedBelow = Math.max(planned.partitions[partition]!.earliest, now.partitions[partition]!.earliest);
+    return earliest > trimmedBelow || check.progressOf(at, partition)?.isThinned === true;
+  });
+}
+
+/** @returns undefined if the topic was deleted. Partitions that cannot be reached are added to `missing`. */
+async function saveTopic(saving: Writing, at: number, missing: Missing[]): Promise<SavedPartition[] | undefined> {
+  const { client, writer, withoutMajority, report } = saving;
+  const planned = writer.plan.topics[at]!;
+  const { name, id, partitions } = planned;
+  const saved: SavedPartition[] = [];
+  for (const [partition, range] of partitions.entries()) {
+    const what = `${name}/${partition}`;
+    try {
+      // A topic that was created again under this name has other records.
+      if (range.earliest < range.tail && (await client.admin.describeTopic(name)).id !== id) return undefined;
+      if (saving.resume) await checkLog(saving, at, partition).catch(unlessUnavailable);
+      const found = await saveOne(saving, at, partition, range);
+      // Reads are retried, so they may have outlasted a loss.
+      await expectSameLog(saving, planned, partition, found.term);
+      if (found.damage !== undefined) {
+        if (!withoutMajority) throw found.damage;
+        report.warn(damageWarning(what, found));
+      }
+      saved.push(found.saved);
+    } catch (error) {
+      if (isRefusal(error, 'TOPIC_NOT_FOUND')) return undefined;
+      if (!isPartitionError(error)) throw error;
+      const part = savedSoFar(writer, at, partition);
+      if (withoutMajority) report.warn(`${what}: ${rangeWarning(part)}. ${error.message}`);
+      else missing.push({ what, error });
+      const gapEnd = unexplainedGapEnd(writer, at, partition) ?? 0;
+      if (withoutMajority && gapEnd > part.earliest) report.warn(holeWarning(what, gapEnd));
+      saved.push(part);
+    }
+    report.progress(`${name}: ${formatBytes(writer.bytes)}`);
+  }
+  return saved;
+}
+
+async function checkLog(saving: Saving, topic: number, partition: number): Promise<void> {
+  const planned = saving.writer.plan.topics[topic]!;
+  if (saving.withoutMajority || planned.partitions[partition]!.term === undefined) return;
+  const now = await tailOf(saving, planned.name, partition).catch(ignoring('TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND'));
+  await expectSameLog(saving, planned, partition, now?.term);
+}
+
+/** A partition that is already saved need not be available. Any other one is checked again after its reads. */
+function unlessUnavailable(error: unknown): void {
+  if (!isPartitionError(error)) throw error;
+}
+
+async function saveOne(saving: Writing, topic: number, partition: number, wanted: PlannedRange): Promise<SavedPart> {
+  const { env, client, writer, report } = saving;
+  const planned = writer.plan.topics[topic]!;
+  const { name, compaction } = planned;
+  const progress = writer.check.progressOf(topic, partition);
+  let range = wanted;
+  if (range.tail === TAIL_UNKNOWN) {
+    const { earliest, offset: tail } = await tailOf(saving, name, partition);
+    range = { earliest, tail };
+  }
+  if (!mayHaveGaps(planned)) return await savePartition(client, writer, topic, partition, range);
+  const beganMs = progress !== undefined ? writer.plan.takenAtMs : env.clock.nowMs();
+  const tailNow = (): Promise<Tail> => client.topic(name).tail(partition, levelOf(saving));
+  await recordTrim(writer, topic, partition, async () => (await tailNow()).earliest);
+  const found = await saveCompacted(client, writer, topic, partition, range, async () => (await tailNow()).offset);
+  if (found.hasNewGaps) expectTombstones(saving, topic, partition);
+  if (compaction !== undefined && found.hasNewGaps && env.clock.nowMs() - beganMs > compaction.tombstoneRetentionMs) {
+    report.warn(
+      `${name}/${partition}: the backup took longer than the tombstone retention of the topic, so it may contain keys ` +
+        'that were deleted in the meantime',
+    );
+  }
+  if (found.damage === undefined) await saving.erasedSteps.check(topic, partition, range.tail, found);
+  return found;
+}
+
+function damageWarning(partition: string, { saved, damage }: SavedPart): string {
+  const offset = damage?.details.offset ?? saved.tail;
+  return `${partition}: offset ${groupDigits(offset)} is damaged on every running node; ${rangeWarning(saved)}`;
+}
+
+function holeWarning(partition: string, gapEnd: number): string {
+  const hole = `${partition} may lack trimmed records before offset ${groupDigits(gapEnd)}`;
+  return `${hole}, although it has earlier ones, because a version before 0.4.0 began this backup`;
+}
+
+function rangeWarning({ earliest, tail }: SavedPartition): string {
+  return `only offsets [${groupDigits(earliest)}, ${groupDigits(tail)}) are saved`;
+}

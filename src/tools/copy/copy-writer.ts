@@ -1,0 +1,142 @@
+/**
+ * Appends the batches of a source partition to its copy at the same offsets, with several appends in flight. Offsets
+ * without a record become gaps, which needs feature level 10. From level 13, small batches share an append as a bundle.
+ *
+ * The leader accepts a batch or a gap only at the tail. So after any failure the copy is a prefix of what was written,
+ * and a new writer continues at its tail.
+ */
+
+import { crc32c } from '../../../storage/index.ts';
+import type { BatchAppender, Client } from '../../client/index.ts';
+import { BUNDLE_BYTES_MAX, GAP_OFFSETS_MAX, gapBatch, offsetsIn } from '../../protocol/copied-batch.ts';
+import { BUNDLES_LEVEL } from '../../protocol/feature-level.ts';
+import {
+  type DecodedRecord,
+  decodeRecords,
+  encodeRecordBatch,
+  LogError,
+  patchBatch,
+  readBatchHeader,
+} from '../../protocol/index.ts';
+
+/** Maximum size of unacknowledged batches. */
+const PENDING_BYTES_MAX = 8 * 1024 * 1024;
+/** Maximum number of unacknowledged batches. A leader may encode or apply all of them in one event-loop tick. */
+const PENDING_BATCHES_MAX = 2_048;
+
+export class CopyWriter {
+  readonly #appender: Pick<BatchAppender, 'append' | 'close'>;
+  readonly #target: Client | undefined;
+  /** Whether every node of the target accepts bundles. The first batch looks that up. */
+  #mayBundle: boolean | undefined;
+  #next: number;
+  /** The unsent batches, which end at `next`. */
+  #bundle = emptyBundle();
+  #pendingBytes = 0;
+  #pendingBatches = 0;
+  #pending: Promise<void>[] = [];
+  /** The first failure. Every later call throws it. */
+  #failure: { readonly error: unknown } | undefined;
+
+  /**
+   * @param tail The offset at which the copy ends.
+   * @param target The client of the appender, if that has a mirror epoch. Without it, each batch is sent alone.
+   */
+  constructor(appender: Pick<BatchAppender, 'append' | 'close'>, tail: number, target?: Client) {
+    this.#target = target;
+    this.#appender = appender;
+    this.#next = tail;
+  }
+
+  /** The offset at which the copy ends once settled() has resolved. */
+  get next(): number {
+    return this.#next;
+  }
+
+  /** Writes a batch as it was read from the source, without its records below `next`. Calls must not overlap. */
+  async write(batch: Uint8Array): Promise<void> {
+    const header = readBatchHeader(batch);
+    if (header.baseOffset >= this.#next) {
+      await this.skipTo(header.baseOffset);
+      await this.#append(batch, offsetsIn(header));
+      return;
+    }
+    for (const run of consecutiveRuns(decodeRecords(batch, this.#next))) {
+      const part = encodeRecordBatch(run, { nowMs: 0, crc32c, isStored: true });
+      patchBatch(part, run[0]!.offset, 0);
+      await this.write(part);
+    }
+    await this.skipTo(header.baseOffset + offsetsIn(header));
+  }
+
+  /** Leaves the offsets from `next` up to this one without records. */
+  async skipTo(offset: number): Promise<void> {
+    while (this.#next < offset) {
+      const offsets = Math.min(offset - this.#next, GAP_OFFSETS_MAX);
+      await this.#append(gapBatch(this.#next, offsets, crc32c), offsets);
+    }
+  }
+
+  /** Sends what is left, and waits until everything is acknowledged. @throws the error of the first failed append. */
+  async settled(): Promise<void> {
+    this.#send();
+    this.#pendingBytes = 0;
+    this.#pendingBatches = 0;
+    await Promise.all(this.#pending.splice(0));
+    this.#expectNoFailure();
+  }
+
+  close(): void {
+    this.#appender.close();
+  }
+
+  async #append(batch: Uint8Array, offsets: number): Promise<void> {
+    this.#expectNoFailure();
+    this.#mayBundle ??= ((await this.#target?.admin.cluster())?.featureLevel ?? 0) >= BUNDLES_LEVEL;
+    const { bytes, offsets: spanned } = this.#bundle;
+    if (bytes + batch.length > BUNDLE_BYTES_MAX || spanned + offsets > GAP_OFFSETS_MAX) this.#send();
+    this.#bundle.batches.push(batch);
+    this.#bundle.bytes += batch.length;
+    this.#bundle.offsets += offsets;
+    this.#next += offsets;
+    this.#pendingBytes += batch.length;
+    this.#pendingBatches += 1;
+    if (!this.#mayBundle || this.#bundle.bytes >= BUNDLE_BYTES_MAX) this.#send();
+    if (this.#pendingBytes > PENDING_BYTES_MAX || this.#pendingBatches >= PENDING_BATCHES_MAX) await this.settled();
+  }
+
+  #send(): void {
+    const { batches, offsets } = this.#bundle;
+    if (batches.length === 0 || this.#failure !== undefined) return;
+    this.#bundle = emptyBundle();
+    const baseOffset = this.#next - offsets;
+    const bytes = batches.length === 1 ? batches[0]! : Buffer.concat(batches);
+    const appended = this.#appender.append(bytes, offsets).then((offset) => {
+      if (offset === baseOffset) return;
+      throw new LogError('INTERNAL', `A batch of offset ${baseOffset} was appended at ${offset}.`);
+    });
+    this.#pending.push(
+      appended.catch((error: unknown) => {
+        this.#failure ??= { error };
+      }),
+    );
+  }
+
+  #expectNoFailure(): void {
+    if (this.#failure !== undefined) throw this.#failure.error;
+  }
+}
+
+function emptyBundle(): { readonly batches: Uint8Array[]; bytes: number; offsets: number } {
+  return { batches: [], bytes: 0, offsets: 0 };
+}
+
+function consecutiveRuns(records: readonly DecodedRecord[]): readonly DecodedRecord[][] {
+  const runs: DecodedRecord[][] = [];
+  for (const record of records) {
+    const run = runs.at(-1);
+    if (run !== undefined && run.at(-1)!.offset === record.offset - 1) run.push(record);
+    else runs.push([record]);
+  }
+  return runs;
+}

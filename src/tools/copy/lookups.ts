@@ -1,0 +1,38 @@
+/**
+ * Requests whose answer depends on the catalog of the node that serves them. A node whose catalog lags would leave out
+ * topics, partitions and queues without an error, so these requests make it catch up first, or fail.
+ */
+import type { Client } from '../../client/index.ts';
+import type { FieldsOf, ResultOf } from '../../protocol/index.ts';
+import { isUnknownField } from '../../protocol/refusals.ts';
+
+type LookupName =
+  | 'listTopics'
+  | 'describeTopic'
+  | 'listQueues'
+  | 'describeGroup'
+  | 'listLater'
+  | 'listStreams'
+  | 'exportSchedules';
+
+export class Lookups {
+  readonly #admin: Client['admin'];
+  #isLinearizable: boolean;
+
+  /** @param withoutMajority The catalog has no leader, so its last known state has to do. */
+  constructor({ admin }: Pick<Client, 'admin'>, withoutMajority = false) {
+    this.#admin = admin;
+    this.#isLinearizable = !withoutMajority;
+  }
+
+  async run<Name extends LookupName>(name: Name, fields: FieldsOf<Name>): Promise<ResultOf<Name>> {
+    try {
+      if (this.#isLinearizable) return await this.#admin.run(name, { ...fields, linearizable: true });
+    } catch (error) {
+      if (!isUnknownField(error, 'linearizable')) throw error;
+      // Nodes before 0.4.0 cannot confirm their catalog.
+      this.#isLinearizable = false;
+    }
+    return await this.#admin.run(name, fields);
+  }
+}

@@ -1,0 +1,86 @@
+/** The settings of a topic that carry over to a backup or to a copy in another cluster. */
+import type { RetentionSpec, TopicInfo, TopicSpec } from '../../client/index.ts';
+import type { LogError } from '../../protocol/index.ts';
+import { isUnknownField } from '../../protocol/refusals.ts';
+import { isRefusal } from './refusal.ts';
+
+/** Backup files store these fields under the same names. */
+export interface TopicSettings {
+  readonly name: string;
+  readonly replicas: number;
+  readonly retention: Readonly<Record<string, number | null>>;
+  /** Absent if the topic is not compacted. */
+  readonly compaction?: { readonly tombstoneRetentionMs: number };
+  /** Set if the records of each key form a stream. */
+  readonly streams?: true;
+  /** Where the streams of each partition begin, if the topic was switched to them. */
+  readonly streamsFrom?: readonly number[];
+  /** Set if retention also removes the records that all queues have settled. */
+  readonly removesSettled?: true;
+  /** `retention.trimDeleted`. It is stored apart, because tools before 0.6.0 pass on all of `retention`. */
+  readonly trimsDeleted?: true;
+}
+
+export function settingsOf({ name, retention, compaction, streams, partitions }: TopicInfo): TopicSettings {
+  const { maxBytes = null, maxAgeMs = null, maxRecords = null, streamIdleMs, settled, trimDeleted } = retention;
+  const streamsFrom = partitions.map((partition) => partition.streamsFrom ?? 0);
+  return {
+    name,
+    replicas: partitions[0]?.replicas.length ?? 1,
+    // Limits that are not set are null, because JSON has no undefined.
+    retention: { maxBytes, maxAgeMs, maxRecords, ...(streamIdleMs !== undefined && { streamIdleMs }) },
+    ...(compaction !== undefined && { compaction }),
+    ...(streams === true && { streams }),
+    ...(streamsFrom.some((offset) => offset > 0) && { streamsFrom }),
+    ...(settled === true && { removesSettled: true as const }),
+    ...(trimDeleted === true && { trimsDeleted: true as const }),
+  };
+}
+
+/** The spec omits the retention of settled records, because the work queues must exist before that is enabled. */
+export function specOf(topic: TopicSettings, firstOffsets: readonly number[], replicas: number): TopicSpec {
+  const { name, compaction, streams, streamsFrom } = topic;
+  return {
+    name,
+    partitions: firstOffsets.length,
+    replicas,
+    retention: boundsOf(topic),
+    ...(compaction !== undefined && { compaction }),
+    ...(streams && { streams: true }),
+    ...(streamsFrom !== undefined && { streamsFrom }),
+    firstOffsets,
+  };
+}
+
+export function boundsOf({
+  retention,
+  trimsDeleted,
+}: Pick<TopicSettings, 'retention' | 'trimsDeleted'>): RetentionSpec {
+  const bounds = Object.fromEntries(Object.entries(retention).filter(([, bound]) => bound !== null));
+  return { ...bounds, ...(trimsDeleted && { trimDeleted: true }) };
+}
+
+export function withoutTrimDeleted({ trimDeleted: _, ...others }: RetentionSpec = {}): RetentionSpec {
+  return others;
+}
+
+/**
+ * Sends a retention to a cluster, and again without `trimDeleted` if the cluster cannot reach feature level 12. The
+ * topic then only keeps more, which is better than no copy at all.
+ * @param onOmitted Called with the refusal, once the rest has been accepted.
+ */
+export async function sendRetention<Result>(
+  retention: RetentionSpec | undefined,
+  send: (retention: RetentionSpec) => Promise<Result>,
+  onOmitted?: (refusal: LogError) => void,
+): Promise<Result> {
+  try {
+    return await send(retention ?? {});
+  } catch (error) {
+    const isTooNew = isRefusal(error, 'UNSUPPORTED') || isUnknownField(error, 'trimDeleted');
+    if (retention?.trimDeleted !== true || !isTooNew) throw error;
+    const result = await send(withoutTrimDeleted(retention));
+    onOmitted?.(error as LogError);
+    return result;
+  }
+}

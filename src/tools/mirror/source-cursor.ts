@@ -1,0 +1,134 @@
+/**
+ * The position in a partition of the source below which the mirror has seen records, or state that describes them.
+ * Nothing that is read from the partition changes the copy before advance() has accepted it.
+ *
+ * A log does not fork within a term: a source that has lost records reuses their offsets in a later one. So the cursor
+ * enters a new term only if it still holds at the partition's leader. That needs no leader of the catalog.
+ *
+ * The next mirror finds the cursor in the target, wherever this one is killed:
+ *
+ *   - The term is stored after that check, and before anything that was read in it.
+ *   - The offset is the end of the copy, or the reach if that is higher. round.ts stores the reach before the state.
+ *   - A fork is stored once the terms have proven it.
+ */
+import { SerialQueue } from '../../base/serial-queue.ts';
+import { LogError, parseCursor } from '../../protocol/index.ts';
+import { hasLaterLoss } from '../../protocol/lineage.ts';
+import { findFork } from '../copy/read-batches.ts';
+import { ignoring } from '../copy/refusal.ts';
+import { differsAt, type Pair } from './records.ts';
+import type { MirrorState } from './state.ts';
+
+export interface SourceCursorParts extends Pair {
+  /** The lineage in the cursors of the source's partition. */
+  readonly lineage: string;
+  readonly state: MirrorState;
+}
+
+/** The end of a response from the source, and the term of the replica that gave it. */
+interface Position {
+  readonly offset: number;
+  readonly term: number;
+}
+
+export class SourceCursor {
+  readonly #parts: SourceCursorParts;
+  /** The rows of a closed copy may belong to its successor. */
+  readonly #isClosed: () => boolean;
+  /** The offset must not advance during a check, which would not cover it. */
+  readonly #turns = new SerialQueue();
+  #offset = 0;
+  #term: number | undefined;
+  /** A fork is remembered, because the source may compact, erase or trim its evidence. */
+  #isForked: boolean;
+  #isDiverged = false;
+
+  /** The rows of the state must have been refreshed since the adoption of the topic. */
+  constructor(parts: SourceCursorParts, isClosed: () => boolean) {
+    this.#parts = parts;
+    this.#isClosed = isClosed;
+    this.#isForked = parts.state.isForked(parts.topic, parts.partition);
+    this.#term = parts.state.termOf(parts.topic, parts.partition);
+  }
+
+  get offset(): number {
+    return this.#offset;
+  }
+
+  /** The stored term. A new copy, or one of version 0.6.0, has none before the first check. */
+  get term(): number | undefined {
+    return this.#term;
+  }
+
+  /** Whether the last check has found a fork, or a source that ends before the cursor. */
+  get isDiverged(): boolean {
+    return this.#isDiverged;
+  }
+
+  /** @throws LogError if the response must not be used. */
+  async advance(to: Position): Promise<void> {
+    if (to.term !== this.#term || this.#isDiverged) await this.check();
+    await this.#turns.run(async () => {
+      // A response from an earlier term may have been overtaken by a loss.
+      if (to.term !== this.#term && (await this.#isLost(to))) {
+        throw new LogError('NOT_YET', `${this.#name} has just lost records in the source, and is read again.`);
+      }
+      this.#offset = Math.max(this.#offset, to.offset);
+    });
+  }
+
+  /**
+   * Checks the cursor, and moves it into the leader's term. The last copied record is compared too, because earlier
+   * versions have no cursors.
+   * @returns the bounds of the copy.
+   * @throws LogError
+   */
+  async check(): Promise<{ readonly earliest: number; readonly end: number }> {
+    const { source, target, topic, partition, state } = this.#parts;
+    const { earliest, offset: end } = await target.topic(topic).tail(partition);
+    await this.#turns.run(async () => {
+      this.#offset = Math.max(this.#offset, end, state.reachOf(topic, partition));
+      const [offset, stored] = [this.#offset, this.#term];
+      const { offset: tail, term } = await source.topic(topic).tail(partition);
+      if (!this.#isForked && stored !== undefined && (await this.#isLost({ offset, term: stored }))) {
+        if (!this.#isClosed()) await state.setForked(topic, partition);
+        this.#isForked = true;
+      }
+      if (end > earliest && offset <= tail) this.#isForked ||= await differsAt(this.#parts, end - 1);
+      this.#isDiverged = this.#isForked || offset > tail;
+      if (this.#isDiverged) throw this.#stopped('has records that its source does not have, or their state');
+      if (stored !== undefined && term <= stored) return;
+      await this.#expectSameTimeline();
+      if (this.#isClosed()) throw new LogError('CLOSED', `${this.#name} is no longer being copied.`);
+      await state.setTerm(topic, partition, term);
+      this.#term = term;
+    });
+    return { earliest, end };
+  }
+
+  async #isLost({ offset, term }: Position): Promise<boolean> {
+    const { source, topic, partition, lineage } = this.#parts;
+    const fork = findFork(source.topic(topic), partition, { offset, seen: { lineage, term } });
+    // A node before 0.6.0 ignores the term, and refuses an offset beyond its tail.
+    return (await fork.catch(ignoring('OUT_OF_RANGE'))) !== undefined;
+  }
+
+  /** A loss beyond the cursor leaves it valid, but the copy would give the new records the ids of the lost ones. */
+  async #expectSameTimeline(): Promise<void> {
+    const { source, topic, partition, lineage } = this.#parts;
+    const { cursor } = await source.topic(topic).read({ partition, from: 'latest', level: 'linearizable' });
+    if (cursor !== undefined && hasLaterLoss(parseCursor(cursor).get(partition)!.seen.lineage, lineage)) {
+      throw this.#stopped('is stopped, because its source has accepted a loss');
+    }
+  }
+
+  get #name(): string {
+    return `Partition ${this.#parts.partition} of topic "${this.#parts.topic}"`;
+  }
+
+  #stopped(what: string): LogError {
+    const { topic, partition } = this.#parts;
+    const how = 'Save what you need, then delete the copy, and it is copied again.';
+    return new LogError('INVALID', `${this.#name} ${what}. ${how}`, { details: { topic, partition } });
+  }
+}

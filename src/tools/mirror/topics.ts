@@ -1,0 +1,132 @@
+/** What the mirror and its commands ask a cluster about its topics. */
+import type { Client, MirrorMark, RetentionSpec, TopicInfo } from '../../client/index.ts';
+import { historyOf, isCovered, LogError } from '../../protocol/index.ts';
+import { hasRestoreMark } from '../../protocol/restores.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { Lookups } from '../copy/lookups.ts';
+import { ignoring } from '../copy/refusal.ts';
+import { boundsOf, settingsOf, withoutTrimDeleted } from '../copy/topic-settings.ts';
+import { STATE_TOPIC } from './rows.ts';
+
+/** A topic that is a copy, or was one until its promotion. */
+export type Marked = TopicInfo & { readonly mirror: MirrorMark };
+
+/** Whether only a mirror may write to the topic. */
+export function isCopy(topic: TopicInfo): topic is Marked {
+  return topic.mirror !== undefined && topic.mirror.isPromoted !== true;
+}
+
+/**
+ * The options that keep setMirror() from marking a topic that has replaced this copy. They need feature level 10, which
+ * a history proves.
+ */
+export function onlyThisCopy({ id, timelines }: TopicInfo): { readonly topicId?: number } {
+  return timelines === undefined ? {} : { topicId: id };
+}
+
+/** Whether a topic of the source is the adopted one, and has had no promotion or accepted loss since. */
+export function isSameSource(original: TopicInfo, topic: TopicInfo | undefined, clusterId: string): boolean {
+  const timelineOf = (one: TopicInfo): number => historyOf(one, clusterId).at(-1)!.number;
+  return topic?.id === original.id && timelineOf(original) === timelineOf(topic);
+}
+
+/** The value of --discard-from that lets the mirror delete a copy and start over. */
+export function startOverFlag({ name, id }: TopicInfo): string {
+  return `${name}/copy:${id}`;
+}
+
+/** Whether a mirror with these patterns copies a topic of its source. It skips copies, so that no circle can form. */
+export function isWanted(topic: TopicInfo, patterns: readonly string[]): boolean {
+  return isCovered(patterns, topic.name) && topic.name !== STATE_TOPIC && !isCopy(topic);
+}
+
+/** The limits of retention, which a copy takes from its source. */
+export function retentionOf(topic: TopicInfo): RetentionSpec {
+  return boundsOf(settingsOf(topic));
+}
+
+/** Whether a copy has the retention of its source, as far as its cluster accepts it. */
+export function hasSameRetention(
+  source: TopicInfo,
+  copy: { readonly info: TopicInfo; readonly trimRetryAtMs?: number | undefined },
+): boolean {
+  const wanted = copy.trimRetryAtMs === undefined ? retentionOf(source) : withoutTrimDeleted(retentionOf(source));
+  return JSON.stringify(wanted) === JSON.stringify(retentionOf(copy.info));
+}
+
+export async function clusterIdOf({ admin }: Client, side: 'source' | 'target'): Promise<string> {
+  const { clusterId } = await admin.cluster();
+  if (clusterId !== undefined) return clusterId;
+  throw new LogError('NO_LEADER', `The nodes of the ${side} have not formed a cluster yet.`);
+}
+
+export async function topicsOf({ admin }: Client): Promise<ReadonlyMap<string, TopicInfo>> {
+  const topics = new Map<string, TopicInfo>();
+  for await (const topic of admin.listTopics()) topics.set(topic.name, topic);
+  return topics;
+}
+
+/** Like topicsOf(), but a topic or partition that is absent does not exist. This needs a leader of the catalog. */
+export async function currentTopicsOf(client: Client): Promise<ReadonlyMap<string, TopicInfo>> {
+  const { topics } = await new Lookups(client).run('listTopics', {});
+  return new Map(topics.map((topic) => [topic.name, topic]));
+}
+
+/** Selects the topics among `patterns` that are or were copies, in the order of their names. */
+export function markedAmong(topics: Iterable<TopicInfo>, patterns: readonly string[]): readonly Marked[] {
+  return [...topics]
+    .filter(
+      (topic): topic is Marked =>
+        topic.mirror !== undefined && !hasRestoreMark(topic) && isCovered(patterns, topic.name),
+    )
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** Like markedAmong() for a whole cluster, with the offsets that the leaders report. It needs no majority. */
+export async function markedIn(client: Client, patterns: readonly string[]): Promise<readonly Marked[]> {
+  const described: TopicInfo[] = [];
+  await concurrently(markedAmong((await topicsOf(client)).values(), patterns), async ({ name }) => {
+    const topic = await client.admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
+    if (topic !== undefined) described.push(topic);
+  });
+  return markedAmong(described, patterns);
+}
+
+/** The tail of a partition, by a linearizable read. */
+export async function tailOf(client: Client, topic: string, partition: number): Promise<number> {
+  return (await client.topic(topic).tail(partition)).offset;
+}
+
+/** False if a switch to streams is unfinished, or a lagging or damaged replica may have reported too low a start. */
+export async function hasFinalStreamsFrom(client: Client, { name, partitions }: TopicInfo): Promise<boolean> {
+  for (const { partition, tail, streamsFrom, isStreamsFromFinal } of partitions) {
+    if (isStreamsFromFinal === false) return false;
+    // A node before 0.4.0 reports the tail of such a replica instead, and does not say so.
+    const mayBeLow = isStreamsFromFinal === undefined && streamsFrom === tail;
+    if (mayBeLow && (await tailOf(client, name, partition)) > tail) return false;
+  }
+  return true;
+}
+
+/** The tails of all partitions of the topics, by topic. */
+export function tailsOf(client: Client, topics: readonly TopicInfo[]): Promise<ReadonlyMap<string, number[]>> {
+  return offsetsOf(client, topics, 'offset');
+}
+
+/** The first offsets of all partitions of the topics, by topic. */
+export function startsOf(client: Client, topics: readonly TopicInfo[]): Promise<ReadonlyMap<string, number[]>> {
+  return offsetsOf(client, topics, 'earliest');
+}
+
+async function offsetsOf(
+  client: Client,
+  topics: readonly TopicInfo[],
+  field: 'offset' | 'earliest',
+): Promise<ReadonlyMap<string, number[]>> {
+  const offsets = new Map(topics.map(({ name, partitions }) => [name, partitions.map(() => 0)]));
+  const places = topics.flatMap(({ name, partitions }) => partitions.map(({ partition }) => ({ name, partition })));
+  await concurrently(places, async ({ name, partition }) => {
+    offsets.get(name)![partition] = (await client.topic(name).tail(partition))[field];
+  });
+  return offsets;
+}

@@ -1,0 +1,226 @@
+/** The state of consumer groups: one item for the positions of each group in each topic. */
+
+import { countOf } from '../../base/format.ts';
+import type { Client, TopicInfo } from '../../client/index.ts';
+import type { FieldsOf, GroupPartitionInfo } from '../../protocol/index.ts';
+import { lineageOf } from '../../protocol/lineage.ts';
+import { isUnknownField } from '../../protocol/refusals.ts';
+import { concurrently, groupedBy } from '../copy/concurrently.ts';
+import { Lookups } from '../copy/lookups.ts';
+import { findFork } from '../copy/read-batches.ts';
+import { ignoring, isRefusal } from '../copy/refusal.ts';
+import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
+import { ifCopy } from './if-copy.ts';
+import type { StateItem } from './items.ts';
+import type { SavedGroup } from './summary.ts';
+
+export const GROUPS = 'groups';
+
+interface GroupValue extends SavedGroup {
+  /** How many partitions the group has begun to read. Later ones were added, and wait for these. */
+  readonly assigned?: number;
+}
+
+/** What a check has found out about a position, and the term that the partition had before it. */
+interface Verdict {
+  readonly checkedIn: number;
+  readonly fork: number | undefined;
+}
+
+interface Verdicts {
+  readonly earlier: ReadonlyMap<string, Verdict> | undefined;
+  readonly latest: Map<string, Verdict>;
+}
+
+/** The verdicts of each client's last export, so that a mirror checks an idle position once per election. */
+const VERDICTS = new WeakMap<Client, ReadonlyMap<string, Verdict>>();
+
+export const groupsState: FeatureState<GroupValue> = {
+  stages: ['follow', 'prepare', 'activate'],
+
+  async exportState(context) {
+    const { client, topics, attempt } = context;
+    if (topics.length === 0) return;
+    const names: string[] = [];
+    const list = async (): Promise<void> => {
+      for await (const { group, positions } of client.admin.listGroups()) if (positions > 0) names.push(group);
+    };
+    // A cluster with nodes of 0.1.0 has no groups.
+    await attempt(undefined, 'the positions of consumer groups', () => list().catch(ignoring('UNSUPPORTED')));
+    const wanted = new Map(topics.map((topic) => [topic.name, topic]));
+    const verdicts: Verdicts = { earlier: VERDICTS.get(client), latest: new Map() };
+    await concurrently(names, (name) =>
+      attempt(undefined, `the positions of consumer group ${name}`, () => exportGroup(context, name, wanted, verdicts)),
+    );
+    VERDICTS.set(client, verdicts.latest);
+  },
+
+  importState: (context, items) =>
+    concurrently(items, async ({ topic, value: group }) => {
+      const { client, stage, keepsPositions, conditions } = context;
+      const { name, expiresAfterMs } = group;
+      if (stage === 'activate' && keepsPositions) return;
+      const hasPositions = stage === 'activate' || (await importPositions(context, topic, group));
+      if (!hasPositions || expiresAfterMs === undefined) return;
+      if (keepsPositions && (await hasOtherTopics(context, name))) return;
+      // A mirror suspends the expiry until the promotion. During a restore, the node does.
+      const expiry = stage === 'activate' || keepsPositions ? expiresAfterMs : null;
+      try {
+        await ifCopy(conditions.get(topic), (condition) =>
+          client.admin.setGroup(name, { expiresAfterMs: expiry, ...condition }),
+        );
+      } catch (error) {
+        const hasHiddenTopics = keepsPositions && isRefusal(error, 'FORBIDDEN');
+        if (!hasHiddenTopics && !isRefusal(error, 'UNSUPPORTED', 'GROUP_NOT_FOUND', 'WRONG_KIND')) throw error;
+        if (expiry !== null) context.warn(`${topic}: the expiry of group ${name} was not restored. ${error.message}`);
+      }
+    }),
+
+  // The group has no consumer in the new topic yet.
+  renamed: ({ expiresAfterMs: _, ...group }) => group,
+
+  removeState: ({ admin }, ids, conditions) =>
+    concurrently(
+      groupedBy(ids, ({ key }) => decodeURIComponent(key)),
+      async ([name, removed]) => {
+        const group = await new Lookups({ admin })
+          .run('describeGroup', { group: name })
+          .catch(ignoring('GROUP_NOT_FOUND'));
+        const isRemoved = (row: { readonly topic: string }): boolean =>
+          removed.some(({ topic }) => topic === row.topic);
+        if (group?.kind !== 'group' || !group.partitions.every(isRemoved)) return;
+        // FORBIDDEN means that the group also reads a topic that the caller cannot see, or one that was promoted.
+        await ifCopy(conditions.get(removed[0]!.topic), (condition) =>
+          admin.run('deleteGroup', { group: name, ...condition }),
+        ).catch(ignoring('GROUP_NOT_FOUND', 'GROUP_IN_USE', 'FORBIDDEN'));
+      },
+    ),
+};
+
+export function groupItem(topic: string, value: GroupValue): StateItem<GroupValue> {
+  return { feature: GROUPS, topic, key: encodeURIComponent(value.name), value };
+}
+
+/**
+ * Takes a group's positions from its earlier item, except in the partitions that `isCurrent` selects.
+ * @param startOf Stands in for a missing earlier position. Without one, a consumer could start at the tail.
+ */
+export function withEarlierPositions(
+  item: StateItem,
+  earlierItem: StateItem | undefined,
+  isCurrent: (partition: number) => boolean,
+  startOf: (partition: number) => number,
+): StateItem {
+  const [group, earlier] = [item.value as GroupValue, earlierItem?.value as GroupValue | undefined];
+  const positions = group.positions.map((position) => {
+    if (isCurrent(position.partition)) return position;
+    const { partition } = position;
+    return earlier?.positions.find((one) => one.partition === partition) ?? { partition, next: startOf(partition) };
+  });
+  return groupItem(item.topic, { ...group, positions });
+}
+
+export function savedGroups(items: readonly StateItem[]): readonly SavedGroup[] {
+  const groups = items.filter(({ feature }) => feature === GROUPS).map(({ value }) => value as GroupValue);
+  return groups.map(({ assigned: _, ...group }) => group).sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+async function exportGroup(
+  context: ExportContext,
+  name: string,
+  wanted: ReadonlyMap<string, TopicInfo>,
+  verdicts: Verdicts,
+): Promise<void> {
+  const { lookups, write } = context;
+  const group = await lookups.run('describeGroup', { group: name }).catch(ignoring('GROUP_NOT_FOUND'));
+  if (group === undefined) return;
+  const { expiresAfterMs } = group;
+  const checked: GroupPartitionInfo[] = [];
+  for (const row of group.partitions) {
+    const topic = wanted.get(row.topic);
+    if (topic !== undefined)
+      checked.push({ ...row, next: (await forkBefore(context, topic, row, verdicts)) ?? row.next });
+  }
+  const items = [...groupedBy(checked, ({ topic }) => topic)].flatMap(([topic, rows]) => {
+    const positions = rows.flatMap(({ partition, next, note }) =>
+      next === undefined ? [] : [{ partition, next, ...(note !== undefined && { note }) }],
+    );
+    if (positions.length === 0) return [];
+    const assigned = Math.max(...rows.map(({ partition }) => partition)) + 1;
+    return [groupItem(topic, { name, ...(expiresAfterMs != null && { expiresAfterMs }), positions, assigned })];
+  });
+  await write(items);
+}
+
+/** An imported position has no term, so one that a loss has made stale is exported as the offset of the fork. */
+async function forkBefore(
+  { client, clusterId }: ExportContext,
+  topic: TopicInfo,
+  { partition, next = 0, term = 0, lag }: GroupPartitionInfo,
+  { earlier, latest }: Verdicts,
+): Promise<number | undefined> {
+  const termNow = topic.partitions[partition]?.term;
+  if (next === 0 || term === 0 || termNow === undefined || term === termNow) return undefined;
+  const lineage = lineageOf(topic, partition, clusterId);
+  const key = `${lineage} ${partition} ${next} ${term}`;
+  let verdict = latest.get(key) ?? earlier?.get(key);
+  // A position has no lag while its partition has no leader. That must not hold up the positions in other partitions.
+  if (verdict?.checkedIn !== termNow && lag !== undefined) {
+    const found = findFork(client.topic(topic.name), partition, { offset: next, seen: { lineage, term } });
+    // A node before 0.6.0 ignores the term, and answers OUT_OF_RANGE for a position beyond its tail.
+    const fork = await found.catch(ignoring('TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND', 'OUT_OF_RANGE'));
+    verdict = { checkedIn: termNow, fork };
+  }
+  if (verdict !== undefined) latest.set(key, verdict);
+  return verdict?.fork;
+}
+
+/** Whether the group reads a topic outside the import. Its settings then are those of a live group. */
+async function hasOtherTopics({ lookups, tails }: ImportContext, name: string): Promise<boolean> {
+  const group = await lookups.run('describeGroup', { group: name }).catch(ignoring('GROUP_NOT_FOUND', 'UNSUPPORTED'));
+  return group?.partitions.some(({ topic }) => !tails.has(topic)) === true;
+}
+
+/** @returns whether any position was saved. */
+async function importPositions(context: ImportContext, topic: string, group: GroupValue): Promise<boolean> {
+  const { client, stage, keepsPositions, conditions, warn } = context;
+  const tails = context.tails.get(topic)!;
+  const { name, assigned = tails.length } = group;
+  // New records will get the offsets after the tail, and the group must read them.
+  const wanted = group.positions
+    .filter(({ partition }) => partition < tails.length)
+    .map((position) => ({ ...position, next: Math.min(position.next, tails[position.partition]!) }));
+  const positions: SavedGroup['positions'] = [];
+  let problem: string | undefined;
+  // A save is all or nothing, so positions that may be refused are saved one by one.
+  for (const some of keepsPositions ? wanted.map((position) => [position]) : [wanted]) {
+    const rows = some.map((position) => ({ topic, ...position, ...(keepsPositions && { ifWas: null }) }));
+    try {
+      const wereAssigned = stage === 'prepare' && assigned < tails.length;
+      await ifCopy(conditions.get(topic), (condition) =>
+        save(client, { group: name, positions: rows, ...condition }, wereAssigned),
+      );
+      positions.push(...some);
+    } catch (error) {
+      if (!isRefusal(error, 'POSITION_MOVED', 'GROUP_IN_USE', 'WRONG_KIND', 'UNSUPPORTED')) throw error;
+      problem ??= error.message;
+    }
+  }
+  // Consumers may read a copy under the name of a group of the source, and then keep their own positions.
+  if (problem !== undefined && stage !== 'follow') {
+    const missing = `${wanted.length - positions.length} of ${countOf(wanted.length, 'position')}`;
+    warn(`${topic}: ${missing} of group ${name} were not restored. ${problem}`);
+  }
+  if (positions.length > 0) context.importedIn(topic).groups.push({ name, positions });
+  return positions.length > 0;
+}
+
+async function save({ admin }: Client, fields: FieldsOf<'savePositions'>, wereAssigned: boolean): Promise<void> {
+  try {
+    if (wereAssigned) return void (await admin.run('savePositions', { ...fields, wereAssigned }));
+  } catch (error) {
+    // Below feature level 10, the group starts on all partitions at once.
+    if (!isRefusal(error, 'UNSUPPORTED') && !isUnknownField(error, 'wereAssigned')) throw error;
+  }
+  await admin.run('savePositions', fields);
+}

@@ -1,0 +1,288 @@
+/** The state of delayed records: one immutable item for each batch, with its public id as the key. */
+
+import { countOf } from '../../base/format.ts';
+import type { Client, LaterInfo, TopicInfo } from '../../client/index.ts';
+import {
+  type DecodedRecord,
+  decodeRecords,
+  type FieldsOf,
+  LATER_PER_PAGE_MAX,
+  type LaterList,
+  LogError,
+  partitionOfKey,
+  REQUEST_HEADER_BYTES_MAX,
+  readBatchHeader,
+} from '../../protocol/index.ts';
+import { isUnknownField } from '../../protocol/refusals.ts';
+import { concurrently, groupedBy } from '../copy/concurrently.ts';
+import { Lookups } from '../copy/lookups.ts';
+import { MarkedJobsCheck } from '../copy/marked-jobs.ts';
+import { ignoring, isRefusal } from '../copy/refusal.ts';
+import { ifSameTopic } from '../copy/same-topic.ts';
+import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
+import { ifCopy } from './if-copy.ts';
+import type { ItemId, StateItem } from './items.ts';
+
+export const DELAYED = 'later';
+
+interface DelayedValue extends Pick<LaterInfo, 'partition' | 'dueMs' | 'isByKey'> {
+  /** The record batch in base64. */
+  readonly batch: string;
+}
+
+type DelayedItem = StateItem<DelayedValue>;
+
+type ListContext = Pick<ExportContext, 'lookups'>;
+
+interface PageFields {
+  readonly topic: string;
+  readonly after: string | undefined;
+  readonly batches: boolean;
+}
+
+/** A request is closed when its batches reach this length. */
+const REQUEST_CHARS = 1024 * 1024;
+/** A larger batch does not fit into a request. */
+const BATCH_CHARS_MAX = REQUEST_HEADER_BYTES_MAX - 4 * 1024;
+
+export const laterState: FeatureState<DelayedValue> = {
+  stages: ['activate'],
+  isSliced: true,
+
+  exportState: (context) =>
+    concurrently(context.topics, ({ name }) =>
+      // A cluster with nodes before 0.3.0 has no delayed records.
+      context.attempt(name, `${name}: delayed records`, () =>
+        exportTopic(context, name).catch(ignoring('UNSUPPORTED')),
+      ),
+    ),
+
+  importState: (context, items) =>
+    concurrently(
+      groupedBy(items, ({ topic }) => topic),
+      async ([name, ofTopic]) =>
+        importTopic(context, await context.lookups.run('describeTopic', { topic: name }), ofTopic),
+    ),
+
+  renamed: (value, names) => ({ ...value, batch: names.base64Of(value.batch) }),
+
+  // The batches of a committed transaction are due, and cannot be canceled.
+  removeState: ({ admin }, ids, conditions) =>
+    concurrently(
+      ids.filter(({ key }) => !isCommitted(key)),
+      async ({ topic, key: id }) => {
+        await ifCopy(conditions.get(topic), (condition) => admin.run('cancelLater', { topic, id, ...condition }));
+      },
+    ),
+};
+
+export function delayedItem(
+  topic: string,
+  row: Pick<LaterInfo, 'id' | 'partition' | 'dueMs' | 'isByKey' | 'batch'>,
+): DelayedItem {
+  const { partition, dueMs, isByKey, batch } = row;
+  return { ...idOf(topic, row), value: { partition, dueMs, isByKey, batch: batch! } };
+}
+
+/** When a delayed batch is due. Batches must be imported in this order, because some may be overdue. */
+export function dueMsOf({ value }: StateItem): number {
+  return (value as DelayedValue).dueMs;
+}
+
+/** Whether an import request can carry the item into the topic. Otherwise it is sent as a new batch, with a new id. */
+export function isImportable({ value }: StateItem, { timelines, partitions }: TopicInfo): boolean {
+  const { partition, batch } = value as DelayedValue;
+  return timelines !== undefined && partition < partitions.length && batch.length <= BATCH_CHARS_MAX;
+}
+
+/** The keys of a topic's items in due order. @throws LogError unless all of them could be listed. */
+export async function delayedKeysOf(client: Client, topic: string): Promise<readonly string[]> {
+  const keys: string[] = [];
+  const visit = async (rows: readonly LaterInfo[]): Promise<void> => {
+    for (const row of rows) keys.push(idOf(topic, row).key);
+  };
+  await forEachPage(client, topic, visit).catch(ignoring('UNSUPPORTED'));
+  return keys;
+}
+
+/** Drops the batches with these keys from a demoted copy. Unlike a cancellation, this includes committed ones. */
+export async function discardDelayed(
+  client: Client,
+  topic: string,
+  keys: ReadonlySet<string>,
+  condition: string,
+): Promise<void> {
+  await forEachPage(client, topic, async (rows) => {
+    const named = rows.filter((row) => keys.has(idOf(topic, row).key));
+    const later = named.map(({ id, partition, dueMs }) => ({ id, partition, dueMs }));
+    if (later.length > 0) await client.admin.run('discardLater', { topic, later, ifCopy: condition });
+  });
+}
+
+async function forEachPage(
+  client: Client,
+  topic: string,
+  visit: (rows: readonly LaterInfo[]) => Promise<void>,
+): Promise<void> {
+  const lookups = new Lookups(client);
+  let after: string | undefined;
+  do {
+    const page = await listPage({ lookups }, { topic, after, batches: false });
+    expectComplete(page.missing);
+    await visit(page.later);
+    after = page.next;
+  } while (after !== undefined);
+}
+
+/** The id of a committed batch is unique only in its cluster, so its key also has the due time at its first export. */
+function idOf(topic: string, { id, dueMs }: Pick<LaterInfo, 'id' | 'dueMs'>): ItemId {
+  return { feature: DELAYED, topic, key: id.split('@').length === 2 ? `${id}@${dueMs}` : id };
+}
+
+function isCommitted(key: string): boolean {
+  return key.includes('@');
+}
+
+/** After a page without new batches, the next one is listed without bodies, and again with them only if needed. */
+async function exportTopic(context: ExportContext, topic: string): Promise<void> {
+  const { isKnown, write } = context;
+  const isNew = (row: LaterInfo): boolean => !isKnown(idOf(topic, row));
+  let missing: LaterList['missing'];
+  let after: string | undefined;
+  let batches = false;
+  do {
+    let page = await listPage(context, { topic, after, batches });
+    if (!batches && page.later.some(isNew)) page = await listPage(context, { topic, after, batches: true });
+    batches = page.later.some(isNew);
+    await write(
+      page.later.map((row) => (isNew(row) ? delayedItem(topic, row) : { ...idOf(topic, row), value: undefined })),
+    );
+    missing ??= page.missing;
+    after = page.next;
+  } while (after !== undefined);
+  expectComplete(missing);
+}
+
+function expectComplete(missing: LaterList['missing']): void {
+  const [first] = missing ?? [];
+  if (first === undefined) return;
+  throw new LogError('NO_LEADER', `Partition ${first.partition} of ".later" did not answer: ${first.reason}`);
+}
+
+/** A page that exceeds a response is requested again with fewer rows, and a single such batch in chunks. */
+async function listPage(context: ListContext, fields: PageFields, max = LATER_PER_PAGE_MAX): Promise<LaterList> {
+  try {
+    return await list(context, { ...fields, max });
+  } catch (error) {
+    if (!isRefusal(error, 'TOO_LARGE')) throw error;
+    if (max > 1) return await listPage(context, fields, Math.ceil(max / 10));
+    if (!fields.batches) throw error;
+    try {
+      return (await listInChunks(context, fields)) ?? (await listPage(context, fields));
+    } catch (cause) {
+      // Nodes of 0.3.0 cannot send such a batch.
+      throw isUnknownField(cause, 'batchFrom') ? error : cause;
+    }
+  }
+}
+
+/** A page of one row. @returns undefined if that row has changed between two chunks. */
+async function listInChunks(context: ListContext, fields: PageFields): Promise<LaterList | undefined> {
+  const page = await list(context, { ...fields, max: 1, batchFrom: 0 });
+  const [row] = page.later;
+  if (row === undefined) return page;
+  let batch = Buffer.from(row.batch!, 'base64');
+  while (batch.length < readBatchHeader(batch).batchBytes) {
+    const [next] = (await list(context, { ...fields, max: 1, batchFrom: batch.length })).later;
+    // A batch that is due keeps its id when records are dropped from it or moved.
+    if (next?.id !== row.id || next.records !== row.records) return undefined;
+    batch = Buffer.concat([batch, Buffer.from(next.batch!, 'base64')]);
+  }
+  return { ...page, later: [{ ...row, batch: batch.toString('base64') }] };
+}
+
+async function list({ lookups }: ListContext, fields: FieldsOf<'listLater'>): Promise<LaterList> {
+  try {
+    return await lookups.run('listLater', { ...fields, partial: true });
+  } catch (error) {
+    if (!isUnknownField(error, 'partial')) throw error;
+    return await lookups.run('listLater', fields);
+  }
+}
+
+async function importTopic(context: ImportContext, topic: TopicInfo, items: readonly DelayedItem[]): Promise<void> {
+  const { client, mirrorEpoch, warn } = context;
+  const { name, timelines } = topic;
+  if ((context.topicIds?.get(name) ?? topic.id) !== topic.id) {
+    throw new LogError('TOPIC_NOT_FOUND', `Topic "${name}" was deleted and created again.`);
+  }
+  if (timelines === undefined && !(await supportsDelays(client, name))) {
+    warn(`${name}: delayed records were not restored, because the cluster is older than 0.3.0.`);
+    return;
+  }
+  const markedJobs = new MarkedJobsCheck(client, name);
+  for (const { key, value } of items)
+    if (isCommitted(key)) await markedJobs.admit([Buffer.from(value.batch, 'base64')]);
+  const renamed: DelayedItem[] = [];
+  for (const [partition, ofPartition] of groupedBy(items, ({ value }) => value.partition)) {
+    // Overdue batches are delivered in the order of their import, so the requests do not overlap.
+    for (const request of requestsOf(ofPartition)) {
+      if (request.every((item) => isImportable(item, topic))) {
+        const later = request.map(({ key: id, value: { dueMs, isByKey, batch } }) => ({ id, dueMs, isByKey, batch }));
+        await ifSameTopic(topic.id, (same) =>
+          client.admin.run('importLater', {
+            topic: name,
+            partition,
+            later,
+            ...same,
+            ...(mirrorEpoch && { mirrorEpoch }),
+          }),
+        );
+      } else {
+        await concurrently(request, ({ value }) => appendWithNewId(client, topic, value));
+        renamed.push(...request);
+      }
+    }
+  }
+  if (renamed.length > 0) {
+    const ids = countOf(renamed.length, 'saved id');
+    warn(`${name}: delayed records got new ids. Do not cancel with their ${ids}, such as ${renamed[0]!.key}.`);
+  }
+  const counts = items.map(({ value }) => readBatchHeader(Buffer.from(value.batch, 'base64')).recordCount);
+  context.importedIn(name).delayed += counts.reduce((sum, count) => sum + count, 0);
+}
+
+/** Partitions may have been added since the batch was accepted, so its keys may belong to several by now. */
+async function appendWithNewId(client: Client, topic: TopicInfo, delayed: DelayedValue): Promise<void> {
+  const count = topic.partitions.length;
+  const followsKey = (record: DecodedRecord): boolean => delayed.isByKey === true && record.key !== undefined;
+  const parts = groupedBy(decodeRecords(Buffer.from(delayed.batch, 'base64')), (record) =>
+    followsKey(record) ? partitionOfKey(record.key!, count) : delayed.partition % count,
+  );
+  for (const [partition, part] of parts) {
+    const placed = part.some(followsKey) ? {} : { partition };
+    const records = part.map(({ key, value, headers, timestampMs }) => {
+      return { key, value, headers, timestamp: timestampMs, ...placed };
+    });
+    await client.topic(topic.name).appendLater(records, { at: delayed.dueMs, topicId: topic.id });
+  }
+}
+
+async function supportsDelays({ admin }: Client, topic: string): Promise<boolean> {
+  return (await admin.run('listLater', { topic, max: 1 }).catch(ignoring('UNSUPPORTED'))) !== undefined;
+}
+
+function* requestsOf(items: readonly DelayedItem[]): Generator<readonly DelayedItem[]> {
+  const request: DelayedItem[] = [];
+  let chars = 0;
+  for (const item of items) {
+    const { length } = item.value.batch;
+    if (request.length === LATER_PER_PAGE_MAX || (request.length > 0 && chars + length > REQUEST_CHARS)) {
+      yield request.splice(0);
+      chars = 0;
+    }
+    request.push(item);
+    chars += length;
+  }
+  yield request;
+}

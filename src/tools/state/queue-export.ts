@@ -1,0 +1,301 @@
+/** Exports work queues: job by job if the source can, and otherwise as a summary. */
+import type { Client, TopicInfo } from '../../client/index.ts';
+import { OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
+import {
+  type ExportedJob,
+  historyOf,
+  type JobExport,
+  LogError,
+  levelOfQueue,
+  type QueueInfo,
+  type QueueSettings,
+  type Timeline,
+} from '../../protocol/index.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
+import { exportAdmission } from './admission.ts';
+import type { ExportContext } from './feature-state.ts';
+import type { StateItem } from './items.ts';
+import { jobLevelItem } from './job-level.ts';
+import { packRanges } from './packed-ranges.ts';
+import { exportParcels, hasParcels } from './parcels.ts';
+import { lettersItem, partitionItem, settingsItem, settledItem, spanItems, spanOf, spansIn } from './queue-items.ts';
+
+/** A summary lists no more dead jobs of a queue than this. */
+const SUMMARY_JOBS_MAX = 10_000;
+/** Dispatched ranges beyond this number are packed. A blocked key can leave millions. */
+const PLAIN_RANGES_MAX = 100_000;
+
+/** How often the export of an ordered partition begins, if it keeps losing its view. */
+const VIEWS_MAX = 3;
+
+/** The export of one topic. */
+interface TopicContext extends ExportContext {
+  /** Writes the item of job-level.ts, once. */
+  requireJobLevel(): Promise<void>;
+  /** Whether that item is written. A summary cannot stand for such state. */
+  isJobLevelRequired(): boolean;
+}
+
+export function exportQueues(context: ExportContext): Promise<void> {
+  const { topics, attempt, write, onJobLevel } = context;
+  return concurrently(topics, (topic) => {
+    const { name, hasJobOptions = false } = topic;
+    let required: Promise<void> | undefined;
+    const ofTopic: TopicContext = {
+      ...context,
+      // The level may come from a node whose catalog lags.
+      featureLevel: Math.max(context.featureLevel, hasJobOptions ? OPTIONS_LEVEL : 0),
+      requireJobLevel: () => {
+        required ??= onJobLevel(name, hasJobOptions).then(() => write([jobLevelItem(name, hasJobOptions)]));
+        return required;
+      },
+      isJobLevelRequired: () => required !== undefined,
+    };
+    return attempt(name, `${name}: work queues`, () => exportTopic(ofTopic, topic));
+  });
+}
+
+async function exportTopic(context: TopicContext, topic: TopicInfo): Promise<void> {
+  const { lookups, featureLevel, attempt, write, requireJobLevel, isJobLevelRequired } = context;
+  const { name, hasJobOptions, partitions, retention } = topic;
+  const inEachPartition = (read: (partition: number) => Promise<void>): Promise<void> =>
+    concurrently(partitions, ({ partition }) => attempt(name, `${name}: work queues`, () => read(partition)));
+  // A cluster with nodes of 0.1.0 has no queues.
+  const { queues = [] } = (await lookups.run('listQueues', { topic: name }).catch(ignoring('UNSUPPORTED'))) ?? {};
+  if (hasJobOptions === true || queues.some((settings) => levelOfQueue(settings) >= OPTIONS_LEVEL)) {
+    await requireJobLevel();
+  }
+  // Carrying a named job gives its partition a table of names, although the topic has no options.
+  if (featureLevel >= OPTIONS_LEVEL && (hasJobOptions === true || queues.length > 0)) {
+    await inEachPartition((partition) => exportAdmission(context, name, partition, requireJobLevel));
+  }
+  for (const settings of queues) await exportQueue(context, topic, settings).catch(ignoring('QUEUE_NOT_FOUND'));
+  if (isJobLevelRequired() && queues.length > 0) {
+    await inEachPartition((partition) => exportParcels(context, name, partition));
+  }
+  if (retention.settled === true) await write([settledItem(name)]);
+}
+
+async function exportQueue(context: TopicContext, topic: TopicInfo, settings: QueueSettings): Promise<void> {
+  const { client, catalog, clusterId, attempt, write } = context;
+  const { name: queue, deadLetters } = settings;
+  const what = `${topic.name}: work queues`;
+  // This finds the partitions without a leader at once, whereas their export would be retried until it times out.
+  const info = await client.admin.describeQueue(topic.name, queue, { partial: true });
+  if (info.partitions.length + (info.missing?.length ?? 0) < topic.partitions.length) {
+    throw new LogError('NOT_YET', `The node that described queue "${queue}" has not learned of all its partitions.`);
+  }
+  const refusals: LogError[] = [];
+  const letterTopics = new Set<string>();
+  await concurrently(info.partitions, ({ partition }) =>
+    attempt(topic.name, what, async () => {
+      try {
+        const names = await inOneView(() =>
+          exportPartition(context, { topic: topic.name, queue, partition }, settings),
+        );
+        for (const name of names) letterTopics.add(name);
+      } catch (error) {
+        // A node is too old, the caller lacks the permission `work`, or the queue was deleted.
+        if (!isRefusal(error, 'UNSUPPORTED', 'FORBIDDEN', 'QUEUE_NOT_FOUND')) throw error;
+        refusals.push(error);
+      }
+    }),
+  );
+  const deleted = refusals.find(({ code }) => code === 'QUEUE_NOT_FOUND');
+  if (deleted !== undefined) throw deleted;
+  const [refusal] = refusals;
+  if (refusal !== undefined) {
+    await expectSummaryEnough(context, info, refusal);
+    await attempt(topic.name, what, () => exportSummary(context, settings, info));
+  }
+  const historyIn = (name: string | false): readonly Timeline[] | undefined => {
+    const letters = name === false ? undefined : catalog.get(name);
+    return letters && historyOf(letters, clusterId);
+  };
+  const others = [...letterTopics].filter((name) => name !== deadLetters);
+  await write([
+    ...others.map((name) => lettersItem(topic.name, { queue, deadLetters: name, letters: historyIn(name) })),
+    settingsItem(topic.name, { settings, letters: historyIn(deadLetters) }),
+  ]);
+  const [missing] = info.missing ?? [];
+  if (missing === undefined) return;
+  const error = new LogError('NO_LEADER', `What queue "${queue}" has settled is not known. ${missing.reason}`);
+  await attempt(topic.name, what, () => Promise.reject(error));
+}
+
+/** Repeats an export that has lost its view, for example in an election. It has written nothing by then. */
+async function inOneView<T>(run: () => Promise<T>): Promise<T> {
+  for (let views = 1; ; views += 1) {
+    try {
+      return await run();
+    } catch (cause) {
+      if (!isRefusal(cause, 'VERSION_CONFLICT')) throw cause;
+      if (views === VIEWS_MAX) throw new LogError('NOT_YET', cause.message, { cause });
+    }
+  }
+}
+
+/** @throws LogError with the code of the refusal, if a summary would lose options or carried jobs. */
+async function expectSummaryEnough(context: TopicContext, info: QueueInfo, refusal: LogError): Promise<void> {
+  const { topic, name, partitions } = info;
+  let isEnough = !context.isJobLevelRequired();
+  for (const { partition } of context.featureLevel >= OPTIONS_LEVEL ? partitions : []) {
+    isEnough &&= !(await hasParcels(context.client, topic, partition));
+  }
+  if (isEnough) return;
+  const what = `Queue "${name}" has job options or carried jobs, so it must be exported job by job.`;
+  throw new LogError(refusal.code, `${what} ${refusal.message}`, { details: { topic }, cause: refusal });
+}
+
+interface QueuePartition {
+  readonly topic: string;
+  readonly queue: string;
+  readonly partition: number;
+}
+
+/** The topics that have dead letters of the jobs in one partition of a queue. */
+export function readLetterTopics(client: Client, partition: QueuePartition): Promise<ReadonlySet<string>> {
+  return readPartition(client, partition, () => Promise.resolve());
+}
+
+/** Reads the open and dead jobs in one partition of a queue, and keeps those that are wanted. */
+export async function readJobs(
+  client: Client,
+  partition: QueuePartition,
+  isWanted: (job: ExportedJob) => boolean,
+): Promise<readonly ExportedJob[]> {
+  const wanted: ExportedJob[] = [];
+  const write: ExportContext['write'] = async (items) => {
+    for (const { jobs } of spansIn(items)) wanted.push(...jobs.filter(isWanted));
+  };
+  await readPartition(client, partition, write);
+  return wanted;
+}
+
+async function readPartition(
+  client: Client,
+  partition: QueuePartition,
+  write: ExportContext['write'],
+): Promise<ReadonlySet<string>> {
+  const { featureLevel = 0 } = await client.admin.cluster();
+  const requireJobLevel = (): Promise<void> => Promise.resolve();
+  return await exportPartition({ client, featureLevel, write, requireJobLevel }, partition, { deadLetters: false });
+}
+
+/** @returns the topics that have dead letters of its jobs. */
+async function exportPartition(
+  context: Pick<TopicContext, 'client' | 'featureLevel' | 'write' | 'requireJobLevel'>,
+  { topic, queue, partition }: QueuePartition,
+  { deadLetters, order }: Pick<QueueSettings, 'deadLetters' | 'order'>,
+): Promise<ReadonlySet<string>> {
+  const { client, featureLevel, write, requireJobLevel } = context;
+  // Nodes of earlier releases do not know the field.
+  const understood = featureLevel >= OPTIONS_LEVEL && { level: OPTIONS_LEVEL };
+  const letterTopics = new Set<string>();
+  const replaced: number[] = [];
+  const pages: Pick<JobExport, 'dispatched' | 'dropped' | 'finished'>[] = [];
+  const packed: string[] = [];
+  const spans = new Set<number>();
+  let ranges = 0;
+  let firstOpen = Number.POSITIVE_INFINITY;
+  let held: readonly ExportedJob[] = [];
+  let unscannedBelow: number | undefined;
+  const letters = (): string | undefined => (unscannedBelow === undefined ? undefined : deadLetters || undefined);
+  // The spans of an ordered queue are stored together, because a mix of two exports would reorder its keys.
+  const unwritten: StateItem[] = [];
+  let view: { readonly view: number } | undefined;
+  let page: JobExport | undefined;
+  do {
+    page = await client.admin.run('exportJobs', { topic, queue, partition, from: page?.next, ...understood, ...view });
+    if (order === 'key' && page.view !== undefined) view = { view: page.view };
+    if (page.level !== undefined) await requireJobLevel();
+    for (const offset of page.replaced ?? []) replaced.push(offset);
+    const isPacked = ranges >= PLAIN_RANGES_MAX;
+    ranges += page.dispatched.length;
+    if (isPacked) packed.push(packRanges(page.dispatched));
+    pages.push({ dispatched: isPacked ? [] : page.dispatched, dropped: page.dropped, finished: page.finished });
+    for (const { letter } of page.jobs) if (letter?.topic !== undefined) letterTopics.add(letter.topic);
+    for (const job of page.jobs) spans.add(spanOf(job));
+    firstOpen = Math.min(firstOpen, page.firstOpen);
+    // A scan that ends between two pages has not added its jobs to the earlier ones.
+    unscannedBelow = page.unscannedBelow ?? unscannedBelow;
+    const jobs = [...held, ...page.jobs];
+    // The last span may continue on the next page.
+    held = page.next === undefined ? [] : jobs.filter((job) => spanOf(job) === spanOf(jobs.at(-1)!));
+    const whole = jobs.slice(0, jobs.length - held.length);
+    const firstSpan = spanOf(whole[0] ?? { offset: Number.POSITIVE_INFINITY });
+    const overlapping = pages.filter(({ dropped }) => spanOf({ offset: dropped?.at(-1)?.last ?? -1 }) >= firstSpan);
+    const drops = { dropped: overlapping.flatMap(({ dropped = [] }) => dropped), unknownBelow: page.unknownBelow };
+    const items = spanItems(topic, { queue, partition, jobs: whole }, drops);
+    if (order === 'key') unwritten.push(...items);
+    else await write(items, letters());
+  } while (page.next !== undefined);
+  const { originalPartitions, orderBarrier, orderCuts, unknownBelow } = page;
+  const [dropped, finished] = [
+    pages.flatMap((each) => each.dropped ?? []),
+    pages.flatMap((each) => each.finished ?? []),
+  ];
+  const outcomes = { unknownBelow, ...(dropped.length > 0 && { dropped }), ...(finished.length > 0 && { finished }) };
+  const exact = {
+    dispatched: pages.flatMap((each) => each.dispatched),
+    originalPartitions,
+    unscannedBelow,
+    orderBarrier,
+    orderCuts,
+    ...(replaced.length > 0 && { replaced }),
+    ...outcomes,
+  };
+  const more = packed.length > 0 && { moreDispatched: packed };
+  const listed = order === 'key' && { spans: packRanges([...spans].map((span) => ({ first: span, last: span }))) };
+  await write(
+    [...unwritten, partitionItem(topic, { queue, partition, firstOpen, exact, ...more, ...listed })],
+    letters(),
+  );
+  return letterTopics;
+}
+
+/** @param settings The confirmed settings. `info` may come from a node whose catalog lags. */
+async function exportSummary(
+  { client, write }: ExportContext,
+  settings: QueueSettings,
+  info: QueueInfo,
+): Promise<void> {
+  const { topic, name: queue, deadLetters } = info;
+  if (deadLetters !== settings.deadLetters) {
+    throw new LogError('NOT_YET', `The dead-letter topic of queue "${queue}" has just changed. Try again.`);
+  }
+  const dead = await readDeadJobs(client, info);
+  await write(
+    info.partitions.map(({ partition, firstOpen }) =>
+      partitionItem(topic, { queue, partition, firstOpen, dead: dead?.[partition] }),
+    ),
+    deadLetters || undefined,
+  );
+}
+
+/**
+ * The offsets of the dead jobs, by partition.
+ * @returns undefined if they are unknown or changing. An import then finds too many dead jobs rather than too few.
+ */
+async function readDeadJobs({ admin }: Client, before: QueueInfo): Promise<readonly number[][] | undefined> {
+  const { topic, name: queue, deadLetters, partitions, missing } = before;
+  const count = partitions.reduce((sum, { dead = Number.POSITIVE_INFINITY }) => sum + dead, 0);
+  if (missing !== undefined || deadLetters === false || count > SUMMARY_JOBS_MAX) return undefined;
+  const offsets: number[][] = partitions.map(() => []);
+  try {
+    for await (const { partition, offset } of admin.listJobs(topic, queue, { state: 'dead' })) {
+      offsets[partition]?.push(offset);
+    }
+    const after = await admin.describeQueue(topic, queue);
+    // A job that was redriven meanwhile lowers `firstOpen`.
+    const isStable = partitions.every(({ firstOpen }, at) => {
+      const now = after.partitions[at];
+      return now?.dead === offsets[at]!.length && now.firstOpen >= firstOpen;
+    });
+    return isStable ? offsets : undefined;
+  } catch (error) {
+    if (isPartitionError(error) || isRefusal(error, 'QUEUE_NOT_FOUND', 'UNSUPPORTED', 'FORBIDDEN')) return undefined;
+    throw error;
+  }
+}
