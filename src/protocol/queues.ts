@@ -123,6 +123,21 @@ export interface DeadLetter {
   readonly isNamed?: true | undefined;
 }
 
+/** Parses the header of a dead letter. Undefined: the record is not a dead letter. */
+export function readDeadLetter({ headers }: DecodedRecord): DeadLetter | undefined {
+  const header = headers.findLast(({ key }) => key === DEAD_LETTER_HEADER);
+  if (header === undefined) return undefined;
+  try {
+    const about = JSON.parse(new TextDecoder().decode(header.value)) as DeadLetter | null;
+    const texts = [about?.origin, about?.topic, about?.queue, about?.reason];
+    if (about === null || texts.some((text) => typeof text !== 'string')) return undefined;
+    return Number.isSafeInteger(about.deliveries) && about.deliveries >= 0 ? about : undefined;
+  } catch {
+    // An application wrote it.
+    return undefined;
+  }
+}
+
 export interface QueuePartitionInfo {
   readonly partition: number;
   /** The number of jobs in each state, as listJobs() lists them. */

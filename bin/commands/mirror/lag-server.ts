@@ -10,19 +10,11 @@ export const MIRROR_METRICS = {
   logdrive_mirror_record_lag_seconds: 'Time since the copy of a topic had all records of its source.',
 } as const;
 
-function metricsOf(lags: Lags | undefined): string {
-  const byTopic = (values: Iterable<[string, number]> = []): readonly string[] =>
-    Array.from(values, ([topic, seconds]) => `{topic="${topic}"} ${Number.isFinite(seconds) ? seconds : '+Inf'}`);
-  const gauge = (name: keyof typeof MIRROR_METRICS, samples: readonly string[]): string =>
-    `# HELP ${name} ${MIRROR_METRICS[name]}\n# TYPE ${name} gauge\n${samples.map((one) => `${name}${one}\n`).join('')}`;
-  return [
-    gauge('logdrive_mirror_active', [lags === undefined ? ' 0' : ' 1']),
-    gauge('logdrive_mirror_lag_seconds', byTopic(lags?.recoveryAge())),
-    gauge('logdrive_mirror_record_lag_seconds', byTopic(lags?.recordLag())),
-  ].join('');
-}
-
 /** @param address `host:port`. */
 export function serveLag(address: string, lags: () => Lags | undefined): Promise<MetricsServer> {
-  return serveMetrics(address, () => metricsOf(lags()));
+  return serveMetrics(address, MIRROR_METRICS, () => ({
+    logdrive_mirror_active: lags() === undefined ? 0 : 1,
+    logdrive_mirror_lag_seconds: lags()?.recoveryAge() ?? [],
+    logdrive_mirror_record_lag_seconds: lags()?.recordLag() ?? [],
+  }));
 }

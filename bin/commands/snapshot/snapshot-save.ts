@@ -3,7 +3,7 @@
 import { UsageError } from '../../../src/base/usage-error.ts';
 import { nodePlatform } from '../../../src/client/index.ts';
 import { NODE_FILES } from '../../../src/tools/backup/files.ts';
-import { ContinuousBackup } from '../../../src/tools/backup/repository/continuous.ts';
+import { BACKUP_METRICS, ContinuousBackup } from '../../../src/tools/backup/repository/continuous.ts';
 import { type RepositoryOptions, RepositoryWriter } from '../../../src/tools/backup/repository/repository-writer.ts';
 import { describePoint } from '../../../src/tools/backup/repository/restore-point.ts';
 import { saveBackup, streamBackup } from '../../../src/tools/backup/save.ts';
@@ -141,7 +141,7 @@ async function saveContinuously(invocation: Invocation, options: RepositoryOptio
   const address = invocation.text('metrics');
   // The metrics server is imported lazily, because it depends on the configuration module.
   const { serveMetrics } = address === undefined ? {} : await import('../../cli/metrics-server.ts');
-  const server = await serveMetrics?.(address!, () => backup.metrics());
+  const server = await serveMetrics?.(address!, BACKUP_METRICS, () => backup.metrics());
   const stop = new AbortController();
   const offSignals = onStopSignal(invocation.process, () => {
     stop.abort();

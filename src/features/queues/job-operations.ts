@@ -16,13 +16,13 @@ import {
   type MissingPartition,
   NUMBER_MAX,
   type ResultOf,
+  readDeadLetter,
   stepsStreamOf,
   stepsTopicOf,
   TIMED_OUT,
 } from '../../protocol/index.ts';
 import type { JobChange, QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
-import { readDeadLetter } from './dead-letters/index.ts';
 import { listFinished } from './history/list.ts';
 import { canonicalJobId, expectJob, findJobOfStream } from './job-ids.ts';
 import { findJobsNamed, jobIdIn, jobNameIn } from './job-names.ts';

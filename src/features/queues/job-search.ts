@@ -15,11 +15,11 @@ import {
   NUMBER_MAX,
   partitionOfKey,
   readBatchHeader,
+  readDeadLetter,
 } from '../../protocol/index.ts';
 import type { InspectedJob } from './calls.ts';
 import { carriedOfKey, readCarried } from './carried-jobs.ts';
 import type { QueueContext } from './context.ts';
-import { readDeadLetter } from './dead-letters/index.ts';
 import { inspectJobs, isJobOf } from './job-details.ts';
 import { findJob } from './job-ids.ts';
 import { keyField, placedJob, readLog, summaryOf, visitRecords } from './job-records.ts';

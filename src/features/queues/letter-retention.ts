@@ -11,9 +11,9 @@ import { recordsOf, unreadable } from '../../broker/stored-records.ts';
 import { type CatalogTopic, mirrorOf } from '../../machines/index.ts';
 import type { Partition } from '../../partition/index.ts';
 import { LETTER_RETENTION_LEVEL } from '../../protocol/feature-level.ts';
+import { readDeadLetter } from '../../protocol/index.ts';
 import type { IdleStream, StreamHolder } from '../streams/index.ts';
 import type { QueueContext } from './context.ts';
-import { readDeadLetter } from './dead-letters/index.ts';
 
 const SCAN_BYTES = 256 * 1024;
 /** How long the sources are left alone after one of them has kept a letter. */

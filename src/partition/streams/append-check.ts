@@ -5,9 +5,10 @@
  */
 import type { Offset } from '../../../storage/index.ts';
 import { readBatchHeader } from '../../protocol/index.ts';
+import { mayHaveMarkers } from '../../protocol/marker-search.ts';
 import { MARKS } from './index-range.ts';
 import type { StreamIndex } from './stream-index.ts';
-import { mayHaveMarkers, visitStreams } from './stream-records.ts';
+import { visitStreams } from './stream-records.ts';
 
 /**
  * The condition of an append. The stream must have this version, which is the offset of its last record; or be new; or

@@ -6,13 +6,13 @@ import {
   hasPlainRecords,
   type KeyedRecord,
   LogError,
-  MARKER_HEADER,
   markerIn,
   readBatchHeader,
   STREAM_NAME_BYTES_MAX,
   splitBatches,
   visitKeys,
 } from '../../protocol/index.ts';
+import { mayHaveMarkers } from '../../protocol/marker-search.ts';
 import { MARKS, type Mark } from './index-range.ts';
 
 const { close, delete: deletion, create, trim, clear } = MARKS;
@@ -62,11 +62,6 @@ export function visitStreams(
     const { offset, key } = record;
     if (key !== undefined && isStreamName(key)) visit(offset, key, markOf(record), record);
   });
-}
-
-/** Searches the bytes for the marker header. Few batches have it, so most need not be decoded. */
-export function mayHaveMarkers(batch: Uint8Array): boolean {
-  return Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(MARKER_HEADER);
 }
 
 /** Whether all records of a batch or bundle close, trim or delete streams. They free more than they add. */

@@ -7,7 +7,7 @@
  * after that marker, which the saved steps then include. Only the gaps that are met after that export matter again.
  */
 import { LogError } from '../../protocol/index.ts';
-import { jobsTopicOf } from '../copy/steps.ts';
+import { ownerOfSteps } from '../copy/steps.ts';
 import { exportAgain, type Saving } from './plan.ts';
 import type { CompactedPart } from './save-compacted.ts';
 import { hasRemoval } from './steps.ts';
@@ -56,7 +56,7 @@ export class ErasedSteps {
       throw new LogError('NOT_YET', `${what} Try again, or raise streams.eraseMs.`, { outcome: 'none' });
     }
     this.#exports.set(topic, exports + 1);
-    const jobs = [jobsTopicOf(planned)!];
+    const jobs = [ownerOfSteps(planned)!];
     const [gap] = await exportAgain(this.#saving, jobs, jobs);
     if (gap !== undefined) throw gap.error;
     return true;

@@ -11,7 +11,7 @@ import { beingRestored, isBeingRestored } from '../../protocol/restores.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import type { Lookups } from '../copy/lookups.ts';
 import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
-import { jobsTopicOf } from '../copy/steps.ts';
+import { ownerOfSteps } from '../copy/steps.ts';
 import { settingsOf } from '../copy/topic-settings.ts';
 import { DELAYED, exportState, type Gap, type StateItem } from '../state/index.ts';
 import { type BackupPlan, type SavedTopic, TAIL_UNKNOWN } from './format.ts';
@@ -245,7 +245,7 @@ async function readStepTails(
       name,
       partitions: { length },
     } = topic;
-    const jobs = jobsTopicOf(topic);
+    const jobs = ownerOfSteps(topic);
     if (jobs === undefined || !exported.includes(jobs)) return;
     const ranges = await Promise.all(Array.from({ length }, (_, at) => rangeOf(saving, name, at)));
     if (!ranges.includes(UNKNOWN))
@@ -270,7 +270,7 @@ async function writeState(
 ): Promise<WrittenState> {
   const { client, lookups, writer, withoutMajority } = saving;
   const history = new PendingHistory();
-  const withSteps = planned.flatMap((topic) => jobsTopicOf(topic) ?? []).filter((name) => topics.includes(name));
+  const withSteps = planned.flatMap((topic) => ownerOfSteps(topic) ?? []).filter((name) => topics.includes(name));
   if (!withoutMajority) await history.flush(client, lookups, withSteps);
   const { stepTails, gaps: stepGaps } = await readStepTails(saving, planned, topics);
   const withDelayed = new Set<string | undefined>();

@@ -3,8 +3,9 @@
  * job, which is wrong if it was redriven meanwhile. So the backup also gets the present state of such jobs, which
  * overrides the exported one. The exported one stays in the file, so a resumed backup finds the same jobs again.
  */
+
+import { groupBy } from '../../base/group-by.ts';
 import type { ExportedJob } from '../../protocol/index.ts';
-import { groupedBy } from '../copy/concurrently.ts';
 import { isPartitionError, isRefusal } from '../copy/refusal.ts';
 import { readJobs, type Span, type StateItem, spansIn } from '../state/index.ts';
 import type { SavedPartition } from './format.ts';
@@ -26,7 +27,7 @@ export async function readRedrivenJobs(
   isTrimmed: (job: ExportedJob) => boolean,
 ): Promise<readonly Span[]> {
   const found: Span[] = [];
-  for (const spans of groupedBy(spansIn(items), ({ queue, partition }) => `${queue} ${partition}`).values()) {
+  for (const spans of groupBy(spansIn(items), ({ queue, partition }) => `${queue} ${partition}`).values()) {
     const { queue, partition } = spans[0]!;
     const offsets = new Set(spans.flatMap(({ jobs }) => jobs.filter(isTrimmed).map(({ offset }) => offset)));
     if (offsets.size === 0) continue;

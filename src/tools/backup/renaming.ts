@@ -10,13 +10,14 @@ import {
   optionsHeaderOf,
   optionsIn,
   type RecordHeader,
+  readDeadLetter,
   recordsOfJobs,
   relatedTopicsOf,
   splitBatches,
   topicNameProblem,
   withHeaders,
 } from '../../protocol/index.ts';
-import { type NewNames, readDeadLetter } from '../state/index.ts';
+import type { NewNames } from '../state/index.ts';
 import type { BackupSummary } from './summary.ts';
 
 export class Renaming implements NewNames {

@@ -16,7 +16,7 @@ import {
 import { isBeingRestored } from '../../protocol/restores.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { ignoring } from '../copy/refusal.ts';
-import { jobsTopicOf } from '../copy/steps.ts';
+import { ownerOfSteps } from '../copy/steps.ts';
 import { DELAYED, dependenciesOf, isQueueItem } from '../state/index.ts';
 import { existsError, findTopic, isReplaceable, isResumable, type Replacing } from './existing-topics.ts';
 import type { SavedTopic } from './format.ts';
@@ -189,7 +189,7 @@ export async function topicsWithoutSteps(
 ): Promise<ReadonlySet<string>> {
   const names = new Set<string>();
   await concurrently(kept, async (topic) => {
-    const jobs = closed.find(({ name }) => name === jobsTopicOf(topic.saved));
+    const jobs = closed.find(({ name }) => name === ownerOfSteps(topic.saved));
     if (jobs === undefined) return;
     const now = { ...topic, existing: await findTopic(selecting.client, topic.name) };
     // Steps with a higher id were restored while their jobs' topic was closed, so no job has changed them.

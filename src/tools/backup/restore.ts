@@ -16,11 +16,12 @@
  */
 
 import { countOf } from '../../base/format.ts';
+import { groupBy } from '../../base/group-by.ts';
 import type { Client, TopicInfo } from '../../client/index.ts';
 import { SCHEDULES_TOPIC, stepsTopicOf } from '../../protocol/index.ts';
 import { isUnknownField } from '../../protocol/refusals.ts';
 import { isClosedForRestore } from '../../protocol/restores.ts';
-import { concurrently, groupedBy } from '../copy/concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
 import { demotionObstacle, setDemotion } from '../copy/demotion.ts';
 import { isRefusal } from '../copy/refusal.ts';
 import {
@@ -176,7 +177,7 @@ async function importAndOpen(
   await concurrently(demoted, ({ info }) =>
     setDemotion(client, info, { reason: 'restore', clusterId: plan.clusterId }),
   );
-  for (const [mirrorEpoch, some] of groupedBy(demoted, ({ info }) => info.mirror!.epoch)) {
+  for (const [mirrorEpoch, some] of groupBy(demoted, ({ info }) => info.mirror!.epoch)) {
     const early = { ...optionsFor(some), stage: 'activate', mirrorEpoch } as const;
     reportDelayed(report, await importState(early, itemsOf(restoring, isEarly)));
   }

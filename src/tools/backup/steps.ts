@@ -1,8 +1,9 @@
 /** Ends the saved steps of jobs before the first deletion that the saved state may not account for. */
 import type { Client } from '../../client/index.ts';
 import { decodeRecords, hasPlainRecords, LogError, markerOf, readBatchHeader } from '../../protocol/index.ts';
+import { mayHaveMarkers } from '../../protocol/marker-search.ts';
 import { isTrimmed, readFrom } from '../copy/read-batches.ts';
-import { deletesStream, mayHaveMarkers } from '../copy/steps.ts';
+import { deletesStream } from '../copy/steps.ts';
 
 /** The tails of steps topics before the state of their jobs was exported, by topic. */
 export type StepTails = ReadonlyMap<string, readonly number[]>;

@@ -1,8 +1,8 @@
 /** The --topic flag and the backup summary, which the `logdrive snapshot` commands share. */
 
 import { countOf, formatBytes, groupDigits } from '../../base/format.ts';
+import { groupBy } from '../../base/group-by.ts';
 import { SCHEDULES_TOPIC } from '../../protocol/index.ts';
-import { groupedBy } from '../copy/concurrently.ts';
 import type { SavedGroup, SavedQueue } from '../state/index.ts';
 import { isSummarized, STORED_SCHEDULES, type StateItem, summaryOfItems } from '../state/index.ts';
 import type { SavedPartition, SavedTopic } from './format.ts';
@@ -60,7 +60,7 @@ export async function readSummarizedItems(
   for await (const item of savedItems(source, backup, topics)) {
     if (isSummarized(item) || isAlsoWanted(item)) items.push(item);
   }
-  return groupedBy(items, ({ topic }) => topic);
+  return groupBy(items, ({ topic }) => topic);
 }
 
 export function summaryOf(

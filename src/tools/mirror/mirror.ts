@@ -3,6 +3,8 @@
  * mirrors, and its token is the epoch of all appends. partition-copy.ts and round.ts say why a mirror may die at any
  * moment.
  */
+
+import { Backoff } from '../../base/backoff.ts';
 import { sleep } from '../../base/sleep.ts';
 import { UsageError } from '../../base/usage-error.ts';
 import type { Lock } from '../../client/index.ts';
@@ -17,12 +19,13 @@ export interface MirrorParts extends SessionParts {
   onSession?(lags: Lags | undefined): void;
 }
 
+const RETRY_MS_FIRST = 100;
 const RETRY_MS_MAX = 10_000;
 
 export async function runMirror(parts: MirrorParts, signal: AbortSignal): Promise<void> {
   const { env, source, target, log } = parts;
   const { sessionMs, lockNoticeMs } = parts.intervals;
-  let retryMs = 100;
+  const backoff = new Backoff(RETRY_MS_FIRST, RETRY_MS_MAX);
   let problem: string | undefined;
   while (!signal.aborted) {
     let lock: Lock | undefined;
@@ -38,15 +41,15 @@ export async function runMirror(parts: MirrorParts, signal: AbortSignal): Promis
       const session = await Session.open(parts, { sourceId, targetId, epoch: lock.token }, held);
       parts.onSession?.(session);
       log(`copying from ${parts.sourceName}`);
-      [retryMs, problem] = [100, undefined];
+      backoff.reset();
+      problem = undefined;
       await session.run().finally(() => parts.onSession?.(undefined));
     } catch (error) {
       if (signal.aborted) return;
       if (!LogError.is(error) || isTooOld(error)) throw error;
       if (error.message !== problem) log(`retrying: ${error.message}`);
       problem = error.message;
-      await sleep(env.timers, retryMs, signal);
-      retryMs = Math.min(2 * retryMs, RETRY_MS_MAX);
+      await sleep(env.timers, backoff.next(), signal);
     } finally {
       // If that fails, the lock is free when its session ends.
       await lock?.release().catch(() => undefined);

@@ -22,7 +22,7 @@ import { LogError, mayKnowTopic, SCHEDULES_TOPIC, stepsTopicOf, type TopicInfo }
 import { concurrently } from '../copy/concurrently.ts';
 import { prepareForJobs } from '../copy/job-options.ts';
 import { ignoring } from '../copy/refusal.ts';
-import { jobsTopicOf } from '../copy/steps.ts';
+import { ownerOfSteps } from '../copy/steps.ts';
 import {
   copyCondition,
   DELAYED,
@@ -321,7 +321,7 @@ export class Round {
       const start = { startedAtMs: this.#startedAtMs, request: this.#request, hasAllQueues, isComplete: isWhole };
       const offsets = (found as Tail[]).map(({ offset }) => offset);
       const stepTails = hasAllQueues ? withinCursors(visit.stepTails) : new Map();
-      const jobs = jobsTopicOf(info);
+      const jobs = ownerOfSteps(info);
       const mayLackHistory = jobs !== undefined && (this.#withPendingHistory.has(jobs) || !this.#hasAllQueues(jobs));
       visit.checkpoint = { ...start, tails: offsets, stepTails, mayLackHistory, vanished: this.#vanished(name) };
       if (jobs === undefined || this.#wanted(jobs) !== undefined) continue;
@@ -546,7 +546,7 @@ function awaitsSuccessors({ copy: { info, rounds } }: Visit, item: StateItem): b
 }
 
 function hasSteps({ copy }: Visit): boolean {
-  return jobsTopicOf(copy.info) !== undefined;
+  return ownerOfSteps(copy.info) !== undefined;
 }
 
 /** Whether the copy is on its way to the tails of this round. */

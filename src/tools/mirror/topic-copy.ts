@@ -8,7 +8,7 @@ import { CopyWriter } from '../copy/copy-writer.ts';
 import { emptyAs, erasedAs } from '../copy/fill-gaps.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
-import { jobsTopicOf } from '../copy/steps.ts';
+import { ownerOfSteps } from '../copy/steps.ts';
 import { sendRetention } from '../copy/topic-settings.ts';
 import { copyCondition, ifCopy } from '../state/index.ts';
 import { Adoption, type AdoptionParts, Undecided } from './adoption.ts';
@@ -276,7 +276,7 @@ export class TopicCopy {
       expectSource,
     });
     const followed = new FollowedPartition(env, intervals, copy, partition, known);
-    const jobs = jobsTopicOf(info);
+    const jobs = ownerOfSteps(info);
     if (jobs !== undefined && isCovered(this.#parts.topics, jobs)) followed.releasedDeletions = 0;
     return followed;
   }

@@ -6,8 +6,10 @@
  * job whose replacement the items no longer show, and would run it. So the items are read before the queues, and
  * replace earlier ones only after the queues have.
  */
+
+import { groupBy } from '../../base/group-by.ts';
 import type { AdmissionExport, AdmissionSpan } from '../../protocol/index.ts';
-import { concurrently, groupedBy } from '../copy/concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
 import type { ExportContext, ImportContext } from './feature-state.ts';
 import type { ItemId, StateItem } from './items.ts';
 import { QUEUES } from './queue-items.ts';
@@ -57,7 +59,7 @@ export async function importAdmission(
   items: readonly StateItem[],
 ): Promise<void> {
   const values = items.filter(isAdmission).map(({ value }) => value as AdmissionValue);
-  const byPartition = groupedBy(values, ({ partition }) => partition);
+  const byPartition = groupBy(values, ({ partition }) => partition);
   const { hasJobOptions = false } = await lookups.run('describeTopic', { topic });
   await concurrently([...tails.get(topic)!.keys()], async (partition) => {
     const ofPartition = byPartition.get(partition) ?? [];

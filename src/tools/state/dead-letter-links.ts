@@ -9,8 +9,6 @@
  */
 import type { Client, TopicInfo } from '../../client/index.ts';
 import {
-  DEAD_LETTER_HEADER,
-  type DeadLetter,
   type DecodedRecord,
   decodeRecords,
   type ExportedJob,
@@ -20,6 +18,7 @@ import {
   LogError,
   type OffsetSpan,
   REASON_CHARS_MAX,
+  readDeadLetter,
   type Timeline,
   timelineAt,
 } from '../../protocol/index.ts';
@@ -148,7 +147,7 @@ async function findLetters(
     for await (const record of recordsIn(client, name, at, range)) {
       const about = readDeadLetter(record);
       if (about?.topic !== topic.name || about.queue !== queue || about.missing !== undefined) continue;
-      const [, timeline, partition, offset] = /^(\d+)-(\d{1,9})-(\d{1,16})$/.exec(String(about.origin)) ?? [];
+      const [, timeline, partition, offset] = /^(\d+)-(\d{1,9})-(\d{1,16})$/.exec(about.origin) ?? [];
       if (offset === undefined) continue;
       // An earlier topic of this name, or a timeline that was lost, had another job at this offset.
       if (timelineAt(history, Number(partition), Number(offset)).number !== Number(timeline)) continue;
@@ -156,25 +155,15 @@ async function findLetters(
         offset: Number(offset),
         state: 'dead',
         timeMs: Math.max(0, record.timestampMs),
-        deliveries: Number.isSafeInteger(about.deliveries) ? Math.max(0, about.deliveries!) : 0,
+        deliveries: about.deliveries,
         losses: 0,
         letter: { topic: name, partition: at, offset: record.offset },
-        error: firstChars(String(about.reason), REASON_CHARS_MAX),
+        error: firstChars(about.reason, REASON_CHARS_MAX),
       };
       found.push({ partition: Number(partition), job });
     }
   }
   return found;
-}
-
-/** Applications may write to a dead-letter topic too, so the header may be absent or hold anything. */
-export function readDeadLetter({ headers }: DecodedRecord): Partial<DeadLetter> | undefined {
-  const header = headers.findLast(({ key }) => key === DEAD_LETTER_HEADER);
-  try {
-    return header && (JSON.parse(Buffer.from(header.value).toString()) ?? undefined);
-  } catch {
-    return undefined;
-  }
 }
 
 async function* recordsIn(

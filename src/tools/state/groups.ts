@@ -1,11 +1,12 @@
 /** The state of consumer groups: one item for the positions of each group in each topic. */
 
 import { countOf } from '../../base/format.ts';
+import { groupBy } from '../../base/group-by.ts';
 import type { Client, TopicInfo } from '../../client/index.ts';
 import type { FieldsOf, GroupPartitionInfo } from '../../protocol/index.ts';
 import { lineageOf } from '../../protocol/lineage.ts';
 import { isUnknownField } from '../../protocol/refusals.ts';
-import { concurrently, groupedBy } from '../copy/concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { findFork } from '../copy/read-batches.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
@@ -81,7 +82,7 @@ export const groupsState: FeatureState<GroupValue> = {
 
   removeState: ({ admin }, ids, conditions) =>
     concurrently(
-      groupedBy(ids, ({ key }) => decodeURIComponent(key)),
+      groupBy(ids, ({ key }) => decodeURIComponent(key)),
       async ([name, removed]) => {
         const group = await new Lookups({ admin })
           .run('describeGroup', { group: name })
@@ -141,7 +142,7 @@ async function exportGroup(
     if (topic !== undefined)
       checked.push({ ...row, next: (await forkBefore(context, topic, row, verdicts)) ?? row.next });
   }
-  const items = [...groupedBy(checked, ({ topic }) => topic)].flatMap(([topic, rows]) => {
+  const items = [...groupBy(checked, ({ topic }) => topic)].flatMap(([topic, rows]) => {
     const positions = rows.flatMap(({ partition, next, note }) =>
       next === undefined ? [] : [{ partition, next, ...(note !== undefined && { note }) }],
     );

@@ -8,7 +8,6 @@
 import { SerialQueue } from '../../base/serial-queue.ts';
 import type { Client } from '../../client/index.ts';
 import { type ExportedJob, HIDDEN_TOPIC, LogError, SCHEDULES_TOPIC } from '../../protocol/index.ts';
-import { groupedBy } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { isAdmission } from './admission.ts';
 import type { ExportContext, FeatureState, Gap, ImportContext, Imported, NewNames } from './feature-state.ts';
@@ -35,7 +34,6 @@ import { STORED_SCHEDULES, storedSchedulesState } from './stored-schedules.ts';
 import type { TopicState } from './summary.ts';
 
 export { isAdmission } from './admission.ts';
-export { readDeadLetter } from './dead-letter-links.ts';
 export type { Gap, Imported, NewNames, Stage } from './feature-state.ts';
 export { GROUPS, withEarlierPositions } from './groups.ts';
 export { copyCondition, ifCopy } from './if-copy.ts';
@@ -58,6 +56,9 @@ export {
   spansIn,
   withPendingHistory,
 } from './queue-items.ts';
+
+import { groupBy } from '../../base/group-by.ts';
+
 export { scheduleItem } from './schedules.ts';
 export { STORED_SCHEDULES } from './stored-schedules.ts';
 export type { SavedDeadJobs, SavedGroup, SavedQueue, TopicState } from './summary.ts';
@@ -244,7 +245,7 @@ export function dependenciesOf(item: StateItem): readonly string[] {
 
 /** Cancels delayed records, and deletes queues and the groups that have no other topic. Schedules stay. */
 export async function removeState(client: Client, ids: Iterable<ItemId>, conditions: CopyConditions): Promise<void> {
-  for (const [state, some] of groupedBy(ids, stateOf)) await state.removeState?.(client, some, conditions);
+  for (const [state, some] of groupBy(ids, stateOf)) await state.removeState?.(client, some, conditions);
 }
 
 /** The items for the state that backups and mirrors of 0.3.0 stored for a topic. */

@@ -1,6 +1,7 @@
 /** The state of delayed records: one immutable item for each batch, with its public id as the key. */
 
 import { countOf } from '../../base/format.ts';
+import { groupBy } from '../../base/group-by.ts';
 import type { Client, LaterInfo, TopicInfo } from '../../client/index.ts';
 import {
   type DecodedRecord,
@@ -14,7 +15,7 @@ import {
   readBatchHeader,
 } from '../../protocol/index.ts';
 import { isUnknownField } from '../../protocol/refusals.ts';
-import { concurrently, groupedBy } from '../copy/concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { MarkedJobsCheck } from '../copy/marked-jobs.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
@@ -59,7 +60,7 @@ export const laterState: FeatureState<DelayedValue> = {
 
   importState: (context, items) =>
     concurrently(
-      groupedBy(items, ({ topic }) => topic),
+      groupBy(items, ({ topic }) => topic),
       async ([name, ofTopic]) =>
         importTopic(context, await context.lookups.run('describeTopic', { topic: name }), ofTopic),
     ),
@@ -224,7 +225,7 @@ async function importTopic(context: ImportContext, topic: TopicInfo, items: read
   for (const { key, value } of items)
     if (isCommitted(key)) await markedJobs.admit([Buffer.from(value.batch, 'base64')]);
   const renamed: DelayedItem[] = [];
-  for (const [partition, ofPartition] of groupedBy(items, ({ value }) => value.partition)) {
+  for (const [partition, ofPartition] of groupBy(items, ({ value }) => value.partition)) {
     // Overdue batches are delivered in the order of their import, so the requests do not overlap.
     for (const request of requestsOf(ofPartition)) {
       if (request.every((item) => isImportable(item, topic))) {
@@ -256,7 +257,7 @@ async function importTopic(context: ImportContext, topic: TopicInfo, items: read
 async function appendWithNewId(client: Client, topic: TopicInfo, delayed: DelayedValue): Promise<void> {
   const count = topic.partitions.length;
   const followsKey = (record: DecodedRecord): boolean => delayed.isByKey === true && record.key !== undefined;
-  const parts = groupedBy(decodeRecords(Buffer.from(delayed.batch, 'base64')), (record) =>
+  const parts = groupBy(decodeRecords(Buffer.from(delayed.batch, 'base64')), (record) =>
     followsKey(record) ? partitionOfKey(record.key!, count) : delayed.partition % count,
   );
   for (const [partition, part] of parts) {

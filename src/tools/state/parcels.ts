@@ -5,10 +5,12 @@
  * exported parcel, unless it has ended since. A job that is carried again meanwhile moves to a parcel with a higher id,
  * which the export reaches later. They are imported before the jobs, because a job without a record is left out.
  */
+
+import { groupBy } from '../../base/group-by.ts';
 import type { Client } from '../../client/index.ts';
 import { OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
 import { recordsOfJobs, splitBatches } from '../../protocol/index.ts';
-import { concurrently, groupedBy } from '../copy/concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
 import { prepareForJobs } from '../copy/job-options.ts';
 import type { ExportContext, FeatureState } from './feature-state.ts';
 import type { ItemId } from './items.ts';
@@ -29,7 +31,7 @@ export const parcelsState: FeatureState<ParcelValue> = {
 
   importState: ({ client, conditions }, items) =>
     concurrently(
-      groupedBy(items, ({ topic }) => topic),
+      groupBy(items, ({ topic }) => topic),
       async ([topic, ofTopic]) => {
         const ifCopy = conditions.get(topic);
         // A slice may be imported before the item of the level.

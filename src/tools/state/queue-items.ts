@@ -9,6 +9,8 @@
  * successors, so its partition item lists the spans that count.
  * A span repeats its dropped offsets, because a job that has left it would otherwise read as completed.
  */
+
+import { groupBy } from '../../base/group-by.ts';
 import {
   type ExportedJob,
   type FinishedJobs,
@@ -17,7 +19,6 @@ import {
   type QueueSettings,
   type Timeline,
 } from '../../protocol/index.ts';
-import { groupedBy } from '../copy/concurrently.ts';
 import type { StateItem } from './items.ts';
 import { covers, unpackRanges } from './packed-ranges.ts';
 import type { SavedQueue, TopicState } from './summary.ts';
@@ -126,7 +127,7 @@ export function spanItems(
   { queue, partition, jobs }: Span,
   drops: Drops = {},
 ): readonly StateItem<QueueValue>[] {
-  return Array.from(groupedBy(jobs, spanOf), ([span, ofSpan]) => {
+  return Array.from(groupBy(jobs, spanOf), ([span, ofSpan]) => {
     const key = `${encodeURIComponent(queue)}/${partition}/${span}`;
     const times = ofSpan.flatMap(({ offset, readyMs }) => (readyMs === undefined ? [] : [[offset, readyMs] as const]));
     const apart = times.length > 0 && {
@@ -217,11 +218,11 @@ export function queueItemsOfSummary(
 /** The queues among the items of one topic, by name. */
 export function queuesIn(items: readonly StateItem[]): readonly ExportedQueue[] {
   const values = items.filter(({ feature }) => feature === QUEUES).map(({ value }) => value as QueueValue);
-  const spans = groupedBy(
+  const spans = groupBy(
     values.filter((value) => value.kind === 'span'),
     ({ queue, partition }) => `${queue} ${partition}`,
   );
-  const partitions = groupedBy(
+  const partitions = groupBy(
     values.filter((value) => value.kind === 'partition'),
     ({ queue }) => queue,
   );

@@ -1,6 +1,8 @@
 /** The state of work queues. queue-items.ts describes the items. */
+
+import { groupBy } from '../../base/group-by.ts';
 import type { Client } from '../../client/index.ts';
-import { concurrently, groupedBy } from '../copy/concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { boundsOf, settingsOf } from '../copy/topic-settings.ts';
 import { importAdmission } from './admission.ts';
@@ -19,7 +21,7 @@ export const queuesState: FeatureState<QueueValue> = {
 
   importState: (context, items) =>
     concurrently(
-      groupedBy(items, ({ topic }) => topic),
+      groupBy(items, ({ topic }) => topic),
       async ([topic, ofTopic]) => {
         const removesSettled = ofTopic.some(({ key }) => key === SETTLED_KEY);
         let isWhole = true;

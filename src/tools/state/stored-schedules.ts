@@ -4,8 +4,9 @@
  */
 
 import { countOf } from '../../base/format.ts';
+import { groupBy } from '../../base/group-by.ts';
 import { type ExportedSchedule, LogError, OPERATIONS } from '../../protocol/index.ts';
-import { concurrently, groupedBy } from '../copy/concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
 import { ignoring } from '../copy/refusal.ts';
 import type { ExportContext, FeatureState } from './feature-state.ts';
 import type { StateItem } from './items.ts';
@@ -32,7 +33,7 @@ export const storedSchedulesState: FeatureState<string | null> = {
   async importState({ client, conditions, holdsSchedules: hold, importedIn, warn }, items) {
     const withValues = items.filter(({ value }) => value !== null) as StateItem<string>[];
     await concurrently(
-      groupedBy(withValues, ({ topic }) => topic),
+      groupBy(withValues, ({ topic }) => topic),
       async ([topic, all]) => {
         let waiting = 0;
         for (const slice of slicesOf(all, ({ value }) => value.length)) {
@@ -58,7 +59,7 @@ export const storedSchedulesState: FeatureState<string | null> = {
 
   removeState: (client, ids, conditions) =>
     concurrently(
-      groupedBy(ids, ({ topic }) => topic),
+      groupBy(ids, ({ topic }) => topic),
       async ([topic, all]) => {
         for (const slice of slicesOf(all, ({ key }) => key.length)) {
           const fields = { topic, removed: slice.map(({ key }) => key), ifCopy: conditions.get(topic) };
@@ -74,7 +75,7 @@ async function exportPages({ lookups, topics, attempt, onJobLevel, write }: Expo
   let after: string | undefined;
   do {
     const page = await lookups.run('exportSchedules', { after });
-    for (const [name, schedules] of groupedBy(page.schedules, ({ topic }) => topic)) {
+    for (const [name, schedules] of groupBy(page.schedules, ({ topic }) => topic)) {
       const topic = wanted.get(name);
       if (topic === undefined) continue;
       await attempt(name, `the stored schedules of ${name}`, async () => {

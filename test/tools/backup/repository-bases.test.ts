@@ -54,7 +54,7 @@ test.each([
   const running = backup.run(stop.signal);
   await sleep(nodePlatform.timers, 7_500);
   expect(await site.verified()).toEqual(['full', ...Array(8).fill('increment')]);
-  expect(backup.metrics()).toContain(`\nlogdrive_backup_full_failures ${failures}\n`);
+  expect(backup.metrics().logdrive_backup_full_failures).toBe(failures);
   await site.scene.source.topic('log', utf8).append({ value: 'b' });
   await site.scene.source.admin.createTopic({ name: 'brief' });
   await site.scene.source.topic('brief', utf8).append({ value: 'missed' });
@@ -63,8 +63,8 @@ test.each([
   await sleep(nodePlatform.timers, 8_000);
   stop.abort();
   await running;
-  expect(backup.metrics()).toContain('\nlogdrive_backup_full_failures 0\n');
-  expect(backup.metrics()).toContain('\nlogdrive_backup_missed_records_total{topic="brief"} 1\n');
+  expect(backup.metrics().logdrive_backup_full_failures).toBe(0);
+  expect(backup.metrics().logdrive_backup_missed_records_total).toContainEqual(['brief', 1]);
   const fulls = (await listPoints(site.memory.through())).filter(({ kind }) => kind === 'full');
   expect([fulls.length, basesIn(site).length, site.memory.partials.size]).toEqual([2, 1, 0]);
   // The new chain needs nothing of the old one, and its first point is newer than its base.

@@ -6,7 +6,7 @@ import { SerialQueue } from '../../../src/base/serial-queue.ts';
 import { sleep } from '../../../src/base/sleep.ts';
 import { nodePlatform, type ReadOptions, utf8 } from '../../../src/client/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
-import { ContinuousBackup } from '../../../src/tools/backup/repository/continuous.ts';
+import { type BACKUP_METRICS, ContinuousBackup } from '../../../src/tools/backup/repository/continuous.ts';
 import { listPoints } from '../../../src/tools/backup/repository/points.ts';
 import { RepositoryWriter } from '../../../src/tools/backup/repository/repository-writer.ts';
 import { StoreError } from '../../../src/tools/backup/store.ts';
@@ -603,7 +603,7 @@ test('continuous backups outlast a store that is away, and report the age of the
     onSaved: ({ summary }) => saved.push(summary.takenAtMs),
   });
   const metric = (name: string): number =>
-    Number(new RegExp(`^logdrive_backup_${name} (.*)`, 'm').exec(backup.metrics())![1]);
+    Number(backup.metrics()[`logdrive_backup_${name}` as keyof typeof BACKUP_METRICS]);
   expect(metric('recovery_point_timestamp_seconds')).toBe(0);
   const stop = new AbortController();
   const running = backup.run(stop.signal);

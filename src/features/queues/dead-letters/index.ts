@@ -1,4 +1,4 @@
 /** What the rest of the queues feature uses of dead letters. */
 export { DeadJobArchive } from './archive.ts';
 export { DeadLetters } from './dead-letters.ts';
-export { readDeadLetter, recordIn } from './letters.ts';
+export { recordIn } from './letters.ts';

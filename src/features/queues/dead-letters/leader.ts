@@ -7,13 +7,12 @@ import { Sender } from '../../../broker/delivery.ts';
 import { expectAppended, expectLeading } from '../../../broker/leader-requests.ts';
 import { recordsOf, unreadable } from '../../../broker/stored-records.ts';
 import type { AnswerOf } from '../../../cluster/index.ts';
-import { deadLettersOf, LogError, type QueueSettings } from '../../../protocol/index.ts';
+import { deadLettersOf, LogError, type QueueSettings, readDeadLetter } from '../../../protocol/index.ts';
 import { findJob, isOfHistory } from '../job-ids.ts';
 import { keyHashOf } from '../key-hash.ts';
 import { type Adopted, encodeQueueCommand, offsetsOf, type Queue, REDRIVE } from '../machine/index.ts';
 import { queueIn } from '../settings.ts';
 import type { DeadLetterCalls, LetterScan } from './calls.ts';
-import { readDeadLetter } from './letters.ts';
 import { type LetterBatch, type QueuePartition, RejectedRecords } from './rejected-records.ts';
 
 interface Delivery {

@@ -16,6 +16,7 @@ import {
   producerHeaders,
   QUEUE_HEADER,
   readBatchHeader,
+  readDeadLetter,
 } from '../../../protocol/index.ts';
 
 export type Missing = NonNullable<DeadLetter['missing']>;
@@ -27,7 +28,6 @@ export type Found = DecodedRecord | Missing;
 const READ_BYTES = 64 * 1024;
 const NO_BYTES = new Uint8Array(0);
 const ENCODER = new TextEncoder();
-const DECODER = new TextDecoder();
 
 /**
  * Reads records of one log.
@@ -78,21 +78,6 @@ export function deadLetter(found: Found, about: DeadLetter): NewRecord {
   // Options that do not count in the job's topic may be bound to the dead-letter topic, and would count there.
   const hasOptions = optionsIn(found, about.topic, crc32c) !== undefined;
   return { ...found, headers: [...(hasOptions ? headersOfCopy : producerHeaders)(found.headers), header] };
-}
-
-/** Parses the header of a dead letter. Undefined: the record is not a dead letter. */
-export function readDeadLetter({ headers }: DecodedRecord): DeadLetter | undefined {
-  const header = headers.findLast(({ key }) => key === DEAD_LETTER_HEADER);
-  if (header === undefined) return undefined;
-  try {
-    const about = JSON.parse(DECODER.decode(header.value)) as DeadLetter | null;
-    const texts = [about?.origin, about?.topic, about?.queue, about?.reason];
-    if (about === null || texts.some((text) => typeof text !== 'string')) return undefined;
-    return Number.isSafeInteger(about.deliveries) && about.deliveries >= 0 ? about : undefined;
-  } catch {
-    // An application wrote it.
-    return undefined;
-  }
 }
 
 /** The record that a redrive of version 0.2.0 appends to the original topic. */

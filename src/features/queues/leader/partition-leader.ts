@@ -10,10 +10,10 @@ import { expectJobsChangeable } from '../../../broker/mirrored-topic.ts';
 import type { AnswerOf, CallOf } from '../../../cluster/index.ts';
 import { CATALOG_GROUP, type CatalogQueue, type CatalogTopic, mirrorOf } from '../../../machines/index.ts';
 import type { TopicLog } from '../../../node/index.ts';
-import { LogError } from '../../../protocol/index.ts';
+import { LogError, readDeadLetter } from '../../../protocol/index.ts';
 import type { InspectedJob, JobChange, JobExportPage, QueueCalls } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
-import { DeadJobArchive, readDeadLetter } from '../dead-letters/index.ts';
+import { DeadJobArchive } from '../dead-letters/index.ts';
 import { jobIdAt } from '../job-ids.ts';
 import { summaryOf } from '../job-records.ts';
 import {

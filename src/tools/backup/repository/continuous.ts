@@ -3,6 +3,7 @@
  * new chain is due, its full backup runs beside the increments of the old one.
  */
 
+import { Backoff } from '../../../base/backoff.ts';
 import { formatBytes } from '../../../base/format.ts';
 import { SerialQueue } from '../../../base/serial-queue.ts';
 import { sleep } from '../../../base/sleep.ts';
@@ -106,20 +107,19 @@ export class ContinuousBackup {
 
   async #extendForever(signal: AbortSignal, onAdded: (manifest: PointManifest) => void): Promise<void> {
     const { env, everyMs } = this.#options;
-    let retryMs = RETRY_MS_FIRST;
+    const backoff = new Backoff(RETRY_MS_FIRST, RETRY_MS_MAX);
     while (!signal.aborted) {
       const startMs = env.clock.monotonicMs();
       let waitMs: number;
       try {
         await this.#add((client) => this.#writer.extend(client, signal), onAdded);
-        retryMs = RETRY_MS_FIRST;
+        backoff.reset();
         waitMs = Math.max(startMs + everyMs - env.clock.monotonicMs(), Math.min(PAUSE_MS, everyMs / 2));
       } catch (error) {
         if (isStop(error, signal)) return;
         this.#failures += 1;
         this.#say('warn', `the backup failed, and will be repeated: ${(error as Error).message}`);
-        waitMs = Math.min(retryMs, everyMs);
-        retryMs = Math.min(2 * retryMs, RETRY_MS_MAX);
+        waitMs = Math.min(backoff.next(), everyMs);
       }
       await sleep(env.timers, waitMs, signal);
     }
@@ -152,10 +152,10 @@ export class ContinuousBackup {
     }
   }
 
-  /** The metrics in the text format of Prometheus. */
-  metrics(): string {
+  /** The current value of each metric, or its values by topic. */
+  metrics(): Record<keyof typeof BACKUP_METRICS, number | ReadonlyMap<string, number>> {
     const { recoveryPointMs, writtenBytes, repositoryBytes } = this.#writer;
-    const values: Record<keyof typeof BACKUP_METRICS, number | ReadonlyMap<string, number>> = {
+    return {
       logdrive_backup_recovery_point_timestamp_seconds: recoveryPointMs / 1_000,
       logdrive_backup_interval_seconds: this.#options.everyMs / 1_000,
       logdrive_backup_duration_seconds: Math.round(this.#durationMs) / 1_000,
@@ -166,16 +166,6 @@ export class ContinuousBackup {
       logdrive_backup_written_bytes_total: writtenBytes,
       logdrive_backup_repository_bytes: repositoryBytes,
     };
-    const lines = Object.entries(BACKUP_METRICS).map(([name, help]) => {
-      const type = name.endsWith('_total') ? 'counter' : 'gauge';
-      const value = values[name as keyof typeof values];
-      const samples =
-        typeof value === 'number'
-          ? [`${name} ${value}\n`]
-          : Array.from(value, ([topic, count]) => `${name}{topic="${topic}"} ${count}\n`);
-      return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${samples.join('')}`;
-    });
-    return lines.join('');
   }
 
   #add(save: (client: Client) => Promise<SavedPoint>, onAdded?: (manifest: PointManifest) => void): Promise<void> {

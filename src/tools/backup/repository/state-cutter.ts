@@ -6,7 +6,7 @@
  * therefore changes its own piece, and does not shift the later ones.
  */
 import { createHash } from 'node:crypto';
-import { groupedBy } from '../../copy/concurrently.ts';
+import { groupBy } from '../../../base/group-by.ts';
 import { DELAYED, isAdmission, isSummarized, partitionOfItem, type StateItem } from '../../state/index.ts';
 
 /** Items of one topic. */
@@ -57,7 +57,7 @@ export class StateCutter<Stored> {
     for (const item of shared.flat()) await this.#append(`${item.topic} ${SHARED}`, item);
     for (const name of [...this.#lanes.keys()]) await this.#cut(name);
     const sorted = sortedBy(this.#pieces, ({ lane }) => lane);
-    const byTopic = groupedBy(sorted, ({ topic }) => topic);
+    const byTopic = groupBy(sorted, ({ topic }) => topic);
     return new Map(Array.from(byTopic, ([topic, pieces]) => [topic, pieces.map(({ stored }) => stored)]));
   }
 

@@ -1,12 +1,6 @@
 /** Records as the sender of dead letters reads and writes them. */
 import { describe, expect, test } from 'vitest';
-import {
-  deadLetter,
-  readDeadLetter,
-  readRecords,
-  recordIn,
-  redriven,
-} from '../../../../src/features/queues/dead-letters/letters.ts';
+import { deadLetter, readRecords, recordIn, redriven } from '../../../../src/features/queues/dead-letters/letters.ts';
 import { crc32c } from '../../../../src/partition/index.ts';
 import {
   BATCH_BYTES_MAX,
@@ -14,6 +8,7 @@ import {
   decodeRecords,
   encodeRecordBatch,
   type NewRecord,
+  readDeadLetter,
 } from '../../../../src/protocol/index.ts';
 import { aboutOf, headersOf, PLACE, textOf } from './support/queue-cluster.ts';
 import { TwoLogs } from './support/two-logs.ts';
