@@ -4,11 +4,13 @@
  * tsc as dist/bin/build/browser-client.js; tests call the function.
  */
 import { readFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { leanClient } from './lean-client.ts';
 import { isMain } from './main-module.ts';
+import { writeNotices } from './notices.ts';
 
 /** Matches code that a strict Content-Security-Policy forbids. */
 const FORBIDDEN = /\beval\s*\(|\bnew\s+Function\b|[^.\w]Function\s*\(/;
@@ -43,6 +45,7 @@ export async function buildBrowserClient(at: {
   const code = await readFile(at.outFile, 'utf8');
   const forbidden = FORBIDDEN.exec(code);
   if (forbidden !== null) throw new Error(`the browser client contains "${forbidden[0]}" at ${forbidden.index}`);
+  await writeNotices(at.root, dirname(at.outFile), [result]);
   return { bytes: Buffer.byteLength(code), gzipBytes: gzipSync(code, { level: 9 }).length };
 }
 

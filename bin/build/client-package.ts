@@ -12,6 +12,7 @@ import { copyDeclarations } from './declarations.ts';
 import { HOST_GLOBAL, NODE_GLOBALS } from './jsdom.ts';
 import { leanClient } from './lean-client.ts';
 import { isMain } from './main-module.ts';
+import { writeNotices } from './notices.ts';
 
 /** The HTTP route of each row in the declared table of operations. No type of the client refers to it. */
 const ROUTE_COLUMNS = /^\t\treadonly (http|status): ['\d].*\n/gm;
@@ -38,11 +39,12 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
     minify: true,
     keepNames: true,
     lineLimit: 400,
+    metafile: true,
     legalComments: 'eof',
     plugins: [leanClient],
     logLevel: 'warning',
   };
-  await build({
+  const clients = await build({
     ...common,
     entryPoints: Object.fromEntries(Object.entries(ENTRIES).map(([name, path]) => [name, `src/${path}.ts`])),
     outdir: outDir,
@@ -67,8 +69,9 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
     define: { ...NODE_GLOBALS, 'import.meta.url': 'urlOfBundle' },
     banner: { js: `${HOST_GLOBAL} const urlOfBundle = require('node:url').pathToFileURL(__filename).href;` },
   });
-  await build({ ...common, outdir: outDir, ...bullmqBundles('./index.js', '.js') });
+  const bullmq = await build({ ...common, outdir: outDir, ...bullmqBundles('./index.js', '.js') });
   await build({ ...common, outdir: outDir, ...bullmqBundles('./all.cjs', '.cjs') });
+  await writeNotices(root, outDir, [clients, bullmq]);
   await copyFile(join(root, 'dist/browser/client.js'), join(outDir, 'browser.js'));
   await copyFile(join(root, 'dist/commonjs/browser.cjs'), join(outDir, 'browser.cjs'));
   await copyFile(join(root, 'LICENSE'), join(outDir, 'LICENSE'));

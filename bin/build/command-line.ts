@@ -13,6 +13,7 @@ import { type BuildOptions, build, type Plugin } from 'esbuild';
 import { bullmqBundles } from './bullmq.ts';
 import { copyDeclarations } from './declarations.ts';
 import { HOST_GLOBAL, IS_JSDOM, NODE_GLOBALS, WEB_GLOBALS } from './jsdom.ts';
+import { writeNotices } from './notices.ts';
 
 /** CommonJS dependencies call require() for modules of Node.js. ES modules have to define it. */
 const REQUIRE =
@@ -21,7 +22,7 @@ const REQUIRE =
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 // The names of chunks contain a hash, so old chunks would remain.
 await rm(`${root}dist/bin/chunks`, { recursive: true, force: true });
-await build({
+const commandLine = await build({
   absWorkingDir: root,
   entryPoints: { logdrive: 'bin/logdrive.ts' },
   outdir: 'dist/bin',
@@ -42,10 +43,11 @@ await build({
   banner: { js: REQUIRE },
   // Source maps are for `npm run bench -- profile`. The package omits them, so the code does not refer to them.
   sourcemap: 'external',
-  // Keeps the licences of bundled packages.
+  metafile: true,
   legalComments: 'eof',
   logLevel: 'warning',
 });
+await writeNotices(root, `${root}dist/bin/chunks`, [commandLine]);
 
 /** The test broker returns clients, whose errors must be instances of the class that `logdrive/client` exports. */
 const sharedClient: Plugin = {
@@ -66,6 +68,7 @@ const commonJs: BuildOptions = {
   outExtension: { '.js': '.cjs' },
   bundle: true,
   format: 'cjs',
+  metafile: true,
   platform: 'node',
   target: 'node20.19',
   external: ['@node-rs/crc32'],
@@ -78,7 +81,7 @@ const commonJs: BuildOptions = {
   logLevel: 'warning',
 };
 
-await build({
+const clients = await build({
   ...commonJs,
   entryPoints: {
     client: 'src/client/index.ts',
@@ -86,7 +89,7 @@ await build({
     webhook: 'src/client/webhook/index.ts',
   },
 });
-await build({
+const broker = await build({
   ...commonJs,
   // Both entry points share one file, because the test broker and the embedded broker are the same code.
   stdin: {
@@ -97,7 +100,7 @@ await build({
   entryNames: 'broker',
   plugins: [sharedClient],
 });
-await build({
+const bullmq = await build({
   ...commonJs,
   ...bullmqBundles('./client.cjs', '.cjs'),
 });
@@ -109,6 +112,7 @@ await build({
   define: WEB_GLOBALS,
   banner: { js: `'use strict'; ${HOST_GLOBAL}` },
 });
+await writeNotices(root, `${root}dist/commonjs`, [clients, broker, bullmq]);
 await copyDeclarations({
   from: `${root}dist`,
   to: `${root}dist/commonjs/types`,

@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { build, type Plugin } from 'esbuild';
 import { leanClient } from './lean-client.ts';
+import { writeNotices } from './notices.ts';
 
 /** Classes and functions of the client that the console never calls, by module. `Client` would pull them in. */
 const UNUSED: Readonly<Record<string, readonly string[]>> = {
@@ -56,7 +57,7 @@ function withoutUnused(root: string): Plugin {
 
 /** @returns the size of JavaScript and CSS together, gzipped. */
 export async function buildConsole(root: string, outDir: string): Promise<number> {
-  await build({
+  const result = await build({
     absWorkingDir: root,
     entryPoints: [
       { in: 'src/console/main.tsx', out: 'app' },
@@ -70,11 +71,12 @@ export async function buildConsole(root: string, outDir: string): Promise<number
     jsx: 'automatic',
     jsxImportSource: 'preact',
     minify: true,
-    // Keeps the licences of bundled packages.
+    metafile: true,
     legalComments: 'eof',
     plugins: [leanClient, withoutUnused(root)],
     logLevel: 'warning',
   });
+  await writeNotices(root, outDir, [result]);
   await copyFile(`${root}src/console/page.html`, `${outDir}/index.html`);
   const files = await Promise.all(['app.js', 'app.css'].map((name) => readFile(`${outDir}/${name}`)));
   return files.reduce((sum, file) => sum + gzipSync(file, { level: 9 }).length, 0);

@@ -29,6 +29,11 @@ afterAll(() => rm(project, { recursive: true }));
 const node = async (format: 'module' | 'commonjs', program: string): Promise<string> =>
   (await promisify(execFile)(process.execPath, [`--input-type=${format}`, '-e', program], { cwd: project })).stdout;
 
+test('has the license of the library that it bundles', async () => {
+  const license = await readFile('node_modules/protobufjs/LICENSE', 'utf8');
+  expect(await readFile(join(outDir, 'THIRD-PARTY-NOTICES.txt'), 'utf8')).toContain(license.trim());
+});
+
 test('needs ws alone, and has less than 2.05 MB', async () => {
   const manifest = JSON.parse(await readFile(join(outDir, 'package.json'), 'utf8'));
   expect(Object.keys(manifest.dependencies)).toEqual(['ws']);

@@ -94,6 +94,7 @@ const PACKED: readonly RegExp[] = [
   /^bin\/launch\.cjs$/,
   /^dist\/bin\/(logdrive\.c?js|chunks\/[\w-]+\.js)$/,
   /^dist\/browser\/client\.js$/,
+  ...['bin/chunks', 'browser', 'commonjs', 'console'].map((at) => new RegExp(`^dist/${at}/THIRD-PARTY-NOTICES\\.txt$`)),
   /^dist\/console\/[\w.-]+$/,
   /^dist\/docs\/openapi\.json$/,
   /^dist\/commonjs\/([\w-]+\.cjs|types\/[\w/-]+\.d\.cts)$/,
