@@ -1,4 +1,4 @@
-# Runs every stage of .ci/stages. The gate uses Node.js 24 for its slow tests, so this uses the oldest supported version.
+# Runs every stage of .ci/stages. The gate uses Node.js 24, so this uses the oldest supported version.
 name: nightly
 on:
   schedule:
@@ -8,17 +8,14 @@ permissions:
   contents: read
 jobs:
   test:
+    uses: ./.github/workflows/stages.yml
+    with:
+      tiers: gate|all|advisory
+      node: '20'
+
+  # The bundles contain development dependencies, so those are audited too.
+  audit:
     runs-on: ubuntu-latest
-    timeout-minutes: 300
     steps:
       - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0 # tests build the released versions from the history
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-      - uses: mamba-org/setup-micromamba@v2 # for .ci/install-tools
-      # Tests of namespaces and full disks need root.
-      - run: |
-          sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
-          sudo env "PATH=$PATH" TEST_NODE=node .ci/run --all
+      - run: npm audit

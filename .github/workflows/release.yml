@@ -20,20 +20,19 @@ jobs:
       fail-fast: false
       matrix:
         node: [20, 22, 24]
-    runs-on: ubuntu-latest
-    timeout-minutes: 300
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0 # tests build the released versions from the history
-      - uses: actions/setup-node@v4
-        with:
-          node-version: ${{ matrix.node }}
-      - uses: mamba-org/setup-micromamba@v2 # for .ci/install-tools
-      # With the random tests at their full size. Tests of namespaces and full disks need root.
-      - run: |
-          sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
-          sudo env "PATH=$PATH" TEST_NODE=node TEST_SCALE=1 .ci/run --all
+    uses: ./.github/workflows/stages.yml
+    with:
+      tiers: gate|all
+      node: ${{ matrix.node }}
+      scale: '1'
+
+  # No job needs this one: a random seed can find an old fault at any time.
+  advisory:
+    needs: version
+    uses: ./.github/workflows/stages.yml
+    with:
+      tiers: advisory
+      node: '24'
 
   packages:
     needs: test

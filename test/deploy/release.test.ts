@@ -2,7 +2,7 @@
 /** The release workflow, and .ci/release with the real npm against a registry of the test. */
 import { execFile, execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -13,7 +13,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { expectAccepted } from '../support/tools.ts';
 
-const WORKFLOW = '.github/workflows/release.yml';
+const WORKFLOWS = '.github/workflows';
+const WORKFLOW = `${WORKFLOWS}/release.yml`;
 
 interface Packument {
   readonly versions: Record<string, object>;
@@ -70,7 +71,29 @@ async function setUp(version: string) {
 }
 
 test('the workflows are valid', (context) => {
-  expectAccepted(context, 'actionlint', [WORKFLOW, '.github/workflows/nightly.yml']);
+  expectAccepted(
+    context,
+    'actionlint',
+    readdirSync(WORKFLOWS).map((name) => `${WORKFLOWS}/${name}`),
+  );
+});
+
+test('each stage is a job: the gate for a push, all at night, and all but fresh seeds before a release', () => {
+  const jobsOf = (name: string) => parse(readFileSync(`${WORKFLOWS}/${name}.yml`, 'utf8')).jobs;
+  const stagesOf = (job: { with: { tiers: string } }): string[] => {
+    const env = { ...process.env, TIERS: job.with.tiers, GITHUB_OUTPUT: '/dev/stdout' };
+    const output = execFileSync('bash', ['-c', `(${jobsOf('stages').list.steps[1].run}) | cat`], {
+      env,
+      encoding: 'utf8',
+    });
+    return JSON.parse(output.replace('stages=', ''));
+  };
+  const table = readFileSync('.ci/stages', 'utf8');
+  const all = table.match(/^[a-z-]+/gm)!;
+  expect(stagesOf(jobsOf('gate').test)).toEqual(table.match(/^[a-z-]+(?= +gate )/gm));
+  expect(stagesOf(jobsOf('nightly').test)).toEqual(all);
+  expect(stagesOf(jobsOf('release').test)).toEqual(all.filter((stage) => stage !== 'fresh-seeds'));
+  expect(stagesOf(jobsOf('release').advisory)).toEqual(['fresh-seeds']);
 });
 
 test('the image follows the packages, which follow the tests on every supported Node.js', () => {

@@ -18,11 +18,25 @@ test('each test file belongs to one stage, and each stage has test files or a co
   expect(filesOf('fast')).toEqual(expect.arrayContaining(onlyFast));
   expect([...owners, 'random'].filter((stage) => filesOf(stage).length === 0)).toEqual([]);
   expect([...TIERS.keys()]).toEqual(expect.arrayContaining(OWN_COMMANDS));
-  expect(new Set(TIERS.values())).toEqual(new Set(['gate', 'all']));
+  expect(new Set(TIERS.values())).toEqual(new Set(['gate', 'all', 'advisory']));
 });
 
 test('the gate has no file of the long suite, whose deadlines depend on the machine', () => {
   expect(TEST_FILES.filter((path) => isLongFile(path) && TIERS.get(stageOf(path)) === 'gate')).toEqual([]);
+});
+
+test('a stage whose tests name a Markdown file is marked as reading Markdown', { tags: 'slow' }, () => {
+  const sources = new Map(readSources(['test', 'bench', 'bin/build']).map((file) => [file.path, file]));
+  const others = [...readFileSync('.ci/stages', 'utf8').matchAll(/^([a-z-]+) +\S+ +no /gm)].map(([, stage]) => stage!);
+  expect(others).toContain('lint');
+  const readers = others.flatMap((stage) => {
+    const used = new Set(filesOf(stage));
+    for (const path of used) for (const next of sources.get(path)?.imports ?? []) used.add(next);
+    return [...used]
+      .filter((path) => /[\w}]\.md['`]/.test(sources.get(path)?.code ?? ''))
+      .map((path) => `${stage}: ${path}`);
+  });
+  expect(readers).toEqual([]);
 });
 
 test('each listed path selects a file for its stage', () => {
