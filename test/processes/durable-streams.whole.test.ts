@@ -1,6 +1,7 @@
 /** The public conformance tests of the Durable Streams protocol, against three node processes with disks. */
 import { runConformanceTests } from '@durable-streams/server-conformance-tests';
 import { afterAll, beforeAll, describe } from 'vitest';
+import { WITH_DEADLINES } from '../support/measured.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
 const options = { baseUrl: '', longPollTimeoutMs: 20_000 };
@@ -16,4 +17,4 @@ afterAll(async () => {
 });
 
 // Some of its tests give a server half a second for its answer, which a busy machine may miss.
-describe('Durable Streams', { retry: 2 }, () => runConformanceTests(options));
+describe('Durable Streams', WITH_DEADLINES, () => runConformanceTests(options));

@@ -1,7 +1,7 @@
 /** Nodes are replaced by another version, and back, while programs without retries work. */
 import { expect, test } from 'vitest';
 import { amount } from '../support/amount.ts';
-import { MEASURED } from '../support/measured.ts';
+import { MEASURED, TIMING } from '../support/measured.ts';
 import { hasReleased, Released } from '../support/released.ts';
 import { describeReport, problemsIn, runRollingUpgrade, type Version } from './support/rolling-upgrade.ts';
 
@@ -25,5 +25,11 @@ test.runIf(hasReleased).for<[string, Version[]]>([
   const { longestStallMs } = report;
   if (longestStallMs > BUSY_MS) skip(`the machine is too busy: it stood still for ${longestStallMs.toFixed(0)} ms`);
   const slowMs = Math.max(START_MS, ...report.restarts.map(({ stoppedMs, readyMs }) => readyMs - stoppedMs));
-  expect(problemsIn(report, slowMs), describeReport(report, slowMs).join('\n')).toEqual([]);
+  const description = describeReport(report, slowMs).join('\n');
+  const problems = problemsIn(report, slowMs);
+  expect(
+    problems.filter(({ failure }) => failure !== undefined),
+    description,
+  ).toEqual([]);
+  expect(problems, `${TIMING}\n${description}`).toEqual([]);
 });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { MEASURED } from '../support/measured.ts';
+import { MEASURED, TIMING } from '../support/measured.ts';
 import { longTurns } from './support/long-turns.ts';
 
 test('no tick of the event loop takes more than 50 ms of processor time', {
@@ -7,5 +7,5 @@ test('no tick of the event loop takes more than 50 ms of processor time', {
   timeout: 180_000,
 }, async () => {
   const amounts = { nodes: 1, records: 40_000, groups: 20, topics: 5, locks: 20, later: 0, loadMs: 500 };
-  expect(await longTurns(amounts)).toEqual([]);
+  expect(await longTurns(amounts), TIMING).toEqual([]);
 });

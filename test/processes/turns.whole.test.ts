@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { MEASURED } from '../support/measured.ts';
+import { MEASURED, TIMING } from '../support/measured.ts';
 import { longTurns } from './support/long-turns.ts';
 
 test('no tick takes more than 50 ms with a million records, and many keys, streams, jobs, groups and locks', {
@@ -15,5 +15,5 @@ test('no tick takes more than 50 ms with a million records, and many keys, strea
     later: 20_000,
     loadMs: 10_000,
   };
-  expect(await longTurns(amounts)).toEqual([]);
+  expect(await longTurns(amounts), TIMING).toEqual([]);
 });

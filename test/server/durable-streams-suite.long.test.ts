@@ -1,6 +1,7 @@
 /** The public conformance tests of the Durable Streams protocol, against one node. */
 import { runConformanceTests } from '@durable-streams/server-conformance-tests';
 import { afterAll, beforeAll, describe } from 'vitest';
+import { WITH_DEADLINES } from '../support/measured.ts';
 import { closeAll } from './support/closing.ts';
 import { node, startNode } from './support/real-node.ts';
 
@@ -14,4 +15,4 @@ beforeAll(async () => {
 afterAll(closeAll);
 
 // Most of its tests wait. Some give a server half a second for its answer, which a busy machine may miss.
-describe('Durable Streams', { retry: 2, concurrent: true }, () => runConformanceTests(options));
+describe('Durable Streams', { ...WITH_DEADLINES, concurrent: true }, () => runConformanceTests(options));

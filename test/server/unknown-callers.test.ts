@@ -111,7 +111,10 @@ describe('a node that needs tokens', () => {
   test('closes a connection whose first message is large', async () => {
     const sender = open(await start('no'));
     await sendPart(sender, 20_000);
+    const sentMs = performance.now();
     await once(sender.socket, 'close');
+    // The time limit for a token would close it too, after seconds.
+    expect(performance.now() - sentMs).toBeLessThan(100);
   });
 });
 

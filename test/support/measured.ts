@@ -1,6 +1,16 @@
 /**
- * Only for tests of the long suite that measure real time. A machine that is shared stands still for a moment now and
- * then, and the kernel counts such a moment as work. What logdrive itself takes too long for, it takes too long for
- * each time.
+ * Retries for tests of the long suite that measure real time. A shared machine sometimes stalls, and the kernel counts
+ * that as work, whereas slow code is slow in every attempt. Any other failure is final.
  */
-export const MEASURED = { retry: 2 } as const;
+
+/** The message of an assertion that may be retried: `expect(ms, TIMING)`. Put it after all other assertions. */
+export const TIMING = 'measured time';
+
+interface Retried {
+  readonly retry: { readonly count: number; readonly condition: RegExp };
+}
+
+export const MEASURED: Retried = { retry: { count: 2, condition: new RegExp(`^${TIMING}`) } };
+
+/** Retries the missed deadlines of a third-party suite, whose assertions we cannot label. */
+export const WITH_DEADLINES: Retried = { retry: { count: 2, condition: /^Test timed out|operation was aborted/ } };

@@ -77,7 +77,12 @@ describe('the manual of queues', () => {
   test('shows a handler that stops for its signal', async () => {
     const queue = await broker.client().queue('batches');
     await queue.enqueue({ value: { mails: [{ id: 7 }, { id: 8 }] } });
-    await example(3, { queue }, [7, 8]);
+    const work: typeof queue.work = (handler) => queue.work(handler, { timeoutMs: 100 });
+    const sendMail = async ({ id }: Order): Promise<void> => {
+      if (handled.push(id) === 1) await new Promise((resolve) => setTimeout(resolve, 200));
+    };
+    await example(3, { queue: { work }, sendMail }, [7, 7, 8]);
+    expect(handled).toEqual([7, 7, 8]);
   });
 
   test('shows how to reject a job', async () => {
