@@ -19,7 +19,7 @@ import type {
 } from '../broker/api.ts';
 import type { Outlet, ReadMemory } from '../broker/read-budget.ts';
 import type { TakeResult } from '../features/queues/index.ts';
-import type { HealthCheck } from '../node/index.ts';
+import type { HealthCheck, OutageClient, OutageWatch } from '../node/index.ts';
 import type {
   ClusterInfo,
   Fields,
@@ -61,6 +61,8 @@ export interface BrokerApi {
    *   is behind.
    */
   connected(onLogout?: (reason: LogError) => void): () => void;
+  /** Registers a connection that should leave when this node loses contact with the cluster. */
+  watchOutages(client: OutageClient): OutageWatch;
   /** Returns how long the caller's quota throttles it, or undefined if it is within the quota. */
   throttleMs(rate: QuotaRate): number | undefined;
   /** Authorizes a request that a listener answers itself. @throws LogError UNAUTHENTICATED, FORBIDDEN */

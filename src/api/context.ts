@@ -10,7 +10,7 @@ import type { DelayedRecords } from '../features/later/index.ts';
 import type { Queues } from '../features/queues/index.ts';
 import type { StoredSchedules } from '../features/stored-schedules/index.ts';
 import type { Streams } from '../features/streams/index.ts';
-import type { Readiness } from '../node/index.ts';
+import type { Outages, Readiness } from '../node/index.ts';
 import type { Access } from './access/access.ts';
 import type { Audit } from './access/audit.ts';
 import type { Authenticator } from './access/authenticator.ts';
@@ -42,5 +42,6 @@ export interface ApiContext extends Context {
   readonly readBudget: ReadBudget;
   readonly usages: TopicUsages;
   readonly readiness: Readiness;
+  readonly outages: Outages;
   isStopping(): boolean;
 }

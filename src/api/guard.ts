@@ -24,7 +24,7 @@ import { type Outlet, ReadMemory } from '../broker/read-budget.ts';
 import { appendOnce } from '../broker/stream-producer.ts';
 import { expectTopicId } from '../broker/topics.ts';
 import { keysOfJobs, type TakeResult } from '../features/queues/index.ts';
-import type { HealthCheck } from '../node/index.ts';
+import type { HealthCheck, OutageClient, OutageWatch } from '../node/index.ts';
 import {
   type ClusterInfo,
   checkedFields,
@@ -69,6 +69,7 @@ type Others =
   | 'renew'
   | 'expiresInMs'
   | 'connected'
+  | 'watchOutages'
   | 'throttleMs'
   | 'readMemory'
   | 'expectRight'
@@ -171,6 +172,10 @@ export class Guard implements BrokerApi {
       stop();
       disconnect?.();
     };
+  }
+
+  watchOutages(client: OutageClient): OutageWatch {
+    return this.#context.outages.watch(client);
   }
 
   throttleMs(rate: QuotaRate): number | undefined {

@@ -12,6 +12,7 @@ export { reportJournalEvent } from './journal-events.ts';
 export { LeadershipTransfer } from './leadership-transfer.ts';
 export { Maintenance } from './maintenance.ts';
 export type { BrokerDependencies, BrokerOptions, FetchKeySet, MeasureNode } from './options.ts';
+export { type OutageClient, Outages, type OutageWatch } from './outages.ts';
 export { Packing } from './packing.ts';
 export { notYet, ReadLevels } from './read-levels.ts';
 export { type HealthCheck, Readiness } from './readiness.ts';

@@ -93,8 +93,14 @@ export class Readiness {
     return damageReport(this.#parts.host) !== undefined;
   }
 
+  /** The catalog's leader, if this node reaches it directly or through a peer. */
+  get catalogLeader(): string | undefined {
+    const replica = this.#parts.host.get(CATALOG_GROUP);
+    return replica && (replica.leader ?? this.#parts.catalogPeers.indirectLeader);
+  }
+
   #catalog(linkError: string): HealthCheck {
-    const { host, lag, catalogPeers } = this.#parts;
+    const { host, lag } = this.#parts;
     if (lag.isBehind) {
       const state = `is behind, at entry ${lag.appliedIndex} of ${lag.knownIndex}, so clients must use other nodes`;
       return { name: 'catalog', isOk: false, detail: `${state}; check this node's disk and links${linkError}` };
@@ -102,7 +108,7 @@ export class Readiness {
     const breakage = host.breakage(CATALOG_GROUP);
     if (breakage !== undefined) return { name: 'catalog', isOk: false, detail: `is stopped: ${breakage.message}` };
     const replica = host.get(CATALOG_GROUP);
-    const leader = replica && (replica.leader ?? catalogPeers.indirectLeader);
+    const leader = this.catalogLeader;
     if (leader !== undefined && this.#parts.awaitsInitialLevel()) {
       return { name: 'catalog', isOk: false, detail: 'has not reached its initial feature level yet' };
     }

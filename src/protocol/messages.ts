@@ -31,6 +31,7 @@ export const MESSAGES = {
       agent: [5, 'text?'], // name and version of the client library; may be empty
       isLowPriority: [6, 'flag?', 'low_priority'], // an overloaded node refuses this client's appends first
       isPaced: [7, 'flag?', 'paced'], // the node may send PART; see "Pacing" in protocol.md. Ignored before 0.7.0
+      isMovable: [8, 'flag?', 'movable'], // an unready node may send GOAWAY again; see "Leaving" in protocol.md
     },
   },
   welcome: {
@@ -48,6 +49,7 @@ export const MESSAGES = {
       nodes: [10, 'Node[]'], // the cluster, as this node knows it
       featureLevel: [11, 'u32'], // 0 for version 0.1.0; from level 1, the node accepts Operation
       tokenMs: [12, 'u64?'], // time until the token expires; 0 if it never expires or there is no token
+      isUnready: [13, 'flag?', 'unready'], // the node has lost contact with the cluster; prefer another one
     },
   },
   // Payload: exactly one record batch, or a mirror's bundle of batches.

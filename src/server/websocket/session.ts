@@ -10,6 +10,7 @@
 import { type AppendRequest, type BrokerApi, callerFields, type Identity, requestRateOf } from '../../api/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
+import type { OutageWatch } from '../../node/index.ts';
 import {
   type AppendLaterMessage,
   type AppendMessage,
@@ -108,6 +109,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   /** The frames that the client sent after HELLO, before its login completed. */
   #early: Frame[] = [];
   #stopWatching: (() => void) | undefined;
+  #outages: OutageWatch | undefined;
   /** Why it closes as soon as nothing waits for an answer. */
   #leaving: string | undefined;
   /** The nonce of the PING after a GOAWAY. Its PONG follows everything that the client sent before it saw GOAWAY. */
@@ -212,6 +214,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     this.#timer.cancel();
     this.#probe?.cancel();
     this.#stopWatching?.();
+    this.#outages?.stop();
     for (const request of this.#requests) request.abort();
     for (const subscription of this.#subscriptions.values()) subscription.end('silent');
     this.#onEnd();
@@ -260,8 +263,8 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   }
 
   /**
-   * The node stops: what waits is answered, also what was on its way when the client received GOAWAY, then it closes.
-   * Reads that only wait come back now.
+   * Sends GOAWAY, and closes when everything is answered, including what was on its way meanwhile. Long polls return
+   * now.
    */
   leave(reason: string): void {
     this.#inbox.flush();
@@ -467,7 +470,10 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       .catch((error: unknown) => this.#refuse(this.toLogError(error)));
   }
 
-  #welcome({ clientId, agent, isLowPriority = false, isPaced }: HelloMessage, login: BrokerApi): void {
+  #welcome(
+    { clientId, agent, isLowPriority = false, isPaced, isMovable = false }: HelloMessage,
+    login: BrokerApi,
+  ): void {
     this.#isLowPriority = isLowPriority;
     const broker = clientId === RESTORE_CLIENT_ID ? login.forRestore() : login;
     try {
@@ -478,6 +484,9 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     }
     this.#broker = broker;
     this.#state = 'open';
+    if (this.#options.face === 'ws') {
+      this.#outages = broker.watchOutages({ isMovable, leave: () => this.leave('the node is not ready') });
+    }
     this.#env.logger.debug({ clientId, agent, ...callerFields(broker.caller) }, 'a client connected');
     const { recordBytesMax, batchBytesMax, heartbeatMs } = this.#options;
     const { clusterId, nodes } = broker.cluster();
@@ -495,6 +504,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       nodes,
       featureLevel: FEATURE_LEVEL,
       tokenMs: broker.expiresInMs,
+      isUnready: this.#outages?.isUnready,
     });
     if (isPaced === true) {
       const window = new SendWindow(this.#env.clock, () => this.#ping());

@@ -795,6 +795,25 @@ const later: readonly Omit<Sample, 'channel'>[] = [
       },
     },
   },
+  { name: 'hello of a movable client', message: { kind: 'hello', versionMin: 1, versionMax: 1, isMovable: true } },
+  {
+    name: 'welcome of an unready node',
+    message: {
+      kind: 'welcome',
+      version: 1,
+      nodeId: 'n1',
+      clusterId: undefined,
+      serverVersion: '0.8.0',
+      recordBytesMax: 0,
+      batchBytesMax: 0,
+      frameBytesMax: 0,
+      heartbeatMs: 0,
+      inflightBytesMax: 0,
+      nodes: [],
+      featureLevel: 13,
+      isUnready: true,
+    },
+  },
 ];
 
 export const SAMPLES: readonly Sample[] = [

@@ -113,6 +113,10 @@ export class FakeBroker implements BrokerApi, Operations {
     return undefined;
   }
 
+  watchOutages(): ReturnType<BrokerApi['watchOutages']> {
+    return { isUnready: false, stop: () => undefined };
+  }
+
   connected(): () => void {
     return () => undefined;
   }
