@@ -10,6 +10,7 @@ import { algorithmsOf } from './signatures.ts';
 /** The shortest interval between two requests to a URL, because any caller can name an unknown key. */
 const PAUSE_MS = 30_000;
 const FRESH_MS = 600_000;
+const SOUGHT_KEYS_MAX = 64;
 
 export class IssuerKeys {
   readonly #env: Env;
@@ -42,7 +43,7 @@ export class IssuerKeys {
 
   /**
    * @param keyId The key that a token names, or undefined for any key.
-   * @throws LogError TIMEOUT if this node has no usable key of the issuer.
+   * @throws LogError TIMEOUT if this node has no usable key of the issuer, or has not yet looked for this one.
    */
   async find({ name, keys, jwksUrl }: IssuerSettings, keyId?: string): Promise<readonly PublicKey[]> {
     if (jwksUrl === undefined) return keys;
@@ -52,8 +53,13 @@ export class IssuerKeys {
     const published =
       this.#published.get(jwksUrl) ?? new PublishedKeys(jwksUrl, this.#env, this.#fetchKeySet, onAnswer);
     this.#published.set(jwksUrl, published);
-    await published.lookFor(keyId);
-    if (published.keys.length > 0) return published.keys;
+    const isSettled = await published.lookFor(keyId);
+    if (published.keys.length > 0) {
+      if (isSettled) return published.keys;
+      const advice = `It fetches the keys of issuer "${name}" at most every ${PAUSE_MS / 1_000} s. Try again.`;
+      const options = { outcome: 'none', details: { retryAfterMs: 1_000 } } as const;
+      throw new LogError('TIMEOUT', `This node does not know the token's key yet. ${advice}`, options);
+    }
     const what = `This node has no keys of issuer "${name}": ${published.failure}.`;
     throw new LogError('TIMEOUT', `${what} Check the URL, or add the issuer with a key file.`, { outcome: 'none' });
   }
@@ -76,6 +82,8 @@ class PublishedKeys {
   #triedAtMs = Number.NEGATIVE_INFINITY;
   #fetchedAtMs = Number.NEGATIVE_INFINITY;
   #fetching: Promise<void> | undefined;
+  /** The ids of the latest keys that tokens have named, and that were known or looked for. */
+  readonly #sought = new Set<string | undefined>();
 
   constructor(url: string, env: Env, fetchKeySet: FetchKeySet, onAnswer: () => void) {
     this.#url = url;
@@ -90,15 +98,22 @@ class PublishedKeys {
     if (nowMs - this.#fetchedAtMs >= FRESH_MS) this.#begin(nowMs);
   }
 
-  async lookFor(keyId: string | undefined): Promise<void> {
+  /** @returns false if the key may be new, and its fetch is postponed. */
+  async lookFor(keyId: string | undefined): Promise<boolean> {
     const isKnown = this.keys.some(({ kid }) => keyId === undefined || kid === undefined || kid === keyId);
     if (isKnown) this.renew();
-    else await this.refresh();
+    else if (!(await this.refresh())) return this.#sought.has(keyId);
+    this.#sought.add(keyId);
+    if (this.#sought.size > SOUGHT_KEYS_MAX) this.#sought.delete(this.#sought.values().next().value);
+    return true;
   }
 
-  async refresh(): Promise<void> {
+  /** @returns false if it is too early for another fetch. */
+  async refresh(): Promise<boolean> {
     this.#begin(this.#env.clock.monotonicMs());
+    if (this.#fetching === undefined) return false;
     await this.#fetching;
+    return true;
   }
 
   #begin(nowMs: number): void {

@@ -197,7 +197,10 @@ describe('keys at a URL', () => {
     answers = [published(staff.es), published(staff.es, staff.rs)];
     const es = Array.from({ length: 5 }, () => tokens.holderOf(staff.es.sign(staffClaims())));
     await Promise.all(es);
-    await expect(tokens.holderOf(staff.rs.sign(staffClaims()))).rejects.toThrow(/no key "rs"/);
+    await expect(tokens.holderOf(staff.rs.sign(staffClaims()))).rejects.toMatchObject({
+      code: 'TIMEOUT',
+      retriable: true,
+    });
     expect(answers).toHaveLength(1);
     await time.advance(30_000);
     await tokens.holderOf(staff.rs.sign(staffClaims()));
