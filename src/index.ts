@@ -101,7 +101,8 @@ class EmbeddedBroker implements Broker {
     this.#platform = {
       ...nodePlatform,
       // Other nodes of the cluster are reached as always.
-      openSocket: (url) => (isOwn(url) ? server.openInProcess() : nodePlatform.openSocket(url)),
+      openSocket: (url, trust, turn) =>
+        isOwn(url) ? server.openInProcess() : nodePlatform.openSocket(url, trust, turn),
     };
   }
 

@@ -23,6 +23,7 @@ import { type ReadLevel, wantedLevel } from './connection/read-level.ts';
 import { checkData, type ReceivedBatch } from './connection/received-data.ts';
 import { type Cursor, type StartAt, wireStartAt } from './connection/start-at.ts';
 import type { PartitionRef } from './connection/topic-directory.ts';
+import { leaderIn } from './connection/topic-directory.ts';
 import { ConsumerSubscription } from './consumer/group-subscription.ts';
 import { type EndAt, endOffsetIn, wireEndAt } from './consumer/partition-reader.ts';
 import type {
@@ -361,7 +362,7 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
     this.#host.checkOpen();
     const wanted = wantedLevel(options.level, options.token, 'linearizable');
     return await this.#withTopic(options.signal, async (info) => {
-      const node = info.partitions[partition]?.leader;
+      const node = leaderIn(info, partition);
       const topic = { id: info.id };
       const { body } = await this.#host.requests.send({ kind: 'tail', topic, partition, ...wanted }, 'tail', {
         // At the other levels, a follower would answer from its own replica.

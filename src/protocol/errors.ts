@@ -225,7 +225,8 @@ export class LogError extends Error {
 
   /** Whether the same call can succeed later. */
   get retriable(): boolean {
-    return ERROR_TABLE[this.code].isRetriable;
+    const awaitsToken = this.code === 'UNAUTHENTICATED' && this.details.retryAfterMs !== undefined;
+    return awaitsToken || ERROR_TABLE[this.code].isRetriable;
   }
 
   /** Converts the error to JSON, including the message, which JSON.stringify() omits for other errors. */

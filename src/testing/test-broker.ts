@@ -118,7 +118,8 @@ class Cluster implements TestBroker {
       clock: { nowMs: () => Math.floor(time.nowMs), monotonicMs: nodePlatform.clock.monotonicMs },
       wallTimers: this.#tasks,
       trackWorker: (topic, queue) => this.#tasks.trackWorker(topic, queue),
-      openSocket: (url) => this.#nodes.find((node) => node.url === url)?.openSocket() ?? nodePlatform.openSocket(url),
+      openSocket: (url, trust, turn) =>
+        this.#nodes.find((node) => node.url === url)?.openSocket() ?? nodePlatform.openSocket(url, trust, turn),
     };
   }
 

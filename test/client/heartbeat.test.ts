@@ -5,7 +5,7 @@ import { scene } from './support/setup.ts';
 
 describe('heartbeats', () => {
   test('a silent idle node is left after two heartbeats; earlier if a response is awaited', async () => {
-    const idle = await scene({ nodes: ['n1'], heartbeatMs: 4_000 });
+    const idle = await scene({ nodes: ['n1'], heartbeatMs: 4_000, discover: false });
     idle.cluster.node('n1').hang();
     await idle.world.advance(7_900);
     expect(idle.client.state).toBe('ready');
@@ -73,5 +73,52 @@ describe('heartbeats', () => {
     expect(pings).toBeGreaterThanOrEqual(8);
     expect(cluster.connections).toBe(1);
     expect(client.state).toBe('ready');
+  });
+});
+
+describe('a reader in a page', () => {
+  async function page(isHidden: boolean, featureLevel = 13) {
+    const wakers = new Set<() => void>();
+    const onWake = (fn: () => void) => {
+      wakers.add(fn);
+      return { cancel: () => wakers.delete(fn) };
+    };
+    const opened = await scene({
+      nodes: ['n1'],
+      arrange(cluster) {
+        Object.assign(cluster.world.platform, { page: { isHidden: () => isHidden, onWake } });
+        cluster.outgoing = (session, _, message, payload) => {
+          session.socket.link.receivedBytes = undefined;
+          return message.kind === 'welcome' ? { message: { ...message, featureLevel }, payload } : undefined;
+        };
+      },
+    });
+    await opened.world.run(opened.client.topic('orders', utf8).subscribe().started());
+    return { ...opened, wakers };
+  }
+
+  test.each([
+    { name: 'visible', isHidden: false, level: 13, seconds: 10 },
+    { name: 'hidden', isHidden: true, level: 13, seconds: 31 },
+    { name: 'served by a node that sends no parts', isHidden: false, level: 12, seconds: 31 },
+  ])('that is $name leaves a hung node after $seconds s', async ({ isHidden, level, seconds }) => {
+    const { world, cluster, client } = await page(isHidden, level);
+    cluster.node('n1').hang();
+    await world.advance(seconds * 1_000 - 500);
+    expect(client.state).toBe('ready');
+    await world.advance(1_000);
+    expect(client.state).toBe('reconnecting');
+  });
+
+  test('that is hidden pings at most once per heartbeat, and probes when it wakes', async () => {
+    const { world, cluster, client, wakers } = await page(true);
+    await world.advance(61_000);
+    expect(cluster.received.filter(({ frame }) => frame.message.kind === 'ping').length).toBeLessThanOrEqual(4);
+    cluster.node('n1').hang();
+    for (const wake of wakers) wake();
+    await world.advance(5_100);
+    expect(client.state).toBe('reconnecting');
+    await world.run(client.close());
+    expect(wakers.size).toBe(0);
   });
 });

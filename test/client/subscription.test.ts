@@ -315,3 +315,19 @@ describe('seek', () => {
     expect(seen.sort()).toEqual(['0/5', '1/0', '1/1', '1/2', '1/3', '1/4', '1/5']);
   });
 });
+
+test.each([
+  ['0', 1],
+  [[0], 1],
+  [0n, 1],
+  [0, 0],
+  [undefined, 0],
+  ['SIGUSR2', 0],
+])('pause(%o) gives %i warnings', async (partition, count) => {
+  const { world, client } = await scene();
+  const subscription = client.topic('orders', utf8).subscribe();
+  await world.run(subscription.started());
+  subscription.pause(partition as number);
+  subscription.resume(partition as number);
+  expect(world.warnings).toEqual(Array(count).fill(expect.stringContaining('pause() applies to every partition')));
+});

@@ -197,6 +197,27 @@ describe('a function that returns tokens', () => {
     expect(check.seen.filter((token) => token === 't1')).toEqual(['t1']);
   });
 
+  test.each([
+    [3_000, 'ok'],
+    [105_000, 'ok'],
+    [180_000, 'UNAUTHENTICATED none'],
+  ])('returns its expired token for %i ms, and a subscription continues with: %s', async (lateMs, outcome) => {
+    let isLate = true;
+    const { world, cluster, client, partition, check } = await renewable((check, calls) =>
+      isLate && calls > 1 ? 't1' : check.issue(`t${calls}`, LIFE_MS),
+    );
+    const reading = outcomeOf(take(client.topic('orders', utf8).subscribe(), 1));
+    await world.advance(LIFE_MS);
+    check.enforce();
+    const call = outcomeOf(client.admin.cluster());
+    await world.advance(lateMs);
+    isLate = false;
+    fill(partition, [['v0']]);
+    cluster.pumpAll();
+    expect(await world.run(reading)).toBe(outcome);
+    expect(await world.run(call)).toBe(lateMs < 10_000 ? 'ok' : 'UNAUTHENTICATED none');
+  });
+
   test('whose new token is refused fails with UNAUTHENTICATED, without retries', async () => {
     const world = new World();
     const check = new TokenCheck(new FakeCluster(world, ['n1']));

@@ -32,7 +32,8 @@ export function retryDelayMs(
   { requestTimeoutMs }: { requestTimeoutMs: number },
 ): number {
   const delayMs = backoff.next(error.details.retryAfterMs);
-  return error.code === 'CONNECTION' ? Math.min(delayMs, requestTimeoutMs * OPERATION_SHARE) : delayMs;
+  const isUnconnected = error.code === 'CONNECTION' || error.code === 'UNAUTHENTICATED';
+  return isUnconnected ? Math.min(delayMs, requestTimeoutMs * OPERATION_SHARE) : delayMs;
 }
 
 export class Backoff {

@@ -11,7 +11,7 @@
  * unknown. One that finds the connection not ready fails with outcome none.
  */
 import type { TimerHandle } from '../../base/env.ts';
-import { LATER_LEVEL, NAMES_LEVEL, OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
+import { LATER_LEVEL, NAMES_LEVEL, OPTIONS_LEVEL, PACING_LEVEL } from '../../protocol/feature-level.ts';
 import {
   type AckMessage,
   type AppendMessage,
@@ -54,6 +54,8 @@ export interface ConnectionOptions {
   /** The source of this token and of its renewals. */
   readonly credentials: Credentials;
   readonly trust: Trust | undefined;
+  /** See Platform.openSocket(). */
+  readonly turn: number;
   /** Time limit for opening the socket and receiving WELCOME. */
   readonly connectTimeoutMs: number;
   readonly heartbeatMs: number;
@@ -139,7 +141,7 @@ export class Connection {
     this.#options = options;
     this.#events = events;
     // The socket is opened first, because that may throw.
-    this.#socket = platform.openSocket(url, options.trust);
+    this.#socket = platform.openSocket(url, options.trust, options.turn);
     this.#token = new TokenRenewal(platform, options.credentials, options.token, async (token) => {
       const { body } = await this.request({ kind: 'authenticate', token }, 'background');
       return body.kind === 'authenticated' ? body.tokenMs : undefined;
@@ -168,6 +170,11 @@ export class Connection {
   /** Whether new requests may be sent. */
   get isReady(): boolean {
     return this.#state === 'ready';
+  }
+
+  /** Whether the connection is ready, but its node had lost contact with the cluster when it began. */
+  get isToUnreadyNode(): boolean {
+    return this.isReady && this.welcome.isUnready === true;
   }
 
   get isClosed(): boolean {
@@ -333,6 +340,16 @@ export class Connection {
     this.#end(this.#lost(why), code);
   }
 
+  /** Closes the connection unless its node responds within seconds. */
+  probe(): void {
+    if (this.isReady && this.#seesProgress()) this.#heartbeat?.probe();
+  }
+
+  /** Whether a long message on a slow link can be told from silence. */
+  #seesProgress(): boolean {
+    return this.#socket.receivedBytes !== undefined || this.welcome.featureLevel >= PACING_LEVEL;
+  }
+
   #isUsable(): boolean {
     return this.#state === 'ready' || this.#state === 'leaving';
   }
@@ -347,7 +364,7 @@ export class Connection {
 
   /** Call before a request is added: silence of the node is measured from the first one on. */
   #begin(): void {
-    if (!this.#isAwaiting()) this.#heartbeat?.restart();
+    if (!this.#isAwaiting()) this.#heartbeat?.onRequest();
   }
 
   #isAwaiting(): boolean {
@@ -371,12 +388,13 @@ export class Connection {
       agent: this.#platform.agent,
       // A runtime that hides incomplete messages cannot tell a long one from silence.
       isPaced: this.#socket.receivedBytes === undefined,
+      isMovable: true,
     });
   }
 
   #onMessage(bytes: Uint8Array): void {
     if (this.#state === 'closed') return;
-    this.#heartbeat?.restart();
+    this.#heartbeat?.onMessage();
     let frame: Frame | undefined;
     try {
       frame = decodeFrame(bytes, 'server');
@@ -462,6 +480,7 @@ export class Connection {
       { periodMs, probeMs: this.#options.probeMs },
       {
         isAwaiting: () => this.#isAwaiting(),
+        isReading: () => !this.isUnused && this.#platform.page?.isHidden() !== true && this.#seesProgress(),
         receivedBytes: () => this.#socket.receivedBytes,
         onProgress: () => this.#progress++,
         ping: (nonce) => this.#send(0, { kind: 'ping', nonce }),
@@ -477,7 +496,9 @@ export class Connection {
     const hasNextToken = error.code === 'UNAUTHENTICATED' && this.#token.refused();
     // Before WELCOME the node refuses this client; afterwards it only closes this connection.
     const isRefusal = this.#state === 'handshake' && !hasNextToken;
-    const reported = isRefusal ? error : this.#lost(`closed the connection (${error.code})`);
+    const reported = isRefusal
+      ? this.#options.credentials.reported(error)
+      : this.#lost(`closed the connection (${error.code})`);
     this.#end(reported, CLOSE_CODES.normal);
   }
 
@@ -499,7 +520,9 @@ export class Connection {
   #errorOf(failure: Failure): LogError {
     const error = errorOf({ ...failure, details: shownDetails(failure.details) });
     const hasNextToken = error.code === 'UNAUTHENTICATED' && this.#token.refused();
-    return hasNextToken ? this.#lost(`refused a request (${error.code})`, error.outcome) : error;
+    return hasNextToken
+      ? this.#lost(`refused a request (${error.code})`, error.outcome)
+      : this.#options.credentials.reported(error);
   }
 
   #pauseAppends(pauseMs: number): void {

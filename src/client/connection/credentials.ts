@@ -11,6 +11,10 @@ import { startTimeLimit } from './time-limit.ts';
 /** An access token, or a function that returns one. */
 export type TokenSource = string | (() => string | Promise<string>);
 
+/** How long refused tokens are retried, because whatever renews them may be late, and the pause between attempts. */
+const GRACE_MS = 120_000;
+const RETRY_MS = 1_000;
+
 export class Credentials {
   readonly #platform: Platform;
   /** undefined: the token is fixed, or there is none. */
@@ -21,6 +25,10 @@ export class Credentials {
   #expiresMs = Number.POSITIVE_INFINITY;
   /** A node accepted #token. If one refuses it later, it has expired or was revoked, and a new one may help. */
   #wasAccepted = false;
+  /** Until a node has accepted any token, a refusal points to a wrong configuration, and is final. */
+  #hasLoggedIn = false;
+  /** The monotonic time since which nodes have refused every token. */
+  #refusedSinceMs: number | undefined;
   #call: Promise<string> | undefined;
 
   constructor(platform: Platform, source: TokenSource | undefined, timeoutMs: number) {
@@ -56,6 +64,8 @@ export class Credentials {
 
   /** @param leftMs The time until the token expires; undefined if it never does. */
   accepted(token: string | undefined, leftMs: number | undefined): void {
+    this.#hasLoggedIn = true;
+    this.#refusedSinceMs = undefined;
     if (token !== this.#token) return;
     this.#wasAccepted = true;
     this.#expiresMs = this.#platform.clock.nowMs() + (leftMs ?? Number.POSITIVE_INFINITY);
@@ -67,6 +77,15 @@ export class Credentials {
     if (token !== this.#token) return true;
     this.#token = undefined;
     return this.#wasAccepted;
+  }
+
+  /** The error that callers get for a node's error. The refusal of a fresh token is retriable for a while. */
+  reported(error: LogError): LogError {
+    if (error.code !== 'UNAUTHENTICATED' || !this.isRenewable || !this.#hasLoggedIn) return error;
+    const nowMs = this.#platform.clock.monotonicMs();
+    this.#refusedSinceMs ??= nowMs;
+    if (nowMs - this.#refusedSinceMs >= GRACE_MS) return error;
+    return new LogError(error.code, error.message, { details: { ...error.details, retryAfterMs: RETRY_MS } });
   }
 
   async #request(): Promise<string> {

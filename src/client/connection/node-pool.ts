@@ -9,11 +9,14 @@
  * Calls try the given servers in the application's order. Subscriptions try them in a random order that each client
  * draws once, so that clients with the same list spread over the nodes.
  */
+
+import { escapeControls } from '../../base/control-characters.ts';
 import type { TimerHandle } from '../../base/env.ts';
 import { type ClusterInfo, LogError, type NodeInfo, type WelcomeMessage } from '../../protocol/index.ts';
 import { Backoff } from './backoff.ts';
 import { Connection, type ConnectionEvents } from './connection.ts';
 import { Credentials } from './credentials.ts';
+import { type NodePreference, rank } from './node-choice.ts';
 import { closedError, Operation } from './operation.ts';
 import type { Settings } from './options.ts';
 import type { Platform, Trust } from './platform.ts';
@@ -43,22 +46,8 @@ const DISCOVERY_PAUSE_MS = 1_000;
 /** Delay before unused connections are closed. By then the node has confirmed the end of their subscriptions. */
 const SPARE_MS = 1_000;
 
-export interface NodePreference {
-  /** Node id; undefined: no preference. */
-  readonly node?: string | undefined;
-  /** While the connection to `node` opens, a connected node may forward the first attempt. */
-  readonly mayForward?: boolean;
-  /** The nodes to use if `node` is absent or unavailable. Those in the client's zone come first. */
-  readonly oneOf?: readonly string[] | undefined;
-  /** The node that wins among equally good ones. */
-  readonly preferred?: string | undefined;
-  /** Use this node only if there is no other. */
-  readonly avoid?: string | undefined;
-  /** No caller waits: failed nodes are not tried before their full delay is over. */
-  readonly isBackground?: boolean;
-  /** The client's random order of the given servers counts more than `preferred` and than an open connection. */
-  readonly isSpread?: boolean;
-}
+/** The time without any connection after which the client says why. */
+const OUTAGE_NOTICE_MS = 10_000;
 
 export interface PoolEvents {
   onConnected(connection: Connection): void;
@@ -77,6 +66,10 @@ interface Endpoint {
   isWanted?: boolean;
   /** The node's id, from WELCOME or from the list of nodes. */
   nodeId: string | undefined;
+  /** The address that this node announced at that time. It differs from `url` behind a proxy or NAT. */
+  announced: string | undefined;
+  /** The number of sockets that were opened. */
+  turn: number;
   connection: Connection | undefined;
   /** The connection while it opens. Never rejects: undefined after a failure. */
   opening: Promise<Connection | undefined> | undefined;
@@ -112,6 +105,9 @@ export class NodePool {
   /** Requests the list of nodes, from the first WELCOME on. */
   #discoveryTimer: TimerHandle | undefined;
   #spareTimer: TimerHandle | undefined;
+  /** Set from the loss of the last connection until the next one is ready. */
+  #outageTimer: TimerHandle | undefined;
+  readonly #pageWatch: TimerHandle | undefined;
   /** When the list of nodes was last requested, on the monotonic clock. */
   #discoveredAtMs: number = Number.NEGATIVE_INFINITY;
   /** Called when a connection becomes ready. */
@@ -130,8 +126,9 @@ export class NodePool {
     this.#trust = settings.ca === undefined ? undefined : trustOf(platform, settings.ca);
     this.#isSecure = !settings.plaintext && seeds.every(isTls);
     this.#reconnectBackoff = new Backoff(platform.random, settings.backoff);
-    for (const url of seeds) this.#endpoint(url, true, undefined);
+    for (const url of seeds) this.#endpoint(url, true);
     this.canSpread = this.#endpoints.size > 1 && settings.retries;
+    this.#pageWatch = platform.page?.onWake(() => this.#onWake());
   }
 
   get nodes(): readonly NodeInfo[] {
@@ -171,15 +168,26 @@ export class NodePool {
     if (nodes.length === 0) return;
     this.#nodes = nodes;
     if (!this.#settings.discover) return;
-    for (const { url, isSeed, connection, opening, nodeId } of this.#endpoints.values()) {
-      const isUnused = connection === undefined && opening === undefined;
-      if (!isSeed && isUnused && !nodes.some(({ id }) => id === nodeId)) this.#endpoints.delete(url);
-    }
+    for (const endpoint of this.#endpoints.values()) this.#forgetIfOutdated(endpoint);
     for (const node of nodes) {
+      // The application may know a way to the node that works where the announced one does not.
       if (this.#endpointsOf(node.id).some(({ isSeed }) => isSeed)) continue;
       const url = this.#urlOf(node);
-      if (url !== undefined) this.#endpoint(url, false, node.id);
+      if (url === undefined) continue;
+      const endpoint = this.#endpoint(url, false);
+      if (endpoint.nodeId !== undefined) continue;
+      endpoint.nodeId = node.id;
+      endpoint.announced = node.url;
     }
+  }
+
+  /** Forgets an address whose node has moved or left. A seed stays, because any node may answer there later. */
+  #forgetIfOutdated(endpoint: Endpoint): void {
+    const node = this.#nodes.find(({ id }) => id === endpoint.nodeId);
+    const isCurrent = node !== undefined && (node.url === undefined || node.url === endpoint.announced);
+    if (isCurrent || endpoint.connection?.isReady === true) return;
+    endpoint.nodeId = undefined;
+    if (!endpoint.isSeed && endpoint.opening === undefined) this.#endpoints.delete(endpoint.url);
   }
 
   /** Starts an operation, which also ends when the client closes. */
@@ -214,19 +222,28 @@ export class NodePool {
       const endpoints = this.#ranked(preference);
       const forwarder = this.#forwarder(endpoints, preference);
       if (forwarder !== undefined) return forwarder;
+      const hasLastResort = endpoints.some(({ connection }) => connection?.isToUnreadyNode);
       for (const endpoint of endpoints) {
         const isGuess = preference.isSpread === true && endpoint.nodeId === undefined;
+        const isNew = endpoint.connection?.isReady !== true;
         if (preference.node !== undefined && preference.node === endpoint.nodeId) endpoint.isWanted = true;
+        // Without a majority, calls to the remaining node must not wait for the lost ones again and again.
+        if (hasLastResort && endpoint.lastError !== undefined) {
+          this.#beginOpening(endpoint, preference);
+          continue;
+        }
         const connection = await this.#tryEndpoint(endpoint, preference, operation);
-        // Only now is it known which node has this address, and so whether it has a replica.
-        if (connection !== undefined && isGuess) return this.acquire(preference, operation);
+        // Only now is it known which node has this address, and whether it is ready.
+        const isSurprise = connection !== undefined && (isGuess || (isNew && connection.isToUnreadyNode));
+        if (isSurprise) return this.acquire(preference, operation);
         if (connection !== undefined) return connection;
         if (operation.stopped !== undefined) throw this.#noConnection(operation.stopped);
       }
       const openings = endpoints.flatMap(({ opening }) => opening ?? []);
       const mayRetry = this.#settings.retries && !this.#isRefusedByAll();
-      if (openings.length === 0 && !mayRetry) throw this.#noConnection(undefined);
-      const idle = mayRetry ? endpoints.filter(({ opening }) => opening === undefined) : [];
+      // The first connection after a GOAWAY is no retry.
+      const idle = endpoints.filter(({ opening, lastError }) => !opening && (mayRetry || lastError === undefined));
+      if (openings.length + idle.length === 0) throw this.#noConnection(undefined);
       const retryAtMs = Math.min(...idle.map((endpoint) => retryTimeOf(endpoint, preference)));
       await this.#anyReady(openings, Math.max(1, retryAtMs - this.#platform.clock.monotonicMs()), operation);
       if (operation.stopped !== undefined) throw this.#noConnection(operation.stopped);
@@ -257,6 +274,8 @@ export class NodePool {
     this.#closeCause = cause;
     this.#reconnectTimer?.cancel();
     this.#discoveryTimer?.cancel();
+    this.#outageTimer?.cancel();
+    this.#pageWatch?.cancel();
     this.#spareTimer?.cancel();
     for (const operation of this.#operations) operation.stop(closedError('client', this.#closeCause));
     this.#operations.clear();
@@ -264,14 +283,16 @@ export class NodePool {
     for (const connection of [...connections, ...this.#leaving]) connection.close('was closed with the client');
   }
 
-  #endpoint(url: string, isSeed: boolean, nodeId: string | undefined): Endpoint {
+  #endpoint(url: string, isSeed: boolean): Endpoint {
     let endpoint = this.#endpoints.get(url);
     if (endpoint === undefined) {
       const backoff = new Backoff(this.#platform.random, this.#settings.backoff);
       endpoint = {
         url,
         isSeed,
-        nodeId,
+        nodeId: undefined,
+        announced: undefined,
+        turn: 0,
         connection: undefined,
         opening: undefined,
         openedAtMs: 0,
@@ -283,7 +304,6 @@ export class NodePool {
       };
       this.#endpoints.set(url, endpoint);
     }
-    endpoint.nodeId ??= nodeId;
     return endpoint;
   }
 
@@ -293,32 +313,21 @@ export class NodePool {
 
   /** All endpoints, the best first. */
   #ranked(preference: NodePreference): Endpoint[] {
-    const isUp = new Map(this.#nodes.map((node) => [node.id, node.isUp]));
-    const zone = preference.oneOf && this.#settings.zone;
-    const near = new Set(this.#nodes.flatMap((node) => (zone && node.zone === zone && node.isUp ? node.id : [])));
-    const rank = (endpoint: Endpoint): number => {
-      const id = endpoint.nodeId;
-      const isDown = id !== undefined && isUp.get(id) === false;
-      const isDrawn = preference.isSpread === true && endpoint.isSeed && !isDown && endpoint.lastError === undefined;
-      let points = 0;
-      if (id !== undefined && id === preference.avoid) points += 100;
-      if (isDown) points += 2;
-      if (id !== undefined && preference.node === id) points -= 50;
-      else if (id === undefined ? isDrawn : preference.oneOf?.includes(id) === true) points -= 20;
-      if (id !== undefined && near.has(id)) points -= 10;
-      if (isDrawn) {
-        endpoint.lot ??= this.#platform.random.next();
-        return points - 2 - endpoint.lot;
-      }
-      if (endpoint.connection?.isReady !== true) points += 4;
-      if (id !== undefined && preference.preferred === id) points -= 1;
-      return points;
-    };
-    // The sort is stable: endpoints of equal rank keep the order that the application gave.
-    return [...this.#endpoints.values()]
-      .map((endpoint) => ({ endpoint, points: rank(endpoint) }))
-      .sort((a, b) => a.points - b.points)
-      .map(({ endpoint }) => endpoint);
+    const candidates = Array.from(this.#endpoints.values(), (endpoint) => {
+      const { nodeId, connection, isSeed, lastError } = endpoint;
+      const node = this.#nodes.find(({ id }) => id === nodeId);
+      const isDrawn = preference.isSpread === true && isSeed && node?.isUp !== false && lastError === undefined;
+      if (isDrawn) endpoint.lot ??= this.#platform.random.next();
+      return {
+        endpoint,
+        nodeId,
+        node,
+        isConnected: connection?.isReady === true,
+        isUnready: connection?.isToUnreadyNode === true,
+        lot: isDrawn ? endpoint.lot : undefined,
+      };
+    });
+    return rank(candidates, preference, this.#settings.zone).map(({ endpoint }) => endpoint);
   }
 
   /** A ready connection to use while that of the best endpoint opens. Undefined if the caller must wait for it. */
@@ -326,7 +335,7 @@ export class NodePool {
     // The detour can fail where the direct way would not, so it needs a retry to fall back on.
     if (preference.mayForward !== true || preference.avoid !== undefined || !this.#settings.retries) return undefined;
     if (best === undefined || best.connection?.isReady === true) return undefined;
-    const other = others.find(({ connection }) => connection?.isReady === true);
+    const other = others.find(({ connection }) => connection?.isReady === true && !connection.isToUnreadyNode);
     if (other === undefined || other.openingMs < SLOW_OPENING_MS) return undefined;
     this.#beginOpening(best, preference);
     return other.connection;
@@ -424,7 +433,12 @@ export class NodePool {
       try {
         const trust = this.#trust?.();
         const options = { clientId, isLowPriority, token, credentials, trust, connectTimeoutMs, heartbeatMs, probeMs };
-        endpoint.connection = new Connection(this.#platform, endpoint.url, options, events);
+        endpoint.connection = new Connection(
+          this.#platform,
+          endpoint.url,
+          { ...options, turn: endpoint.turn++ },
+          events,
+        );
       } catch (cause) {
         // Browsers throw for ws:// in a page that was loaded over https. Reported later, as sockets report their
         // errors.
@@ -443,11 +457,14 @@ export class NodePool {
     endpoint.opening = undefined;
     endpoint.openingMs = this.#platform.clock.monotonicMs() - endpoint.openedAtMs;
     endpoint.nodeId = welcome.nodeId;
+    endpoint.announced = welcome.nodes.find(({ id }) => id === welcome.nodeId)?.url;
     endpoint.lastError = undefined;
     endpoint.retryAtMs = 0;
     endpoint.urgentRetryAtMs = 0;
     endpoint.backoff.reset();
     this.#reconnectBackoff.reset();
+    this.#outageTimer?.cancel();
+    this.#outageTimer = undefined;
     this.#limits = welcome;
     this.learnCluster(welcome);
     this.#discoveredAtMs = this.#platform.clock.monotonicMs();
@@ -471,11 +488,13 @@ export class NodePool {
   async #updateNodes(pauseMs: number, urgency: 'awaited' | 'background'): Promise<void> {
     const nowMs = this.#platform.clock.monotonicMs();
     if (!this.#settings.discover || nowMs - this.#discoveredAtMs < pauseMs) return;
-    const connection = [...this.#endpoints.values()].find(
-      (endpoint) => endpoint.connection?.isReady === true,
-    )?.connection;
+    const connection = this.#ranked({}).find((endpoint) => endpoint.connection?.isReady === true)?.connection;
     if (connection === undefined) return;
     this.#discoveredAtMs = nowMs;
+    await this.#askForNodes(connection, urgency);
+  }
+
+  async #askForNodes(connection: Connection, urgency: 'awaited' | 'background'): Promise<void> {
     try {
       const cluster = { kind: 'operation', name: 'cluster', fields: {}, isLegacy: false } as const;
       const { body } = await connection.request(cluster, urgency);
@@ -497,13 +516,15 @@ export class NodePool {
   }
 
   #onLeaving(endpoint: Endpoint, connection: Connection, reason: string): void {
-    // The node is about to stop: do not reconnect immediately.
+    // The node is about to stop, or cannot serve: do not reconnect immediately.
     endpoint.retryAtMs = this.#platform.clock.monotonicMs() + this.#settings.backoff.minDelayMs;
     endpoint.urgentRetryAtMs = endpoint.retryAtMs;
     // This connection finishes its requests; a later attempt opens a new one.
     endpoint.connection = undefined;
     endpoint.opening = undefined;
     this.#leaving.add(connection);
+    // The other nodes may have moved since the last discovery, and this is the last chance to learn where.
+    if (this.#settings.discover && !this.hasReady) void this.#askForNodes(connection, 'background');
     this.#events.onLeaving(connection, reason);
     this.#ensureConnection();
   }
@@ -515,27 +536,45 @@ export class NodePool {
   }
 
   #onFailed(endpoint: Endpoint, error: LogError): void {
+    const nowMs = this.#platform.clock.monotonicMs();
+    // An attempt that has timed out counts toward the delay before the next one.
+    const spentMs = endpoint.opening === undefined ? 0 : nowMs - endpoint.openedAtMs;
     endpoint.connection = undefined;
     endpoint.opening = undefined;
     endpoint.lastError = error;
-    const nowMs = this.#platform.clock.monotonicMs();
     const { retryAfterMs = 0 } = error.details;
     const waitMs = endpoint.backoff.next(retryAfterMs);
     const urgentMs = Math.max(retryAfterMs, Math.min(waitMs, this.#settings.requestTimeoutMs * PAUSE_SHARE));
     endpoint.urgentRetryAtMs = Math.max(endpoint.urgentRetryAtMs, nowMs + urgentMs);
-    endpoint.retryAtMs = Math.max(endpoint.retryAtMs, nowMs + waitMs);
+    endpoint.retryAtMs = Math.max(endpoint.retryAtMs, nowMs + Math.max(urgentMs, waitMs - spentMs));
     this.#ensureConnection();
+  }
+
+  /** The page is visible or online again. Its connections may be dead, and earlier failures mean nothing. */
+  #onWake(): void {
+    for (const endpoint of this.#endpoints.values()) {
+      endpoint.connection?.probe();
+      endpoint.retryAtMs = 0;
+      endpoint.urgentRetryAtMs = 0;
+    }
+    for (const wake of this.#readyWaiters) wake();
   }
 
   /** Reconnects after the last connection ended. */
   #ensureConnection(): void {
     if (this.#isClosed || !this.#settings.retries || this.#limits === undefined || this.hasReady) return;
+    this.#outageTimer ??= this.#platform.timers.after(OUTAGE_NOTICE_MS, () => {
+      this.#platform.warn(
+        escapeControls(`logdrive: Waiting for the cluster: ${this.#noConnection(undefined).message}`),
+      );
+    });
     if (this.#reconnectTimer !== undefined) return;
     this.#reconnectTimer = this.#platform.timers.after(this.#reconnectBackoff.next(), () => {
       const operation = this.begin(undefined, Number.POSITIVE_INFINITY);
       this.acquire({ isBackground: true }, operation)
         .catch(() => {
           // The client was closed, or every node refused it. The next operation reports that.
+          this.#outageTimer?.cancel();
         })
         .finally(() => {
           this.#reconnectTimer = undefined;
@@ -562,7 +601,9 @@ export class NodePool {
       .filter((error) => error !== undefined);
     const refusal = errors.find((error) => error.code !== 'CONNECTION');
     const cause = refusal ?? errors[0] ?? stopped;
-    if (refusal !== undefined) return new LogError(refusal.code, refusal.message, { outcome: 'none', cause });
+    if (refusal !== undefined) {
+      return new LogError(refusal.code, refusal.message, { outcome: 'none', details: refusal.details, cause });
+    }
     const why = [...this.#endpoints].map(([url, { lastError }]) => lastError?.message ?? `${url} did not answer yet.`);
     if (this.#credentials.isWaiting) why.push('The function auth.token has not returned a token yet.');
     return new LogError('CONNECTION', `No node answers. ${why.join(' ')}`, { outcome: 'none', cause });

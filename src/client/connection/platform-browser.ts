@@ -5,6 +5,7 @@
 
 import { longTimers } from '../../base/long-timers.ts';
 import { crc32cPortable } from '../../protocol/index.ts';
+import { HttpProbe } from './http-probe.ts';
 import type { Platform } from './platform.ts';
 import { sha256 } from './sha256.ts';
 import { openBrowserSocket } from './socket-browser.ts';
@@ -36,11 +37,36 @@ export const browserPlatform: Platform = {
   },
   crc32c: crc32cPortable,
   sha256,
-  openSocket: openBrowserSocket,
+  openSocket: (url) => openBrowserSocket(url, probeOf(url)),
+  // A worker has no document.
+  page: { isHidden: () => globalThis.document?.hidden === true, onWake },
   agent: 'logdrive-client browser',
   processName: 'browser',
   warn: (line) => console.warn(line),
 };
+
+function onWake(fn: () => void): { cancel(): void } {
+  const onVisible = (): void => {
+    if (!document.hidden) fn();
+  };
+  globalThis.addEventListener?.('online', fn);
+  globalThis.document?.addEventListener('visibilitychange', onVisible);
+  return {
+    cancel() {
+      globalThis.removeEventListener?.('online', fn);
+      globalThis.document?.removeEventListener('visibilitychange', onVisible);
+    },
+  };
+}
+
+/** The probes by URL. All clients of a page share them, as they share Firefox's delays. */
+const probes = new Map<string, HttpProbe>();
+
+function probeOf(url: string): HttpProbe | undefined {
+  const isFirefox = globalThis.navigator?.userAgent?.includes('Firefox/') === true;
+  if (isFirefox && !probes.has(url)) probes.set(url, new HttpProbe(url, browserPlatform.clock));
+  return probes.get(url);
+}
 
 /**
  * Runs functions in the next task, by a message to this page: browsers delay a timeout of 0 by 4 ms, and by 1 s in a

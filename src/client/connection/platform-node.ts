@@ -2,12 +2,14 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
+import type { SecureContext } from 'node:tls';
 import type { TimerHandle } from '../../base/env.ts';
 import { longTimers } from '../../base/long-timers.ts';
 import { type Crc32c, crc32cPortable } from '../../protocol/index.ts';
 import type { Platform } from './platform.ts';
 import { sha256 } from './sha256.ts';
 import { openNodeSocket } from './socket-node.ts';
+import { SocketRace } from './socket-race.ts';
 import { trustedCas } from './tls-node.ts';
 
 /** For fewer bytes the call of native code costs more than it saves. */
@@ -62,7 +64,10 @@ export const nodePlatform: Platform = {
   crc32c: fastestCrc32c(),
   sha256,
   trust: trustedCas,
-  openSocket: openNodeSocket,
+  openSocket: (url, trust, turn = 0) =>
+    new SocketRace(nodePlatform.timers, turn, (lookup) =>
+      openNodeSocket(url, trust as SecureContext | undefined, lookup),
+    ),
   agent: 'logdrive-client node',
   processName: `${hostnameIfAllowed()}:${process.pid}`,
   warn: (line) => void process.stderr.write(`${line}\n`),

@@ -51,8 +51,11 @@ export interface Platform {
    * Starts to open a WebSocket with the subprotocol of src/protocol. An unreachable server is reported by onClose, not
    * thrown.
    * @param trust The CAs that may have signed the server's certificate; absent: those that the runtime trusts.
+   * @param turn The number of earlier sockets to this URL. Each turn should begin at another address of the host.
    */
-  openSocket(url: string, trust?: Trust): SocketLike;
+  openSocket(url: string, trust?: Trust, turn?: number): SocketLike;
+  /** The web page in which the client runs. `onWake` reports that it is visible or online again, until canceled. */
+  readonly page?: { isHidden(): boolean; onWake(fn: () => void): { cancel(): void } };
   /** Library and runtime, for the node's log; without versions, which would help an attacker. */
   readonly agent: string;
   /** A readable name of this process: its host and process id. */

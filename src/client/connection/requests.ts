@@ -15,7 +15,8 @@ import {
 } from '../../protocol/index.ts';
 import { operationBackoff } from './backoff.ts';
 import type { Answer } from './connection.ts';
-import type { NodePool, NodePreference } from './node-pool.ts';
+import type { NodePreference } from './node-choice.ts';
+import type { NodePool } from './node-pool.ts';
 import { type Operation, withOutcome } from './operation.ts';
 import type { Settings } from './options.ts';
 import type { Platform } from './platform.ts';

@@ -1,13 +1,15 @@
 /** SocketLike on the WebSocket of browsers, which masks and buffers by itself and has no back-pressure. */
 import { joined, SUBPROTOCOL } from '../../protocol/index.ts';
+import type { HttpProbe } from './http-probe.ts';
 import type { SocketLike } from './socket.ts';
 
 /** The only code below 3000 that the WebSocket API lets a page close with; it replaces others. */
 const NORMAL_CLOSURE = 1000;
 const FIRST_FREE_CODE = 3000;
+const ABNORMAL_CLOSURE = 1006;
 
-export function openBrowserSocket(url: string): SocketLike {
-  return new BrowserSocket(url);
+export function openBrowserSocket(url: string, probe?: HttpProbe): SocketLike {
+  return new BrowserSocket(url, probe);
 }
 
 class BrowserSocket implements SocketLike {
@@ -16,12 +18,30 @@ class BrowserSocket implements SocketLike {
   onClose: ((code: number, reason: string) => void) | undefined;
   onError: ((error: Error) => void) | undefined;
   readonly receivedBytes = undefined;
-  readonly #socket: WebSocket;
+  /** Undefined while the probe runs. */
+  #socket: WebSocket | undefined;
+  #isClosed = false;
 
-  constructor(url: string) {
+  constructor(url: string, probe: HttpProbe | undefined) {
+    const admission = probe?.admits() ?? true;
+    if (admission === true) {
+      this.#open(url, probe);
+      return;
+    }
+    void admission.then((isUp) => {
+      if (isUp && !this.#isClosed) return this.#open(url, probe);
+      this.onError?.(new Error('it does not answer over HTTP'));
+      this.onClose?.(ABNORMAL_CLOSURE, '');
+    });
+  }
+
+  #open(url: string, probe: HttpProbe | undefined): void {
     const socket = new WebSocket(url, SUBPROTOCOL);
     socket.binaryType = 'arraybuffer';
-    socket.onopen = () => this.onOpen?.();
+    socket.onopen = () => {
+      void probe?.onOpen();
+      this.onOpen?.();
+    };
     socket.onmessage = (event) => {
       // The data is an ArrayBuffer, as binaryType says. instanceof would fail with jsdom, where it belongs to another
       // realm.
@@ -39,16 +59,17 @@ class BrowserSocket implements SocketLike {
   }
 
   get bufferedBytes(): number {
-    return this.#socket.bufferedAmount;
+    return this.#socket?.bufferedAmount ?? 0;
   }
 
   send(chunks: readonly Uint8Array[]): void {
-    if (this.#socket.readyState !== WebSocket.OPEN) return;
+    if (this.#socket?.readyState !== WebSocket.OPEN) return;
     // A browser takes one buffer for each message, and copies it.
     this.#socket.send(chunks.length === 1 ? (chunks[0] as Uint8Array<ArrayBuffer>) : joined(chunks));
   }
 
   close(code: number, reason: string): void {
-    this.#socket.close(code >= FIRST_FREE_CODE ? code : NORMAL_CLOSURE, reason);
+    this.#isClosed = true;
+    this.#socket?.close(code >= FIRST_FREE_CODE ? code : NORMAL_CLOSURE, reason);
   }
 }

@@ -10,6 +10,7 @@
  */
 import { randomInt } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
+import type { LookupFunction } from 'node:net';
 import type { ConnectionOptions, SecureContext, TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { maskFrame } from '../../base/websocket-frame.ts';
@@ -32,8 +33,8 @@ const REFUSAL_CHARS_MAX = 10_000;
 /** One buffer is kept for the message being sent, and one for the next. */
 const BUFFERS_KEPT_MAX = 2;
 
-export function openNodeSocket(url: string, secureContext?: SecureContext): SocketLike {
-  return new NodeSocket(url, { secureContext });
+export function openNodeSocket(url: string, secureContext?: SecureContext, lookup?: LookupFunction): SocketLike {
+  return new NodeSocket(url, { secureContext, lookup });
 }
 
 /** Accepts only the certificate with this SHA-256 fingerprint, regardless of its CA, host names and expiry. */

@@ -5,6 +5,7 @@
  */
 import type { TimerHandle, Timers } from '../../base/env.ts';
 import { LogError, readTopicNameProblem, type TopicInfo } from '../../protocol/index.ts';
+import { AckedTails } from './acked-tails.ts';
 import type { Connection } from './connection.ts';
 import type { EventHub } from './events.ts';
 import type { NodePool } from './node-pool.ts';
@@ -29,6 +30,7 @@ interface Watcher {
 }
 
 export class TopicDirectory {
+  readonly ackedTails: AckedTails = new AckedTails();
   readonly #pool: NodePool;
   readonly #requests: Requests;
   readonly #events: EventHub;
@@ -92,12 +94,26 @@ export class TopicDirectory {
     this.#refreshTimer ??= this.#timers.every(REFRESH_MS, () => this.#refreshUsed());
   }
 
+  #namesInUse(): ReadonlySet<string> {
+    return new Set([...this.#used, ...[...this.#watchers].map(({ name }) => name)]);
+  }
+
   #refreshUsed(): void {
-    const names = new Set([...this.#used, ...[...this.#watchers].map(({ name }) => name)]);
+    const names = this.#namesInUse();
     this.#used.clear();
     if (!this.#pool.hasReady) return;
     // After a failure the next interval tries again.
     for (const name of names) this.refresh(name).catch(() => {});
+  }
+
+  /** Refreshes the topics in use whose cached leader is stopping or has lost contact, because another one leads. */
+  refreshLedBy(node: string): void {
+    for (const name of this.#namesInUse()) {
+      const partitions = this.#topics.get(name)?.partitions ?? [];
+      const isAffected = partitions.some(({ leader, replicas }) => leader === node && replicas.length > 1);
+      // After a failure, the next connection to that node tries again.
+      if (isAffected) this.refresh(name).catch(() => {});
+    }
   }
 
   learn(topic: TopicInfo): void {
@@ -134,7 +150,7 @@ export class TopicDirectory {
   ): Promise<Connection> {
     const topic = await operation.race(isStale ? this.refresh(ref.topic) : this.lookup(ref.topic));
     checkTopicId(topic, ref);
-    const leader = topic.partitions[ref.partition]?.leader;
+    const leader = leaderIn(topic, ref.partition);
     const mayForward = !isStale && avoid === undefined;
     const preference = { node: leader, mayForward, avoid: avoid === leader ? undefined : avoid };
     return await this.#pool.acquire(preference, operation);
@@ -154,6 +170,12 @@ export class TopicDirectory {
       throw error;
     }
   }
+}
+
+/** The node for a partition's requests. A sole replica leads even if the other nodes cannot reach it. */
+export function leaderIn(topic: TopicInfo | undefined, partition: number): string | undefined {
+  const placed = topic?.partitions[partition];
+  return placed?.leader ?? (placed?.replicas.length === 1 ? placed.replicas[0] : undefined);
 }
 
 /** @throws LogError TOPIC_NOT_FOUND when the name now belongs to another topic. */

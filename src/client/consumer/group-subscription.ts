@@ -380,8 +380,8 @@ export class ConsumerSubscription<V, K>
     return this.#hasAssignment && [...this.#owned.values()].every(isStarted);
   }
 
-  protected override isCaughtUp(): boolean {
-    return !this.#isAwaiting && super.isCaughtUp();
+  protected override hasAllReaders(): boolean {
+    return !this.#isAwaiting && super.hasAllReaders();
   }
 
   // Shutdown.

@@ -6,8 +6,9 @@
  * Several loops over the same subscription share its records.
  */
 
-import { type CursorParts, formatCursor, type LogError } from '../../protocol/index.ts';
+import { type CursorParts, formatCursor, type LogError, shown } from '../../protocol/index.ts';
 import { Changes } from '../changes.ts';
+import type { AckedTails } from '../connection/acked-tails.ts';
 import { closedError } from '../connection/operation.ts';
 import { checkOptions } from '../connection/options.ts';
 import { checkedCount } from '../connection/start-at.ts';
@@ -27,7 +28,7 @@ import type { PassOver } from './undecodable.ts';
 export abstract class MergedRecords<V, K> implements RecordSource {
   protected readonly topicName: string;
   protected readonly codec: Decoder<V, K>;
-  readonly platform: RecordSource['platform'];
+  readonly platform: ReaderHost['platform'];
   readonly slicer: TimeSlicer;
   passOver: PassOver | undefined;
   protected readers: PartitionReader[] = [];
@@ -35,15 +36,18 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   /** The error that the iteration throws. */
   protected failure: LogError | undefined;
   protected readonly pausedPartitions: Set<number> = new Set();
+  readonly #ackedTails: AckedTails;
   readonly #changes = new Changes();
   /** The index of the reader that is checked first for the next batch, so that partitions are served round robin. */
   #turn = 0;
   #isPaused = false;
+  #hasWarned = false;
   #readable: ReadableStream<LogRecord<V, K>> | undefined;
 
-  constructor({ platform, slicer }: ReaderHost, topicName: string, codec: Decoder<V, K>) {
+  constructor({ platform, slicer, directory }: ReaderHost, topicName: string, codec: Decoder<V, K>) {
     this.platform = platform;
     this.slicer = slicer;
+    this.#ackedTails = directory.ackedTails;
     this.topicName = topicName;
     this.codec = codec;
   }
@@ -138,27 +142,40 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   }
 
   async caughtUp(): Promise<Position> {
-    await this.until(() => this.isCaughtUp());
+    // Later appends do not count, or a busy producer could stay ahead of the reader forever.
+    const own = this.#ackedTails.snapshot(this.topicName);
+    const isDone = (reader: PartitionReader): boolean =>
+      reader.isFinished || reader.isCaughtUp(own.get(reader.partition)?.tail);
+    await this.until(() => this.hasAllReaders() && this.readers.every(isDone));
     return this.position;
   }
 
-  protected isCaughtUp(): boolean {
-    return this.hasStarted() && this.readers.every(({ isCaughtUp, isFinished }) => isCaughtUp || isFinished);
+  protected hasAllReaders(): boolean {
+    return this.hasStarted();
   }
 
   // A method that is registered as a listener gets an event, or the name of a signal, instead of a partition.
   pause(partition?: number): void {
+    this.#warnIfMistyped('pause', partition);
     if (typeof partition !== 'number') this.#isPaused = true;
     else if (this.mayPause(checkedCount(partition, 'A partition'))) this.pausedPartitions.add(partition);
   }
 
   resume(partition?: number): void {
+    this.#warnIfMistyped('resume', partition);
     if (typeof partition === 'number') this.pausedPartitions.delete(partition);
     else {
       this.#isPaused = false;
       this.pausedPartitions.clear();
     }
     this.onChange();
+  }
+
+  #warnIfMistyped(method: string, given: unknown): void {
+    const isDigits = typeof given === 'bigint' || (typeof given === 'string' && /^\d+$/.test(given));
+    if (this.#hasWarned || !(isDigits || Array.isArray(given))) return;
+    this.#hasWarned = true;
+    this.platform.warn(`logdrive: ${method}() applies to every partition, because ${shown(given)} is not a number.`);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

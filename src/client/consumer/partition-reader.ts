@@ -257,14 +257,20 @@ export class PartitionReader {
     return this.#sinceMs !== undefined && this.#sinceMs > this.#host.platform.clock.nowMs();
   }
 
-  /** One past the last committed record known; never decreases. */
+  /** One past the last committed record that a node has reported or acknowledged to this client. */
   get tail(): number | undefined {
-    return this.#tail;
+    return this.#tail === undefined ? undefined : Math.max(this.#tail, this.#ackedTail);
   }
 
-  /** Whether the application has read everything up to the last known tail. */
-  get isCaughtUp(): boolean {
-    return this.#delivered !== undefined && this.#tail !== undefined && this.#delivered >= this.#tail;
+  /** The reader of a stream does not get the records of other streams, so it might never reach this offset. */
+  get #ackedTail(): number {
+    return this.stream === undefined ? this.#host.directory.ackedTails.of(this.#ref) : 0;
+  }
+
+  /** Whether the application has read up to the last reported tail, and this client's appends below `ownTail`. */
+  isCaughtUp(ownTail = 0): boolean {
+    if (this.#delivered === undefined || this.#tail === undefined) return false;
+    return this.#delivered >= Math.max(this.#tail, Math.min(ownTail, this.#ackedTail));
   }
 
   /** Whether the application has read everything before the end. */
@@ -435,12 +441,27 @@ export class PartitionReader {
     return { connection, isStopover };
   }
 
-  #findTail(attempt: number): void {
+  /** The request is linearizable, because a replica may not have the latest appends of this application. */
+  async #committedRange(): Promise<{ readonly earliest: number; readonly tail: number }> {
     const { topicId, partition } = this.#ref;
-    // Linearizable, because a replica may not have the latest appends of this application.
     const request = { kind: 'tail', topic: { id: topicId }, partition, level: 'linearizable' } as const;
-    this.#host.requests.send(request, 'tail').then(
-      ({ body }) => {
+    return (await this.#host.requests.send(request, 'tail')).body;
+  }
+
+  /** The node lacks an acknowledged append. Usually it only lags, but after a loss the record never comes. */
+  #recheckAckedTail(): void {
+    this.#host.directory.ackedTails
+      .recheck(this.#ref, async () => (await this.#committedRange()).tail)
+      .then(
+        () => this.#events.onChange(),
+        // Without a leader, the node ends the subscription, and the next one checks again.
+        () => undefined,
+      );
+  }
+
+  #findTail(attempt: number): void {
+    this.#committedRange().then(
+      (body) => {
         if (attempt !== this.#attempt) return;
         this.#endOffset = body.tail;
         this.#start = startBefore(body, this.#start);
@@ -470,6 +491,7 @@ export class PartitionReader {
     // A follower is usually a moment behind, which would make the reader of a stream leave it again.
     const mustCatchUp = end !== undefined || (this.#isFromLeader && this.stream !== undefined);
     this.#isFromLeader = false;
+    let isFirst = true;
     this.#channel = connection.subscribe(
       {
         topic: { id: this.#ref.topicId },
@@ -482,7 +504,10 @@ export class PartitionReader {
       },
       {
         onPosition: (message) => {
-          if (isCurrent()) this.#onPosition(message, end !== undefined, isStopover);
+          if (!isCurrent()) return;
+          if (isFirst && message.tail < this.#ackedTail) this.#recheckAckedTail();
+          isFirst = false;
+          this.#onPosition(message, end !== undefined, isStopover);
         },
         onData: (message, payload) => {
           if (isCurrent()) this.#onData(message, payload);

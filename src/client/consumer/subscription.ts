@@ -175,8 +175,9 @@ export interface Subscription<V, K = Uint8Array> extends AsyncIterable<LogRecord
    */
   started(): Promise<Position>;
   /**
-   * Resolves when everything up to the last known tail is delivered; the last record may still be in flight. In a
-   * group, it also waits for the partitions that other consumers are handing over.
+   * Resolves when everything up to the last known tail is delivered, including this client's appends that were
+   * acknowledged before the call. The last record may still be in flight. In a group, it also waits for the partitions
+   * that other consumers are handing over.
    */
   caughtUp(): Promise<Position>;
   /** The next offset to deliver, by partition. It omits partitions whose start is not known yet. */

@@ -330,6 +330,7 @@ export class PartitionSender {
       this.#settle();
       return;
     }
+    if (pending.batch.later === undefined) this.#host.directory.ackedTails.onAck(this.#ref, ack);
     for (const { batch } of this.#queue.takeSkipped()) batch.onAck(skippedAck(ack, batch.recordCount));
     this.#queue.remove(pending);
     this.#lastProgressMs = this.#nowMs();

@@ -25,6 +25,7 @@ import {
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
+import { leaderIn } from '../connection/topic-directory.ts';
 import type { SubscriptionHost } from '../consumer/topic-subscription.ts';
 import { REQUESTS_PER_SESSION, Session } from '../session.ts';
 import { HeldJob, INTERRUPTED, type JobHolder } from './client-job.ts';
@@ -523,7 +524,7 @@ export class PartitionJobs implements JobHolder {
         settle: packed(options.settle),
       },
       'taken',
-      { prefer: { node: directory.known(topic)?.partitions[partition]?.leader }, extraMs: options.waitMs, timeoutMs },
+      { prefer: { node: leaderIn(directory.known(topic), partition) }, extraMs: options.waitMs, timeoutMs },
     );
     if (this.#events.isManual && body.isManual !== true)
       throw new LogError('UNSUPPORTED', 'A node is too old for leases(): upgrade all nodes to 0.7.0.');

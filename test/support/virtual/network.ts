@@ -2,8 +2,16 @@
  * Replaces TCP with connections within the process. No real port is opened, and a connection to any address but a
  * listener's is refused. UNIX sockets stay real, because the lock of a data directory is one.
  */
-import { setDefaultResultOrder } from 'node:dns';
-import { type AddressInfo, isIPv6, type LookupFunction, Server, Socket, type SocketConstructorOpts } from 'node:net';
+import dns, { setDefaultResultOrder } from 'node:dns';
+import {
+  type AddressInfo,
+  isIP,
+  isIPv6,
+  type LookupFunction,
+  Server,
+  Socket,
+  type SocketConstructorOpts,
+} from 'node:net';
 import { constants } from 'node:os';
 import { Endpoint, systemError } from './endpoint.ts';
 
@@ -68,6 +76,11 @@ export class VirtualNetwork {
         ...rest,
       ]);
     };
+    // Clients resolve names themselves. Listeners look up only addresses and localhost, which needs no resolver.
+    const { lookup } = dns;
+    Reflect.set(dns, 'lookup', (...args: Parameters<LookupFunction>) =>
+      Reflect.apply(isIP(args[0]) || !args[1].all ? lookup : lookUpLocalhost, dns, args),
+    );
     setDefaultResultOrder('ipv4first');
   }
 

@@ -1,0 +1,59 @@
+/**
+ * How far this client's acknowledged appends reach in each partition. A follower learns of a commit after the producer
+ * does, so the tail that it reports to a reader can lack them. A tail here never exceeds the committed one, unless the
+ * log has lost records; recheck() corrects that.
+ */
+import { type AckMessage, lastOffsetOf } from '../../protocol/index.ts';
+
+/** The topic with the oldest append is forgotten first. */
+const TOPICS_MAX = 10_000;
+
+interface Partition {
+  readonly topic: string;
+  readonly topicId: number;
+  readonly partition: number;
+}
+
+interface AckedTail {
+  readonly topicId: number;
+  readonly tail: number;
+}
+
+export class AckedTails {
+  readonly #topics = new Map<string, Map<number, AckedTail>>();
+
+  onAck({ topic, topicId, partition }: Partition, ack: AckMessage): void {
+    const tails = this.#topics.get(topic) ?? new Map<number, AckedTail>();
+    this.#topics.delete(topic);
+    this.#topics.set(topic, tails);
+    if (this.#topics.size > TOPICS_MAX) this.#topics.delete(this.#topics.keys().next().value!);
+    const tail = tailAfter(ack);
+    const known = tails.get(partition);
+    if (known?.topicId !== topicId || tail > known.tail) tails.set(partition, { topicId, tail });
+  }
+
+  /** Returns 0 if there was no append. */
+  of({ topic, topicId, partition }: Partition): number {
+    const known = this.#topics.get(topic)?.get(partition);
+    return known?.topicId === topicId ? known.tail : 0;
+  }
+
+  /** A copy of the current tails of a topic, by partition. */
+  snapshot(topic: string): ReadonlyMap<number, AckedTail> {
+    return new Map(this.#topics.get(topic));
+  }
+
+  /** Lowers a tail to the result of a linearizable request, unless an ack raises it meanwhile. */
+  async recheck(ref: Partition, committedTail: () => Promise<number>): Promise<void> {
+    const before = this.of(ref);
+    const tail = await committedTail();
+    if (tail >= before || this.of(ref) !== before) return;
+    this.#topics.get(ref.topic)!.set(ref.partition, { topicId: ref.topicId, tail });
+  }
+}
+
+function tailAfter(ack: AckMessage): number {
+  if (ack.jobs === undefined) return (lastOffsetOf(ack) ?? -1) + 1;
+  // A job whose name was taken has no record of its own. Each id ends with an offset.
+  return Math.max(...ack.jobs.map(({ id }) => Number(id?.split('-').at(-1) ?? -1))) + 1;
+}

@@ -1,0 +1,208 @@
+/** The times of "When a node fails" in docs/client-options.md, for each failure, way to connect and kind of work. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { type Client, type ConnectOptions, connectWith, json, nodePlatform } from '../../src/client/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { FrontedCluster, IDS } from './support/fronted-cluster.ts';
+
+const PROMISED_MS = 10_000;
+const PARTITIONS = [0, 1, 2];
+
+async function open(servers: string | string[], options: ConnectOptions = {}, warnings: string[] = []) {
+  const client = await connectWith({ ...nodePlatform, warn: (line) => void warnings.push(line) }, servers, options);
+  onTestFinished(() => client.close());
+  return client;
+}
+
+const FAILURES: Record<string, (cluster: FrontedCluster) => unknown> = {
+  'is killed': (cluster) => cluster.set('n1', 'killed'),
+  hangs: (cluster) => cluster.set('n1', 'hung'),
+  'is cut off': (cluster) => cluster.set('n1', 'cut off'),
+  'returns at another address': (cluster) => cluster.move('n1'),
+  'returns with an unknown CA': (cluster) => cluster.set('n1', 'untrusted'),
+};
+
+const behindBalancer = (noticeMs: number) => ({
+  way: `a balancer that needs ${noticeMs} ms`,
+  servers: (cluster: FrontedCluster) => cluster.balancer(noticeMs),
+  discover: false,
+  extraMs: noticeMs,
+});
+
+const WAYS: {
+  way: string;
+  servers(cluster: FrontedCluster): string[] | Promise<string>;
+  discover?: boolean;
+  extraMs?: number;
+}[] = [
+  { way: 'a list', servers: (cluster) => IDS.map((id) => cluster.address(id)) },
+  { way: 'one address', servers: (cluster) => [cluster.address('n1')] },
+  { way: 'a DNS name', servers: (cluster) => cluster.dnsName() },
+  { way: 'a DNS name without discovery', servers: (cluster) => cluster.dnsName(), discover: false },
+  behindBalancer(2_000),
+  behindBalancer(20_000),
+];
+
+/** Each calls `done` with a partition in which it has made progress, and the time at which that work became due. */
+const WORK: Record<
+  string,
+  (client: Client, name: string, done: (partition: number, dueMs: number) => void) => Promise<unknown>
+> = {
+  appends: (client, _, done) =>
+    Promise.all(
+      PARTITIONS.map(async (partition) => {
+        for (let dueMs = Date.now(); client.state !== 'closed'; await sleep(1_000)) {
+          const ack = await client
+            .topic('own', json())
+            .append({ partition, value: 0 })
+            .catch(() => undefined);
+          if (ack === undefined) continue;
+          done(partition, dueMs);
+          dueMs = Date.now() + 1_000;
+        }
+      }),
+    ),
+  async tails(client, _, done) {
+    for await (const { partition, value } of client.topic('orders', json<number>()).subscribe()) done(partition, value);
+  },
+  async group(client, group, done) {
+    for await (const { partition, value } of client.topic('orders', json<number>()).subscribe({ group }))
+      done(partition, value);
+  },
+  async jobs(client, name, done) {
+    await client.admin.ensureQueue({ topic: 'orders', name });
+    await client
+      .topic('orders', json<number>())
+      .queue(name)
+      .work(({ partition, value }) => done(partition, value)).closed;
+  },
+};
+
+test.each([...Object.keys(FAILURES).map((failure) => ['busy', failure]), ['idle', 'hangs'], ['idle', 'is cut off']])(
+  '%s clients continue in time when their node %s',
+  async (load, failure) => {
+    const cluster = await FrontedCluster.start();
+    const healthy = await open(cluster.address('n2'), { discover: false });
+    for (const name of ['orders', 'own']) await healthy.admin.createTopic({ name, partitions: 3 });
+    const cells = [];
+    for (const { way, servers, discover = true, extraMs = 0 } of WAYS) {
+      const addresses = await servers(cluster);
+      for (const [work, run] of Object.entries(WORK)) {
+        const cell = { way, work, limitMs: PROMISED_MS + extraMs, waitedMs: 0, lastMs: [0, 0, 0], error: undefined };
+        run(await open(addresses, { discover }), `cell-${cells.length}`, (partition, dueMs) => {
+          cell.waitedMs = Math.max(cell.waitedMs, Date.now() - dueMs);
+          cell.lastMs[partition] = Math.max(cell.lastMs[partition]!, dueMs);
+        }).catch((error) => {
+          cell.error = error;
+        });
+        cells.push(cell);
+      }
+    }
+    const feed = async (seconds: number): Promise<void> => {
+      const appends = [];
+      for (let second = 0; second < seconds; second++, await sleep(1_000)) {
+        for (const partition of PARTITIONS)
+          appends.push(healthy.topic('orders', json()).append({ partition, value: Date.now() }));
+      }
+      await Promise.all(appends);
+    };
+    await feed(4);
+    expect((await healthy.admin.describeTopic('orders')).partitions.map(({ leader }) => leader)).toContain('n1');
+    if (load === 'idle') await sleep(3_500);
+    const failed = FAILURES[failure]!(cluster);
+    // Idle clients must have recovered before the next record gives them a reason.
+    const quietMs = load === 'idle' ? PROMISED_MS - 1_000 : 0;
+    await sleep(quietMs);
+    await Promise.all([failed, feed(32 - quietMs / 1_000)]);
+    const late = cells.filter(
+      ({ work, waitedMs, limitMs, lastMs, error }) =>
+        error !== undefined ||
+        waitedMs + (work === 'appends' ? 0 : quietMs) > limitMs ||
+        Date.now() - Math.min(...lastMs) > 1_500,
+    );
+    expect(late).toEqual([]);
+  },
+);
+
+test('a client follows its nodes when all move within seconds, and forgets the addresses that it had discovered', async () => {
+  const cluster = await FrontedCluster.start();
+  const former = IDS.map((id) => cluster.address(id));
+  const clients = [await open(former), await open(former.toReversed()), await open(former[0]!)];
+  await clients[0]!.admin.createTopic({ name: 'orders' });
+  for (const id of IDS) await cluster.move(id).then(() => sleep(4_000));
+  for (const client of clients) await client.topic('orders', json()).append({ value: 1 });
+  await sleep(40_000);
+  for (const id of IDS) cluster.set(id, 'killed');
+  const { message } = await clients[2]!.admin.cluster().catch((error) => error);
+  expect(former.map((address) => message.includes(address))).toEqual([true, false, false]);
+});
+
+test.each(['hung', 'untrusted', 'killed'] as const)(
+  'connect() passes over the first addresses of a name if one is %s',
+  async (state) => {
+    const cluster = await FrontedCluster.start();
+    cluster.set('n1', state);
+    cluster.set('n2', 'untrusted');
+    expect((await (await open(await cluster.dnsName(), { discover: false })).admin.cluster()).nodeId).toBe('n3');
+  },
+);
+
+test('a client that trusts no node says why after ten seconds, once per outage', async () => {
+  const cluster = await FrontedCluster.start();
+  const warnings: string[] = [];
+  const client = await open(cluster.address('n1'), { discover: false }, warnings);
+  for (const count of [0, 1]) {
+    cluster.set('n1', 'untrusted');
+    await sleep(9_900);
+    expect(warnings).toHaveLength(count);
+    await sleep(15_000);
+    expect(warnings.slice(count)).toEqual([expect.stringMatching(/^logdrive: Waiting for the cluster: .*TLS/)]);
+    cluster.set('n1', 'up');
+    await client.admin.cluster();
+  }
+});
+
+describe('a node that is cut off', () => {
+  test('sends away a client without retries, whose next call works', async () => {
+    const cluster = await FrontedCluster.start();
+    const client = await open(await cluster.balancer(6_000), { discover: false, reconnect: false });
+    await client.admin.createTopic({ name: 'orders' });
+    cluster.set('n1', 'cut off');
+    for (let call = 0; call < 200; call++, await sleep(50)) await client.admin.cluster();
+    expect(await client.topic('orders', json()).append({ value: 1 })).toMatchObject({ offset: 0 });
+  });
+
+  test('still serves a topic that only it stores', async () => {
+    const cluster = await FrontedCluster.start();
+    const client = await open(IDS.map((id) => cluster.address(id)));
+    const { partitions } = await client.admin.createTopic({ name: 'orders', replicas: 1 });
+    const orders = client.topic('orders', json());
+    await orders.append({ value: 0 });
+    const records = orders.subscribe({ from: { offset: 1 } })[Symbol.asyncIterator]();
+    cluster.set(partitions[0]!.replicas[0]!, 'cut off');
+    for (let value = 1; value < 100; value++, await sleep(150)) {
+      await orders.append({ value });
+      expect((await records.next()).value.value).toBe(value);
+    }
+  });
+
+  test.each(['killed', 'hung'] as const)(
+    'keeps serving reads when the others are %s, and all of it when they return',
+    async (state) => {
+      const cluster = await FrontedCluster.start();
+      const client = await open(IDS.map((id) => cluster.address(id)));
+      await client.admin.createTopic({ name: 'orders' });
+      const orders = client.topic('orders', json());
+      await orders.append({ value: 1 });
+      await sleep(1_000);
+      for (const id of ['n1', 'n2']) cluster.set(id, state);
+      await sleep(10_000);
+      const beganMs = Date.now();
+      for (let call = 0; call < 200; call++, await sleep(100)) expect((await orders.read()).records).toHaveLength(1);
+      expect(Date.now() - beganMs).toBeLessThan(30_000);
+      for (const id of ['n1', 'n2']) cluster.set(id, 'up');
+      await eventually(async () => (await orders.append({ value: 2 })).offset === 1, { what: 'an append' });
+    },
+  );
+});
