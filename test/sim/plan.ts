@@ -11,6 +11,7 @@ import { Prng } from '../raft/support/prng.ts';
 import type { SimTopic } from './clients/client-world.ts';
 import { IN_PROCESS, type InProcessKind, LATER_IN_PROCESS } from './clients/in-process.ts';
 import { LATER_OPERATIONS, NEW_OPERATIONS, OPERATIONS } from './clients/operators.ts';
+import { NODE_FAILURE } from './end/node-failure.ts';
 import { FAULT_GENERATIONS, FAULTS, NAMED_FAULTS } from './faults/all.ts';
 import type { Fault } from './faults/fault.ts';
 import { JOURNAL_FAULTS } from './faults/journal-faults.ts';
@@ -58,6 +59,7 @@ export const KINDS: readonly string[] = [
   'bulk-load',
   'ordinary-records',
   SLOW_DISKS,
+  NODE_FAILURE,
   ...COORDINATED,
   ...LEVEL_KINDS,
   ...JOURNAL_KINDS,
@@ -98,6 +100,8 @@ export class Plan {
   readonly slowDisks: SlowDisks | undefined;
   /** The random stream for growing the cluster from one node; undefined: all nodes found it. */
   readonly growth: Prng | undefined;
+  /** The random stream for the failure of one node after all other checks; undefined: there is none. */
+  readonly nodeFailure: Prng | undefined;
   readonly chaosMs: number;
   /**
    * The random stream for interrupting a membership change at the end of the faults; undefined: none is interrupted.
@@ -229,6 +233,8 @@ export class Plan {
     };
     const mayTrim = this.coordinated.includes('streams') && this.levels.initialLevel >= RELOCATION_LEVEL;
     this.trimsDeleted = mayTrim && new Prng(seed * 64 + 52).chance(0.4) && !without.includes('trim-deleted');
+    const nodeFailure = namedStream(seed, NODE_FAILURE);
+    this.nodeFailure = nodeFailure.chance(0.3) && !without.includes(NODE_FAILURE) ? nodeFailure : undefined;
     const mayHaveOrdinary = this.workloads.some(({ workload }) => workload.name === 'named-jobs');
     this.#hasOrdinaryRecords =
       mayHaveOrdinary && namedStream(seed, 'ordinary-records').chance(0.4) && !without.includes('ordinary-records');
@@ -242,6 +248,7 @@ export class Plan {
     const packing = this.cluster.broker?.packAfterMs === undefined ? [] : ['packing'];
     const interruption = this.interruption === undefined ? [] : ['interrupted-change'];
     const clients = [...this.inProcess, ...this.coordinated, ...this.workloads.map(({ workload }) => workload.name)];
+    if (this.nodeFailure !== undefined) clients.push(NODE_FAILURE);
     if (this.#hasOrdinaryRecords) clients.push('ordinary-records');
     const features = [...this.features, ...this.levels.kinds, ...(this.growth === undefined ? [] : ['single-founder'])];
     const buckets = this.cluster.broker?.delayedIndexedMax === undefined ? [] : ['small-buckets'];

@@ -24,6 +24,7 @@ import { type CompactedGroup, cleanRecords, isCompacted, passesMs } from './end/
 import { isConverged } from './end/is-converged.ts';
 import { isPlaced } from './end/is-placed.ts';
 import { catalogIsWitnessed } from './end/is-witnessed.ts';
+import { failOneNode, NODE_FAILURE, NODE_FAILURE_MS } from './end/node-failure.ts';
 import type { Fault } from './faults/fault.ts';
 import { Harm } from './faults/harm.ts';
 import { groupFiles } from './faults/log-files.ts';
@@ -285,6 +286,10 @@ class Simulation {
     this.#checkReplicas();
     for (const { run } of this.#workloads) run.check?.();
     const { compacted, forgotten, ...verdict } = this.#checkClients();
+    if (this.#plan.nodeFailure !== undefined) {
+      this.#startClient(NODE_FAILURE, failOneNode, this.#plan.nodeFailure);
+      this.#until(() => this.#clientsAtWork === 0, 'clients continue without one node', NODE_FAILURE_MS);
+    }
     return {
       seed: this.#options.seed,
       traceHash: scheduler.traceHash,

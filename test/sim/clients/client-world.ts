@@ -86,7 +86,7 @@ export class SimClient {
   }
 }
 
-function platformOf(cluster: SimCluster, process: SimProcess): Platform {
+export function platformOf(cluster: SimCluster, process: SimProcess): Platform {
   const { clock, timers, random } = process.env;
   return {
     clock,

@@ -8,6 +8,7 @@ import { CONTROL_MUTANTS } from './list/controls.ts';
 import { CURSOR_MUTANTS, TESTED_CURSOR_MUTANTS } from './list/cursors.ts';
 import { DELIVERY_MUTANTS } from './list/delivery.ts';
 import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
+import { FAILOVER_MUTANTS } from './list/failover.ts';
 import { FORK_MUTANTS, TESTED_FORK_MUTANTS } from './list/forks.ts';
 import { GROUP_MUTANTS, TESTED_GROUP_MUTANTS } from './list/groups.ts';
 import { HISTORY_MUTANTS } from './list/history.ts';
@@ -69,6 +70,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LOG_END_MUTANTS,
   ...PROVEN_LOSS_MUTANTS,
   ...CURSOR_MUTANTS,
+  ...FAILOVER_MUTANTS,
   ...FORK_MUTANTS,
   ...MEMBERSHIP_MUTANTS,
   ...BALANCING_MUTANTS,

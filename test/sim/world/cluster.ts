@@ -120,6 +120,8 @@ export class SimCluster {
   readonly nodeOptions: Map<string, Partial<BrokerOptions>> = new Map();
   /** Multiplies the limit for snapshots and for entries to learners, also on nodes that are running. */
   copySpeedup = 1;
+  /** The heartbeat of new sessions. It is short, so that a run has several. */
+  heartbeatMs = 2_000;
   readonly #random: Prng;
   readonly #events: ClusterEvents;
   readonly #settings: ClusterSettings;
@@ -428,7 +430,8 @@ export class SimCluster {
         const origin = { address: id, protocol: 'websocket', isForwarded: false } as const;
         const login = (token: string | undefined) => (token === undefined ? api : api.login({ ...origin, token }));
         const client = { identity: api.caller, login };
-        const session = new Session(socket, client, process.env, SILENT, SESSION, () => sessions.delete(session));
+        const options = { ...SESSION, heartbeatMs: this.heartbeatMs };
+        const session = new Session(socket, client, process.env, SILENT, options, () => sessions.delete(session));
         sessions.add(session);
       },
     };
@@ -495,10 +498,9 @@ export class SimCluster {
   }
 }
 
-const SESSION: SessionOptions = {
+const SESSION: Omit<SessionOptions, 'heartbeatMs'> = {
   face: 'ws',
   recordBytesMax: 8 * 1024,
   batchBytesMax: 16 * 1024,
   sendBytesMax: 64 * 1024,
-  heartbeatMs: 2_000,
 };
