@@ -14,7 +14,7 @@ import { freePorts } from '../../support/free-ports.ts';
 
 export const IDS: readonly string[] = ['n1', 'n2', 'n3'];
 
-/** TLS needs real time. So an `untrusted` node answers with bytes that fail a handshake as permanently as a wrong CA. */
+/** TLS needs real time, so an `untrusted` node sends bytes that fail a handshake as permanently as a wrong CA. */
 export type NodeState = 'up' | 'killed' | 'hung' | 'cut off' | 'untrusted';
 
 interface Node {
