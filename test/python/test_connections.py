@@ -3,13 +3,14 @@
 import asyncio
 import pickle
 import socket
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import logdrive
 from logdrive import aio
-from logdrive._addresses import Address
+from logdrive._addresses import Address, Dialer
 from support.calls import create_topic, fails_with, giving_up_after, values
 from support.cluster import EXECUTABLE, Cluster, free_ports
 from support.processes import eventually, output_of
@@ -76,6 +77,16 @@ def test_a_dead_node_and_a_hung_node_are_passed_over(node, client):
         with logdrive.Client(servers + node.servers, request_timeout_ms=4_000) as patient:
             patient.append(topic, 1, partition=0)
     assert values(client.read(topic)) == [1]
+
+
+def test_concurrent_failures_leave_one_address_of_a_name_and_keep_its_ip_version():
+    dialer, ips = Dialer(), ["127.0.0.1", "::1", "127.0.0.2", "127.0.0.3"]
+    assert dialer.rank(ips) == dialer.rank(ips[::-1]) == ips
+    sent_at = time.monotonic()
+    dialer.leave(sent_at)
+    dialer.leave(sent_at)
+    assert dialer.rank(ips) == ["127.0.0.2", "127.0.0.3", "127.0.0.1", "::1"]
+    assert dialer.rank(["127.0.0.4", "127.0.0.3"]) == ["127.0.0.3", "127.0.0.4"]
 
 
 def test_a_request_that_was_never_sent_has_the_outcome_none():

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from logdrive import _member, _takes, _transport
+from logdrive._addresses import Dialer
 from logdrive._blocking import BlockingRuntime, run
 from logdrive._errors import no_response
 from logdrive._jobs import Reporting
@@ -18,6 +19,7 @@ class SlowNode(BlockingRuntime):
     """The runtime, connection pool and clock of a transport."""
 
     now = 0.0
+    dialer = Dialer()
 
     def monotonic(self):
         return self.now

@@ -2,12 +2,14 @@
 
 import os
 import re
+import socket
 import ssl
+import time
 from base64 import b64decode
 from collections.abc import Sequence
 from ipaddress import ip_address
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
 from ._errors import LogError
@@ -44,6 +46,36 @@ class Address(NamedTuple):
 
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+
+class Dialer:
+    """Keeps to one IP address of a host name until it is left. A node that hangs still accepts connections."""
+
+    def __init__(self) -> None:
+        #: Older connections are not reused, which also lets a load balancer choose another node.
+        self.left_at = 0.0
+        #: The addresses of the last lookup, the preferred one first. Threads replace the list, and never change it.
+        self.ips: list[str] = []
+
+    def rank(self, found: Sequence[str]) -> list[str]:
+        """Order the result of a lookup. Known addresses keep their order, however the DNS shuffles them."""
+        ips = self.ips = [ip for ip in dict.fromkeys([*self.ips, *found]) if ip in found]
+        return ips
+
+    def socket_for(self, info: tuple[Any, ...]) -> socket.socket:
+        """Create the socket for a result of getaddrinfo(). The addresses before it have failed, and go last."""
+        ips, ip = self.ips, info[4][0]
+        if ip in ips:
+            self.ips = ips[ips.index(ip) :] + ips[: ips.index(ip)]
+        return socket.socket(*info[:3])
+
+    def leave(self, sent_at: float) -> None:
+        """Prefer the next address, unless that has already happened since the failed request was sent."""
+        if sent_at > self.left_at:
+            ips = self.ips
+            # The other IP version leads to the same nodes, and may not work in this network.
+            self.ips = sorted(ips[1:] + ips[:1], key=lambda ip: (":" in ip) != (":" in ips[0]))
+            self.left_at = time.monotonic()
 
 
 def parse_servers(servers: str | Sequence[str], *, prefer_tls: bool) -> list[Address]:

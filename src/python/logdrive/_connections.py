@@ -3,10 +3,12 @@
 import contextlib
 import http.client
 import os
+import socket
 import ssl
+import time
 from collections import deque
 
-from ._addresses import Address, Trust
+from ._addresses import Address, Dialer, Trust
 from ._errors import no_response
 from ._runtime import Attempt, Response
 
@@ -14,15 +16,19 @@ from ._runtime import Attempt, Response
 class Connection:
     """An open HTTP connection. It goes straight to the node, whatever proxy the environment names."""
 
-    def __init__(self, address: Address, trust: Trust | None, timeout: float) -> None:
+    def __init__(self, address: Address, trust: Trust | None, dialer: Dialer, timeout: float) -> None:
+        self.opened_at = time.monotonic()
+        context = trust.context() if trust else None
         self._http = (
-            http.client.HTTPSConnection(address.host, address.port, timeout=timeout, context=trust.context())
-            if trust
+            http.client.HTTPSConnection(address.host, address.port, timeout=timeout, context=context)
+            if context
             else http.client.HTTPConnection(address.host, address.port, timeout=timeout)
         )
         self._pid = os.getpid()
         try:
-            self._http.connect()
+            self._http.sock = _connect(address, dialer, timeout)
+            if context:
+                self._http.sock = context.wrap_socket(self._http.sock, server_hostname=address.host)
         except BaseException:
             self.close()
             raise
@@ -55,10 +61,28 @@ class Connection:
         self._http.close()
 
 
+def _connect(address: Address, dialer: Dialer, timeout: float) -> socket.socket:
+    found = {str(info[4][0]): info for info in socket.getaddrinfo(address.host, address.port, 0, socket.SOCK_STREAM)}
+    failure = OSError("the name has no address")
+    for ip in dialer.rank(list(found)):
+        try:
+            with contextlib.ExitStack() as on_failure:
+                sock = on_failure.enter_context(dialer.socket_for(found[ip]))
+                sock.settimeout(timeout)
+                sock.connect(found[ip][4])
+                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                on_failure.pop_all()
+                return sock
+        except OSError as error:
+            failure = error
+    raise failure
+
+
 class ConnectionPool:
     """The idle connections to one node. It has no lock, so a fork cannot leave one locked in the child."""
 
     def __init__(self, address: Address, trust: Trust | None) -> None:
+        self.dialer = Dialer()
         self._address = address
         self._trust = trust
         self._is_closed = False
@@ -89,10 +113,10 @@ class ConnectionPool:
 
     def _acquire(self, timeout: float) -> Connection:
         while connection := self._pop():
-            if connection.is_reusable():
+            if connection.opened_at >= self.dialer.left_at and connection.is_reusable():
                 return connection
             connection.close()
-        return Connection(self._address, self._trust, timeout)
+        return Connection(self._address, self._trust, self.dialer, timeout)
 
     def _close_idle(self) -> None:
         while connection := self._pop():

@@ -7,7 +7,7 @@ the synchronous client blocks instead, so they run to their end without an event
 from collections.abc import Coroutine, Mapping
 from typing import Any, NamedTuple, Protocol, TypeVar
 
-from ._addresses import Address, Trust
+from ._addresses import Address, Dialer, Trust
 
 T = TypeVar("T")
 
@@ -33,6 +33,8 @@ class Response(NamedTuple):
 
 class Pool(Protocol):
     """The connections to one node."""
+
+    dialer: Dialer
 
     async def exchange(self, attempt: Attempt) -> Response:
         """Send a request exactly once. After a failure, raise `no_response()` and reuse no idle connection."""

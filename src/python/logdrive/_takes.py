@@ -138,7 +138,7 @@ class Takes:
         # Another node may reach the leader that this one cannot. Each is tried once, because some may hang.
         self._partial_responses = self._partial_responses + 1 if self.unavailable else 0
         if 0 < self._partial_responses < self._transport.node_count:
-            self._transport.use_next_node()
+            self._transport.use_next_node(request)
         for lease in settle:
             if lease.partition not in self.unavailable:
                 del self.settlements[lease]

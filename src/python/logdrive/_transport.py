@@ -24,6 +24,8 @@ random = SystemRandom()
 DEFAULT_REQUEST_TIMEOUT_MS = 10_000
 _FIRST_PAUSE = 0.05
 _LONGEST_PAUSE = 1.0
+#: After these errors, another node behind the same name or load balancer may do better.
+_NODE_FAILURES = {"CONNECTION", "TIMEOUT", "NO_LEADER", "DRAINING"}
 _PROBLEM_FIELDS = {"type", "title", "status", "code", "detail", "outcome", "retriable"}
 
 
@@ -117,11 +119,15 @@ class Transport:
         self.runtime = runtime
         self._pools = [runtime.pool(address, trust if address.uses_tls else None) for address in addresses]
         self._addresses = addresses
-        self.node_count = len(addresses)
-        self._calls = _Rotation(range(self.node_count))
+        self._calls = _Rotation(range(len(addresses)))
         self._subscriptions: _Rotation | None = None
         self._token = token
         self._is_closed = False
+
+    @property
+    def node_count(self) -> int:
+        """The number of nodes to choose from. A single name may stand for several."""
+        return max(len(self._pools), *(len(pool.dialer.ips) for pool in self._pools))
 
     async def send(self, request: Request) -> Any:
         """Return the parsed response. Temporary failures are retried until the time limit."""
@@ -154,6 +160,8 @@ class Transport:
                     error.retriable = True
                 if error.retriable:
                     rotation.leave(node)
+                if error.code in _NODE_FAILURES:
+                    self._pools[node].dialer.leave(request.sent_at)
                 delay = max(random.uniform(pause / 2, pause), error.details.get("retryAfterMs", 0) / 1000)
                 is_safe = error.outcome == "none" or request.is_repeatable
                 if not (error.retriable and is_safe) or time.monotonic() + delay > deadline or request.is_canceled():
@@ -182,7 +190,8 @@ class Transport:
             logger.warning("Waiting for the cluster: %s", error)
             await self.runtime.sleep(max(0, min(_LONGEST_PAUSE, request.cutoff - time.monotonic())))
 
-    def use_next_node(self) -> None:
+    def use_next_node(self, request: Request) -> None:
+        self._pools[self._calls.current].dialer.leave(request.sent_at)
         self._calls.leave(self._calls.current)
 
     async def close(self) -> None:
@@ -193,7 +202,7 @@ class Transport:
     def _drawn_rotation(self) -> _Rotation:
         """Draw the order at its first use, so that processes that fork from one client get their own."""
         if self._subscriptions is None:
-            self._subscriptions = _Rotation(random.sample(range(self.node_count), self.node_count))
+            self._subscriptions = _Rotation(random.sample(range(len(self._pools)), len(self._pools)))
         return self._subscriptions
 
     async def _attempt(

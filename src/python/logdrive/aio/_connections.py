@@ -3,11 +3,12 @@
 import asyncio
 import contextlib
 import io
+import time
 
 import aiohttp
 from yarl import URL
 
-from .._addresses import Address, Trust
+from .._addresses import Address, Dialer, Trust
 from .._errors import LogError, no_response
 from .._runtime import Attempt, Response
 from ._resolver import Resolver
@@ -20,18 +21,20 @@ class SessionPool:
     """A session for one node. After a failure or a change of CA it is replaced, and closed once it is idle."""
 
     def __init__(self, address: Address, trust: Trust | None) -> None:
+        self.dialer = Dialer()
         self._address = address
         self._origin = str(URL(f"{'https' if trust else 'http'}://{address}"))
         self._trust = trust
         self._trust_version: object = None
         self._loop: asyncio.AbstractEventLoop | None = None
         self._current: aiohttp.ClientSession | None = None
+        self._opened_at = 0.0
         #: The number of requests in flight for each open session.
         self._in_flight: dict[aiohttp.ClientSession, int] = {}
 
     async def exchange(self, attempt: Attempt) -> Response:
         self._check_loop()
-        if (outdated := self._current) is not None and self._has_new_ca():
+        if (outdated := self._current) is not None and (self._opened_at < self.dialer.left_at or self._has_new_ca()):
             self._current = None
             await self._close_if_unused(outdated)
         session = self._session()
@@ -81,9 +84,10 @@ class SessionPool:
                 context = self._trust and self._trust.context()
             except OSError as error:
                 raise no_response(self._address, error, is_timeout=False, was_sent=False) from error
+            self._opened_at = time.monotonic()
             self._current = aiohttp.ClientSession(
                 # With a limit on connections, long polls would block other requests.
-                connector=aiohttp.TCPConnector(limit=0, ssl=context or True, resolver=Resolver()),
+                connector=aiohttp.TCPConnector(limit=0, ssl=context or True, resolver=Resolver(self.dialer), use_dns_cache=False, socket_factory=self.dialer.socket_for),
                 cookie_jar=aiohttp.DummyCookieJar(),
                 headers={"Accept-Encoding": "identity"},
                 middlewares=(_send_once,),
