@@ -24,6 +24,8 @@ random = SystemRandom()
 DEFAULT_REQUEST_TIMEOUT_MS = 10_000
 _FIRST_PAUSE = 0.05
 _LONGEST_PAUSE = 1.0
+#: A token function has this many seconds to replace a token that nodes refuse.
+_TOKEN_GRACE = 120.0
 #: After these errors, another node behind the same name or load balancer may do better.
 _NODE_FAILURES = {"CONNECTION", "TIMEOUT", "NO_LEADER", "DRAINING"}
 _PROBLEM_FIELDS = {"type", "title", "status", "code", "detail", "outcome", "retriable"}
@@ -122,6 +124,8 @@ class Transport:
         self._calls = _Rotation(range(len(addresses)))
         self._subscriptions: _Rotation | None = None
         self._token = token
+        #: Refusals of the token are temporary until then. A wrong first token is never retried.
+        self._token_grace_end = -math.inf
         self._is_closed = False
 
     @property
@@ -142,12 +146,19 @@ class Transport:
         while True:
             node = rotation.current
             try:
-                return _parse(await self._attempt(node, request, body, patience, deadline), request)
+                content = _parse(await self._attempt(node, request, body, patience, deadline), request)
+                # Probes such as /readyz succeed with any token.
+                if callable(self._token) and request.path.startswith("/v1/"):
+                    self._token_grace_end = math.inf
+                return content
             except LogError as error:
                 if request.method == "GET":
                     error.outcome = "none"
                 if error.outcome == "unknown":
                     doubt = error
+                if error.code == "UNAUTHENTICATED":
+                    self._token_grace_end = min(self._token_grace_end, time.monotonic() + _TOKEN_GRACE)
+                    error.retriable |= time.monotonic() < self._token_grace_end
                 # The token may have expired or been revoked during a long poll, and the function may have a new one.
                 if error.code == "UNAUTHENTICATED" and may_renew_token and (doubt is None or request.is_repeatable):
                     may_renew_token = False

@@ -87,7 +87,13 @@ class SessionPool:
             self._opened_at = time.monotonic()
             self._current = aiohttp.ClientSession(
                 # With a limit on connections, long polls would block other requests.
-                connector=aiohttp.TCPConnector(limit=0, ssl=context or True, resolver=Resolver(self.dialer), use_dns_cache=False, socket_factory=self.dialer.socket_for),
+                connector=aiohttp.TCPConnector(
+                    limit=0,
+                    ssl=context or True,
+                    resolver=Resolver(self.dialer),
+                    use_dns_cache=False,
+                    socket_factory=self.dialer.socket_for,
+                ),
                 cookie_jar=aiohttp.DummyCookieJar(),
                 headers={"Accept-Encoding": "identity"},
                 middlewares=(_send_once,),
