@@ -82,6 +82,9 @@ class Cluster:
         self._processes[node].kill()
         self._processes[node].wait()
 
+    def send_signal(self, node, number):
+        self._processes[node].send_signal(number)
+
     def isolate_first(self):
         for relay in self._relays.values():
             relay.cut()

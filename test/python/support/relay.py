@@ -7,13 +7,14 @@ from socketserver import BaseRequestHandler, ThreadingTCPServer
 
 
 class Relay(ThreadingTCPServer):
+    allow_reuse_address = True
     daemon_threads = True
     request_queue_size = 128
 
-    def __init__(self, target):
-        super().__init__(("127.0.0.1", 0), _Link)
+    def __init__(self, target, listen=("127.0.0.1", 0)):
+        super().__init__(listen, _Link)
         self.target = target
-        self.address = f"127.0.0.1:{self.server_address[1]}"
+        self.address = f"{listen[0]}:{self.server_address[1]}"
         #: The open connections.
         self.links = set()
         #: The status of the HTML page that new connections get instead of the node.
