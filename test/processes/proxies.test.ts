@@ -5,8 +5,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
+import { parseCursor } from '../../src/protocol/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
+import { HANG_MS } from '../support/real-time.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
 const MANUAL = readFileSync('docs/http.md', 'utf8').split('## Behind a proxy')[1]!;
@@ -14,6 +16,7 @@ const blockOf = (language: string): string => MANUAL.split(`\`\`\`${language}\n`
 
 /** Traefik needs the extension, and the others ignore it. */
 const FILE = 'proxy.yml';
+const PARTITIONS = 256;
 
 type Setup = (listen: string, nodes: readonly string[]) => { readonly args: string[]; readonly config: string };
 
@@ -72,14 +75,14 @@ const PROXIES: Record<string, Setup> = {
   }),
 };
 
-test.for(Object.keys(PROXIES))('%s serves visitors with a token, although a node is down', async (name, context) => {
+test.for(Object.keys(PROXIES))('%s passes tokens and long cursors, although a node is down', async (name, context) => {
   const program = [name, `/usr/sbin/${name}`].find(
     (path) => spawnSync('sh', ['-c', 'command -v "$0"', path]).status === 0,
   );
   context.skip(program === undefined, `${name} is not installed`);
   await using cluster = await TestCluster.create({ nodes: 1 });
   const { address } = cluster.node('n1');
-  await using local = await connect(address);
+  await using local = await connect(address, { requestTimeoutMs: HANG_MS });
   await local.admin.setUser({ name: 'root', admin: true });
   const { token } = await local.admin.createToken('root');
   await local.admin.createTopic({ name: 'orders' });
@@ -108,6 +111,24 @@ test.for(Object.keys(PROXIES))('%s serves visitors with a token, although a node
       if (received.includes('"offset":0')) break;
     }
     expect(received).toContain('"offset":0');
+
+    await local.admin.createTopic({ name: 'wide', partitions: PARTITIONS });
+    let cursor = 'earliest';
+    // The last request takes the whole cursor through the proxy, in both directions.
+    for (let at = 0; at <= PARTITIONS; at++) {
+      const query = `partition=${at % PARTITIONS}&level=linearizable&from=${cursor}`;
+      const read = async () => {
+        const headers = { authorization: `Bearer ${token}` };
+        const response = await fetch(`http://${at < PARTITIONS ? address : listen}/v1/topics/wide/records?${query}`, {
+          headers,
+        });
+        return !(await response.text()).includes('"retriable":true') && response;
+      };
+      const response = await eventually(read, { what: 'a page' });
+      expect(response.status).toBe(200);
+      cursor = response.headers.get('logdrive-cursor')!;
+    }
+    expect(parseCursor(cursor).size).toBe(PARTITIONS);
   } finally {
     proxy.kill('SIGKILL');
     await exited;
