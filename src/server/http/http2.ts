@@ -38,7 +38,8 @@ export interface Http2Options {
   readonly unknownCallers: UnknownCallers | undefined;
   /** Gives a connection to the HTTP/1.1 server. */
   serve(socket: Socket): void;
-  isDraining(): boolean;
+  /** Whether the client must open a new connection for its next request. */
+  mustLeave(socket: Socket): boolean;
   onRefused(): void;
 }
 
@@ -83,7 +84,7 @@ export class Http2Connections {
         this.#requests--;
         open--;
         if (open === 0) unknownCallers?.resume(socket);
-        if (this.#options.isDraining()) session.close();
+        if (this.#options.mustLeave(socket)) session.close();
       });
       this.#forward(stream, headers, (flags & END_STREAM) === 0, socket);
     });

@@ -1,6 +1,7 @@
 /** Both client listeners on one free port, over a fake broker. */
 
-import { ReadScheduler } from '../../../src/api/index.ts';
+import { vi } from 'vitest';
+import { type BrokerApi, ReadScheduler } from '../../../src/api/index.ts';
 import type { Env } from '../../../src/base/env.ts';
 import { crc32cPortable } from '../../../src/protocol/index.ts';
 import { Health } from '../../../src/server/http/health.ts';
@@ -39,6 +40,14 @@ export interface TestListenerOptions {
   /** Beside TLS. */
   readonly acceptsPlain?: boolean;
   readonly unknownCallers?: UnknownCallers;
+}
+
+/** Returns a function that asks the connections opened from now on to leave, as a node does that is cut off. */
+export function dismisserOf({ broker }: { readonly broker: BrokerApi }): () => void {
+  const { mock } = vi.spyOn(broker, 'watchOutages');
+  return () => {
+    for (const [client] of mock.calls) client.leave();
+  };
 }
 
 export async function openListener(env: Env, options: TestListenerOptions = {}): Promise<TestListener> {

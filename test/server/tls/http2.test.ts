@@ -15,6 +15,8 @@ import { type TestCertificates, testCertificates } from '../../support/certifica
 import { eventually } from '../../support/eventually.ts';
 import { closeAll, closeLater } from '../support/closing.ts';
 import { openNode } from '../support/real-node.ts';
+import { dismisserOf, openListener } from '../support/test-listener.ts';
+import { realWorld } from '../support/world.ts';
 
 let made: TestCertificates;
 
@@ -234,4 +236,16 @@ test('a draining node answers requests in flight, and sends its clients elsewher
   const later = dial(node);
   expect(statusOf(await call(later, 'GET /livez'))).toBe(200);
   await eventually(() => later.closed, { what: 'the end of the next connection' });
+});
+
+test('a node that is cut off sends its clients elsewhere', async () => {
+  const listener = await openListener(realWorld().env, { tlsDir: made.dirOf('n1') });
+  const session = dial({ httpUrl: listener.url });
+  closeLater(() => listener.close());
+  const goAway = once(session, 'goaway');
+  const dismiss = dismisserOf(listener);
+  await call(session, 'GET /livez');
+  dismiss();
+  await eventually(() => session.closed || call(session, 'GET /livez').then(() => false), { what: 'a GOAWAY' });
+  expect((await goAway)[0]).toBe(constants.NGHTTP2_NO_ERROR);
 });
