@@ -101,6 +101,8 @@ describe('a time in the past', () => {
       .slice(4);
     const again = await fetch(recordsUrl('http', `until=${noon}`), { headers: { accept, 'last-event-id': last } });
     expect([again.status, await again.text()]).toEqual([204, '']);
+    const asEvent = await fetch(`${again.url}&idle=true`, { headers: { accept, 'last-event-id': last } });
+    expect(await asEvent.text()).toBe('event: close\ndata:{}\n\n');
   });
 });
 

@@ -1,5 +1,6 @@
 /** Server-sent events: what a stream says, where it continues, and what it costs while nobody takes it. */
 import { type IncomingMessage, request } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { encodeRecordBatch, LogError } from '../../src/protocol/index.ts';
 import { closeAll, closeLater } from './support/closing.ts';
@@ -303,5 +304,33 @@ test("the position of an idle stream's client advances, so that retention does n
   own.broker.isStranded = true;
   world.time.advance(15_000);
   await until('the end', () => stream.isOver);
+  expect(stream.events()).toMatchObject([{ type: 'problem', data: { code: 'NO_LEADER' } }]);
+});
+
+describe('with idle=true', () => {
+  test.each(['records', 'streams/s'])('%s has an event with an id at once, and another every 5 s', async (path) => {
+    const stream = await listen(`/v1/topics/orders/${path}?idle=true&from=latest`);
+    await sleep(4_900);
+    expect(stream.events()).toEqual([{ type: 'idle', id: expect.any(String), data: {} }]);
+    await sleep(5_200);
+    expect(stream.events().map(({ type }) => type)).toEqual(['idle', 'idle', 'idle']);
+  });
+
+  test.each(['records', 'streams/s'])('%s reports a permanent failure as an event', async (path) => {
+    const stream = await listen(`/v1/topics/missing/${path}?idle=true`);
+    await until('the end', () => stream.isOver);
+    expect(stream.response.statusCode).toBe(200);
+    expect(stream.events()).toMatchObject([{ type: 'problem', data: { code: 'TOPIC_NOT_FOUND', retriable: false } }]);
+  });
+
+  test.each(['yes', '', 'true&idle=true'])('the value "%s" is refused', async (value) => {
+    expect((await open(`/v1/topics/orders/records?idle=${value}`)).response.statusCode).toBe(400);
+  });
+});
+
+test('events from a replica that is cut off end within 5 s', async () => {
+  const stream = await listen('/v1/topics/orders/records');
+  listener.broker.isStranded = true;
+  await sleep(5_100);
   expect(stream.events()).toMatchObject([{ type: 'problem', data: { code: 'NO_LEADER' } }]);
 });

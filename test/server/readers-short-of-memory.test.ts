@@ -112,7 +112,7 @@ test.each([
   };
   const outlet = { isClosed: () => isAborted, abort };
   const dependencies = { broker, env, turns, onRead: () => undefined, outlet, memory: broker.readMemory(outlet, 0) };
-  const options = { lastEventId: undefined, signal: new AbortController().signal, toLogError };
+  const options = { lastEventId: undefined, hasIdleEvents: false, signal: new AbortController().signal, toLogError };
   const events = (await cluster.wait(streamRecords(dependencies, 'backlog', { offset: '0' }, options)))!;
   read(events);
   await cluster.time.advance(4_000);

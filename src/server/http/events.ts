@@ -1,5 +1,5 @@
 /** What all responses with server-sent events have in common: of topics, of streams and of Durable Streams. */
-import type { LogError } from '../../protocol/index.ts';
+import { type Fields, LogError } from '../../protocol/index.ts';
 import { problemOf } from './problem.ts';
 
 /** Proxies gather a response to compress it, and nginx gathers any. A header for each switches that off. */
@@ -14,6 +14,15 @@ export const EVENT_HEADERS: Readonly<Record<string, string>> = {
 const RETRY_MS = 1_000;
 /** How long a browser waits before it connects again, ms. */
 export const RETRY: string = `retry: ${RETRY_MS}\n\n`;
+
+/**
+ * Whether a request has `idle=true`. A page sees neither comments, nor ids without an event, nor the status of a
+ * response. So one that reconnects by itself asks for events in their place. @throws LogError INVALID
+ */
+export function wantsIdleEvents({ idle }: Fields): boolean {
+  if (idle === undefined || idle === 'true' || idle === 'false') return idle === 'true';
+  throw new LogError('INVALID', 'idle must be true or false');
+}
 
 /** Each line of the text needs a field of its own. A reader removes one space in front of it. */
 export function eventOf(name: string, text: string): string {

@@ -29,7 +29,6 @@ import {
 import { untilFirst } from '../durable-streams/stream.ts';
 import { appendBatch, type BatchDependencies, checkRecord, encode, recordsOfJson } from './append.ts';
 import { cursorAfter, cursorOf } from './cursors.ts';
-import { RETRY } from './events.ts';
 import { type Preconditions, unquoted } from './preconditions.ts';
 import { type ReadDependencies, recordsOrFault, type ShownRecord, shownRecord } from './read.ts';
 import { type EventsOptions, eventsMemory, type Followed, RecordEvents } from './record-events.ts';
@@ -174,6 +173,7 @@ export async function readOneStream(
     bytesMax: READ_BYTES_MAX,
     recordsMax: limit,
     waitMs,
+    isFollowing: true,
     signal,
     memory,
   });
@@ -224,7 +224,7 @@ export async function followStream(
 ): Promise<Readable | undefined> {
   const { broker } = dependencies;
   const { lastEventId } = options;
-  checkNames(query, ['after', 'from'], 'parameter');
+  checkNames(query, ['after', 'from', 'idle'], 'parameter');
   const isResumed = lastEventId !== undefined && lastEventId !== '';
   const saved = cursorOf(query, ['after'], lastEventId);
   const { topic, stream } = names;
@@ -292,7 +292,7 @@ class StreamEvents extends RecordEvents {
     super(dependencies, followed, options);
     this.#start = followed[0]!.next;
     // Without this id, a reconnect before the first record would start at a later tail.
-    this.begin(isFromTail ? `${this.#idAfter(this.#start - 1)}${RETRY}` : RETRY);
+    this.begin(isFromTail ? this.#idAfter(this.#start - 1) : '');
   }
 
   #idAfter(offset: number): string {
@@ -313,11 +313,11 @@ class StreamEvents extends RecordEvents {
     return this.#idAfter(0);
   }
 
-  /** An id alone is no event. It moves the client on, past what retention may remove until it connects again. */
+  /** The id moves the client on, past what retention may remove until it connects again. */
   protected override pulse(): string {
     const restsAt = this.followed[0]!.reader.restsAt ?? 0;
     // The offset before the start may be that of a deletion, whose id would end the client's next request.
-    return restsAt <= this.#start ? ':\n\n' : `${this.#idAfter(restsAt - 1)}\n`;
+    return restsAt <= this.#start ? '' : this.#idAfter(restsAt - 1);
   }
 }
 

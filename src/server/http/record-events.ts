@@ -17,7 +17,7 @@ import {
   readBatchHeader,
 } from '../../protocol/index.ts';
 import { cursorAfter } from './cursors.ts';
-import { problemEvent } from './events.ts';
+import { eventOf, problemEvent, RETRY } from './events.ts';
 import { type ReadDependencies, recordsOrFault, unreadableBatch } from './read.ts';
 
 /** The approximate size of one read from a partition. */
@@ -28,8 +28,11 @@ const BUFFER_BYTES = 64 * 1024;
 const PART_RECORDS = 500;
 /** The most records that are formatted for one shared read, because that happens outside the read scheduler. */
 const SHARED_RECORDS_MAX = 100;
-/** Proxies close connections that are silent for a minute, as a rule. */
-const HEARTBEAT_MS = 15_000;
+/** The interval of idle events, and of the check that the replica still receives records. */
+const HEARTBEAT_MS = 5_000;
+/** Comments only keep proxies from closing a silent connection, which they usually do after a minute. */
+const BEATS_PER_COMMENT = 3;
+const IDLE_EVENT = eventOf('idle', '{}');
 
 /** The events of shared results, by the variant of the response. */
 const SHARED_EVENTS = new WeakMap<ReadResult, Map<string, Buffer>>();
@@ -39,6 +42,7 @@ export interface EventsOptions {
   readonly lastEventId: string | undefined;
   /** Set if event ids are cursors: the one at which the request starts, which may be empty. */
   readonly cursor?: CursorParts | undefined;
+  readonly hasIdleEvents: boolean;
   /** Aborted when the client hangs up or the node drains. */
   readonly signal: AbortSignal;
   readonly toLogError: (error: unknown) => LogError;
@@ -66,6 +70,7 @@ export abstract class RecordEvents extends Readable {
   readonly #onRead: ReadDependencies['onRead'];
   readonly #options: EventsOptions;
   readonly #heartbeat: TimerHandle;
+  #beats = 0;
   /** Callbacks to call when the client has consumed buffered text. */
   #waiting: (() => void)[] = [];
   /** The total time that the buffer was full, without the wait that began at #fullSinceMs. */
@@ -89,7 +94,7 @@ export abstract class RecordEvents extends Readable {
   /** Two responses with the same variant make the same events of a result. */
   protected abstract variant(): string;
 
-  /** What keeps a silent connection open. */
+  /** Called before each sign of life. Returns its `id` line, or '' to keep the client's last id. */
   protected abstract pulse(): string;
 
   /** The part of a result that is sent. */
@@ -109,10 +114,10 @@ export abstract class RecordEvents extends Readable {
     return cursorAfter(cursor, reached);
   }
 
-  /** @param text Sent first. */
-  protected begin(text: string): void {
-    const { signal } = this.#options;
-    this.push(text);
+  /** @param id The `id` line of the start, or '' if a reconnect must use the request's own start. */
+  protected begin(id: string): void {
+    const { signal, hasIdleEvents } = this.#options;
+    this.push(hasIdleEvents ? `${RETRY}${id}${IDLE_EVENT}` : `${id}${RETRY}`);
     if (signal.aborted) this.finish();
     signal.addEventListener('abort', () => this.finish(), { once: true });
     for (const one of this.followed) void this.#follow(one);
@@ -245,17 +250,22 @@ export abstract class RecordEvents extends Readable {
 
   #onBeat(): void {
     try {
-      const pulse = this.pulse();
+      const sign = this.#signOfLife();
       if (this.isOver) return;
       const open = this.followed.filter(({ next, end }) => next < end);
       const isStranded = open.some(({ reader }) => {
         return reader.isStranded && (reader.restsAt ?? reader.position) >= reader.tail;
       });
       if (isStranded) this.finish(new LogError('NO_LEADER', 'this replica receives nothing new at the moment'));
-      else if (this.readableLength === 0) this.push(pulse);
+      else if (sign !== undefined && this.readableLength === 0) this.push(sign);
     } catch (error) {
       this.fail(error);
     }
+  }
+
+  #signOfLife(): string | undefined {
+    if (this.#options.hasIdleEvents) return `${this.pulse()}${IDLE_EVENT}`;
+    return ++this.#beats % BEATS_PER_COMMENT === 0 ? `${this.pulse() || ':\n'}\n` : undefined;
   }
 
   protected fail(error: unknown): void {

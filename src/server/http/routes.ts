@@ -23,7 +23,7 @@ import { WS_PATH } from '../websocket/listener.ts';
 import { type AppendDependencies, type AppendTarget, appendJson, appendRaw, partitionParameter } from './append.ts';
 import type { AtHalfClose } from './connection.ts';
 import { enqueueJobs } from './enqueue.ts';
-import { EVENT_HEADERS } from './events.ts';
+import { EVENT_HEADERS, eventOf, eventsLater, wantsIdleEvents } from './events.ts';
 import type { HttpReply, HttpRequest } from './exchange.ts';
 import { sendPage } from './gzip.ts';
 import {
@@ -243,8 +243,8 @@ export class Routes {
     const dependencies = this.#readDependencies(reply, broker);
     const type = acceptedOf(request.headers.accept, 'application/json', ['application/x-ndjson', EVENTS]);
     if (type === EVENTS) {
-      const events = await streamRecords(dependencies, topic, query, this.#eventsOptions(request, signal, broker));
-      return sendEvents(reply, events);
+      const options = this.#eventsOptions(request, signal, broker);
+      return sendEvents(reply, streamRecords(dependencies, topic, query, options), options);
     }
     const isNdjson = type === 'application/x-ndjson';
     const answer = await readRecords(dependencies, topic, query, { isNdjson, signal });
@@ -261,6 +261,7 @@ export class Routes {
   #eventsOptions(request: HttpRequest, signal: AbortSignal, broker: BrokerApi): EventsOptions {
     return {
       lastEventId: request.headers['last-event-id'] as string | undefined,
+      hasIdleEvents: wantsIdleEvents(request.query),
       signal,
       toLogError: (error) => toLogError(error, this.#world.env.logger, broker.caller),
     };
@@ -293,8 +294,8 @@ export class Routes {
       const { body, cursor } = await readOneStream(world, names, query, signal);
       return sendPage(reply.type(JSON_TYPE).header('logdrive-cursor', cursor), body, world.memory);
     }
-    const events = await followStream(world, names, query, this.#eventsOptions(request, signal, broker));
-    return sendEvents(reply, events);
+    const options = this.#eventsOptions(request, signal, broker);
+    return sendEvents(reply, followStream(world, names, query, options), options);
   }
 
   async #durableStream(request: HttpRequest, reply: HttpReply, broker: BrokerApi): Promise<unknown> {
@@ -309,8 +310,15 @@ export class Routes {
   }
 }
 
-/** @param events undefined: there are none any more. On 204 a browser does not connect again. */
-function sendEvents(reply: HttpReply, events: Readable | undefined): HttpReply {
+/** @param opening Resolves with undefined if no events are left. On 204 a browser does not connect again. */
+async function sendEvents(
+  reply: HttpReply,
+  opening: Promise<Readable | undefined>,
+  options: EventsOptions,
+): Promise<HttpReply> {
+  const events = options.hasIdleEvents
+    ? ((await opening.catch((error) => eventsLater(options.toLogError(error)))) ?? eventOf('close', '{}'))
+    : await opening;
   return events === undefined ? reply.code(204).send() : reply.headers(EVENT_HEADERS).send(events);
 }
 

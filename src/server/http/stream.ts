@@ -12,7 +12,6 @@ import {
   withResumeCursor,
 } from '../../protocol/index.ts';
 import { cursorOf } from './cursors.ts';
-import { RETRY } from './events.ts';
 import { appendedBefore, type ReadDependencies, shownRecord, untilOf } from './read.ts';
 import { type EventsOptions, eventsMemory, type Followed, RecordEvents } from './record-events.ts';
 import { levelOf, numberOf, STARTS, startOf } from './values.ts';
@@ -33,7 +32,7 @@ export async function streamRecords(
   options: EventsOptions,
 ): Promise<Readable | undefined> {
   const { broker, env } = dependencies;
-  checkNames(query, ['partition', 'from', ...STARTS, 'until', 'level', 'token'], 'parameter');
+  checkNames(query, ['partition', 'from', ...STARTS, 'until', 'level', 'token', 'idle'], 'parameter');
   const untilMs = untilOf(query);
   const level = levelOf(query);
   const saved = cursorOf(query, STARTS, options.lastEventId);
@@ -123,7 +122,7 @@ class TopicEvents extends RecordEvents {
     this.#end = end;
     // A connection that breaks before the first record must not make a stream from the latest one begin again.
     // A stream from a future time must begin again, because an id does not have that time.
-    this.begin(end.sinceMs > this.env.clock.nowMs() ? RETRY : `${this.#id()}${RETRY}`);
+    this.begin(end.sinceMs > this.env.clock.nowMs() ? '' : this.#id());
     if (followed.some((one) => one.end === Number.POSITIVE_INFINITY)) this.#awaitEnd();
   }
 
@@ -171,7 +170,7 @@ class TopicEvents extends RecordEvents {
       (isOutdated) => isOutdated && this.finish(),
       (error) => this.fail(error),
     );
-    return ':\n\n';
+    return '';
   }
 
   protected override stop(): void {
