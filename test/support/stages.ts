@@ -42,6 +42,7 @@ export const LISTED: Readonly<Record<string, readonly string[]>> = {
     'test/processes/one-node.',
     'test/processes/proxies.',
   ],
+  failover: ['test/processes/failover/'],
   integrations: ['test/processes/migrating/', 'test/processes/openapi-', 'test/server/durable-streams-suite.'],
   bullmq: ['test/bullmq/'],
   runtimes: ['test/processes/other-runtimes.', 'test/processes/package.', 'test/processes/scripts.'],
