@@ -80,9 +80,15 @@ export class ReadLevels {
   /**
    * Waits until the replica has reached the level. Resolves with the level that was reached.
    * @param waitMs How long the caller can wait; at least READ_LEVEL_MS are used if needed.
+   * @param signal Cuts a long wait for a leader short, so that the caller can turn to another node.
    * @throws LogError NOT_YET, NO_LEADER (both retriable), STORAGE_CORRUPT, or an error of check().
    */
-  async reach({ route, partition }: RoutedReplica, wanted: WantedLevel, waitMs: number): Promise<ReadLevel> {
+  async reach(
+    { route, partition }: RoutedReplica,
+    wanted: WantedLevel,
+    waitMs: number,
+    signal?: AbortSignal,
+  ): Promise<ReadLevel> {
     this.check(route, wanted);
     if (wanted.level === 'any') return 'any';
     const deadlineMs = this.#nowMs() + Math.max(waitMs, READ_LEVEL_MS);
@@ -90,7 +96,7 @@ export class ReadLevels {
       await this.#reachToken(route, partition, wanted.token, deadlineMs);
       return 'atLeast';
     }
-    const { index, level } = await this.confirmedIndex(route, wanted.level === 'lease', deadlineMs);
+    const { index, level } = await this.confirmedIndex(route, wanted.level === 'lease', deadlineMs, signal);
     await waitApplied(this.#parts.env.timers, partition, index, deadlineMs - this.#nowMs());
     if (partition.reads.appliedIndex < index) throw notYet(partition, undefined);
     return level;
@@ -167,18 +173,24 @@ export class ReadLevels {
    * Requests the read index from the leader, by a round that begins now, and retries while leaders change.
    * @throws LogError
    */
-  async confirmedIndex(route: Route, mayLease: boolean, deadlineMs: number): Promise<AnswerOf<'read-index'>> {
+  async confirmedIndex(
+    route: Route,
+    mayLease: boolean,
+    deadlineMs: number,
+    signal?: AbortSignal,
+  ): Promise<AnswerOf<'read-index'>> {
     const { env, routes } = this.#parts;
     const { groupId } = route.partition;
+    const soonestMs = Math.min(deadlineMs, this.#nowMs() + READ_LEVEL_MS);
     for (;;) {
       routes.expectNotStopped(route);
       const leftMs = deadlineMs - this.#nowMs();
       try {
-        await routes.waitForLeader(groupId, leftMs);
+        await routes.waitForLeader(groupId, Math.min(leftMs, READ_LEVEL_MS));
         return await this.#ask({ groupId, mayLease }, Math.max(1, deadlineMs - this.#nowMs()));
       } catch (error) {
         if (!LogError.is(error) || !error.retriable) throw error;
-        if (deadlineMs - this.#nowMs() <= RETRY_MS) {
+        if ((signal?.aborted ? soonestMs : deadlineMs) - this.#nowMs() <= RETRY_MS) {
           const what = `No leader was confirmed by a majority (${error.message})`;
           throw routes.noLeader(what);
         }

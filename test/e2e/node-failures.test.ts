@@ -173,6 +173,19 @@ describe('a node that is cut off', () => {
     expect(await client.topic('orders', json()).append({ value: 1 })).toMatchObject({ offset: 0 });
   });
 
+  test('ends a long poll that waits for a leader', async () => {
+    const cluster = await FrontedCluster.start();
+    const client = await open(await cluster.balancer(2_000), { discover: false });
+    await client.admin.createTopic({ name: 'orders' });
+    const orders = client.topic('orders', json());
+    await orders.append({ value: 1 });
+    cluster.set('n1', 'cut off');
+    const cutMs = Date.now();
+    await sleep(1_000);
+    expect((await orders.read({ level: 'linearizable', waitMs: 30_000 })).records).toHaveLength(1);
+    expect(Date.now() - cutMs).toBeLessThan(PROMISED_MS);
+  });
+
   test('still serves a topic that only it stores', async () => {
     const cluster = await FrontedCluster.start();
     const client = await open(IDS.map((id) => cluster.address(id)));
