@@ -118,12 +118,6 @@ function connectWith(token: string | undefined): Promise<Client> {
 async function watch(client: Client): Promise<void> {
   for await (const { kind } of client.events()) {
     if (kind === 'connected') lostAtMs.value = undefined;
-    else if (kind === 'reconnecting') lostAtMs.value ??= Date.now();
-    else if (kind === 'goaway') {
-      // A node without a majority sends its clients away regularly, and accepts them again at once.
-      setTimeout(() => {
-        if (client.state === 'reconnecting') lostAtMs.value ??= Date.now();
-      }, 700);
-    }
+    else if (kind === 'reconnecting' || kind === 'goaway') lostAtMs.value ??= Date.now();
   }
 }

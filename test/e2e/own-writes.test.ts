@@ -15,9 +15,12 @@ const WRITES: Record<string, (topic: Topic<number, string>, value: number) => Pr
   'delayed record': (topic, value) => topic.appendLater({ value }, { afterMs: 3_600_000 }),
 };
 
+/** The offset after the last record that the loop of each subscription has seen. */
+const seen = new WeakMap<object, number>();
+
 function follow<S extends Subscription<number, string>>(subscription: S): S {
   void (async () => {
-    for await (const _ of subscription);
+    for await (const { offset } of subscription) seen.set(subscription, offset + 1);
   })().catch(() => undefined);
   return subscription;
 }
@@ -35,9 +38,11 @@ test.each(Object.keys(WRITES))(
       const readers = [follow(topic.subscribe()), follow(topic.subscribe({ group: `g${value}` }))];
       for (let round = 0; round < 4; round++) {
         await WRITES[write]!(topic, value++);
-        const positions = await Promise.all([...readers, follow(topic.subscribe())].map((reader) => reader.caughtUp()));
+        const positions = await Promise.all(
+          [...readers, follow(topic.subscribe())].map((reader) => reader.caughtUp().then(() => seen.get(reader) ?? 0)),
+        );
         const { offset } = await topic.tail();
-        expect(positions.map((position) => position.get(0))).toEqual([offset, offset, offset]);
+        expect(positions).toEqual([offset, offset, offset]);
       }
       await client.close();
     }

@@ -147,7 +147,10 @@ export abstract class MergedRecords<V, K> implements RecordSource {
     const isDone = (reader: PartitionReader): boolean =>
       reader.isFinished || reader.isCaughtUp(own.get(reader.partition)?.tail);
     await this.until(() => this.hasAllReaders() && this.readers.every(isDone));
-    return this.position;
+    const { position } = this;
+    // The last record needs a few microtasks to reach the application's loop.
+    await new Promise<void>((resolve) => this.platform.timers.soon(resolve));
+    return position;
   }
 
   protected hasAllReaders(): boolean {
