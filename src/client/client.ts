@@ -184,14 +184,9 @@ class PooledClient implements Client {
     const hub = this.#hub;
     this.#limits = new DrainLimits(platform.timers, 'client');
     const pool = new NodePool(platform, settings, seeds, {
-      onConnected: ({ url, welcome }) => {
-        hub.emit({ kind: 'connected', node: welcome.nodeId, url });
-        if (welcome.isUnready === true) directory.refreshLedBy(welcome.nodeId);
-      },
-      onLeaving: ({ url, welcome }, reason) => {
-        hub.emit({ kind: 'goaway', node: welcome.nodeId, url, reason });
-        if (settings.retries) directory.refreshLedBy(welcome.nodeId);
-      },
+      onConnected: ({ url, welcome }) => hub.emit({ kind: 'connected', node: welcome.nodeId, url }),
+      onLeaving: ({ url, welcome }, reason) => hub.emit({ kind: 'goaway', node: welcome.nodeId, url, reason }),
+      onUnready: ({ welcome }) => directory.refreshLedBy(welcome.nodeId),
       onLost: ({ url, welcome }, error) => {
         if (this.#phase !== 'closed') hub.emit({ kind: 'reconnecting', node: welcome.nodeId, url, error });
       },

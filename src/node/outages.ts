@@ -4,7 +4,7 @@
  *
  * During an outage, every connection is either asked to leave, or has learned of the outage when it began. New ones are
  * still served, because without a majority no node is better. They may have come from a balancer that has not noticed
- * the outage yet, so those that allow it are asked to leave later.
+ * the outage yet, so HTTP clients, which cannot look for another node meanwhile, are asked to leave later.
  */
 import type { Env, TimerHandle } from '../base/env.ts';
 
@@ -13,11 +13,8 @@ const GRACE_MS = 2_000;
 /** The pause between two clients, which is about what a new TLS connection costs, and the limit for all together. */
 const STEP_MS = 2;
 const SWEEP_MS_MAX = 3_000;
-/** A new connection stays for this share of the outage so far, so a long outage causes few reconnections. */
-const STAY_SHARE = 1 / 4;
-const STAY_MS_MIN = 1_000;
-const STAY_MS_MAX = 30_000;
-/** The stay also grows with the number of clients, so that at most 100 of them reconnect per second. */
+/** How long a movable connection stays. With many clients it is longer, so that at most 100 reconnect per second. */
+const STAY_MS_MIN = 2_000;
 const STAY_MS_PER_CLIENT = 10;
 
 export interface OutageClient {
@@ -63,8 +60,7 @@ export class Outages {
   watch(client: OutageClient): OutageWatch {
     this.#clients.set(client, undefined);
     if (this.#isOngoing && client.isMovable) {
-      const stayMs = Math.min(STAY_MS_MAX, (this.#env.clock.monotonicMs() - this.#sinceMs!) * STAY_SHARE);
-      this.#dismiss(client, Math.max(stayMs, STAY_MS_MIN, this.#clients.size * STAY_MS_PER_CLIENT));
+      this.#dismiss(client, Math.max(STAY_MS_MIN, this.#clients.size * STAY_MS_PER_CLIENT));
     }
     const stop = (): void => {
       this.#clients.get(client)?.cancel();

@@ -31,7 +31,7 @@ export const MESSAGES = {
       agent: [5, 'text?'], // name and version of the client library; may be empty
       isLowPriority: [6, 'flag?', 'low_priority'], // an overloaded node refuses this client's appends first
       isPaced: [7, 'flag?', 'paced'], // the node may send PART; see "Pacing" in protocol.md. Ignored before 0.7.0
-      isMovable: [8, 'flag?', 'movable'], // an unready node may send GOAWAY again; see "Leaving" in protocol.md
+      takesAdvice: [8, 'flag?'], // the node may send an advisory GOAWAY; see "Leaving" in protocol.md
     },
   },
   welcome: {
@@ -179,6 +179,7 @@ export const MESSAGES = {
       reason: [1, 'text'], // human-readable explanation
       reconnectAfterMs: [2, 'u32'], // wait this long before connecting again
       preferred: [3, 'text?'], // URL of a node to use, or empty
+      isAdvisory: [4, 'flag?', 'advisory'], // the node is unready, but serves this connection until the client ends it
     },
   },
   // An error on channel 0 concerns the connection, which then closes. On another channel, it concerns that

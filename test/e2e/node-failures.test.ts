@@ -186,6 +186,32 @@ describe('a node that is cut off', () => {
     expect(Date.now() - cutMs).toBeLessThan(PROMISED_MS);
   });
 
+  test('keeps serving its clients while the balancer admits no connection, because no node is ready', async () => {
+    const cluster = await FrontedCluster.start();
+    const client = await open(await cluster.balancer(1_000), { discover: false });
+    await client.admin.createTopic({ name: 'orders' });
+    const orders = client.topic('orders', json());
+    await orders.append({ value: 1 });
+    await sleep(1_000);
+    for (const id of IDS) cluster.set(id, 'cut off');
+    for (let call = 0; call < 20; call++, await sleep(1_000)) expect((await orders.read()).records).toHaveLength(1);
+    for (const id of ['n2', 'n3']) cluster.set(id, 'up');
+    expect(await orders.append({ value: 2 })).toMatchObject({ offset: 1 });
+  });
+
+  test('is left at once by a new client whose DNS name leads to it', async () => {
+    const cluster = await FrontedCluster.start();
+    const name = await cluster.dnsName();
+    await (await open(name)).admin.createTopic({ name: 'orders' });
+    cluster.set('n1', 'cut off');
+    await sleep(60_000);
+    const client = await open(name, { discover: false });
+    const beganMs = Date.now();
+    expect((await client.admin.cluster()).nodeId).toBe('n1');
+    await client.topic('orders', json()).append({ value: 1 });
+    expect(Date.now() - beganMs).toBeLessThan(2_000);
+  });
+
   test('still serves a topic that only it stores', async () => {
     const cluster = await FrontedCluster.start();
     const client = await open(IDS.map((id) => cluster.address(id)));
@@ -213,7 +239,8 @@ describe('a node that is cut off', () => {
       await sleep(10_000);
       const beganMs = Date.now();
       for (let call = 0; call < 200; call++, await sleep(100)) expect((await orders.read()).records).toHaveLength(1);
-      expect(Date.now() - beganMs).toBeLessThan(30_000);
+      // The pauses take 20 s, and the first read needs 3 s to give up on a hung node.
+      expect(Date.now() - beganMs).toBeLessThan(24_000);
       for (const id of ['n1', 'n2']) cluster.set(id, 'up');
       await eventually(async () => (await orders.append({ value: 2 })).offset === 1, { what: 'an append' });
     },

@@ -30,11 +30,11 @@ test('the clients from before an outage leave once, one after the other', async 
   expect(left).toEqual([2_000, 2_002, 2_004]);
 });
 
-test('a client that connects during an outage stays, unless it is movable: then for a quarter of the outage', async () => {
+test('a client that connects during an outage stays, unless it is movable', async () => {
   const { left, connect, pass } = node();
   await pass(20_000, false);
   expect([connect(false).isUnready, connect(true).isUnready]).toEqual([true, true]);
   connect(true).stop();
   await pass(60_000, false);
-  expect(left).toEqual([25_000]);
+  expect(left).toEqual([22_000]);
 });

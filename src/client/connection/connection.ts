@@ -5,7 +5,7 @@
  *
  * =     opening -> handshake -> ready -> leaving -> closed       (any state may change to closed)
  *
- * leaving: the node sent GOAWAY. Requests in progress end normally; new ones use another connection.
+ * leaving: the node sent GOAWAY, or was replaced. Requests in progress end normally; new ones go elsewhere.
  *
  * A request that was sent may have been executed when the connection ends: it fails with CONNECTION and outcome
  * unknown. One that finds the connection not ready fails with outcome none.
@@ -47,6 +47,8 @@ import type { SocketLike } from './socket.ts';
 import { startTimeLimit } from './time-limit.ts';
 import { TokenRenewal } from './token-renewal.ts';
 
+const RETIRE_MS = 1_000;
+
 export interface ConnectionOptions {
   readonly clientId: string | undefined;
   readonly isLowPriority: boolean;
@@ -67,6 +69,8 @@ export interface ConnectionEvents {
   onReady(connection: Connection): void;
   /** The node sent GOAWAY: new requests must go to another node. */
   onLeaving(connection: Connection, reason: string): void;
+  /** The node sent an advisory GOAWAY: it has lost contact with the cluster, but still serves this connection. */
+  onUnready(connection: Connection): void;
   /** Called before the requests in progress fail, so that their callers can immediately choose another connection. */
   onClosed(connection: Connection, error: LogError): void;
 }
@@ -82,7 +86,7 @@ export interface AppendHandler {
 export interface ChannelHandler {
   onPosition(message: PositionMessage): void;
   onData(message: DataMessage, payload: Uint8Array): void;
-  /** The node sent GOAWAY: the subscription must continue on another node. */
+  /** The subscription must choose its node again. */
   onLeaving(): void;
   /** The error is undefined after unsubscribe(), and CONNECTION when the connection ended. */
   onEnd(error: LogError | undefined): void;
@@ -106,7 +110,8 @@ export class Connection {
   readonly #options: ConnectionOptions;
   readonly #events: ConnectionEvents;
   readonly #socket: SocketLike;
-  readonly #deadline: TimerHandle;
+  /** Ends the handshake, or a retired connection. */
+  #deadline: TimerHandle;
   readonly #token: TokenRenewal;
   readonly #requests = new Map<number, RequestHandler>();
   /** Ids of background requests. */
@@ -117,6 +122,7 @@ export class Connection {
   readonly #capacityWaiters = new Set<() => void>();
   #state: 'opening' | 'handshake' | 'ready' | 'leaving' | 'closed' = 'opening';
   #welcome: WelcomeMessage | undefined;
+  #isNodeUnready = false;
   #heartbeat: Heartbeat | undefined;
   /** The PARTs of an incomplete frame, and their size. */
   #parts: Uint8Array[] = [];
@@ -172,9 +178,9 @@ export class Connection {
     return this.#state === 'ready';
   }
 
-  /** Whether the connection is ready, but its node had lost contact with the cluster when it began. */
+  /** Whether the connection is ready, but its node has lost contact with the cluster. */
   get isToUnreadyNode(): boolean {
-    return this.isReady && this.welcome.isUnready === true;
+    return this.isReady && this.#isNodeUnready;
   }
 
   get isClosed(): boolean {
@@ -340,6 +346,23 @@ export class Connection {
     this.#end(this.#lost(why), code);
   }
 
+  /** Another connection has shown that the node is ready again. */
+  onNodeReady(): void {
+    this.#isNodeUnready = false;
+  }
+
+  /** Makes the subscriptions choose their node again. */
+  releaseChannels(): void {
+    for (const handler of [...this.#channels.values()]) handler.onLeaving();
+  }
+
+  /** Takes no new work, and closes after a moment in which responses can still arrive. */
+  retire(): void {
+    this.#state = 'leaving';
+    this.#deadline = this.#platform.timers.after(RETIRE_MS, () => this.close('has lost contact with the cluster'));
+    this.releaseChannels();
+  }
+
   /** Closes the connection unless its node responds within seconds. */
   probe(): void {
     if (this.isReady && this.#seesProgress()) this.#heartbeat?.probe();
@@ -388,7 +411,7 @@ export class Connection {
       agent: this.#platform.agent,
       // A runtime that hides incomplete messages cannot tell a long one from silence.
       isPaced: this.#socket.receivedBytes === undefined,
-      isMovable: true,
+      takesAdvice: true,
     });
   }
 
@@ -442,14 +465,22 @@ export class Connection {
         this.#send(0, { kind: 'pong', nonce: message.nonce });
         return;
       case 'goaway':
-        if (this.#state !== 'ready') return;
-        this.#state = 'leaving';
-        this.#events.onLeaving(this, message.reason);
-        for (const handler of [...this.#channels.values()]) handler.onLeaving();
+        if (this.isReady) this.#onGoAway(message.reason, message.isAdvisory === true);
         return;
       default:
         return;
     }
+  }
+
+  #onGoAway(reason: string, isAdvisory: boolean): void {
+    if (!isAdvisory) {
+      this.#state = 'leaving';
+      this.#events.onLeaving(this, reason);
+    } else if (!this.#isNodeUnready) {
+      this.#isNodeUnready = true;
+      this.#events.onUnready(this);
+    }
+    this.releaseChannels();
   }
 
   #onPart(bytes: Uint8Array, isLast: boolean): void {
@@ -473,6 +504,7 @@ export class Connection {
     }
     this.#deadline.cancel();
     this.#welcome = welcome;
+    this.#isNodeUnready = welcome.isUnready === true;
     this.#state = 'ready';
     const periodMs = Math.max(1, Math.min(this.#options.heartbeatMs, welcome.heartbeatMs || this.#options.heartbeatMs));
     this.#heartbeat = new Heartbeat(

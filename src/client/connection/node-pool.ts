@@ -8,13 +8,16 @@
  *
  * Calls try the given servers in the application's order. Subscriptions try them in a random order that each client
  * draws once, so that clients with the same list spread over the nodes.
+ *
+ * A connection to an unready node is never given up before a better one is open. Without a majority, all nodes are
+ * unready but still serve reads, and a load balancer admits no new connection.
  */
 
 import { escapeControls } from '../../base/control-characters.ts';
 import type { TimerHandle } from '../../base/env.ts';
 import { type ClusterInfo, LogError, type NodeInfo, type WelcomeMessage } from '../../protocol/index.ts';
 import { Backoff } from './backoff.ts';
-import { Connection, type ConnectionEvents } from './connection.ts';
+import { Connection } from './connection.ts';
 import { Credentials } from './credentials.ts';
 import { type NodePreference, rank } from './node-choice.ts';
 import { closedError, Operation } from './operation.ts';
@@ -49,9 +52,18 @@ const SPARE_MS = 1_000;
 /** The time without any connection after which the client says why. */
 const OUTAGE_NOTICE_MS = 10_000;
 
+/** How long a call waits for a new connection before it settles for an unready node. */
+const LAST_RESORT_MS = 250;
+/** The pause between attempts to replace an unready node: a share of the time so far, within these limits. */
+const REPLACE_SHARE = 1 / 4;
+const REPLACE_MS_MIN = 2_000;
+const REPLACE_MS_MAX = 30_000;
+
 export interface PoolEvents {
   onConnected(connection: Connection): void;
   onLeaving(connection: Connection, reason: string): void;
+  /** The node of a connection has lost contact with the cluster. */
+  onUnready(connection: Connection): void;
   /** A ready connection ended. */
   onLost(connection: Connection, error: LogError): void;
 }
@@ -222,16 +234,10 @@ export class NodePool {
       const endpoints = this.#ranked(preference);
       const forwarder = this.#forwarder(endpoints, preference);
       if (forwarder !== undefined) return forwarder;
-      const hasLastResort = endpoints.some(({ connection }) => connection?.isToUnreadyNode);
       for (const endpoint of endpoints) {
         const isGuess = preference.isSpread === true && endpoint.nodeId === undefined;
         const isNew = endpoint.connection?.isReady !== true;
         if (preference.node !== undefined && preference.node === endpoint.nodeId) endpoint.isWanted = true;
-        // Without a majority, calls to the remaining node must not wait for the lost ones again and again.
-        if (hasLastResort && endpoint.lastError !== undefined) {
-          this.#beginOpening(endpoint, preference);
-          continue;
-        }
         const connection = await this.#tryEndpoint(endpoint, preference, operation);
         // Only now is it known which node has this address, and whether it is ready.
         const isSurprise = connection !== undefined && (isGuess || (isNew && connection.isToUnreadyNode));
@@ -241,9 +247,8 @@ export class NodePool {
       }
       const openings = endpoints.flatMap(({ opening }) => opening ?? []);
       const mayRetry = this.#settings.retries && !this.#isRefusedByAll();
-      // The first connection after a GOAWAY is no retry.
-      const idle = endpoints.filter(({ opening, lastError }) => !opening && (mayRetry || lastError === undefined));
-      if (openings.length + idle.length === 0) throw this.#noConnection(undefined);
+      if (openings.length === 0 && !mayRetry) throw this.#noConnection(undefined);
+      const idle = mayRetry ? endpoints.filter(({ opening }) => opening === undefined) : [];
       const retryAtMs = Math.min(...idle.map((endpoint) => retryTimeOf(endpoint, preference)));
       await this.#anyReady(openings, Math.max(1, retryAtMs - this.#platform.clock.monotonicMs()), operation);
       if (operation.stopped !== undefined) throw this.#noConnection(operation.stopped);
@@ -279,8 +284,11 @@ export class NodePool {
     this.#spareTimer?.cancel();
     for (const operation of this.#operations) operation.stop(closedError('client', this.#closeCause));
     this.#operations.clear();
-    const connections = [...this.#endpoints.values()].flatMap(({ connection }) => connection ?? []);
-    for (const connection of [...connections, ...this.#leaving]) connection.close('was closed with the client');
+    for (const connection of [...this.#connections, ...this.#leaving]) connection.close('was closed with the client');
+  }
+
+  get #connections(): Connection[] {
+    return [...this.#endpoints.values()].flatMap(({ connection }) => connection ?? []);
   }
 
   #endpoint(url: string, isSeed: boolean): Endpoint {
@@ -360,7 +368,10 @@ export class NodePool {
     if (endpoint.opening === undefined) return undefined;
     const nowMs = this.#platform.clock.monotonicMs();
     const wholeMs = Math.min(operation.remainingMs, this.#settings.requestTimeoutMs);
-    const patienceMs = endpoint.openedAtMs + wholeMs * NEXT_NODE_SHARE - nowMs;
+    const isSettling = this.#connections.some((each) => each.isToUnreadyNode);
+    if (isSettling && endpoint.lastError !== undefined) return undefined;
+    const limitMs = Math.min(wholeMs * NEXT_NODE_SHARE, isSettling ? LAST_RESORT_MS : wholeMs);
+    const patienceMs = endpoint.openedAtMs + limitMs - nowMs;
     return patienceMs > 0 ? this.#first([endpoint.opening], patienceMs, operation) : undefined;
   }
 
@@ -415,30 +426,15 @@ export class NodePool {
   }
 
   #openWith(endpoint: Endpoint, token: string | undefined): Promise<Connection | undefined> {
-    const { clientId, isLowPriority, connectTimeoutMs, heartbeatMs, requestTimeoutMs } = this.#settings;
-    const probeMs = Math.min(PROBE_MS_MAX, Math.max(1, requestTimeoutMs * PROBE_SHARE));
     return new Promise((resolve) => {
-      const events: ConnectionEvents = {
-        onReady: (connection) => {
-          this.#onReady(endpoint, connection);
-          resolve(connection);
-        },
-        onLeaving: (connection, reason) => this.#onLeaving(endpoint, connection, reason),
-        onClosed: (connection, error) => {
-          this.#onClosed(endpoint, connection, error);
-          resolve(undefined);
-        },
-      };
-      const credentials = this.#credentials;
       try {
-        const trust = this.#trust?.();
-        const options = { clientId, isLowPriority, token, credentials, trust, connectTimeoutMs, heartbeatMs, probeMs };
-        endpoint.connection = new Connection(
-          this.#platform,
-          endpoint.url,
-          { ...options, turn: endpoint.turn++ },
-          events,
-        );
+        endpoint.connection = this.#dial(endpoint, token, (connection) => {
+          if (connection !== undefined) {
+            endpoint.openingMs = this.#platform.clock.monotonicMs() - endpoint.openedAtMs;
+            this.#onReady(endpoint, connection);
+          }
+          resolve(connection);
+        });
       } catch (cause) {
         // Browsers throw for ws:// in a page that was loaded over https. Reported later, as sockets report their
         // errors.
@@ -452,10 +448,68 @@ export class NodePool {
     });
   }
 
+  /** @param onChange Called with the connection when it is ready, and without it when it has closed. */
+  #dial(endpoint: Endpoint, token: string | undefined, onChange: (connection?: Connection) => void): Connection {
+    const { clientId, isLowPriority, connectTimeoutMs, heartbeatMs, requestTimeoutMs } = this.#settings;
+    const probeMs = Math.min(PROBE_MS_MAX, Math.max(1, requestTimeoutMs * PROBE_SHARE));
+    const access = { token, credentials: this.#credentials, trust: this.#trust?.(), turn: endpoint.turn++ };
+    const options = { clientId, isLowPriority, connectTimeoutMs, heartbeatMs, probeMs, ...access };
+    return new Connection(this.#platform, endpoint.url, options, {
+      onReady: onChange,
+      onLeaving: (connection, reason) => this.#onLeaving(endpoint, connection, reason),
+      onUnready: (connection) => void this.#replace(endpoint, connection),
+      onClosed: (connection, error) => {
+        this.#onClosed(endpoint, connection, error);
+        onChange();
+      },
+    });
+  }
+
+  /** Dials the address of an unready node until a ready one answers. A name or a balancer can lead to any node. */
+  async #replace(endpoint: Endpoint, unready: Connection): Promise<void> {
+    const { clock } = this.#platform;
+    const beganMs = clock.monotonicMs();
+    const operation = this.begin(undefined, Number.POSITIVE_INFINITY);
+    this.#events.onUnready(unready);
+    while (unready.isToUnreadyNode) {
+      // If there is no token or socket now, the next round tries again.
+      await this.#tryReplacement(endpoint, unready).catch(() => {});
+      const pauseMs = Math.max(REPLACE_MS_MIN, (clock.monotonicMs() - beganMs) * REPLACE_SHARE);
+      // The sleep fails only when the client closes, which ends the loop.
+      if (unready.isToUnreadyNode) await operation.sleep(Math.min(pauseMs, REPLACE_MS_MAX)).catch(() => {});
+    }
+    this.end(operation);
+  }
+
+  async #tryReplacement(endpoint: Endpoint, unready: Connection): Promise<void> {
+    const token = await this.#credentials.get();
+    if (!unready.isReady) return;
+    await new Promise<void>((resolve) => {
+      const attempt = this.#dial(endpoint, token, (connection) => {
+        if (connection !== undefined) this.#keepBetter(endpoint, unready, connection);
+        resolve();
+      });
+      this.#leaving.add(attempt);
+    });
+  }
+
+  #keepBetter(endpoint: Endpoint, unready: Connection, found: Connection): void {
+    if (!found.isToUnreadyNode && found.nodeId === unready.nodeId) unready.onNodeReady();
+    if (found.isToUnreadyNode || !unready.isToUnreadyNode) {
+      found.close('was not needed');
+      return;
+    }
+    this.#leaving.delete(found);
+    this.#leaving.add(unready);
+    endpoint.connection = found;
+    unready.retire();
+    this.#events.onLeaving(unready, 'the node is not ready');
+    this.#onReady(endpoint, found);
+  }
+
   #onReady(endpoint: Endpoint, connection: Connection): void {
     const { welcome } = connection;
     endpoint.opening = undefined;
-    endpoint.openingMs = this.#platform.clock.monotonicMs() - endpoint.openedAtMs;
     endpoint.nodeId = welcome.nodeId;
     endpoint.announced = welcome.nodes.find(({ id }) => id === welcome.nodeId)?.url;
     endpoint.lastError = undefined;
@@ -474,6 +528,8 @@ export class NodePool {
       () => void this.#updateNodes(heartbeatMs, 'background'),
     );
     this.#events.onConnected(connection);
+    if (connection.isToUnreadyNode) void this.#replace(endpoint, connection);
+    else for (const other of this.#connections) if (other.isToUnreadyNode) other.releaseChannels();
     for (const wake of this.#readyWaiters) wake();
   }
 
@@ -516,7 +572,7 @@ export class NodePool {
   }
 
   #onLeaving(endpoint: Endpoint, connection: Connection, reason: string): void {
-    // The node is about to stop, or cannot serve: do not reconnect immediately.
+    // The node is about to stop: do not reconnect immediately.
     endpoint.retryAtMs = this.#platform.clock.monotonicMs() + this.#settings.backoff.minDelayMs;
     endpoint.urgentRetryAtMs = endpoint.retryAtMs;
     // This connection finishes its requests; a later attempt opens a new one.

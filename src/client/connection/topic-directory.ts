@@ -106,12 +106,12 @@ export class TopicDirectory {
     for (const name of names) this.refresh(name).catch(() => {});
   }
 
-  /** Refreshes the topics in use whose cached leader is stopping or has lost contact, because another one leads. */
+  /** Refreshes the topics in use whose cached leader has lost contact, because another one leads. */
   refreshLedBy(node: string): void {
     for (const name of this.#namesInUse()) {
       const partitions = this.#topics.get(name)?.partitions ?? [];
       const isAffected = partitions.some(({ leader, replicas }) => leader === node && replicas.length > 1);
-      // After a failure, the next connection to that node tries again.
+      // After a failure, the regular refresh tries again.
       if (isAffected) this.refresh(name).catch(() => {});
     }
   }

@@ -61,6 +61,7 @@ const PARTIAL_PING_MS = 500;
 const PROBE_MS = 5_000;
 /** No quota counts these operations. A client that paused them would lose its locks and partitions. */
 const UNTHROTTLED: ReadonlySet<string> = new Set(['acquireLock', 'syncConsumer', 'savePositions']);
+const UNREADY = 'the node is not ready';
 
 export interface SessionOptions {
   readonly face: 'ws' | 'embedded';
@@ -274,6 +275,12 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     this.#closeIfAnswered();
   }
 
+  /** The client keeps this connection until it has a better one. Long polls return now, so that they can move. */
+  #adviseToLeave(): void {
+    this.send(0, { kind: 'goaway', reason: UNREADY, reconnectAfterMs: 0, preferred: undefined, isAdvisory: true });
+    for (const request of this.#requests) request.abort();
+  }
+
   close(code: number, reason: string): void {
     if (this.#state === 'closed') return;
     this.#pacer?.flush();
@@ -470,10 +477,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       .catch((error: unknown) => this.#refuse(this.toLogError(error)));
   }
 
-  #welcome(
-    { clientId, agent, isLowPriority = false, isPaced, isMovable = false }: HelloMessage,
-    login: BrokerApi,
-  ): void {
+  #welcome({ clientId, agent, isLowPriority = false, isPaced, takesAdvice }: HelloMessage, login: BrokerApi): void {
     this.#isLowPriority = isLowPriority;
     const broker = clientId === RESTORE_CLIENT_ID ? login.forRestore() : login;
     try {
@@ -485,7 +489,8 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     this.#broker = broker;
     this.#state = 'open';
     if (this.#options.face === 'ws') {
-      this.#outages = broker.watchOutages({ isMovable, leave: () => this.leave('the node is not ready') });
+      const leave = (): void => (takesAdvice ? this.#adviseToLeave() : this.leave(UNREADY));
+      this.#outages = broker.watchOutages({ isMovable: false, leave });
     }
     this.#env.logger.debug({ clientId, agent, ...callerFields(broker.caller) }, 'a client connected');
     const { recordBytesMax, batchBytesMax, heartbeatMs } = this.#options;

@@ -81,7 +81,7 @@ export class FrontedCluster {
     }, 100);
     this.#closers.push(() => clearInterval(checks));
     const isInService = ({ id }: Node): boolean => performance.now() - upMs.get(id)! < noticeMs;
-    return `127.0.0.1:${await this.#relay(() => [this.#nodes.find(isInService)!])}`;
+    return `127.0.0.1:${await this.#relay(() => [this.#nodes.find(isInService) ?? { ...this.#nodes[0]!, state: 'killed' }])}`;
   }
 
   set(id: string, state: NodeState): void {

@@ -795,7 +795,14 @@ const later: readonly Omit<Sample, 'channel'>[] = [
       },
     },
   },
-  { name: 'hello of a movable client', message: { kind: 'hello', versionMin: 1, versionMax: 1, isMovable: true } },
+  {
+    name: 'hello of a client that takes advice',
+    message: { kind: 'hello', versionMin: 1, versionMax: 1, takesAdvice: true },
+  },
+  {
+    name: 'advisory goaway',
+    message: { kind: 'goaway', reason: 'unready', reconnectAfterMs: 0, preferred: undefined, isAdvisory: true },
+  },
   {
     name: 'welcome of an unready node',
     message: {

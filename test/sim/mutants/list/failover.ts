@@ -1,7 +1,6 @@
 /** Mistakes that keep a client on a node that has failed. */
 import type { Mutant } from '../mutant.ts';
 
-const OUTAGES = 'src/node/outages.ts';
 const alone = ['node-failure'];
 
 export const FAILOVER_MUTANTS: readonly Mutant[] = [
@@ -14,13 +13,19 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   {
     id: 'cut-off-node-keeps-clients',
     mistake: 'A node that is cut off sends no GOAWAY.',
-    edits: [{ file: OUTAGES, from: 'this.#dismiss(client, at * stepMs)', to: 'void client' }],
+    edits: [{ file: 'src/node/outages.ts', from: 'this.#dismiss(client, at * stepMs)', to: 'void client' }],
     alone,
   },
   {
-    id: 'cut-off-node-keeps-returning-clients',
+    id: 'client-replaces-unready-node-once',
     mistake: 'A client stays if a slow balancer sends it back to the node that is cut off.',
-    edits: [{ file: OUTAGES, from: 'this.#isOngoing && client.isMovable', to: 'false' }],
+    edits: [
+      {
+        file: 'src/client/connection/node-pool.ts',
+        from: 'while (unready.isToUnreadyNode)',
+        to: 'if (unready.isToUnreadyNode)',
+      },
+    ],
     alone,
   },
 ];
