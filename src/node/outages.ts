@@ -24,8 +24,8 @@ export interface OutageClient {
 }
 
 export interface OutageWatch {
-  /** Whether the connection begins during an outage. */
-  readonly isUnready: boolean;
+  /** Whether there is an outage now. */
+  isUnready(): boolean;
   stop(): void;
 }
 
@@ -66,7 +66,7 @@ export class Outages {
       this.#clients.get(client)?.cancel();
       this.#clients.delete(client);
     };
-    return { isUnready: this.#isOngoing, stop };
+    return { isUnready: () => this.#isOngoing, stop };
   }
 
   #dismiss(client: OutageClient, afterMs: number): void {

@@ -163,6 +163,16 @@ test('a client that trusts no node says why after ten seconds, once per outage',
   }
 });
 
+test('a long poll that has failed over late ends at its time', async () => {
+  const cluster = await FrontedCluster.start();
+  const client = await open(cluster.address('n1'));
+  await client.admin.createTopic({ name: 'orders' });
+  const poll = client.topic('orders').read({ waitMs: 30_000 });
+  await sleep(20_000);
+  cluster.set('n1', 'killed');
+  expect((await poll).records).toEqual([]);
+});
+
 describe('a node that is cut off', () => {
   test('sends away a client without retries, whose next call works', async () => {
     const cluster = await FrontedCluster.start();
@@ -199,7 +209,7 @@ describe('a node that is cut off', () => {
     expect(await orders.append({ value: 2 })).toMatchObject({ offset: 1 });
   });
 
-  test('is left at once by a new client whose DNS name leads to it', async () => {
+  test('is left by a new client whose DNS name leads to it', async () => {
     const cluster = await FrontedCluster.start();
     const name = await cluster.dnsName();
     await (await open(name)).admin.createTopic({ name: 'orders' });
@@ -209,7 +219,51 @@ describe('a node that is cut off', () => {
     const beganMs = Date.now();
     expect((await client.admin.cluster()).nodeId).toBe('n1');
     await client.topic('orders', json()).append({ value: 1 });
-    expect(Date.now() - beganMs).toBeLessThan(2_000);
+    expect(Date.now() - beganMs).toBeLessThan(PROMISED_MS);
+  });
+
+  test('ends the long polls for records and results of a client that has seen the other nodes fail', async () => {
+    const cluster = await FrontedCluster.start();
+    const client = await open(IDS.map((id) => cluster.address(id)));
+    const queue = await client.queue('mails', { partitions: 3 });
+    const jobs = await Promise.all(PARTITIONS.map((partition) => queue.enqueue({ partition, value: 1 })));
+    for (const id of ['n2', 'n3']) {
+      await sleep(1_000);
+      cluster.set(id, 'untrusted');
+      cluster.set(id, 'up');
+    }
+    await sleep(2_000);
+    const healthy = await open(cluster.address('n2'), { discover: false });
+    const poll = async () => {
+      while ((await client.topic('mails').read({ from: { offset: 1 }, waitMs: 30_000 })).records.length === 0);
+    };
+    const waits = [poll(), ...jobs.map(({ id }) => queue.result(id))];
+    const worked = await healthy.queue('mails');
+    await sleep(100);
+    cluster.set('n1', 'cut off');
+    const cutMs = Date.now();
+    worked.work(() => 'done');
+    await Promise.all([worked.enqueue({ partition: 0, value: 2 }), ...waits]);
+    expect(Date.now() - cutMs).toBeLessThan(PROMISED_MS);
+  });
+
+  test('finishes its calls if it has recovered by the time that it is replaced', async () => {
+    const cluster = await FrontedCluster.start();
+    let sockets = 0;
+    const openSocket = () => nodePlatform.openSocket(`ws://${cluster.address(sockets++ === 0 ? 'n1' : 'n2')}/v1/ws`);
+    const client = await connectWith({ ...nodePlatform, openSocket }, 'balancer', {
+      discover: false,
+      reconnect: false,
+    });
+    onTestFinished(() => client.close());
+    await client.admin.createTopic({ name: 'orders' });
+    for (const id of IDS) cluster.set(id, 'cut off');
+    await sleep(80_000);
+    for (const id of IDS) cluster.set(id, 'up');
+    await sleep(3_000);
+    expect((await client.admin.cluster()).nodeId).toBe('n1');
+    expect((await client.topic('orders').read({ waitMs: 30_000 })).records).toEqual([]);
+    expect((await client.admin.cluster()).nodeId).toBe('n2');
   });
 
   test('still serves a topic that only it stores', async () => {

@@ -19,7 +19,7 @@ test('elections send no client away', async () => {
   const { left, connect, pass } = node();
   connect(true);
   for (const canServe of [false, true, false]) await pass(1_900, canServe);
-  expect([left, connect(true).isUnready]).toEqual([[], false]);
+  expect([left, connect(true).isUnready()]).toEqual([[], false]);
 });
 
 test('the clients from before an outage leave once, one after the other', async () => {
@@ -33,7 +33,7 @@ test('the clients from before an outage leave once, one after the other', async 
 test('a client that connects during an outage stays, unless it is movable', async () => {
   const { left, connect, pass } = node();
   await pass(20_000, false);
-  expect([connect(false).isUnready, connect(true).isUnready]).toEqual([true, true]);
+  expect([connect(false).isUnready(), connect(true).isUnready()]).toEqual([true, true]);
   connect(true).stop();
   await pass(60_000, false);
   expect(left).toEqual([22_000]);

@@ -47,8 +47,6 @@ import type { SocketLike } from './socket.ts';
 import { startTimeLimit } from './time-limit.ts';
 import { TokenRenewal } from './token-renewal.ts';
 
-const RETIRE_MS = 1_000;
-
 export interface ConnectionOptions {
   readonly clientId: string | undefined;
   readonly isLowPriority: boolean;
@@ -110,8 +108,7 @@ export class Connection {
   readonly #options: ConnectionOptions;
   readonly #events: ConnectionEvents;
   readonly #socket: SocketLike;
-  /** Ends the handshake, or a retired connection. */
-  #deadline: TimerHandle;
+  readonly #deadline: TimerHandle;
   readonly #token: TokenRenewal;
   readonly #requests = new Map<number, RequestHandler>();
   /** Ids of background requests. */
@@ -123,6 +120,7 @@ export class Connection {
   #state: 'opening' | 'handshake' | 'ready' | 'leaving' | 'closed' = 'opening';
   #welcome: WelcomeMessage | undefined;
   #isNodeUnready = false;
+  #isRetired = false;
   #heartbeat: Heartbeat | undefined;
   /** The PARTs of an incomplete frame, and their size. */
   #parts: Uint8Array[] = [];
@@ -356,11 +354,16 @@ export class Connection {
     for (const handler of [...this.#channels.values()]) handler.onLeaving();
   }
 
-  /** Takes no new work, and closes after a moment in which responses can still arrive. */
+  /** Takes no new work, and closes when its requests are answered. */
   retire(): void {
     this.#state = 'leaving';
-    this.#deadline = this.#platform.timers.after(RETIRE_MS, () => this.close('has lost contact with the cluster'));
+    this.#isRetired = true;
     this.releaseChannels();
+    this.#closeIfRetired();
+  }
+
+  #closeIfRetired(): void {
+    if (this.#isRetired && this.#requests.size + this.#appends.size === 0) this.close('was replaced');
   }
 
   /** Closes the connection unless its node responds within seconds. */
@@ -428,6 +431,7 @@ export class Connection {
     }
     // undefined: a message kind of a later version that may be ignored.
     if (frame !== undefined) this.#onFrame(frame);
+    this.#closeIfRetired();
   }
 
   #onFrame({ channel, message, payload }: Frame): void {

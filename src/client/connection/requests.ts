@@ -127,6 +127,7 @@ export class Requests {
     const { prefer = {}, isRepeatable = effect !== 'once' } = options;
     let avoid = prefer.avoid;
     let mayBeDone = false;
+    const beganMs = this.#platform.clock.monotonicMs();
     for (;;) {
       let node: string | undefined;
       let isSent = false;
@@ -144,7 +145,8 @@ export class Requests {
         isSent = true;
         // On a slow link, a page takes longer than the client's time limit.
         if (isRead && options.timeoutMs === undefined) operation.beginAttempt(connection);
-        return await operation.race(connection.request(body, options.urgency));
+        const rest = lastError === undefined ? body : withoutWait(body, this.#platform.clock.monotonicMs() - beganMs);
+        return await operation.race(connection.request(rest, options.urgency));
       } catch (caught) {
         const error = asLogError(caught);
         operation.endAttempt();
@@ -164,6 +166,11 @@ export class Requests {
       }
     }
   }
+}
+
+/** A long poll that is sent again waits only for the rest of its time, or it would outlast its operation. */
+function withoutWait(body: RequestBody, waitedMs: number): RequestBody {
+  return body.kind === 'read' ? { ...body, waitMs: Math.max(0, body.waitMs - Math.floor(waitedMs)) } : body;
 }
 
 /** The failure to report: the last error instead of a timeout, and 'unknown' if any attempt may have had an effect. */

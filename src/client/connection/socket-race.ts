@@ -6,6 +6,7 @@
 import dns, { type LookupAddress } from 'node:dns';
 import type { LookupFunction } from 'node:net';
 import type { TimerHandle, Timers } from '../../base/env.ts';
+import { groupBy } from '../../base/group-by.ts';
 import { CLOSE_CODES } from '../../protocol/index.ts';
 import type { SocketLike } from './socket.ts';
 
@@ -19,7 +20,7 @@ export class SocketRace implements SocketLike {
   readonly #timers: Timers;
   readonly #open: (lookup: LookupFunction) => SocketLike;
   readonly #attempts = new Set<SocketLike>();
-  #untried: LookupAddress[] = [];
+  #untried: LookupAddress[][] = [];
   #timer: TimerHandle | undefined;
   #winner: SocketLike | undefined;
   #isOver = false;
@@ -31,15 +32,9 @@ export class SocketRace implements SocketLike {
     this.#attempt((host, options, done) =>
       dns.lookup(host, { ...options, all: true }, (error, found) => {
         if (error !== null) return done(error, '');
-        // The addresses of the other family belong to the same nodes, so they are left to the runtime.
-        const others = found.filter(({ family }) => family !== found[0]!.family);
-        const own = inTurn(
-          found.filter((address) => !others.includes(address)),
-          turn,
-        );
-        this.#untried = own.slice(1);
+        this.#untried = attemptsFor(found, turn);
         this.#attemptLater();
-        resolvingTo([...own, ...others])(host, options, done);
+        resolvingTo(this.#untried.shift()!)(host, options, done);
       }),
     );
   }
@@ -82,7 +77,7 @@ export class SocketRace implements SocketLike {
 
   #attemptNext(): void {
     if (this.#isOver || this.#untried.length === 0) return;
-    this.#attempt(resolvingTo(this.#untried.splice(0, 1)));
+    this.#attempt(resolvingTo(this.#untried.shift()!));
     this.#attemptLater();
   }
 
@@ -106,10 +101,14 @@ export class SocketRace implements SocketLike {
   }
 }
 
-/** The resolver's order at first. Later turns rotate a sorted list, because the resolver may rotate its own. */
-function inTurn(addresses: LookupAddress[], turn: number): LookupAddress[] {
-  if (turn > 0) addresses.sort((a, b) => (a.address < b.address ? -1 : 1));
-  return addresses.map((_, at) => addresses[(at + turn) % addresses.length]!);
+/** The addresses of each attempt. The runtime falls back from one IP version to the other, so each rotates alone. */
+export function attemptsFor(found: readonly LookupAddress[], turn: number): LookupAddress[][] {
+  const families = [...groupBy(found, ({ family }) => family).values()];
+  // Later turns rotate a sorted list, because the resolver may rotate its own.
+  if (turn > 0) for (const family of families) family.sort((a, b) => (a.address < b.address ? -1 : 1));
+  return Array.from({ length: Math.max(...families.map(({ length }) => length)) }, (_, attempt) =>
+    families.flatMap((family) => family.map((_, at) => family[(turn + attempt + at) % family.length]!)),
+  );
 }
 
 function resolvingTo(addresses: LookupAddress[]): LookupFunction {

@@ -61,6 +61,8 @@ const PARTIAL_PING_MS = 500;
 const PROBE_MS = 5_000;
 /** No quota counts these operations. A client that paused them would lose its locks and partitions. */
 const UNTHROTTLED: ReadonlySet<string> = new Set(['acquireLock', 'syncConsumer', 'savePositions']);
+/** The longest poll on an unready node. Its client may find a better node meanwhile. */
+const UNREADY_WAIT_MS = 2_000;
 const UNREADY = 'the node is not ready';
 
 export interface SessionOptions {
@@ -509,7 +511,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       nodes,
       featureLevel: FEATURE_LEVEL,
       tokenMs: broker.expiresInMs,
-      isUnready: this.#outages?.isUnready,
+      isUnready: this.#outages?.isUnready(),
     });
     if (isPaced === true) {
       const window = new SendWindow(this.#env.clock, () => this.#ping());
@@ -577,6 +579,9 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     }
     const request = new AbortController();
     this.#requests.add(request);
+    const waitLimit = this.#outages?.isUnready()
+      ? this.#env.timers.after(UNREADY_WAIT_MS, () => request.abort())
+      : undefined;
     const memory = body.kind === 'read' ? this.broker.readMemory(this, body.bytesMax) : undefined;
     answerRequest(this.broker, body, request.signal, memory)
       .then((answer) => {
@@ -597,6 +602,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       })
       .finally(() => {
         this.#requests.delete(request);
+        waitLimit?.cancel();
         memory?.close();
         release();
         this.#closeIfAnswered();

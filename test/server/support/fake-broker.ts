@@ -114,7 +114,7 @@ export class FakeBroker implements BrokerApi, Operations {
   }
 
   watchOutages(): ReturnType<BrokerApi['watchOutages']> {
-    return { isUnready: false, stop: () => undefined };
+    return { isUnready: () => false, stop: () => undefined };
   }
 
   connected(): () => void {

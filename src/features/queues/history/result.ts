@@ -20,6 +20,8 @@ import { raiseHistoryLevel } from './steps-topic.ts';
 
 /** The longest wait of one call. A leader does not learn that the caller has left, and keeps waiting this long. */
 const CALL_WAIT_MS = 5_000;
+/** The time limit of the last call, once the caller has been asked to leave. */
+const LEAVING_MS = 2_000;
 
 export async function jobResult(
   context: QueueContext,
@@ -51,7 +53,7 @@ export async function jobResult(
       groupId,
       'await-job',
       { groupId, queue, awaited: offset, after, waitMs },
-      nowMs + waitMs + REQUEST_MS,
+      nowMs + waitMs + (signal?.aborted === true ? LEAVING_MS : REQUEST_MS),
     );
     const { jobs } = (await unlessAborted(asked, signal))?.head ?? {};
     if (jobs === undefined) continue;
