@@ -12,6 +12,7 @@
  * A lock lets one promotion run at a time, because step 1 of a second one would delete the queues of the first.
  */
 
+import { onLogError } from '../../base/background.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Client, Lock } from '../../client/index.ts';
 import { isCovered, LogError, SCHEDULES_TOPIC, stepsTopicOf } from '../../protocol/index.ts';
@@ -28,6 +29,7 @@ import {
   importState,
   STORED_SCHEDULES,
   type StateItem,
+  storedSchedulesIn,
 } from '../state/index.ts';
 import { hasLetters } from './dead-letters.ts';
 import { skipWarning } from './held-export.ts';
@@ -205,6 +207,7 @@ class Promotion {
     for (const [name, tails] of await tailsOf(target, copies)) this.#tails.set(name, tails);
     await concurrently(copies, (topic) => this.#finishTrims(topic));
     await this.#warnOfLosses(copies);
+    await this.#warnOfOwnSchedules(copies);
     const conditions = new Map(copies.map((topic) => [topic.name, copyCondition(topic)]));
     const prepared = await importState(
       { client: target, stage: 'prepare', tails: this.#tails, conditions, signal: this.#signal, warn },
@@ -316,6 +319,23 @@ class Promotion {
       }
       const steps = stepsTopicOf(name);
       if (staysCopy(steps)) warn(`${name}: its steps go to ${steps}, which stays a copy. Promote that topic too.`);
+    }
+  }
+
+  /** The source may have deleted such a schedule, or never received it. Only the operator knows which. */
+  async #warnOfOwnSchedules(copies: readonly Marked[]): Promise<void> {
+    const { target, warn } = this.#parts;
+    const unknown = 'Could not look for stored schedules that the source lacks. Check with: logdrive schedule ls';
+    const ids = await storedSchedulesIn(target).catch(
+      onLogError(({ message }) => void warn(`${unknown} (${message})`)),
+    );
+    for (const id of ids ?? []) {
+      const copy = copies.find(({ name }) => name === id.topic);
+      if (copy === undefined) continue;
+      const state = stateOf(this.#rows, copy);
+      if (state.has(id) && [...state.load([id])].length > 0) continue;
+      const what = `${id.topic}: schedule ${id.key} was not copied from ${copy.mirror.source}, and continues here`;
+      warn(`${what}. To remove it, run against this cluster: logdrive schedule rm ${id.key}`);
     }
   }
 

@@ -60,7 +60,7 @@ export {
 import { groupBy } from '../../base/group-by.ts';
 
 export { scheduleItem } from './schedules.ts';
-export { STORED_SCHEDULES } from './stored-schedules.ts';
+export { STORED_SCHEDULES, storedSchedulesIn } from './stored-schedules.ts';
 export type { SavedDeadJobs, SavedGroup, SavedQueue, TopicState } from './summary.ts';
 
 /**

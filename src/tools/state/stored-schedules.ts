@@ -5,11 +5,13 @@
 
 import { countOf } from '../../base/format.ts';
 import { groupBy } from '../../base/group-by.ts';
+import type { Client } from '../../client/index.ts';
 import { type ExportedSchedule, LogError, OPERATIONS } from '../../protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
+import { Lookups } from '../copy/lookups.ts';
 import { ignoring } from '../copy/refusal.ts';
 import type { ExportContext, FeatureState } from './feature-state.ts';
-import type { StateItem } from './items.ts';
+import type { ItemId, StateItem } from './items.ts';
 
 export const STORED_SCHEDULES = 'stored-schedules';
 
@@ -69,13 +71,28 @@ export const storedSchedulesState: FeatureState<string | null> = {
     ),
 };
 
-async function exportPages({ lookups, topics, attempt, onJobLevel, write }: ExportContext): Promise<void> {
-  const wanted = new Map(topics.map((topic) => [topic.name, topic]));
-  const prepared = new Set<string>();
+/** The stored schedules of all topics that the caller may read. */
+export async function storedSchedulesIn(client: Client): Promise<readonly ItemId[]> {
+  const ids: ItemId[] = [];
+  if (((await client.admin.cluster()).featureLevel ?? 0) < OPERATIONS.exportSchedules.level!) return ids;
+  for await (const page of pagesOf(new Lookups(client))) ids.push(...page.map(itemOf));
+  return ids;
+}
+
+async function* pagesOf(lookups: Lookups): AsyncGenerator<readonly ExportedSchedule[]> {
   let after: string | undefined;
   do {
     const page = await lookups.run('exportSchedules', { after });
-    for (const [name, schedules] of groupBy(page.schedules, ({ topic }) => topic)) {
+    yield page.schedules;
+    after = page.next;
+  } while (after !== undefined);
+}
+
+async function exportPages({ lookups, topics, attempt, onJobLevel, write }: ExportContext): Promise<void> {
+  const wanted = new Map(topics.map((topic) => [topic.name, topic]));
+  const prepared = new Set<string>();
+  for await (const page of pagesOf(lookups)) {
+    for (const [name, schedules] of groupBy(page, ({ topic }) => topic)) {
       const topic = wanted.get(name);
       if (topic === undefined) continue;
       await attempt(name, `the stored schedules of ${name}`, async () => {
@@ -87,8 +104,7 @@ async function exportPages({ lookups, topics, attempt, onJobLevel, write }: Expo
         if (topic.demotion !== undefined && !isCopy) expectFinal(schedules);
       });
     }
-    after = page.next;
-  } while (after !== undefined);
+  }
 }
 
 /** A switch waits for a complete export. Otherwise its target would repeat a run whose record it has. */

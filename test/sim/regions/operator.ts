@@ -206,6 +206,13 @@ export class Operator {
     return { warn: (line) => void warnings.push(line), info: (line) => this.#say(line), progress: () => undefined };
   }
 
+  #warnInto(warnings: string[]): Report['warn'] {
+    return (line) => {
+      warnings.push(line);
+      this.#say(line);
+    };
+  }
+
   async #promote(): Promise<Recovery> {
     const mirror = await this.#protect();
     await this.#loseActive();
@@ -213,13 +220,9 @@ export class Operator {
     mirror.leave();
     let attempts = 0;
     const warnings: string[] = [];
-    const warn = (line: string): void => {
-      warnings.push(line);
-      this.#say(line);
-    };
     const run = (it: SimClient): Promise<unknown> => {
       attempts += 1;
-      return promote({ env: it.process.env, target: it.sdk, topics: ['*'], warn });
+      return promote({ env: it.process.env, target: it.sdk, topics: ['*'], warn: this.#warnInto(warnings) });
     };
     await this.#world.command(this.#standby, 'promote', run, COMMAND_MS);
     return { recoveryMs, attempts, warnings };
@@ -236,6 +239,7 @@ export class Operator {
       left.process.in(0, 'client', () => void each.duringSwitch?.(left, isDemoted));
     if (world.plan.has('forgotten')) world.allowFaults(4 * COMMAND_MS);
     let attempts = 0;
+    const warnings: string[] = [];
     const run = async (it: SimClient): Promise<void> => {
       attempts += 1;
       mirror.decide();
@@ -243,13 +247,14 @@ export class Operator {
       const clients = { source: it.connect(this.#active.cluster), target: it.sdk };
       const timing = { env: it.process.env, intervals: mirror.intervals, timeoutMs: SWITCH_TIMEOUT_MS };
       if (attempts > 1 && world.random.chance(0.5)) await this.#reinstate({ ...clients, ...timing, warn: say });
-      await switchOver({ ...clients, ...timing, topics: ['*'], log: say, warn: say });
+      await switchOver({ ...clients, ...timing, topics: ['*'], log: say, warn: this.#warnInto(warnings) });
     };
     await world.command(this.#standby, 'switch', run, 4 * COMMAND_MS);
     mirror.leave();
     await world.sleep(world.random.below(COMMAND_MS));
     world.kill(left);
-    return { recoveryMs, attempts, isDemoted, warnings: [] };
+    // No warning excuses a loss in a switch.
+    return { recoveryMs, attempts, isDemoted, warnings: warnings.filter((line) => line.includes('logdrive schedule')) };
   }
 
   /** Abandons an interrupted switch. That is refused once a promotion has begun. */

@@ -4,7 +4,7 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { ScheduleAuthors } from '../../../src/api/schedule-authors.ts';
 import { type Client, LogError } from '../../../src/client/index.ts';
 import { exportState } from '../../../src/tools/state/index.ts';
-import { logdrive } from '../../support/command.ts';
+import { logdrive, logdriveOk } from '../../support/command.ts';
 import { Scene } from '../backup/support/scene.ts';
 import { copy, HOUR_MS, intercepted, listOf, Mirror, Region, until } from './support.ts';
 
@@ -88,6 +88,41 @@ test('a failback keeps a schedule that the promotion could not import', async ()
   await copy(us, eu, ['mails'], { topics: ['mails'] });
   await eu.promote();
   expect(await statusesIn(eu)).toEqual(['taken waiting 0']);
+});
+
+test.each(['promote', 'switch'])(
+  'mirror %s names those that its source lacks, and how to remove them',
+  async (verb) => {
+    await using scene = await Scene.start();
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    for (const name of ['mails', 'local']) await eu.admin.createTopic({ name });
+    await eu.admin.storeSchedule('local', HOURLY, { topic: 'local', value: 'local' });
+    for (const name of ['deleted', 'kept']) await eu.admin.storeSchedule(name, HOURLY, recordOf(name));
+    await scene.save('backup', { client: eu.client, topics: ['mails'] });
+    await logdriveOk(['snapshot', 'restore', scene.pathOf('backup'), '-s', us.url]);
+    await us.admin.deleteSchedule('deleted');
+    await copy(us, eu, ['mails']);
+    await using _mirror = new Mirror(us, eu);
+    const from = verb === 'switch' ? ['--from', us.url] : [];
+    const { stdout, stderr } = await logdriveOk(['mirror', verb, ...from, '--to', eu.url, '--output', 'json']);
+    expect(JSON.parse(stdout.toString())).toMatchObject([{ topic: 'mails' }]);
+    expect(stderr.toString().match(/logdrive schedule rm .*/g)).toEqual(['logdrive schedule rm deleted']);
+    await logdriveOk(['schedule', 'rm', 'deleted', '-s', eu.url]);
+    expect(await statusesIn(eu)).toEqual(['kept paused 0', 'local waiting 0']);
+  },
+);
+
+test('a promotion that cannot list them says so, and continues', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'mails' });
+  await copy(eu, us, ['mails']);
+  const target = intercepted(us.client, (_, [operation], call) =>
+    operation === 'exportSchedules' ? Promise.reject(new LogError('NO_LEADER')) : call(),
+  );
+  expect(await us.promote(['*'], target)).toMatchObject([{ topic: 'mails' }]);
+  expect(us.warnings).toEqual([expect.stringContaining('Could not look for stored schedules')]);
 });
 
 test('a promotion starts only the schedules of its topics', async () => {

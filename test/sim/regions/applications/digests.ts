@@ -1,6 +1,8 @@
 /**
  * Users store, replace and delete schedules. A move must carry every change before its recovery point, and a restore
  * must pause what it brings. No run comes due, because a lost region would go on with its runs when it returns.
+ *
+ * A deleted schedule may return only if the promotion names it (docs/known-limits.md, "Restores and promotions").
  */
 import type { SimClient } from '../../clients/client-world.ts';
 import { listOf, none } from '../../queues/settling.ts';
@@ -15,8 +17,8 @@ interface Digest {
   /** The highest acknowledged value of its record, or 0. */
   version: number;
   state: 'kept' | 'doubtful' | 'deleted';
-  /** It was created after a recovery point. The old region may keep it, and starts it at its next promotion. */
-  mayBeStranded?: boolean;
+  /** A promotion has brought it to the active region, so a failback knows what its absence means. */
+  wasPromoted?: boolean;
 }
 
 export class Digests implements Application {
@@ -25,6 +27,7 @@ export class Digests implements Application {
   readonly #digests: Digest[] = [];
   #versions = 0;
   #isRestored = false;
+  #warnings: readonly string[] = [];
 
   constructor(context: ApplicationContext) {
     this.#context = context;
@@ -38,21 +41,31 @@ export class Digests implements Application {
     return repeat(it, 300, () => this.#change(it));
   }
 
-  moved({ isRestore }: Fork): void {
+  moved({ isRestore, warnings }: Fork): void {
     this.#isRestored = isRestore === true;
-    for (const digest of this.#digests) digest.mayBeStranded ||= digest.version === 0;
+    this.#warnings = warnings;
   }
 
   async check({ sdk }: SimClient): Promise<void> {
     const { anomalies } = this.#context.world;
     const schedules = await listOf(sdk.admin.listSchedules({ topic: TOPIC }));
-    for (const { name, version, state, mayBeStranded } of this.#digests) {
+    const isUnchecked = this.#warnings.some((line) => line.includes('logdrive schedule ls'));
+    for (const digest of this.#digests) {
+      const { name, version, state, wasPromoted } = digest;
+      const isNamed = this.#warnings.some((line) => line.endsWith(`logdrive schedule rm ${name}`));
+      const isReported = isNamed || isUnchecked;
       const found = schedules.find((schedule) => schedule.name === name);
       if (state === 'kept' && Number(found?.record?.value ?? 0) < version) {
         anomalies.add('lost-schedule', `${name} had version ${version}, and is now ${JSON.stringify(found)}`);
       }
-      if (state === 'deleted' && found !== undefined && mayBeStranded !== true)
-        anomalies.add('broken-schedule', `${name} was deleted, and is back`);
+      if (state === 'kept' && version > 0 && isNamed)
+        anomalies.add('broken-schedule', `the promotion advises removing ${name}, which its source has`);
+      if (state === 'deleted' && found !== undefined) {
+        if (!isReported || wasPromoted) anomalies.add('broken-schedule', `${name} was deleted, and is back`);
+        Object.assign(digest, { state: 'kept', version: Number(found.record?.value) });
+        this.#context.world.count('deleted schedule returned');
+      }
+      digest.wasPromoted = found !== undefined && !this.#isRestored && !isReported;
       if (this.#isRestored && found !== undefined && found.status !== 'paused') {
         anomalies.add('broken-schedule', `${name} is ${found.status} after a restore`);
       }
