@@ -27,6 +27,8 @@ export interface CopyParts {
 
 export interface Copy {
   beforeOutage?(): void;
+  /** The copy may have missed a fork, so the next check begins a new one. */
+  distrust(): void;
   /**
    * Brings the copy up to date, and compares it.
    * @param hasForked Since the last call, records were lost or a loss has started a timeline.
@@ -71,20 +73,29 @@ function startMirror({ world, topic }: Pick<CopyParts, 'world' | 'topic'>, targe
 export class Backups implements Copy {
   readonly #parts: CopyParts;
   readonly #target: SimCluster;
-  readonly #store = new MemoryObjects().through();
+  #store = new MemoryObjects().through();
   readonly #report: Report;
   readonly #saver: SimClient;
-  readonly #writer: RepositoryWriter;
+  #writer: RepositoryWriter;
 
   constructor(parts: CopyParts) {
-    const { world, topic } = parts;
+    const { world } = parts;
     this.#parts = parts;
     this.#target = startTarget(world);
     const log = (line: string): void => world.trace(() => `backup ${line}`);
     this.#report = { info: log, warn: log, progress: () => undefined };
     this.#saver = world.newClient('save');
+    this.#writer = this.#newWriter();
+  }
+
+  distrust(): void {
+    this.#store = new MemoryObjects().through();
+    this.#writer = this.#newWriter();
+  }
+
+  #newWriter(): RepositoryWriter {
     const { env } = this.#saver.process;
-    this.#writer = new RepositoryWriter({ env, store: this.#store, topics: [topic], report: this.#report });
+    return new RepositoryWriter({ env, store: this.#store, topics: [this.#parts.topic], report: this.#report });
   }
 
   async check(): Promise<void> {
@@ -114,11 +125,16 @@ export class Mirror implements Copy {
   readonly #target: SimCluster;
   readonly #monitor: SimClient;
   #running: SimClient | undefined;
+  #isTrusted = true;
 
   constructor(parts: CopyParts) {
     this.#parts = parts;
     this.#target = startTarget(parts.world);
     this.#monitor = parts.world.newClient('status', this.#target);
+  }
+
+  distrust(): void {
+    this.#isTrusted = false;
   }
 
   beforeOutage(): void {
@@ -128,13 +144,14 @@ export class Mirror implements Copy {
   async check(hasForked: boolean): Promise<void> {
     const { world, records, topic, histories } = this.#parts;
     this.#running ??= startMirror(this.#parts, this.#target);
-    const hasStopped = (await this.#settle(true)) === 'stopped';
-    if (hasStopped !== hasForked)
+    const hasStopped = !this.#isTrusted || (await this.#settle(true)) === 'stopped';
+    if (this.#isTrusted && hasStopped !== hasForked)
       throw new Violation(
         hasForked ? 'the mirror reports health beyond a fork' : 'the mirror has stopped without a fork',
       );
     if (hasStopped) {
-      world.count('mirror stopped');
+      if (this.#isTrusted) world.count('mirror stopped');
+      this.#isTrusted = true;
       this.#kill();
       await records.delete(topic, this.#target);
       this.#running = startMirror(this.#parts, this.#target);
@@ -175,6 +192,7 @@ export class JobMirror {
   readonly #target: SimCluster;
   readonly #monitor: SimClient;
   #isStarted = false;
+  #isTrusted = true;
 
   constructor(parts: CopyParts, jobs: Jobs) {
     this.#parts = parts;
@@ -183,12 +201,17 @@ export class JobMirror {
     this.#monitor = parts.world.newClient('status', this.#target);
   }
 
+  distrust(): void {
+    this.#isTrusted = false;
+  }
+
   /** Checks the copy, and replaces it with one that ends with a waiting job. */
   async renew(): Promise<void> {
     const { world, records } = this.#parts;
     if (this.#isStarted) {
       await world.sleep(3 * QUICK.stateMs);
-      await this.#check();
+      if (this.#isTrusted) await this.#check();
+      this.#isTrusted = true;
       await records.delete(JOBS.name, this.#target);
     } else startMirror({ world, topic: JOBS.name }, this.#target);
     this.#isStarted = true;

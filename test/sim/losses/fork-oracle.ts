@@ -3,6 +3,7 @@
  * a fencing token. The exemptions are the limits in docs/cursors.md and docs/troubleshooting.md:
  *
  * - A cursor may miss a fork without a timeline in another log, or once exactly the records before it are trimmed.
+ * - A cursor or copy may miss a rollback if wrong clocks let the log reuse its term.
  * - Job ids may repeat after a fork without a timeline, and fencing tokens after any fork of their log.
  */
 import type { BrokerApi } from '../../../src/api/index.ts';
@@ -18,6 +19,8 @@ export const HEARTBEAT = 'heartbeat';
 interface Cursor {
   readonly offset: number;
   readonly seen: SeenLog | undefined;
+  /** The number of elections before it was issued. */
+  readonly elections: number;
   /** The first offset before the cursor that has been lost. */
   fork?: number;
   /** Only terms show some fork before the cursor. */
@@ -60,16 +63,17 @@ export class PartitionHistory {
   async saveCursor(): Promise<void> {
     const offset = this.values.length;
     const result = await this.#world.ask('a cursor', (api) => this.#read(api, { offset, seen: undefined }));
-    this.#cursors.push({ offset, seen: seenIn(result) });
+    this.#cursors.push({ offset, seen: seenIn(result), elections: this.#world.elections.length });
   }
 
   /** @param copy The cluster with a restored copy. Absent: the cursors are used in their own log. */
   async checkCursors(earliest: number, copy?: SimCluster): Promise<void> {
     const world = this.#world;
     for (const cursor of this.#cursors) {
-      const { offset, fork, needsTerms } = cursor;
+      const { offset, seen, elections, fork, needsTerms } = cursor;
       const lacksTerms = copy !== undefined || offset === earliest;
       if (offset < earliest || (needsTerms && lacksTerms)) continue;
+      if (needsTerms && world.hasReusedTerm(this.place.partition + 1, seen?.term ?? 0, elections)) continue;
       const verdict = await world.ask(
         'a verdict',
         (api) => this.#read(api, cursor).then(() => 'continues', refusalOf),
@@ -86,7 +90,7 @@ export class PartitionHistory {
     }
   }
 
-  #read(api: BrokerApi, { offset, seen }: Cursor): ReturnType<BrokerApi['read']> {
+  #read(api: BrokerApi, { offset, seen }: Pick<Cursor, 'offset' | 'seen'>): ReturnType<BrokerApi['read']> {
     const { name, partition } = this.place;
     const start = { kind: 'offset', offset } as const;
     return api.read({ topic: { name }, partition, start, seen, bytesMax: 1, waitMs: 0, level: 'linearizable' });

@@ -13,7 +13,7 @@ import { loseCatalogEnd, WITNESSED_MS } from './catalog-loss.ts';
 import { Backups, type Copy, JobMirror, Mirror } from './copies.ts';
 import { destroyAcceptableEnd, tearEnd } from './damage.ts';
 import { HEARTBEAT, Names, PartitionHistory } from './fork-oracle.ts';
-import { JOBS, Jobs } from './jobs.ts';
+import { JOBS, Jobs, type Loss } from './jobs.ts';
 import { Operator } from './operator.ts';
 import { type Place, Records } from './records.ts';
 import type { World } from './world.ts';
@@ -182,11 +182,22 @@ export class Forks {
     for (const id of struck)
       if (plan.has('interrupt') && random.chance(0.5))
         cluster.node(id).crashIn = { calls: 1 + random.below(400), how: 'power', downMs: 10 };
-    await this.#recover((at) => {
+    const forkOf = (at: number): Fork => {
       if (!isHit[at]) return 'none';
       const isAccepted = this.#operator.seen.get(`${replicas[at]![0]}/${at + 1}`)?.state === 'stopped';
       return isAccepted && !plan.has('earlier-level') ? 'timeline' : 'terms';
-    });
+    };
+    await this.#recover(forkOf, this.#watchLoss(this.#places.length));
+  }
+
+  /** A replica knows of a loss if its witness proves it, and then reports it. */
+  #watchLoss(log: number): Loss {
+    const since = (events: readonly { node: string; log: number }[]): (() => string[]) => {
+      const { length } = events;
+      return () => events.slice(length).flatMap((event) => (event.log === log ? event.node : []));
+    };
+    const [aware, leaders] = [since(this.#world.reports), since(this.#world.elections)];
+    return { hadUnawareLeader: () => leaders().some((node) => !aware().includes(node)) };
   }
 
   #loseLocks(): void {
@@ -207,11 +218,13 @@ export class Forks {
       id,
       disk: disk.afterCrash(plan.random.below(2 ** 31)),
     }));
+    const kept = world.elections.length;
     for (const { id } of volumes) cluster.restart(id, 'kill', 10);
     await this.#attended(() => this.#work());
     this.#copy?.beforeOutage?.();
     for (const { id } of volumes) cluster.end(id, 'kill');
     scheduler.skippedMs += MINUTE_MS;
+    this.#setClocks();
     world.trace(() => 'FAULT rollback of all volumes');
     world.count('rollback');
     for (const { id, disk } of volumes) {
@@ -219,11 +232,15 @@ export class Forks {
       cluster.boot(id);
     }
     this.#tokens.forget();
-    await this.#recover(() => 'terms', true);
+    const discarded = world.elections.slice(kept);
+    await this.#recover(() => 'terms');
+    const reused = discarded.filter(({ log, term }) => world.hasReusedTerm(log, term, kept + discarded.length));
+    if (reused.some(({ log }) => log === this.#places.length)) this.#jobMirror?.distrust();
+    if (reused.some(({ log }) => log !== CATALOG_GROUP && log <= this.#histories.length)) this.#copy?.distrust();
   }
 
   /** @param forkOf Tells how the log of a place has forked, once it serves again. */
-  async #recover(forkOf: (at: number) => Fork, isRollback = false): Promise<void> {
+  async #recover(forkOf: (at: number) => Fork, jobsLoss?: Loss): Promise<void> {
     const world = this.#world;
     this.#formerTails = this.#histories.map(({ values }) => values.length);
     await this.#attended(async () => {
@@ -236,7 +253,7 @@ export class Forks {
         world.count(`fork with ${forkOf(at)}`);
       }
       const jobsFork = this.#jobs === undefined ? 'none' : forkOf(this.#histories.length);
-      if (jobsFork !== 'none') this.#jobs?.forked(jobsFork === 'timeline', isRollback);
+      if (jobsFork !== 'none') this.#jobs?.forked(jobsFork === 'timeline', jobsLoss);
       noteJob?.();
     });
   }

@@ -1,5 +1,5 @@
 /** The queue of a run with forks. Its ids go to the oracle, and every rejected job must get its dead letter. */
-import { utf8, type WorkQueue } from '../../../src/client/index.ts';
+import { type QueueInfo, utf8, type WorkQueue } from '../../../src/client/index.ts';
 import { orUndefined } from '../clients/client-world.ts';
 import { Names } from './fork-oracle.ts';
 import type { Place, Records } from './records.ts';
@@ -7,6 +7,14 @@ import type { World } from './world.ts';
 
 export const JOBS: Place = { name: 'jobs', partition: 0 };
 const LETTERS: Place = { name: 'letters', partition: 0 };
+/** About how long a dead letter takes. */
+const LETTER_MS = 200;
+
+/** The lost end of a log. */
+export interface Loss {
+  /** Whether a replica that does not know of the loss has led since. */
+  hadUnawareLeader(): boolean;
+}
 
 export class Jobs {
   /** The jobs of leave() that no worker has received. */
@@ -18,8 +26,8 @@ export class Jobs {
   /** The jobs that were enqueued since the last outage, and not handled yet. */
   readonly #open = new Set<string>();
   #count = 0;
-  /** After a fork that nothing proves, dead letters can be taken for duplicates. */
-  #mayDropLetters = false;
+  /** From a loss without a timeline until the next new dead letter has arrived. */
+  #loss: Loss | undefined;
 
   constructor(world: World, records: Records) {
     this.#world = world;
@@ -34,10 +42,10 @@ export class Jobs {
     await this.#world.ask('the queue', (api) => api.run('createQueue', queue));
   }
 
-  /** @param isRollback All partitions were set back together, so they agree on what was sent. */
-  forked(hasTimeline: boolean, isRollback: boolean): void {
+  /** @param loss Absent after a rollback, when all partitions agree on what was sent. */
+  forked(hasTimeline: boolean, loss: Loss | undefined): void {
     if (!hasTimeline) this.#ids.forget();
-    if (!isRollback) this.#mayDropLetters = !hasTimeline;
+    this.#loss = hasTimeline ? undefined : loss;
   }
 
   /** @returns a function that tells the oracle, which may first have to learn of a fork. */
@@ -72,19 +80,61 @@ export class Jobs {
     }
     const rejected: string[] = [];
     await world.until('the jobs', () => orUndefined(this.#handle(rejected)));
-    if (this.#mayDropLetters) return;
+    if (this.#loss !== undefined) await this.#excuseFirstLetters(this.#loss, rejected);
+    this.#loss = undefined;
     await world.until(`the dead letters of ${rejected}`, async () => {
-      const letters = [...(await this.#records.read(LETTERS)).values.values()];
+      const letters = await this.#letters();
       return rejected.every((value) => letters.includes(value)) || undefined;
     });
   }
 
-  async #handle(rejected: string[]): Promise<true> {
+  /**
+   * An unaware leader reuses the sequences of lost letters, so the target drops its first ones as duplicates. This
+   * rejects more jobs than there are such sequences, and removes the dropped ones from the list.
+   */
+  async #excuseFirstLetters(loss: Loss, rejected: string[]): Promise<void> {
+    const world = this.#world;
+    const droppedMax = (await this.#letters()).filter((value) => !rejected.includes(value)).length;
+    let first = -1;
+    while (first < 0 && rejected.length <= droppedMax) {
+      (await this.enqueue())();
+      await world.until('a job', () => orUndefined(this.#handle(rejected, 1)));
+      await world.sleep(LETTER_MS);
+      first = await this.#firstWithLetter(rejected);
+    }
+    first = await world.until(`a dead letter of ${rejected}`, async () => {
+      const at = await this.#firstWithLetter(rejected);
+      return at < 0 ? undefined : at;
+    });
+    if (first === 0 || !loss.hadUnawareLeader()) return;
+    rejected.splice(0, first);
+    world.count('dead letters dropped');
+  }
+
+  async #firstWithLetter(rejected: readonly string[]): Promise<number> {
+    const letters = await this.#letters();
+    return rejected.findIndex((value) => letters.includes(value));
+  }
+
+  /** A clock that jumps by six days puts the batch in flight in doubt. The operator then sends it again. */
+  async #resolveOverdue(): Promise<void> {
+    const fields = { topic: JOBS.name, queue: 'work' };
+    const queue = await this.#world.ask('the queue', (api) => api.run('describeQueue', fields));
+    if ((queue as QueueInfo).partitions[0]?.stopped?.includes('has not acknowledged them since'))
+      await this.#world.ask('a resolution', (api) => api.run('resolveDeadLetters', fields));
+  }
+
+  async #letters(): Promise<readonly string[]> {
+    if (this.#world.plan.has('wrong-clocks')) await this.#resolveOverdue();
+    return [...(await this.#records.read(LETTERS)).values.values()];
+  }
+
+  async #handle(rejected: string[], rejectChance = 0.5): Promise<true> {
     if (this.#open.size === 0) return true;
     for await (const job of this.#queue.jobs()) {
       this.#ids.note(job.id, job.value);
       this.undelivered.delete(job.value);
-      const isRejected = this.#open.delete(job.value) && this.#world.plan.random.chance(0.5);
+      const isRejected = this.#open.delete(job.value) && this.#world.plan.random.chance(rejectChance);
       await (isRejected ? job.reject('refused') : job.ack());
       if (isRejected) rejected.push(job.value);
       if (this.#open.size === 0) break;

@@ -11,6 +11,7 @@ import { Scheduler } from '../world/scheduler.ts';
 import { LossesPlan } from './plan.ts';
 
 const LOST = 'a log has lost flushed entries at its end';
+const LEADS = 'leads a partition';
 const STEP_MS = 20_000;
 /** A call to a process that has ended never returns. */
 const CALL_MS = 3_000;
@@ -23,6 +24,8 @@ export class World {
   readonly cluster: SimCluster;
   /** The losses that nodes have logged. */
   readonly reports: { readonly node: string; readonly log: number; readonly entries: number }[] = [];
+  /** The elections that nodes of `cluster` have won, oldest first. */
+  readonly elections: { readonly node: string; readonly log: number; readonly term: number }[] = [];
   /** The first error, which ends the run. */
   failure: { readonly error: unknown } | undefined;
   readonly #onTrace: SimulationOptions['onTrace'];
@@ -37,8 +40,9 @@ export class World {
     return new SimCluster(this.scheduler, this.plan.random.below(2 ** 31), settings, {
       onLine: ({ name: node }, line) => {
         this.trace(() => `${node} ${lineText(line)}`);
-        const { group: log, entries } = line.fields as { group: number; entries: number };
+        const { group: log, entries, term } = line.fields as { group: number; entries: number; term: number };
         if (line.message === LOST) this.reports.push({ node, log, entries });
+        if (line.message === LEADS && settings === this.plan.cluster) this.elections.push({ node, log, term });
       },
       onUnexpectedEnd: (_, error) => this.fail(error),
       onGone: () => undefined,
@@ -90,6 +94,12 @@ export class World {
   healthOf(id: string): string | undefined {
     const checks = this.cluster.node(id).broker?.api.readiness();
     return checks?.find(({ name }) => name === 'partitions')?.detail;
+  }
+
+  /** Whether wrong clocks have let the log reuse terms up to `term`, after the first `elections` elections. */
+  hasReusedTerm(log: number, term: number, elections: number): boolean {
+    if (!this.plan.has('wrong-clocks')) return false;
+    return this.elections.slice(elections).some((election) => election.log === log && election.term <= term);
   }
 
   count(effect: string): void {
