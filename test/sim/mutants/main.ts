@@ -1,8 +1,7 @@
 /**
- * npm run mutants -- [--only id,id] [--seed FIRST] [--seeds N] [--minutes M] [--with kind,kind] [--record]: runs every
- * mutant, one after the other, and prints what found it. With --record it also writes results.md, row by row. Without
- * --only it skips the mutants that results.md has for the current code, so an interrupted run continues. Exit code 1:
- * at least one mutant was not found.
+ * `npm run mutants` runs mutants one after the other, and prints what found each. docs/simulation.md has its options.
+ * Without --only or --slice, it skips those that results.md has for the current code, so an interrupted run continues.
+ * Exit code 1: at least one of the chosen mutants was not found.
  */
 import { execFileSync } from 'node:child_process';
 import { readFile, rm, writeFile } from 'node:fs/promises';
@@ -12,6 +11,7 @@ import { MUTANTS, TESTED_MUTANTS } from './all.ts';
 import type { Mutant } from './mutant.ts';
 import { parseResults, RESULTS_FILE, type Row, renderResults, summaryOf, tallyText } from './results.ts';
 import { createFolder, simulateMutant } from './simulate-mutant.ts';
+import { sliceOfDay } from './slice.ts';
 import { testMutant } from './test-mutant.ts';
 
 const ALL = [...MUTANTS, ...TESTED_MUTANTS];
@@ -20,7 +20,8 @@ const PRINTED_LENGTH_MAX = 500;
 const { values } = parseArgs({
   options: {
     only: { type: 'string' },
-    seed: { type: 'string', default: '1' },
+    slice: { type: 'string' },
+    seed: { type: 'string' },
     seeds: { type: 'string', default: '5000' },
     minutes: { type: 'string', default: '120' },
     with: { type: 'string' },
@@ -28,15 +29,20 @@ const { values } = parseArgs({
   },
 });
 const limits = {
-  firstSeed: Number(values.seed),
+  firstSeed: Number(values.seed ?? 1),
   seeds: Number(values.seeds),
   minutes: Number(values.minutes),
   kinds: values.with,
 };
-const wanted = values.only?.split(',');
-const unknown = wanted?.filter((id) => !ALL.some((mutant) => mutant.id === id)) ?? [];
+if (values.slice !== undefined && !/^[1-9]\d*$/.test(values.slice)) {
+  process.stderr.write(`--slice takes a number of mutants, not ${values.slice}\n`);
+  process.exit(2);
+}
+const named = values.only?.split(',') ?? ALL.map(({ id }) => id);
+const wanted = values.slice === undefined ? named : sliceOfDay(named, Number(values.slice), Date.now());
+const unknown = named.filter((id) => !ALL.some((mutant) => mutant.id === id));
 if (unknown.length > 0 || !(limits.firstSeed >= 1) || !(limits.seeds >= 1) || !(limits.minutes > 0)) {
-  const given = [...unknown, values.seed, values.seeds, values.minutes].join(', ');
+  const given = [...unknown, values.seed ?? 1, values.seeds, values.minutes].join(', ');
   process.stderr.write(`unknown mutant, or a limit that is not a positive number: ${given}\n`);
   process.exit(2);
 }
@@ -61,8 +67,13 @@ try {
   await rm(folder, { recursive: true });
 }
 
-process.stdout.write(`${tallyText(ALL, rows)}\n`);
-process.exitCode = rows.filter(({ foundBy }) => foundBy !== undefined).length === ALL.length ? 0 : 1;
+const chosen = ALL.filter(({ id }) => wanted.includes(id));
+process.stdout.write(`${tallyText(chosen, rows)}\n`);
+process.exitCode = wanted.every((id) => findingOf(id) !== undefined) ? 0 : 1;
+
+function findingOf(id: string): Row | undefined {
+  return rows.find((row) => row.id === id && row.foundBy !== undefined);
+}
 
 /** The last commit that changed the product or the simulator. */
 function codeState(): string {
@@ -73,13 +84,16 @@ function codeState(): string {
 }
 
 function isWanted(id: string): boolean {
-  if (wanted !== undefined) return wanted.includes(id);
+  if (values.only !== undefined || values.slice !== undefined) return wanted.includes(id);
   // A '+' stands for changes that no commit has, so the results may belong to other code.
   return at.endsWith('+') || !rows.some((row) => row.id === id && row.at === at);
 }
 
 async function rowOf(mutant: Mutant): Promise<Row> {
-  const verdict = await simulateMutant(root, folder, mutant, limits, (seed, failure) => {
+  // The recorded seed still draws the kinds that the mutant needs, even if its history has changed.
+  const known = values.slice !== undefined && values.seed === undefined ? findingOf(mutant.id) : undefined;
+  const firstSeed = known?.seed || limits.firstSeed;
+  const verdict = await simulateMutant(root, folder, mutant, { ...limits, firstSeed }, (seed, failure) => {
     process.stderr.write(`seed ${seed} also fails without ${mutant.id}: ${failure}\n`);
   });
   print(mutant, verdict.kind === 'found' ? `seed ${verdict.seed}: ${verdict.failure}` : `SURVIVED (${verdict.seeds})`);

@@ -1,9 +1,11 @@
+import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { ROOT } from '../../house/sources.ts';
+import { hasReleased } from '../../support/released.ts';
 import { MUTANTS, TESTED_MUTANTS } from './all.ts';
-import { parseResults, RESULTS_FILE, type Row, renderResults, summaryOf, tallyText } from './results.ts';
+import { parseResults, RESULTS_FILE, type Row, renderResults, summaryOf, tallyText, UNVERIFIED } from './results.ts';
 
 const rows: Row[] = [
   ...MUTANTS.map(({ id }, at) => ({
@@ -14,6 +16,13 @@ const rows: Row[] = [
   })),
   ...TESTED_MUTANTS.map(({ id, test }) => ({ id, foundBy: test, seed: 0, at: 'a1b2c3d+' })),
 ];
+
+/** A rebase takes commits out of the history. A shallow clone cannot tell. */
+function withKnownCommits(recorded: Row[]): Row[] {
+  if (!hasReleased) return recorded;
+  const history = `\n${execFileSync('git', ['rev-list', 'HEAD'], { encoding: 'utf8', maxBuffer: 2 ** 28 })}`;
+  return recorded.map((row) => (history.includes(`\n${row.at.replace('+', '')}`) ? row : { ...row, at: UNVERIFIED }));
+}
 
 describe('the results', () => {
   test('are read back as they were written, also for mutants that nothing found', () => {
@@ -39,10 +48,10 @@ describe('the results', () => {
     expect(summaryOf(failure)).toBe(summary);
   });
 
-  test(`in ${RESULTS_FILE} list the mutants that exist, with their descriptions`, () => {
+  test(`in ${RESULTS_FILE} list the mutants that exist, and only commits of the history`, () => {
     const file = join(ROOT, RESULTS_FILE);
     const text = readFileSync(file, 'utf8');
-    const due = renderResults(parseResults(text));
+    const due = renderResults(withKnownCommits(parseResults(text)));
     if (process.env.UPDATE_DOCS === '1') writeFileSync(file, due);
     else expect(text, 'UPDATE_DOCS=1 brings the page up to date').toBe(due);
   });

@@ -4,13 +4,16 @@ import type { Mutant } from './mutant.ts';
 
 export const RESULTS_FILE = 'test/sim/mutants/results.md';
 
+/** Stands for a commit that the history lacks. */
+export const UNVERIFIED = '*unverified*';
+
 export interface Row {
   readonly id: string;
   /** How the seed failed, or the test file. Undefined: nothing has found it. */
   readonly foundBy: string | undefined;
   /** The seed that found it; if none did, the number of seeds that ran. 0 for a mutant with a test. */
   readonly seed: number;
-  /** Commit of the code that was changed; with a '+' when the checkout had other changes. */
+  /** Commit of the code that was changed; with a '+' when the checkout had other changes. Or UNVERIFIED. */
   readonly at: string;
 }
 
@@ -36,7 +39,8 @@ A mutant is a deliberate bug in the production code. It is *found* if a seed or 
 it ([how it works](../../../docs/simulation.md#mutants)). \`npm run mutants -- --record\` writes this page.
 
 Each row is evidence only for its commit, because later code may give the seed another history. A \`+\` marks a checkout
-with uncommitted changes, and some commits were rebased later, so the history lacks them. Some searches began at a
+with uncommitted changes. ${rows.filter(({ at }) => at === UNVERIFIED).length} rows are ${UNVERIFIED}: they ran on code that the history lacks, so nobody can check
+them, and they only suggest where to look. Some searches began at a
 chosen seed or tried only the seeds of one workload, so a seed's number does not say how long the search took.
 *Not run* means that no run is recorded. To try a row's seed on the code in your checkout:
 
