@@ -1,18 +1,28 @@
 /** How much of the simulator a list of seeds covers: its kinds, and the pairs of a workload and another kind. */
+import { FAULTS } from './faults/all.ts';
+import { LASTING_FAULTS } from './faults/lasting-faults.ts';
 import { FEATURE_CLIENTS, KINDS, Plan } from './plan.ts';
 
-/** The seeds to choose from. Pairs that none of them has are taken to be impossible. */
-const CANDIDATES = 5_000;
+/** The share of the possible pairs that the gate requires. */
+export const PAIR_SHARE = 0.75;
 
-function pairsOf(kinds: readonly string[]): string[] {
-  const workloads = kinds.filter((kind) => FEATURE_CLIENTS.includes(kind));
-  return workloads.flatMap((workload) =>
-    kinds.filter((kind) => kind !== workload).map((kind) => [workload, kind].sort().join(' + ')),
+/** A seed can draw a fault that then finds no target, so the gate also requires these as effects. */
+export const STRIKING_FAULTS: readonly string[] = [...FAULTS, ...LASTING_FAULTS].map(({ name }) => name);
+
+/** Pairs that none of this many seeds has are taken to be impossible. */
+const SAMPLE = 5_000;
+
+/** Each pair has a number below the square of the number of kinds. */
+export function pairsOf(kinds: readonly string[]): number[] {
+  const all = [...new Set(kinds)].map((kind) => KINDS.indexOf(kind));
+  const workloads = all.filter((at) => FEATURE_CLIENTS.includes(KINDS[at]!));
+  return workloads.flatMap((one) =>
+    all.filter((other) => other < one || !workloads.includes(other)).map((other) => one * KINDS.length + other),
   );
 }
 
-function candidates(): number[] {
-  return Array.from({ length: CANDIDATES }, (_, at) => at + 1);
+function sample(): number[] {
+  return Array.from({ length: SAMPLE }, (_, at) => at + 1);
 }
 
 const kindsOf = (seed: number): readonly string[] => new Plan({ seed }).kinds;
@@ -25,21 +35,55 @@ export function missingKinds(seeds: readonly number[]): string[] {
 /** The share of the possible pairs that the seeds have. */
 export function pairCoverage(seeds: readonly number[]): number {
   const count = (some: readonly number[]): number => new Set(some.flatMap((seed) => pairsOf(kindsOf(seed)))).size;
-  return count(seeds) / count([...seeds, ...candidates()]);
+  return count(seeds) / count([...seeds, ...sample()]);
 }
 
-/** The `count` seeds that add most to `given`, best first. A missing kind outweighs any number of pairs. */
-export function bestAdditions(given: readonly number[], count: number): number[] {
-  const plans = candidates().map((seed) => {
-    const kinds = kindsOf(seed);
-    return { seed, kinds, pairs: pairsOf(kinds) };
-  });
-  const covered = new Set(given.map(kindsOf).flatMap((kinds) => [...kinds, ...pairsOf(kinds)]));
-  const news = (items: readonly string[]): number => items.filter((item) => !covered.has(item)).length;
-  return Array.from({ length: count }, () => {
-    const gains = plans.map((plan) => ({ plan, kinds: news(plan.kinds), pairs: news(plan.pairs) }));
-    const { plan } = gains.sort((a, b) => b.kinds - a.kinds || b.pairs - a.pairs)[0]!;
-    for (const item of [...plan.kinds, ...plan.pairs]) covered.add(item);
-    return plan.seed;
-  });
+export interface Candidate {
+  readonly seed: number;
+  readonly seconds: number;
+  /** Its kinds and effects. */
+  readonly items: readonly string[];
+  readonly pairs: readonly number[];
+}
+
+/** All of these items, and at least this many pairs. */
+interface Goal {
+  readonly items: readonly string[];
+  readonly pairs: number;
+}
+
+/** A missing item is worth this many pairs. */
+const ITEM_WORTH = 10;
+
+/** Adds the candidate that gains most per second until the goal is met, and then drops those that became redundant. */
+export function cheapCover(candidates: readonly Candidate[], goal: Goal, kept: readonly number[]): Candidate[] {
+  let chosen = candidates.filter(({ seed }) => kept.includes(seed));
+  // Gains only shrink, so an earlier rate is an upper bound.
+  const rates = candidates.map(() => Number.POSITIVE_INFINITY);
+  for (let lack = lackOf(chosen, goal); !lack.isNone; lack = lackOf(chosen, goal)) {
+    let best = 0;
+    for (const [at, candidate] of candidates.entries()) {
+      if (rates[at]! < rates[best]!) continue;
+      rates[at] = lack.gainOf(candidate) / candidate.seconds;
+      if (rates[at] > rates[best]!) best = at;
+    }
+    if (rates[best] === 0) throw new Error(`No seed adds ${[...lack.items].join(', ') || 'a pair'}.`);
+    chosen.push(candidates[best]!);
+  }
+  for (const one of chosen.toSorted((a, b) => b.seconds - a.seconds)) {
+    const others = chosen.filter((other) => other !== one);
+    if (!kept.includes(one.seed) && lackOf(others, goal).isNone) chosen = others;
+  }
+  return chosen;
+}
+
+function lackOf(chosen: readonly Candidate[], goal: Goal) {
+  const items = new Set(goal.items);
+  for (const item of chosen.flatMap((one) => one.items)) items.delete(item);
+  const covered = new Set(chosen.flatMap((one) => one.pairs));
+  const pairs = Math.max(0, goal.pairs - covered.size);
+  const gainOf = (one: Candidate): number =>
+    ITEM_WORTH * one.items.filter((item) => items.has(item)).length +
+    Math.min(pairs, one.pairs.filter((pair) => !covered.has(pair)).length);
+  return { items, gainOf, isNone: items.size === 0 && pairs === 0 };
 }

@@ -1,16 +1,10 @@
-/**
- * The seeds of the gate. `npm run sim -- --suggest N` prints the seeds that would add most to their coverage. Each list
- * runs in a process of its own, so they should take about equally long.
- */
+/** The seeds of the gate. `npm run sim -- --suggest FILE` chooses them again (docs/simulation.md#the-gates-seeds). */
 
-/** These have every workload, fault and setting. */
-export const KIND_SEEDS: readonly number[] = [
-  59, 174, 4226, 2831, 2472, 567, 2816, 3290, 3780, 2218, 3805, 4014, 908, 1330, 3735, 181, 1291, 1641,
+/** These find the mutants of mutants/gate.long.test.ts, so every choice keeps them. */
+export const MUTANT_SEEDS: readonly number[] = [174, 4488, 4575];
+
+export const GATE_SEEDS: readonly number[] = [
+  174, 4488, 4575, 23310, 31269, 46299, 27039, 45693, 22648, 38474, 47396, 31428, 10799, 14355, 42391, 14269, 45340,
+  16467, 31890, 34477, 26890, 28072, 8741, 49832, 5903, 46909, 1641, 36311, 12890, 16262, 49046, 21876, 23627, 28924,
+  29396, 48271, 3792, 4484, 28140, 28509, 23650, 4014, 41508, 37449, 3805, 2472,
 ];
-
-/** These add pairs of a workload and another kind. */
-export const PAIR_SEEDS: readonly number[] = [
-  1236, 1695, 1333, 4819, 3414, 4575, 1433, 2279, 4340, 4144, 4992, 541, 3973, 564,
-];
-
-export const GATE_SEEDS: readonly number[] = [...KIND_SEEDS, ...PAIR_SEEDS];

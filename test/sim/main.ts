@@ -6,9 +6,7 @@
 import { execFileSync, fork } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { onStopSignal } from '../../bin/cli/signals.ts';
-import { parseCount } from '../../bin/cli/values.ts';
-import { bestAdditions } from './coverage.ts';
-import { GATE_SEEDS } from './gate-seeds.ts';
+import { chooseSeeds } from './choose-seeds.ts';
 import { addTally, LEDGER, NO_TALLY, recordRun, type Tally, tallyOf } from './ledger.ts';
 import { LOSS_KINDS } from './losses/plan.ts';
 import { KINDS } from './plan.ts';
@@ -38,8 +36,8 @@ interface Settings {
   readonly stride: number;
   readonly minutes: number;
   readonly jobs: number;
-  /** The number of seeds to suggest for the gate, instead of running any. */
-  readonly suggested: number | undefined;
+  /** The file of measurements with which to choose the gate's seeds. */
+  readonly costsFile: string | undefined;
   readonly isTraced: boolean;
   readonly isWorker: boolean;
   readonly hasLedger: boolean;
@@ -99,7 +97,7 @@ function settings(): Settings {
     stride: Number(values.stride),
     minutes: Number(values.minutes),
     jobs: Number(values.jobs),
-    suggested: values.suggest === undefined ? undefined : parseCount('--suggest', values.suggest, 1),
+    costsFile: values.suggest,
     isTraced: values.trace,
     isWorker: values.worker,
     hasLedger: values.ledger,
@@ -192,8 +190,8 @@ async function main(): Promise<number> {
     console.error(`${(error as Error).message}. docs/simulation.md shows the options, under "Running it".`);
     return 2;
   }
-  if (all.suggested !== undefined) {
-    print(bestAdditions(GATE_SEEDS, all.suggested).join(', '));
+  if (all.costsFile !== undefined) {
+    print((await chooseSeeds(all.costsFile, all.minutes, print, () => isInterrupted)).join(', '));
     return 0;
   }
   if (all.seed !== undefined) return one(all, all.seed);

@@ -1,7 +1,7 @@
 /** The gate's seeds find mutants that only a rare workload or fault exposes. */
 import { rm } from 'node:fs/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { GATE_SEEDS } from '../gate-seeds.ts';
+import { GATE_SEEDS, MUTANT_SEEDS } from '../gate-seeds.ts';
 import { Plan } from '../plan.ts';
 import { MUTANTS } from './all.ts';
 import { createFolder, simulateMutant } from './simulate-mutant.ts';
@@ -21,9 +21,12 @@ test.each([
 ])("%s is found by one of the gate's seeds with %s", async (id, kind) => {
   const mutant = MUTANTS.find((each) => each.id === id)!;
   const onRealFailure = (seed: number, failure: string): never => expect.unreachable(`seed ${seed}: ${failure}`);
+  expect(GATE_SEEDS).toEqual(expect.arrayContaining([...MUTANT_SEEDS]));
   for (const seed of GATE_SEEDS.filter((seed) => new Plan({ seed }).kinds.includes(kind))) {
     const limits = { firstSeed: seed, seeds: 1, minutes: 1 };
     if ((await simulateMutant(root, folder, mutant, limits, onRealFailure)).kind === 'found') return;
   }
-  expect.unreachable(`Add the seed that \`npm run mutants -- --only ${id} --with ${kind}\` finds to gate-seeds.ts`);
+  expect.unreachable(
+    `Add the seed that \`npm run mutants -- --only ${id} --with ${kind}\` finds to both lists of gate-seeds.ts`,
+  );
 });

@@ -1,0 +1,17 @@
+// @module-tag slow
+import { expect, test } from 'vitest';
+import { missingKinds, PAIR_SHARE, pairCoverage, STRIKING_FAULTS } from './coverage.ts';
+import { GATE_SEEDS } from './gate-seeds.ts';
+import { testSeeds } from './seeds.ts';
+
+const REMEDY = 'Choose the seeds again, as gate-seeds.ts describes';
+
+test("the gate's seeds have every workload, fault and setting", () => {
+  expect(missingKinds(GATE_SEEDS), REMEDY).toEqual([]);
+});
+
+test("the gate's seeds have three quarters of the pairs of a workload and another kind", () => {
+  expect(pairCoverage(GATE_SEEDS), REMEDY).toBeGreaterThanOrEqual(PAIR_SHARE);
+});
+
+testSeeds("the gate's seeds", GATE_SEEDS, STRIKING_FAULTS);
