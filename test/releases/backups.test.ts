@@ -2,7 +2,7 @@
 // @module-tag slow
 import { rename, truncate } from 'node:fs/promises';
 import { expect, test } from 'vitest';
-import { type Client, utf8 } from '../../src/client/index.ts';
+import { type Client, connect, utf8 } from '../../src/client/index.ts';
 import { type Broker, createBroker } from '../../src/index.ts';
 import type { TestBroker } from '../../src/testing/index.ts';
 import { readBlocks } from '../../src/tools/backup/reader.ts';
@@ -10,6 +10,7 @@ import { logdriveOk } from '../support/command.ts';
 import { hasReleased, Released, VERSIONS } from '../support/released.ts';
 import { withoutJobs, withoutLeaders } from '../tools/backup/support/outages.ts';
 import {
+  AS_RESTORE,
   createJobs,
   DAY_MS,
   delayInEachPartition,
@@ -34,8 +35,9 @@ test.runIf(hasReleased).each(VERSIONS)('a node of %s gets what it can hold of a 
   await using scene = await Scene.start();
   await fill(scene.source, '0.3.0');
   await scene.save();
-  const { client } = await startNode(version);
-  await scene.restore('backup', { client });
+  const { client, address } = await startNode(version);
+  await using restorer = await connect(address, AS_RESTORE);
+  await scene.restore('backup', { client: restorer });
   await expectFilled(client, version);
   const said = scene.lines.join('\n');
   const hasDelayedRecords = version !== '0.1.0' && version !== '0.2.0';
@@ -44,7 +46,7 @@ test.runIf(hasReleased).each(VERSIONS)('a node of %s gets what it can hold of a 
   expect(said.includes('Schedule report was not restored')).toBe(!hasDelayedRecords);
 });
 
-test.runIf(hasReleased).each(['0.4.0', '0.5.0', '0.6.0'] as const)(
+test.runIf(hasReleased).each(['0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const)(
   "the command line of %s restores today's backup",
   async (version) => {
     await using scene = await Scene.start();

@@ -21,7 +21,10 @@ function signaturesOf(document: string) {
   );
 }
 
-test.skipIf(!hasReleased)('the operations of 0.6.0 keep their parameters; new options go into the body', () => {
-  const released = execFileSync('git', ['show', `${commitOf('0.6.0')}:${FILE}`], { encoding: 'utf8' });
-  expect(signaturesOf(readFileSync(FILE, 'utf8'))).toMatchObject(signaturesOf(released));
-});
+test.runIf(hasReleased).each(['0.6.0', '0.7.0'] as const)(
+  'the operations of %s keep their parameters; new options go into the body',
+  (version) => {
+    const released = execFileSync('git', ['show', `${commitOf(version)}:${FILE}`], { encoding: 'utf8' });
+    expect(signaturesOf(readFileSync(FILE, 'utf8'))).toMatchObject(signaturesOf(released));
+  },
+);

@@ -1,11 +1,14 @@
-/** The job options, carried jobs, stored schedules and cursors of 0.6.0, in a data directory and a repository. */
-import { mkdtempSync, rmSync } from 'node:fs';
+/** What 0.6.0 and 0.7.0 have stored, in a data directory and a repository. */
+import { mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { runCommand } from '../../bin/run-command.ts';
+import * as bullmq from '../../src/bullmq/index.ts';
 import type { Job } from '../../src/client/index.ts';
 import * as today from '../../src/index.ts';
+import { listedSegments } from '../../src/tools/crash-lab/files.ts';
+import { Application, namesOf } from '../bullmq/scenarios/application.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';
@@ -14,7 +17,7 @@ const DAY_MS = 86_400_000;
 const RECEIPT = { key: 'ann', name: 'receipt', value: 'thanks', keepNameMs: DAY_MS };
 const REMINDER = { key: 'bob', name: 'reminder', value: 'pay', afterMs: DAY_MS, maxDeliveries: 1 };
 
-type Side = '0.6.0' | 'today';
+type Side = '0.6.0' | '0.7.0' | 'today';
 
 function newFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'logdrive-stored-'));
@@ -152,3 +155,98 @@ test.runIf(hasReleased).each([
   await target.command('schedule', 'resume-restored');
   await expectFilled(target.client, saved, ['unread', 'incremental']);
 });
+
+const ledgerOf = (client: today.Client) => client.topic('ledger', today.utf8);
+
+/** Loses the last record of a topic, and accepts that with 0.7.0. @returns the cursors before and after that record. */
+async function loseRecord(dataDir: string): Promise<readonly string[]> {
+  const cursors: string[] = [];
+  {
+    await using node = await start('0.7.0', dataDir);
+    await node.client.admin.createTopic({ name: 'ledger' });
+    for (const value of ['kept', 'vanishes']) {
+      await ledgerOf(node.client).append({ value });
+      cursors.push((await ledgerOf(node.client).read()).cursor!);
+    }
+  }
+  const { path } = (await listedSegments(dataDir, 1)).at(-1)!;
+  truncateSync(path, readFileSync(path).indexOf('vanishes'));
+  await logdriveOk(['wal', 'accept-end', dataDir], { run: await (await Released.build('0.7.0')).commandLine() });
+  return cursors;
+}
+
+async function fillBullmq(client: today.Client) {
+  const { createBackendFactory } = await (await Released.build('0.7.0')).module('logdrive/bullmq');
+  await using app = new Application('invoices', () => createBackendFactory(client));
+  const done = await app.queue.add('done', 'paid');
+  const worker = app.worker(async ({ data }) => data);
+  await app.reach(done, 'completed');
+  await worker.close();
+  const waiting = await app.queue.add('waiting', 'old', { deduplication: { id: 'once' } });
+  await waiting.updateData('new');
+  await waiting.log('noted');
+  const delayed = await app.queue.add('delayed', 'late', { delay: DAY_MS, jobId: 'own-id' });
+  await app.queue.upsertJobScheduler('tick', { every: DAY_MS });
+  return { done, waiting, delayed };
+}
+
+async function expectBullmq(client: today.Client, jobs: Awaited<ReturnType<typeof fillBullmq>>): Promise<void> {
+  await using app = new Application('invoices', () => bullmq.createBackendFactory(client));
+  const { queue } = app;
+  expect((await queue.getJob(jobs.done.id!))?.returnvalue).toBe('paid');
+  expect((await queue.add('again', '', { deduplication: { id: 'once' } })).id).toBe(jobs.waiting.id);
+  expect((await queue.getJobLogs(jobs.waiting.id!)).logs).toEqual(['noted']);
+  await (await queue.getJob('own-id'))!.promote();
+  const added = await queue.add('added', 'today');
+  app.worker(async ({ data }) => data);
+  const results: unknown[] = [];
+  for (const job of [...Object.values(jobs), added]) results.push((await app.reach(job, 'completed')).returnvalue);
+  expect(results).toEqual(['paid', 'new', 'late', 'today']);
+  expect(namesOf(await queue.getDelayed())).toEqual(['tick']);
+}
+
+async function fillAfterLoss(dataDir: string, repository: string) {
+  const cursors = await loseRecord(dataDir);
+  await using node = await start('0.7.0', dataDir);
+  const { client } = node;
+  await ledgerOf(client).append({ value: 'replaces' });
+  const [saved, jobs] = [await fill(client), await fillBullmq(client)];
+  await node.command('snapshot', 'save', repository);
+  return { cursors, saved, jobs, ledger: await client.admin.describeTopic('ledger') };
+}
+
+test.runIf(hasReleased)(
+  'the data and repository of 0.7.0 continue, with a loss timeline and a BullMQ queue',
+  async () => {
+    const [dataDir, repository] = [newFolder(), newFolder()];
+    const { cursors, saved, jobs, ledger } = await fillAfterLoss(dataDir, repository);
+    const { term } = ledger.partitions[0]!;
+    expect(term, 'a term from the clock').toBeGreaterThan(100_000_000);
+    expect(ledger.timelines).toMatchObject([{}, { firstOffsets: [1] }]);
+    const manifest = readdirSync(repository, { recursive: true, encoding: 'utf8' }).find((path) =>
+      path.endsWith('.json'),
+    );
+    expect(readFileSync(join(repository, manifest!), 'utf8')).toMatch(/"version": ?2\b/);
+
+    await using node = await start('today', dataDir);
+    await ledgerOf(node.client).append({ value: 'incremental' });
+    const { timelines, partitions } = await node.client.admin.describeTopic('ledger');
+    expect(timelines).toEqual(ledger.timelines);
+    expect(partitions[0]!.term).toBeGreaterThan(term!);
+    await node.command('snapshot', 'save', repository);
+    expect((await logdriveOk(['snapshot', 'inspect', repository])).stdout.toString()).toMatch(/full.*\n.*increment/);
+    await using target = await start('today', newFolder());
+    await target.command('snapshot', 'restore', repository);
+    await target.command('schedule', 'resume-restored');
+
+    for (const { client } of [node, target]) {
+      const { records } = await ledgerOf(client).read({ from: cursors[0]! });
+      expect(records.map(({ value }) => value)).toEqual(['replaces', 'incremental']);
+      const fork = { code: 'STALE_TOKEN', details: { resumeOffset: 1 } };
+      await expect(ledgerOf(client).read({ from: cursors[1]! })).rejects.toMatchObject(fork);
+      await expectFilled(client, saved, ['unread']);
+      await expectBullmq(client, jobs);
+    }
+    expect((await node.client.admin.cluster()).featureLevel).toBe(13);
+  },
+);

@@ -34,6 +34,7 @@ const OTHER_ROUTES: Readonly<Record<Version, readonly string[]>> = {
   '0.4.0': ROUTES_SINCE_0_2,
   '0.5.0': ROUTES_SINCE_0_5,
   '0.6.0': ROUTES_SINCE_0_5,
+  '0.7.0': ROUTES_SINCE_0_5,
 };
 
 /** What `today` lacks. */

@@ -20,6 +20,7 @@ interface Modules {
   'logdrive/tokens': typeof import('../../src/client/tokens/index.ts');
   'logdrive/webhook': typeof import('../../src/client/webhook/index.ts');
   'logdrive/testing': typeof import('../../src/testing/index.ts');
+  'logdrive/bullmq': typeof import('../../src/bullmq/index.ts');
 }
 
 export type ModuleName = keyof Modules;
@@ -31,8 +32,10 @@ export const MODULE_PATHS: Readonly<Record<ModuleName, string>> = {
   'logdrive/tokens': 'src/client/tokens/index',
   'logdrive/webhook': 'src/client/webhook/index',
   'logdrive/testing': 'src/testing/index',
+  'logdrive/bullmq': 'src/bullmq/index',
 };
 const ALL_MODULES = Object.keys(MODULE_PATHS) as ModuleName[];
+const MODULES_BEFORE_0_7 = ALL_MODULES.filter((name) => name !== 'logdrive/bullmq');
 
 /** The tables that declare the commands, configuration keys, metrics, errors and operations of a version. */
 export type Tables = Pick<typeof import('../../bin/command-list.ts'), 'COMMANDS'> &
@@ -57,7 +60,7 @@ interface Release {
   readonly modules: readonly ModuleName[];
 }
 
-export type Version = '0.1.0' | '0.2.0' | '0.3.0' | '0.4.0' | '0.5.0' | '0.6.0';
+export type Version = '0.1.0' | '0.2.0' | '0.3.0' | '0.4.0' | '0.5.0' | '0.6.0' | '0.7.0';
 
 const RELEASES: Readonly<Record<Version, Release>> = {
   '0.1.0': {
@@ -72,31 +75,38 @@ const RELEASES: Readonly<Record<Version, Release>> = {
     textWidth: './bin/build/text-width.ts',
     globalFlags: './bin/cli/command.ts',
     tables: EARLY_TABLE_FILES,
-    modules: ALL_MODULES,
+    modules: MODULES_BEFORE_0_7,
   },
   '0.3.0': {
     commit: 'b13f5f27f1490f9baf29b1d81a5ae7c502f3386d',
     textWidth: './bin/build/text-width.ts',
     globalFlags: './bin/cli/command.ts',
     tables: EARLY_TABLE_FILES,
-    modules: ALL_MODULES,
+    modules: MODULES_BEFORE_0_7,
   },
   '0.4.0': {
     commit: '6db9cbe5bd2f980e79c86f0b81eeac7a110b5749',
     textWidth: './bin/build/text-width.ts',
     globalFlags: './bin/cli/command.ts',
     tables: TABLE_FILES,
-    modules: ALL_MODULES,
+    modules: MODULES_BEFORE_0_7,
   },
   '0.5.0': {
     commit: 'f2d455de441e7444d862cd05b70ea27ec4457bbc',
     textWidth: './bin/build/text-width.ts',
     globalFlags: './bin/cli/command.ts',
     tables: TABLE_FILES,
-    modules: ALL_MODULES,
+    modules: MODULES_BEFORE_0_7,
   },
   '0.6.0': {
     commit: '99585b749b14470ee3c402dd62e49d7c9e881005',
+    textWidth: './bin/build/text-width.ts',
+    globalFlags: './bin/cli/command.ts',
+    tables: TABLE_FILES,
+    modules: MODULES_BEFORE_0_7,
+  },
+  '0.7.0': {
+    commit: '2ce1a4f88a30748b756b9c65c8c582029c6d12bc',
     textWidth: './bin/build/text-width.ts',
     globalFlags: './bin/cli/command.ts',
     tables: TABLE_FILES,
@@ -206,7 +216,7 @@ async function bundle(sources: string, output: string, { textWidth, modules }: R
     bundle: true,
     platform: 'node',
     target: 'node20.19',
-    external: ['@node-rs/crc32'],
+    external: ['@node-rs/crc32', 'bullmq'],
     logLevel: 'error',
   };
   const paths = ['bin/logdrive', 'tables', ...modules.map((name) => MODULE_PATHS[name])];
