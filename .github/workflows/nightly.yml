@@ -19,3 +19,17 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: npm audit
+
+  # Each night takes another slice, so every mutant runs about once a month.
+  mutants:
+    runs-on: ubuntu-latest
+    timeout-minutes: 330
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - run: npm ci
+      - run: npm run mutants -- --slice 15 --minutes 15
