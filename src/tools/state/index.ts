@@ -5,6 +5,7 @@
  * An export is not a snapshot of one moment. The caller reads the tails after it, so every item describes a moment
  * before the end of the copied records: work may be repeated after an import, but none is skipped.
  */
+import { groupBy } from '../../base/group-by.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import type { Client } from '../../client/index.ts';
 import { type ExportedJob, HIDDEN_TOPIC, LogError, SCHEDULES_TOPIC } from '../../protocol/index.ts';
@@ -56,8 +57,6 @@ export {
   spansIn,
   withPendingHistory,
 } from './queue-items.ts';
-
-import { groupBy } from '../../base/group-by.ts';
 
 export { scheduleItem } from './schedules.ts';
 export { STORED_SCHEDULES, storedSchedulesIn } from './stored-schedules.ts';
