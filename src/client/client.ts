@@ -186,7 +186,6 @@ class PooledClient implements Client {
     const pool = new NodePool(platform, settings, seeds, {
       onConnected: ({ url, welcome }) => hub.emit({ kind: 'connected', node: welcome.nodeId, url }),
       onLeaving: ({ url, welcome }, reason) => hub.emit({ kind: 'goaway', node: welcome.nodeId, url, reason }),
-      onUnready: ({ welcome }) => directory.refreshLedBy(welcome.nodeId),
       onLost: ({ url, welcome }, error) => {
         if (this.#phase !== 'closed') hub.emit({ kind: 'reconnecting', node: welcome.nodeId, url, error });
       },

@@ -23,7 +23,7 @@ import { type ReadLevel, wantedLevel } from './connection/read-level.ts';
 import { checkData, type ReceivedBatch } from './connection/received-data.ts';
 import { type Cursor, type StartAt, wireStartAt } from './connection/start-at.ts';
 import type { PartitionRef } from './connection/topic-directory.ts';
-import { leaderIn } from './connection/topic-directory.ts';
+import { toLeader } from './connection/topic-directory.ts';
 import { ConsumerSubscription } from './consumer/group-subscription.ts';
 import { type EndAt, endOffsetIn, wireEndAt } from './consumer/partition-reader.ts';
 import type {
@@ -362,11 +362,10 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
     this.#host.checkOpen();
     const wanted = wantedLevel(options.level, options.token, 'linearizable');
     return await this.#withTopic(options.signal, async (info) => {
-      const node = leaderIn(info, partition);
       const topic = { id: info.id };
       const { body } = await this.#host.requests.send({ kind: 'tail', topic, partition, ...wanted }, 'tail', {
         // At the other levels, a follower would answer from its own replica.
-        prefer: { node, mayForward: wanted.level === 'linearizable' },
+        prefer: { ...toLeader(info, partition), mayForward: wanted.level === 'linearizable' },
         signal: options.signal,
       });
       const { earliest, tail: offset, appliedOffset, term, level } = body;

@@ -37,6 +37,7 @@ const WAYS: {
   extraMs?: number;
 }[] = [
   { way: 'a list', servers: (cluster) => IDS.map((id) => cluster.address(id)) },
+  { way: 'a list without discovery', servers: (cluster) => IDS.map((id) => cluster.address(id)), discover: false },
   { way: 'one address', servers: (cluster) => [cluster.address('n1')] },
   { way: 'a DNS name', servers: (cluster) => cluster.dnsName() },
   { way: 'a DNS name without discovery', servers: (cluster) => cluster.dnsName(), discover: false },
@@ -173,6 +174,17 @@ test('a long poll that has failed over late ends at its time', async () => {
   expect((await poll).records).toEqual([]);
 });
 
+test('a wait for a lock survives a late failover', async () => {
+  const cluster = await FrontedCluster.start();
+  const held = await (await open(cluster.address('n2'))).lock('report');
+  const waiting = (await open(cluster.address('n1'))).lock('report', { sessionMs: 60_000 });
+  await sleep(12_000);
+  cluster.set('n1', 'killed');
+  await sleep(20_000);
+  await held.release();
+  expect((await waiting).token).toBeGreaterThan(held.token);
+});
+
 describe('a node that is cut off', () => {
   test('sends away a client without retries, whose next call works', async () => {
     const cluster = await FrontedCluster.start();
@@ -264,6 +276,19 @@ describe('a node that is cut off', () => {
     expect((await client.admin.cluster()).nodeId).toBe('n1');
     expect((await client.topic('orders').read({ waitMs: 30_000 })).records).toEqual([]);
     expect((await client.admin.cluster()).nodeId).toBe('n2');
+  });
+
+  test('is left for an address that was never dialed, even if it is only a follower', async () => {
+    const cluster = await FrontedCluster.start();
+    const { partitions } = await (await open(cluster.address('n1'))).admin.createTopic({ name: 'orders' });
+    const leader = partitions[0]!.leader!;
+    const follower = IDS.find((id) => id !== leader)!;
+    const client = await open([cluster.address(follower), cluster.address(leader)], { discover: false });
+    await client.topic('orders').read();
+    cluster.set(follower, 'cut off');
+    await (await open(cluster.address(leader))).topic('orders', json()).append({ value: 1 });
+    await sleep(PROMISED_MS);
+    expect((await client.topic('orders').read()).records).toHaveLength(1);
   });
 
   test('still serves a topic that only it stores', async () => {

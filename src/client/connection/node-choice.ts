@@ -34,10 +34,11 @@ export interface Candidate {
 type Rule = (candidate: Candidate, preference: NodePreference, zone: string | undefined) => boolean | number;
 
 const isNotAvoided: Rule = ({ nodeId }, { avoid }) => nodeId === undefined || nodeId !== avoid;
+/** A node that is cut off still serves the partitions that only it stores. */
+const canServe: Rule = ({ isUnready, nodeId }, { oneOf }) => !isUnready || (oneOf?.length === 1 && oneOf[0] === nodeId);
 const isRequested: Rule = ({ nodeId }, { node }) => nodeId !== undefined && nodeId === node;
 const mayHaveReplica: Rule = ({ nodeId, lot }, { oneOf }) =>
   nodeId === undefined ? lot !== undefined : oneOf?.includes(nodeId) === true;
-const isInContact: Rule = ({ isUnready }) => !isUnready;
 const isInOwnZone: Rule = ({ node }, { oneOf }, zone) => Boolean(oneOf && zone && node?.isUp && node.zone === zone);
 const hasHigherLot: Rule = ({ lot }) => lot ?? -1;
 const isConnected: Rule = (candidate) => candidate.isConnected;
@@ -46,10 +47,9 @@ const isPreferred: Rule = ({ nodeId }, { preferred }) => nodeId !== undefined &&
 
 const RULES: readonly Rule[] = [
   isNotAvoided,
+  canServe,
   isRequested,
   mayHaveReplica,
-  // This follows the last two, because a node that is cut off still serves the partitions that only it stores.
-  isInContact,
   isInOwnZone,
   hasHigherLot,
   isConnected,

@@ -62,8 +62,6 @@ const REPLACE_MS_MAX = 30_000;
 export interface PoolEvents {
   onConnected(connection: Connection): void;
   onLeaving(connection: Connection, reason: string): void;
-  /** The node of a connection has lost contact with the cluster. */
-  onUnready(connection: Connection): void;
   /** A ready connection ended. */
   onLost(connection: Connection, error: LogError): void;
 }
@@ -160,8 +158,9 @@ export class NodePool {
     return [...this.#endpoints.values()].some((endpoint) => endpoint.connection?.isReady === true);
   }
 
+  /** A connection to an unready node does not count. */
   isConnectedTo(nodeId: string): boolean {
-    return this.#endpointsOf(nodeId).some(({ connection }) => connection?.isReady === true);
+    return this.#endpointsOf(nodeId).some(({ connection }) => connection?.isReady && !connection.isToUnreadyNode);
   }
 
   /** Whether acquire() tries this connection first. */
@@ -470,7 +469,6 @@ export class NodePool {
     const { clock } = this.#platform;
     const beganMs = clock.monotonicMs();
     const operation = this.begin(undefined, Number.POSITIVE_INFINITY);
-    this.#events.onUnready(unready);
     while (unready.isToUnreadyNode) {
       // If there is no token or socket now, the next round tries again.
       await this.#tryReplacement(endpoint, unready).catch(() => {});

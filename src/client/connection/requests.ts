@@ -170,7 +170,11 @@ export class Requests {
 
 /** A long poll that is sent again waits only for the rest of its time, or it would outlast its operation. */
 function withoutWait(body: RequestBody, waitedMs: number): RequestBody {
-  return body.kind === 'read' ? { ...body, waitMs: Math.max(0, body.waitMs - Math.floor(waitedMs)) } : body;
+  // Some operations refuse a wait of 0.
+  const rest = (waitMs: number): number => Math.min(waitMs, Math.max(1, waitMs - Math.floor(waitedMs)));
+  if ('waitMs' in body) return { ...body, waitMs: rest(body.waitMs) };
+  if (body.kind !== 'operation' || typeof body.fields.waitMs !== 'number') return body;
+  return { ...body, fields: { ...body.fields, waitMs: rest(body.fields.waitMs) } };
 }
 
 /** The failure to report: the last error instead of a timeout, and 'unknown' if any attempt may have had an effect. */

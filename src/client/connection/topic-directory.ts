@@ -8,6 +8,7 @@ import { LogError, readTopicNameProblem, type TopicInfo } from '../../protocol/i
 import { AckedTails } from './acked-tails.ts';
 import type { Connection } from './connection.ts';
 import type { EventHub } from './events.ts';
+import type { NodePreference } from './node-choice.ts';
 import type { NodePool } from './node-pool.ts';
 import type { Operation } from './operation.ts';
 import type { Requests } from './requests.ts';
@@ -94,26 +95,12 @@ export class TopicDirectory {
     this.#refreshTimer ??= this.#timers.every(REFRESH_MS, () => this.#refreshUsed());
   }
 
-  #namesInUse(): ReadonlySet<string> {
-    return new Set([...this.#used, ...[...this.#watchers].map(({ name }) => name)]);
-  }
-
   #refreshUsed(): void {
-    const names = this.#namesInUse();
+    const names = new Set([...this.#used, ...[...this.#watchers].map(({ name }) => name)]);
     this.#used.clear();
     if (!this.#pool.hasReady) return;
     // After a failure the next interval tries again.
     for (const name of names) this.refresh(name).catch(() => {});
-  }
-
-  /** Refreshes the topics in use whose cached leader has lost contact, because another one leads. */
-  refreshLedBy(node: string): void {
-    for (const name of this.#namesInUse()) {
-      const partitions = this.#topics.get(name)?.partitions ?? [];
-      const isAffected = partitions.some(({ leader, replicas }) => leader === node && replicas.length > 1);
-      // After a failure, the regular refresh tries again.
-      if (isAffected) this.refresh(name).catch(() => {});
-    }
   }
 
   learn(topic: TopicInfo): void {
@@ -150,9 +137,9 @@ export class TopicDirectory {
   ): Promise<Connection> {
     const topic = await operation.race(isStale ? this.refresh(ref.topic) : this.lookup(ref.topic));
     checkTopicId(topic, ref);
-    const leader = leaderIn(topic, ref.partition);
+    const leader = toLeader(topic, ref.partition);
     const mayForward = !isStale && avoid === undefined;
-    const preference = { node: leader, mayForward, avoid: avoid === leader ? undefined : avoid };
+    const preference = { ...leader, mayForward, avoid: avoid === leader.node ? undefined : avoid };
     return await this.#pool.acquire(preference, operation);
   }
 
@@ -172,10 +159,10 @@ export class TopicDirectory {
   }
 }
 
-/** The node for a partition's requests. A sole replica leads even if the other nodes cannot reach it. */
-export function leaderIn(topic: TopicInfo | undefined, partition: number): string | undefined {
-  const placed = topic?.partitions[partition];
-  return placed?.leader ?? (placed?.replicas.length === 1 ? placed.replicas[0] : undefined);
+/** Prefers the leader of a partition. A sole replica leads even if the other nodes cannot reach it. */
+export function toLeader(topic: TopicInfo | undefined, partition: number): NodePreference {
+  const { leader, replicas } = topic?.partitions[partition] ?? {};
+  return replicas?.length === 1 ? { node: leader ?? replicas[0], oneOf: replicas } : { node: leader };
 }
 
 /** @throws LogError TOPIC_NOT_FOUND when the name now belongs to another topic. */

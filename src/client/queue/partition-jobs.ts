@@ -25,7 +25,7 @@ import {
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
-import { leaderIn } from '../connection/topic-directory.ts';
+import { toLeader } from '../connection/topic-directory.ts';
 import type { SubscriptionHost } from '../consumer/topic-subscription.ts';
 import { REQUESTS_PER_SESSION, Session } from '../session.ts';
 import { HeldJob, INTERRUPTED, type JobHolder } from './client-job.ts';
@@ -524,7 +524,7 @@ export class PartitionJobs implements JobHolder {
         settle: packed(options.settle),
       },
       'taken',
-      { prefer: { node: leaderIn(directory.known(topic), partition) }, extraMs: options.waitMs, timeoutMs },
+      { prefer: toLeader(directory.known(topic), partition), extraMs: options.waitMs, timeoutMs },
     );
     if (this.#events.isManual && body.isManual !== true)
       throw new LogError('UNSUPPORTED', 'A node is too old for leases(): upgrade all nodes to 0.7.0.');

@@ -428,11 +428,16 @@ function waitOf(waitMs = 0, sessionMs: number): number {
   return Math.min(waitMs, WAIT_MS_MAX, Math.floor(sessionMs / REQUESTS_PER_SESSION));
 }
 
-/** The signal aborts when the client disconnects, or when the node drains and the client must use another one. */
+/** The signal aborts when the client disconnects, or must use another node. Without a reason, this one drains. */
 async function unlessAborted<T>(answer: Promise<T>, signal: AbortSignal): Promise<T> {
   let stop = (): void => undefined;
   const aborted = new Promise<never>((_, reject) => {
-    stop = () => reject(new LogError('DRAINING', undefined, { details: { retryAfterMs: 0 } }));
+    stop = () =>
+      reject(
+        LogError.is(signal.reason)
+          ? signal.reason
+          : new LogError('DRAINING', undefined, { details: { retryAfterMs: 0 } }),
+      );
   });
   signal.addEventListener('abort', stop);
   if (signal.aborted) stop();

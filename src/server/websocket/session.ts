@@ -280,7 +280,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   /** The client keeps this connection until it has a better one. Long polls return now, so that they can move. */
   #adviseToLeave(): void {
     this.send(0, { kind: 'goaway', reason: UNREADY, reconnectAfterMs: 0, preferred: undefined, isAdvisory: true });
-    for (const request of this.#requests) request.abort();
+    for (const request of this.#requests) request.abort(unready());
   }
 
   close(code: number, reason: string): void {
@@ -580,7 +580,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     const request = new AbortController();
     this.#requests.add(request);
     const waitLimit = this.#outages?.isUnready()
-      ? this.#env.timers.after(UNREADY_WAIT_MS, () => request.abort())
+      ? this.#env.timers.after(UNREADY_WAIT_MS, () => request.abort(unready()))
       : undefined;
     const memory = body.kind === 'read' ? this.broker.readMemory(this, body.bytesMax) : undefined;
     answerRequest(this.broker, body, request.signal, memory)
@@ -686,6 +686,10 @@ function closeCodeOf({ code, retriable }: LogError): number {
 function ownBytes(view: Uint8Array): Uint8Array {
   // Not slice(): on a Buffer that is a view again.
   return view.byteLength * 2 < view.buffer.byteLength ? new Uint8Array(view) : view;
+}
+
+function unready(): LogError {
+  return new LogError('NO_LEADER', 'This node has lost contact with the cluster.');
 }
 
 function busy(what: string): LogError {
