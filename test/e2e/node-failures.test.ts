@@ -303,6 +303,9 @@ describe('a node that is cut off', () => {
       await orders.append({ value });
       expect((await records.next()).value.value).toBe(value);
     }
+    const calledMs = Date.now();
+    await orders.subscribe({ to: 'tail', signal: AbortSignal.timeout(20_000) }).started();
+    expect(Date.now() - calledMs).toBeLessThan(PROMISED_MS);
   });
 
   test.each(['killed', 'hung'] as const)(

@@ -12,6 +12,8 @@ export interface NodePreference {
   readonly preferred?: string | undefined;
   /** Use this node only if there is no other. */
   readonly avoid?: string | undefined;
+  /** The last node knew no leader, so an unready one is as good as any. */
+  readonly isLeaderless?: boolean;
   /** No caller waits: failed nodes are not tried before their full delay is over. */
   readonly isBackground?: boolean;
   /** The client's random order of the given servers counts more than `preferred` and than an open connection. */
@@ -35,7 +37,8 @@ type Rule = (candidate: Candidate, preference: NodePreference, zone: string | un
 
 const isNotAvoided: Rule = ({ nodeId }, { avoid }) => nodeId === undefined || nodeId !== avoid;
 /** A node that is cut off still serves the partitions that only it stores. */
-const canServe: Rule = ({ isUnready, nodeId }, { oneOf }) => !isUnready || (oneOf?.length === 1 && oneOf[0] === nodeId);
+const canServe: Rule = ({ isUnready, nodeId }, { oneOf, isLeaderless }) =>
+  !isUnready || isLeaderless === true || (oneOf?.length === 1 && oneOf[0] === nodeId);
 const isRequested: Rule = ({ nodeId }, { node }) => nodeId !== undefined && nodeId === node;
 const mayHaveReplica: Rule = ({ nodeId, lot }, { oneOf }) =>
   nodeId === undefined ? lot !== undefined : oneOf?.includes(nodeId) === true;

@@ -132,7 +132,8 @@ export class Requests {
       let node: string | undefined;
       let isSent = false;
       try {
-        const connection = await this.#pool.acquire({ ...prefer, avoid }, operation);
+        const isLeaderless = lastError?.code === 'NO_LEADER';
+        const connection = await this.#pool.acquire({ ...prefer, avoid, isLeaderless }, operation);
         node = connection.nodeId;
         // A ready connection is returned even if the operation was stopped before.
         if (operation.stopped !== undefined) throw operation.stopped;
