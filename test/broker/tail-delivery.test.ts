@@ -92,7 +92,8 @@ test('readers of a stream that began at different offsets share its records, and
 });
 
 test('a reader without credit falls behind alone, and returns to the others without a gap or repeat', async () => {
-  const slow = feed().subscribe({ maxBufferedBytes: 65_536 });
+  // The producer's client would learn the tail from its acks.
+  const slow = feed(broker.client()).subscribe({ maxBufferedBytes: 65_536 });
   const fast = collect(feed().subscribe());
   await slow.started();
   const large = numbers(20).map((value) => value.padEnd(20_000));
