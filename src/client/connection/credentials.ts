@@ -25,7 +25,7 @@ export class Credentials {
   #expiresMs = Number.POSITIVE_INFINITY;
   /** A node accepted #token. If one refuses it later, it has expired or was revoked, and a new one may help. */
   #wasAccepted = false;
-  /** Until a node has accepted any token, a refusal points to a wrong configuration, and is final. */
+  /** Whether a node has accepted any token. An earlier refusal points to a wrong configuration, and is final. */
   #hasLoggedIn = false;
   /** The monotonic time since which nodes have refused every token. */
   #refusedSinceMs: number | undefined;
