@@ -125,7 +125,7 @@ export interface DeadLetter {
 
 /** Parses the header of a dead letter. Undefined: the record is not a dead letter. */
 export function readDeadLetter({ headers }: DecodedRecord): DeadLetter | undefined {
-  const header = headers.findLast(({ key }) => key === DEAD_LETTER_HEADER);
+  const header = headers.filter(({ key }) => key === DEAD_LETTER_HEADER).at(-1);
   if (header === undefined) return undefined;
   try {
     const about = JSON.parse(new TextDecoder().decode(header.value)) as DeadLetter | null;
