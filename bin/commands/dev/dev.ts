@@ -24,6 +24,7 @@ import { Supervisor } from './supervisor.ts';
 const NODES_MAX = 9;
 /** Distance between the ports of two nodes. */
 const PORT_STEP = 10;
+const KAFKA_PORT = 9092;
 /** Value of shutdown.deadlineMs for the nodes. */
 const DRAIN_MS = 10_000;
 /** The supervisor waits longer than DRAIN_MS, so that a node can exit by itself. */
@@ -44,6 +45,12 @@ export const dev: Command = {
       defaultText: String(CLIENT_PORT),
     },
     secure: { kind: 'switch', description: 'Use TLS certificates and tokens, as in production.' },
+    kafka: { kind: 'switch', description: 'Also listen for Kafka clients, which create the topics that they use.' },
+    'kafka-port': {
+      kind: 'text',
+      description: `Kafka port of the first node; the others follow it. Implies --kafka. Default: ${KAFKA_PORT}.`,
+      placeholder: 'PORT',
+    },
     'log-level': {
       kind: 'text',
       description: 'Minimum log level of the nodes: debug, info, warn, error.',
@@ -54,6 +61,7 @@ export const dev: Command = {
   examples: [
     ['$0 dev --nodes 3 --data-dir ./data', 'three nodes with persistent data'],
     ['$0 dev --secure', 'a cluster that requires TLS and tokens'],
+    ['$0 dev --kafka', `a cluster that Kafka clients reach at 127.0.0.1:${KAFKA_PORT}`],
   ],
   run: runDev,
 };
@@ -62,6 +70,7 @@ interface DevNode {
   readonly id: string;
   readonly clientPort: number;
   readonly peerPort: number;
+  readonly kafkaAddress: string | undefined;
 }
 
 interface DevCluster {
@@ -73,9 +82,11 @@ interface DevCluster {
 
 async function runDev(invocation: Invocation): Promise<void> {
   const { terminal } = invocation;
+  const kafkaPort = invocation.text('kafka-port') ?? (invocation.isOn('kafka') ? String(KAFKA_PORT) : undefined);
   const nodes = planNodes(
     parseCount('--nodes', invocation.text('nodes')!, 1),
     parseCount('--port', invocation.text('port')!),
+    kafkaPort === undefined ? undefined : parseCount('--kafka-port', kafkaPort, 1),
   );
   const [dataDir, logLevel] = [invocation.text('data-dir'), invocation.text('log-level')!];
   checkNodeFlags({ 'data-dir': dataDir, 'log-level': logLevel });
@@ -122,15 +133,18 @@ async function lockRoot(terminal: Terminal, root: string): Promise<DiskLock> {
   }
 }
 
-function planNodes(count: number, port: number): DevNode[] {
+function planNodes(count: number, port: number, kafkaPort: number | undefined): DevNode[] {
   if (count > NODES_MAX) throw new UsageError(`--nodes must be at most ${NODES_MAX}, not ${count}`);
   const nodes = Array.from({ length: count }, (_, at) => ({
     id: `n${at + 1}`,
     clientPort: port + PORT_STEP * at,
     peerPort: port + PORT_STEP * at + 1,
+    kafkaAddress: kafkaPort === undefined ? undefined : `127.0.0.1:${kafkaPort + at}`,
   }));
   if (port === 0 || nodes.at(-1)!.peerPort > 65_535)
     throw new UsageError(`--port ${port} leaves too few ports for ${count} nodes`);
+  if (kafkaPort !== undefined && kafkaPort + count > 65_536)
+    throw new UsageError(`--kafka-port ${kafkaPort} leaves too few ports for ${count} nodes`);
   return nodes;
 }
 
@@ -190,6 +204,7 @@ function serveFlags(node: DevNode, { nodes, dir, security }: DevCluster, logLeve
     ...['--peers', peers],
     '--bootstrap',
     ...(security === undefined ? [] : ['--tls-dir', security.tlsDirOf(node.id)]),
+    ...(node.kafkaAddress === undefined ? [] : ['--kafka-listen', node.kafkaAddress, '--kafka-create-topics']),
     ...['--log-level', logLevel],
     ...['--log-pretty', 'yes'],
     ...['--shutdown-deadline-ms', String(DRAIN_MS)],
@@ -218,6 +233,12 @@ function securityHint(security: Security | undefined): string[] {
   return ['Clients need the CA certificate and a token. In their terminal:', '', `  export ${variables}`, ''];
 }
 
+function kafkaHint(nodes: readonly DevNode[], security: Security | undefined): string[] {
+  const addresses = nodes.flatMap(({ kafkaAddress }) => kafkaAddress ?? []).join(',');
+  const login = security === undefined ? '' : ' (SASL_SSL, user admin, with the token as the password)';
+  return addresses === '' ? [] : [`Bootstrap servers for Kafka clients: ${addresses}${login}`, ''];
+}
+
 function banner({ nodes, dir, security }: DevCluster, pidOf: (id: string) => number | undefined): string {
   const program = programName();
   const [ws, http] = security === undefined ? ['ws', 'http'] : ['wss', 'https'];
@@ -234,6 +255,7 @@ function banner({ nodes, dir, security }: DevCluster, pidOf: (id: string) => num
     '',
     `Look at the cluster in a browser: ${http}://127.0.0.1:${nodes[0]!.clientPort}/console/`,
     '',
+    ...kafkaHint(nodes, security),
     ...securityHint(security),
     'In another terminal, append lines that you type (end with Ctrl-D), and read them:',
     '',

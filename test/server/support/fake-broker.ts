@@ -113,6 +113,12 @@ export class FakeBroker implements BrokerApi, Operations {
     return undefined;
   }
 
+  readonly locateTopic: () => never = onlyForKafka;
+  readonly ledPartition: () => never = onlyForKafka;
+  readonly coordinatorOf: () => never = onlyForKafka;
+  readonly classic: () => never = onlyForKafka;
+  readonly coordinatedGroups: () => never = onlyForKafka;
+
   watchOutages(): ReturnType<BrokerApi['watchOutages']> {
     return { isUnready: () => false, stop: () => undefined };
   }
@@ -440,4 +446,8 @@ class FakeReader implements Reader {
     this.#broker.openReaders--;
     this.#broker.wakeReaders();
   }
+}
+
+function onlyForKafka(): never {
+  throw new Error('The tests of the Kafka listener use real nodes.');
 }
