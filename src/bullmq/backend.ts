@@ -12,6 +12,7 @@ import type {
   RetryJobOpts,
   RetryOptions,
 } from 'bullmq';
+import { mapBounded } from '../base/map-bounded.ts';
 import { LogError } from '../client/index.ts';
 import { addJob } from './adding.ts';
 import * as changes from './changes.ts';
@@ -27,7 +28,7 @@ import { checkJobOptions, isRepeatable } from './records.ts';
 import * as removal from './removal.ts';
 import type { KeepOption } from './retention.ts';
 import * as schedulers from './schedulers.ts';
-import { mapBounded, rangeOf } from './sequences.ts';
+import { rangeOf } from './sequences.ts';
 import { describeQueue, readMeta, writeMeta } from './settings.ts';
 import { complete, type Ending, extendLock, type Failure, type Finished, fail, requeue } from './settling.ts';
 import type { Store } from './store.ts';

@@ -1,11 +1,11 @@
 /** Changes stored jobs: their notes, their logs, and their place in the queue. */
 import type { JobProgress, RetryOptions } from 'bullmq';
+import { mapBounded } from '../base/map-bounded.ts';
 import { endClaim } from './deduplication.ts';
 import { unsupported, wrongState } from './errors.ts';
 import { jobsOf } from './lists.ts';
 import { changedMsOf, changing, expectJob, type FoundJob } from './lookup.ts';
 import { type JobNotes, rankOf } from './records.ts';
-import { mapBounded } from './sequences.ts';
 import type { Store } from './store.ts';
 
 /** The advice for a change that needs another record. */

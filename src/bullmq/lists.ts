@@ -1,7 +1,9 @@
 /** Lists and counts jobs by BullMQ's states. Only a scan tells `prioritized` from `waiting`. */
+
+import { mapBounded } from '../base/map-bounded.ts';
 import type { JobPageOptions } from '../client/index.ts';
 import { type FoundJob, priorityOf, stateOf } from './lookup.ts';
-import { collect, mapBounded, rangeOf } from './sequences.ts';
+import { collect, rangeOf } from './sequences.ts';
 import type { Store } from './store.ts';
 
 /** No job is ever `paused` or `waiting-children`. */

@@ -1,4 +1,6 @@
 /** Removes jobs, and frees their ids. Only obliterate() removes the next run of a scheduler. */
+
+import { mapBounded, REQUESTS_AT_ONCE } from '../base/map-bounded.ts';
 import { CLAIMS, endClaim } from './deduplication.ts';
 import { ownedByScheduler } from './errors.ts';
 import { HOLD } from './hold.ts';
@@ -6,7 +8,6 @@ import { jobsOf } from './lists.ts';
 import { changedMsOf, changing, type FoundJob, findJob, isQueued, stateOf } from './lookup.ts';
 import { NOTICES } from './notices.ts';
 import { isCurrentRun, listSchedulers, reviveScheduler, SCHEDULERS } from './schedulers.ts';
-import { mapBounded, REQUESTS_AT_ONCE } from './sequences.ts';
 import { flushStore, type Store } from './store.ts';
 
 /** @returns false if the job is active. */

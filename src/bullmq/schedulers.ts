@@ -12,12 +12,12 @@
  *    that, and so does housekeeping. A scheduler whose last run has ended is marked, and stays so.
  */
 import type { JobsOptions, RepeatableOptions } from 'bullmq';
+import { mapBounded } from '../base/map-bounded.ts';
 import { addJob, announceJob } from './adding.ts';
 import type { Cell } from './cells.ts';
 import { runExists, unsupported } from './errors.ts';
 import { type FoundJob, findJob, isQueued } from './lookup.ts';
 import { checkJobOptions, recordOf, type StoredJob } from './records.ts';
-import { mapBounded } from './sequences.ts';
 import { firstSlot, slotAfter } from './slots.ts';
 import type { Store } from './store.ts';
 

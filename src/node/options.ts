@@ -93,6 +93,8 @@ export interface BrokerOptions extends ClientUrls {
   readonly historyStreamsMax?: number;
   /** Longest time that the records of a deleted stream stay on a disk. Absent: a day. */
   readonly eraseMs?: number;
+  /** The expiry of the groups that Kafka clients create. Absent or 0: none. */
+  readonly kafkaGroupExpiryMs?: number;
   /** The retention of the failed attempts of jobs. Absent: 14 days and 1 GiB. */
   readonly attemptsRetention?: { readonly maxAgeMs: number; readonly maxBytes: number };
   /**

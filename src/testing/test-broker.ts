@@ -38,12 +38,16 @@ export interface TestBrokerOptions {
   readonly nodes?: 1 | 3;
   /** If true, each node also listens on a free port of 127.0.0.1, for code that connects by itself; see `url`. */
   readonly listen?: boolean;
+  /** If true, each node listens for Kafka clients on a free port, and creates their topics; see `kafkaAddress`. */
+  readonly kafka?: boolean;
 }
 
 /** An in-memory cluster with a controllable clock. */
 export interface TestBroker extends AsyncDisposable {
   /** The addresses for connect(). Undefined without `listen`. */
   readonly url: string | undefined;
+  /** The bootstrap servers for Kafka clients, separated by commas. Undefined without `kafka`. */
+  readonly kafkaAddress: string | undefined;
   /**
    * Creates a client, which stop() closes. It has all permissions, or with `auth` those of its token.
    * @throws LogError CLOSED
@@ -78,9 +82,9 @@ export interface TestBroker extends AsyncDisposable {
  *   const topic = broker.client().topic('orders');
  */
 export async function testBroker(options: TestBrokerOptions = {}): Promise<TestBroker> {
-  const { nodes = 1, listen = false } = options;
+  const { nodes = 1, listen = false, kafka = false } = options;
   if (nodes !== 1 && nodes !== 3) throw new LogError('INVALID', `testBroker() starts 1 or 3 nodes, not ${nodes}.`);
-  const broker = new Cluster(nodes, listen);
+  const broker = new Cluster(nodes, listen, kafka);
   try {
     await broker.start();
   } catch (error) {
@@ -105,14 +109,14 @@ class Cluster implements TestBroker {
   #observer: Client | undefined;
   #stopping: Promise<void> | undefined;
 
-  constructor(count: number, isListening: boolean) {
+  constructor(count: number, isListening: boolean, hasKafka: boolean) {
     const time = this.#time;
     const ids = Array.from({ length: count }, (_, at) => `n${at + 1}`);
     const network = new SimNetwork(time, ids, () => time.hopMs);
     // Only errors are logged, because a test expects the warnings about nodes that it killed.
     const logger = createLogger({ level: 'error', isPretty: false });
     this.#isListening = isListening;
-    this.#nodes = ids.map((id) => new TestNode({ id, ids, time, network, logger, isListening }));
+    this.#nodes = ids.map((id) => new TestNode({ id, ids, time, network, logger, isListening, hasKafka }));
     this.#platform = {
       ...nodePlatform,
       clock: { nowMs: () => Math.floor(time.nowMs), monotonicMs: nodePlatform.clock.monotonicMs },
@@ -125,6 +129,10 @@ class Cluster implements TestBroker {
 
   get url(): string | undefined {
     return this.#isListening ? this.#nodes.map(({ url }) => url).join(',') : undefined;
+  }
+
+  get kafkaAddress(): string | undefined {
+    return this.#nodes.flatMap(({ kafkaAddress }) => kafkaAddress ?? []).join(',') || undefined;
   }
 
   /** The URL of the first node's console. */

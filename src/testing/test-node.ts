@@ -25,6 +25,7 @@ export interface TestNodeParts {
   readonly network: SimNetwork;
   readonly logger: Logger;
   readonly isListening: boolean;
+  readonly hasKafka: boolean;
 }
 
 export class TestNode {
@@ -33,8 +34,9 @@ export class TestNode {
   readonly #disk = new MemoryDisk();
   readonly #sockets = new Set<SocketLike>();
   #server: NodeServer | undefined;
-  /** The port is chosen at the first start and kept, because clients know the address. */
+  /** The ports are chosen at the first start and kept, because clients know the addresses. */
   #port = 0;
+  #kafkaAddress = '127.0.0.1:0';
 
   constructor(parts: TestNodeParts) {
     this.id = parts.id;
@@ -52,13 +54,18 @@ export class TestNode {
     return `ws://${address}/v1/ws`;
   }
 
+  get kafkaAddress(): string | undefined {
+    return this.#parts.hasKafka ? this.#kafkaAddress : undefined;
+  }
+
   async start(): Promise<void> {
-    const { id, ids, time, network, logger, isListening } = this.#parts;
+    const { id, ids, time, network, logger, isListening, hasKafka } = this.#parts;
     const config: Config = {
       ...CONFIG,
       nodeId: id,
       peers: ids.length === 1 ? {} : Object.fromEntries(ids.map((each) => [each, `${each}.invalid:4438`])),
       listen: `127.0.0.1:${this.#port}`,
+      ...(hasKafka && { kafka: { ...CONFIG.kafka, listen: this.#kafkaAddress, createTopics: true } }),
       // With jsdom, the code under test connects as a page.
       ...(typeof document === 'object' &&
         document.URL?.startsWith('http') && { http: { ...CONFIG.http, origins: [new URL(document.URL).origin] } }),
@@ -69,6 +76,7 @@ export class TestNode {
     this.#server = server;
     await server.start();
     if (isListening) this.#port = Number(new URL(server.clientUrl as string).port);
+    this.#kafkaAddress = server.kafkaAddress ?? this.#kafkaAddress;
     for (const other of ids) if (other !== id) this.#link(other, server);
   }
 

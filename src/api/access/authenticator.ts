@@ -11,6 +11,7 @@ import { hasHadUsers } from './audit.ts';
 import type { IssuerTokens } from './issuer-tokens.ts';
 import type { OwnerSessions } from './owner-sessions.ts';
 import { type AccessSource, type Credential, type Holder, Principal } from './principal.ts';
+import type { TokenProof } from './scram.ts';
 import { isToken } from './tokens.ts';
 import { UserTokens } from './user-tokens.ts';
 
@@ -55,7 +56,7 @@ export class Authenticator implements AccessSource {
 
   /** @throws LogError UNAUTHENTICATED; NO_LEADER while this node may not know the newest users */
   authenticate(credential: Credential): Principal | Promise<Principal> {
-    const { token, protocol } = credential;
+    const { token, proof, protocol } = credential;
     if (protocol === 'in-process') return this.owner();
     const principalOf = (holder: Holder | undefined): Principal => {
       const principal = new Principal(holder ?? this.#anonymous(credential), credential, this);
@@ -63,6 +64,7 @@ export class Authenticator implements AccessSource {
       void principal.rights;
       return principal;
     };
+    if (proof !== undefined) return principalOf(this.#holderByProof(proof));
     const holder = token === undefined ? undefined : this.#holderOf(token);
     return holder instanceof Promise ? holder.then(principalOf) : principalOf(holder);
   }
@@ -180,6 +182,13 @@ export class Authenticator implements AccessSource {
     if (this.#isUnused()) return undefined;
     if (access.issuers.length > 0 && JSON_WEB_TOKEN.test(token)) return this.#holderByIssuer(token);
     throw this.refusal({ name: '', kind: 'user', rightsIn: () => undefined });
+  }
+
+  #holderByProof(proof: TokenProof): Holder {
+    const holder = this.#userTokens.holderByProof(proof, this.access);
+    if (holder?.token === undefined) throw this.refusal({ name: '', kind: 'user', rightsIn: () => undefined });
+    this.#userTokens.noteUse(holder.token, this.nowMs());
+    return holder;
   }
 
   async #holderByIssuer(token: string): Promise<Holder> {

@@ -7,10 +7,13 @@ import type { Identity } from '../../broker/api.ts';
 import type { Author } from '../../features/stored-schedules/index.ts';
 import type { AccessState, StoredSession, StoredToken } from '../../machines/index.ts';
 import { type CallerInfo, LogError, NO_RIGHTS, type Rights } from '../../protocol/index.ts';
+import type { TokenProof } from './scram.ts';
 
 /** The token that a client presents, and the connection on which it does. */
 export interface Credential extends Omit<Identity, 'name'> {
   readonly token: string | undefined;
+  /** Takes the place of the token in a SCRAM login. */
+  readonly proof?: TokenProof;
   /** A proxy forwarded the request, so the address may not be the client's. */
   readonly isForwarded: boolean;
 }
@@ -49,7 +52,8 @@ export class Principal {
   #seenKeys = 0;
   #rights: Rights = NO_RIGHTS;
 
-  constructor(holder: Holder, { token: _, isForwarded: __, ...from }: Credential, source: AccessSource) {
+  constructor(holder: Holder, credential: Credential, source: AccessSource) {
+    const { token: _token, proof: _proof, isForwarded: _isForwarded, ...from } = credential;
     this.identity = { ...from, name: holder.name };
     this.#holder = holder;
     this.#source = source;

@@ -22,7 +22,7 @@ const SALT_BYTES = 16;
 /** A user's salt is derived from this prefix and the user's name. */
 const SALT_OF = 'logdrive SCRAM salt of ';
 /** The minimum of RFC 7677. More iterations would not help, because a token has 256 random bits. */
-const SCRAM_ITERATIONS = 4_096;
+export const SCRAM_ITERATIONS = 4_096;
 /** The hash that an unknown token is compared with, so that it takes as long to refuse as a wrong one. */
 const NO_HASH = Buffer.alloc(32);
 
@@ -41,7 +41,7 @@ export function randomToken(random: Random): string {
  * is derived from the name, so nothing has to be stored or agreed on. It need be neither secret nor random, because
  * each token has 256 random bits.
  */
-function saltOf(user: string): Buffer {
+export function saltOf(user: string): Buffer {
   return digestOf(SALT_OF + user).subarray(0, SALT_BYTES);
 }
 

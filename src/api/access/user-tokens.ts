@@ -1,6 +1,7 @@
 /** Finds the user of a token, or of a session in a browser. */
 import type { AccessState, StoredSession, StoredToken, StoredUser } from '../../machines/index.ts';
 import type { Holder } from './principal.ts';
+import type { TokenProof } from './scram.ts';
 import { isToken, tokenId } from './tokens.ts';
 
 interface Found {
@@ -28,8 +29,18 @@ export class UserTokens {
     const id = tokenId(token);
     if (id === undefined) return undefined;
     const found = this.#find(id, access);
-    if (!isToken(token, found?.token) || found === undefined) return undefined;
-    const { hash, expiresAtMs } = found.token;
+    return isToken(token, found?.token) && found !== undefined ? this.#holder(found) : undefined;
+  }
+
+  /** Returns undefined unless the proof matches a token of its user. */
+  holderByProof(proof: TokenProof, access: AccessState): Holder | undefined {
+    const user = access.users.find(({ name }) => name === proof.user);
+    const token = user?.tokens.find(proof.matches);
+    return user && token && this.#holder({ user, token });
+  }
+
+  #holder(found: Found): Holder {
+    const { id, hash, expiresAtMs } = found.token;
     return {
       name: found.user.name,
       kind: 'user',

@@ -59,10 +59,10 @@ export const VISIBLE: {
     ...result,
     prepared: result.prepared.filter(({ outbox }) => maySeeAll(rights) || isCovered(rights.names, outbox)),
   }),
-  listGroups: (result, rights) => {
-    if (maySeeAll(rights)) return result;
-    return { ...result, groups: result.groups.filter(({ group }) => isCovered(rights.names, group)) };
-  },
+  listGroups: (result, rights) => ({
+    ...result,
+    groups: result.groups.filter(({ group }) => mayListGroup(rights, group)),
+  }),
   describeGroup: (result, rights) => ({
     ...result,
     consumers: result.consumers.map((consumer) => {
@@ -115,6 +115,10 @@ export function withoutTopic(error: unknown, topic: string): unknown {
   const message = error.message.replace(TOPIC_NAMES, (name) => (name === topic ? HIDDEN_TOPIC : name));
   const details = error.details.topic === topic ? { ...error.details, topic: HIDDEN_TOPIC } : error.details;
   return new LogError(error.code, message, { outcome: error.outcome, details, cause: error });
+}
+
+export function mayListGroup(rights: Rights, group: string): boolean {
+  return maySeeAll(rights) || isCovered(rights.names, group);
 }
 
 function maySeeAll({ admin, monitor }: Rights): boolean {

@@ -15,6 +15,7 @@ export interface KnownTopics {
   partitionsOf(topicId: number): number;
   isDeleted(topicId: number): boolean;
   nameOf(topicId: number): string;
+  idOf(name: string): number | undefined;
   /** When a restore or promotion last opened the topic, or 0. Undefined while it is unknown or being restored. */
   openedAtMs(topicId: number): number | undefined;
   /** The tail of each partition, which may be stale: 0 if it is empty, undefined if its leader does not answer. */
@@ -40,6 +41,7 @@ export function knownTopics(context: Pick<Context, 'env' | 'host' | 'topics' | '
     isDeleted: (topicId) =>
       host.catalog.topicById(topicId) === undefined && host.catalog.topicIdAt(appliedIndex()) >= topicId,
     nameOf: (topicId) => host.catalog.topicById(topicId)?.name ?? `id ${topicId}`,
+    idOf: (name) => host.catalog.topic(name)?.id,
     openedAtMs: (topicId) => {
       const topic = host.catalog.topicById(topicId);
       return topic === undefined || isBeingRestored(topic) ? undefined : (topic.writableAtMs ?? 0);

@@ -82,12 +82,16 @@ export class ConnectionLimit {
     return new LogError('OVERLOADED', what, { details: { retryAfterMs: RETRY_MS } });
   }
 
+  /** Counts a connection until it closes, unless the limit is reached. */
+  admit(socket: Socket): boolean {
+    if (this.#admitted >= this.max) return false;
+    this.#admitted++;
+    socket.once('close', () => this.#admitted--);
+    return true;
+  }
+
   #add(socket: Socket): void {
-    if (this.#admitted < this.max) {
-      this.#admitted++;
-      socket.once('close', () => this.#admitted--);
-      return;
-    }
+    if (this.admit(socket)) return;
     this.#countRefusal();
     const addresses = addressesOf(socket);
     const deadline = this.#timers.after(EXCESS_MS, () => socket.destroy());

@@ -28,7 +28,7 @@ const FIRST_CIPHER = 'TLS_AES_128_GCM_SHA256';
 const CIPHERS = [FIRST_CIPHER, ...DEFAULT_CIPHERS.split(':').filter((name) => name !== FIRST_CIPHER)].join(':');
 
 export interface PortOptions {
-  readonly port: TlsPort;
+  readonly port: TlsPort | 'kafka';
   /** undefined: the port has no TLS. */
   readonly certificates: Certificates | undefined;
   /** Versions, ALPN, and whether clients show a certificate. */

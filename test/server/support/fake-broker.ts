@@ -20,6 +20,7 @@ import type {
 } from '../../../src/api/index.ts';
 import { type Outlet, ReadBudget, ReadMemory } from '../../../src/broker/read-budget.ts';
 import {
+  ALL_RIGHTS,
   type ClusterInfo,
   checkedFields,
   type Fields,
@@ -113,6 +114,7 @@ export class FakeBroker implements BrokerApi, Operations {
     return undefined;
   }
 
+  readonly rights: BrokerApi['rights'] = ALL_RIGHTS;
   readonly locateTopic: () => never = onlyForKafka;
   readonly ledPartition: () => never = onlyForKafka;
   readonly coordinatorOf: () => never = onlyForKafka;

@@ -49,6 +49,10 @@ class Topics implements KnownTopics {
     return partition < this.tails.length ? this.tails[partition] : 0;
   }
 
+  idOf(): undefined {
+    return undefined;
+  }
+
   nameOf(topicId: number): string {
     return `topic-${topicId}`;
   }
@@ -91,6 +95,7 @@ export class Led {
       env,
       metrics,
       topics: this.topics,
+      classicExpiryMs: () => 0,
       removalClock: new RemovalClock(env.clock),
       machine,
       nextTick: async () => {

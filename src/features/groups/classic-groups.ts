@@ -1,0 +1,315 @@
+/**
+ * The classic groups of one coordinator partition: who may join them, how much memory they take, when they expire, and
+ * how tools see them. A group never has classic members and logdrive consumers at the same time.
+ *
+ * Any member can become the leader, which sees and assigns the topics of all. So whoever adds, replaces or removes a
+ * member must be allowed to read those topics.
+ */
+import type { Env } from '../../base/env.ts';
+import { groupBy } from '../../base/group-by.ts';
+import type { Metrics } from '../../base/metrics.ts';
+import { usedFraction } from '../../base/shares.ts';
+import { GROUP_CONSUMERS_MAX, LogError } from '../../protocol/index.ts';
+import { ClassicGroup } from './classic-group.ts';
+import { bytesOf, describeMember, type Member, NO_BYTES, OVERHEAD_BYTES, storedIdOf } from './classic-member.ts';
+import {
+  type ClassicAnswer,
+  type ClassicCaller,
+  type ClassicPosition,
+  ClassicRefusal,
+  type ClassicRequest,
+  type ClassicSummary,
+  type DescribedMember,
+  type Joined,
+} from './classic-requests.ts';
+import { assignedTopics, CONSUMER_PROTOCOL, encodeAssignment, subscribedTopics } from './consumer-protocol.ts';
+import type { KnownTopics } from './known-topics.ts';
+import {
+  type Coordinator,
+  type CoordinatorCommand,
+  type Group,
+  type GroupConsumer,
+  type GroupPartition,
+  LOCK,
+  type PartitionKey,
+  type PositionSave,
+  rowsOf,
+} from './machine/index.ts';
+import type { DescribedGroup } from './requests.ts';
+import { expectSpace } from './space.ts';
+
+/** The memory for subscriptions and assignments. Groups share it as base/shares.ts describes. */
+const MEMORY_BYTES_MAX = 16 * 1024 * 1024;
+/** The limit for the subscriptions of one member, and for one commit. */
+const REQUEST_BYTES_MAX = 1024 * 1024;
+const PROTOCOLS_MAX = 32;
+/** The size of a position in a command, without its note. */
+const POSITION_BYTES = 40;
+
+type RequestOf<Kind> = Extract<ClassicRequest, { readonly kind: Kind }>;
+
+export interface ClassicGroupsParts {
+  readonly env: Env;
+  readonly metrics: Metrics;
+  readonly machine: Coordinator;
+  readonly topics: KnownTopics;
+  nowMs(): number;
+  /** The expiry of a group that a Kafka client creates. 0: none. */
+  classicExpiryMs(): number;
+  /** Both propose synchronously, and resolve when the command is applied. */
+  propose(command: CoordinatorCommand): Promise<unknown>;
+  save(group: string, rows: readonly PositionSave[]): Promise<unknown>;
+}
+
+export class ClassicGroups {
+  readonly #parts: ClassicGroupsParts;
+  /** The groups that have classic members, or had some recently. */
+  readonly #groups = new Map<string, ClassicGroup>();
+
+  constructor(parts: ClassicGroupsParts) {
+    this.#parts = parts;
+  }
+
+  /** Takes over the members that an earlier leader has stored. */
+  recover({ name, consumers }: Group): void {
+    this.#groups.set(name, this.#create(name, [...consumers.values()]));
+  }
+
+  end(): void {
+    for (const group of this.#groups.values()) group.end();
+  }
+
+  tick(): void {
+    for (const [name, group] of this.#groups) if (!group.tick()) this.#groups.delete(name);
+  }
+
+  /** @throws ClassicRefusal, LogError */
+  async answer(request: ClassicRequest, caller: ClassicCaller): Promise<ClassicAnswer<ClassicRequest>> {
+    const { group: name, kind } = request;
+    const group = this.#groups.get(name) ?? this.#create(name);
+    if (caller.signal.aborted && (kind === 'join' || kind === 'sync')) throw new LogError('DRAINING');
+    switch (kind) {
+      case 'join':
+        return await this.#join(group, request, caller);
+      case 'sync':
+        return await this.#sync(group, request, caller);
+      case 'heartbeat':
+        return void group.heartbeat(request);
+      case 'leave':
+        return await this.#leave(group, request, caller);
+      case 'commit':
+        return await this.#commit(group, request);
+      case 'positions':
+        return this.#positions(name, caller);
+      case 'describe':
+        return { ...this.#summary(name), members: this.#describe(name, group, caller) };
+      default:
+        return kind satisfies never;
+    }
+  }
+
+  summaries(): readonly ClassicSummary[] {
+    const stored = [...this.#parts.machine.groups()].flatMap(({ name, isLock }) => (isLock ? [] : [name]));
+    return Array.from(new Set([...stored, ...this.#groups.keys()]), (name) => this.#summary(name));
+  }
+
+  /** Releases a group for logdrive consumers or for deletion. @returns whether it was known. @throws LogError */
+  release(name: string): boolean {
+    if (this.#groups.get(name)?.isInUse === true) throw inUse(name);
+    return this.#groups.delete(name);
+  }
+
+  /** Refuses to save positions that members would overwrite. Nobody reads a topic that is being restored. */
+  expectUnread(name: string, rows: readonly PartitionKey[]): void {
+    const { topics } = this.#parts;
+    const members = this.#groups.get(name)?.members;
+    if (members === undefined) return;
+    for (const topicId of new Set(rows.map((row) => row.topicId))) {
+      if (topics.openedAtMs(topicId) === undefined) continue;
+      if (members.some((member) => member.topics?.includes(topics.nameOf(topicId)) ?? true)) throw inUse(name);
+    }
+  }
+
+  /** Removes a member by its stored id, if it exists. */
+  async remove(name: string, consumer: string): Promise<void> {
+    const group = this.#groups.get(name);
+    const member = group?.members.find((each) => storedIdOf(each.member) === consumer);
+    if (member !== undefined) await group?.leave(member);
+  }
+
+  /** Adds what only the memory has to the description of a stored group: the topics and partitions of its members. */
+  withMembers(name: string, described: DescribedGroup): DescribedGroup {
+    const { topics } = this.#parts;
+    const group = this.#groups.get(name);
+    if (group?.isInUse !== true) return described;
+    const rows = new Map(described.rows.map((row) => [`${row.topicId} ${row.partition}`, row]));
+    const consumers = group.members.map((member) => {
+      const { instance, sessionMs, protocolType, assignment = NO_BYTES } = member;
+      const id = storedIdOf(member.member);
+      for (const { topic, partitions } of protocolType === CONSUMER_PROTOCOL ? assignedTopics(assignment) : []) {
+        const topicId = topics.idOf(topic);
+        if (topicId === undefined) continue;
+        for (const partition of partitions.filter((each) => each < topics.partitionsOf(topicId))) {
+          const key = `${topicId} ${partition}`;
+          rows.set(key, { ...rows.get(key), topicId, partition, owner: id });
+        }
+      }
+      const topicIds = this.#topicsOf(name, [member]).flatMap((topic) => topics.idOf(topic) ?? []);
+      return { id, instance, sessionMs, topicIds };
+    });
+    return { ...described, consumers, rows: [...rows.values()] };
+  }
+
+  #create(name: string, stored?: readonly GroupConsumer[]): ClassicGroup {
+    const { env, metrics, nowMs, propose } = this.#parts;
+    const store = async (commands: readonly CoordinatorCommand[]): Promise<void> => {
+      await this.#withExpiry(name, Promise.all(commands.map(propose)));
+      metrics.add('logdrive_group_changes_total');
+    };
+    return new ClassicGroup({ name, env, nowMs, store }, stored);
+  }
+
+  /** Many Kafka programs use a random group name at each start. @param proposed May create the group. */
+  async #withExpiry(group: string, proposed: Promise<unknown>): Promise<undefined> {
+    const { machine, classicExpiryMs, propose } = this.#parts;
+    const afterMs = machine.group(group) === undefined ? classicExpiryMs() : 0;
+    await Promise.all([proposed, afterMs > 0 && propose({ kind: 'set-expiry', group, afterMs })]);
+  }
+
+  #join(group: ClassicGroup, request: RequestOf<'join'>, caller: ClassicCaller): Promise<Joined> {
+    const { group: name, protocolType, protocols } = request;
+    const before = group.find(request);
+    if (bytesOf(request) > REQUEST_BYTES_MAX || protocols.length > PROTOCOLS_MAX) {
+      throw new LogError(
+        'TOO_LARGE',
+        `A member has at most ${PROTOCOLS_MAX} protocols and ${REQUEST_BYTES_MAX} bytes.`,
+      );
+    }
+    const subscriptions = protocolType === CONSUMER_PROTOCOL ? protocols : [];
+    const topics = [...new Set(subscriptions.flatMap(({ metadata }) => subscribedTopics(metadata)))].sort();
+    // A member stays valid when one with further topics joins. Only the leader's answer has their subscriptions.
+    const isLeading = request.member === group.leader && group.state !== 'PreparingRebalance';
+    const shown = request.member === '' || isLeading ? this.#topicsOf(name, group.members) : before?.topics;
+    caller.expectReader([...topics, ...(shown ?? [])]);
+    if (before === undefined) {
+      if (group.members.length >= GROUP_CONSUMERS_MAX) {
+        throw new LogError('TOO_LARGE', `Group "${name}" has ${GROUP_CONSUMERS_MAX} members, which is the limit.`);
+      }
+      expectSpace(this.#parts.machine, [{ topicId: LOCK.topicId, rows: 1 }]);
+    }
+    this.#expectMemory(group, bytesOf(request) - (before === undefined ? 0 : bytesOf(before)));
+    const joined = group.join({ ...request, topics, mayRead: caller.mayRead }, caller.signal);
+    this.#groups.set(name, group);
+    return joined;
+  }
+
+  async #sync(
+    group: ClassicGroup,
+    request: RequestOf<'sync'>,
+    caller: ClassicCaller,
+  ): Promise<ClassicAnswer<typeof request>> {
+    const isAssigning = request.member === group.leader && group.state === 'CompletingRebalance';
+    caller.expectReader((isAssigning ? group.members : [group.find(request)]).flatMap((each) => each?.topics ?? []));
+    if (isAssigning)
+      this.#expectMemory(
+        group,
+        sumOf(request.assignments.values(), ({ length }) => length),
+      );
+    // The next rebalance may have begun when the wait ends.
+    const { protocol } = group;
+    const { protocolType } = this.#summary(request.group);
+    return { protocol, protocolType, assignment: await group.sync(request, request.assignments, caller.signal) };
+  }
+
+  async #leave(group: ClassicGroup, request: RequestOf<'leave'>, caller: ClassicCaller): Promise<undefined> {
+    const member = group.find(request);
+    if (member === undefined) throw new ClassicRefusal('unknown-member');
+    caller.expectReader(this.#topicsOf(request.group, [member]));
+    await group.leave(member);
+  }
+
+  async #commit(group: ClassicGroup, request: RequestOf<'commit'>): Promise<undefined> {
+    const { group: name, rows } = request;
+    group.expectCommitter(request);
+    if (sumOf(rows, ({ note }) => POSITION_BYTES + Buffer.byteLength(note)) > REQUEST_BYTES_MAX) {
+      throw new LogError('TOO_LARGE', `A commit has at most ${REQUEST_BYTES_MAX} bytes.`);
+    }
+    const saves = rows.map((row) => ({ ...row, term: 0, grant: 0, ifWas: undefined }));
+    if (saves.length > 0) await this.#withExpiry(name, this.#parts.save(name, saves));
+  }
+
+  #expectMemory(group: ClassicGroup, addedBytes: number): void {
+    if (addedBytes <= 0) return;
+    const sizeOf = ({ members }: ClassicGroup): number =>
+      OVERHEAD_BYTES + sumOf(members, (member) => bytesOf(member) + (member.assignment?.length ?? 0));
+    const total = sumOf(this.#groups.values(), sizeOf) + addedBytes;
+    if (usedFraction(sizeOf(group) + addedBytes, total, MEMORY_BYTES_MAX) <= 1) return;
+    const what = `The Kafka groups in this part of the coordinator have used their ${MEMORY_BYTES_MAX} bytes of memory.`;
+    throw new LogError('TOO_LARGE', `${what} Use fewer members, or fewer topics for each.`);
+  }
+
+  /** A member whose subscription is unknown counts as a reader of every topic in which the group has a position. */
+  #topicsOf(name: string, members: readonly Member[]): readonly string[] {
+    const saved = Array.from(this.#parts.machine.group(name)?.topics.keys() ?? [], this.#parts.topics.nameOf);
+    return [...new Set(members.flatMap(({ topics = saved }) => topics))];
+  }
+
+  #positions(name: string, caller: ClassicCaller): readonly ClassicPosition[] {
+    return this.#visibleRows(name, caller).flatMap(({ topicId, partition, position }) =>
+      position === undefined ? [] : [{ topicId, partition, next: position.next, note: position.note }],
+    );
+  }
+
+  #visibleRows(name: string, { mayDescribe }: ClassicCaller): readonly GroupPartition[] {
+    const stored = this.#stored(name);
+    return stored === undefined
+      ? []
+      : rowsOf(stored).filter(({ topicId }) => mayDescribe(this.#parts.topics.nameOf(topicId)));
+  }
+
+  #stored(name: string): Group | undefined {
+    const stored = this.#parts.machine.group(name);
+    return stored?.isLock === false ? stored : undefined;
+  }
+
+  #summary(name: string): ClassicSummary {
+    const [group, stored] = [this.#groups.get(name), this.#stored(name)];
+    const protocolType = group?.members.find((each) => each.protocolType !== '')?.protocolType ?? CONSUMER_PROTOCOL;
+    const summary = { group: name, protocolType, protocol: '' };
+    if (group?.state === 'Stable') return { ...summary, state: 'Stable', protocol: group.protocol };
+    if (group !== undefined) return { ...summary, state: group.state };
+    if (stored === undefined) return { ...summary, state: 'Dead', protocolType: '' };
+    return stored.consumers.size === 0
+      ? { ...summary, state: 'Empty' }
+      : { ...summary, state: 'Stable', protocol: 'logdrive' };
+  }
+
+  /** Kafka's tools see logdrive consumers too. */
+  #describe(name: string, group: ClassicGroup, caller: ClassicCaller): readonly DescribedMember[] {
+    const blank = { metadata: NO_BYTES, assignment: NO_BYTES };
+    if (group.isInUse) {
+      const { members, protocol, state } = group;
+      const isShown = state === 'Stable' && this.#topicsOf(name, members).every(caller.mayDescribe);
+      return members.map((member) => ({ ...describeMember(member, protocol), ...(!isShown && blank) }));
+    }
+    const owned = groupBy(this.#visibleRows(name, caller), ({ owner }) => owner);
+    return Array.from(this.#stored(name)?.consumers.values() ?? [], ({ id, instance }) => {
+      const byTopic = groupBy(owned.get(id) ?? [], ({ topicId }) => this.#parts.topics.nameOf(topicId));
+      const assigned = Array.from(byTopic, ([topic, rows]) => ({
+        topic,
+        partitions: rows.map((row) => row.partition),
+      }));
+      return { member: id, instance, clientId: 'logdrive', host: '', ...blank, assignment: encodeAssignment(assigned) };
+    });
+  }
+}
+
+function inUse(group: string): LogError {
+  return new LogError('GROUP_IN_USE', `Group "${group}" has Kafka consumers.`, { details: { group } });
+}
+
+function sumOf<T>(items: Iterable<T>, sizeOf: (item: T) => number): number {
+  let sum = 0;
+  for (const item of items) sum += sizeOf(item);
+  return sum;
+}

@@ -1,0 +1,104 @@
+/** Reads and writes the numbers and bytes of messages. Numbers are big-endian, and every read is checked. */
+import { LogError } from '../../protocol/index.ts';
+
+/** The most list items in one request. An item may take one byte there, and a kilobyte while it is handled. */
+const ITEMS_MAX = 50_000;
+
+export class Input {
+  readonly #bytes: Buffer;
+  #at = 0;
+  #items = 0;
+
+  constructor(bytes: Buffer) {
+    this.#bytes = bytes;
+  }
+
+  /** @returns where the skipped bytes begin. @throws LogError INVALID */
+  #skip(count: number): number {
+    if (count < 0 || count > this.#bytes.length - this.#at) throw new LogError('INVALID', 'A request is cut short.');
+    this.#at += count;
+    return this.#at - count;
+  }
+
+  int(size: number): number {
+    return this.#bytes.readIntBE(this.#skip(size), size);
+  }
+
+  varint(): number {
+    let value = 0;
+    for (let scale = 1; scale <= 2 ** 28; scale *= 128) {
+      const byte = this.#bytes[this.#skip(1)]!;
+      value += (byte & 0x7f) * scale;
+      if (byte < 0x80) return value;
+    }
+    throw new LogError('INVALID', 'A number in a request is too long.');
+  }
+
+  slice(count: number): Buffer {
+    const at = this.#skip(count);
+    return this.#bytes.subarray(at, at + count);
+  }
+
+  skipTags(): void {
+    const count = this.varint();
+    this.countItems(count);
+    for (let left = count; left > 0; left--) {
+      this.varint();
+      this.#skip(this.varint());
+    }
+  }
+
+  countItems(count: number): void {
+    this.#items += count;
+    if (this.#items > ITEMS_MAX) throw new LogError('TOO_LARGE', `A request has more than ${ITEMS_MAX} items.`);
+  }
+}
+
+/** Collects chunks, so that record batches are not copied. */
+export class Output {
+  readonly #chunks: Uint8Array[] = [];
+  #buffer = Buffer.allocUnsafe(256);
+  #start = 0;
+  #at = 0;
+
+  int(value: number, size: number): void {
+    const at = this.#reserve(size);
+    this.#buffer.writeIntBE(value, at, size);
+  }
+
+  varint(value: number): void {
+    let rest = value;
+    for (; rest > 0x7f; rest >>>= 7) this.int((rest & 0x7f) - 0x80, 1);
+    this.int(rest, 1);
+  }
+
+  copy(bytes: Uint8Array): void {
+    const at = this.#reserve(bytes.length);
+    this.#buffer.set(bytes, at);
+  }
+
+  link(chunks: readonly Uint8Array[]): void {
+    if (chunks.length > 0) this.end();
+    for (const chunk of chunks) this.#chunks.push(chunk);
+  }
+
+  end(): readonly Uint8Array[] {
+    this.#chunks.push(this.#buffer.subarray(this.#start, this.#at));
+    this.#start = this.#at;
+    return this.#chunks;
+  }
+
+  #reserve(size: number): number {
+    if (this.#at + size > this.#buffer.length) {
+      this.end();
+      this.#buffer = Buffer.allocUnsafe(Math.max(size, 2 * this.#buffer.length));
+      [this.#start, this.#at] = [0, 0];
+    }
+    this.#at += size;
+    return this.#at - size;
+  }
+}
+
+export function bytesIn(chunks: readonly Uint8Array[]): number {
+  return chunks.reduce((sum, { length }) => sum + length, 0);
+}

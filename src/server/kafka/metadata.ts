@@ -1,0 +1,105 @@
+/**
+ * Tells clients which nodes there are, and which of them lead. Leader epochs are always -1: clients discard metadata
+ * with a lower epoch, and the terms of a topic, its mirror and its restored copy are unrelated.
+ */
+import type { BrokerApi } from '../../api/index.ts';
+import { mapBounded } from '../../base/map-bounded.ts';
+import { parseAddress } from '../../config/config.ts';
+import { LogError, type MemberInfo, type TopicInfo } from '../../protocol/index.ts';
+import { isClosedForRestore } from '../../protocol/restores.ts';
+import { distinct, type Handlers } from './call.ts';
+import { NO_UUID } from './codec.ts';
+import { attempt, type ErrorMapping, statusOf, TOPIC_ERRORS } from './errors.ts';
+import { expectTopic, findTopic, hasRight, validName } from './find-topic.ts';
+import { brokerIdOf, topicIdOf, uuidOf } from './ids.ts';
+import type { Responses } from './messages.ts';
+
+const METADATA_ERRORS: ErrorMapping = { ...TOPIC_ERRORS, retriable: 'LEADER_NOT_AVAILABLE' };
+const NO_LEADER = statusOf('LEADER_NOT_AVAILABLE');
+const BROKER_ENDPOINTS = 1;
+
+type TopicMetadata = NonNullable<Responses['Metadata']['topics']>[number];
+
+interface KafkaBroker {
+  readonly nodeId: number;
+  readonly host: string;
+  readonly port: number;
+  readonly rack: string | null;
+}
+
+interface KafkaCluster {
+  readonly clusterId: string;
+  readonly controllerId: number;
+  /** The nodes that are up and have the listener, by name. */
+  readonly byNode: ReadonlyMap<string, KafkaBroker>;
+}
+
+export function isMember({ state }: MemberInfo): boolean {
+  return state === 'member' || state === 'drained';
+}
+
+/** @throws LogError on a node that is cut off. A client would forget the other nodes, so it must ask one of them. */
+export function clusterOf(api: BrokerApi): KafkaCluster {
+  const { clusterId = '', catalogLeader, nodes } = api.cluster();
+  const members = nodes.filter(isMember);
+  if (catalogLeader === undefined && 2 * members.filter(({ isUp }) => isUp).length <= members.length) {
+    throw new LogError('NO_LEADER', 'This node does not reach a majority, so the client has to use another one.');
+  }
+  const byNode = new Map<string, KafkaBroker>();
+  for (const { id, isUp, kafkaAddress, zone = null } of nodes) {
+    if (isUp && kafkaAddress) byNode.set(id, { nodeId: brokerIdOf(id), ...parseAddress(kafkaAddress), rack: zone });
+  }
+  // Any node can change topics. Admin clients hang unless the controller is among the brokers.
+  const controllerId = byNode.get(catalogLeader ?? '')?.nodeId ?? brokerIdOf(api.nodeId);
+  return { clusterId, controllerId, byNode };
+}
+
+export const METADATA_HANDLERS: Handlers<'Metadata' | 'DescribeCluster'> = {
+  async Metadata({ topics: wanted, allowAutoTopicCreation }, { api, version, options }) {
+    const cluster = clusterOf(api);
+    const brokers = [...cluster.byNode.values()];
+    if (wanted === null || (version === 0 && wanted.length === 0)) {
+      const { topics } = await api.run('listTopics', {});
+      return { ...cluster, brokers, topics: topics.map((topic) => metadataOf(topic, cluster)) };
+    }
+    const unique = distinct(wanted, ({ name, topicId }) => name || topicId);
+    const topics = await mapBounded(unique, async ({ name, topicId }): Promise<TopicMetadata> => {
+      const result = await attempt(METADATA_ERRORS, async () => {
+        const ref = !name && topicId !== NO_UUID ? { id: topicIdOf(topicId) } : { name: validName(name ?? '') };
+        if (name && allowAutoTopicCreation && options.createTopics) await createIfMissing(api, name);
+        return metadataOf(await expectTopic(api, ref), cluster);
+      });
+      return { name, topicId, ...result };
+    });
+    return { ...cluster, brokers, topics };
+  },
+
+  DescribeCluster({ endpointType }, { api }) {
+    if (endpointType !== BROKER_ENDPOINTS) return statusOf('INVALID_REQUEST', 'logdrive has no controller endpoints.');
+    const cluster = clusterOf(api);
+    return { ...cluster, brokers: Array.from(cluster.byNode.values(), (each) => ({ ...each, brokerId: each.nodeId })) };
+  },
+};
+
+async function createIfMissing(api: BrokerApi, name: string): Promise<void> {
+  if (!hasRight(api, 'manage', name) || (await findTopic(api, { name })) !== undefined) return;
+  try {
+    await api.run('createTopic', { name });
+  } catch (error) {
+    if (!LogError.is(error) || error.code !== 'TOPIC_EXISTS') throw error;
+  }
+}
+
+function metadataOf(topic: TopicInfo, { byNode }: KafkaCluster): TopicMetadata {
+  const identity = { name: topic.name, topicId: uuidOf(topic.id) };
+  if (isClosedForRestore(topic)) return { ...identity, ...NO_LEADER };
+  const partitions = topic.partitions.map(({ partition, leader = '', replicas }) => ({
+    ...(!byNode.has(leader) && NO_LEADER),
+    partitionIndex: partition,
+    leaderId: byNode.get(leader)?.nodeId ?? -1,
+    replicaNodes: replicas.map(brokerIdOf),
+    isrNodes: replicas.filter((node) => byNode.has(node)).map(brokerIdOf),
+    offlineReplicas: replicas.filter((node) => !byNode.has(node)).map(brokerIdOf),
+  }));
+  return { ...identity, partitions };
+}

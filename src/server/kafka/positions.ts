@@ -1,0 +1,137 @@
+/**
+ * OffsetCommit and OffsetFetch. Committed offsets are the saved positions of logdrive's groups. "No offset" resets a
+ * consumer, so it is never the answer for a position that could not be looked up.
+ */
+import type { BrokerApi, ClassicPosition } from '../../api/index.ts';
+import { groupBy } from '../../base/group-by.ts';
+import { mapBounded } from '../../base/map-bounded.ts';
+import { LogError, mayDescribeTopic, POSITION_NOTE_BYTES_MAX, type TopicInfo } from '../../protocol/index.ts';
+import { type Call, distinct, type Handlers } from './call.ts';
+import { attempt, type ErrorMapping, failureOf, GROUP_ERRORS, Refusal, type Status, statusOf } from './errors.ts';
+import { expectRight, expectTopic, findTopic } from './find-topic.ts';
+import { askGroup, memberOf } from './groups.ts';
+import { TIMES } from './list-offsets.ts';
+import type { Requests, Responses } from './messages.ts';
+
+const FORBIDDEN = statusOf('TOPIC_AUTHORIZATION_FAILED');
+const COMMIT_ERRORS: ErrorMapping = {
+  ...GROUP_ERRORS,
+  GROUP_IN_USE: 'UNKNOWN_MEMBER_ID',
+  TOO_LARGE: 'INVALID_COMMIT_OFFSET_SIZE',
+};
+
+type CommittedPartition = Requests['OffsetCommit']['topics'][number]['partitions'][number];
+type FetchedPositions = Pick<Responses['OffsetFetch'], 'errorCode' | 'topics'>;
+
+export const POSITION_HANDLERS: Handlers<'OffsetCommit' | 'OffsetFetch'> = {
+  async OffsetCommit(request, call) {
+    const { api } = call;
+    const rows: ClassicPosition[] = [];
+    const failures = new Map<CommittedPartition, Status>();
+    for (const { name, partitions } of request.topics) {
+      let topic: Promise<TopicInfo> | undefined;
+      for (const partition of partitions) {
+        await call.pace();
+        try {
+          topic ??= expectTopic(api, { name });
+          rows.push(await positionOf(api, await topic, partition));
+        } catch (error) {
+          failures.set(partition, failureOf(error, COMMIT_ERRORS));
+        }
+      }
+    }
+    const claim = { ...memberOf(request), generation: request.generationIdOrMemberEpoch };
+    const topicIds = [...new Set(rows.map(({ topicId }) => topicId))];
+    const status = await attempt(COMMIT_ERRORS, () => askGroup(call, { kind: 'commit', ...claim, topicIds, rows }));
+    const topics = request.topics.map(({ name, partitions }) => ({
+      name,
+      partitions: partitions.map((each) => ({
+        partitionIndex: each.partitionIndex,
+        ...(failures.get(each) ?? status),
+      })),
+    }));
+    return { topics };
+  },
+
+  async OffsetFetch(request, call) {
+    const fetch = ({
+      groupId,
+      topics,
+    }: Pick<typeof request, 'groupId' | 'topics'>): Promise<Status & FetchedPositions> =>
+      attempt(GROUP_ERRORS, () =>
+        topics === null ? allPositions(groupId, call) : namedPositions(groupId, topics, call),
+      );
+    if (call.version >= 8) {
+      const unique = distinct(request.groups, ({ groupId }) => groupId);
+      return {
+        groups: await mapBounded(unique, async (group) => ({ groupId: group.groupId, ...(await fetch(group)) })),
+      };
+    }
+    const result = await fetch(request);
+    if (result.error === undefined || call.version >= 2) return result;
+    // Version 1 has errors only for partitions.
+    const topics = request.topics?.map(({ name, partitionIndexes }) => {
+      return { name, partitions: partitionIndexes.map((index) => ({ ...fetchedOf(index), ...result })) };
+    });
+    return { topics };
+  },
+};
+
+async function positionOf(api: BrokerApi, topic: TopicInfo, committed: CommittedPartition): Promise<ClassicPosition> {
+  const { partitionIndex: partition, committedOffset: offset } = committed;
+  const position = { topicId: topic.id, partition, next: offset, note: committed.committedMetadata ?? '' };
+  expectRight(api, 'read', topic.name);
+  if (topic.partitions[partition] === undefined) throw new Refusal('UNKNOWN_TOPIC_OR_PARTITION');
+  if (Buffer.byteLength(position.note) > POSITION_NOTE_BYTES_MAX) throw new Refusal('OFFSET_METADATA_TOO_LARGE');
+  if (offset >= 0) return position;
+  if (offset < TIMES.earliest) throw new Refusal('INVALID_REQUEST', `A group cannot commit the offset ${offset}.`);
+  // KafkaJS resets a group by committing these two values.
+  const { earliest, tail } = await api.tail({ id: topic.id }, partition);
+  return { ...position, next: offset === TIMES.earliest ? earliest : tail };
+}
+
+async function allPositions(group: string, call: Call): Promise<FetchedPositions> {
+  const rows = await askGroup(call, { kind: 'positions', group, topicIds: [] });
+  const topics = await mapBounded(
+    groupBy(rows, ({ topicId }) => topicId),
+    async ([id, own]) => {
+      const topic = await findTopic(call.api, { id });
+      return topic ? [{ name: topic.name, partitions: own.map((row) => fetchedOf(row.partition, row)) }] : [];
+    },
+  );
+  return { topics: topics.flat() };
+}
+
+async function namedPositions(
+  group: string,
+  wanted: NonNullable<Requests['OffsetFetch']['topics']>,
+  call: Call,
+): Promise<FetchedPositions> {
+  const { api } = call;
+  const lookups = await mapBounded(
+    groupBy(wanted, ({ name }) => name),
+    async ([name, items]) => {
+      const indexes = new Set(items.flatMap(({ partitionIndexes }) => partitionIndexes));
+      const id = await api.findTopic(name).then(({ id }) => id, unlessNotFound);
+      return { name, indexes, id, wasAllowed: mayDescribeTopic(api.rights, name) };
+    },
+  );
+  const rows = await askGroup(call, { kind: 'positions', group, topicIds: lookups.flatMap(({ id }) => id ?? []) });
+  const saved = new Map(rows.map((row) => [`${row.topicId} ${row.partition}`, row]));
+  const topics = lookups.map(({ name, indexes, id, wasAllowed }) => {
+    const isAllowed = wasAllowed && mayDescribeTopic(api.rights, name);
+    const partitions = Array.from(indexes, (index) =>
+      isAllowed ? fetchedOf(index, saved.get(`${id} ${index}`)) : { ...fetchedOf(index), ...FORBIDDEN },
+    );
+    return { name, partitions };
+  });
+  return { topics };
+}
+
+function unlessNotFound(error: unknown): undefined {
+  if (!LogError.is(error) || error.code !== 'TOPIC_NOT_FOUND') throw error;
+}
+
+function fetchedOf(partitionIndex: number, position?: ClassicPosition): object {
+  return { partitionIndex, committedOffset: position?.next ?? -1, metadata: position?.note ?? '' };
+}

@@ -1,0 +1,43 @@
+/** Cuts a byte stream into requests, each preceded by its size. It allocates only for the bytes that have arrived. */
+import { LogError } from '../../protocol/index.ts';
+import { GatheredBytes } from '../socket/gathered-bytes.ts';
+
+export const SIZE_BYTES = 4;
+const REQUEST_BYTES_MAX = 16 * 1024 * 1024;
+const TLS_HANDSHAKE = 0x16;
+
+export class RequestReader {
+  readonly #part = new GatheredBytes();
+  /** The size of the request that is arriving, or undefined until that is known. */
+  #size: number | undefined;
+
+  get partialBytes(): number {
+    return this.#part.byteLength;
+  }
+
+  /** Yields the requests that the chunk completes. @throws LogError INVALID, TOO_LARGE */
+  *read(chunk: Buffer): Generator<Buffer> {
+    for (let at = 0; at < chunk.length; ) {
+      const wanted = this.#size ?? SIZE_BYTES;
+      let bytes = chunk.subarray(at, at + wanted - this.partialBytes);
+      at += bytes.length;
+      if (bytes.length < wanted) {
+        this.#part.push(bytes);
+        if (this.partialBytes < wanted) return;
+        bytes = this.#part.take();
+      }
+      this.#size = this.#size === undefined ? sizeIn(bytes) : undefined;
+      if (this.#size === undefined) yield bytes;
+    }
+  }
+}
+
+function sizeIn(bytes: Buffer): number {
+  const size = bytes.readInt32BE();
+  if (size > 0 && size <= REQUEST_BYTES_MAX) return size;
+  if (bytes[0] === TLS_HANDSHAKE) throw new LogError('INVALID', 'The client uses TLS, but this node has no tls.dir.');
+  if (/^[A-Z]{3}[A-Z ]$/.test(bytes.toString('latin1'))) {
+    throw new LogError('INVALID', "The client uses HTTP, but this port is for Kafka's protocol.");
+  }
+  throw new LogError('TOO_LARGE', `A request has 1 to ${REQUEST_BYTES_MAX} bytes, not ${size}.`);
+}

@@ -1,0 +1,261 @@
+/**
+ * One connection of a Kafka client. Requests take effect in their order, and responses leave in that order. As in
+ * Kafka, a connection handles one request at a time. Only appends overlap, so that they share flushes.
+ */
+import type { BrokerApi, Outlet, QuotaRate, ReadMemory } from '../../api/index.ts';
+import { Fifo } from '../../base/fifo.ts';
+import { endOfTick } from '../../base/waits.ts';
+import { LogError, READ_BYTES_MAX } from '../../protocol/index.ts';
+import { toLogError } from '../socket/client-errors.ts';
+import { bytesIn } from './buffers.ts';
+import { type Call, type Handlers, type KafkaContext, throttle, throttleMsOf } from './call.ts';
+import { CONFIG_HANDLERS } from './configs.ts';
+import { Envelope } from './envelope.ts';
+import { failureIn, ROUTINE_ERRORS, type Status } from './errors.ts';
+import { FETCH_HANDLERS, READ_RATES } from './fetch.ts';
+import { GROUP_HANDLERS } from './groups.ts';
+import { OFFSET_HANDLERS } from './list-offsets.ts';
+import { Login, type LoginTransport } from './login.ts';
+import type { Requests } from './messages.ts';
+import { METADATA_HANDLERS } from './metadata.ts';
+import { POSITION_HANDLERS } from './positions.ts';
+import { APPEND_RATES, PRODUCER_HANDLERS, Producers } from './produce.ts';
+import { RequestReader, SIZE_BYTES } from './request-reader.ts';
+import { TOPIC_HANDLERS } from './topics.ts';
+
+/** While this much waits to be handled or to be sent, the connection takes no more. */
+const QUEUED_BYTES_MAX = 64 * 1024;
+/** While so many Produce requests or bytes await their responses, the connection begins no further one. */
+const PRODUCES_MAX = 1_024;
+const PRODUCE_BYTES_MAX = 8 * 1024 * 1024;
+/** How long one connection may keep the event loop busy. */
+const TURN_MS = 10;
+
+/** The APIs that need a login. */
+type ServedApi = Exclude<keyof Requests, 'ApiVersions' | 'SaslHandshake' | 'SaslAuthenticate'>;
+
+const HANDLERS: Handlers<Exclude<ServedApi, 'Produce'>> = {
+  ...PRODUCER_HANDLERS,
+  ...FETCH_HANDLERS,
+  ...OFFSET_HANDLERS,
+  ...METADATA_HANDLERS,
+  ...TOPIC_HANDLERS,
+  ...CONFIG_HANDLERS,
+  ...GROUP_HANDLERS,
+  ...POSITION_HANDLERS,
+};
+
+export interface KafkaTransport extends Outlet, LoginTransport {
+  send(chunks: readonly Uint8Array[]): void;
+  /** The bytes given to send() that have not left yet. */
+  queuedBytes(): number;
+  /** Reports the size of the unhandled requests. While `isFull`, the transport must stop reading. */
+  onHeld(bytes: number, isFull: boolean): void;
+  /** Sends what is queued, and then closes. */
+  end(): void;
+}
+
+export class KafkaSession {
+  readonly #context: KafkaContext;
+  readonly #transport: KafkaTransport;
+  readonly #login: Login;
+  readonly #memory: ReadMemory;
+  readonly #reader = new RequestReader();
+  readonly #producers = new Producers();
+  readonly #waits = new AbortController();
+  readonly #requests = new Fifo<Buffer>();
+  #requestBytes = 0;
+  /** The size of the request that is being handled. */
+  #currentBytes = 0;
+  /** The Produce requests that await their responses. `answered` resolves when all of those are queued. */
+  readonly #produces = { count: 0, bytes: 0, answered: Promise.resolve() };
+  #sentBytes = 0;
+  #turnEndMs = 0;
+  #isEnding = false;
+  #wake: (() => void) | undefined;
+
+  constructor(context: KafkaContext, broker: BrokerApi, transport: KafkaTransport) {
+    this.#context = context;
+    this.#transport = transport;
+    this.#login = new Login(broker, context.env.random, transport, (reason) => this.#fail(reason));
+    this.#memory = broker.readMemory(transport, READ_BYTES_MAX);
+    void this.#run();
+  }
+
+  onData(chunk: Buffer): void {
+    if (this.#isEnding) return;
+    try {
+      for (const request of this.#reader.read(chunk)) {
+        this.#requests.push(request);
+        this.#requestBytes += request.length;
+      }
+    } catch (error) {
+      this.#fail(error);
+    }
+    this.#reportHeld();
+    if (this.#requests.length > 0) this.#wake?.();
+  }
+
+  onDrain(): void {
+    if (this.#requests.length > 0) this.#wake?.();
+  }
+
+  /** The requests that have arrived are still handled: with acks=0, a client closes right after its last one. */
+  onClose(): void {
+    this.#waits.abort();
+    this.#wake?.();
+  }
+
+  /** Begins no further request, and closes the connection after the responses to the others. */
+  end(): void {
+    this.#isEnding = true;
+    this.#reportHeld();
+    this.onClose();
+  }
+
+  /** The protocol has no response for a request that is not understood, so only the log can name the reason. */
+  #fail(error: unknown): void {
+    const { env, warnings } = this.#context;
+    const { caller } = this.#login;
+    warnings.warn(caller, toLogError(error, env.logger, caller).message, 'a Kafka connection was closed');
+    this.end();
+  }
+
+  #reportHeld(): void {
+    const bytes = this.#reader.partialBytes + this.#requestBytes + this.#currentBytes;
+    // An ending connection discards its input, because closing it with unread bytes would drop the last responses.
+    this.#transport.onHeld(bytes, this.#requestBytes >= QUEUED_BYTES_MAX && !this.#isEnding);
+  }
+
+  async #run(): Promise<void> {
+    const transport = this.#transport;
+    while (!this.#isEnding && (this.#requests.length > 0 || !transport.isClosed())) {
+      const request = this.#isBacklogged() ? undefined : this.#requests.shift();
+      this.#currentBytes = request?.length ?? 0;
+      this.#requestBytes -= this.#currentBytes;
+      if (request === undefined) await this.#idle();
+      else {
+        this.#reportHeld();
+        await this.#handle(request).catch((error) => this.#fail(error));
+        if (this.#requests.length > 0) await this.#pace();
+      }
+    }
+    await this.#produces.answered;
+    this.#memory.close();
+    this.#login.close();
+    if (!transport.isClosed()) transport.end();
+  }
+
+  #isBacklogged(): boolean {
+    if (this.#produces.count >= PRODUCES_MAX || this.#produces.bytes >= PRODUCE_BYTES_MAX) return true;
+    return !this.#transport.isClosed() && this.#transport.queuedBytes() >= QUEUED_BYTES_MAX;
+  }
+
+  async #idle(): Promise<void> {
+    this.#reportHeld();
+    await new Promise<void>((resolve) => (this.#wake = resolve));
+    this.#beginTurn();
+  }
+
+  #beginTurn(): void {
+    this.#turnEndMs = this.#context.env.clock.monotonicMs() + TURN_MS;
+  }
+
+  readonly #pace = (): Promise<void> | undefined => {
+    const { clock, timers } = this.#context.env;
+    return clock.monotonicMs() < this.#turnEndMs ? undefined : endOfTick(timers).then(() => this.#beginTurn());
+  };
+
+  async #handle(request: Buffer): Promise<void> {
+    const login = this.#login;
+    if (login.expectsBareMessage) return this.#send([await login.step(request)]);
+    const envelope = new Envelope(request);
+    const { name, version } = envelope;
+    this.#context.metrics.add('logdrive_kafka_requests_total', 1, { api: name });
+    if (name !== 'Produce') await this.#produces.answered;
+    switch (name) {
+      case 'ApiVersions':
+        return this.#respond(envelope, envelope.versions);
+      case 'SaslHandshake':
+        return this.#respondToLogin(envelope, login.handshake(envelope.readBody<typeof name>(), version));
+      case 'SaslAuthenticate':
+        return this.#respondToLogin(envelope, await login.authenticate(envelope.readBody<typeof name>()));
+      default:
+        return await this.#serve(name, envelope, await login.api());
+    }
+  }
+
+  async #serve(name: ServedApi, envelope: Envelope, api: BrokerApi): Promise<void> {
+    const { version, clientId } = envelope;
+    const { signal } = this.#waits;
+    const call: Call = { ...this.#context, api, version, clientId, memory: this.#memory, signal, pace: this.#pace };
+    if (name === 'Produce') return await this.#produce(envelope, call);
+    const rates = ratesOf(name);
+    await throttle(call, rates);
+    const body = await HANDLERS[name](envelope.readBody<never>(), call);
+    this.#respond(envelope, { ...body, throttleTimeMs: throttleMsOf(api, rates) });
+  }
+
+  /** Resolves when the appends have begun. */
+  async #produce(envelope: Envelope, call: Call): Promise<void> {
+    const request = envelope.readBody<'Produce'>();
+    const { acks } = request;
+    const { response } = await this.#producers.begin(request, call);
+    const [produces, bytes] = [this.#produces, this.#currentBytes];
+    produces.count += 1;
+    produces.bytes += bytes;
+    produces.answered = Promise.all([response, produces.answered])
+      .then(([body]) => {
+        produces.count -= 1;
+        produces.bytes -= bytes;
+        if (acks !== 0) this.#respond(envelope, { ...body, throttleTimeMs: throttleMsOf(call.api, APPEND_RATES) });
+        // Without responses, only a closed connection makes the client look for the leader again.
+        else if (this.#report(envelope, body)) this.#fail(new LogError('INVALID', 'An append with acks=0 failed.'));
+        this.onDrain();
+      })
+      .catch((error) => {
+        this.#fail(error);
+        // Later responses must not take the place of this one.
+        this.#transport.abort();
+      });
+  }
+
+  #respondToLogin(envelope: Envelope, body: Status): void {
+    this.#respond(envelope, body);
+    if (body.error !== undefined) this.end();
+  }
+
+  #respond(envelope: Envelope, body: object): void {
+    this.#report(envelope, body);
+    this.#send(envelope.encodeResponse(body));
+  }
+
+  /** Counts and logs the failure of a response. @returns whether it has one. */
+  #report({ name }: Envelope, body: object): boolean {
+    const failure = failureIn(body);
+    if (failure === undefined) return false;
+    const { metrics, warnings } = this.#context;
+    const { error, errorMessage } = failure;
+    metrics.add('logdrive_kafka_errors_total', 1, { api: name, error });
+    if (!ROUTINE_ERRORS.has(error)) {
+      warnings.warn(this.#login.caller, `${name}: ${errorMessage ?? error}`, 'a Kafka request was refused');
+    }
+    return true;
+  }
+
+  #send(chunks: readonly Uint8Array[]): void {
+    const bytes = bytesIn(chunks);
+    const size = Buffer.allocUnsafe(SIZE_BYTES);
+    size.writeInt32BE(bytes);
+    this.#transport.send([size, ...chunks]);
+    this.#sentBytes += SIZE_BYTES + bytes;
+    const end = this.#sentBytes;
+    this.#memory.sending(bytes, () => this.#sentBytes - this.#transport.queuedBytes() >= end);
+  }
+}
+
+/** The requests of groups are never throttled, because that would only make other members repeat work. */
+function ratesOf(name: ServedApi): readonly QuotaRate[] {
+  if (name in GROUP_HANDLERS || name in POSITION_HANDLERS) return [];
+  return name === 'Fetch' ? READ_RATES : ['requestsPerSecond'];
+}
