@@ -1,6 +1,17 @@
 /** Programs that some machines lack: promtool, kubectl, systemd-analyze. */
 import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, type TestContext } from 'vitest';
+
+/** The path of a row of .ci/tools. It exists only after .ci/install-tools, and with the variables of .ci/env. */
+export function toolPath(name: string): string {
+  return join(process.env.TEST_TOOLS ?? '', 'bin', name);
+}
+
+export function hasTools(...names: readonly string[]): boolean {
+  return names.every((name) => existsSync(toolPath(name)));
+}
 
 export function skipWithout(context: TestContext, program: string): void {
   context.skip(spawnSync('sh', ['-c', 'command -v "$0"', program]).status !== 0, `${program} is not installed`);
