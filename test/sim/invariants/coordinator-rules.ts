@@ -92,6 +92,7 @@ function mayLose({ key, command, old, row }: Change, group: string, owner: strin
 function positionProblem({ key, command, old, row }: Change): string | undefined {
   if (row?.position === old?.position) return undefined;
   if (command.kind === 'forget-topics' || command.kind === 'delete-group') return undefined;
+  if (command.kind === 'expire' && command.groups.some(({ name }) => key.startsWith(`${name} `))) return undefined;
   const save = command.kind === 'save' ? command.rows.find((one) => isAt(one, key)) : undefined;
   if (command.kind !== 'save' || save === undefined) return 'a position changed without a save';
   const { consumer } = command;

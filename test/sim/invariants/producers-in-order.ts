@@ -5,6 +5,8 @@
  */
 import { type Invariant, Violation } from './view.ts';
 
+const KAFKA_PREFIX = Buffer.from('kafka').toString('hex');
+
 interface Stream {
   readonly epoch: number;
   readonly nextSequence: number;
@@ -22,7 +24,9 @@ export function producersInOrder(): Invariant {
       const { epoch, sequence } = producer;
       const key = `${id}/${producer.id}`;
       const before = streams.get(key);
-      const due = before === undefined || epoch > before.epoch ? 0 : before.nextSequence;
+      // A Kafka producer may begin with any number. kafka-oracle.ts checks that it begins with its first record.
+      const first = producer.id.startsWith(KAFKA_PREFIX) ? sequence : 0;
+      const due = before === undefined ? first : epoch > before.epoch ? 0 : before.nextSequence;
       streams.set(key, { epoch, nextSequence: sequence + recordCount });
       const what = `group ${id}: entry ${index} is sequence ${sequence} of epoch ${epoch}`;
       if (before !== undefined && epoch < before.epoch) throw new Violation(`${what}, and ${before.epoch} has begun`);

@@ -14,6 +14,7 @@ import { GROUP_MUTANTS, TESTED_GROUP_MUTANTS } from './list/groups.ts';
 import { HISTORY_MUTANTS } from './list/history.ts';
 import { JOB_MUTANTS } from './list/jobs.ts';
 import { JOURNAL_MUTANTS, TESTED_JOURNAL_MUTANTS } from './list/journal.ts';
+import { KAFKA_MUTANTS } from './list/kafka.ts';
 import { TESTED_LATER_MUTANTS } from './list/later.ts';
 import { LEVEL_MUTANTS } from './list/levels.ts';
 import { LOG_END_MUTANTS, TESTED_LOG_END_MUTANTS } from './list/log-end.ts';
@@ -82,6 +83,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...COMPACTION_MUTANTS,
   ...DIVERGENCE_MUTANTS,
   ...GROUP_MUTANTS,
+  ...KAFKA_MUTANTS,
   ...QUEUE_MUTANTS,
   ...STREAM_MUTANTS,
   ...DELIVERY_MUTANTS,

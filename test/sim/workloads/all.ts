@@ -2,6 +2,7 @@ import { BALANCING } from '../balancing/workload.ts';
 import { CATALOG_WORKLOADS } from '../catalog/workloads.ts';
 import { DELAYED } from '../delayed/workload.ts';
 import { MALFORMED_JSON } from '../groups/malformed-json.ts';
+import { KAFKA } from '../kafka/workload.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
 import { SHARED_NAMES } from './shared-names.ts';
@@ -16,4 +17,5 @@ export const WORKLOADS: readonly Workload[] = [
   BALANCING,
   SHARED_NAMES,
   MALFORMED_JSON,
+  KAFKA,
 ];

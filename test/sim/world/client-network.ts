@@ -15,6 +15,7 @@ export interface Accepting {
   readonly process: SimProcess;
   /** A session takes the server's end. */
   accept(socket: ClientSocket): void;
+  acceptKafka(socket: ClientSocket): void;
 }
 
 export interface ClientNetworkOptions {
@@ -34,8 +35,8 @@ export class ClientNetwork {
   }
 
   open(client: SimProcess, url: string): SocketLike {
-    const node = new URL(url).hostname;
-    const link = new Link(this, client, node, () => this.#links.delete(link));
+    const { hostname: node, protocol } = new URL(url);
+    const link = new Link(this, client, node, protocol === 'kafka:', () => this.#links.delete(link));
     this.#links.add(link);
     return link.client;
   }
@@ -69,16 +70,16 @@ class Link {
   readonly up: Direction;
   readonly down: Direction;
 
-  constructor(network: ClientNetwork, client: SimProcess, node: string, onOver: () => void) {
+  constructor(network: ClientNetwork, client: SimProcess, node: string, isKafka: boolean, onOver: () => void) {
     this.#network = network;
     this.#clientProcess = client;
     this.nodeName = node;
     this.#onOver = onOver;
-    this.up = new Direction(network, client.name, node);
-    this.down = new Direction(network, node, client.name);
+    this.up = new Direction(network, client.name, node, isKafka);
+    this.down = new Direction(network, node, client.name, isKafka);
     this.client = new ClientEnd(this);
     this.server = new ServerEnd(this);
-    this.up.arrive(client, 0, () => this.#arrived());
+    this.up.arrive(client, 0, () => this.#arrived(isKafka));
   }
 
   get clientName(): string {
@@ -93,7 +94,7 @@ class Link {
     return process === this.#clientProcess || process === this.#serverProcess;
   }
 
-  #arrived(): void {
+  #arrived(isKafka: boolean): void {
     if (this.#isOver) return;
     const found = this.#network.options.find(this.nodeName);
     if (found === undefined) {
@@ -103,7 +104,8 @@ class Link {
     this.#serverProcess = found.process;
     found.process.in(0, 'message', () => {
       if (this.#isOver) return;
-      found.accept(this.server);
+      if (isKafka) found.acceptKafka(this.server);
+      else found.accept(this.server);
       this.down.arrive(this.#clientProcess, 0, () => {
         if (!this.#isOver) this.client.onOpen?.();
       });
@@ -171,8 +173,11 @@ class Direction {
   deliveredBytes = 0;
   onDrain: () => void = () => undefined;
   #isAboveMark = false;
+  /** The messages under way, if even those that a cut has held up must keep their order. */
+  readonly #inOrder: (() => void)[] | undefined;
 
-  constructor(network: ClientNetwork, from: string, to: string) {
+  constructor(network: ClientNetwork, from: string, to: string, isStream: boolean) {
+    this.#inOrder = isStream ? [] : undefined;
     this.#network = network;
     this.#from = from;
     this.#to = to;
@@ -184,14 +189,16 @@ class Direction {
     const bytes = new Uint8Array(buffer, byteOffset, length);
     this.queuedBytes += bytes.length;
     this.#isAboveMark ||= this.queuedBytes > DRAIN_MARK_BYTES;
-    this.arrive(receiver, bytes.length, () => {
+    const receive = (): void => {
       this.queuedBytes -= bytes.length;
       this.deliveredBytes += bytes.length;
       deliver(bytes);
       if (this.queuedBytes > 0 || !this.#isAboveMark) return;
       this.#isAboveMark = false;
       this.onDrain();
-    });
+    };
+    this.#inOrder?.push(receive);
+    this.arrive(receiver, bytes.length, () => (this.#inOrder?.shift() ?? receive)());
   }
 
   arrive(receiver: SimProcess, detail: number, act: () => void): void {

@@ -7,6 +7,7 @@
 import { Broker, type BrokerOptions } from '../../../src/api/index.ts';
 import type { Metrics } from '../../../src/base/metrics.ts';
 import type { Partition } from '../../../src/partition/index.ts';
+import type { KafkaSession } from '../../../src/server/kafka/session.ts';
 import { Session, type SessionOptions } from '../../../src/server/websocket/session.ts';
 import { DataDirectory, FlushGuard, isStorageError, type JournalEvent } from '../../../storage/index.ts';
 import { Prng } from '../../raft/support/prng.ts';
@@ -14,7 +15,8 @@ import { type Call, type CallKind, ModelDisk, type ModelDiskOptions } from '../.
 import { noKeySets } from '../../support/no-key-sets.ts';
 import type { JournalPlan } from '../journal-plan.ts';
 import { BulkLoad } from './bulk-load.ts';
-import { ClientNetwork } from './client-network.ts';
+import { type Accepting, ClientNetwork } from './client-network.ts';
+import { serveKafka } from './kafka-sessions.ts';
 import { type DiskFaults, MachineDisk } from './machine-disk.ts';
 import { MachineFaults } from './machine-faults.ts';
 import { NetworkConditions } from './network-conditions.ts';
@@ -50,6 +52,7 @@ export interface SimNode {
   /** Open partitions by group, for clients that call them directly. */
   partitions: Map<number, Partition>;
   sessions: Set<Session>;
+  kafkaSessions: Set<KafkaSession>;
   /** Its process is shutting down. */
   isStopping: boolean;
   /** The last checkpoint of its journal has failed. */
@@ -170,6 +173,7 @@ export class SimCluster {
       hasDirectory: false,
       partitions: new Map(),
       sessions: new Set(),
+      kafkaSessions: new Set(),
       isStopping: false,
       isCheckpointFailing: false,
       isKeptDown: false,
@@ -294,6 +298,7 @@ export class SimCluster {
     node.directory = undefined;
     node.partitions = new Map();
     node.sessions = new Set();
+    node.kafkaSessions = new Set();
     node.isStopping = false;
     node.crashIn = undefined;
     process.end();
@@ -369,6 +374,7 @@ export class SimCluster {
       if (isDrained) await broker.drain();
       for (const session of node.sessions) session.goAway('the node is shutting down', 0);
       for (const session of [...node.sessions]) session.close(1001, 'the node is stopping');
+      for (const session of node.kafkaSessions) session.end();
       await broker.stop();
       await directory.close();
     };
@@ -416,14 +422,14 @@ export class SimCluster {
     };
   }
 
-  #accepting(
-    id: string,
-  ): { process: SimProcess; accept(socket: ConstructorParameters<typeof Session>[0]): void } | undefined {
+  #accepting(id: string): Accepting | undefined {
     const node = this.nodes.get(id);
     const { broker, process } = node ?? {};
     if (node === undefined || broker === undefined || process === undefined || node.isStopping) return undefined;
     return {
       process,
+      acceptKafka: (socket) =>
+        serveKafka(socket, broker.api, { env: process.env, metrics: SILENT }, node.kafkaSessions),
       accept: (socket) => {
         const { sessions } = node;
         const { api } = broker;
@@ -461,6 +467,7 @@ export class SimCluster {
       bootstrap: hasSingleFounder ? id === nodeIds[0] : nodeIds.includes(id),
       version: '0.0.0-sim',
       clientUrl: `ws://${id}/v1/ws`,
+      kafkaAddress: `${id}:9092`,
       peerAddress: peerAddressOf(id),
       tickMs: 10,
       timing: TIMING,

@@ -1,0 +1,90 @@
+/** The connections of a simulated Kafka client. It finds leaders and coordinators as real ones do. */
+import { type ApiName, apiOf, Disconnected, type Message, Wire } from '../../server/kafka/support/wire.ts';
+import type { SimClient } from '../clients/client-world.ts';
+
+export const TOPIC = 'kafka';
+export const GROUP = 'kafka-readers';
+export const PARTITIONS: readonly number[] = [0, 1];
+
+/** The versions whose fields the simulated clients use. */
+const VERSIONS: Partial<Record<ApiName, readonly [number, number]>> = {
+  Fetch: [4, 12],
+  FindCoordinator: [0, 3],
+  OffsetFetch: [2, 7],
+  JoinGroup: [5, 9],
+};
+
+export class KafkaClient {
+  readonly it: SimClient;
+  readonly #wires = new Map<string, Wire>();
+
+  constructor(it: SimClient) {
+    this.it = it;
+  }
+
+  /** Returns undefined if the connection fails, or is closed because the response is late. */
+  async ask(node: string, name: ApiName, body: object, waitMs = 0): Promise<Message> {
+    const { random, process, world } = this.it;
+    const wire = this.wireTo(node);
+    const [first, last] = VERSIONS[name] ?? [apiOf(name).first, apiOf(name).last];
+    const timeoutMs = waitMs + Math.max(random.pick([500, 3_000]), world.slowRequestMs ?? 0);
+    const timer = process.env.timers.after(timeoutMs, wire.close);
+    this.it.countOperation();
+    try {
+      return await wire.ask(name, body, first + random.below(last - first + 1));
+    } catch (error) {
+      if (!(error instanceof Disconnected)) throw error;
+      return undefined;
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  wireTo(node: string): Wire {
+    const wire = this.#wires.get(node);
+    return wire?.isClosed === false ? wire : this.#open(node);
+  }
+
+  leaderOf(partition: number): Promise<string | undefined> {
+    return this.#find('Metadata', { topics: [{ name: TOPIC }] }, ({ topics, brokers }) => {
+      return brokers.find(({ nodeId }: Message) => nodeId === topics[0].partitions[partition]?.leaderId)?.host;
+    });
+  }
+
+  coordinator(): Promise<string | undefined> {
+    return this.#find('FindCoordinator', { key: GROUP }, ({ host }) => host || undefined);
+  }
+
+  close(): void {
+    for (const wire of this.#wires.values()) wire.close();
+  }
+
+  async #find(
+    name: ApiName,
+    body: object,
+    hostIn: (response: Message) => string | undefined,
+  ): Promise<string | undefined> {
+    const { random, world } = this.it;
+    await this.it.sleep(10 + random.below(100));
+    const response = await this.ask(random.pick([...world.cluster.nodes.keys()]), name, body);
+    return response && hostIn(response);
+  }
+
+  #open(node: string): Wire {
+    const socket = this.it.world.cluster.clients.open(this.it.process, `kafka://${node}`);
+    let unsent: Uint8Array[] | undefined = [];
+    const close = (): void => {
+      if (!wire.isClosed) socket.close(1000, '');
+      wire.onClose();
+    };
+    const wire = new Wire((bytes) => (unsent === undefined ? socket.send([bytes]) : unsent.push(bytes)), close);
+    socket.onOpen = () => {
+      if (!wire.isClosed) socket.send(unsent!);
+      unsent = undefined;
+    };
+    socket.onMessage = (bytes) => wire.onData(Buffer.from(bytes));
+    socket.onClose = () => wire.onClose();
+    this.#wires.set(node, wire);
+    return wire;
+  }
+}

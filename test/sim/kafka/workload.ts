@@ -1,0 +1,49 @@
+/** Idempotent producers and a classic group, which speak Kafka's protocol with the production sessions. */
+import type { SimClient } from '../clients/client-world.ts';
+import { retry } from '../clients/operators.ts';
+import { fromRange } from '../workloads/ranges.ts';
+import type { Workload } from '../workloads/workload.ts';
+import { KafkaClient, PARTITIONS, TOPIC } from './kafka-client.ts';
+import { KafkaOracle } from './kafka-oracle.ts';
+import { Member } from './member.ts';
+import { produceCarelessly, produceInOrder } from './producers.ts';
+
+const EXPIRY_MS_MAX = 3_650 * 24 * 3_600_000;
+
+export const KAFKA: Workload = {
+  name: 'kafka',
+  chance: 0.06,
+  options: (random) => ({ kafkaGroupExpiryMs: fromRange(random, 0, EXPIRY_MS_MAX) }),
+  create(context) {
+    const oracle = new KafkaOracle(context);
+    /** Runs one program after the other in a process of its own. */
+    const repeat = async (name: string, isDone: () => boolean, run: (client: KafkaClient) => Promise<void>) => {
+      const it = context.newClient(name);
+      await it.sleep(0);
+      while (!isDone()) {
+        const client = new KafkaClient(it);
+        await run(client);
+        client.close();
+      }
+      await it.sdk.close();
+    };
+    const run = async (it: SimClient): Promise<void> => {
+      await retry(it, [], () => it.sdk.admin.ensureTopic({ name: TOPIC, partitions: PARTITIONS.length }));
+      let [ids, isProduced, isConsumed] = [0, false, false];
+      const producers = [produceInOrder, produceInOrder, produceCarelessly].map((produce, at) =>
+        repeat(
+          `kafka-p${at}`,
+          () => it.world.isOver,
+          (client) => produce(client, oracle, ++ids),
+        ),
+      );
+      const isDone = () => (isConsumed ||= isProduced && oracle.isConsumed);
+      const members = Array.from({ length: 1 + it.random.below(3) }, (_, at) => {
+        const instance = it.random.chance(0.4) ? `static-${at}` : null;
+        return repeat(`kafka-m${at}`, isDone, (client) => new Member(client, oracle, instance).run(isDone));
+      });
+      await Promise.all([Promise.all(producers).then(() => (isProduced = true)), ...members]);
+    };
+    return { invariants: [oracle.invariant], run };
+  },
+};

@@ -1,0 +1,60 @@
+/** Mistakes in the service of Kafka's producers and groups. */
+import type { Mutant } from '../mutant.ts';
+
+const GROUP = 'src/features/groups/classic-group.ts';
+
+function mutant(id: string, mistake: string, file: string, from: string, to: string): Mutant {
+  return { id, mistake, edits: [{ file, from, to }], alone: ['kafka'] };
+}
+
+export const KAFKA_MUTANTS: readonly Mutant[] = [
+  mutant(
+    'kafka-sequence-does-not-wrap',
+    'A sequence number that has passed 2^31 is taken as it is.',
+    'src/partition/state/producer-table.ts',
+    'rounds <= 0 ?',
+    'true ?',
+  ),
+  mutant(
+    'kafka-duplicate-is-not-compared',
+    'Other records with a used sequence number are acknowledged, and not stored.',
+    'src/broker/same-records.ts',
+    'return false;',
+    'return true;',
+  ),
+  mutant(
+    'kafka-retry-is-stored-again',
+    'A repeated batch is stored twice.',
+    'src/broker/same-records.ts',
+    'return true;',
+    'return false;',
+  ),
+  mutant(
+    'kafka-batch-overtakes-a-failed-one',
+    'The second batch of a new producer is stored although the first has failed.',
+    'src/server/kafka/produce.ts',
+    "'may-begin' : 'continues'",
+    "'may-begin' : 'may-begin'",
+  ),
+  mutant(
+    'kafka-generation-is-sent-early',
+    'Members hear of a generation before it is stored.',
+    GROUP,
+    'await this.#storing;',
+    'this.#storing.catch(() => undefined);',
+  ),
+  mutant(
+    'kafka-old-generation-commits',
+    'A commit of an earlier generation is accepted.',
+    GROUP,
+    'claim.generation !== this.#generation',
+    'false',
+  ),
+  mutant(
+    'kafka-assignment-outlives-its-generation',
+    'A member gets its previous partitions after a rebalance.',
+    GROUP,
+    'member.assignment = undefined;',
+    '',
+  ),
+];

@@ -1,0 +1,39 @@
+/** Runs the production session of Kafka's protocol on a simulated connection. */
+import type { BrokerApi } from '../../../src/api/index.ts';
+import type { KafkaContext } from '../../../src/server/kafka/call.ts';
+import { KafkaSession } from '../../../src/server/kafka/session.ts';
+import { Warnings } from '../../../src/server/kafka/warnings.ts';
+import type { ClientSocket } from '../../../src/server/socket/client-socket.ts';
+import { crc32c } from '../../../storage/index.ts';
+
+const OPTIONS = { createTopics: false, recordBytesMax: 8 * 1024, batchBytesMax: 16 * 1024 };
+
+/** @param sessions Has the session until its connection closes. */
+export function serveKafka(
+  socket: ClientSocket,
+  api: BrokerApi,
+  { env, metrics }: Pick<KafkaContext, 'env' | 'metrics'>,
+  sessions: Set<KafkaSession>,
+): void {
+  let isClosed = false;
+  const ignore = (): void => undefined;
+  const close = (): void => socket.close(1000, '');
+  const session = new KafkaSession({ env, metrics, crc32c, options: OPTIONS, warnings: new Warnings(env) }, api, {
+    client: { ...api.caller, isForwarded: false },
+    send: (chunks) => socket.send(chunks),
+    queuedBytes: () => socket.queuedBytes,
+    isClosed: () => isClosed,
+    ...{ end: close, abort: close, onHeld: ignore, onCredential: ignore, onLogin: ignore },
+  });
+  sessions.add(session);
+  socket.events = {
+    onMessage: (bytes) => session.onData(Buffer.from(bytes)),
+    onDrain: () => session.onDrain(),
+    onClose: () => {
+      isClosed = true;
+      sessions.delete(session);
+      session.onClose();
+    },
+    ...{ onBytes: ignore, onForeign: ignore },
+  };
+}
