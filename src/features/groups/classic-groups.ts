@@ -94,6 +94,7 @@ export class ClassicGroups {
       case 'sync':
         return await this.#sync(group, request, caller);
       case 'heartbeat':
+        caller.expectReader(group.find(request)?.topics ?? []);
         return void group.heartbeat(request);
       case 'leave':
         return await this.#leave(group, request, caller);

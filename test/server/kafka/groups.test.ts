@@ -1,0 +1,199 @@
+/** Kafka's groups beside logdrive's consumers, commands, backups and mirrors, and through a change of coordinator. */
+// @module-tag slow
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { assignedTopics } from '../../../src/features/groups/consumer-protocol.ts';
+import { CODES } from '../../../src/server/kafka/errors.ts';
+import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
+import { Command, logdriveOk } from '../../support/command.ts';
+import { eventually } from '../../support/eventually.ts';
+import { connectTo, coordinates, joinAlone, startNode } from './support/connect.ts';
+import { batchOf, commit, committed, joinRequest, produce, subscriptionOf } from './support/requests.ts';
+import type { Message } from './support/wire.ts';
+
+const OUTSIDE = { groupId: 'g' };
+const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+
+async function begin(config: Parameters<typeof startNode>[0] = {}) {
+  const node = await startNode({ listen: '127.0.0.1:0', ...config });
+  const wire = await node.connect();
+  await produce(wire, 'orders', batchOf(['a', 'b', 'c']));
+  await coordinates(wire, 'g');
+  const { admin } = node.client;
+  const joinNatively = () =>
+    admin.run('syncConsumer', { group: 'g', consumer: 'own', topics: ['orders'], waitMs: 1_000 });
+  const described = async () => (await wire.ask('DescribeGroups', { groups: ['g'] })).groups[0];
+  return { ...node, wire, admin, joinNatively, described, url: node.broker.url! };
+}
+
+test('logdrive shows the members, their partitions and the lag, and can remove a member', async () => {
+  const { wire, admin, url } = await begin();
+  const member = await joinAlone(wire, 'g', 'orders');
+  await commit(wire, member, 'orders', 1);
+  const consumer = `kafka:${member.memberId}`;
+  expect(await admin.describeGroup('g')).toMatchObject({
+    consumers: [{ consumer, topics: ['orders'] }],
+    partitions: [{ topic: 'orders', owner: consumer, next: 1, lag: 2 }],
+  });
+  expect(`${(await logdriveOk(['group', 'info', 'g', '-s', url])).stdout}`).toContain(consumer);
+  await admin.run('removeConsumer', { group: 'g', consumer });
+  expect(await commit(wire, member, 'orders', 2)).toBe(CODES.UNKNOWN_MEMBER_ID);
+});
+
+test('the two kinds of consumers exclude each other, and hand over their positions', async () => {
+  const { wire, admin, joinNatively, described, log } = await begin();
+  const member = await joinAlone(wire, 'g', 'orders');
+  await commit(wire, member, 'orders', 2);
+  const save = () => admin.savePositions('g', [{ topic: 'orders', partition: 0, next: 0 }]);
+  for (const call of [joinNatively, save, () => admin.deleteGroup('g')])
+    await expect(call()).rejects.toMatchObject({ code: 'GROUP_IN_USE' });
+  await wire.ask('LeaveGroup', member, 2);
+  expect(await joinNatively()).toMatchObject({ partitions: [{ position: { next: 2 } }] });
+  expect(log()).toContain('takes over a Kafka group');
+  expect(await wire.ask('JoinGroup', joinRequest('g', ['orders']))).toMatchObject({
+    errorCode: CODES.INCONSISTENT_GROUP_PROTOCOL,
+  });
+  expect(await commit(wire, OUTSIDE, 'orders', 0)).toBe(CODES.UNKNOWN_MEMBER_ID);
+  expect(assignedTopics((await described()).members[0].memberAssignment)).toEqual([
+    { topic: 'orders', partitions: [0] },
+  ]);
+});
+
+test.each([0, 80, 160])(
+  'a member that joins right after a logdrive consumer has left stays stored (%i ms)',
+  async (ms) => {
+    const { wire, admin, joinNatively, log } = await begin();
+    await joinNatively();
+    await sleep(ms);
+    await admin.run('removeConsumer', { group: 'g', consumer: 'own' });
+    const member = await joinAlone(wire, 'g', 'orders', { sessionTimeoutMs: 1_000, rebalanceTimeoutMs: 0 });
+    for (let left = 6; left > 0; left--) await sleep(500).then(() => wire.ask('Heartbeat', member));
+    expect((await admin.run('listGroups', {})).groups).toMatchObject([{ consumers: 1 }]);
+    expect(log()).not.toContain('silent');
+  },
+);
+
+test('the offsets -2 and -1 mean the start and the end', async () => {
+  const { wire, admin } = await begin();
+  await admin.trim('orders', 1);
+  for (const [offset, committedOffset] of [
+    [-2, 1],
+    [-1, 3],
+  ] as const) {
+    await commit(wire, OUTSIDE, 'orders', offset);
+    expect(await committed(wire, 'g', 'orders')).toMatchObject({ committedOffset });
+  }
+  expect(await commit(wire, OUTSIDE, 'orders', -1_001)).toBe(CODES.INVALID_REQUEST);
+});
+
+test.each([
+  [5_000, ['active', 'own']],
+  [0, ['active', 'left', 'outside', 'own']],
+])('with an expiry of %i ms, the groups %j remain', async (groupExpiryMs, names) => {
+  const { wire, admin } = await begin({ kafka: { groupExpiryMs } });
+  await admin.savePositions('own', [{ topic: 'orders', partition: 0, next: 0 }]);
+  for (const groupId of ['active', 'left', 'own']) {
+    const member = await joinAlone(wire, groupId, 'orders');
+    await commit(wire, member, 'orders', 1);
+    if (groupId !== 'active') await wire.ask('LeaveGroup', member, 2);
+  }
+  await commit(wire, { groupId: 'outside' }, 'orders', 1);
+  await sleep(20_000);
+  expect((await admin.run('listGroups', {})).groups.map(({ group }: Message) => group)).toEqual(names);
+});
+
+test('below feature level 8, a group works without an expiry', async () => {
+  const { wire, admin } = await begin({ featureLevelMax: 7 });
+  expect(await commit(wire, await joinAlone(wire, 'g', 'orders'), 'orders', 1)).toBe(0);
+  expect((await admin.describeGroup('g')).expiresAfterMs).toBeUndefined();
+});
+
+test('a name that a restore would refuse is refused, with its reason in the log', async () => {
+  const { wire, log } = await begin();
+  expect(await wire.ask('FindCoordinator', { key: 'a:b' }, 0)).toMatchObject({ errorCode: CODES.INVALID_GROUP_ID });
+  expect(log()).toContain('A group name may hold only');
+});
+
+test('a new member whose connection closes does not hold up the rebalance', async () => {
+  const { wire, connect } = await begin();
+  const member = await joinAlone(wire, 'g', 'orders');
+  const other = await connect();
+  const abandoned = expect(other.ask('JoinGroup', joinRequest('g', ['orders']))).rejects.toThrow();
+  await sleep(100).then(other.close);
+  await Promise.all([abandoned, sleep(100)]);
+  expect((await wire.ask('JoinGroup', { ...joinRequest('g', ['orders']), ...member })).members).toHaveLength(1);
+});
+
+test('a static member that restarts with other topics causes a rebalance', async () => {
+  const { wire } = await begin();
+  const restart = async (topic: string) => (await joinAlone(wire, 'g', topic, { groupInstanceId: 'one' })).generationId;
+  expect([await restart('orders'), await restart('orders'), await restart('other')]).toEqual([1, 1, 2]);
+});
+
+test('the subscriptions of a group have a bounded size', async () => {
+  const { wire, connect } = await begin();
+  await joinAlone(wire, 'g', 'orders', { rebalanceTimeoutMs: 2_000 });
+  const protocols = [{ name: 'range', metadata: subscriptionOf(['orders'], 'x'.repeat(1_000_000)) }];
+  const request = { ...joinRequest('g', []), protocols, rebalanceTimeoutMs: 2_000 };
+  const joins = await Promise.all(Array.from({ length: 18 }, async () => (await connect()).ask('JoinGroup', request)));
+  expect(joins.filter(({ errorCode }) => errorCode === CODES.GROUP_MAX_SIZE_REACHED)).toHaveLength(2);
+});
+
+async function coordinatorOf(broker: TestBroker, dead = 0) {
+  const wire = await connectTo(broker.kafkaAddress!.split(',')[dead % 3]!);
+  const find = async () => {
+    const found = await wire.ask('FindCoordinator', { key: 'g' }, 3);
+    return found.errorCode === 0 && found.nodeId !== dead && found;
+  };
+  const { host, port, nodeId } = await eventually(find, { what: 'a coordinator' });
+  const coordinator = await connectTo(`${host}:${port}`);
+  await coordinates(coordinator, 'g');
+  return { wire: coordinator, nodeId };
+}
+
+test('the next coordinator keeps a stable group, and rebalances when it needs an assignment', async () => {
+  await using broker = await testBroker({ nodes: 3, kafka: true });
+  await broker.client().admin.createTopic({ name: 'orders' });
+  const first = await coordinatorOf(broker);
+  const member = await joinAlone(first.wire, 'g', 'orders');
+  await broker.kill(`n${first.nodeId}`);
+  const { wire } = await coordinatorOf(broker, first.nodeId);
+  expect(await wire.ask('Heartbeat', member)).toMatchObject({ errorCode: 0 });
+  expect(await commit(wire, member, 'orders', 0)).toBe(0);
+  expect(await wire.ask('SyncGroup', member)).toMatchObject({ errorCode: CODES.REBALANCE_IN_PROGRESS });
+  const { brokers, controllerId } = await wire.ask('Metadata');
+  expect(brokers.map(({ nodeId }: Message) => nodeId)).toEqual([1, 2, 3].filter((id) => id !== first.nodeId));
+  expect(controllerId).not.toBe(first.nodeId);
+});
+
+test('a restore brings back the position, also while the member stays in its group', async () => {
+  const { wire, admin, url } = await begin();
+  const dir = await mkdtemp(join(tmpdir(), 'logdrive-kafka-'));
+  onTestFinished(() => rm(dir, { recursive: true }));
+  await commit(wire, await joinAlone(wire, 'g', 'orders'), 'orders', 2);
+  await logdriveOk(['snapshot', 'save', join(dir, 'backup'), '-s', url]);
+  await admin.deleteTopic('orders');
+  await logdriveOk(['snapshot', 'restore', join(dir, 'backup'), '-s', url]);
+  expect(await committed(wire, 'g', 'orders')).toMatchObject({ errorCode: 0, committedOffset: 2 });
+});
+
+test('a mirror carries the position, and its copy refuses Kafka producers until it is promoted', async () => {
+  const [from, to] = [await begin(), await begin()];
+  await to.admin.deleteTopic('orders');
+  await commit(from.wire, await joinAlone(from.wire, 'g', 'orders'), 'orders', 2);
+  const mirror = new Command(['mirror', '-t', 'orders', '--from', from.url, '--to', to.url]);
+  const status = async () =>
+    JSON.parse(`${(await logdriveOk(['mirror', 'status', '--to', to.url, '--output', 'json'])).stdout}`);
+  await eventually(async () => (await status())[0]?.recoveryPointMs != null, { what: 'a recovery point' });
+  expect(await produce(to.wire, 'orders', batchOf(['d']))).toMatchObject({
+    errorCode: CODES.TOPIC_AUTHORIZATION_FAILED,
+  });
+  mirror.process.kill('SIGTERM');
+  await mirror.finished();
+  await logdriveOk(['mirror', 'promote', '--to', to.url]);
+  expect(await committed(to.wire, 'g', 'orders')).toMatchObject({ committedOffset: 2 });
+  expect(await to.admin.describeGroup('g')).toMatchObject({ expiresAfterMs: 7 * 24 * 3_600_000 });
+  expect(await produce(to.wire, 'orders', batchOf(['d']))).toMatchObject({ baseOffset: 3 });
+});

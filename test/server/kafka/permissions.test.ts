@@ -1,0 +1,200 @@
+/** Every Kafka API, sent by every kind of user, is allowed exactly if its counterpart in logdrive's own API is. */
+// @module-tag slow
+import { expect, test } from 'vitest';
+import { type Client, connect as connectNatively, type LogError, utf8 } from '../../../src/index.ts';
+import type { Rights } from '../../../src/protocol/index.ts';
+import { CODES } from '../../../src/server/kafka/errors.ts';
+import { uuidOf } from '../../../src/server/kafka/ids.ts';
+import { APIS } from '../../../src/server/kafka/messages.ts';
+import { coordinates, joinAlone, scram, startNode } from './support/connect.ts';
+import {
+  batchOf,
+  commit,
+  commitRequest,
+  committed,
+  fetchRequest,
+  joinRequest,
+  produce,
+  produceRequest,
+} from './support/requests.ts';
+import { type ApiName, Disconnected, type Message } from './support/wire.ts';
+
+const ALL = ['*'];
+const USERS: Readonly<Record<string, Rights>> = {
+  nothing: {},
+  ...Object.fromEntries(
+    ['append', 'read', 'work', 'jobs', 'manage', 'names'].map((right) => [right, { [right]: ALL }]),
+  ),
+  monitor: { monitor: true },
+  admin: { admin: true },
+  consumer: { read: ALL, names: ALL },
+  cleaner: { read: ALL, manage: ALL },
+  'other-topic': { read: ['other'], append: ['other'], manage: ['other'], names: ALL },
+  'stream-reader': { read: ['secret/mine'], names: ALL },
+  'stream-writer': { append: ['secret/mine'] },
+};
+const BEFORE_LOGIN = ['ApiVersions', 'SaslHandshake', 'SaslAuthenticate'];
+const DENIALS: readonly number[] = [
+  CODES.UNKNOWN_TOPIC_OR_PARTITION,
+  CODES.UNKNOWN_TOPIC_ID,
+  CODES.TOPIC_AUTHORIZATION_FAILED,
+  CODES.GROUP_AUTHORIZATION_FAILED,
+];
+
+type Counterpart = (client: Client) => Promise<unknown>;
+/** With a pattern, the row is about whether both responses show it. Otherwise it is about whether both succeed. */
+type Row = readonly [
+  api: ApiName,
+  request: object,
+  counterpart: Counterpart,
+  shown?: RegExp | undefined,
+  version?: number,
+];
+
+const run =
+  (name: string, fields: object = {}): Counterpart =>
+  (client) =>
+    client.admin.run(name as never, fields as never);
+const read: Counterpart = (client) => client.topic('secret').read();
+const consume = run('syncConsumer', { group: 'native', consumer: 'c', topics: ['secret'] });
+
+function rowsOf(member: Message, topicId: string): readonly Row[] {
+  const [name, topic] = ['secret', 'secret'];
+  const resources = [{ resourceType: 2, resourceName: name, configs: [{ name: 'retention.ms', value: '777000777' }] }];
+  const [describeTopic, describeGroup] = [run('describeTopic', { topic }), run('describeGroup', { group: 'billing' })];
+  const retain = run('setRetention', { topic, maxAgeMs: 777_000_777 });
+  const append = (key: string): Row => [
+    'Produce',
+    produceRequest(name, batchOf([{ key, value: 'v' }])),
+    (client) => client.topic(name, utf8).append({ key, value: 'v' }),
+  ];
+  const changes = (validateOnly: boolean): Row[] => [
+    ['AlterConfigs', { resources, validateOnly }, retain],
+    ['IncrementalAlterConfigs', { resources, validateOnly }, retain],
+    ['CreatePartitions', { topics: [{ name: 'orders', count: 2 }], validateOnly }, retain],
+    [
+      'CreateTopics',
+      { topics: [{ name: 'new', numPartitions: 1, replicationFactor: 1 }], validateOnly },
+      run('createTopic', { name: `new-${validateOnly}` }),
+    ],
+  ];
+  return [
+    append('mine'),
+    append('theirs'),
+    ['InitProducerId', { transactionalId: null }, run('whoami')],
+    ['DescribeCluster', {}, run('cluster')],
+    ['ConsumerGroupHeartbeat', member, run('cluster'), /secret/],
+    ['Fetch', fetchRequest(name, 0), read],
+    ['Fetch', { topics: [{ ...fetchRequest('', 0).topics[0], topicId }] }, read, undefined, 17],
+    ['ListOffsets', { topics: [{ name, partitions: [{ timestamp: -1 }] }] }, read],
+    ['Metadata', { topics: null }, run('listTopics'), /secret/],
+    ['Metadata', { topics: [{ name }] }, describeTopic],
+    ['Metadata', { topics: [{ name: null, topicId }] }, describeTopic, /secret/],
+    ['Metadata', { topics: [{ name: 'automatic' }] }, run('createTopic', { name: 'manual' })],
+    ['DescribeConfigs', { resources }, describeTopic, /777000777/],
+    ['DescribeLogDirs', { topics: null }, describeTopic, /secret.*(partitionSize|diskBytes)/],
+    ['FindCoordinator', { coordinatorKeys: ['billing'] }, describeGroup],
+    ['ListGroups', {}, run('listGroups'), /billing/],
+    ['DescribeGroups', { groups: ['billing'] }, describeGroup],
+    ['DescribeGroups', { groups: ['billing'] }, describeGroup, /memberMetadata.*secret|"topic":"secret"/],
+    ['OffsetFetch', { groups: [{ groupId: 'billing', topics: null }] }, describeGroup, /:4242,/],
+    [
+      'OffsetFetch',
+      { groups: [{ groupId: 'billing', topics: [{ name, partitionIndexes: [0] }] }] },
+      describeGroup,
+      /:4242,/,
+    ],
+    ['OffsetCommit', commitRequest(member, name, 1), consume],
+    ['OffsetCommit', commitRequest({ groupId: 'idle' }, name, 1), consume],
+    ['Heartbeat', member, consume],
+    ['SyncGroup', member, consume],
+    ['JoinGroup', joinRequest('own', [name]), consume],
+    ['JoinGroup', { ...joinRequest('billing', []), ...member }, consume],
+    ['LeaveGroup', { ...member, members: [member] }, consume],
+    ['JoinGroup', joinRequest('billing', ['other']), consume],
+    ['DeleteGroups', { groupsNames: ['idle'] }, run('deleteGroup', { group: 'twin' })],
+    ...changes(true),
+    ...changes(false),
+    [
+      'DeleteRecords',
+      { topics: [{ name, partitions: [{ offset: 1 }] }] },
+      (client) => read(client).then(() => client.admin.trim(name, 1)),
+    ],
+    ['DeleteTopics', { topics: [{ topicId }] }, run('deleteTopic', { topic: 'orders' })],
+  ];
+}
+
+const textOf = (value: unknown) =>
+  JSON.stringify(value, (_, each) => (each instanceof Uint8Array ? Buffer.from(each).toString() : each));
+
+async function begin() {
+  const node = await startNode({ listen: '127.0.0.1:0', auth: { anonymous: 'no' }, kafka: { createTopics: true } });
+  const { admin } = node.client;
+  const { id } = await admin.createTopic({ name: 'secret', streams: true, retention: { maxAgeMs: 777_000_777 } });
+  const root = await node.connectAs('root', { admin: true });
+  await produce(root, 'secret', batchOf([{ key: 'theirs', value: 'v' }]));
+  const member = await joinAlone(root, 'billing', 'secret');
+  for (const each of [member, { groupId: 'idle' }, { groupId: 'twin' }]) await commit(root, each, 'secret', 4242);
+  const state = async () =>
+    textOf([await admin.run('listTopics', {}), await admin.run('listGroups', {}), await root.ask('ListGroups')]);
+  return { ...node, root, state, rows: rowsOf(member, uuidOf(Number(id))) };
+}
+
+test('a stranger is disconnected at every API', async () => {
+  const { rows, connect, state, log } = await begin();
+  expect(new Set([...BEFORE_LOGIN, ...rows.map(([api]) => api)])).toEqual(new Set(APIS.map(({ name }) => name)));
+  const before = await state();
+  for (const [api, request] of rows) await expect((await connect()).ask(api, request)).rejects.toThrow(Disconnected);
+  expect(await state()).toBe(before);
+  expect(log()).toContain('This node needs a token');
+});
+
+test.each(Object.entries(USERS))('the user %s', async (user, rights) => {
+  const { rows, connect, addUser, broker, state } = await begin();
+  const [token, wire] = [await addUser(user, rights), await connect()];
+  await scram(wire, user, token);
+  await using client = await connectNatively(broker.url!, { auth: { token } });
+  for (const [api, request, counterpart, shown, version] of rows) {
+    const before = await state();
+    const response = textOf(await wire.ask(api, request, version));
+    const errors = [...response.matchAll(/"errorCode":(-?[1-9]\d*)/g)].map(([, code]) => Number(code));
+    const hasChanged = (await state()) !== before;
+    const native = await counterpart(client).then(
+      (result) => textOf({ result }),
+      (error: LogError) => void expect(['FORBIDDEN', 'TOPIC_NOT_FOUND']).toContain(error.code),
+    );
+    const what = `${api}: ${response}`;
+    if (shown !== undefined) expect.soft(shown.test(response), what).toBe(shown.test(native ?? ''));
+    else if (native !== undefined) expect.soft(errors, what).toEqual([]);
+    else expect.soft([DENIALS.includes(errors[0]!), hasChanged], what).toEqual([true, false]);
+  }
+});
+
+test('a hidden topic gets the same responses as one that does not exist', async () => {
+  const { rows, connectAs, client } = await begin();
+  const wire = await connectAs('ann', USERS['other-topic']!);
+  const answers = () =>
+    Promise.all(
+      rows.map(
+        ([api, request, , , version]) =>
+          /Group/.test(api) || api === 'InitProducerId' || wire.ask(api, request, version),
+      ),
+    );
+  const before = await answers();
+  await client.admin.deleteTopic('secret');
+  expect(await answers()).toEqual(before);
+  expect(await committed(wire, 'billing', 'secret')).toMatchObject({ errorCode: CODES.TOPIC_AUTHORIZATION_FAILED });
+});
+
+test('a member stays when one with further topics joins, but does not lead', async () => {
+  const { root, connectAs } = await begin();
+  const wire = await connectAs('ann', USERS['other-topic']!);
+  const member = await joinAlone(wire, 'mixed', 'other');
+  const joined = root.ask('JoinGroup', joinRequest('mixed', ['secret']));
+  await coordinates(wire, 'mixed');
+  expect(await wire.ask('JoinGroup', { ...joinRequest('mixed', ['other']), ...member })).toMatchObject({
+    errorCode: 0,
+    members: [],
+  });
+  expect((await joined).members).toHaveLength(2);
+});

@@ -1,0 +1,50 @@
+/** The Kafka port of a node with certificates, and the mechanisms that send a token. */
+// @module-tag slow
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { CODES } from '../../../src/server/kafka/errors.ts';
+import { type TestCertificates, testCertificates } from '../../support/certificates.ts';
+import { eventually } from '../../support/eventually.ts';
+import { type KafkaNode, startNode } from '../kafka/support/connect.ts';
+import { fetchFrom } from '../kafka/support/requests.ts';
+import { Disconnected } from '../kafka/support/wire.ts';
+
+const MESSAGES = {
+  PLAIN: (token: string) => `\0root\0${token}`,
+  OAUTHBEARER: (token: string) => `n,a=root,\x01auth=Bearer ${token}\x01key=value\x01\x01`,
+};
+
+let certificates: TestCertificates;
+beforeAll(async () => {
+  certificates = await testCertificates({ n1: '127.0.0.1' });
+});
+afterAll(() => certificates[Symbol.asyncDispose]());
+
+/** A login that stalls is disconnected, and is then repeated. */
+function logIn({ connect }: KafkaNode, mechanism: string, message: string) {
+  const once = async () => {
+    const wire = await connect(certificates.ca);
+    await wire.ask('SaslHandshake', { mechanism });
+    return { wire, ...(await wire.ask('SaslAuthenticate', { authBytes: Buffer.from(message) })) };
+  };
+  return eventually(() => once().catch(() => undefined), { what: 'the verdict on a login' });
+}
+
+test.each(Object.entries(MESSAGES))('%s takes a token, and never logs one', async (mechanism, messageOf) => {
+  const node = await startNode({ tls: { dir: certificates.dirOf('n1') } });
+  const token = await node.addUser('root', { admin: true });
+  const { wire } = await logIn(node, mechanism, messageOf(token));
+  expect(await fetchFrom(wire, 'orders')).toMatchObject({ errorCode: 0 });
+  for (const message of [messageOf(`${token}x`), messageOf(''), token]) {
+    expect((await logIn(node, mechanism, message)).errorCode).toBe(CODES.SASL_AUTHENTICATION_FAILED);
+  }
+  expect(node.log()).not.toContain(token);
+});
+
+test('a plain connection is closed, and the log names the setting', async () => {
+  const { connect, log } = await startNode({ tls: { dir: certificates.dirOf('n1') } });
+  const isRefused = async () => {
+    await expect((await connect()).ask('ApiVersions')).rejects.toThrow(Disconnected);
+    return log().includes('Set security.protocol to SASL_SSL');
+  };
+  await eventually(isRefused, { what: 'the reason in the log' });
+});
