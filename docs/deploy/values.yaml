@@ -73,6 +73,14 @@ ingress:
 # Annotations of the Service RELEASE-http.
 serviceAnnotations: {}
 
+# The listener for Kafka's clients, on port 9092. With `tls`, they use SASL_SSL.
+kafka:
+  enabled: false
+  # For clients outside Kubernetes. Needs `tls`. Each pod gets a Service of type LoadBalancer, and advertises POD.DOMAIN.
+  externalDomain: ''
+  # Annotations of those Services.
+  serviceAnnotations: {}
+
 # Needs the Prometheus operator.
 monitoring:
   enabled: false

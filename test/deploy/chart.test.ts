@@ -6,6 +6,7 @@ import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
+import { loadConfig } from '../../src/config/config.ts';
 import { CONFIG_KEYS } from '../../src/config/keys.ts';
 import { VERSION } from '../../src/server/version.ts';
 import { expectAccepted } from '../support/tools.ts';
@@ -14,7 +15,7 @@ import { blocksOf, valuesOfManual } from './support/manual.ts';
 
 /** Keys that follow from other values, or would make the pods contradict their manifest. */
 const SET_BY_CHART =
-  /^(nodeId|nodeIdRenew|zone|machine|dataDir|storage|listen|peerListen|advertise|peers|tls\..*|auth\..*)$/;
+  /^(nodeId|nodeIdRenew|zone|machine|dataDir|storage|listen|peerListen|advertise|peers|tls\..*|auth\..*|kafka\.(listen|advertise))$/;
 
 test('the chart has the version of the package', () => {
   expect(parse(readFileSync(`${CHART}/Chart.yaml`, 'utf8'))).toMatchObject({ version: VERSION, appVersion: VERSION });
@@ -69,6 +70,9 @@ describe('Helm', { tags: 'slow' }, () => {
     [`${TLS},ingress.enabled=true`, 'needs ingress.host'],
     [`${TLS},ingress.enabled=true,ingress.host=https://log.example.com`, 'host'],
     [`${TLS},monitoring.enabled=true`, 'set monitoring.tokenSecret'],
+    ['kafka.externalDomain=log.example.com', 'set kafka.enabled=true'],
+    ['kafka.enabled=true,kafka.externalDomain=log.example.com', 'would let everyone'],
+    ['kafka.enabled=true,kafka.serviceAnnotations.a=b', 'set kafka.externalDomain'],
     ['backup.enabled=true', 'need backup.repository'],
     ['backup.enabled=true,backup.repository=s3://b/p/', 'set backup.credentialsSecret'],
     ['backup.repository=s3://b/p/', 'no backup would run'],
@@ -80,6 +84,38 @@ describe('Helm', { tags: 'slow' }, () => {
     const { code, all } = await kube.run('helm', ['template', 'logdrive', CHART, '--set', values!]);
     expect([code, all]).toEqual([1, expect.stringContaining(reason!)]);
   });
+
+  test.for([
+    ['', 'jobs.shop.svc', 0],
+    ['log.example.com', 'log.example.com', 3],
+  ] as const)(
+    'with the Kafka domain "%s", each pod advertises a certified name',
+    async ([externalDomain, domain, services], context) => {
+      const kube = await Kube.offline(context);
+      const values = JSON.stringify({
+        tls: { enabled: true, certManager: true },
+        kafka: { enabled: true, externalDomain },
+      });
+      const manifests = await kube.ok('helm', ['template', 'jobs', CHART, '-n', 'shop', '--values', '-'], values);
+      const expanded = manifests.replaceAll('$(LOGDRIVE_NODE_ID)', 'jobs-1').replaceAll('$(POD_NAMESPACE)', 'shop');
+      const env = Object.fromEntries(
+        Array.from(expanded.matchAll(/name: (LOGDRIVE_(?:KAFKA|TLS)\w+), value: '?([^' ]+)/g), (match) =>
+          match.slice(1),
+        ),
+      );
+      expect(loadConfig({ env }).config.kafka).toMatchObject({
+        listen: '0.0.0.0:9092',
+        advertise: `jobs-1.${domain}:9092`,
+      });
+      expect(manifests).toContain(`- '*.${domain}'`);
+      expect(objectsIn(manifests).filter(({ metadata }) => metadata.name.endsWith('-kafka'))).toMatchObject(
+        Array.from({ length: services }, (_, at) => ({
+          metadata: { annotations: { 'external-dns.alpha.kubernetes.io/hostname': `jobs-${at}.${domain}` } },
+          spec: { type: 'LoadBalancer', selector: { 'statefulset.kubernetes.io/pod-name': `jobs-${at}` } },
+        })),
+      );
+    },
+  );
 
   test('gives two releases in one namespace nothing in common', async (context) => {
     const kube = await Kube.offline(context);

@@ -81,7 +81,7 @@ describe('the image', () => {
 });
 
 test('the Compose files are valid, separately and together', { tags: 'slow' }, (context) => {
-  const files = ['compose.yaml', 'compose.secure.yaml'].map((name) => `${DEPLOY}/${name}`);
+  const files = ['compose.yaml', 'compose.secure.yaml', 'compose.kafka.yaml'].map((name) => `${DEPLOY}/${name}`);
   expectAccepted(context, join(BIN, 'dclint'), ['--max-warnings', '0', ...files]);
   expectAccepted(context, 'docker-compose', [...files.flatMap((file) => ['-f', file]), 'config', '--quiet']);
 });

@@ -44,5 +44,8 @@ spec:
     - {{ $name }}-http.{{ $namespace }}
     - {{ $name }}-http.{{ $namespace }}.svc
     - {{ $name }}-http.{{ $namespace }}.svc.cluster.local
+    {{- with (.Values.kafka).externalDomain }}
+    - '*.{{ . }}'
+    {{- end }}
   issuerRef: { name: {{ $name }} }
 {{- end }}

@@ -32,6 +32,16 @@
     {{- end }}
     {{- $_ := required "An ingress needs ingress.host." .ingress.host }}
   {{- end }}
+  {{- if (.kafka).externalDomain }}
+    {{- if not .kafka.enabled }}
+      {{- fail "kafka.externalDomain is set, but no node would listen: set kafka.enabled=true." }}
+    {{- end }}
+    {{- if or (not .tls.enabled) (hasKey .settings "LOGDRIVE_INSECURE") }}
+      {{- fail "kafka.externalDomain would let everyone read and write: set tls.enabled=true, and remove settings.LOGDRIVE_INSECURE." }}
+    {{- end }}
+  {{- else if (.kafka).serviceAnnotations }}
+    {{- fail "kafka.serviceAnnotations are for the external Services: set kafka.externalDomain." }}
+  {{- end }}
   {{- if and .monitoring.enabled .tls.enabled }}
     {{- $_ := required "With TLS, Prometheus needs a token: set monitoring.tokenSecret." .monitoring.tokenSecret }}
   {{- end }}

@@ -10,6 +10,9 @@ spec:
   ports:
     - { name: clients, port: 4437 }
     - { name: peers, port: 4438 }
+    {{- if (.Values.kafka).enabled }}
+    - { name: kafka, port: 9092 }
+    {{- end }}
 ---
 # For HTTP clients: any node that is ready.
 apiVersion: v1
@@ -23,6 +26,9 @@ spec:
   selector: { app: {{ $name }} }
   ports:
     - { name: clients, port: 4437{{ if .Values.ingress.enabled }}, appProtocol: https{{ end }} }
+    {{- if (.Values.kafka).enabled }}
+    - { name: kafka, port: 9092 }
+    {{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

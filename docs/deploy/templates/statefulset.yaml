@@ -72,9 +72,16 @@ spec:
             {{- with .Values.auth.firstTokenSecret }}
             - { name: LOGDRIVE_FIRST_TOKEN, valueFrom: { secretKeyRef: { name: {{ quote . }}, key: token } } }
             {{- end }}
+            {{- if (.Values.kafka).enabled }}
+            - { name: LOGDRIVE_KAFKA__LISTEN, value: '0.0.0.0:9092' }
+            - { name: LOGDRIVE_KAFKA__ADVERTISE, value: '$(LOGDRIVE_NODE_ID).{{ .Values.kafka.externalDomain | default (printf "%s.$(POD_NAMESPACE).svc" $name) }}:9092' }
+            {{- end }}
           ports:
             - { name: clients, containerPort: 4437 }
             - { name: peers, containerPort: 4438 }
+            {{- if (.Values.kafka).enabled }}
+            - { name: kafka, containerPort: 9092 }
+            {{- end }}
           startupProbe:
             httpGet: { path: /startupz, port: clients{{ $scheme }} }
             periodSeconds: 5
