@@ -113,8 +113,8 @@ class Cluster implements TestBroker {
     const time = this.#time;
     const ids = Array.from({ length: count }, (_, at) => `n${at + 1}`);
     const network = new SimNetwork(time, ids, () => time.hopMs);
-    // Only errors are logged, because a test expects the warnings about nodes that it killed.
-    const logger = createLogger({ level: 'error', isPretty: false });
+    // A test expects the warnings about nodes that it killed. But often only a warning says why a Kafka client fails.
+    const logger = createLogger({ level: hasKafka ? 'warn' : 'error', isPretty: false });
     this.#isListening = isListening;
     this.#nodes = ids.map((id) => new TestNode({ id, ids, time, network, logger, isListening, hasKafka }));
     this.#platform = {

@@ -25,6 +25,7 @@ const REAL_TIME: readonly string[] = [
   'test/releases/backup-formats.test.ts',
   'test/releases/job-options.test.ts',
   'test/releases/journal.test.ts',
+  'test/releases/kafka.test.ts',
   'test/releases/killed-nodes.test.ts',
   'test/releases/merged-calls.test.ts',
   'test/releases/programs.test.ts',

@@ -53,9 +53,8 @@ export const dev: Command = {
     },
     'log-level': {
       kind: 'text',
-      description: 'Minimum log level of the nodes: debug, info, warn, error.',
+      description: 'Minimum log level of the nodes: debug, info, warn, error. Default: error, or warn with --kafka.',
       placeholder: 'LEVEL',
-      defaultText: 'error',
     },
   },
   examples: [
@@ -88,7 +87,9 @@ async function runDev(invocation: Invocation): Promise<void> {
     parseCount('--port', invocation.text('port')!),
     kafkaPort === undefined ? undefined : parseCount('--kafka-port', kafkaPort, 1),
   );
-  const [dataDir, logLevel] = [invocation.text('data-dir'), invocation.text('log-level')!];
+  const dataDir = invocation.text('data-dir');
+  // Often only a node's warning says why a Kafka client fails.
+  const logLevel = invocation.text('log-level') ?? (kafkaPort === undefined ? 'error' : 'warn');
   checkNodeFlags({ 'data-dir': dataDir, 'log-level': logLevel });
   const root = dataDir === undefined ? await mkdtemp(join(tmpdir(), 'logdrive-dev-')) : resolve(dataDir);
   const lock = await lockRoot(terminal, root);

@@ -130,7 +130,13 @@ export async function compareRecords(pair: Pair, prefix: string, steps: number):
     () => create(anyTopic(), {}, true),
     () => create(plain),
     () => {
-      const mistakes = [{ numPartitions: 0 }, { replicationFactor: 0 }, { replicationFactor: 2 }, { name: 'a b' }];
+      const mistakes = [
+        { numPartitions: 0 },
+        { replicationFactor: 0 },
+        { replicationFactor: 2 },
+        { name: 'a b' },
+        { numPartitions: -1, replicationFactor: -1, assignments: [{ brokerIds: [9] }] },
+      ];
       return create(`${prefix}-wrong`, random.pick([...mistakes, { configs: [random.pick(WRONG)] }]));
     },
     async () => {

@@ -7,10 +7,12 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { readAdminFile } from '../../../bin/cli/admin-file.ts';
 import { PANELS, type Panel } from '../../deploy/support/monitoring.ts';
+import { startNode } from '../../server/kafka/support/connect.ts';
 import { eventually } from '../../support/eventually.ts';
 import { HAS_PROMETHEUS, Prometheus } from './support/prometheus.ts';
 
 const WAIT = { pollMs: 500 };
+const KAFKA = PANELS.filter(({ title }) => title.includes('Kafka'));
 const STATS = PANELS.filter(({ type }) => type === 'stat');
 
 async function valuesOf(prometheus: Prometheus, expr: string): Promise<number[]> {
@@ -34,6 +36,17 @@ async function untilAllAre(color: string, prometheus: Prometheus): Promise<void>
     },
     { what: `${color} panels`, ...WAIT },
   );
+}
+
+async function untilAllHaveData(panels: readonly Panel[], prometheus: Prometheus): Promise<void> {
+  for (const { title, targets = [] } of panels) {
+    for (const { expr } of targets) {
+      await eventually(async () => (await valuesOf(prometheus, expr)).length > 0, {
+        what: `data in ${title}`,
+        ...WAIT,
+      });
+    }
+  }
 }
 
 test('stat panels show the present value, not the last one before an outage', () => {
@@ -63,15 +76,20 @@ test.skipIf(!HAS_PROMETHEUS)('every query has data under load, and an outage is 
   await using prometheus = await Prometheus.start();
   await using _scraping = await prometheus.scrape('bench', addresses);
 
-  for (const { title, targets = [] } of PANELS) {
-    for (const { expr } of targets) {
-      await eventually(async () => (await valuesOf(prometheus, expr)).length > 0, {
-        what: `data in ${title}`,
-        ...WAIT,
-      });
-    }
-  }
+  await untilAllHaveData(
+    PANELS.filter((panel) => !KAFKA.includes(panel)),
+    prometheus,
+  );
   await untilAllAre('green', prometheus);
   bench.kill('SIGTERM');
   await untilAllAre('red', prometheus);
+});
+
+test.skipIf(!HAS_PROMETHEUS)("the row for Kafka's clients has data once one has failed", async () => {
+  const { broker, connect } = await startNode({ listen: '127.0.0.1:0' });
+  await (await connect()).ask('Metadata', { topics: [{ name: 'missing' }] });
+  await using prometheus = await Prometheus.start();
+  await using _scraping = await prometheus.scrape('bench', [new URL(broker.url!).host]);
+  expect(KAFKA).toHaveLength(4);
+  await untilAllHaveData(KAFKA, prometheus);
 });

@@ -2,7 +2,8 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { CODES } from '../../../src/server/kafka/errors.ts';
-import { startNode } from './support/connect.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+import { connectTo, startNode } from './support/connect.ts';
 import type { Message } from './support/wire.ts';
 
 const configsOf = (settings: object) => Object.entries(settings).map(([name, value]) => ({ name, value }));
@@ -81,3 +82,12 @@ test.each([
     expect(topics).toMatchObject([{ errorCode }]);
   },
 );
+
+test('a topic with a replication factor of 2 gets the three replicas with which it survives a failure', async () => {
+  await using broker = await testBroker({ nodes: 3, kafka: true });
+  const wire = await connectTo(broker.kafkaAddress!.split(',')[0]!);
+  const { topics } = await wire.ask('CreateTopics', {
+    topics: [{ name: 't', numPartitions: 1, replicationFactor: 2 }],
+  });
+  expect(topics).toMatchObject([{ errorCode: 0, replicationFactor: 3 }]);
+});

@@ -1,9 +1,11 @@
 /** The Kafka port of a node with certificates, and the mechanisms that send a token. */
 // @module-tag slow
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { checkKafka } from '../../../bin/commands/doctor/kafka-check.ts';
 import { CODES } from '../../../src/server/kafka/errors.ts';
 import { type TestCertificates, testCertificates } from '../../support/certificates.ts';
 import { eventually } from '../../support/eventually.ts';
+import { freePorts } from '../../support/free-ports.ts';
 import { type KafkaNode, startNode } from '../kafka/support/connect.ts';
 import { fetchFrom } from '../kafka/support/requests.ts';
 import { Disconnected } from '../kafka/support/wire.ts';
@@ -47,4 +49,30 @@ test('a plain connection is closed, and the log names the setting', async () => 
     return log().includes('Set security.protocol to SASL_SSL');
   };
   await eventually(isRefused, { what: 'the reason in the log' });
+});
+
+test('doctor names each node that Kafka clients cannot use', async () => {
+  const start = async (dir: string) => (await startNode({ tls: { dir } })).broker.kafkaAddress!;
+  const addresses = [
+    await start(certificates.dirOf('n1')),
+    await start(await certificates.addNode('n2', ['n2.invalid'])),
+    `127.0.0.1:${(await freePorts(1))[0]}`,
+    undefined,
+  ];
+  const nodes = addresses.map((kafkaAddress, at) => ({
+    id: `n${at + 1}`,
+    isUp: true,
+    url: 'wss://node',
+    kafkaAddress,
+  }));
+  const found = async (some: typeof nodes) => (await checkKafka(some)).map((finding) => finding.found);
+  await expect
+    .poll(() => found(nodes))
+    .toEqual([
+      `n2 advertises ${addresses[1]}, which its certificate does not name`,
+      `n3 advertises ${addresses[2]}, which cannot be reached from here (ECONNREFUSED)`,
+      'n4 has none',
+    ]);
+  expect(await found([nodes[0]!, { ...nodes[0]!, id: 'n5' }])).toContain(`n1 advertises ${addresses[0]}, as n5 does`);
+  expect(await found(nodes.slice(3))).toEqual([]);
 });
