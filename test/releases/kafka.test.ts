@@ -21,7 +21,7 @@ test.runIf(hasReleased)('a rolling upgrade from 0.7.0 ends with the listener on'
   for (const [at, node] of cluster.nodes.entries()) {
     await client.topic('orders', utf8).append({ value: `before ${node.id}` });
     if (at === 0) await client.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 1 }]);
-    await node.stop();
+    await node.drain();
     node.start({ flags: ['--kafka-listen', brokers[at]!] });
     await node.ready();
     await expect.poll(doctor).toContain(`Kafka listeners: ${at < 2 ? 'n3 has none' : 'every node can be reached'}`);
@@ -51,7 +51,7 @@ test.runIf(hasReleased).each([
   await client.admin.setUser({ name: 'root', admin: true });
   const sasl = { mechanism, username: 'root', password: (await client.admin.createToken('root')).token } as SASLOptions;
   await client.close();
-  await node.stop();
+  await node.drain();
   node.start({ flags: ['--kafka-listen', address, '--tls-dir', certificates.dirOf('n1'), '--auth-anonymous', 'no'] });
   await node.reportsReady();
   const admin = new Kafka({ brokers: [address], ssl: { ca: certificates.ca }, sasl, ...QUIET }).admin();
