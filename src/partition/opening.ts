@@ -4,6 +4,7 @@
  */
 import { type EntryId, type Log, type Marker, StorageError } from '../../storage/index.ts';
 import { runInChunks } from '../base/chunks.ts';
+import { tallyVotes } from '../raft/index.ts';
 import { journalUse } from './journal-use.ts';
 import type { PartitionDependencies, PartitionEvents, PartitionOptions } from './options.ts';
 import { EntryRepair } from './repair/entry-repair.ts';
@@ -105,7 +106,15 @@ export async function openReplayed(
         recovering.close();
       },
     );
-    expectCurrentHardState(log);
+    if (log.hardState.term < log.lastTerm) {
+      const membership = pending.memberships().at(-1)?.membership ?? state.membership ?? options.membership;
+      const isSoleVoter = tallyVotes(membership, (voter) => voter === options.nodeId) === 'won';
+      if (!isSoleVoter || marker !== undefined) throw staleHardState(log);
+      // No other node can have had its vote.
+      const fields = { group: groupId, err: staleHardState(log) };
+      dependencies.env.logger.warn(fields, 'the sole voter raises its term to that of its last entry');
+      await log.saveHardState({ term: log.lastTerm, votedFor: options.nodeId });
+    }
     const setListener = (by: LogListener): void => {
       listener = by;
       mayJournal = journalUse(dependencies, () => state.membership ?? options.membership);
@@ -125,8 +134,7 @@ export async function openReplayed(
 }
 
 /** A term is durable before its entries. An older hard state may lack a vote, so it counts as lost. */
-function expectCurrentHardState({ lastTerm, hardState: { term } }: Log): void {
-  if (term >= lastTerm) return;
+function staleHardState({ lastTerm, hardState: { term } }: Log): StorageError {
   const what = `it has term ${term}, but the log ends in term ${lastTerm}`;
-  throw new StorageError('CORRUPT', `the disk has lost a write of the hard state: ${what}`);
+  return new StorageError('CORRUPT', `the disk has lost a write of the hard state: ${what}`);
 }

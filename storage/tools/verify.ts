@@ -183,14 +183,21 @@ async function* verifyLog(
   if (!items.some(({ name }) => name === HARD_STATE_NAME)) {
     yield missing(joinPath(path, HARD_STATE_NAME), 'hard state', groupId, REFUSES_LOG);
   }
-  for (const { name } of items) {
+  let lastTerm = 0;
+  const atEnd: LossAfter = (segmentId, last) => {
+    lastTerm = last.term;
+    return lossAfter(segmentId, last);
+  };
+  // The hard state comes after the segments, whose last term it must have reached.
+  const rank = ({ name }: { readonly name: string }): number => Number(name === HARD_STATE_NAME);
+  for (const { name } of items.toSorted((a, b) => rank(a) - rank(b))) {
     const file = joinPath(path, name);
     const bytes = (await disk.stat(file))?.bytes ?? 0;
     const facts = { file, groupId, bytes };
     const segmentId = segmentIdOf(name);
     if (name === MANIFEST_NAME) continue;
-    if (name === HARD_STATE_NAME) yield await verifyHardState(disk, facts, manifest);
-    else if (segmentId !== undefined) yield await verifySegment(disk, facts, segmentId, manifest, lossAfter);
+    if (name === HARD_STATE_NAME) yield await verifyHardState(disk, facts, manifest, lastTerm);
+    else if (segmentId !== undefined) yield await verifySegment(disk, facts, segmentId, manifest, atEnd);
     else if (snapshotIndexOf(name) !== undefined) yield await verifySnapshot(disk, facts, manifest);
     else if (isDoubtFile(name)) yield reportOn({ ...facts, kind: 'doubt' }, []);
     // A node ignores this file if it is damaged, and the next pass replaces it.
@@ -233,12 +240,14 @@ async function verifyHardState(
   disk: Disk,
   facts: Omit<FileFacts, 'kind'>,
   manifest: Manifest | undefined,
+  lastTerm: number,
 ): Promise<FileReport> {
   const whole: FileFacts = { ...facts, kind: 'hard state' };
   // Only the manifest says to which disk and group its slots must belong.
   if (manifest === undefined) return reportOn(whole, []);
   const bad: ByteCount[] = [];
   const sequences = new Set<number>();
+  let term = 0;
   try {
     const bytes = await readWhole(disk, facts.file);
     for (const position of [0, PAGE_BYTES]) {
@@ -246,6 +255,7 @@ async function verifyHardState(
       const slot = decodeHardStateSlot(block, manifest, facts.file);
       if (slot === undefined) bad.push(position);
       else sequences.add(slot.sequence);
+      term = Math.max(term, slot?.state.term ?? 0);
     }
   } catch (error) {
     return reportOn(whole, [findingOf(error, REFUSES_LOG)]);
@@ -253,6 +263,11 @@ async function verifyHardState(
   if (bad.length === 2) {
     const finding = { state: 'damaged', position: 0, what: 'both slots are damaged', remedy: REFUSES_LOG } as const;
     return reportOn(whole, [finding]);
+  }
+  if (term < lastTerm) {
+    const what = `the disk has lost a write: the hard state has term ${term}, but the log ends in term ${lastTerm}`;
+    const remedy = 'at its next start, a sole voter raises its term, and any other replica copies the log again';
+    return reportOn(whole, [{ state: 'damaged', position: 0, what, remedy }]);
   }
   const remedy = 'a start restores it from the other slot';
   if (bad.length === 1) {

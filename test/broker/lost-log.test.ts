@@ -5,6 +5,7 @@
  */
 import { afterEach, describe, expect, test } from 'vitest';
 import { readWhole } from '../../storage/disk/small-file.ts';
+import { verifyFiles } from '../../storage/index.ts';
 import { encodeFirstHardState } from '../../storage/log/hard-state.ts';
 import { decodeManifest } from '../../storage/log/manifest.ts';
 import { crashAll, endLater } from './support/endings.ts';
@@ -254,4 +255,40 @@ test('the last replica after all others left never starts empty either', async (
   await cluster.time.advance(1_000);
   expect(cluster.damageOn('n1')).toMatch(/stopped groups: 1 \(.*manifest/);
   expect(await files(cluster, 'n1', TOPIC_LOG)).toEqual(before);
+});
+
+test.each([TOPIC_LOG, CATALOG_LOG])('a sole voter raises the stale term of %s, which verify reports', async (log) => {
+  const cluster = new SimCluster(['n1']);
+  endLater(cluster);
+  await cluster.startAll();
+  await cluster.ready();
+  await cluster.createTopic('t');
+  await append(cluster, 'n1', 'kept');
+  await cluster.stop('n1');
+  await LOSSES.find(({ what }) => what === 'the hard state is older than the entries')!.lose(cluster, 'n1', log);
+  const damaged: string[] = [];
+  for await (const { file, state } of verifyFiles(cluster.node('n1').disk, '/data'))
+    if (state === 'damaged') damaged.push(file);
+  expect(damaged).toEqual([`${log}/hard-state`]);
+  await cluster.start('n1');
+  await cluster.ready();
+  expect((await append(cluster, 'n1', 'next')).baseOffset).toBe(1);
+});
+
+test('an unreadable catalog stays untouched until another member connects', async () => {
+  const cluster = await filled();
+  for (const id of THREE) await cluster.crash(id);
+  await spoil(cluster, 'n2', `${CATALOG_LOG}/manifest`);
+  await cluster.start('n2');
+  await cluster.time.advance(5_000);
+  expect(await files(cluster, 'n2', '/data/logs')).toEqual(['0000000000', '0000000001']);
+  const catalog = cluster
+    .broker('n2')
+    .readiness()
+    .find(({ name }) => name === 'catalog');
+  expect(catalog?.detail).toMatch(/no other member is connected: .*manifest/);
+  await cluster.start('n1');
+  await cluster.start('n3');
+  await cluster.ready();
+  expect(await readToTail(cluster, 'n2')).toBe(RECORDS);
 });

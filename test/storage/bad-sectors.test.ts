@@ -100,6 +100,7 @@ test.each(['plain', 'packed'] as const)('wal verify reports each unreadable file
 test('an unreadable footer costs no entry', async () => {
   const disk = new ModelDisk();
   const first = await open(disk);
+  await first.log.saveHardState({ term: 1, votedFor: undefined });
   await appendBatch(first.log, 100);
   // The second entry fills its page, so that the footer has a page to itself.
   const overhead = disk.peek(FIRST).findLastIndex((byte) => byte !== 0) + 1 - SEGMENT_HEADER_BYTES - 100;
@@ -114,6 +115,7 @@ test('an unreadable footer costs no entry', async () => {
 test('an unreadable snapshot is reported, and an older one is used', async () => {
   const disk = new ModelDisk();
   const { log, directory } = await open(disk);
+  await log.saveHardState({ term: 1, votedFor: undefined });
   for (const index of [1, 2]) {
     await appendSegment(log, [100]);
     const { nextOffset, lastAppendTimeMs: appendTimeMs, lastChain: chain } = log;

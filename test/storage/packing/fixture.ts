@@ -59,6 +59,7 @@ export interface Prepared {
 export async function prepare(form: 'plain' | 'packed'): Promise<Prepared> {
   const disk = new ModelDisk();
   const { log, directory } = await open(disk);
+  await log.saveHardState({ term: 1, votedFor: undefined });
   await appendSegment(log, [100, 30_000, 200, 35_000, 100, 100, 40_000, 300, 25_000, 100, 50_000, 100]);
   await appendSegment(log, [500, 900]);
   await appendBatch(log, 100);
