@@ -50,6 +50,15 @@ export interface Selection {
   readonly kept: readonly SelectedTopic[];
 }
 
+export class TopicNotSaved extends UsageError {
+  readonly topic: string;
+
+  constructor(topic: string, saved: readonly string[]) {
+    super(`the backup does not contain topic ${topic}; it contains ${saved.join(', ')}`);
+    this.topic = topic;
+  }
+}
+
 const OPENED = 'an earlier restore has opened it. Its jobs, positions and delayed records stay as they are';
 
 /**
@@ -118,8 +127,7 @@ function indexesOf({ plan, end }: WholeBackup, names: readonly string[]): Readon
   const saved = plan.topics.map(({ name }, at) => [name, at] as const).filter(([, at]) => !end.deleted?.includes(at));
   const known = [...saved.map(([name]) => name), ...(plan.hasSchedules === true ? [SCHEDULES_TOPIC] : [])];
   const unknown = names.find((name) => !known.includes(name));
-  if (unknown !== undefined)
-    throw new UsageError(`the backup does not contain topic ${unknown}; it contains ${known.join(', ')}`);
+  if (unknown !== undefined) throw new TopicNotSaved(unknown, known);
   return new Map(saved);
 }
 

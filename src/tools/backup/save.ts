@@ -344,7 +344,7 @@ async function saveTopic(saving: Writing, at: number, missing: Missing[]): Promi
       if (isRefusal(error, 'TOPIC_NOT_FOUND')) return undefined;
       if (!isPartitionError(error)) throw error;
       const part = savedSoFar(writer, at, partition);
-      if (withoutMajority) report.warn(`${what}: ${rangeWarning(part)}. ${error.message}`);
+      if (withoutMajority) report.warn(`${what}: ${rangeWarning(part)}. The rest could not be read: ${error.message}`);
       else missing.push({ what, error });
       const gapEnd = unexplainedGapEnd(writer, at, partition) ?? 0;
       if (withoutMajority && gapEnd > part.earliest) report.warn(holeWarning(what, gapEnd));

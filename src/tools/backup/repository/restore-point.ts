@@ -6,9 +6,11 @@ import { SCHEDULES_TOPIC } from '../../../protocol/index.ts';
 import { importAccess, namesOf, type SavedAccess } from '../access.ts';
 import type { BackupSource } from '../reader.ts';
 import { restoreFrom, type SourceOptions } from '../restore.ts';
+import { TopicNotSaved } from '../restore-selection.ts';
 import type { Store } from '../store.ts';
 import { type BackupSummary, describeSummary, type Report, readSummarizedItems, summaryOf } from '../summary.ts';
 import { openChain } from './chain.ts';
+import { whereToFind } from './find-topic.ts';
 import { manifestName } from './manifest.ts';
 import { isoTime, listExisting, type PointManifest, pointAt } from './points.ts';
 
@@ -63,10 +65,15 @@ export async function restorePoint({ store, atMs, withoutUsers, ...options }: Po
   report.info(`restoring recovery point ${manifest.number} of ${isoTime(manifest.point.takenAtMs)}`);
   report.info(`if this restore dies, repeat it with --at ${isoTime(manifest.point.endedAtMs)}`);
   const topics = selected.filter((name) => name !== USERS);
+  const withOtherPoint = async (error: unknown): Promise<never> => {
+    if (!(error instanceof TopicNotSaved)) throw error;
+    report.progress(`searching the other recovery points for ${error.topic}`);
+    throw new UsageError(`${error.message}. ${await whereToFind(store, error.topic)}`, { cause: error });
+  };
   const summary =
     isNamed && topics.length === 0
       ? { ...summaryOf(source.path, source.backup, new Map()), topics: [] }
-      : await restoreFrom(source, { ...options, topics, replaces: 'empty' });
+      : await restoreFrom(source, { ...options, topics, replaces: 'empty' }).catch(withOtherPoint);
   if (!hasUsers) return pointSummary(manifest, summary, access);
   // Users come last, so that applications cannot log in before their topics exist.
   try {
