@@ -20,18 +20,22 @@ const UNUSED: Readonly<Record<string, readonly string[]>> = {
   'src/client/lock.ts': ['acquireLock'],
   'src/client/outbox.ts': ['ClientOutbox'],
   'src/client/producer/batch-appender.ts': ['BatchAppender'],
+  'src/client/producer/producer-options.ts': ['producerSettings'],
   'src/client/producer/topic-producer.ts': ['TopicProducer'],
   'src/client/queue/ensure.ts': ['ensureDeadLetters', 'ensureQueue'],
   'src/client/queue/races.ts': ['watchForRace'],
   'src/client/queue/setup-warnings.ts': ['SetupWarnings'],
   'src/client/queue/work-queue.ts': ['ClientQueue'],
   'src/client/queue/worker.ts': ['HandlerWorker', 'JobLoop'],
+  'src/client/records/json-check.ts': ['checkWithJson'],
+  'src/client/records/schema.ts': ['checkSchema', 'outputOf'],
   'src/client/schedule/runner.ts': ['Runner'],
   'src/client/schedule/schedule.ts': ['openSchedule'],
   'src/client/schedule/stored.ts': ['storeFieldsOf'],
   'src/client/stream/closing.ts': ['closingOf'],
   'src/client/stream/completeness.ts': ['isComplete'],
   'src/client/stream/writer.ts': ['WriterOfStream'],
+  'src/client/topic-spec.ts': ['differencesOf'],
   'src/client/topic-update.ts': ['TopicUpdater'],
 };
 
@@ -55,6 +59,20 @@ function withoutUnused(root: string): Plugin {
   };
 }
 
+/** The second text in a row of ERROR_TABLE. */
+const ADVICE = /(?<=: row\((?:'[^']*'|"[^"]*"), )(?:'[^']*'|"[^"]*")/g;
+
+/** The console shows the messages of errors, but never the advice of their codes. */
+const withoutAdvice: Plugin = {
+  name: 'without-advice',
+  setup({ onLoad }) {
+    onLoad({ filter: /protocol[/\\]errors\.ts$/, namespace: 'file' }, async ({ path }) => ({
+      contents: (await readFile(path, 'utf8')).replaceAll(ADVICE, "''"),
+      loader: 'ts',
+    }));
+  },
+};
+
 /** @returns the size of JavaScript and CSS together, gzipped. */
 export async function buildConsole(root: string, outDir: string): Promise<number> {
   const result = await build({
@@ -73,7 +91,7 @@ export async function buildConsole(root: string, outDir: string): Promise<number
     minify: true,
     metafile: true,
     legalComments: 'eof',
-    plugins: [leanClient, withoutUnused(root)],
+    plugins: [leanClient, withoutAdvice, withoutUnused(root)],
     logLevel: 'warning',
   });
   await writeNotices(root, outDir, [result]);

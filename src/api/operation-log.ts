@@ -1,10 +1,10 @@
 /** Reports each operation of a caller to the metrics, and each one that changes something to the log and the audit. */
 import type { LogFields } from '../base/env.ts';
+import { textWithoutSecrets, withoutSecrets } from '../base/secrets.ts';
 import type { Identity } from '../broker/api.ts';
 import type { NodeContext } from '../node/index.ts';
 import { type Fields, OPERATIONS, type OperationName, type OperationRow } from '../protocol/index.ts';
 import type { Audit, AuditEvent } from './access/audit.ts';
-import { textWithoutSecrets, withoutSecrets } from './access/secrets.ts';
 
 /** The log message for each value of the metric's label `result`. */
 const MESSAGES = {

@@ -32,6 +32,7 @@ import { scheduleCaller } from './access/schedule-callers.ts';
 import { deferredStateError } from './access/schedule-states.ts';
 import { isHidden, VISIBLE } from './access/visible-results.ts';
 import type { ApiContext } from './context.ts';
+import { expectDeletable } from './protected-topics.ts';
 
 /** The steps of an operation, in the order in which the guard takes them. */
 export interface Operation<Input = Fields, Result = object> {
@@ -71,7 +72,11 @@ export function operationTable(context: ApiContext, featureHandlers: readonly Op
     const handle: Operation['handle'] | undefined =
       rules[name]?.handle ?? (owner && ((fields, signal) => owner[name]!(fields, signal)));
     assert(handle !== undefined, `the operation ${name} has no handler`);
-    return [name, { resources: namedResources, visible: filters[name], ...rules[name], handle }];
+    // A change of users or issuers may end the caller's own credential, as the exchange of a link always does.
+    const beforeLogout: Operation['handle'] = (fields, signal, caller) =>
+      context.authenticator.deferLogout(caller.principal, () => handle(fields, signal, caller));
+    const steps = { resources: namedResources, visible: filters[name], ...rules[name] };
+    return [name, { ...steps, handle: name in access ? beforeLogout : handle }];
   });
   return Object.fromEntries(rows);
 }
@@ -108,8 +113,18 @@ function rulesOf(context: ApiContext): Rules {
     createSession: { handle: (fields, _signal, { principal }) => access.createSession(principal, fields) },
     endSession: { handle: (_, _signal, { principal }) => access.endSession(principal) },
     createTopic: { resources: ({ name }) => ({ newTopics: [name] }) },
+    deleteTopic: {
+      handle: async (fields) => {
+        await expectDeletable(context, [fields.topic]);
+        return await context.topics.deleteTopic(fields);
+      },
+    },
     deleteTopicWithRelated: {
       resources: (fields) => ({ ...namedResources(fields), newTopics: relatedTopicsOf(fields.topic) }),
+      handle: async (fields) => {
+        await expectDeletable(context, [fields.topic, ...relatedTopicsOf(fields.topic)]);
+        return await context.topics.deleteTopicWithRelated(fields);
+      },
     },
     enableStreams: readsCatalog,
     promoteTopic: {

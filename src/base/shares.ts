@@ -25,3 +25,9 @@ export function largestOf(values: Iterable<number>): number {
   for (const value of values) largest = Math.max(largest, value);
   return largest;
 }
+
+/** Returns undefined if no value is known. */
+export function largestKnown(values: readonly (number | undefined)[]): number | undefined {
+  const known = values.filter((value) => value !== undefined);
+  return known.length === 0 ? undefined : largestOf(known);
+}

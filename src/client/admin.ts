@@ -263,6 +263,12 @@ export interface TokenOptions extends AdminCallOptions {
   readonly expiresInMs?: number | undefined;
 }
 
+/** The options of `describeGroup()`. */
+export interface DescribeGroupOptions extends AdminCallOptions {
+  /** Adds `process` and `heartbeatAgeMs` to consumers, and `lagMs` to partitions. Nodes up to 0.7.0 omit them. */
+  readonly details?: boolean | undefined;
+}
+
 /** The options of `deleteTopic()`. */
 export interface DeleteTopicOptions extends AdminCallOptions {
   /**
@@ -532,7 +538,7 @@ export interface Admin {
    */
   listGroups(options?: AdminCallOptions): AsyncIterable<GroupSummary>;
   /** Returns a group's consumers, positions and lag. @throws LogError GROUP_NOT_FOUND */
-  describeGroup(group: string, options?: AdminCallOptions): Promise<GroupInfo>;
+  describeGroup(group: string, options?: DescribeGroupOptions): Promise<GroupInfo>;
   /** Changes when an unused group expires. @throws LogError GROUP_NOT_FOUND */
   setGroup(group: string, changes: GroupChanges, options?: AdminCallOptions): Promise<void>;
   /** Deletes a group with its positions. @throws LogError GROUP_IN_USE while it has consumers. */
@@ -1162,8 +1168,15 @@ export class ClientAdmin implements Admin {
     expectWhole(missing);
   }
 
-  describeGroup(group: string, options?: AdminCallOptions): Promise<GroupInfo> {
-    return this.#run('describeGroup', { group }, options);
+  async describeGroup(group: string, options: DescribeGroupOptions = {}): Promise<GroupInfo> {
+    checkOptions('describeGroup()', options, { ...CALL_OPTIONS, details: true });
+    const { details, ...call } = options;
+    try {
+      if (details) return await this.#run('describeGroupDetails', { group }, call);
+    } catch (error) {
+      if (!LogError.is(error) || error.code !== 'UNSUPPORTED') throw error;
+    }
+    return await this.#run('describeGroup', { group }, call);
   }
 
   async setGroup(group: string, changes: GroupChanges, options: AdminCallOptions = {}): Promise<void> {

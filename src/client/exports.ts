@@ -33,6 +33,7 @@ export type {
   ClusterInfo,
   DeleteTopicOptions,
   Demotion,
+  DescribeGroupOptions,
   DescribeOptions,
   DescribeQueueOptions,
   DropOptions,

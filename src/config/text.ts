@@ -7,16 +7,24 @@ import { describeSyntaxError } from '../base/json-text.ts';
 export const NODE_ID = '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$';
 /** Allows the length of a DNS name, which is also the limit for the name of a Kubernetes node. */
 export const MACHINE = '^[A-Za-z0-9][A-Za-z0-9._-]{0,252}$';
+export const TOPIC_PATTERN = '^([A-Za-z0-9_-][A-Za-z0-9._-]*\\*?|\\*)$';
 export const ADDRESS = '^(\\[[0-9A-Fa-f:.]+\\]|[A-Za-z0-9._-]+):[0-9]{1,5}$';
 /** Rejects quotes and ~, which are still in the value if no shell has processed it, and URLs, which are no folders. */
 export const PATH = '^(?![~$"\'\\s]|file:).*[^\\s"\']$';
 /** Matches loopback hosts as a URL normalizes them, which covers 127.1 and LOCALHOST too. */
 export const LOOPBACK_HOST: RegExp = /^(localhost|127(\.\d{1,3}){3}|\[::1\])$/;
 
+/** The ways to write true and false, in lowercase. */
+export const YES_NO: ReadonlyMap<string, boolean> = new Map([
+  ...['true', 'yes', 'on', '1'].map((text) => [text, true] as const),
+  ...['false', 'no', 'off', '0'].map((text) => [text, false] as const),
+]);
+
 /** Error messages for the patterns. */
 export const PATTERN_MEANINGS: Readonly<Record<string, string>> = {
   [NODE_ID]: 'must be 1 to 64 letters, digits, dots, underscores and hyphens, beginning with a letter or digit',
   [MACHINE]: 'must be 1 to 253 letters, digits, dots, underscores and hyphens, beginning with a letter or digit',
+  [TOPIC_PATTERN]: 'must be topic names, or prefixes that end with *, such as orders*',
   [ADDRESS]: 'must be host:port, such as 10.0.0.1:4437 or [::1]:4437',
   [PATH]:
     'must be a path without quotes or spaces around it, and without ~, $ or file: at its start, which are not replaced',

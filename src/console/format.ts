@@ -49,6 +49,10 @@ export function size(bytes: number): string {
   return `${short(bytes / 1_000 ** power)} ${UNITS[power]}`;
 }
 
+export function rate(bytesPerSecond: number): string {
+  return `${size(bytesPerSecond)}/s`;
+}
+
 /** Formats a duration in a single unit. */
 export function duration(ms: number): string {
   const seconds = ms / 1_000;

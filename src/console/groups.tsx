@@ -56,7 +56,7 @@ function List({ client }: Session): JSX.Element {
 /** The list of groups has no lag, so each visible row loads its own. The rows take turns to spread the load. */
 function LagCell({ client, group }: Pick<Session, 'client'> & { group: string }): JSX.Element {
   const { value, problem } = usePolled(
-    (signal) => lagRequests.run(() => client.admin.describeGroup(group, { signal })),
+    (signal) => lagRequests.run(() => client.admin.describeGroup(group, { details: true, signal })),
     LIST_LAG_MS,
     [client, group],
   );
@@ -64,14 +64,22 @@ function LagCell({ client, group }: Pick<Session, 'client'> & { group: string })
   if (value === undefined) return <span class="quiet">…</span>;
   if (value.partitions.every(({ lag }) => lag == null)) return <span>unknown</span>;
   const { records, isPart } = lagOf(value);
-  return <span class="nowrap">{`${isPart ? 'at least ' : ''}${count(records)}`}</span>;
+  return <span class="nowrap">{`${isPart ? 'at least ' : ''}${count(records)}${oldest(value)}`}</span>;
+}
+
+function oldest({ partitions }: GroupInfo): string {
+  const ages = partitions.filter(({ lag }) => lag).map(({ lagMs }) => lagMs);
+  const known = ages.filter((age) => age != null);
+  if (known.length === 0) return '';
+  return `, oldest ${known.length < ages.length ? 'at least ' : ''}${duration(Math.max(...known))}`;
 }
 
 function Group({ client, caller, name }: Session & { name: string }): JSX.Element {
-  const { value, problem, refresh } = usePolled((signal) => client.admin.describeGroup(name, { signal }), AGAIN_MS, [
-    client,
-    name,
-  ]);
+  const { value, problem, refresh } = usePolled(
+    (signal) => client.admin.describeGroup(name, { details: true, signal }),
+    AGAIN_MS,
+    [client, name],
+  );
   const [lags, setLags] = useState<readonly Lag[]>([]);
   useEffect(() => {
     const nowMs = Date.now();
@@ -85,7 +93,7 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
     <>
       <Heading title={name}>
         <p>
-          {hasPositions && behind(lagOf(value))}
+          {hasPositions && behind(lagOf(value)) + oldest(value)}
           {value?.expiresAfterMs != null && `, deleted after ${duration(value.expiresAfterMs)} of inactivity`}
         </p>
       </Heading>
@@ -99,6 +107,11 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
         empty="The group has no members."
         columns={[
           { title: 'Member', cell: ({ consumer, instance }) => instance ?? consumer },
+          { title: 'Host and process', cell: (row) => row.process ?? 'unknown' },
+          {
+            title: 'Last heartbeat',
+            cell: ({ heartbeatAgeMs: ms }) => (ms == null ? 'unknown' : `${duration(ms)} ago`),
+          },
           { title: 'Topics', cell: (row) => row.topics.join(', ') },
           {
             title: 'Partitions',
@@ -117,7 +130,16 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
             { title: 'Partition', cell: ({ partition }) => partition, isNumber: true },
             { title: 'Member', cell: ({ owner }) => owner ?? '–' },
             { title: 'Position', cell: ({ next }) => (next == null ? '–' : count(next)), isNumber: true },
-            { title: 'Lag', cell: ({ lag }) => (lag == null ? '–' : count(lag)), isNumber: true },
+            {
+              title: 'Lag',
+              cell: ({ next, lag }) => (next == null ? '–' : lag == null ? 'unknown' : count(lag)),
+              isNumber: true,
+            },
+            {
+              title: 'Oldest unread',
+              cell: ({ lag, lagMs }) => (!lag ? '–' : lagMs == null ? 'unknown' : duration(lagMs)),
+              isNumber: true,
+            },
             { title: 'Last saved', cell: ({ savedAtMs }) => <Time ms={savedAtMs} /> },
           ]}
         />
@@ -160,6 +182,7 @@ function lagOf({ partitions }: GroupInfo): GroupLag {
 }
 
 function behind({ records, isPart }: GroupLag): string {
+  if (isPart && records === 0) return 'lag unknown';
   return `${isPart ? 'at least ' : ''}${counted(records, 'record')} behind`;
 }
 

@@ -1,9 +1,10 @@
 /** The Nodes screen: each node with its health checks, resources and certificate. */
 import type { JSX } from 'preact';
-import type { BalanceStatus, ClusterInfo } from '../client/browser.ts';
+import type { BalanceStatus, ClusterInfo, Overview } from '../client/browser.ts';
 import { BalanceActions, Moves } from './balance.tsx';
 import { count, counted, dateTime, duration, short, size } from './format.ts';
-import { type NodeFacts, useOverview } from './overview.tsx';
+import { failedAppends, NodeStatus } from './node-status.tsx';
+import { useOverview } from './overview.tsx';
 import { usePolled } from './polled.ts';
 import { maySeeAll } from './rights.ts';
 import type { Session } from './session.ts';
@@ -43,7 +44,7 @@ export function Nodes(now: Session): JSX.Element {
           <NodeCard
             key={node.id}
             node={node}
-            facts={overview.value?.nodes.find((one) => one.node === node.id)}
+            overview={overview.value}
             load={status?.nodes.find((one) => one.node === node.id)}
             actions={
               caller.admin === true &&
@@ -66,12 +67,13 @@ export function Nodes(now: Session): JSX.Element {
 
 interface NodeCardProps {
   readonly node: ClusterInfo['nodes'][number];
-  readonly facts: NodeFacts | undefined;
+  readonly overview: Overview | undefined;
   readonly load: BalanceStatus['nodes'][number] | undefined;
   readonly actions: JSX.Element | false;
 }
 
-function NodeCard({ node, facts, load, actions }: NodeCardProps): JSX.Element {
+function NodeCard({ node, overview, load, actions }: NodeCardProps): JSX.Element {
+  const facts = overview?.nodes.find((one) => one.node === node.id);
   const { diskFreeBytes: free, diskTotalBytes: total, certificateExpiresAtMs: expiry, series = {} } = facts ?? {};
   const isKnown = facts !== undefined && facts.missing === undefined;
   const { residentBytes = [], processorShare = [], connections = [] } = series;
@@ -83,10 +85,11 @@ function NodeCard({ node, facts, load, actions }: NodeCardProps): JSX.Element {
     <section class="card">
       <h2>
         {node.id}{' '}
-        <span class={node.isUp ? 'good' : 'bad'}>
-          <span aria-hidden="true">{node.isUp ? '●' : '✖'} </span>
-          {node.isUp ? (node.isEmptied && node.state === 'drained' ? 'emptied' : node.state) : 'down'}
-        </span>
+        <NodeStatus
+          node={node}
+          overview={overview}
+          label={node.isEmptied && node.state === 'drained' ? 'emptied' : node.state}
+        />
       </h2>
       <Facts
         rows={[
@@ -98,6 +101,7 @@ function NodeCard({ node, facts, load, actions }: NodeCardProps): JSX.Element {
           ['Replicas', load === undefined ? '–' : count(load.replicas)],
           ['Stored', load?.bytes == null ? '–' : size(load.bytes)],
           ['Leader of', counted(node.partitionsLed, 'partition')],
+          ['Failed appends', failedAppends(facts)],
           ['Disk', free == null || total == null ? '–' : `${size(free)} of ${size(total)} free`],
           ['Memory', latest(residentBytes, size)],
           ['CPU', latest(processorShare, (share) => `${short(100 * share)} % of a core`)],

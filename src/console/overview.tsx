@@ -2,7 +2,8 @@
 import type { JSX } from 'preact';
 import type { ClusterInfo, Overview as OverviewAnswer } from '../client/browser.ts';
 import { Chart } from './chart.tsx';
-import { count, counted, duration, short, size } from './format.ts';
+import { count, counted, duration, rate, short, size } from './format.ts';
+import { failedAppends, NodeStatus } from './node-status.tsx';
 import { type Polled, usePolled } from './polled.ts';
 import { maySeeAll } from './rights.ts';
 import { linkTo } from './route.ts';
@@ -11,7 +12,6 @@ import type { Session } from './session.ts';
 import { Alert, Facts, Heading, Table } from './ui.tsx';
 
 type Problem = OverviewAnswer['problems'][number];
-export type NodeFacts = OverviewAnswer['nodes'][number];
 
 const STATE_MS = 5_000;
 const CHARTS_MS = 30_000;
@@ -34,7 +34,7 @@ export function Overview(now: Session): JSX.Element {
   const cluster = usePolled((signal) => client.admin.cluster({ signal }), STATE_MS, [client]);
   const state = useOverview(now, 0, STATE_MS);
   const charts = useOverview(now, POINTS, CHARTS_MS).value?.nodes ?? [];
-  const { problems = [], nodes = [], topics } = state.value ?? {};
+  const { problems = [], topics } = state.value ?? {};
   const isWhole = maySeeAll(caller);
   return (
     <>
@@ -47,18 +47,18 @@ export function Overview(now: Session): JSX.Element {
       <div class="cards">
         {/* The client has known the nodes since it connected, so the cards need not wait for the poll. */}
         {(cluster.value ?? client.cluster).nodes.map((node) => (
-          <NodeCard key={node.id} node={node} facts={nodes.find((one) => one.node === node.id)} all={nodes} />
+          <NodeCard key={node.id} node={node} overview={state.value} />
         ))}
       </div>
       {isWhole && (
         <>
           <div class="cards wide">
             <Chart
-              title="Append throughput, MB/s"
-              values={merged(charts, 'appendedBytesPerSecond', (a, b) => a + b, 1e-6)}
+              title="Append throughput"
+              values={merged(charts, 'appendedBytesPerSecond', (a, b) => a + b)}
               stepMs={POINT_MS}
               minutes={60}
-              format={short}
+              format={rate}
             />
             <Chart
               title="Append latency, p99 ms"
@@ -75,7 +75,7 @@ export function Overview(now: Session): JSX.Element {
             columns={[
               { title: 'Topic', cell: ({ topic }) => <a href={linkTo(['topics', topic])}>{topic}</a> },
               { title: 'Records/s', cell: (row) => short(row.recordsPerSecond), isNumber: true },
-              { title: 'MB/s', cell: (row) => short(row.bytesPerSecond / 1e6), isNumber: true },
+              { title: 'Throughput', cell: (row) => rate(row.bytesPerSecond), isNumber: true },
               { title: 'Size', cell: (row) => size(row.storedBytes), isNumber: true },
               { title: 'On disk', cell: (row) => size(row.diskBytes ?? row.storedBytes), isNumber: true },
               {
@@ -158,25 +158,23 @@ function remedyOf({
 
 interface NodeCardProps {
   readonly node: ClusterInfo['nodes'][number];
-  readonly facts: NodeFacts | undefined;
-  readonly all: readonly NodeFacts[];
+  readonly overview: OverviewAnswer | undefined;
 }
 
-function NodeCard({ node, facts, all }: NodeCardProps): JSX.Element {
+function NodeCard({ node, overview }: NodeCardProps): JSX.Element {
+  const all = overview?.nodes ?? [];
+  const facts = all.find((one) => one.node === node.id);
   const { diskFreeBytes: free, diskTotalBytes: total } = facts ?? {};
   const trips = all.flatMap(({ roundTripMs }) => roundTripMs[node.id] ?? []);
   return (
     <section class="card">
       <h2>
-        {node.id}{' '}
-        <span class={node.isUp ? 'good' : 'bad'}>
-          <span aria-hidden="true">{node.isUp ? '●' : '✖'} </span>
-          {node.isUp ? 'up' : 'down'}
-        </span>
+        {node.id} <NodeStatus node={node} overview={overview} label="up" />
       </h2>
       <Facts
         rows={[
           ['Leader of', counted(node.partitionsLed, 'partition')],
+          ['Failed appends', failedAppends(facts)],
           ['Disk', free === undefined || total === undefined ? '–' : `${Math.round((100 * free) / total)} % free`],
           ['Round trip', trips.length === 0 ? '–' : duration(Math.max(...trips))],
         ]}

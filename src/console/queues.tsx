@@ -33,17 +33,23 @@ export function Queues(now: Session): JSX.Element {
 function List(now: Session): JSX.Element {
   const [text, setText] = useState('');
   const { value, problem } = useOverview(now, 0, AGAIN_MS);
+  // Each queue is reported by the leaders of its partitions.
+  const gap = value?.problems.find(({ kind }) => kind === 'no-leader' || kind === 'no-report');
   return (
     <>
       <Heading title="Queues">
         <NameFilter text={text} onText={setText} />
       </Heading>
-      <Alert text={problem} />
+      <Alert text={problem ?? (gap && `Queues or jobs may be missing here. ${gap.text}`)} />
       {maySeeAll(now.caller) ? (
         <Table
           label="Work queues"
           rows={value?.queues.filter(({ topic, queue }) => hasText(`${topic} ${queue}`, text))}
-          empty="There are no work queues. Create one with ensureQueue() or logdrive queue create."
+          empty={
+            gap
+              ? 'No queue was reported.'
+              : 'There are no work queues. Create one with ensureQueue() or logdrive queue create.'
+          }
           columns={[
             { title: 'Queue', cell: ({ topic, queue }) => <a href={linkTo(['queues', topic, queue])}>{queue}</a> },
             { title: 'Topic', cell: ({ topic }) => <a href={linkTo(['topics', topic])}>{topic}</a> },

@@ -1,13 +1,17 @@
 /** The Settings tab of a topic: retention, partitions, replicas and deletion. */
 import type { JSX } from 'preact';
 import type { TopicInfo } from '../client/browser.ts';
-import { counted, hasAllOffsets, kept, recordsIn } from './format.ts';
+import { previewDeletion } from '../client/deletion-preview.ts';
+import { kept } from './format.ts';
+import { usePolled } from './polled.ts';
 import { may } from './rights.ts';
 import { goTo } from './route.ts';
 import type { Session } from './session.ts';
 import { Action, type Entered, Facts } from './ui.tsx';
 
 const HOUR_MS = 3_600_000;
+/** The time limit of the preview of a deletion, and the pause before the next one. */
+const PREVIEW_MS = 10_000;
 const MB = 1e6;
 
 type Flag = 'settled' | 'trimDeleted';
@@ -96,7 +100,7 @@ export function TopicSettings({ client: { admin }, caller, topic, refresh }: Set
           )}
           <Action
             label="Delete topic"
-            question={`This deletes the topic and its ${hasAllOffsets(topic) ? counted(recordsIn(topic), 'record') : 'records'} on all nodes. It cannot be undone.`}
+            question={<TopicDeletion admin={admin} name={name} />}
             typed={name}
             run={async () => {
               await admin.deleteTopic(name);
@@ -108,5 +112,24 @@ export function TopicSettings({ client: { admin }, caller, topic, refresh }: Set
         <p class="quiet">Changing settings requires the “manage” permission on this topic.</p>
       )}
     </section>
+  );
+}
+
+function TopicDeletion({ admin, name }: Pick<Session['client'], 'admin'> & { name: string }): JSX.Element {
+  const { value, problem } = usePolled(
+    () => previewDeletion(admin, name, AbortSignal.timeout(PREVIEW_MS)),
+    PREVIEW_MS,
+    [admin, name],
+  );
+  const lines = problem === undefined ? (value ?? ['Counting what would be lost…']) : [`Unknown: ${problem}`];
+  return (
+    <>
+      This deletes the topic on all nodes. It cannot be undone.
+      <ul>
+        {lines.map((line) => (
+          <li key={line}>{line}</li>
+        ))}
+      </ul>
+    </>
   );
 }

@@ -93,8 +93,12 @@ function Partitions({ client, caller, topic, refresh }: PartProps): JSX.Element 
           title: 'Replicas',
           cell: ({ replicas, move }) => `${replicas.join(', ')}${move?.to ? ` (copying to ${move.to})` : ''}`,
         },
-        { title: 'Start offset', cell: ({ earliest }) => count(earliest), isNumber: true },
-        { title: 'Tail', cell: ({ tail }) => count(tail), isNumber: true },
+        {
+          title: 'Start offset',
+          cell: ({ state, earliest }) => (state === 'unknown' ? '?' : count(earliest)),
+          isNumber: true,
+        },
+        { title: 'Tail', cell: ({ state, tail }) => (state === 'unknown' ? '?' : count(tail)), isNumber: true },
         {
           title: 'Size',
           cell: ({ storedBytes }) => (storedBytes === undefined ? '–' : size(storedBytes)),

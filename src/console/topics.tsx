@@ -38,6 +38,11 @@ function List({ client, caller }: Session): JSX.Element {
             isNumber: true,
           },
           { title: 'Retention', cell: kept },
+          {
+            title: 'State',
+            cell: ({ partitions }) =>
+              partitions.every(({ leader }) => leader != null) ? 'available' : <span class="bad">✖ unavailable</span>,
+          },
         ]}
       />
     </>

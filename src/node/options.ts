@@ -87,6 +87,8 @@ export interface BrokerOptions extends ClientUrls {
   readonly compactionLagMsMax?: number;
   /** The topic of the Durable Streams, which expire by themselves. It is absent if there is none. */
   readonly durableStreamsTopic?: string;
+  /** Patterns of the topics that this node refuses to delete. */
+  readonly protectedTopics?: readonly string[];
   /** Memory for the tables of streams. Absent: no limit. */
   readonly streamsBytesMax?: number;
   /** The most streams of queues with history. Tests use less than the default, which follows from streamsBytesMax. */
@@ -133,7 +135,10 @@ export type FetchKeySet = (url: string) => Promise<unknown>;
 
 /** What the process around the broker measures. */
 export interface MeasureNode {
-  facts(): Pick<NodeOverview, 'diskFreeBytes' | 'diskTotalBytes' | 'certificateExpiresAtMs' | 'roundTripMs'>;
+  facts(): Pick<
+    NodeOverview,
+    'diskFreeBytes' | 'diskTotalBytes' | 'certificateExpiresAtMs' | 'roundTripMs' | 'appends'
+  >;
   /** The latest points of the charts. */
   series(points: number): NodeOverview['series'];
 }

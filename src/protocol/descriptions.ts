@@ -42,6 +42,7 @@ export const DESCRIPTIONS: Readonly<Record<OperationName, string>> = {
   removeConsumer: 'Leave a consumer group. Its other consumers get the partitions.',
   savePositions: 'Atomically save positions of a consumer group.',
   describeGroup: 'Describe a consumer group: consumers, positions, lag.',
+  describeGroupDetails: 'Describe a consumer group, with the processes of its consumers and the age of its lag.',
   listGroups: 'List the consumer groups and the locks in use.',
   setGroup: 'Set how long an unused consumer group is kept (`expiresAfterMs`; `null` means forever).',
   deleteGroup: 'Delete a consumer group without consumers, and its positions.',

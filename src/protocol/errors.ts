@@ -129,7 +129,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
   INVALID: row('The request is malformed or breaks a rule.', 'Correct the request; the error names what is wrong.', false, 'none', 400, 2),
   UNSUPPORTED: row('This version or feature is not supported here.', 'Check the versions of the client and the nodes.', false, 'none', 400, 2),
   UNAUTHENTICATED: row('The credentials are missing, wrong or expired.', 'Give a valid token: LOGDRIVE_TOKEN, --token-file, or auth.token of connect().', false, 'none', 401, 9),
-  FORBIDDEN: row('The request is not allowed.', 'The error names what is missing: a permission (`logdrive user set`), or an origin or host in `http.origins`.', false, 'none', 403, 9),
+  FORBIDDEN: row('The request is not allowed.', 'The error names the cause: a missing permission (`logdrive user set`), or a setting such as `http.origins`.', false, 'none', 403, 9),
   NOT_FOUND: row('Nothing with that name exists.', 'Check the name or the path.', false, 'none', 404, 7),
   METHOD_NOT_ALLOWED: row('This path does not support that method.', 'Use a method that the Allow header lists.', false, 'none', 405, 2),
   CLOSED: row('The client, producer, subscription or broker was closed.', 'Open a new one.', false, 'none', 503, 1),

@@ -52,6 +52,10 @@ export interface GroupConsumerInfo {
   readonly instance?: string | undefined;
   readonly topics: readonly string[];
   readonly sessionMs: number;
+  /** With `details`: the host and process, as in `web-3:4711`. Absent if the consumer has not reported them. */
+  readonly process?: string | undefined;
+  /** With `details`: the time since its last request. Absent if the current coordinator has had none. */
+  readonly heartbeatAgeMs?: number | undefined;
 }
 
 export interface GroupPartitionInfo {
@@ -68,6 +72,8 @@ export interface GroupPartitionInfo {
   readonly savedAtMs?: number | undefined;
   /** Records from the position to the tail; absent without a position, or when no leader answers. */
   readonly lag?: number | undefined;
+  /** With `details`: the age of the oldest unread record by its append time, or 0 without one. Absent if unknown. */
+  readonly lagMs?: number | undefined;
 }
 
 export interface GroupInfo {

@@ -477,6 +477,7 @@ export const GROUP_OPERATIONS = {
       seen: 'number?',
       released: 'grants?',
       draining: 'texts?',
+      process: 'text?',
       sessionMs: 'count?',
       revokeMs: 'count?',
       waitMs: 'number?',
@@ -506,6 +507,16 @@ export const GROUP_OPERATIONS = {
   },
   describeGroup: {
     http: 'GET /v1/groups/:group',
+    status: 200,
+    effect: 'none',
+    permission: 'inspect',
+    fields: { group: 'text', linearizable: 'flag?' },
+    result: 'group',
+    level: 2,
+  },
+  // It is no field of describeGroup, because generated clients pass the parameters of that request by position.
+  describeGroupDetails: {
+    http: 'GET /v1/groups/:group/details',
     status: 200,
     effect: 'none',
     permission: 'inspect',

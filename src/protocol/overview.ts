@@ -39,6 +39,13 @@ export interface Problem {
   readonly schedule?: string | undefined;
 }
 
+/** The append requests that a node has answered in the last minute. Each retry counts. */
+export interface AppendOutcomes {
+  readonly total: number;
+  /** The failures by error code, the most frequent first. */
+  readonly failed: readonly { readonly code: string; readonly count: number }[];
+}
+
 export interface NodeOverview {
   readonly node: string;
   /** Why the node's state is unknown. Absent if it responded. */
@@ -49,6 +56,8 @@ export interface NodeOverview {
   readonly diskFreeBytes?: number | undefined;
   readonly diskTotalBytes?: number | undefined;
   readonly certificateExpiresAtMs?: number | undefined;
+  /** Absent if the node has not measured them. */
+  readonly appends?: AppendOutcomes | undefined;
   /** The recent round-trip time to each other node. */
   readonly roundTripMs: Readonly<Record<string, number>>;
   /** The requested chart points, 10 seconds apart, oldest first. Null means unknown. */

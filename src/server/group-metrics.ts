@@ -1,5 +1,6 @@
 /** Consumer groups and work queues in a scrape. */
 import { type GroupLag, mergeStalls, type QueueUse, STALL_REASONS, type Stall } from '../api/index.ts';
+import { largestKnown } from '../base/shares.ts';
 import { type QueueCount, sumOfCounts } from '../protocol/index.ts';
 import { limitRows, OTHERS } from './limited-rows.ts';
 import type { PrometheusMetrics } from './prometheus.ts';
@@ -22,6 +23,30 @@ export function reportLags(
     name,
     rows.map(({ group, topic, records }) => ({ labels: { group, topic }, value: records })),
   );
+}
+
+/** A value that is unknown has no row. */
+export function reportGroupHealth(metrics: Rows, lags: readonly GroupLag[], rowsMax: number): void {
+  const rows = limitRows(
+    lags,
+    rowsMax,
+    ({ lagMs = 0 }) => lagMs,
+    (others) => ({
+      group: OTHERS,
+      topic: OTHERS,
+      records: sumOf(others.map(({ records }) => records)),
+      members: sumOf(others.map(({ members = 0 }) => members)),
+      lagMs: largestKnown(others.map(({ lagMs }) => lagMs)),
+      heartbeatAgeMs: largestKnown(others.map(({ heartbeatAgeMs }) => heartbeatAgeMs)),
+    }),
+  );
+  const rowsOf = (field: 'lagMs' | 'members' | 'heartbeatAgeMs', unit: number): Parameters<Rows['setRows']>[1] =>
+    rows.flatMap(({ group, topic, [field]: value }) =>
+      value === undefined ? [] : { labels: { group, topic }, value: value / unit },
+    );
+  metrics.setRows('logdrive_group_lag_seconds', rowsOf('lagMs', 1_000));
+  metrics.setRows('logdrive_group_members', rowsOf('members', 1));
+  metrics.setRows('logdrive_group_heartbeat_age_seconds', rowsOf('heartbeatAgeMs', 1_000));
 }
 
 export function reportQueues(metrics: Rows, uses: readonly QueueUse[], rowsMax: number): void {

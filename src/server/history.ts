@@ -10,6 +10,7 @@ import { type NodeOverview, SERIES_POINTS_MAX, type SeriesName } from '../protoc
 import type { MetricValue, PrometheusMetrics } from './prometheus.ts';
 
 const POINT_MS = 10_000;
+const POINTS_PER_MINUTE = 60_000 / POINT_MS;
 
 /** How a series is computed: as a counter's rate per second, a gauge's value, or a histogram's 99th percentile. */
 interface Source {
@@ -59,6 +60,8 @@ export class History implements MeasureNode {
   #count = 0;
   #values: Values = new Map();
   #before: Values = new Map();
+  /** The readings that span the last minute. All counters begin at zero. */
+  #minute: readonly Values[] = [new Map()];
   #readAtMs: number;
   /** The time between the last two readings. It varies, because a busy node adds its points late. */
   #seconds = 0;
@@ -85,6 +88,7 @@ export class History implements MeasureNode {
     const values = await this.#metrics.read(METRICS_READ);
     this.#before = this.#values;
     this.#values = values;
+    this.#minute = [...this.#minute.slice(-POINTS_PER_MINUTE), values];
     for (const name of NAMES) {
       this.#points.get(name)![this.#count % SERIES_POINTS_MAX] = this.#pointOf(SOURCES[name]) ?? Number.NaN;
     }
@@ -109,6 +113,7 @@ export class History implements MeasureNode {
       diskTotalBytes: this.#sumOf('logdrive_disk_total_bytes'),
       certificateExpiresAtMs: expiry === undefined ? undefined : expiry * 1_000,
       roundTripMs: this.#roundTrips(),
+      appends: this.#count === 0 ? undefined : this.#appends(),
     };
   }
 
@@ -132,11 +137,11 @@ export class History implements MeasureNode {
     return Math.max(0, sum(this.#values) - sum(this.#before)) / this.#seconds;
   }
 
-  /** The growth of a histogram's row since the last point. */
-  #growthOf(metric: MetricName, isWanted: (row: MetricValue) => boolean): number {
+  /** The growth of some rows of a metric, by default since the last point. */
+  #growthOf(metric: MetricName, isWanted: (row: MetricValue) => boolean, since: Values = this.#before): number {
     const sum = (values: Values): number =>
       (values.get(metric) ?? []).filter(isWanted).reduce((total, { value }) => total + value, 0);
-    return sum(this.#values) - sum(this.#before);
+    return sum(this.#values) - sum(since);
   }
 
   /** Within a bucket, values are taken as evenly spread. */
@@ -155,6 +160,20 @@ export class History implements MeasureNode {
     const { bound: low, count: below } = upTo[at - 1] ?? { bound: 0, count: 0 };
     const { bound, count } = upTo[at]!;
     return low + ((bound - low) * (wanted - below)) / (count - below);
+  }
+
+  #appends(): NodeOverview['appends'] {
+    const [since] = this.#minute;
+    const errors = 'logdrive_append_errors_total';
+    const codes = new Set(
+      this.#values.get(errors)?.flatMap(({ labels, value }) => (value > 0 ? String(labels.code) : [])),
+    );
+    const failed = [...codes]
+      .map((code) => ({ code, count: this.#growthOf(errors, ({ labels }) => labels.code === code, since) }))
+      .filter(({ count }) => count > 0)
+      .sort((a, b) => b.count - a.count);
+    const succeeded = this.#growthOf('logdrive_append_seconds', ({ name }) => name.endsWith('_count'), since);
+    return { total: failed.reduce((sum, { count }) => sum + count, succeeded), failed };
   }
 
   #roundTrips(): Readonly<Record<string, number>> {

@@ -71,3 +71,7 @@ test('during a run, only moves that stall or wait are problems', () => {
     'moves-waiting: Replicas wait to move. Node "n2" is joining.',
   ]);
 });
+
+test('an empty fourth member may be an unfinished replacement', () => {
+  expect(problemsOf('aA aB aC aD', '123')).toEqual([expect.stringContaining('logdrive cluster replace OLD_NODE n4')]);
+});

@@ -44,6 +44,7 @@ describe('the overview', { tags: 'slow' }, () => {
     const mails = client.topic('mails', utf8);
     mails.queue('send').work(({ value }) => (value === 'bad' ? fail() : undefined), { onFailed: () => undefined });
     expect(await stallsAfter(9.75, client)).toEqual([]);
+    expect((await client.admin.overview()).problems).toMatchObject([{ severity: 'note', kind: 'late-jobs' }]);
     expect(await stallsAfter(1.25, client)).toEqual(['queue-failing send']);
     await mails.append({ value: 'good', partition: 1 });
     expect(await stallsAfter(1, client)).toEqual([]);
@@ -111,6 +112,7 @@ describe('stalled queues', () => {
       peers: [],
       reports: [],
       queues,
+      topics: [],
       leaderless: [],
       restoring: [],
       placement,

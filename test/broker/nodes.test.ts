@@ -490,12 +490,13 @@ describe('a node that is drained', () => {
 test('a replacement that is refused after it has added the new node has an unknown outcome', async () => {
   const cluster = await born();
   await cluster.createTopic('single', { partitions: 3, replicas: 1 });
-  await cluster.crash('n3');
-  await cluster.time.advance(5_000);
   await newcomer(cluster, 'n4');
   const replace = (): Promise<object> =>
     cluster.wait(cluster.broker('n1').run('replaceNode', { node: 'n3', by: 'n4', peerAddress: 'n4:1' }));
-  await expect(replace()).rejects.toMatchObject({ code: 'NODE_DOWN', outcome: 'unknown' });
+  // The node dies after the first check, which would have refused the request without a change.
+  const begun = replace();
+  cluster.kill('n3');
+  await expect(begun).rejects.toMatchObject({ code: 'NODE_DOWN', outcome: 'unknown' });
   expect(statesSeenBy(cluster, 'n1')).toMatchObject({ n3: 'member', n4: 'member' });
   await expect(replace()).rejects.toMatchObject({ code: 'NODE_DOWN', outcome: 'none' });
 });

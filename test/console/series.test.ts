@@ -5,6 +5,6 @@ const nodes = [{ series: { appendP99Ms: [4, 1, null] } }, { series: { appendP99M
 
 test('the points of all nodes are joined, the latest with the latest', () => {
   expect(merged(nodes, 'appendP99Ms', Math.max)).toEqual([4, 7, null]);
-  expect(merged(nodes, 'appendP99Ms', (a, b) => a + b, 10)).toEqual([40, 80, null]);
+  expect(merged(nodes, 'appendP99Ms', (a, b) => a + b)).toEqual([4, 8, null]);
   expect(merged([], 'appendP99Ms', Math.max)).toEqual([]);
 });

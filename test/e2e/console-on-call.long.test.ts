@@ -97,8 +97,18 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     const page = await open('groups');
     for (const next of positions) {
       const row = page.getByRole('row', { name: `reader-${next}` });
-      await row.getByRole('cell', { name: String(50 - next), exact: true }).waitFor();
+      await row.getByRole('cell', { name: new RegExp(`^${50 - next}, oldest \\d`) }).waitFor();
     }
+  });
+
+  test('shows unread records before a topic is deleted', async () => {
+    await client.admin.createTopic({ name: 'visits' });
+    await client.topic('visits', utf8).append({ value: 'x' });
+    await client.admin.savePositions('counter', [{ topic: 'visits', partition: 0, next: 0 }]);
+    const page = await open('topics/visits/settings');
+    await page.getByRole('button', { name: 'Delete topic' }).click();
+    await page.getByText('Group counter: 1 unread record').waitFor();
+    await expectUsable(page);
   });
 
   test('"Drop all" counts the jobs beyond the loaded page, and pressing Enter twice drops none', async () => {

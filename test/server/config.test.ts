@@ -354,3 +354,10 @@ test('the name of a machine can be as long as a DNS name', () => {
   expect(withMachine(253).config.machine).toHaveLength(253);
   expect(() => withMachine(254)).toThrow('1 to 253 letters');
 });
+
+test('a peer address without peers causes a warning, and a pattern that would protect nothing is refused', () => {
+  const flags = { 'peer-listen': '127.0.0.1:4438' };
+  expect(loadConfig({ flags }).warnings).toEqual([expect.stringContaining('(from --peer-listen) is ignored')]);
+  expect(loadConfig({ flags: { ...flags, peers: 'n1=127.0.0.1:4438' } }).warnings).toEqual([]);
+  expect(() => loadConfig({ flags: { 'topics-protected': 'orders,*.dead' } })).toThrow('prefixes that end with *');
+});

@@ -47,3 +47,12 @@ test('the oldest points make room for new ones', async () => {
   }
   expect(history.series(360).connections).toEqual(Array.from({ length: 360 }, (_, at) => 40 + at));
 });
+
+test('the outcomes of appends cover the last minute', async () => {
+  metrics.observe('logdrive_append_seconds', 0.001, { face: 'ws' });
+  for (const face of ['ws', 'http']) metrics.add('logdrive_append_errors_total', 2, { face, code: 'STORAGE_FULL' });
+  for (let at = 0; at < 6; at++) await add();
+  expect(history.facts().appends).toEqual({ total: 5, failed: [{ code: 'STORAGE_FULL', count: 4 }] });
+  await add();
+  expect(history.facts().appends).toEqual({ total: 0, failed: [] });
+});

@@ -214,6 +214,7 @@ async function useGroups(call: Call): Promise<void> {
   await call('setGroup', { group, expiresAfterMs: null });
   for (const owner of ['first', 'second']) await call('acquireLock', { lock: 'report', owner });
   await call('describeGroup', { group });
+  await call('describeGroupDetails', { group });
   await call('listGroups', { partial: true });
   await call('releaseLock', { lock: 'report', owner: 'first' });
   await call('removeConsumer', { group, consumer });

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { configOf } from '../../src/config/config.ts';
 import type { Rights } from '../../src/protocol/index.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
+import { eventually } from '../support/eventually.ts';
 import { closeAll, closeLater } from './support/closing.ts';
 import { MemoryLogger } from './support/world.ts';
 
@@ -72,4 +73,12 @@ test('a public name in Host needs a token, also on a connection that served a lo
   }
   agent.destroy();
   expect(statuses).toEqual([200, 401, 200, 401, 200]);
+});
+
+test('a secured node without a cluster says so, although it can trust no caller', async () => {
+  const config = configOf({ listen: '127.0.0.1:0', dataDir: 'memory', storage: 'memory', auth: { anonymous: 'no' } });
+  const waiting = await startServer(config, { logger: new MemoryLogger() });
+  closeLater(() => waiting.stop());
+  await eventually(async () => (await fetch(`${waiting.httpUrl}/startupz`)).ok, { what: 'the start' });
+  expect(await (await fetch(`${waiting.httpUrl}/readyz?verbose`)).text()).toContain('belongs to no cluster');
 });

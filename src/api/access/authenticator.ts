@@ -42,6 +42,10 @@ export class Authenticator implements AccessSource {
   readonly #parts: AuthenticatorParts;
   readonly #userTokens = new UserTokens();
   readonly #watchers = new Set<Watcher>();
+  /** The requests that defer the logout of their callers. */
+  readonly #deferrals = new Set<{ readonly principal: Principal }>();
+  /** The watchers that have yet to hear of a change. */
+  readonly #pending = new Set<Watcher>();
   /** The catalog that has caught up with its leader at least once. */
   #current: Catalog | undefined;
   #ticked: AccessState | undefined;
@@ -136,6 +140,17 @@ export class Authenticator implements AccessSource {
     return () => this.#watchers.delete(watcher);
   }
 
+  /** Keeps the caller's connection open until `request` has its response. New requests are checked as always. */
+  async deferLogout<T>(principal: Principal, request: () => T | Promise<T>): Promise<T> {
+    const deferral = { principal };
+    this.#deferrals.add(deferral);
+    try {
+      return await request();
+    } finally {
+      this.#deferrals.delete(deferral);
+    }
+  }
+
   /** When each token of a user was last used on this node, by its id. */
   tokenUses(): Readonly<Record<string, number>> {
     // An open connection counts as a use of its token.
@@ -147,6 +162,17 @@ export class Authenticator implements AccessSource {
 
   /** Called at every tick of the node. */
   tick(): void {
+    this.#findChanges();
+    if (this.#pending.size === 0) return;
+    const deferred = new Set(Array.from(this.#deferrals, ({ principal }) => principal));
+    for (const watcher of this.#pending) {
+      if (deferred.has(watcher.principal)) continue;
+      this.#pending.delete(watcher);
+      if (this.#watchers.has(watcher)) watcher.onChange();
+    }
+  }
+
+  #findChanges(): void {
     const { access, keysVersion } = this;
     const { env, issuerTokens, lag } = this.#parts;
     issuerTokens.tick();
@@ -158,9 +184,9 @@ export class Authenticator implements AccessSource {
     this.#wasBehind = lag.isBehind;
     this.#dueMs = monotonicMs + EXPIRY_MS;
     const nowMs = this.nowMs();
-    for (const { principal, onChange } of [...this.#watchers]) {
-      const { expiresAtMs = Number.POSITIVE_INFINITY } = principal;
-      if (isChanged || expiresAtMs <= nowMs) onChange();
+    for (const watcher of this.#watchers) {
+      const { expiresAtMs = Number.POSITIVE_INFINITY } = watcher.principal;
+      if (isChanged || expiresAtMs <= nowMs) this.#pending.add(watcher);
     }
   }
 

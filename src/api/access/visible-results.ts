@@ -2,6 +2,7 @@
 import {
   deadLettersOf,
   type FieldsOf,
+  type GroupInfo,
   HIDDEN_TOPIC,
   isCovered,
   LogError,
@@ -63,13 +64,8 @@ export const VISIBLE: {
     ...result,
     groups: result.groups.filter(({ group }) => mayListGroup(rights, group)),
   }),
-  describeGroup: (result, rights) => ({
-    ...result,
-    consumers: result.consumers.map((consumer) => {
-      return { ...consumer, topics: consumer.topics.filter((topic) => mayKnowTopic(rights, topic)) };
-    }),
-    partitions: result.partitions.filter(({ topic }) => mayDescribeTopic(rights, topic)),
-  }),
+  describeGroup: visibleGroup,
+  describeGroupDetails: visibleGroup,
   cluster: (result, rights) => {
     if (maySeeAll(rights)) return result;
     // The disk id is hidden, because it would let a stranger pose as the node.
@@ -90,6 +86,16 @@ function visibleTopic(topic: TopicInfo, rights: Rights): TopicInfo {
   );
   const retention = { maxBytes: undefined, maxAgeMs: undefined, maxRecords: undefined };
   return { name, id, streams, retention, partitions: blank };
+}
+
+function visibleGroup(result: GroupInfo, rights: Rights): GroupInfo {
+  return {
+    ...result,
+    consumers: result.consumers.map((consumer) => {
+      return { ...consumer, topics: consumer.topics.filter((topic) => mayKnowTopic(rights, topic)) };
+    }),
+    partitions: result.partitions.filter(({ topic }) => mayDescribeTopic(rights, topic)),
+  };
 }
 
 function visibleQueue(queue: QueueInfo, rights: Rights): QueueInfo {

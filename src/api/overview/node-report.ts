@@ -8,9 +8,11 @@ export interface NodeReport extends NodeOverview {
   readonly isDiskLow: boolean;
   /** The check `partitions` reports damaged, waiting or stopped replicas. */
   readonly hasDamage?: boolean;
+  /** The setting `topics.protected`. Nodes up to 0.7.0 protect nothing. */
+  readonly protectedTopics?: readonly string[] | undefined;
   /** The busiest topics. */
   readonly topics: readonly TopicOverview[];
-  /** The consumer groups with the highest lag. */
+  /** The consumer groups with the highest lag, and those that are late. */
   readonly lags: readonly GroupLag[];
   readonly queues: readonly QueueUse[];
   /** Only the leaders of `.schedules` and of the stored schedules report them, from version 0.4.0 on. */

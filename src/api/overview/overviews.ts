@@ -34,6 +34,7 @@ import {
 import { isBeingRestored } from '../../protocol/restores.ts';
 import { CachedResult } from './cached-result.ts';
 import { OVERVIEW_CALLS, type OverviewCalls } from './calls.ts';
+import { lateGroup } from './flow-problems.ts';
 import type { NodeReport } from './node-report.ts';
 import { placementProblems } from './placement-problems.ts';
 import { problemsOf } from './problems.ts';
@@ -41,6 +42,7 @@ import type { ScheduleHealth } from './schedule-health.ts';
 
 export interface OverviewParts extends NodeContext {
   readonly version: string;
+  readonly protectedTopics: readonly string[] | undefined;
   readonly leaders: Leaders;
   readonly usages: TopicUsages;
   readonly features: { readonly groups: Pick<Groups, 'lags'>; readonly queues: Pick<Queues, 'uses'> };
@@ -109,6 +111,7 @@ export class Overviews {
         peers: peers.list,
         reports,
         queues,
+        topics: host.catalog.topics(),
         leaderless,
         restoring: host.catalog
           .topics()
@@ -198,7 +201,8 @@ export class Overviews {
       hasDamage: readiness.hasDamage,
       isDiskLow: host.diskHealth.isLow,
       topics: busiest(topics),
-      lags: lags.slice(0, ROWS_MAX),
+      protectedTopics: this.#parts.protectedTopics,
+      lags: lags.filter((lag, at) => at < ROWS_MAX || lateGroup(lag).length > 0).slice(0, 2 * ROWS_MAX),
       queues: mostJobs(await features.queues.uses()),
       schedules: schedules && { ...schedules, problems: schedules.problems.slice(0, ROWS_MAX) },
     };
@@ -211,7 +215,7 @@ function missing(node: string, why: string): NodeReport {
   return { node, missing: why, isDiskLow: false, ...nothing };
 }
 
-function publicFields(report: NodeReport): NodeOverview {
+function publicFields({ protectedTopics: _protected, ...report }: NodeReport): NodeOverview {
   const { isDiskLow: _, topics: __, lags: ___, queues: ____, schedules: _____, hasDamage: ______, ...node } = report;
   return node;
 }

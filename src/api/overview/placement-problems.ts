@@ -58,7 +58,7 @@ function singleReplicas({ topics, open }: Placement): readonly Problem[] {
   );
   const topic = single[0]?.name;
   if (topic === undefined) return [];
-  const remedy = `run \`logdrive topic replicas ${topic} 3\``;
+  const remedy = `run \`logdrive ${single.length === 1 ? `topic replicas ${topic}` : 'cluster replicas'} 3\``;
   const text = `Topic ${topic}${andMore(single.length)} has one replica, so one lost disk loses records: ${remedy}.`;
   return [{ severity: 'note', kind: 'one-replica', text, topic }];
 }
@@ -112,11 +112,20 @@ function uneven({ topics, nodes, open }: Placement): readonly Problem[] {
       const holders = replicas.flatMap((id) => nodes.get(id) ?? []);
       const from = holders.find((holder) => isMuchFuller(holder) && staysApart(holders, holder, to));
       if (from === undefined) continue;
-      const text = `Node ${from.node} has ${from.replicas} replicas and ${to.node} has ${to.replicas}: ${BALANCE}.`;
+      const text = `Node ${from.node} has ${from.replicas} replicas and ${to.node} has ${to.replicas}: ${remedyFor(to, open)}.`;
       return [{ severity: 'note', kind: 'uneven', text, node: to.node }];
     }
   }
   return [];
+}
+
+/** An interrupted `cluster replace` leaves one empty member, next to one that is down or in an even number of nodes. */
+function remedyFor(emptiest: NodeBalance, nodes: readonly NodeBalance[]): string {
+  const silent = nodes.find(({ bytes }) => bytes === undefined)?.node;
+  const isOnlyEmpty = nodes.every((node) => (node.replicas === 0) === (node === emptiest));
+  if (!isOnlyEmpty || (silent === undefined && nodes.length % 2 === 1)) return BALANCE;
+  const replace = `logdrive cluster replace ${silent ?? 'OLD_NODE'} ${emptiest.node}`;
+  return `to finish a replacement, run \`${replace}\`; otherwise ${BALANCE}`;
 }
 
 function hasRoom({ bytes, diskFreeBytes, diskTotalBytes = 0 }: NodeBalance): boolean {

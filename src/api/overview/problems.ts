@@ -1,8 +1,10 @@
 /** Derives the problems of a cluster from the reports of its nodes, as sentences for operators. */
 import type { PeerDescription } from '../../cluster/index.ts';
 import { type QueueUse, STALL_REASONS, STALL_SECONDS } from '../../features/queues/index.ts';
+import type { CatalogTopic } from '../../machines/index.ts';
 import type { ClusterInfo, Problem } from '../../protocol/index.ts';
 import { downReason } from './down-reason.ts';
+import { failingAppends, lateGroup, unavailableTopics } from './flow-problems.ts';
 import type { NodeReport } from './node-report.ts';
 
 interface Facts {
@@ -10,6 +12,7 @@ interface Facts {
   readonly peers: readonly PeerDescription[];
   readonly reports: readonly NodeReport[];
   readonly queues: readonly QueueUse[];
+  readonly topics: readonly CatalogTopic[];
   readonly leaderless: readonly { readonly topic: string; readonly partition: number }[];
   /** The topics whose restore has not finished. */
   readonly restoring: readonly string[];
@@ -26,6 +29,8 @@ const LAG_RECORDS = 10_000;
 const PROBLEMS_MAX = 50;
 /** Stalled queues have their own limit, so that they displace no other problem. */
 const STALLED_QUEUES_MAX = 10;
+/** A stall of this length is a note, until it becomes a warning at STALL_SECONDS. */
+const LATE_JOBS_SECONDS = 60;
 const ORDER = { error: 0, warning: 1, note: 2 } as const;
 /** The readiness checks whose failures are reported once for the cluster, not for each node. */
 const CLUSTER_CHECKS = ['leaders', 'catalog'];
@@ -33,11 +38,18 @@ const CLUSTER_CHECKS = ['leaders', 'catalog'];
 export function problemsOf(facts: Facts): readonly Problem[] {
   const all = [
     ...memberProblems(facts),
+    ...unavailableTopics(facts.topics, facts.cluster),
     ...partitionProblems(facts),
     ...restoreProblems(facts),
     ...facts.reports.flatMap((report) => nodeProblems(report, facts)),
+    ...facts.reports.flatMap(failingAppends),
+    ...protectionProblems(facts),
+    ...facts.placement,
+    ...consumerProblems(facts),
+    ...scheduleProblems(facts),
+    ...facts.reports.flatMap(({ lags }) => lags.flatMap(lateGroup)),
   ];
-  const sorted = [...all, ...facts.placement, ...consumerProblems(facts), ...scheduleProblems(facts)].sort(bySeverity);
+  const sorted = all.sort(bySeverity);
   const listed = [...sorted.slice(0, PROBLEMS_MAX), ...stallProblems(facts)].sort(bySeverity);
   if (sorted.length <= PROBLEMS_MAX) return listed;
   const text = `${sorted.length - PROBLEMS_MAX} more problems are not listed.`;
@@ -86,6 +98,15 @@ function partitionProblems({ leaderless }: Facts): readonly Problem[] {
       ? `There is no leader for ${which}: it takes no records.`
       : `${leaderless.length} partitions have no leader and take no records, such as ${which}.`;
   return [{ severity: 'error', kind: 'no-leader', text, topic: first.topic }];
+}
+
+function protectionProblems({ reports }: Facts): readonly Problem[] {
+  const lists = reports
+    .filter(({ missing }) => missing === undefined)
+    .map(({ node, protectedTopics }) => ({ node, list: [...new Set(protectedTopics)].sort().join(',') || 'nothing' }));
+  if (new Set(lists.map(({ list }) => list)).size <= 1) return [];
+  const text = `The nodes differ in topics.protected: ${lists.map(({ node, list }) => `${node} has ${list}`).join('; ')}.`;
+  return [{ severity: 'warning', kind: 'protected-topics', text }];
 }
 
 function restoreProblems({ restoring }: Facts): readonly Problem[] {
@@ -154,20 +175,22 @@ function stallProblems({ queues }: Facts): readonly Problem[] {
       const text = `In queue ${queue} of ${topic}, ${stuck}.`;
       return [{ severity: 'warning', kind: 'queue-stuck', text, topic, queue }];
     }
-    const reason =
-      stalls &&
-      STALL_REASONS.find((one) => Math.min(stalls[one].seconds, stalls[one].healthyAgeSeconds) >= STALL_SECONDS);
+    const stalledFor = (seconds: number): string | undefined =>
+      stalls && STALL_REASONS.find((one) => Math.min(stalls[one].seconds, stalls[one].healthyAgeSeconds) >= seconds);
+    const lasting = stalledFor(STALL_SECONDS);
+    const reason = lasting ?? stalledFor(LATE_JOBS_SECONDS);
     if (reason === undefined) return [];
-    const duration = `for at least ${STALL_SECONDS / 60} minutes`;
+    const duration = `for at least ${counted((lasting ? STALL_SECONDS : LATE_JOBS_SECONDS) / 60, 'minute')}`;
     const text =
       reason === 'no-worker'
         ? `Queue ${queue} of ${topic} has had waiting jobs and no worker ${duration}: start a worker.`
         : `Every attempt in queue ${queue} of ${topic} has failed ${duration}: see the errors of its jobs.`;
+    if (lasting === undefined) return [{ severity: 'note', kind: 'late-jobs', text, topic, queue }];
     return [{ severity: 'warning', kind: `queue-${reason}`, text, topic, queue }];
   });
   if (problems.length <= STALLED_QUEUES_MAX) return problems;
   const text = `Only ${STALLED_QUEUES_MAX} of ${counted(problems.length, 'stalled queue')} are listed.`;
-  return [...problems.slice(0, STALLED_QUEUES_MAX), { severity: 'note', kind: 'more-queues', text }];
+  return [...problems.sort(bySeverity).slice(0, STALLED_QUEUES_MAX), { severity: 'note', kind: 'more-queues', text }];
 }
 
 function scheduleProblems({ reports }: Facts): readonly Problem[] {

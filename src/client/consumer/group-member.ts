@@ -302,13 +302,16 @@ export class GroupMember {
     for (const topic of topics) this.#held.add(topic);
     const fields = { group, consumer: this.id, topics, instance, startedAtMs };
     const draining = seats.filter((seat) => seat.isDraining()).map(({ topic }) => topic);
-    const assignment = await withNewFields(draining.length > 0 ? { draining } : {}, (drains) =>
-      withNewFields({ startedAgoMs }, (added) =>
-        this.#host.requests.run(
-          'syncConsumer',
-          { ...fields, ...drains, ...added, seen, released, sessionMs, revokeMs, waitMs },
-          { signal, timeoutMs, urgency: 'background' },
-        ),
+    const send = (added: object): Promise<Assignment> =>
+      this.#host.requests.run(
+        'syncConsumer',
+        { ...fields, ...added, seen, released, sessionMs, revokeMs, waitMs },
+        { signal, timeoutMs, urgency: 'background' },
+      );
+    // Each of these fields came with another release.
+    const assignment = await withNewFields({ process: this.#host.platform.processName }, (named) =>
+      withNewFields(draining.length > 0 ? { draining } : {}, (drains) =>
+        withNewFields({ startedAgoMs }, (aged) => send({ ...named, ...drains, ...aged })),
       ),
     );
     if (this.#isOver) return;

@@ -11,7 +11,15 @@ import type { Metrics } from '../../base/metrics.ts';
 import { usedFraction } from '../../base/shares.ts';
 import { GROUP_CONSUMERS_MAX, LogError } from '../../protocol/index.ts';
 import { ClassicGroup } from './classic-group.ts';
-import { bytesOf, describeMember, type Member, NO_BYTES, OVERHEAD_BYTES, storedIdOf } from './classic-member.ts';
+import {
+  bytesOf,
+  describeMember,
+  type Member,
+  memberIdOf,
+  NO_BYTES,
+  OVERHEAD_BYTES,
+  storedIdOf,
+} from './classic-member.ts';
 import {
   type ClassicAnswer,
   type ClassicCaller,
@@ -35,9 +43,10 @@ import {
   type PositionSave,
   rowsOf,
 } from './machine/index.ts';
-import type { DescribedGroup } from './requests.ts';
+import type { DescribedGroup, Presence } from './requests.ts';
 import { expectSpace } from './space.ts';
 
+const CLIENT_ID_CHARS_MAX = 100;
 /** The memory for subscriptions and assignments. Groups share it as base/shares.ts describes. */
 const MEMORY_BYTES_MAX = 16 * 1024 * 1024;
 /** The limit for the subscriptions of one member, and for one commit. */
@@ -156,9 +165,18 @@ export class ClassicGroups {
         }
       }
       const topicIds = this.#topicsOf(name, [member]).flatMap((topic) => topics.idOf(topic) ?? []);
-      return { id, instance, sessionMs, topicIds };
+      return { id, instance, sessionMs, topicIds, ...this.presenceOf(name, id) };
     });
     return { ...described, consumers, rows: [...rows.values()] };
+  }
+
+  /** Kafka's protocol has no process id, so the client id stands for it. */
+  presenceOf(name: string, storedId: string): Presence {
+    const member = this.#groups.get(name)?.member(memberIdOf(storedId));
+    if (member === undefined || member.heardMs === member.recoveredMs) return {};
+    const { host, clientId, heardMs } = member;
+    const process = host === '' ? undefined : `${host} (${clientId.slice(0, CLIENT_ID_CHARS_MAX)})`;
+    return { process, heartbeatAgeMs: Math.round(this.#parts.nowMs() - heardMs) };
   }
 
   #create(name: string, stored?: readonly GroupConsumer[]): ClassicGroup {

@@ -17,6 +17,8 @@ export interface Subscriber extends JoinRequest {
 export interface Member extends Subscriber {
   /** The running time of its last request. */
   heardMs: number;
+  /** When this coordinator found it in the log. Its session counts from then, although it has sent no request. */
+  readonly recoveredMs?: number;
   /** Undefined until the group's leader has sent it to this coordinator. */
   assignment?: Uint8Array | undefined;
   /** Its request that waits for the end of a phase. */
@@ -32,6 +34,10 @@ export function storedIdOf(member: string): string {
   return STORED_PREFIX + member;
 }
 
+export function memberIdOf(storedId: string): string {
+  return storedId.slice(STORED_PREFIX.length);
+}
+
 /** A member is stored as a consumer without topics, whose start time is its generation. */
 export function joinCommandOf(group: string, generation: number, member: Member): CoordinatorCommand {
   const { instance, sessionMs, rebalanceMs: revokeMs } = member;
@@ -41,7 +47,15 @@ export function joinCommandOf(group: string, generation: number, member: Member)
 
 export function recoveredMember({ id, instance, sessionMs, revokeMs }: GroupConsumer, heardMs: number): Member {
   const unknown = { clientId: '', host: '', protocolType: '', protocols: [], topics: undefined, mayRead: () => false };
-  return { member: id.slice(STORED_PREFIX.length), instance, sessionMs, rebalanceMs: revokeMs, heardMs, ...unknown };
+  return {
+    member: memberIdOf(id),
+    instance,
+    sessionMs,
+    rebalanceMs: revokeMs,
+    heardMs,
+    recoveredMs: heardMs,
+    ...unknown,
+  };
 }
 
 export function describeMember(from: Member, protocol: string): DescribedMember {

@@ -1,7 +1,7 @@
 /** Requests to the leader of a coordinator partition. They use topic ids, because a recreated topic is a new one. */
 import { MalformedBytes } from '../../base/byte-fields.ts';
 import { type FieldChecks, having, isCount, isFlag, isText, listOf, optional } from '../../cluster/index.ts';
-import type { GroupPosition } from '../../protocol/index.ts';
+import type { GroupConsumerInfo, GroupPosition } from '../../protocol/index.ts';
 import type { PartitionKey, PositionSave } from './machine/index.ts';
 
 export interface SyncRequest {
@@ -17,6 +17,8 @@ export interface SyncRequest {
   readonly topicIds: readonly number[];
   /** The topics of which it only finishes its work. Nodes before 0.7.0 ignore this. */
   readonly draining?: readonly number[] | undefined;
+  /** The consumer's host and process. It is never stored, and nodes up to 0.7.0 ignore it. */
+  readonly process?: string | undefined;
   /** Refused with FORBIDDEN if a consumer would no longer read a topic that it reads now. */
   readonly keepsTopics?: boolean | undefined;
   /** The `seen` of the last answer, or 0 to join. */
@@ -58,15 +60,18 @@ export type CoordinatorRequest =
   | { readonly kind: 'delete'; readonly group: string }
   | { readonly kind: 'list' };
 
+/** What only the memory of its coordinator knows about a consumer. */
+export type Presence = Pick<GroupConsumerInfo, 'process' | 'heartbeatAgeMs'>;
+
 export interface DescribedGroup {
   readonly isLock: boolean;
   readonly expiresAfterMs?: number | undefined;
-  readonly consumers: readonly {
+  readonly consumers: readonly (Presence & {
     readonly id: string;
     readonly instance: string;
     readonly topicIds: readonly number[];
     readonly sessionMs: number;
-  }[];
+  })[];
   readonly rows: readonly (PartitionKey & {
     readonly owner?: string | undefined;
     readonly next?: number | undefined;
@@ -100,6 +105,7 @@ const REQUESTS: {
     isNewest: optional(isFlag),
     topicIds: listOf(isCount),
     draining: optional(listOf(isCount)),
+    process: optional(isText),
     keepsTopics: optional(isFlag),
     seen: isCount,
     released: listOf(having({ ...KEY, grant: isCount })),

@@ -7,6 +7,7 @@ owned partition has a task that fetches one page ahead.
 import math
 import os
 import secrets
+import socket
 import threading
 import time
 from collections import deque
@@ -15,7 +16,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from ._batches import Batches, BatchSize, Page
-from ._errors import LogError, milliseconds
+from ._errors import LogError, is_unknown_field, milliseconds
 from ._readers import POLL_MS, FollowingPager, Limits, Start, try_to_pass_over
 from ._records import Json, Record
 from ._runtime import Mailbox, Task
@@ -305,7 +306,7 @@ class Member:
             self._assign([])
             self._inbox.put(error)
 
-    async def _sync(self, seen: int) -> int:
+    async def _sync(self, seen: int, names_process: bool = True) -> int:
         """Save positions, hand over revoked partitions, and renew the session. Return the next `seen`."""
         with self._lock:
             leaving = [claim for claim in self._claims.values() if claim.is_revoked]
@@ -319,12 +320,16 @@ class Member:
             released = []
         wait_ms = _SHORT_WAIT_MS if leaving else min(_SAVE_INTERVAL_MS, self._session_ms // 3)
         body = {"topics": [self._topic], "sessionMs": self._session_ms, "seen": seen, "released": released}
+        if names_process:
+            body["process"] = f"{socket.gethostname()}:{os.getpid()}"
         request = Request("POST", self._path, {**body, "waitMs": wait_ms}, idempotent=True, wait_ms=wait_ms)
         request.is_canceled = lambda: self._is_closed
         request.patience = self._patience
         try:
             assignment = await self._transport.try_send(request)
         except LogError as error:
+            if names_process and is_unknown_field(error, "process"):
+                return await self._sync(seen, names_process=False)
             if error.code != "CONSUMER_FENCED":
                 raise
             logger.warning("The session in group %s has expired. Joining again.", self._group)

@@ -83,7 +83,7 @@ function answerProbe(
     const isVerbose = isTrusted && request.query.verbose !== undefined;
     return reply.type('text/plain; charset=utf-8').send(isVerbose ? `${lines}${probe} ok\n` : 'ok');
   }
-  if (!isTrusted) return sendProblem(reply, problemOf(new LogError(first.code ?? 'NO_LEADER'), 503));
+  if (!isTrusted) return sendProblem(reply, problemOf(publicError(first), 503));
   // Like every response outside 2xx, this is a problem document. It lists all checks, so ?verbose adds nothing.
   const error = new LogError(
     first.code ?? 'NO_LEADER',
@@ -91,4 +91,16 @@ function answerProbe(
   );
   const list = checks.map(({ name, isOk, detail }) => ({ name, ok: isOk, detail }));
   return sendProblem(reply, problemOf(error, 503, { checks: list }));
+}
+
+/** Names the failing check without its details. A node without a cluster has no users, so it trusts no caller. */
+function publicError({ name, code }: HealthCheck): LogError {
+  if (code !== undefined) return new LogError(code);
+  if (name === 'cluster') {
+    return new LogError(
+      'NO_LEADER',
+      'This node belongs to no cluster yet: add it to one, or start it with --bootstrap.',
+    );
+  }
+  return new LogError('NO_LEADER', `The check "${name}" fails. Its details need the permission "monitor".`);
 }

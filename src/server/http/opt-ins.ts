@@ -150,8 +150,12 @@ export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>>
   overview: [
     {
       parameter: 'jobs',
-      description: 'Adds `jobs`, the counts by state, to each queue.',
-      omit: (result) => ({ ...result, queues: (result as Overview).queues.map(({ jobs: _, ...queue }) => queue) }),
+      description: 'Adds `jobs`, the counts by state, to each queue, and `appends` to each node.',
+      omit: (result) => ({
+        ...result,
+        nodes: (result as Overview).nodes.map(({ appends: _, ...node }) => node),
+        queues: (result as Overview).queues.map(({ jobs: _, ...queue }) => queue),
+      }),
     },
   ],
 };

@@ -111,3 +111,18 @@ test('the owner of a data directory has sessions on its node alone', { tags: 'sl
 test('a token that is no session cannot end as one', async () => {
   expect(await refusal((await login(token)).run('endSession', {}))).toBe('INVALID');
 });
+
+test.each(['createSession', 'endSession'] as const)(
+  '%s answers before the spent link logs its caller out',
+  async (name) => {
+    const link = await cluster.wait((await login(token)).run('createSession', { expiresInMs: 60_000 }));
+    const page = await login(link.token);
+    const events: string[] = [];
+    page.connected(({ code }) => events.push(code));
+    // The response waits for this node to hear of the change.
+    cluster.pause('n3', 150);
+    await cluster.wait(page.run(name, {}).then(() => events.push('response')));
+    await cluster.time.advance(200);
+    expect(events).toEqual(['response', 'UNAUTHENTICATED']);
+  },
+);

@@ -1,0 +1,59 @@
+/** The problems that make records late: topics that are unavailable, appends that fail, and groups that do not read. */
+import { countOf, formatAge, formatShare } from '../../base/format.ts';
+import type { GroupLag } from '../../features/groups/index.ts';
+import { type CatalogTopic, isInternalName } from '../../machines/index.ts';
+import type { ClusterInfo, ErrorCode, Problem } from '../../protocol/index.ts';
+import type { NodeReport } from './node-report.ts';
+
+/** A group may lack members for this long, as it does during a restart. */
+const UNATTENDED_MS = 15_000;
+/** A group with members is late once a record has waited for this long. */
+const LATE_MS = 60_000;
+/** Failed appends are a problem from this share and this number on. */
+const FAILED_SHARE = 0.05;
+const FAILED_COUNT = 3;
+/** Healthy applications get these answers: a redirect, and a lost race of conditional appends. */
+const ROUTINE_CODES: readonly string[] = ['NOT_LEADER', 'VERSION_CONFLICT'] satisfies ErrorCode[];
+/** A node that is down may take thousands of topics with it, which must not displace the other problems. */
+const TOPICS_MAX = 10;
+
+export function unavailableTopics(topics: readonly CatalogTopic[], { nodes }: ClusterInfo): readonly Problem[] {
+  const down = new Set(nodes.filter(({ isUp }) => !isUp).map(({ id }) => id));
+  if (down.size === 0) return [];
+  const isDown = (id: string): boolean => down.has(id);
+  const problems = topics.flatMap(({ name: topic, partitions }): readonly Problem[] => {
+    const lost = partitions.filter(({ replicas }) => 2 * replicas.filter(isDown).length >= replicas.length);
+    if (lost.length === 0 || isInternalName(topic)) return [];
+    const holders = [...new Set(lost.flatMap(({ replicas }) => replicas.filter(isDown)))].sort().join(', ');
+    const where = lost.length === partitions.length ? '' : ` in ${lost.length} of ${partitions.length} partitions`;
+    const why = lost.every(({ replicas }) => replicas.length === 1) ? 'the only replica is' : 'too many replicas are';
+    const text = `Topic ${topic} is unavailable${where}, because ${why} down: start ${holders}.`;
+    return [{ severity: 'error', kind: 'topic-unavailable', text, topic }];
+  });
+  if (problems.length <= TOPICS_MAX) return problems;
+  const text = `Only ${TOPICS_MAX} of ${countOf(problems.length, 'unavailable topic')} are listed.`;
+  return [...problems.slice(0, TOPICS_MAX), { severity: 'error', kind: 'more-topics', text }];
+}
+
+export function failingAppends({ node, appends }: Pick<NodeReport, 'node' | 'appends'>): readonly Problem[] {
+  if (appends === undefined) return [];
+  const failed = appends.failed.filter(({ code }) => !ROUTINE_CODES.includes(code));
+  const failures = failed.reduce((sum, { count }) => sum + count, 0);
+  if (failures < Math.max(FAILED_COUNT, FAILED_SHARE * appends.total)) return [];
+  const shares = failed.map(({ code, count }) => `${formatShare(count, appends.total)} with ${code}`).join(', ');
+  const text = `Appends on ${node} failed in the last minute: ${shares}.`;
+  return [{ severity: 'warning', kind: 'appends-failing', text, node }];
+}
+
+export function lateGroup({ group, topic, records, lagMs, members }: GroupLag): readonly Problem[] {
+  if (records === 0 || members === undefined) return [];
+  const oldest = lagMs === undefined ? '' : `, the oldest for ${formatAge(lagMs)}`;
+  const unread = `${countOf(records, 'record')} of ${topic} unread${oldest}`;
+  if (members === 0 && (lagMs === undefined || lagMs >= UNATTENDED_MS)) {
+    const text = `Group ${group} has no members and ${unread}: start a consumer.`;
+    return [{ severity: 'warning', kind: 'group-no-members', text, topic, group }];
+  }
+  if (lagMs === undefined || lagMs < LATE_MS) return [];
+  const text = `Group ${group} has ${countOf(members, 'member')} but ${unread}: its handler may be failing or slow.`;
+  return [{ severity: 'warning', kind: 'group-late', text, topic, group }];
+}

@@ -1,0 +1,28 @@
+/**
+ * Enforces the setting `topics.protected`. The node that receives a deletion checks it. The catalog never does, because
+ * its replicas must agree even if their settings differ.
+ */
+import { expectCurrentCatalog } from '../broker/catalog-sync.ts';
+import { isCovered, LogError } from '../protocol/index.ts';
+import type { ApiContext } from './context.ts';
+
+/**
+ * A copy is exempt until it is promoted, because restores and mirrors replace theirs. They also turn an empty topic
+ * into a copy before they replace it.
+ * @throws LogError FORBIDDEN
+ */
+export async function expectDeletable(context: ApiContext, names: readonly string[]): Promise<void> {
+  const { options, host, nodeId } = context;
+  const covered = names.filter((name) => isCovered(options.protectedTopics, name));
+  if (covered.length === 0) return;
+  // A stale catalog could lack the topic or its promotion.
+  await expectCurrentCatalog(context);
+  for (const name of covered) {
+    const topic = host.catalog.topic(name);
+    if (topic === undefined || (topic.mirror !== undefined && topic.mirror.isPromoted !== true)) continue;
+    const advice = `To delete it, remove it from the setting topics.protected of node ${nodeId}, and restart that node.`;
+    throw new LogError('FORBIDDEN', `Topic "${name}" is protected, so nothing was deleted. ${advice}`, {
+      details: { topic: name },
+    });
+  }
+}
