@@ -59,8 +59,8 @@ export function groupDocument(group: GroupInfo): GroupDocument {
     ...withFields(others, ['expiresAfterMs']),
     lag: isKnown ? saved.reduce((sum, { lag = 0 }) => sum + lag, 0) : undefined,
     savedAtMs: saves.length === 0 ? undefined : Math.max(...saves),
-    consumers: consumers.map((consumer) => withFields(consumer, ['instance'])),
-    partitions: partitions.map((row) => withFields(row, ['owner', 'next', 'note', 'savedAtMs', 'lag'])),
+    consumers: consumers.map((consumer) => withFields(consumer, ['instance', 'process', 'heartbeatAgeMs'])),
+    partitions: partitions.map((row) => withFields(row, ['owner', 'next', 'note', 'savedAtMs', 'lag', 'lagMs'])),
   };
 }
 

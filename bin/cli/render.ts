@@ -56,14 +56,6 @@ function nullForUndefined(_: string, value: unknown): unknown {
   return value === undefined ? null : value;
 }
 
-/** How long ago something was, in its largest whole unit: 45s, 3m, 2h, 10d. */
-export function formatAge(ms: number): string {
-  const seconds = Math.max(0, Math.floor(ms / 1e3));
-  if (seconds < 60) return `${seconds}s`;
-  if (seconds < 3_600) return `${Math.floor(seconds / 60)}m`;
-  return seconds < 86_400 ? `${Math.floor(seconds / 3_600)}h` : `${Math.floor(seconds / 86_400)}d`;
-}
-
 const UNITS: readonly (readonly [string, number])[] = [
   ['d', 86_400_000],
   ['h', 3_600_000],
@@ -75,6 +67,23 @@ const UNITS: readonly (readonly [string, number])[] = [
 export function formatDuration(ms: number): string {
   const unit = UNITS.find(([, size]) => ms >= size && ms % size === 0);
   return unit === undefined ? `${ms}ms` : `${ms / unit[1]}${unit[0]}`;
+}
+
+const SIZES: readonly (readonly [string, number])[] = [
+  ['TiB', 2 ** 40],
+  ['TB', 1e12],
+  ['GiB', 2 ** 30],
+  ['GB', 1e9],
+  ['MiB', 2 ** 20],
+  ['MB', 1e6],
+  ['KiB', 2 ** 10],
+  ['kB', 1e3],
+];
+
+/** An exact size: 10GiB, 500MB, 1234 bytes. */
+export function formatSize(bytes: number): string {
+  const unit = SIZES.find(([, size]) => bytes >= size && bytes % size === 0);
+  return unit === undefined ? `${bytes} bytes` : `${bytes / unit[1]}${unit[0]}`;
 }
 
 /** Megabytes (10^6 bytes) per second. */

@@ -3,6 +3,7 @@
 import { UsageError } from '../../src/base/usage-error.ts';
 import { itemsOf } from '../../src/config/text.ts';
 import { type Rights, stepsTopicOf, TOPIC_RIGHTS, topicNameProblem } from '../../src/protocol/index.ts';
+import type { Settings } from './changes.ts';
 import type { Flag, Flags, Invocation } from './command.ts';
 
 const MEANINGS = {
@@ -59,12 +60,26 @@ export const ROLE_FLAGS: Flags = {
     description: 'Add the permissions to enqueue jobs on these topics, and to wait for, answer and cancel them.',
     placeholder: 'TOPICS',
   },
+  consumer: {
+    kind: 'list',
+    description: 'Add the permissions to read these topics in the consumer groups of --group.',
+    placeholder: 'TOPICS',
+  },
+  group: { kind: 'list', description: 'The consumer groups for --consumer.', placeholder: 'GROUPS' },
 };
 
 /** Returns the permissions that ROLE_FLAGS add. */
 export function roleRightsOf(invocation: Invocation): readonly Rights[] {
   const producers = topicsOf(invocation, 'producer').map((topic) => ({ append: [topic], jobs: [topic] }));
-  return [...topicsOf(invocation, 'worker').map(workerRightsOn), ...producers];
+  return [...topicsOf(invocation, 'worker').map(workerRightsOn), ...producers, ...consumerRightsOf(invocation)];
+}
+
+function consumerRightsOf(invocation: Invocation): readonly Rights[] {
+  const read = topicsOf(invocation, 'consumer');
+  const names = invocation.list('group').flatMap((text) => itemsOf(text));
+  if (read.length === 0 && names.length === 0) return [];
+  if (read.length > 0 && names.length > 0) return [{ read, names }];
+  throw new UsageError('--consumer and --group belong together, as in --consumer orders --group billing');
 }
 
 /** A worker may delete the streams of the steps topic, but not that topic. */
@@ -82,7 +97,7 @@ function topicsOf(invocation: Invocation, role: string): readonly string[] {
 }
 
 export function withAddedRights<Given extends Rights>(rights: Given, added: readonly Rights[]): Given {
-  const changed = TOPIC_RIGHTS.filter((right) => added.some((each) => each[right] !== undefined));
+  const changed = LISTS.filter((right) => added.some((each) => each[right] !== undefined));
   const lists = changed.map((right) => [right, [...new Set([rights, ...added].flatMap((each) => each[right] ?? []))]]);
   return { ...rights, ...Object.fromEntries(lists) };
 }
@@ -99,4 +114,9 @@ export function describeRights(rights: Rights): string {
   const lists = LISTS.flatMap((right) => (rights[right] === undefined ? [] : `${right} ${rights[right].join(',')}`));
   const flags = SWITCHES.filter((right) => rights[right] === true);
   return [...lists, ...flags].join('; ') || 'nothing';
+}
+
+export function rightsSettings(rights: Rights): Settings {
+  const switches = SWITCHES.map((right) => [right, rights[right] === true ? 'on' : undefined]);
+  return Object.fromEntries([...LISTS.map((right) => [right, rights[right]]), ...switches]);
 }

@@ -1,12 +1,12 @@
 /** `logdrive cluster balance` and `logdrive topic move`. */
 
-import { countOf, formatBytes, groupDigits } from '../../src/base/format.ts';
+import { countOf, formatAge, formatBytes, groupDigits } from '../../src/base/format.ts';
 import { UsageError } from '../../src/base/usage-error.ts';
 import type { BalancePlan, BalanceStatus, Client } from '../../src/client/index.ts';
 import { CLIENT_FLAGS, type Command, type Invocation } from '../cli/command.ts';
 import { WAIT_FLAG, waitForMoves } from '../cli/moves.ts';
 import { withClient } from '../cli/open-client.ts';
-import { type Column, formatAge, renderDocument, renderTable } from '../cli/render.ts';
+import { type Column, renderDocument, renderTable } from '../cli/render.ts';
 import { parseBytes, parseCount } from '../cli/values.ts';
 
 type PlannedNode = BalancePlan['nodes'][number];

@@ -5,12 +5,13 @@ import { parseJson } from '../../src/base/json.ts';
 import { UsageError } from '../../src/base/usage-error.ts';
 import type { Client, StoredSchedule } from '../../src/client/index.ts';
 import { LogError, STORED_RECORD_BYTES_MAX } from '../../src/protocol/index.ts';
+import { ifSet, reportChanges, type Settings } from '../cli/changes.ts';
 import { CLIENT_FLAGS, type Command, type Flags, type Invocation } from '../cli/command.ts';
 import { withClient } from '../cli/open-client.ts';
-import { renderDocument } from '../cli/render.ts';
+import { formatDuration, renderDocument } from '../cli/render.ts';
 import { parseCount, parseDurationMs, parseHeader } from '../cli/values.ts';
 import { JOB_FLAGS, jobPlanOf } from './produce/enqueue.ts';
-import { describeSchedule, isRefusal } from './schedule.ts';
+import { describeSchedule, findStored, isRefusal } from './schedule.ts';
 
 const RESUMED_AT_ONCE = 100;
 const POLICIES = ['one', 'all', 'none'] as const;
@@ -65,10 +66,7 @@ export const scheduleStore: Command = {
     const record = { ...jobPlanOf(invocation), headers, value: await recordValue(invocation) };
     await withClient(invocation, async (client) => {
       const topic = client.topic(invocation.argument('topic'));
-      show(
-        invocation,
-        await client.admin.storeSchedule(invocation.argument('schedule'), options, { topic, ...record }),
-      );
+      await change(invocation, client, (name) => client.admin.storeSchedule(name, options, { topic, ...record }));
       if (!isJson(record.value) && (await hasOwnQueue(client, topic.name))) {
         const what = `the value is not JSON, so a worker of client.queue('${topic.name}') rejects its jobs by default`;
         invocation.terminal.warn(`${what}. Put text in double quotes: --value '"text"'`);
@@ -116,17 +114,13 @@ async function recordValue(invocation: Invocation): Promise<Uint8Array> {
 export const schedulePause: Command = {
   flags: CLIENT_FLAGS,
   run: (invocation) =>
-    withClient(invocation, async ({ admin }) => {
-      show(invocation, await admin.pauseSchedule(invocation.argument('schedule')));
-    }),
+    withClient(invocation, (client) => change(invocation, client, (name) => client.admin.pauseSchedule(name))),
 };
 
 export const scheduleResume: Command = {
   flags: CLIENT_FLAGS,
   run: (invocation) =>
-    withClient(invocation, async ({ admin }) => {
-      show(invocation, await admin.resumeSchedule(invocation.argument('schedule')));
-    }),
+    withClient(invocation, (client) => change(invocation, client, (name) => client.admin.resumeSchedule(name))),
 };
 
 export const scheduleResumeRestored: Command = {
@@ -149,6 +143,31 @@ async function resumeRestored({ admin }: Client): Promise<number> {
   return names.length;
 }
 
-function show({ terminal, output }: Invocation, schedule: StoredSchedule): void {
-  terminal.out.writeText(renderDocument(output, schedule, () => describeSchedule(schedule)));
+/** Prints the schedule that `request` returns, and how it differs from the one before. */
+async function change(
+  invocation: Invocation,
+  client: Client,
+  request: (name: string) => Promise<StoredSchedule>,
+): Promise<void> {
+  const { terminal, output } = invocation;
+  const name = invocation.argument('schedule');
+  const before = await findStored(client, name);
+  const after = await request(name);
+  if (before !== undefined)
+    reportChanges(terminal, `schedule ${name} of ${after.topic}`, settingsOf(before), settingsOf(after));
+  terminal.out.writeText(renderDocument(output, after, () => describeSchedule(after)));
+}
+
+function settingsOf({ topic, cron, everyMs, timeZone, missed, maxRuns, pausedBy, record }: StoredSchedule): Settings {
+  const fields = Object.entries(record ?? {}).map(([name, value]) => [name, ifSet(value, JSON.stringify)]);
+  return {
+    topic,
+    cron,
+    every: ifSet(everyMs, formatDuration),
+    'time-zone': timeZone,
+    missed,
+    'max-runs': ifSet(maxRuns),
+    paused: pausedBy === undefined ? 'off' : 'on',
+    ...Object.fromEntries(fields),
+  };
 }

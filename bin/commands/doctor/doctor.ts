@@ -4,7 +4,7 @@
  */
 import { resolve } from 'node:path';
 import { UsageError } from '../../../src/base/usage-error.ts';
-import { type Command, DATA_DIR_VARIABLE, type Invocation } from '../../cli/command.ts';
+import { CLIENT_FLAGS, type Command, DATA_DIR_VARIABLE, type Invocation } from '../../cli/command.ts';
 import { EXIT_OTHER, ExitError } from '../../cli/exit.ts';
 import { renderDocument } from '../../cli/render.ts';
 import { parseCount, parseDurationMs } from '../../cli/values.ts';
@@ -14,6 +14,7 @@ import { type Finding, type Level, worstOf } from './finding.ts';
 import { checkFlush } from './flush-check.ts';
 import { checkJournal } from './journal-check.ts';
 import { checkMemory, checkOpenFiles, checkRuntime } from './limits-check.ts';
+import { checkProtection } from './protection-check.ts';
 import { type Readings, takeReadings } from './readings.ts';
 import { checkClock, checkEventLoop, type ProposedTimeouts, proposeTimeouts } from './timing-check.ts';
 
@@ -22,6 +23,13 @@ const DURATION_MS_MAX = 60_000;
 
 export const doctor: Command = {
   flags: {
+    ...CLIENT_FLAGS,
+    server: {
+      kind: 'text',
+      short: 's',
+      description: 'Compare the settings of this cluster. Default: that of the node that runs on --data-dir, if any.',
+      placeholder: 'ADDRESSES',
+    },
     'data-dir': {
       kind: 'text',
       description: 'Data directory of the node.',
@@ -90,7 +98,9 @@ async function examine(invocation: Invocation): Promise<void> {
   const directory = existingPartOf(dataDir);
   if (directory !== dataDir) terminal.info(`${dataDir} does not exist yet; checking ${directory} instead.`);
   terminal.info(`Measuring this machine and the disk of ${directory} for ${Math.ceil((3 * durationMs) / 1e3)} s.`);
-  const diagnosis = diagnose(directory, await takeReadings(directory, durationMs), electionMsMin);
+  const machine = diagnose(directory, await takeReadings(directory, durationMs), electionMsMin);
+  const findings = [...machine.findings, ...(await checkProtection(invocation, dataDir))];
+  const diagnosis = { ...machine, verdict: worstOf(findings), findings };
   terminal.out.writeText(renderDocument(output, diagnosis, () => describe(diagnosis)));
   if (diagnosis.verdict === 'failure') throw new ExitError(EXIT_OTHER);
 }

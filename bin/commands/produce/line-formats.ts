@@ -22,12 +22,23 @@ export interface TextOptions extends CommonParts {
   readonly recordBytesMax: number;
   /** Called when the first line has a \r that is kept, which is rarely intended. */
   readonly onCarriageReturn: (isAtEnd: boolean) => void;
+  /** Called if the input begins like a compressed file, which has no lines. */
+  readonly onCompressed: (advice: string) => void;
   /** Called for the first line without the separator, because the input may use a different one. */
   readonly onNoKey: (lineNumber: number) => void;
 }
 
 const CARRIAGE_RETURN = 0x0d;
 const SPACE = 0x20;
+
+/** The first bytes of compressed files in hex, by the program that reads them. */
+const SIGNATURES = { gzip: '1f8b08', zstd: '28b52ffd', xz: 'fd377a585a00', lz4: '04224d18' } as const;
+
+function compressionAdvice(firstLine: Buffer): string | undefined {
+  const start = firstLine.toString('hex', 0, 6);
+  const [program] = Object.entries(SIGNATURES).find(([, signature]) => start.startsWith(signature)) ?? [];
+  return program && `the input is compressed: pipe it through ${program} -dc, or store it as one record with --whole`;
+}
 
 export function textFormat(options: TextOptions): LineFormat {
   const { keySeparator, isCrlf, isWhole, recordBytesMax } = options;
@@ -36,7 +47,9 @@ export function textFormat(options: TextOptions): LineFormat {
   let hasReported = keySeparator === undefined;
   const recordOf = (bytes: Buffer, lineNumber: number): LineRecord => {
     const hasReturn = bytes.at(-1) === CARRIAGE_RETURN;
-    if (isFirst && !(hasReturn && isCrlf) && bytes.includes(CARRIAGE_RETURN)) options.onCarriageReturn(hasReturn);
+    const advice = isFirst ? compressionAdvice(bytes) : undefined;
+    if (advice !== undefined) options.onCompressed(advice);
+    else if (isFirst && !(hasReturn && isCrlf) && bytes.includes(CARRIAGE_RETURN)) options.onCarriageReturn(hasReturn);
     isFirst = false;
     const line = hasReturn && isCrlf ? bytes.subarray(0, -1) : bytes;
     const at = keySeparator === undefined ? -1 : line.indexOf(keySeparator);
@@ -63,11 +76,17 @@ export interface JsonOptions extends CommonParts {
 const ARRAY_ADVICE =
   "the input looks like a JSON array, but --json takes one object per line (convert it with jq -c '.[]')";
 
-function parseLine(line: Buffer, isInArray: boolean): ReturnType<typeof recordOfJson> {
+/** @param advice Explains an error by the kind of the whole input. */
+function parseLine(line: Buffer, advice: string | undefined): ReturnType<typeof recordOfJson> {
+  let json: unknown;
   try {
-    return recordOfJson(parseJson(line, 'it'));
+    json = parseJson(line, 'it');
+    return recordOfJson(json);
   } catch (cause) {
-    throw isInArray && LogError.is(cause) ? new LogError('INVALID', ARRAY_ADVICE, { cause }) : cause;
+    if (!LogError.is(cause)) throw cause;
+    if (advice !== undefined) throw new LogError('INVALID', advice, { cause });
+    if (json === undefined) throw cause;
+    throw new LogError(cause.code, `${cause.message}; to store each line as it is, omit --json`, { cause });
   }
 }
 
@@ -75,11 +94,13 @@ function parseLine(line: Buffer, isInArray: boolean): ReturnType<typeof recordOf
 export function jsonFormat({ recordBytesMax, onSeconds, ...common }: JsonOptions): LineFormat {
   const { headers = [], ...others } = commonOf(common);
   let hasReported = false;
-  let isArray: boolean | undefined;
+  let isFirst = true;
+  let advice: string | undefined;
   const recordOf = (line: Buffer, lineNumber: number): LineRecord | undefined => {
     if (line.every((byte) => byte === SPACE || byte === CARRIAGE_RETURN)) return undefined;
-    isArray ??= /^\s*\[\s*(\{|$)/.test(line.toString());
-    const { key, value, headers: own = [], timestampMs } = parseLine(line, isArray);
+    if (isFirst) advice = /^\s*\[\s*(\{|$)/.test(line.toString()) ? ARRAY_ADVICE : compressionAdvice(line);
+    isFirst = false;
+    const { key, value, headers: own = [], timestampMs } = parseLine(line, advice);
     if (!hasReported && timestampMs !== undefined && epochMs(timestampMs) !== timestampMs) {
       onSeconds(lineNumber);
       hasReported = true;

@@ -91,7 +91,7 @@ export const queueRun: Command = {
       invocation.terminal.warn(`job ${job} is not postponed, so nothing was changed; a dead job needs 'queue redrive'`);
       throw new ExitError(EXIT_OTHER);
     });
-    invocation.terminal.info(`Job ${job} is due now.`);
+    invocation.terminal.info(`Job ${job} of ${topic} is due now.`);
   },
 };
 

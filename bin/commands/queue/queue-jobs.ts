@@ -1,6 +1,6 @@
 /** `logdrive queue jobs | redrive | drop | clean | answer`: single jobs of a work queue, and its dead letters. */
 
-import { countOf } from '../../../src/base/format.ts';
+import { countOf, formatAge } from '../../../src/base/format.ts';
 import { INEXACT_NUMBER_WARNING, quoteInexactNumbers } from '../../../src/base/json-text.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import { type JobFilter, utf8 } from '../../../src/client/index.ts';
@@ -8,7 +8,7 @@ import { isFinishedState, JOB_STATES, type JobState, type ListedJob } from '../.
 import { CLIENT_FLAGS, type Command, type Flags, type Invocation } from '../../cli/command.ts';
 import { jobDocument } from '../../cli/documents.ts';
 import { withClient } from '../../cli/open-client.ts';
-import { type Column, formatAge, renderDocument, renderList } from '../../cli/render.ts';
+import { type Column, renderDocument, renderList } from '../../cli/render.ts';
 import { parseCount, parseDurationMs } from '../../cli/values.ts';
 import { jobNameOf, KEY_OF_NAME_FLAGS } from './job-name.ts';
 import { namesOf } from './queue.ts';
@@ -194,6 +194,7 @@ export const queueDrop: Command = {
         ...(state !== undefined && { state }),
         ...name,
       });
+      invocation.terminal.info(`Queue ${queue} of ${topic}:`);
       const text = `Dropped ${countOf(records, 'job')}.\n`;
       invocation.terminal.out.writeText(renderDocument(invocation.output, { topic, queue, records }, () => text));
     });
@@ -227,6 +228,7 @@ export const queueClean: Command = {
     };
     await withClient(invocation, async (client) => {
       const records = await client.admin.removeCompletedJobs(topic, queue, options);
+      invocation.terminal.info(`Queue ${queue} of ${topic}:`);
       const text = `Removed ${countOf(records, 'completed job')}.\n`;
       invocation.terminal.out.writeText(renderDocument(invocation.output, { topic, queue, records }, () => text));
     });
@@ -250,7 +252,7 @@ export const queueAnswer: Command = {
     await withClient(invocation, async (client) => {
       const { wasWaiting } = await client.topic(topic, utf8).queue(queue).answer(which, name, value);
       const remark = wasWaiting === false ? ' The job was not waiting for this name; the answer is kept.' : '';
-      invocation.terminal.info(`Answered "${name}" of job ${job}.${remark}`);
+      invocation.terminal.info(`Answered "${name}" of job ${job} in ${topic}.${remark}`);
     });
   },
 };

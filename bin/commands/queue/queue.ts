@@ -17,6 +17,7 @@ import {
   type QueuePartitionInfo,
   type QueueSettings,
 } from '../../../src/protocol/index.ts';
+import { ifSet, reportChanges, type Settings } from '../../cli/changes.ts';
 import { CLIENT_FLAGS, type Command, type Flags, type Invocation } from '../../cli/command.ts';
 import { queueDocument, queueSettingsDocument } from '../../cli/documents.ts';
 import { ExitError, exitCodeOf } from '../../cli/exit.ts';
@@ -192,20 +193,20 @@ export const queueCreate: Command = {
     const spec = { topic, name: name ?? topic, steps: invocation.isOn('steps'), ...Object.fromEntries(settings) };
     await withClient(invocation, async (client) => {
       // client.queue() would tolerate other limits, and advise an option that only programs have.
-      if (name === undefined && !(await hasOwnQueue(client, topic))) await client.queue(topic, given);
+      if (name === undefined && !(await findQueue(client, topic, topic))) await client.queue(topic, given);
       printQueue(invocation, await client.admin.ensureQueue(spec));
     });
   },
 };
 
-/** Whether a topic exists, and has a queue of its own name. */
-async function hasOwnQueue({ admin }: Client, topic: string): Promise<boolean> {
+/** Returns undefined if the topic or the queue does not exist. */
+async function findQueue({ admin }: Client, topic: string, name: string): Promise<QueueSettings | undefined> {
   try {
-    for await (const { name } of admin.listQueues(topic)) if (name === topic) return true;
+    for await (const queue of admin.listQueues(topic)) if (queue.name === name) return queue;
   } catch (error) {
     if (!LogError.is(error) || error.code !== 'TOPIC_NOT_FOUND') throw error;
   }
-  return false;
+  return undefined;
 }
 
 function fromOf(invocation: Invocation): 'earliest' | 'latest' | undefined {
@@ -225,7 +226,9 @@ export const queueSet: Command = {
     if (Object.keys(changes).length === 0) throw new UsageError('a setting to change is missing');
     const [topic, queue] = namesOf(invocation);
     await withClient(invocation, async (client) => {
+      const before = await findQueue(client, topic, queue);
       const info = await client.admin.setQueue(topic, queue, changes);
+      reportChanges(invocation.terminal, `queue ${queue} of ${topic}`, before ? asFlags(before) : {}, asFlags(info));
       printQueue(invocation, info);
       for (const { partition, reason } of info.missing ?? []) {
         invocation.terminal.warn(`partition ${partition} applies the change later: ${reason}`);
@@ -233,6 +236,27 @@ export const queueSet: Command = {
     });
   },
 };
+
+function asFlags(queue: QueueSettings): Settings {
+  return {
+    'max-deliveries': String(queue.maxDeliveries),
+    backoff: durationsOf(queue.backoffMs),
+    jitter: `${queue.jitterPercent ?? 0}%`,
+    retries: queue.retries ?? 'job',
+    'max-crashes': ifSet(queue.maxCrashes),
+    rate: ifSet(queue.ratePerSecond, rateOf),
+    'rate-per-key': ifSet(queue.ratePerKey, rateOf),
+    hold: formatDuration(queue.holdMs),
+    order: queue.order,
+    share: queue.share,
+    'per-key': ifSet(queue.perKey),
+    concurrency: ifSet(queue.concurrency),
+    'expires-after': ifSet(queue.expiresAfterMs, formatDuration),
+    'dead-letters': queue.deadLetters || undefined,
+    history: queue.history ? 'on' : 'off',
+    paused: queue.paused ? 'on' : 'off',
+  } satisfies Record<Exclude<SettingFlag, 'without-dead-letters'>, string | undefined>;
+}
 
 /** Returns the settings that were given. The others keep their current or default values. */
 function settingsOf(invocation: Invocation): QueueChanges {
@@ -325,6 +349,7 @@ export const queueResolve: Command = {
       const records = await client.admin.resolveDeadLetters(topic, queue, { drop });
       const text = `${drop ? 'Dropped' : 'Sent'} ${countOf(records, 'record')}${drop ? '' : ' again'}.\n`;
       invocation.terminal.out.writeText(renderDocument(invocation.output, { topic, queue, drop, records }, () => text));
+      invocation.terminal.info(`Resolved the stalled dead letters of queue ${queue} of ${topic}.`);
     });
   },
 };
@@ -338,6 +363,8 @@ export const queueRemove: Command = {
   },
 };
 
+/** Without a name, the queue is the one of `queue create TOPIC`. */
 export function namesOf(invocation: Invocation): [topic: string, queue: string] {
-  return [invocation.argument('topic'), invocation.argument('queue')];
+  const topic = invocation.argument('topic');
+  return [topic, invocation.optionalArgument('queue') ?? topic];
 }

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { type Column, formatAge, renderDocument, renderList } from '../../../bin/cli/render.ts';
-import { countOf, formatBytes, groupDigits } from '../../../src/base/format.ts';
+import { type Column, renderDocument, renderList } from '../../../bin/cli/render.ts';
+import { countOf, formatAge, formatBytes, groupDigits } from '../../../src/base/format.ts';
 
 interface Row {
   readonly name: string;

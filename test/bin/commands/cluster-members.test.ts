@@ -69,7 +69,11 @@ test.for([
 ])('`%s` waits for a node that starts a minute later, and says so', async ([line, members]) => {
   const command = new Command(wordsOf(`${line} --peer-address ${addressOf('n4')}`, 'n1'));
   await sleep(60_000);
-  expect(command.stderr).toMatch(/^Waiting for up to 5m: Node "n4" at 127\.0\.0\.1:7004 does not answer[^\n]*\n$/);
+  const advice = /^n4 joins before n3 leaves.* logdrive cluster replace n3 n4 --peer-address \S+\n/;
+  expect(advice.test(command.stderr)).toBe(line!.startsWith('replace'));
+  expect(command.stderr.replace(advice, '')).toMatch(
+    /^Waiting for up to 5m: Node "n4" at 127\.0\.0\.1:7004 does not answer[^\n]*\n$/,
+  );
   await start('n4');
   expect((await command.finished()).code).toBe(0);
   await membersAre(members!);

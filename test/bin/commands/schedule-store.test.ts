@@ -43,5 +43,8 @@ test('store warns of a value that the workers of client.queue() cannot decode', 
     (await logdriveOk(['schedule', 'store', topic, topic, '--every', '1d', '--value', value, '-s', broker.url!]))
       .stderr;
   expect(await warningOf('mails', 'hello')).toContain('not JSON');
-  expect([await warningOf('mails', '"hello"'), await warningOf('lines', 'hello')]).toEqual(['', '']);
+  expect([await warningOf('mails', '"hello"'), await warningOf('lines', 'hello')]).toEqual([
+    expect.stringMatching(/^schedule mails of mails: value .*\n$/),
+    '',
+  ]);
 });

@@ -15,6 +15,7 @@ test.each([
     isCrlf,
     isWhole: false,
     keySeparator: undefined,
+    onCompressed: () => undefined,
     onNoKey: () => undefined,
     onCarriageReturn: (isAtEnd) => found.push(isAtEnd),
   });

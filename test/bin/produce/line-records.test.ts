@@ -33,6 +33,7 @@ function formatOf(options: Partial<TextOptions> = {}): LineFormat {
     isWhole: false,
     recordBytesMax: RECORD_BYTES_MAX,
     onCarriageReturn: () => undefined,
+    onCompressed: () => undefined,
     onNoKey: () => undefined,
     ...options,
   });

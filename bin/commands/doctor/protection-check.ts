@@ -1,0 +1,42 @@
+/** Checks that all nodes protect the same topics. Each node checks only the deletions that it receives. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { UsageError } from '../../../src/base/usage-error.ts';
+import { type Client, LogError } from '../../../src/client/index.ts';
+import { ADMIN_NAME } from '../../../storage/index.ts';
+import type { Invocation } from '../../cli/command.ts';
+import { withClient } from '../../cli/open-client.ts';
+import { type Finding, ok, warning } from './finding.ts';
+
+const CHECK = 'protected topics';
+
+/** Asks the nodes of --server, or else the node of the data directory. Without either, there is no finding. */
+export async function checkProtection(invocation: Invocation, dataDir: string): Promise<readonly Finding[]> {
+  const isRemote = invocation.text('server') !== undefined;
+  if (!isRemote && !existsSync(join(dataDir, ADMIN_NAME))) return [];
+  // With --server, the data directory is only the place to measure.
+  const text = (flag: string): string | undefined =>
+    isRemote && flag === 'data-dir' ? undefined : invocation.text(flag);
+  const findings: Finding[] = [];
+  try {
+    await withClient({ ...invocation, text }, async (client) => {
+      findings.push(await compareNodes(client));
+    });
+  } catch (error) {
+    if (!LogError.is(error) && !(error instanceof UsageError)) throw error;
+    findings.push(warning(CHECK, 'unknown', error.message));
+  }
+  return findings;
+}
+
+async function compareNodes({ admin }: Client): Promise<Finding> {
+  const { problems, nodes } = await admin.overview();
+  const difference = problems.find(({ kind }) => kind === 'protected-topics');
+  if (difference !== undefined) {
+    return warning(CHECK, difference.text, 'A deletion succeeds on any node that lacks the pattern. Use one list.');
+  }
+  const silent = nodes.filter(({ missing }) => missing !== undefined).map(({ node }) => node);
+  if (silent.length > 0)
+    return warning(CHECK, `unknown for ${silent.join(', ')}`, 'Repeat this when all nodes are up.');
+  return ok(CHECK, 'all nodes have the same list');
+}

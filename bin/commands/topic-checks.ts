@@ -1,0 +1,47 @@
+/** Checks several changes of a topic before the first is made. The nodes check each again, but only one at a time. */
+import { countOf } from '../../src/base/format.ts';
+import { type Client, LogError, type RetentionSpec, type TopicInfo } from '../../src/client/index.ts';
+import { checkedFields } from '../../src/protocol/index.ts';
+
+/** Fewer replicas do not tolerate the loss of a node. */
+const SAFE_REPLICAS = 3;
+
+interface TopicChanges {
+  readonly replicas: number | undefined;
+  readonly isForced: boolean;
+  readonly hasStreams: boolean;
+  readonly retention: RetentionSpec | undefined;
+}
+
+/** The number of replicas that each partition has once its move is complete. */
+export function replicasOf({ partitions }: TopicInfo): readonly number[] {
+  return partitions.map(({ replicas, move }) => replicas.length + (move?.to ? 1 : 0) - (move?.from ? 1 : 0));
+}
+
+/** @throws LogError INVALID */
+export async function checkChanges(client: Client, topic: TopicInfo, changes: TopicChanges): Promise<void> {
+  const { replicas, isForced, hasStreams, retention } = changes;
+  const { name } = topic;
+  if (retention !== undefined) checkedFields('setRetention', { topic: name, ...retention });
+  const needsStreams = retention?.streamIdleMs !== undefined || retention?.trimDeleted === true;
+  if (needsStreams && !hasStreams && topic.streams !== true) {
+    throw refusal(`This retention needs streams, and topic "${name}" has none.`);
+  }
+  if (replicas === undefined) return;
+  const present = Math.max(...replicasOf(topic));
+  if (replicas >= present) await checkNodesFor(client, replicas);
+  else if (replicas < SAFE_REPLICAS && !isForced) {
+    throw refusal(`Reducing topic "${name}" from ${present} replicas to ${replicas} needs --force.`);
+  }
+}
+
+/** @throws LogError INVALID if too few nodes can take a replica. */
+export async function checkNodesFor({ admin }: Client, replicas: number): Promise<void> {
+  const { nodes } = await admin.cluster();
+  const { length } = nodes.filter(({ state, isEmptied }) => (state === 'member' || state === 'drained') && !isEmptied);
+  if (replicas > length) throw refusal(`Only ${countOf(length, 'node')} can take a replica, not ${replicas}.`);
+}
+
+function refusal(what: string): LogError {
+  return new LogError('INVALID', `${what} Nothing was changed.`);
+}

@@ -1,0 +1,149 @@
+/** Commands say what they change, check before they begin, and make a deletion hard to do by mistake. */
+// @module-tag slow
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { connect, utf8 } from '../../../src/client/index.ts';
+import { closeAll } from '../../server/support/closing.ts';
+import { call, metricOf, node, openCluster, openNode, startNode } from '../../server/support/real-node.ts';
+import { Command, type Finished, logdrive } from '../../support/command.ts';
+import { eventually } from '../../support/eventually.ts';
+
+beforeAll(() => startNode({ topics: { protected: ['kept*', 'jobs.dead'] } }));
+afterAll(closeAll);
+
+const run = (line: string, stdin: string | Buffer = '', url = node.httpUrl!): Promise<Finished> =>
+  logdrive([...line.split(' '), '-s', url], { stdin });
+
+/** Returns all output of a command that must succeed. */
+async function ok(...args: Parameters<typeof run>): Promise<string> {
+  const { code, stdout, stderr } = await run(...args);
+  expect(code, stderr).toBe(0);
+  return `${stderr}${stdout}`;
+}
+
+test('a change names its subject and both values, and a removal shows even with --quiet', async () => {
+  expect(await ok('topic create a --retention-bytes 10GiB --retention-age 7d')).toContain('kept: 10GiB, 7d');
+  await ok('queue create mails');
+  await ok('user add root --admin');
+  await ok('user add mailer --worker mails');
+  await ok('schedule store tick a --every 1h --max-runs 5 --value 1');
+  for (const [line, expected] of [
+    ['topic set a --retention-age 1d -q', 'warning: topic a: retention-bytes 10GiB -> none (removed)'],
+    ['topic retention a --retention-age 2d', 'topic a: retention-age 1d -> 2d'],
+    ['topic set a --partitions 2', 'topic a: partitions 1 -> 2'],
+    ['topic replicas a 1', 'topic a: no change'],
+    ['user set mailer --read a -q', 'warning: user mailer: read mails.steps -> a (removed mails.steps)'],
+    ['queue set mails --paused=yes', 'queue mails of mails: paused off -> on'],
+    ['group reset g -t a --to earliest --create', 'Moved 2 positions of group g in topic a.'],
+    ['group set g --expires-after 7d', 'group g: expires-after none -> 7d'],
+    ['group rm g', 'Deleted g and its positions in a.'],
+    ['schedule store tick a --every 1h --value 1 -q', 'warning: schedule tick of a: max-runs 5 -> none (removed)'],
+    ['schedule pause tick', 'schedule tick of a: paused off -> on'],
+  ] as const) {
+    expect(await ok(line), line).toContain(expected);
+  }
+});
+
+test('topic set changes nothing if one of its changes is impossible', async () => {
+  await ok('topic create b');
+  for (const flags of ['--replicas 3', '--retention-idle 1d']) {
+    expect(await run(`topic set b --partitions 4 ${flags}`)).toMatchObject({ code: 2 });
+    expect(JSON.parse(await ok('topic info b --output json')).partitions).toHaveLength(1);
+  }
+});
+
+test('topic rm shows unread records and unfinished jobs, and --yes asks the node nothing', async () => {
+  await ok('produce c --create', '1\n2\n3\n');
+  await ok('queue create c work');
+  await ok('group reset billing -t c --to 1 --create');
+  const command = new Command(['topic', 'rm', 'c', '--with-related', '-s', node.httpUrl!]);
+  Object.assign(command.process.stdin, { isTTY: true });
+  await eventually(() => command.stderr.includes('Type the name'), { what: 'the prompt' });
+  expect(command.stderr).toContain(
+    'Topic c\n  Stored: 3 records\n  Group billing: 2 unread records\n  Queue work: 3 unfinished jobs\nTopic c.dead',
+  );
+  command.process.stdin.end();
+  expect((await command.finished()).code).toBe(2);
+
+  const reads = async () => (await node.metrics()).match(/^logdrive_operations_total\{operation="(describe|list).*/gm);
+  const before = await reads();
+  expect(before).not.toBeNull();
+  await ok('topic rm c --yes');
+  expect(await reads()).toEqual(before);
+});
+
+test('a protected topic cannot be deleted, not even with another one', async () => {
+  await ok('topic create kept-1');
+  await ok('queue create jobs');
+  for (const line of ['topic rm kept-1 -y', 'topic rm jobs --with-related -y']) {
+    expect(await run(line)).toMatchObject({ code: 9, stderr: expect.stringContaining('is protected') });
+  }
+  expect((await call('DELETE /v1/topics/kept-1')).status).toBe(403);
+  expect((await call('DELETE /v1/topics/kept-never')).status).toBe(404);
+  await ok('topic rm jobs -y');
+});
+
+test('restore names the newest point that has a topic, and replaces an empty protected one', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'logdrive-changes-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  await ok('produce gone --create', 'x\n');
+  expect(await ok(`snapshot save ${folder} --s3-region eu-west-1`)).toContain('--s3-region is ignored');
+  const { number } = JSON.parse((await run(`snapshot save ${folder} --output json`)).stdout.toString());
+  await ok('topic rm gone -y');
+  await ok(`snapshot save ${folder}`);
+  expect((await run(`snapshot restore ${folder} -t never`)).stderr).toContain('No recovery point has it');
+  const { stderr } = await run(`snapshot restore ${folder} -t gone`);
+  expect(stderr).toContain(`The newest recovery point that has it is ${number}:`);
+
+  const { httpUrl } = await openNode({ topics: { protected: ['*'] } });
+  await ok('topic create gone', '', httpUrl);
+  await ok(`snapshot restore ${folder} -t gone ${/pass (--at \S+)/.exec(stderr)![1]}`, '', httpUrl);
+  expect(await ok('consume gone -e -q', '', httpUrl)).toBe('x\n');
+  expect((await run('topic rm gone -y', '', httpUrl)).code).toBe(9);
+});
+
+test('a user of --consumer reads in its group, where its process and the age of the lag show', async () => {
+  await ok('produce d --create', 'x\n');
+  await ok('group reset readers -t d --to earliest --create');
+  expect((await run('user add reader --consumer d')).code).toBe(2);
+  const token = (await ok('user add reader --consumer d --group readers -q')).trim();
+  const client = await connect(node.httpUrl!, { auth: { token } });
+  onTestFinished(() => client.close());
+  for await (const { value } of client.topic('d', utf8).subscribe({ group: 'readers' })) {
+    expect(value).toBe('x');
+    expect(JSON.parse(await ok('group info readers --output json'))).toMatchObject({
+      consumers: [{ process: expect.stringContaining(`:${process.pid}`), heartbeatAgeMs: expect.any(Number) }],
+      partitions: [{ lag: 1, lagMs: expect.any(Number) }],
+    });
+    const labels = '{group="readers",topic="d"}';
+    expect(await metricOf(node, `logdrive_group_members${labels}`)).toBe(1);
+    expect(await metricOf(node, `logdrive_group_lag_seconds${labels}`)).toBeGreaterThan(0);
+    expect(await metricOf(node, `logdrive_group_heartbeat_age_seconds${labels}`)).toBeGreaterThanOrEqual(0);
+    // Generated clients fail on fields that they do not know.
+    expect(JSON.stringify((await call('GET /v1/groups/readers')).json)).not.toMatch(/process|lagMs/);
+    break;
+  }
+});
+
+test('produce names compressed input, and plain JSON Lines', async () => {
+  expect(await ok('produce e --create -q', gzipSync('a\nb\n'))).toContain('gzip -dc');
+  expect((await run('produce e --json', gzipSync('{}\n'))).stderr).toContain('gzip -dc');
+  expect((await run('produce e --json', '{"order":1}\n')).stderr).toContain('omit --json');
+});
+
+test('cluster replicas raises all topics, and lowers none', async () => {
+  const url = (await openCluster(3))[0]!.httpUrl!;
+  for (const topic of ['f', 'f.dead', 'f.steps']) await ok(`topic create ${topic} --replicas 1`, '', url);
+  await ok('topic create g', '', url);
+  const raised = async (rest: string): Promise<unknown> =>
+    JSON.parse(await ok(`cluster replicas ${rest} -q --output json`, '', url));
+  const all = ['f', 'f.dead', 'f.steps'].map((topic) => ({ topic, from: 1, to: 3 }));
+  expect((await run('cluster replicas 4', '', url)).code).toBe(2);
+  expect(await raised('3 --dry-run=1')).toEqual(all);
+  expect(await raised('3 --wait')).toEqual(all);
+  expect(await raised('2')).toEqual([]);
+  expect(await raised('3')).toEqual([]);
+});
