@@ -48,7 +48,12 @@ export interface Operation<Input = Fields, Result = object> {
   hiddenTopic?(fields: Input, rights: Rights): string | undefined;
   /** Whether the change is housekeeping that the audit omits. The node's state decides that, never the caller. */
   isHousekeeping?(fields: Input, caller: Permissions): Promise<boolean>;
-  handle(fields: Input, signal: AbortSignal | undefined, caller: Permissions): Result | Promise<Result>;
+  handle(
+    fields: Input,
+    signal: AbortSignal | undefined,
+    caller: Permissions,
+    ifCopy?: string,
+  ): Result | Promise<Result>;
   /** Removes from the result what the caller may not see. */
   visible?(result: Result, rights: Rights, fields: Input): Result;
 }
@@ -114,8 +119,8 @@ function rulesOf(context: ApiContext): Rules {
     endSession: { handle: (_, _signal, { principal }) => access.endSession(principal) },
     createTopic: { resources: ({ name }) => ({ newTopics: [name] }) },
     deleteTopic: {
-      handle: async (fields) => {
-        await expectDeletable(context, [fields.topic]);
+      handle: async (fields, _signal, _caller, ifCopy) => {
+        await expectDeletable(context, [fields.topic], ifCopy);
         return await context.topics.deleteTopic(fields);
       },
     },

@@ -3,15 +3,18 @@
  * its replicas must agree even if their settings differ.
  */
 import { expectCurrentCatalog } from '../broker/catalog-sync.ts';
+import { parseCopyCondition } from '../broker/mirrored-topic.ts';
 import { isCovered, LogError } from '../protocol/index.ts';
+import { isBeingRestored } from '../protocol/restores.ts';
 import type { ApiContext } from './context.ts';
 
 /**
- * A copy is exempt until it is promoted, because restores and mirrors replace theirs. They also turn an empty topic
- * into a copy before they replace it.
+ * Restores and mirrors replace their own copies, which they name in `ifCopy`. They also turn an empty topic into a copy
+ * before they replace it. An operator may abandon an unfinished restore.
+ * @param ifCopy The condition of the request, which the guard has checked.
  * @throws LogError FORBIDDEN
  */
-export async function expectDeletable(context: ApiContext, names: readonly string[]): Promise<void> {
+export async function expectDeletable(context: ApiContext, names: readonly string[], ifCopy?: string): Promise<void> {
   const { options, host, nodeId } = context;
   const covered = names.filter((name) => isCovered(options.protectedTopics, name));
   if (covered.length === 0) return;
@@ -19,7 +22,9 @@ export async function expectDeletable(context: ApiContext, names: readonly strin
   await expectCurrentCatalog(context);
   for (const name of covered) {
     const topic = host.catalog.topic(name);
-    if (topic === undefined || (topic.mirror !== undefined && topic.mirror.isPromoted !== true)) continue;
+    if (topic === undefined || isBeingRestored(topic)) continue;
+    const isCopy = topic.mirror !== undefined && topic.mirror.isPromoted !== true;
+    if (isCopy && ifCopy !== undefined && parseCopyCondition(ifCopy).topicId === topic.id) continue;
     const advice = `To delete it, remove it from the setting topics.protected of node ${nodeId}, and restart that node.`;
     throw new LogError('FORBIDDEN', `Topic "${name}" is protected, so nothing was deleted. ${advice}`, {
       details: { topic: name },
