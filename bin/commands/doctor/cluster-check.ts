@@ -1,4 +1,4 @@
-/** Checks that all nodes protect the same topics. Each node checks only the deletions that it receives. */
+/** Checks the settings in which the nodes of a running cluster must agree. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { UsageError } from '../../../src/base/usage-error.ts';
@@ -7,11 +7,12 @@ import { ADMIN_NAME } from '../../../storage/index.ts';
 import type { Invocation } from '../../cli/command.ts';
 import { withClient } from '../../cli/open-client.ts';
 import { type Finding, ok, warning } from './finding.ts';
+import { checkKafka } from './kafka-check.ts';
 
 const CHECK = 'protected topics';
 
 /** Asks the nodes of --server, or else the node of the data directory. Without either, there is no finding. */
-export async function checkProtection(invocation: Invocation, dataDir: string): Promise<readonly Finding[]> {
+export async function checkCluster(invocation: Invocation, dataDir: string): Promise<readonly Finding[]> {
   const isRemote = invocation.text('server') !== undefined;
   if (!isRemote && !existsSync(join(dataDir, ADMIN_NAME))) return [];
   // With --server, the data directory is only the place to measure.
@@ -20,7 +21,9 @@ export async function checkProtection(invocation: Invocation, dataDir: string): 
   const findings: Finding[] = [];
   try {
     await withClient({ ...invocation, text }, async (client) => {
-      findings.push(await compareNodes(client));
+      // This check needs no permission, so it comes first.
+      findings.push(...(await checkKafka((await client.admin.run('cluster', {})).nodes)));
+      findings.push(await checkProtection(client));
     });
   } catch (error) {
     if (!LogError.is(error) && !(error instanceof UsageError)) throw error;
@@ -29,7 +32,8 @@ export async function checkProtection(invocation: Invocation, dataDir: string): 
   return findings;
 }
 
-async function compareNodes({ admin }: Client): Promise<Finding> {
+/** Each node checks only the deletions that it receives. */
+async function checkProtection({ admin }: Client): Promise<Finding> {
   const { problems, nodes } = await admin.overview();
   const difference = problems.find(({ kind }) => kind === 'protected-topics');
   if (difference !== undefined) {

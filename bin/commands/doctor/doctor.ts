@@ -8,13 +8,13 @@ import { CLIENT_FLAGS, type Command, DATA_DIR_VARIABLE, type Invocation } from '
 import { EXIT_OTHER, ExitError } from '../../cli/exit.ts';
 import { renderDocument } from '../../cli/render.ts';
 import { parseCount, parseDurationMs } from '../../cli/values.ts';
+import { checkCluster } from './cluster-check.ts';
 import { existingPartOf } from './existing-directory.ts';
 import { checkFileSystem, checkSpace } from './file-system-check.ts';
 import { type Finding, type Level, worstOf } from './finding.ts';
 import { checkFlush } from './flush-check.ts';
 import { checkJournal } from './journal-check.ts';
 import { checkMemory, checkOpenFiles, checkRuntime } from './limits-check.ts';
-import { checkProtection } from './protection-check.ts';
 import { type Readings, takeReadings } from './readings.ts';
 import { checkClock, checkEventLoop, type ProposedTimeouts, proposeTimeouts } from './timing-check.ts';
 
@@ -27,7 +27,7 @@ export const doctor: Command = {
     server: {
       kind: 'text',
       short: 's',
-      description: 'Compare the settings of this cluster. Default: that of the node that runs on --data-dir, if any.',
+      description: 'Also check the nodes of this cluster. Default: that of the node that runs on --data-dir, if any.',
       placeholder: 'ADDRESSES',
     },
     'data-dir': {
@@ -99,7 +99,7 @@ async function examine(invocation: Invocation): Promise<void> {
   if (directory !== dataDir) terminal.info(`${dataDir} does not exist yet; checking ${directory} instead.`);
   terminal.info(`Measuring this machine and the disk of ${directory} for ${Math.ceil((3 * durationMs) / 1e3)} s.`);
   const machine = diagnose(directory, await takeReadings(directory, durationMs), electionMsMin);
-  const findings = [...machine.findings, ...(await checkProtection(invocation, dataDir))];
+  const findings = [...machine.findings, ...(await checkCluster(invocation, dataDir))];
   const diagnosis = { ...machine, verdict: worstOf(findings), findings };
   terminal.out.writeText(renderDocument(output, diagnosis, () => describe(diagnosis)));
   if (diagnosis.verdict === 'failure') throw new ExitError(EXIT_OTHER);
