@@ -15,7 +15,7 @@ import { blocksOf, valuesOfManual } from './support/manual.ts';
 
 /** Keys that follow from other values, or would make the pods contradict their manifest. */
 const SET_BY_CHART =
-  /^(nodeId|nodeIdRenew|zone|machine|dataDir|storage|listen|peerListen|advertise|peers|tls\..*|auth\..*|kafka\.(listen|advertise))$/;
+  /^(nodeId|nodeIdRenew|zone|machine|dataDir|storage|(kafka\.)?(listen|advertise)|peerListen|peers|(tls|auth)\..*)$/;
 
 test('the chart has the version of the package', () => {
   expect(parse(readFileSync(`${CHART}/Chart.yaml`, 'utf8'))).toMatchObject({ version: VERSION, appVersion: VERSION });
