@@ -6,8 +6,8 @@ import { createRequire } from 'node:module';
 
 type Crc = (bytes: Uint8Array, seed: number) => number;
 
-/** Below this size a native call costs more than the loop: 120 ns a call, against 1.5 GB/s in JavaScript. */
-const NATIVE_BYTES_MIN = 128;
+/** Below this size a native call costs more than the loop: a call is slow unless its code is in the cache. */
+const NATIVE_BYTES_MIN = 512;
 
 const tables: readonly Int32Array[] = makeTables();
 
@@ -40,9 +40,14 @@ const [t0, t1, t2, t3, t4, t5, t6, t7] = tables as [
 
 /** The JavaScript version. Exported for the test that compares both. */
 export function crc32cPortable(bytes: Uint8Array, seed = 0): number {
+  return crc32cOfRange(bytes, 0, bytes.length, seed);
+}
+
+/** The checksum of the bytes [start, end). For a short range, a view costs as much as this loop. */
+export function crc32cOfRange(bytes: Uint8Array, start: number, end: number, seed = 0): number {
   let c = ~seed;
-  let i = 0;
-  const wide = bytes.length - 7;
+  let i = start;
+  const wide = end - 7;
   while (i < wide) {
     const low = c ^ (bytes[i]! | (bytes[i + 1]! << 8) | (bytes[i + 2]! << 16) | (bytes[i + 3]! << 24));
     c =
@@ -56,7 +61,7 @@ export function crc32cPortable(bytes: Uint8Array, seed = 0): number {
       t0[bytes[i + 7]!]!;
     i += 8;
   }
-  while (i < bytes.length) c = t0[(c ^ bytes[i++]!) & 0xff]! ^ (c >>> 8);
+  while (i < end) c = t0[(c ^ bytes[i++]!) & 0xff]! ^ (c >>> 8);
   return ~c >>> 0;
 }
 
@@ -79,4 +84,9 @@ const native = loadNative();
 export function crc32c(bytes: Uint8Array, seed = 0): number {
   if (native === undefined || bytes.length < NATIVE_BYTES_MIN) return crc32cPortable(bytes, seed);
   return native(bytes, seed);
+}
+
+/** The checksum of the bytes from `start` on. */
+export function crc32cFrom(bytes: Uint8Array, start: number): number {
+  return bytes.length < NATIVE_BYTES_MIN ? crc32cOfRange(bytes, start, bytes.length) : crc32c(bytes.subarray(start));
 }

@@ -143,3 +143,40 @@ export function fromHex(hex: string, byteCount: number): Uint8Array {
   if (bytes.length !== byteCount || hex.length !== byteCount * 2) assert.fail(`not ${byteCount} bytes of hex: ${hex}`);
   return bytes;
 }
+
+const ID_BYTES = 16;
+
+/** Writes an id of 32 hex digits. */
+export function putId(bytes: Uint8Array, at: number, id: string): void {
+  let invalid = id.length === 2 * ID_BYTES ? 0 : -1;
+  for (let i = 0; i < ID_BYTES; i++) {
+    const byte = (hexDigit(id.charCodeAt(2 * i)) << 4) | hexDigit(id.charCodeAt(2 * i + 1));
+    invalid |= byte;
+    bytes[at + i] = byte;
+  }
+  if (invalid < 0) bytes.set(fromHex(id, ID_BYTES), at);
+}
+
+/** The value of a lower-case hex digit, or else -1. */
+function hexDigit(code: number): number {
+  if (code >= 0x30 && code <= 0x39) return code - 0x30;
+  return code >= 0x61 && code <= 0x66 ? code - 0x57 : -1;
+}
+
+/** Recent ids. A string that was seen before has its hash already, and compares by identity. */
+const RECENT_IDS = 1024;
+const recentTexts = new Array<string | undefined>(RECENT_IDS).fill(undefined);
+const recentBytes = new Uint8Array(RECENT_IDS * ID_BYTES);
+
+/** Reads an id of 16 bytes as hex digits. */
+export function idAt(bytes: Uint8Array, at: number): string {
+  const slot = ((bytes[at + 14]! << 8) | bytes[at + 15]!) % RECENT_IDS;
+  const known = recentTexts[slot];
+  let same = 0;
+  while (same < ID_BYTES && recentBytes[slot * ID_BYTES + same] === bytes[at + same]) same++;
+  if (known !== undefined && same === ID_BYTES) return known;
+  const own = bytes.subarray(at, at + ID_BYTES);
+  recentBytes.set(own, slot * ID_BYTES);
+  recentTexts[slot] = toHex(own);
+  return recentTexts[slot];
+}

@@ -85,7 +85,8 @@ async function writeAll(
     at += written;
     left = written === wanted ? left.slice(part.length) : afterBytes(left, written);
   }
-  assert(at === position + totalBytes(chunks), `wrote up to ${at} instead of ${position + totalBytes(chunks)}`);
+  const end = position + totalBytes(chunks);
+  if (at !== end) assert.fail(`wrote up to ${at} instead of ${end}`);
 }
 
 /** The chunks without their first `count` bytes. */
@@ -131,11 +132,11 @@ class NodeFile implements File {
     return writeAll(WRITE_CALLS.pool, this.#fd, this.#path, position, chunks);
   }
 
-  async writeDurable(position: number, chunks: readonly Uint8Array[], thread: WriteThread = 'pool'): Promise<void> {
-    assert(chunks.length <= CHUNKS_MAX, `${chunks.length} chunks in one flush`);
+  writeDurable(position: number, chunks: readonly Uint8Array[], thread: WriteThread = 'pool'): Promise<void> {
+    if (chunks.length > CHUNKS_MAX) assert.fail(`${chunks.length} chunks in one flush`);
     const calls = WRITE_CALLS[thread];
-    await writeAll(calls, this.#fd, this.#path, position, chunks);
-    if (!this.#isSynchronous) await calls.fdatasync(this.#fd, this.#path);
+    const written = writeAll(calls, this.#fd, this.#path, position, chunks);
+    return this.#isSynchronous ? written : written.then(() => calls.fdatasync(this.#fd, this.#path));
   }
 
   async setBytes(bytes: number): Promise<void> {

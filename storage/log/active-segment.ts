@@ -252,7 +252,7 @@ function chunksOf(entries: readonly LogEntry[]): Uint8Array[] {
   let copied = 0;
   for (const entry of entries) if (entryBytes(entry) <= COPIED_ENTRY_BYTES_MAX) copied += entryBytes(entry);
   // Every byte of the buffer is overwritten below, so no old memory leaks.
-  const staging = Buffer.allocUnsafeSlow(copied);
+  const staging = Buffer.allocUnsafe(copied);
   let start = 0;
   let at = 0;
   for (const entry of entries) {
@@ -266,6 +266,6 @@ function chunksOf(entries: readonly LogEntry[]): Uint8Array[] {
     start = at;
     chunks.push(entry.headerBytes, entry.payload);
   }
-  if (at > start) chunks.push(staging.subarray(start, at));
+  if (at > start) chunks.push(start === 0 ? staging : staging.subarray(start, at));
   return chunks;
 }

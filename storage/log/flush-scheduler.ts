@@ -98,12 +98,10 @@ export class FlushScheduler {
     this.#startNext();
   }
 
-  #acquireSlot(kind: FlushKind): Promise<Running> {
-    return new Promise((resolve) => {
-      const start = (): void => resolve(this.#begin(kind));
-      if (this.#mayStart(kind)) start();
-      else (kind === 'hard-state' ? this.#waitingHardStates : this.#waiting).push({ kind, start });
-    });
+  #acquireSlot(kind: FlushKind): Running | Promise<Running> {
+    if (this.#mayStart(kind)) return this.#begin(kind);
+    const queue = kind === 'hard-state' ? this.#waitingHardStates : this.#waiting;
+    return new Promise((resolve) => queue.push({ kind, start: () => resolve(this.#begin(kind)) }));
   }
 
   #begin(kind: FlushKind): Running {

@@ -28,9 +28,9 @@
  * before the same header, and a different payload (compacted-entry.ts).
  */
 import assert from 'node:assert/strict';
-import { crc32c } from '../disk/checksum.ts';
+import { crc32c, crc32cFrom, crc32cOfRange } from '../disk/checksum.ts';
 import { StorageError } from '../disk/errors.ts';
-import { fromHex, getU64, putU64, toHex } from '../disk/fields.ts';
+import { getU64, idAt, putId, putU64 } from '../disk/fields.ts';
 import type {
   ChainSum,
   EntryHeader,
@@ -112,8 +112,10 @@ export function encodeEntry(entry: NewEntry, previousChain: ChainSum): LogEntry 
     assert.fail(`a batch of ${payload.length} bytes has no header`);
   if (isBatch !== entry.recordCount > 0) assert.fail(`${entry.kind} of ${entry.recordCount} records`);
   const payloadChecksum = isBatch ? batchChecksum(payload, 0) : crc32c(payload);
-  scratch.fill(0);
   const view = scratchView;
+  // The fields that not every entry sets.
+  view.setUint32(8, 0);
+  for (let at = 56; at < CHAIN_END; at += 4) view.setUint32(at, 0);
   view.setUint32(4, payload.length, true);
   view.setUint8(8, ENTRY_VERSION);
   view.setUint8(9, kindCode);
@@ -126,15 +128,15 @@ export function encodeEntry(entry: NewEntry, previousChain: ChainSum): LogEntry 
   view.setUint32(52, entry.groupId, true);
   if (producer !== undefined) {
     view.setUint8(11, producer.countsBatches === true ? COUNTS_BATCHES : COUNTS_RECORDS);
-    scratch.set(fromHex(producer.id, 16), 56);
+    putId(scratch, 56, producer.id);
     view.setUint32(72, producer.epoch, true);
     putU64(view, 80, producer.sequence);
   }
   const chain = chainAfter(previousChain, scratch, CHAIN_START, CHAIN_END);
   view.setUint32(88, chain.high, true);
   view.setUint32(92, chain.low, true);
-  if (isBatch) scratch.set(payload.subarray(0, BATCH_UNCHECKED_BYTES), ENTRY_HEADER_BYTES);
-  view.setUint32(0, crc32c(scratch.subarray(4, isBatch ? BATCH_PROBE_BYTES : ENTRY_HEADER_BYTES)), true);
+  if (isBatch) for (let at = 0; at < BATCH_UNCHECKED_BYTES; at++) scratch[ENTRY_HEADER_BYTES + at] = payload[at]!;
+  view.setUint32(0, crc32cOfRange(scratch, 4, isBatch ? BATCH_PROBE_BYTES : ENTRY_HEADER_BYTES), true);
   const header: EntryHeader = {
     kind: entry.kind,
     flags: 0,
@@ -176,7 +178,7 @@ export function parseEntryHeader(
   if (isBatch && payloadBytes < BATCH_UNCHECKED_BYTES) return 'corrupt';
   const checkedEnd = at + (isBatch ? BATCH_PROBE_BYTES : ENTRY_HEADER_BYTES);
   if (checkedEnd > end) return 'short';
-  if (crc32c(bytes.subarray(at + 4, checkedEnd)) !== view.getUint32(at, true)) return 'corrupt';
+  if (crc32cOfRange(bytes, at + 4, checkedEnd) !== view.getUint32(at, true)) return 'corrupt';
   const header = headerFields(bytes, view, at);
   if (typeof header === 'string') return header;
   if (isBatch && batchChecksum(bytes, at + ENTRY_HEADER_BYTES) !== header.payloadChecksum) return 'corrupt';
@@ -220,20 +222,18 @@ function headerFields(bytes: Uint8Array, view: DataView, at: number): EntryHeade
     baseOffset,
     recordCount: view.getUint32(at + 48, true),
     appendTimeMs,
-    producer:
-      counted === 0
-        ? undefined
-        : {
-            id: toHex(bytes.subarray(at + 56, at + 72)),
-            epoch: view.getUint32(at + 72, true),
-            sequence,
-            ...(counted === COUNTS_BATCHES && { countsBatches: true }),
-          },
+    producer: counted === 0 ? undefined : producerAt(bytes, view, at, sequence, counted),
     payloadBytes,
     payloadChecksum,
     chain: { high: view.getUint32(at + 88, true), low: view.getUint32(at + 92, true) },
     compacted: undefined,
   };
+}
+
+function producerAt(bytes: Uint8Array, view: DataView, at: number, sequence: number, counted: number): ProducerTuple {
+  const id = idAt(bytes, at + 56);
+  const epoch = view.getUint32(at + 72, true);
+  return counted === COUNTS_BATCHES ? { id, epoch, sequence, countsBatches: true } : { id, epoch, sequence };
 }
 
 /**
@@ -265,7 +265,7 @@ export function isPayloadIntact(header: EntryHeader, payload: Uint8Array): boole
   if (payload.length !== payloadBytes) return false;
   // A compacted payload has a checksum over all of it. A whole batch has its own checksum.
   const isWholeBatch = header.kind === 'batch' && header.compacted === undefined;
-  return crc32c(isWholeBatch ? payload.subarray(BATCH_UNCHECKED_BYTES) : payload) === payloadChecksum;
+  return crc32cFrom(payload, isWholeBatch ? BATCH_UNCHECKED_BYTES : 0) === payloadChecksum;
 }
 
 /** Whether the header's chain follows from the chain before it. */

@@ -15,7 +15,7 @@
  *        52  u32  entry count
  *        56  40B  log point before the first entry (log-point.ts), with which recovery continues after damage
  */
-import { crc32c } from '../disk/checksum.ts';
+import { crc32c, crc32cOfRange } from '../disk/checksum.ts';
 import { fromHex, getU64, putU64 } from '../disk/fields.ts';
 import type { ByteCount, LogIndex } from '../types.ts';
 import { getPoint, type LogPoint, putPoint } from './log-point.ts';
@@ -45,9 +45,12 @@ export function frameSeed(diskUuid: string, segmentId: number): number {
   return crc32c(bytes);
 }
 
+// Encoding is synchronous, and sets the same fields each time.
+const scratch = new Uint8Array(FRAME_HEADER_BYTES);
+const scratchView = new DataView(scratch.buffer);
+
 export function encodeFrameHeader(frame: FrameHeader, seed: number): Uint8Array {
-  const bytes = new Uint8Array(FRAME_HEADER_BYTES);
-  const view = new DataView(bytes.buffer);
+  const view = scratchView;
   view.setUint32(4, FRAME_MAGIC, true);
   putU64(view, 8, frame.segmentId);
   putU64(view, 16, frame.sequence);
@@ -57,7 +60,9 @@ export function encodeFrameHeader(frame: FrameHeader, seed: number): Uint8Array 
   view.setUint32(48, frame.bodyBytes, true);
   view.setUint32(52, frame.entryCount, true);
   putPoint(view, 56, frame.before);
-  view.setUint32(0, crc32c(bytes.subarray(4), seed), true);
+  view.setUint32(0, crc32cOfRange(scratch, 4, FRAME_HEADER_BYTES, seed), true);
+  const bytes = Buffer.allocUnsafe(FRAME_HEADER_BYTES);
+  bytes.set(scratch);
   return bytes;
 }
 

@@ -389,7 +389,7 @@ export class GroupCommit implements JournalMember {
     return this.#pendingCut !== undefined || this.#steps.length > 0 || this.#journaled.isWriteBackDue;
   }
 
-  async #runNext(): Promise<void> {
+  #runNext(): Promise<void> | undefined {
     if (this.#isEndDue) return this.#endAtFlushed();
     const freeing = this.#steps.find(({ isFreeing }) => isFreeing);
     if (freeing !== undefined) return this.#run(freeing);
@@ -401,7 +401,7 @@ export class GroupCommit implements JournalMember {
     if (step !== undefined)
       assert.fail(`a step waits for ${step?.after}, everything accepted ends at ${this.#flushed.index}`);
     this.#isProofDue = false;
-    await this.prove();
+    return this.prove();
   }
 
   /** A step that fails on a full disk stays in the queue. */

@@ -121,7 +121,7 @@ export class Segments {
     return this.#context.bulkWindow?.frameBytesMax ?? Number.POSITIVE_INFINITY;
   }
 
-  async writeFrame(entries: readonly LogEntry[], commitHint: LogIndex): Promise<ByteCount> {
+  writeFrame(entries: readonly LogEntry[], commitHint: LogIndex): Promise<ByteCount> {
     const { scheduler, flushGuard, bulkWindow } = this.#context;
     const isAlone = (): boolean => scheduler.inFlight === 1;
     const run: RunWrite | undefined =

@@ -206,6 +206,7 @@ export class Drive {
   }
 
   #sendAfterHardState(messages: readonly Message[]): void {
+    if (messages.length === 0 && this.#afterHardState.length === 0) return;
     this.#afterHardState.push(...messages);
     const excess = this.#afterHardState.length - WAITING_MESSAGES_MAX;
     if (excess > 0) this.#afterHardState.splice(0, excess);

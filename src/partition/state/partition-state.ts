@@ -141,7 +141,7 @@ export class PartitionState {
 
   /** Applies the next entry. Returns the result of the state machine. */
   apply(header: EntryHeader, payload: Uint8Array): unknown {
-    assert.equal(header.index, this.#appliedIndex + 1, 'index of the entry to apply');
+    if (header.index !== this.#appliedIndex + 1) assert.fail(`index of the entry to apply: ${header.index}`);
     if (header.baseOffset !== this.#highWatermark)
       assert.fail(`offsets are dense: base offset of entry ${header.index}`);
     this.#appliedIndex = header.index;

@@ -103,7 +103,7 @@ export class PeerFrameReader {
     while (at < chunk.length) {
       if (this.#body === undefined) {
         const taken = Math.min(PEER_HEAD_BYTES - this.#headFilled, chunk.length - at);
-        chunk.copy(this.#head, this.#headFilled, at, at + taken);
+        for (let i = 0; i < taken; i++) this.#head[this.#headFilled + i] = chunk[at + i]!;
         at += taken;
         this.#headFilled += taken;
         if (this.#headFilled < PEER_HEAD_BYTES) break;
@@ -163,7 +163,7 @@ export class PeerFrameReader {
 
 /** Head of one raft message inside a batch frame. */
 export function encodeMessageHead(groupId: number, messageBytes: number): Uint8Array {
-  const head = Buffer.allocUnsafeSlow(8);
+  const head = Buffer.allocUnsafe(8);
   head.writeUInt32BE(groupId, 0);
   head.writeUInt32BE(messageBytes, 4);
   return head;

@@ -151,7 +151,7 @@ export class PeerLink {
         reject(new LogError('TIMEOUT', `node ${this.peer} did not answer ${method} within ${timeoutMs} ms`));
       });
       this.#pending.set(id, { resolve, reject, deadline });
-      const head = Buffer.allocUnsafeSlow(5);
+      const head = Buffer.allocUnsafe(5);
       head.writeUInt32BE(id, 0);
       head.writeUInt8(METHODS.indexOf(method), 4);
       this.#sockets[channel].send('call', head, ...body);

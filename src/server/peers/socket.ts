@@ -58,6 +58,7 @@ export class PeerSocket {
   /** Raft messages of this tick, heads and bodies, not framed yet. */
   #messages: Uint8Array[] = [];
   #messageBytes = 0;
+  readonly #labels: { readonly lane: Lane };
   #isBatchDue = false;
   #isClosed = false;
   /** The time spent on the frames of this tick, if it has had any. */
@@ -69,6 +70,7 @@ export class PeerSocket {
 
   constructor(name: Lane, socket: Socket, context: PeerSocketContext, handler: PeerSocketHandler) {
     this.name = name;
+    this.#labels = { lane: name };
     this.#socket = socket;
     this.#context = context;
     this.#handler = handler;
@@ -175,7 +177,7 @@ export class PeerSocket {
     const head = encodePeerHead(kind, this.#nextSequence, body, crc32c);
     this.#nextSequence = (this.#nextSequence + 1) >>> 0;
     const bytes = body.reduce((sum, chunk) => sum + chunk.byteLength, PEER_HEAD_BYTES + 1);
-    this.#context.metrics.add('logdrive_peer_bytes_sent_total', bytes, { lane: this.name });
+    this.#context.metrics.add('logdrive_peer_bytes_sent_total', bytes, this.#labels);
     return [head, ...body];
   }
 
@@ -190,7 +192,7 @@ export class PeerSocket {
         if (this.name === 'bulk') this.#charge(clock.monotonicMs() - beganMs);
         return !this.#isClosed && !this.#socket.isPaused();
       });
-      metrics.add('logdrive_peer_bytes_received_total', bytes, { lane: this.name });
+      metrics.add('logdrive_peer_bytes_received_total', bytes, this.#labels);
       if (bytes < chunk.length && !this.#isClosed) this.#socket.unshift(chunk.subarray(bytes));
     } catch (error) {
       // Only invalid frames close the socket; a failed assertion in a handler must end the process.
