@@ -72,9 +72,14 @@ export function crc32cJoin(first: number, second: number, secondBytes: number): 
 
 /** Works everywhere; about 1.2 GB/s. */
 export function crc32cPortable(bytes: Uint8Array, seed = 0): number {
+  return crc32cFrom(bytes, 0, seed);
+}
+
+/** The checksum of the bytes from `start` on. */
+export function crc32cFrom(bytes: Uint8Array, start: number, seed = 0): number {
   const tables = TABLES;
   let crc = ~seed;
-  let at = 0;
+  let at = start;
   const end = bytes.length;
   for (const blocksEnd = end - 7; at < blocksEnd; at += 8) {
     crc ^= bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);

@@ -52,6 +52,7 @@ const HEADER_LENGTH_AT = 5;
 /** This many bytes suffice for any length up to FRAME_BYTES_MAX, even with some padding. */
 const LENGTH_BYTES_MAX = 5;
 const IGNORABLE_BIT = 0x80;
+const NO_BYTES = new Uint8Array(0);
 const NO_PAYLOAD: readonly Uint8Array[] = Object.freeze([]);
 
 // One place where the union's correlation of kind and codec is widened; decode() returns what its own kind says.
@@ -144,7 +145,7 @@ export function decodeFrame(bytes: Uint8Array, sender?: 'client' | 'server'): Fr
   }
   checkPayload(codec, bytes.length - payloadAt);
   const message = codec.decode(viewOf(bytes, headerAt, payloadAt));
-  return { channel, message, payload: viewOf(bytes, payloadAt, bytes.length) };
+  return { channel, message, payload: payloadAt === bytes.length ? NO_BYTES : viewOf(bytes, payloadAt, bytes.length) };
 }
 
 /** Avoids subarray(): on a Buffer it returns a Buffer, whose slice() shares memory where a Uint8Array's copies. */

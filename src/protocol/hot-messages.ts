@@ -3,6 +3,7 @@
  * fields that nearly every message has are here. The others, and each new one, go through their rows. A test compares
  * the bytes of both ways.
  */
+import { memoized } from './memoized.ts';
 import type { AckMessage, AppendMessage, Message, ProducerTuple } from './messages.ts';
 import { aboveZero, bytesOfId, checkedTopic, idOfBytes, topicOf } from './values.ts';
 import type { CheckedReader, CheckedWriter, Part, WireMessage } from './wire.ts';
@@ -11,6 +12,8 @@ export interface ByHand<M extends Message> {
   /** The fields that `write` and `read` handle. Their numbers are below those of the others. */
   readonly members: readonly string[];
   write(writer: CheckedWriter, message: M): void;
+  /** Whether any other field is set. Most messages have none, and then skip those rows. */
+  hasOthers(message: M): boolean;
   /** @param others Has the rows of the other fields. */
   read(reader: CheckedReader, others: WireMessage): M;
 }
@@ -18,10 +21,11 @@ export interface ByHand<M extends Message> {
 type Writable<T> = { -readonly [Name in keyof T]: T[Name] };
 
 const NO_TOPIC = { name: '' };
+const bytesOfProducerId = memoized(bytesOfId);
 
 const PRODUCER: Part<ProducerTuple> = {
   write(writer, { id, epoch, sequence }) {
-    writer.tag(0x0a).bytes(bytesOfId(id));
+    writer.tag(0x0a).bytes(bytesOfProducerId(id));
     if (epoch !== 0) writer.tag(0x10).uint32(epoch);
     if (sequence !== 0) writer.tag(0x18).uint64(sequence);
   },
@@ -42,6 +46,8 @@ const PRODUCER: Part<ProducerTuple> = {
 
 const append: ByHand<AppendMessage> = {
   members: ['requestId', 'topic', 'partition', 'producer', 'redirect', 'timeoutMs'],
+  hasOthers: ({ ifVersion, isAnywhere, mirrorEpoch, job, isJobList, isMerged }) =>
+    (ifVersion ?? isAnywhere ?? mirrorEpoch ?? job ?? isJobList ?? isMerged) !== undefined,
   write(writer, { requestId, topic, partition, producer, redirect, timeoutMs }) {
     const { name, id } = checkedTopic(topic);
     if (requestId !== 0) writer.tag(0x08).uint64(requestId);
@@ -68,6 +74,7 @@ const append: ByHand<AppendMessage> = {
     };
     let name = '';
     let id = 0;
+    let hasOthers = false;
     while (reader.pos < reader.len) {
       const tag = reader.tag();
       if (tag === 0x08) message.requestId = reader.uint64();
@@ -77,15 +84,20 @@ const append: ByHand<AppendMessage> = {
       else if (tag === 0x2a) message.producer = reader.within(PRODUCER);
       else if (tag === 0x30) message.redirect = reader.bool();
       else if (tag === 0x38) message.timeoutMs = reader.uint32() || undefined;
-      else others.readField(reader, tag, message);
+      else {
+        others.readField(reader, tag, message);
+        hasOthers = true;
+      }
     }
     message.topic = topicOf(name || undefined, id || undefined);
-    return others.complete(message);
+    return hasOthers ? others.complete(message) : message;
   },
 };
 
 const ack: ByHand<AckMessage> = {
   members: ['requestId', 'topicId', 'partition', 'baseOffset', 'recordCount', 'term', 'appendTimeMs', 'duplicate'],
+  hasOthers: ({ partly, throttleMs, dueMs, jobId, jobs }) =>
+    (partly ?? throttleMs ?? dueMs ?? jobId ?? jobs) !== undefined,
   write(writer, { requestId, topicId, partition, baseOffset, recordCount, term, appendTimeMs, duplicate }) {
     if (requestId !== 0) writer.tag(0x08).uint64(requestId);
     if (topicId !== 0) writer.tag(0x10).uint64(topicId);
@@ -110,6 +122,7 @@ const ack: ByHand<AckMessage> = {
       duplicate: false,
     };
     let isOffsetUnknown = false;
+    let hasOthers = false;
     while (reader.pos < reader.len) {
       const tag = reader.tag();
       if (tag === 0x08) message.requestId = reader.uint64();
@@ -121,10 +134,13 @@ const ack: ByHand<AckMessage> = {
       else if (tag === 0x38) message.appendTimeMs = reader.uint64();
       else if (tag === 0x40) message.duplicate = reader.bool();
       else if (tag === 0x48) isOffsetUnknown = reader.bool();
-      else others.readField(reader, tag, message);
+      else {
+        others.readField(reader, tag, message);
+        hasOthers = true;
+      }
     }
     if (isOffsetUnknown) message.baseOffset = undefined;
-    return others.complete(message);
+    return hasOthers ? others.complete(message) : message;
   },
 };
 

@@ -64,7 +64,7 @@ function partOf(kind: MessageKind): Part<Message> {
   return {
     write(writer, message) {
       byHand.write(writer, message);
-      others.write(writer, message as unknown as Record<string, unknown>);
+      if (byHand.hasOthers(message)) others.write(writer, message as unknown as Record<string, unknown>);
     },
     read: (reader) => byHand.read(reader, others),
   };

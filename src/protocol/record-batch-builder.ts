@@ -3,12 +3,15 @@
  * to a bound, so that adding a record costs its bytes and no object. The format is drawn in record-batch.ts and
  * records.ts.
  */
+
 import { isBytes, textProblem } from './bytes.ts';
 import type { Crc32c } from './crc32c.ts';
 import { assert, LogError, shown } from './errors.ts';
 import { RECORD_HEADERS_MAX } from './limits.ts';
+import { memoized } from './memoized.ts';
 import { BATCH_OVERHEAD_BYTES, writeBatchHeader } from './record-batch.ts';
 import type { RecordHeader } from './records.ts';
+import { smallBytes } from './small-bytes.ts';
 import { writeZigzag, zigzagBytes } from './varint.ts';
 
 export interface NewRecord {
@@ -26,12 +29,14 @@ const UTF8_BYTES_PER_UNIT_MAX = 3;
 const FIRST_BUFFER_BYTES = 1024;
 const GROWTH = 4;
 const TEXT = new TextEncoder();
+const bytesOfHeaderKey = memoized((key) => TEXT.encode(key));
 const NO_HEADER_KEYS: readonly Uint8Array[] = Object.freeze([]);
 
 /** An upper bound of the bytes the record takes in a batch. */
 export function recordBytes(record: NewRecord): number {
   let bytes = RECORD_OVERHEAD_BYTES_MAX + record.value.length + (record.key?.length ?? 0);
-  for (const header of record.headers ?? []) {
+  if (record.headers === undefined) return bytes;
+  for (const header of record.headers) {
     bytes += HEADER_OVERHEAD_BYTES_MAX + header.key.length * UTF8_BYTES_PER_UNIT_MAX + header.value.length;
   }
   return bytes;
@@ -162,11 +167,17 @@ export class RecordBatchBuilder {
   }
 }
 
-/** All records in one batch, however many bytes that takes. @param options isStored: see RecordBatchBuilder. */
-export function encodeRecordBatch(
-  records: readonly NewRecord[],
-  options: { readonly nowMs: number; readonly crc32c: Crc32c; readonly isStored?: boolean },
-): Uint8Array {
+export interface BatchEncoding {
+  readonly nowMs: number;
+  readonly crc32c: Crc32c;
+  /** See RecordBatchBuilder. */
+  readonly isStored?: boolean;
+  /** The batch is only sent, so it may share its buffer with others (small-bytes.ts). */
+  readonly isTransient?: boolean;
+}
+
+/** All records in one batch, however many bytes that takes. */
+export function encodeRecordBatch(records: readonly NewRecord[], options: BatchEncoding): Uint8Array {
   if (records.length === 0) throw new LogError('INVALID', 'A record batch has at least one record.');
   let bytesMax = BATCH_OVERHEAD_BYTES;
   let baseTimestampMs = records[0]!.timestampMs ?? options.nowMs;
@@ -180,6 +191,7 @@ export function encodeRecordBatch(
   const builder = new RecordBatchBuilder({
     bytesMax,
     recordsMax: records.length,
+    buffer: options.isTransient === true ? smallBytes(bytesMax) : undefined,
     isStored: options.isStored,
     baseTimestampMs,
   });
@@ -216,7 +228,7 @@ function encodeHeaderKeys(record: NewRecord, headersMax: number): readonly Uint8
     if (!isBytes(header.value)) {
       throw new LogError('INVALID', 'The value of a record header is a Uint8Array.');
     }
-    return TEXT.encode(header.key);
+    return bytesOfHeaderKey(header.key);
   });
 }
 

@@ -21,7 +21,7 @@
  *    57  i32  count                1..BATCH_RECORDS_MAX
  *    61       records
  */
-import type { Crc32c } from './crc32c.ts';
+import { type Crc32c, crc32cFrom } from './crc32c.ts';
 import { assert, LogError } from './errors.ts';
 import { BATCH_RECORDS_MAX, NUMBER_MAX } from './limits.ts';
 
@@ -50,11 +50,10 @@ const LAST_OFFSET_DELTA_AT = 23;
 const BASE_TIMESTAMP_AT = 27;
 const MAX_TIMESTAMP_AT = 35;
 const PRODUCER_ID_AT = 43;
-const PRODUCER_EPOCH_AT = 51;
-const BASE_SEQUENCE_AT = 53;
 const COUNT_AT = 57;
 
 const MAGIC = 2;
+const SMALL_BATCH_BYTES = 512;
 /** Bytes before and within the length field, which the length does not count. */
 const LENGTH_EXCLUDES = 12;
 const COMPRESSION_MASK = 0b111;
@@ -116,12 +115,9 @@ export function checkProducedBatch(
       `A record batch of ${header.recordCount} records claims last offset delta ${header.lastOffsetDelta}.`,
     );
   }
-  const view = viewOf(bytes);
-  const hasProducer =
-    view.getInt32(PRODUCER_ID_AT) !== -1 ||
-    view.getInt32(PRODUCER_ID_AT + 4) !== -1 ||
-    view.getInt16(PRODUCER_EPOCH_AT) !== -1 ||
-    view.getInt32(BASE_SEQUENCE_AT) !== -1;
+  let ones = 0xff;
+  for (let at = PRODUCER_ID_AT; at < COUNT_AT; at++) ones &= bytes[at]!;
+  const hasProducer = ones !== 0xff;
   if (hasProducer) {
     throw new LogError('INVALID', 'The producer fields of a record batch must be -1; identity goes beside the batch.');
   }
@@ -138,7 +134,7 @@ export function verifyBatch(batch: Uint8Array, crc32c: Crc32c): BatchHeader {
     throw new LogError('INVALID', `A record batch says it has ${batchBytes} bytes; there are ${batch.length}.`);
   }
   const expected = readInt32(batch, CRC_AT) >>> 0;
-  const received = crc32c(batch.subarray(ATTRIBUTES_AT));
+  const received = checksumOf(batch, crc32c);
   if (expected !== received) {
     throw new LogError('CRC', 'A record batch does not match its checksum.', { details: { expected, received } });
   }
@@ -152,9 +148,9 @@ export function patchBatch(bytes: Uint8Array, baseOffset: number, leaderEpoch: n
     assert(false, `base offset ${baseOffset} is a safe integer`);
   if (!(Number.isInteger(leaderEpoch) && leaderEpoch >= 0 && leaderEpoch <= INT32_MAX))
     assert(false, `leader epoch ${leaderEpoch} fits 31 bits`);
-  const view = viewOf(bytes);
-  writeInt64(view, 0, baseOffset);
-  view.setInt32(LEADER_EPOCH_AT, leaderEpoch);
+  expectHeader(bytes, 0);
+  writeInt64(bytes, 0, baseOffset);
+  writeInt32(bytes, LEADER_EPOCH_AT, leaderEpoch);
 }
 
 /**
@@ -199,11 +195,11 @@ export interface ThinnedHeader {
  * checksum last. Offsets stay what they were: base offset and last offset delta are those of the whole batch.
  */
 export function correctBatchHeader(batch: Uint8Array, header: ThinnedHeader, crc32c: Crc32c): void {
-  const view = viewOf(batch);
-  view.setInt32(LENGTH_AT, batch.length - LENGTH_EXCLUDES);
-  writeInt64(view, MAX_TIMESTAMP_AT, header.maxTimestampMs);
-  view.setInt32(COUNT_AT, header.recordCount);
-  view.setUint32(CRC_AT, crc32c(batch.subarray(ATTRIBUTES_AT)));
+  expectHeader(batch, 0);
+  writeInt32(batch, LENGTH_AT, batch.length - LENGTH_EXCLUDES);
+  writeInt64(batch, MAX_TIMESTAMP_AT, header.maxTimestampMs);
+  writeInt32(batch, COUNT_AT, header.recordCount);
+  writeInt32(batch, CRC_AT, checksumOf(batch, crc32c));
 }
 
 /** What writeBatchHeader() puts in front of the records; leader's and producer's fields are set to "none". */
@@ -215,20 +211,24 @@ export interface ProducedHeader {
 
 /** Writes the header of a produced batch that fills `batch`, the checksum last. */
 export function writeBatchHeader(batch: Uint8Array, header: ProducedHeader, crc32c: Crc32c): void {
-  const view = viewOf(batch);
-  writeInt64(view, 0, 0);
-  view.setInt32(LENGTH_AT, batch.length - LENGTH_EXCLUDES);
-  view.setInt32(LEADER_EPOCH_AT, -1);
-  view.setInt8(MAGIC_AT, MAGIC);
-  view.setInt16(ATTRIBUTES_AT, 0);
-  view.setInt32(LAST_OFFSET_DELTA_AT, header.recordCount - 1);
-  writeInt64(view, BASE_TIMESTAMP_AT, header.baseTimestampMs);
-  writeInt64(view, MAX_TIMESTAMP_AT, header.maxTimestampMs);
-  writeInt64(view, PRODUCER_ID_AT, -1);
-  view.setInt16(PRODUCER_EPOCH_AT, -1);
-  view.setInt32(BASE_SEQUENCE_AT, -1);
-  view.setInt32(COUNT_AT, header.recordCount);
-  view.setUint32(CRC_AT, crc32c(batch.subarray(ATTRIBUTES_AT)));
+  expectHeader(batch, 0);
+  writeInt64(batch, 0, 0);
+  writeInt32(batch, LENGTH_AT, batch.length - LENGTH_EXCLUDES);
+  writeInt32(batch, LEADER_EPOCH_AT, -1);
+  batch[MAGIC_AT] = MAGIC;
+  batch[ATTRIBUTES_AT] = batch[ATTRIBUTES_AT + 1] = 0;
+  writeInt32(batch, LAST_OFFSET_DELTA_AT, header.recordCount - 1);
+  writeInt64(batch, BASE_TIMESTAMP_AT, header.baseTimestampMs);
+  writeInt64(batch, MAX_TIMESTAMP_AT, header.maxTimestampMs);
+  // Producer id, epoch and base sequence are -1.
+  for (let at = PRODUCER_ID_AT; at < COUNT_AT; at++) batch[at] = 0xff;
+  writeInt32(batch, COUNT_AT, header.recordCount);
+  writeInt32(batch, CRC_AT, checksumOf(batch, crc32c));
+}
+
+/** For a small batch, a view and a native call cost more than the checksum itself. */
+function checksumOf(batch: Uint8Array, crc32c: Crc32c): number {
+  return batch.length <= SMALL_BATCH_BYTES ? crc32cFrom(batch, ATTRIBUTES_AT) : crc32c(batch.subarray(ATTRIBUTES_AT));
 }
 
 /** A produced batch without what all of them have alike, for formats that keep many small ones. */
@@ -259,11 +259,6 @@ function expectHeader(bytes: Uint8Array, at: number): void {
   }
 }
 
-function viewOf(bytes: Uint8Array): DataView {
-  expectHeader(bytes, 0);
-  return new DataView(bytes.buffer, bytes.byteOffset, BATCH_OVERHEAD_BYTES);
-}
-
 /** The size of the whole batch; checks the magic first, since other formats put other things there. */
 function readBatchBytes(bytes: Uint8Array, at: number): number {
   expectHeader(bytes, at);
@@ -286,7 +281,14 @@ function readInt64(bytes: Uint8Array, at: number, what: string): number {
   return value;
 }
 
-function writeInt64(view: DataView, at: number, value: number): void {
-  view.setInt32(at, Math.floor(value / 0x1_0000_0000));
-  view.setInt32(at + 4, value % 0x1_0000_0000);
+function writeInt32(bytes: Uint8Array, at: number, value: number): void {
+  bytes[at] = value >>> 24;
+  bytes[at + 1] = value >>> 16;
+  bytes[at + 2] = value >>> 8;
+  bytes[at + 3] = value;
+}
+
+function writeInt64(bytes: Uint8Array, at: number, value: number): void {
+  writeInt32(bytes, at, Math.floor(value / 0x1_0000_0000));
+  writeInt32(bytes, at + 4, value % 0x1_0000_0000);
 }

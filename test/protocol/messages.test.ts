@@ -1,7 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { BY_HAND } from '../../src/protocol/hot-messages.ts';
 import { decodeFrame, encodeFrame, type Message, type MessageKind } from '../../src/protocol/index.ts';
 import { CODECS, rowsOf } from '../../src/protocol/message-codec.ts';
+import { MESSAGES } from '../../src/protocol/messages.ts';
 import { decodeWire, encodeWire } from '../../src/protocol/wire.ts';
 import { arbitraryMessage } from './support/arbitraries.ts';
 import { SEED } from './support/fuzz.ts';
@@ -97,6 +99,18 @@ describe('messages', () => {
     );
     expect(kinds.size).toBe(2);
   });
+
+  test.each(['append', 'ack'] as const)(
+    'of kind %s skip their other rows only if each is optional and absent',
+    (kind) => {
+      const { members, hasOthers } = BY_HAND[kind];
+      for (const [member, row] of Object.entries(MESSAGES[kind].fields)) {
+        if (members.includes(member)) continue;
+        expect(row[1], member).toMatch(/\?$/);
+        expect(hasOthers({ [member]: 0 } as never), member).toBe(true);
+      }
+    },
+  );
 
   test.each<[string, Message]>([
     ['an offset of -1', { kind: 'data', fromOffset: -1, nextOffset: 0, tail: 0, compacted: false, filtered: false }],
