@@ -27,21 +27,27 @@ export class LatestCatalog {
    * @param mayBeOld Whether a stale catalog can cause the error.
    * @throws LogError NO_LEADER instead of a fatal refusal that the catalog's leader cannot confirm.
    */
-  async confirmed<T>(request: () => T | Promise<T>, mayBeOld: (error: unknown) => boolean = isFromCatalog): Promise<T> {
-    const { host, routes } = this.#context;
-    const { version } = host.catalog;
+  confirmed<T>(request: () => T | Promise<T>, mayBeOld: (error: unknown) => boolean = isFromCatalog): Promise<T> {
+    const { version } = this.#context.host.catalog;
+    const onError = (error: unknown): Promise<T> =>
+      mayBeOld(error) ? this.#retry(request, version, error) : Promise.reject(error);
     try {
-      return await request();
+      return Promise.resolve(request()).catch(onError);
     } catch (error) {
-      if (!mayBeOld(error)) throw error;
-      const isCurrent = await catchUp(this.#context);
-      try {
-        if (host.catalog.version === version) throw error;
-        return await request();
-      } catch (refusal) {
-        if (isCurrent || !isFatal(refusal)) throw refusal;
-        throw routes.noLeader(`This node's catalog may be out of date, and says: ${refusal.message}`);
-      }
+      return onError(error);
+    }
+  }
+
+  /** @param version The version of the catalog with which the request began. */
+  async #retry<T>(request: () => T | Promise<T>, version: number, error: unknown): Promise<T> {
+    const { host, routes } = this.#context;
+    const isCurrent = await catchUp(this.#context);
+    try {
+      if (host.catalog.version === version) throw error;
+      return await request();
+    } catch (refusal) {
+      if (isCurrent || !isFatal(refusal)) throw refusal;
+      throw routes.noLeader(`This node's catalog may be out of date, and says: ${refusal.message}`);
     }
   }
 }

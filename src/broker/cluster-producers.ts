@@ -18,7 +18,7 @@ export function clusterProducerId(groupId: number, queueId = 0): string {
 }
 
 export function isClusterProducer(producer: ProducerTuple | undefined): boolean {
-  return producer !== undefined && RESERVED.test(producer.id);
+  return producer !== undefined && producer.id[0] === '0' && RESERVED.test(producer.id);
 }
 
 /** Returns the producer with an id that is unique to the scope. */

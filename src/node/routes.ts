@@ -86,7 +86,7 @@ export class Routes {
     const catalog = this.#host.catalog;
     const topic = 'name' in ref ? catalog.topic(ref.name) : catalog.topicById(ref.id);
     // Other internal topics hold nothing for clients.
-    const isOpen = topic !== undefined && [AUDIT_TOPIC, SCHEDULES_TOPIC].includes(topic.name);
+    const isOpen = topic?.name === AUDIT_TOPIC || topic?.name === SCHEDULES_TOPIC;
     if (topic !== undefined && (isOpen || !isInternalName(topic.name))) return topic;
     throw this.unknownTopic(ref);
   }

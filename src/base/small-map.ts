@@ -1,0 +1,51 @@
+/**
+ * A map for things in flight, of which there is often only one. V8 allocates a new table whenever a Map becomes empty,
+ * so a lone entry is kept in fields instead. Either the fields or the Map are empty. No key or value is undefined.
+ */
+export class SmallMap<K, V> {
+  readonly #many = new Map<K, V>();
+  #key: K | undefined;
+  #value: V | undefined;
+  #size = 0;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  get(key: K): V | undefined {
+    return key === this.#key || this.#size === 0 ? this.#value : this.#many.get(key);
+  }
+
+  set(key: K, value: V): void {
+    if (this.#size === 0 || key === this.#key) {
+      this.#setLone(key, value);
+      return;
+    }
+    if (this.#key !== undefined) this.#many.set(this.#key, this.#value!);
+    this.#setLone(undefined, undefined);
+    this.#size = this.#many.set(key, value).size;
+  }
+
+  delete(key: K): boolean {
+    if (key === this.#key) this.#setLone(undefined, undefined);
+    else if (this.#many.delete(key)) this.#size--;
+    else return false;
+    return true;
+  }
+
+  clear(): void {
+    this.#many.clear();
+    this.#setLone(undefined, undefined);
+  }
+
+  /** The values in order of insertion. Entries may be deleted during the iteration. */
+  values(): Iterable<V> {
+    return this.#value === undefined ? this.#many.values() : [this.#value];
+  }
+
+  #setLone(key: K | undefined, value: V | undefined): void {
+    this.#key = key;
+    this.#value = value;
+    this.#size = key === undefined ? 0 : 1;
+  }
+}
