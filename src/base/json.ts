@@ -42,10 +42,11 @@ const RECORD_FIELDS = ['value', 'valueBase64', 'key', 'keyBase64', 'headers', 't
  * The position of a record that was read. These fields are accepted and ignored, so that the record can be sent again.
  */
 const POSITION_FIELDS = ['topic', 'partition', 'offset', 'appendTime'];
+const ACCEPTED_FIELDS = [...RECORD_FIELDS, ...POSITION_FIELDS];
 
 /** @throws LogError INVALID, naming the field and never its content. */
 export function recordOfJson(json: unknown): NewRecord {
-  const fields = objectOf(json, [...RECORD_FIELDS, ...POSITION_FIELDS], 'a record');
+  const fields = objectOf(json, ACCEPTED_FIELDS, 'a record');
   const value = bytesOf(fields, 'value');
   if (value === undefined) throw new LogError('INVALID', 'a record must have value or valueBase64');
   return {
@@ -70,7 +71,8 @@ export function withContent<T extends object>(json: T, { key, value, headers }: 
 }
 
 function bytesOf(fields: Fields, name: 'value' | 'key'): Uint8Array | undefined {
-  const { [name]: text, [`${name}Base64`]: base64 } = fields;
+  const text = fields[name];
+  const base64 = name === 'key' ? fields.keyBase64 : fields.valueBase64;
   if (text !== undefined && base64 !== undefined) {
     throw new LogError('INVALID', `${name} and ${name}Base64 exclude each other`);
   }

@@ -1,28 +1,43 @@
 /** Binary WebSocket frames (RFC 6455, 5.2), for the sockets that write them without `ws`. */
 
 const MASKED = 0x80;
+const MASK_BYTES = 4;
 
-/** The header of a final, binary, unmasked frame. */
-export function frameHead(payloadBytes: number): Uint8Array {
-  if (payloadBytes < 126) return Uint8Array.of(0x82, payloadBytes);
-  if (payloadBytes < 65_536) return Uint8Array.of(0x82, 126, payloadBytes >>> 8, payloadBytes & 0xff);
-  const head = new Uint8Array(10);
-  head[0] = 0x82;
-  head[1] = 127;
-  // The length has 64 bits; ours fit 32.
-  new DataView(head.buffer).setUint32(6, payloadBytes);
-  return head;
+/** The length of the header of an unmasked frame. */
+export function frameHeadBytes(payloadBytes: number): number {
+  return payloadBytes < 126 ? 2 : payloadBytes < 65_536 ? 4 : 10;
 }
 
-/** Masks the payload in place with a 32-bit key, and returns the header of its frame. */
-export function maskFrame(payload: Uint8Array, key: number): Uint8Array {
-  const { length } = payload;
-  const mask = [key, key >>> 8, key >>> 16, key >>> 24];
-  const words = new DataView(payload.buffer, payload.byteOffset, length);
-  let at = 0;
-  for (; at + 4 <= length; at += 4) words.setInt32(at, words.getInt32(at, true) ^ key, true);
-  for (; at < length; at++) payload[at]! ^= mask[at % 4]!;
-  const head = Uint8Array.of(...frameHead(length), ...mask);
-  head[1]! |= MASKED;
-  return head;
+/** Writes the header of a final, binary, unmasked frame, and returns its end. */
+export function writeFrameHead(frame: Uint8Array, payloadBytes: number): number {
+  const end = frameHeadBytes(payloadBytes);
+  frame[0] = 0x82;
+  frame[1] = end === 2 ? payloadBytes : end === 4 ? 126 : 127;
+  for (let at = end - 1, rest = payloadBytes; at >= 2; at--, rest >>>= 8) frame[at] = rest;
+  return end;
+}
+
+export function maskedFrameBytes(payloadBytes: number): number {
+  return frameHeadBytes(payloadBytes) + MASK_BYTES + payloadBytes;
+}
+
+/** Fills `frame`, which has maskedFrameBytes(), with a client's message. @param key The 32 bits of the mask. */
+export function writeMaskedFrame(frame: Uint8Array, chunks: readonly Uint8Array[], bytes: number, key: number): void {
+  const maskAt = writeFrameHead(frame, bytes);
+  frame[1]! |= MASKED;
+  for (let at = 0; at < MASK_BYTES; at++) frame[maskAt + at] = key >>> (8 * at);
+  let at = maskAt + MASK_BYTES;
+  copyChunks(chunks, frame, at);
+  if (key === 0) return;
+  const words = new DataView(frame.buffer, frame.byteOffset, frame.length);
+  for (; at + 4 <= frame.length; at += 4) words.setInt32(at, words.getInt32(at, true) ^ key, true);
+  for (let rest = key; at < frame.length; at++, rest >>>= 8) frame[at]! ^= rest;
+}
+
+export function copyChunks(chunks: readonly Uint8Array[], target: Uint8Array, start: number): void {
+  let at = start;
+  for (const chunk of chunks) {
+    target.set(chunk, at);
+    at += chunk.length;
+  }
 }

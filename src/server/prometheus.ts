@@ -10,10 +10,11 @@ import { Histogram } from './histogram.ts';
 import { droppedLogLines } from './log-sink.ts';
 
 const FACES = ['ws', 'http'];
+const NO_LABELS: MetricLabels = {};
 
 /** What was added since the last scrape, with one set of labels. */
 interface Sum {
-  readonly labels: MetricLabels;
+  labels: MetricLabels;
   added: number;
 }
 
@@ -35,6 +36,8 @@ export class PrometheusMetrics implements Metrics {
    * prom-client checks and joins the labels of each: that is left for the scrape.
    */
   readonly #sums = new Map<MetricName, Map<string, Sum>>();
+  /** The sum of each counter that was used last. A caller that passes the same object of labels needs no key. */
+  readonly #lastSums = new Map<MetricName, Sum>();
   readonly #beforeScrape: (() => void | Promise<void>)[] = [];
 
   constructor(identity: { readonly node: string; readonly version: string }) {
@@ -60,23 +63,31 @@ export class PrometheusMetrics implements Metrics {
     return this.#registry.contentType;
   }
 
-  add(name: MetricName, amount = 1, labels: MetricLabels = {}): void {
+  add(name: MetricName, amount = 1, labels: MetricLabels = NO_LABELS): void {
+    const last = this.#lastSums.get(name);
+    const sum = last?.labels === labels ? last : this.#sumOf(name, labels);
+    sum.added += amount;
+  }
+
+  #sumOf(name: MetricName, labels: MetricLabels): Sum {
     let sums = this.#sums.get(name);
     if (sums === undefined) {
       sums = new Map();
       this.#sums.set(name, sums);
     }
     const key = keyOf(METRICS[name].labels, labels);
-    const sum = sums.get(key);
-    if (sum === undefined) sums.set(key, { labels, added: amount });
-    else sum.added += amount;
+    const sum = sums.get(key) ?? { labels, added: 0 };
+    sum.labels = labels;
+    sums.set(key, sum);
+    this.#lastSums.set(name, sum);
+    return sum;
   }
 
-  set(name: MetricName, value: number, labels: MetricLabels = {}): void {
+  set(name: MetricName, value: number, labels: MetricLabels = NO_LABELS): void {
     this.#gauges.get(name)?.set(labels, value);
   }
 
-  observe(name: MetricName, value: number, labels: MetricLabels = {}): void {
+  observe(name: MetricName, value: number, labels: MetricLabels = NO_LABELS): void {
     this.#histograms.get(name)?.observe(keyOf(METRICS[name].labels, labels), labels, value);
   }
 
@@ -87,6 +98,7 @@ export class PrometheusMetrics implements Metrics {
       if (METRICS[name].labels.join() !== names) continue;
       const key = keyOf(METRICS[name].labels, labels);
       this.#sums.get(name)?.delete(key);
+      this.#lastSums.delete(name);
       this.#histograms.get(name)?.remove(key);
       for (const kind of [this.#counters, this.#gauges]) kind.get(name)?.remove(labels);
     }

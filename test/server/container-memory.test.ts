@@ -16,7 +16,8 @@ afterEach(async () => {
 test.each([
   { what: "heap and buffers exceed 80% of its container's limit", containerMb: 1_000, buffersMb: 500, heapMb: 300 },
   { what: "the heap exceeds 80% of V8's limit, without a container", containerMb: 0, buffersMb: 9_000, heapMb: 3_200 },
-])('a node refuses appends while $what', async ({ containerMb, buffersMb, heapMb }) => {
+  { what: 'other memory fills a small container', containerMb: 200, buffersMb: 40, heapMb: 40, residentMb: 190 },
+])('a node refuses appends while $what', async ({ containerMb, buffersMb, heapMb, residentMb = 0 }) => {
   const use = {
     ...v8.getHeapStatistics(),
     used_heap_size: 0,
@@ -24,6 +25,7 @@ test.each([
     external_memory: buffersMb * MB,
   };
   vi.spyOn(process, 'constrainedMemory').mockReturnValue(containerMb * MB);
+  vi.spyOn(process.memoryUsage, 'rss').mockReturnValue(residentMb * MB);
   vi.spyOn(v8, 'getHeapStatistics').mockReturnValue(use);
   syncBuiltinESMExports();
   await startNode();

@@ -3,17 +3,19 @@
  *
  * A client must mask every byte that it sends, which costs most of the processor time of a transfer. Masks protect
  * proxies from crafted content. The loopback interface has no proxies, and with TLS they see no content. So there the
- * mask is zero, and `ws` skips the work on both sides.
+ * mask is zero, and both sides skip the work.
  *
- * Elsewhere this file masks the messages. `ws` would call its optional dependency `bufferutil`, which the build of
+ * This file frames and masks the messages. `ws` would call its optional dependency `bufferutil`, which the build of
  * Next.js 15 replaces with an empty module. Control frames carry no content of the application, and keep the zero mask.
  */
+
 import { randomInt } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { LookupFunction } from 'node:net';
 import type { ConnectionOptions, SecureContext, TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
-import { maskFrame } from '../../base/websocket-frame.ts';
+import { maskedFrameBytes, writeMaskedFrame } from '../../base/websocket-frame.ts';
+import { readWholeFrames } from '../../base/whole-frames.ts';
 import { FRAME_BYTES_MAX, SUBPROTOCOL } from '../../protocol/index.ts';
 import { isLoopback } from './server-url.ts';
 import type { SocketError, SocketLike } from './socket.ts';
@@ -75,7 +77,10 @@ class NodeSocket implements SocketLike {
       this.#refusal = Object.assign(new Error('it has another certificate than expected'), { isPermanent: true });
       this.#socket.terminate();
     });
-    this.#socket.on('open', () => this.onOpen?.());
+    this.#socket.on('open', () => {
+      if (this.#stream !== undefined) readWholeFrames(this.#stream, 'server', (bytes) => this.onMessage?.(bytes));
+      this.onOpen?.();
+    });
     this.#socket.on('message', (data: Buffer, isBinary: boolean) => {
       if (isBinary) this.onMessage?.(data);
       else this.close(UNSUPPORTED_DATA, 'text messages are not supported');
@@ -109,36 +114,27 @@ class NodeSocket implements SocketLike {
     return this.#stream?.bytesRead;
   }
 
-  send(chunks: readonly Uint8Array[]): void {
+  send(chunks: readonly Uint8Array[], isAlone = false): void {
     if (this.#socket.readyState !== WebSocket.OPEN) return;
+    const stream = this.#stream;
+    if (stream === undefined) {
+      this.#socket.send(Buffer.concat(chunks), SEND_OPTIONS);
+      return;
+    }
     // The chunks are copied into one buffer, which is in use until the operating system has taken all bytes.
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.byteLength, 0);
-    if (bytes < REUSED_BYTES_MIN) {
-      this.#write(Buffer.concat(chunks, bytes));
-      this.#corkBriefly();
+    const frameBytes = maskedFrameBytes(bytes);
+    const reused = bytes < REUSED_BYTES_MIN ? undefined : this.#takeBuffer(frameBytes);
+    const frame = reused?.subarray(0, frameBytes) ?? Buffer.allocUnsafe(frameBytes);
+    writeMaskedFrame(frame, chunks, bytes, this.#hasNoProxies ? 0 : randomInt(-(2 ** 31), 2 ** 31));
+    if (reused === undefined) {
+      stream.write(frame);
+      if (!isAlone) this.#corkBriefly();
       return;
     }
-    const buffer = this.#takeBuffer(bytes);
-    let at = 0;
-    for (const chunk of chunks) {
-      buffer.set(chunk, at);
-      at += chunk.byteLength;
-    }
-    this.#write(buffer.subarray(0, bytes), () => {
-      if (this.#buffers.length < BUFFERS_KEPT_MAX) this.#buffers.push(buffer);
+    stream.write(frame, () => {
+      if (this.#buffers.length < BUFFERS_KEPT_MAX) this.#buffers.push(reused);
     });
-  }
-
-  #write(message: Buffer, onWritten?: () => void): void {
-    const stream = this.#stream;
-    if (this.#hasNoProxies || stream === undefined) {
-      this.#socket.send(message, SEND_OPTIONS, onWritten);
-      return;
-    }
-    stream.cork();
-    stream.write(maskFrame(message, randomInt(-(2 ** 31), 2 ** 31)));
-    stream.write(message, onWritten);
-    stream.uncork();
   }
 
   /**

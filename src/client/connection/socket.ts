@@ -24,8 +24,9 @@ export interface SocketLike {
   /**
    * Sends the chunks as one binary message. Allowed after onOpen; after onClose it does nothing. The bytes are copied
    * before the call returns, so the caller may reuse the chunks.
+   * @param isAlone No other request is in flight, so no further message is expected in this tick.
    */
-  send(chunks: readonly Uint8Array[]): void;
+  send(chunks: readonly Uint8Array[], isAlone?: boolean): void;
   /**
    * Starts to close; messages sent before are still delivered. It waits only briefly for the other side. Does nothing
    * if closed.

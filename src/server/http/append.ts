@@ -5,6 +5,7 @@
 
 import { type AppendRequest, type AppendResult, type BrokerApi, checkRecordSize } from '../../api/index.ts';
 import type { Env } from '../../base/env.ts';
+import { groupBy } from '../../base/group-by.ts';
 import { parseJson, recordOfJson } from '../../base/json.ts';
 import {
   BATCH_RECORDS_MAX,
@@ -60,7 +61,7 @@ interface PartitionSummary {
   /** All records were in the log already. */
   readonly duplicate: boolean;
   /** How many leading records were duplicates; present only if some but not all were. */
-  readonly duplicates?: number;
+  readonly duplicates?: number | undefined;
   /** The read token of the last record, for reads at level atLeast; null if its offset is not remembered. */
   readonly token: string | null;
 }
@@ -75,22 +76,23 @@ export interface Appended {
   readonly timestamp: number;
   readonly term: number | null;
   readonly duplicate: boolean;
-  readonly duplicates?: number;
+  readonly duplicates?: number | undefined;
   readonly token: string | null;
   /** One entry for each partition, if there are several. */
   readonly partitions?: readonly PartitionSummary[];
 }
 
-export async function appendRaw(world: AppendDependencies, target: AppendTarget, value: Uint8Array): Promise<Appended> {
+/** @throws LogError at once if the request is invalid. */
+export function appendRaw(world: AppendDependencies, target: AppendTarget, value: Uint8Array): Promise<Appended> {
   const record = { value };
   checkRecord(world, record);
-  const partition = target.partition === 'any' ? (await partitioner(world, target))(record) : (target.partition ?? 0);
-  const sealed = { partition, indexes: [0], batch: encode(world, [record]) };
-  return await appendBatches(world, target, [sealed]);
+  if (target.partition === 'any') return appendTogether(world, target, [record]);
+  return appendAlone(world, target, { partition: target.partition ?? 0, indexes: [0], batch: encode(world, [record]) });
 }
 
-export async function appendJson(world: AppendDependencies, target: AppendTarget, body: Uint8Array): Promise<Appended> {
-  return await appendTogether(world, target, recordsOfJson(body));
+/** @throws LogError at once if the request is invalid. */
+export function appendJson(world: AppendDependencies, target: AppendTarget, body: Uint8Array): Promise<Appended> {
+  return appendTogether(world, target, recordsOfJson(body));
 }
 
 /** @throws LogError INVALID */
@@ -117,24 +119,51 @@ async function appendTogether(
   records: readonly NewRecord[],
 ): Promise<Appended> {
   const partitionOf = await partitioner(world, target);
-  const groups = new Map<number, number[]>();
-  for (const [index, record] of records.entries()) {
-    checkRecord(world, record);
-    const partition = partitionOf(record);
-    const group = groups.get(partition);
-    if (group === undefined) groups.set(partition, [index]);
-    else group.push(index);
+  for (const record of records) checkRecord(world, record);
+  const partitions = records.map(partitionOf);
+  const indexes = records.map((_, index) => index);
+  const first = partitions[0]!;
+  if (partitions.every((partition) => partition === first)) {
+    return await appendAlone(world, target, { partition: first, indexes, batch: encode(world, records) });
   }
-  const sealed = [...groups].map(([partition, indexes]) => {
-    const own = indexes.map((index) => records[index]!);
-    return { partition, indexes, batch: encode(world, own) };
+  const sealed = [...groupBy(indexes, (index) => partitions[index]!)].map(([partition, group]) => {
+    const own = group.map((index) => records[index]!);
+    return { partition, indexes: group, batch: encode(world, own) };
   });
   return await appendBatches(world, target, sealed);
 }
 
+/** Appends the only batch of a request, which cannot succeed in part. */
+function appendAlone(world: AppendDependencies, target: AppendTarget, sealed: SealedBatch): Promise<Appended> {
+  return world.broker.append(requestOf(target, sealed, true)).then(
+    (result) => {
+      world.onAppended(result, sealed.batch.byteLength);
+      return summaryOf([result]);
+    },
+    (error: unknown) => failInRequest(error, sealed.indexes),
+  );
+}
+
+function requestOf(target: AppendTarget, { partition, batch, indexes }: SealedBatch, isAlone: boolean): AppendRequest {
+  const { topic, producer } = target;
+  return {
+    topic: { name: topic },
+    partition,
+    batch,
+    producer: producer && { ...producer, sequence: producer.sequence + indexes[0]! },
+    // No node leads all partitions of a body, and after a redirect the next node would choose again.
+    redirect: target.redirect && isAlone && target.partition !== 'any',
+    isMergeable: true,
+  };
+}
+
 /** The batch of these records, with the trace of the request. */
 export function encode(world: BatchDependencies, records: readonly NewRecord[]): Uint8Array {
-  return encodeRecordBatch(withTrace(world, records), { nowMs: world.env.clock.nowMs(), crc32c: world.crc32c });
+  return encodeRecordBatch(withTrace(world, records), {
+    nowMs: world.env.clock.nowMs(),
+    crc32c: world.crc32c,
+    isTransient: true,
+  });
 }
 
 /** Appends a batch, and counts it in the metrics. */
@@ -220,15 +249,7 @@ export class RequestAppends {
 
   /** Appends the batches concurrently, each to its own partition. @throws the error of one that failed. */
   async append(batches: readonly SealedBatch[]): Promise<void> {
-    const [first] = batches;
-    if (first !== undefined && batches.length === 1) {
-      // Most requests have a single batch.
-      this.#leading = first.indexes[0]!;
-      this.#results.push(await this.#appendOne(first, true));
-      this.#leading = this.count;
-      return;
-    }
-    const outcomes = await Promise.allSettled(batches.map((sealed) => this.#appendOne(sealed, false)));
+    const outcomes = await Promise.allSettled(batches.map((sealed) => this.#appendOne(sealed, batches.length === 1)));
     const failures: unknown[] = [];
     let leading = Number.POSITIVE_INFINITY;
     for (const [at, outcome] of outcomes.entries()) {
@@ -257,13 +278,11 @@ export class RequestAppends {
   /** The response. At least one batch must have been appended. */
   answer(): Appended {
     const { topic } = this.#results[0] as AppendResult;
-    if (this.#results.length === 1) return { topic, ...summaryOf(this.#results) };
     const partitions = [...new Set(this.#results.map(({ partition }) => partition))].sort((a, b) => a - b);
     const summaries = partitions.map((partition) =>
       summaryOf(this.#results.filter((one) => one.partition === partition)),
     );
-    const [summary] = summaries as [PartitionSummary];
-    if (summaries.length === 1) return { topic, ...summary };
+    if (summaries.length === 1) return summaries[0]!;
     return {
       topic,
       partition: null,
@@ -274,33 +293,26 @@ export class RequestAppends {
       term: null,
       duplicate: summaries.every(({ duplicate }) => duplicate),
       token: null,
-      partitions: summaries,
+      partitions: summaries.map(({ topic: _, ...summary }) => summary),
     };
   }
 
-  #appendOne({ partition, batch, indexes }: SealedBatch, isAlone: boolean): Promise<AppendResult> {
-    const { topic, producer } = this.#target;
-    const request: AppendRequest = {
-      topic: { name: topic },
-      partition,
-      batch,
-      producer: producer && { ...producer, sequence: producer.sequence + indexes[0]! },
-      // No node leads all partitions of a body, and after a redirect the next node would choose again.
-      redirect: this.#target.redirect && isAlone && this.#target.partition !== 'any',
-    };
-    return appendBatch(this.#world, request).catch((error: unknown) => failInRequest(error, indexes));
+  #appendOne(sealed: SealedBatch, isAlone: boolean): Promise<AppendResult> {
+    const request = requestOf(this.#target, sealed, isAlone);
+    return appendBatch(this.#world, request).catch((error: unknown) => failInRequest(error, sealed.indexes));
   }
 }
 
 /** Summarizes the results of one partition, which must be in order. */
-function summaryOf(results: readonly AppendResult[]): PartitionSummary {
+function summaryOf(results: readonly AppendResult[]): PartitionSummary & { readonly topic: string } {
   const first = results[0] as AppendResult;
   const last = results.at(-1) as AppendResult;
   const lastOffset = lastOffsetOf(last) ?? null;
-  const { topicId, partition, term } = last;
+  const { topic, topicId, partition, term } = last;
   const count = results.reduce((sum, result) => sum + result.recordCount, 0);
   const duplicates = results.reduce((sum, result) => sum + knownCountOf(result), 0);
   return {
+    topic,
     partition,
     offset: first.baseOffset ?? null,
     lastOffset,
@@ -308,7 +320,7 @@ function summaryOf(results: readonly AppendResult[]): PartitionSummary {
     timestamp: last.appendTimeMs,
     term,
     duplicate: duplicates === count,
-    ...(duplicates > 0 && duplicates < count && { duplicates }),
+    duplicates: duplicates > 0 && duplicates < count ? duplicates : undefined,
     token: lastOffset === null ? null : formatReadToken({ topicId, partition, offset: lastOffset, term }),
   };
 }

@@ -93,6 +93,8 @@ export function wholeBody(
 ): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const { socket } = request;
+    const declaredBytes = Number(request.headers['content-length']);
+    let whole: Buffer | undefined;
     const gathered = new GatheredBytes((bytes) => halfSent.set(socket, bytes));
     const refuse = (): void => {
       body.off('data', onData);
@@ -102,15 +104,17 @@ export function wholeBody(
       reject(new LogError('TOO_LARGE', `the body is over ${limitBytes} bytes`, { details }));
     };
     const onData = (chunk: Buffer): void => {
-      gathered.push(chunk);
+      // Most bodies are one chunk, which needs neither a copy nor a share of the limit.
+      if (body === request && chunk.byteLength === declaredBytes) whole = chunk;
+      else gathered.push(chunk);
       if (gathered.byteLength > limitBytes) refuse();
     };
-    if (Number(request.headers['content-length']) > limitBytes) {
+    if (declaredBytes > limitBytes) {
       refuse();
       return;
     }
     body.on('data', onData);
-    body.on('end', () => resolve(gathered.take()));
+    body.on('end', () => resolve(whole ?? gathered.take()));
     body.on('error', (cause) => reject(bodyFailure(body, cause)));
   });
 }

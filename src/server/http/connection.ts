@@ -21,7 +21,9 @@ const WAITING_MAX = 1_024;
 export type AtHalfClose = 'returns' | 'continues';
 
 interface ShownCaller {
-  readonly shown: string;
+  readonly isProxied: boolean;
+  readonly host: string | undefined;
+  readonly authorization: string | undefined;
   readonly broker: Promise<BrokerApi>;
   /** The result of `broker`, once the login has succeeded. */
   known: BrokerApi | undefined;
@@ -39,8 +41,8 @@ export class HttpConnection {
   isBroken = false;
   /** Whether its latest request is a long poll for a result or for records. */
   isPolling = false;
-  /** Requests with an effect that are not answered. */
-  readonly #writes = new Set<IncomingMessage>();
+  /** Requests with an effect that are not answered, oldest first. Responses end in that order. */
+  readonly #writes: IncomingMessage[] = [];
   /** Writes that wait until the previous one has begun; undefined when all have begun. */
   #queued: (() => void)[] | undefined;
   readonly #timers: Pick<Timers, 'soon'>;
@@ -67,12 +69,16 @@ export class HttpConnection {
    * requests of another client over it.
    */
   login(broker: BrokerApi, headers: IncomingHttpHeaders): BrokerApi | Promise<BrokerApi> {
-    const shown = `${hasProxyHeader(headers)} ${headers.host} ${headers.authorization}`;
     const last = this.#caller;
-    return last?.shown === shown ? (last.known ?? last.broker) : this.#login(shown, broker, headers);
+    const isSame =
+      last?.isProxied === hasProxyHeader(headers) &&
+      last.host === headers.host &&
+      last.authorization === headers.authorization;
+    return isSame ? (last.known ?? last.broker) : this.#login(broker, headers);
   }
 
-  async #login(shown: string, broker: BrokerApi, headers: IncomingHttpHeaders): Promise<BrokerApi> {
+  async #login(broker: BrokerApi, headers: IncomingHttpHeaders): Promise<BrokerApi> {
+    const { host, authorization } = headers;
     const login = async (): Promise<BrokerApi> => {
       const known = await broker.login(credentialOf(this.identity, headers, bearerToken(headers)));
       if (this.#isClosed) return known;
@@ -81,7 +87,13 @@ export class HttpConnection {
       this.#logout = logout;
       return known;
     };
-    const caller: ShownCaller = { shown, broker: login(), known: undefined };
+    const caller: ShownCaller = {
+      isProxied: hasProxyHeader(headers),
+      host,
+      authorization,
+      broker: login(),
+      known: undefined,
+    };
     this.#caller = caller;
     try {
       caller.known = await caller.broker;
@@ -158,7 +170,7 @@ export class HttpConnection {
     this.#begin(request, response);
     await closeOf(before);
     if (!isAlone) await endOfTick(this.#timers);
-    if (request.socket.destroyed) throw new LogError('ABORTED', 'the client hung up', { outcome: 'none' });
+    expectConnected(request);
   }
 
   /**
@@ -169,7 +181,7 @@ export class HttpConnection {
    */
   onWrite(request: IncomingMessage, response: ServerResponse): Promise<void> | undefined {
     this.#begin(request, response);
-    this.#writes.add(request);
+    this.#writes.push(request);
     const queued = this.#queued;
     this.#queued ??= [];
     return queued && new Promise((resolve) => queued.push(resolve));
@@ -180,12 +192,12 @@ export class HttpConnection {
     const next = this.#queued?.shift();
     if (next === undefined) this.#queued = undefined;
     // The next write runs after this one's promises but in the same event-loop tick, so that both can share a flush.
-    else process.nextTick(next);
+    else void Promise.resolve().then(() => process.nextTick(next));
   }
 
   /** Whether an unanswered request may have an effect: it has arrived completely, or is appended as it arrives. */
   get mayHaveEffect(): boolean {
-    return [...this.#writes].some(
+    return this.#writes.some(
       ({ complete, headers }) => complete || headers['content-type']?.toLowerCase().includes('ndjson') === true,
     );
   }
@@ -197,12 +209,17 @@ export class HttpConnection {
     }
     this.#waiting++;
     this.#lastResponse = response;
-    response.once('close', () => {
+    response.on('close', () => {
       this.#waiting--;
-      this.#writes.delete(request);
+      if (this.#writes[0] === request) this.#writes.shift();
       if (this.#lastResponse === response) this.#lastResponse = undefined;
     });
   }
+}
+
+/** Checks a request that has waited. @throws LogError ABORTED */
+export function expectConnected({ socket }: IncomingMessage): void {
+  if (socket.destroyed) throw new LogError('ABORTED', 'the client hung up', { outcome: 'none' });
 }
 
 function closeOf(response: ServerResponse | undefined): Promise<void> {

@@ -1,15 +1,25 @@
 /** A request over HTTP and its response, as the routes see them. */
+
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { parse } from 'node:querystring';
 import { finished, type Readable } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import { type Fields, LogError } from '../../protocol/index.ts';
+import { memoized } from '../../protocol/memoized.ts';
 import { SAFE_HEADERS } from './problem.ts';
 import { encodedUrl } from './values.ts';
 
 /** A request may name a host before the path: `GET http://elsewhere/v1/...`. */
 const URL_PARTS = /^(?:https?:\/\/[^/?#]*)?([^?#]*)(?:\?([^#]*))?/i;
+
+const targetOf = memoized((target): Pick<HttpRequest, 'url' | 'path' | 'query'> => {
+  const url = encodedUrl(target);
+  const [, path = '', query] = URL_PARTS.exec(url) ?? [];
+  return { url, path, query: Object.freeze(query === undefined ? {} : { ...parse(query, '&', '=', { maxKeys: 0 }) }) };
+});
+
+const mediaTypeOf = memoized((contentType) => contentType.split(';', 1)[0]!.trim().toLowerCase());
 
 export class HttpRequest {
   readonly raw: IncomingMessage;
@@ -19,6 +29,8 @@ export class HttpRequest {
   readonly path: string;
   readonly query: Fields;
   readonly headers: IncomingHttpHeaders;
+  /** The media type of the body. */
+  readonly mediaType: string | undefined;
   /** The pattern of its route, never the path: what a client chose is no label of a metric. */
   route = 'none';
   /** The parts of the path that the route leaves open. */
@@ -30,20 +42,17 @@ export class HttpRequest {
     this.raw = raw;
     this.method = raw.method ?? '';
     this.headers = raw.headers;
-    this.url = encodedUrl(raw.url ?? '/');
-    const [, path = '', query] = URL_PARTS.exec(this.url) ?? [];
+    const { url, path, query } = targetOf(raw.url ?? '/');
+    this.url = url;
     this.path = path;
-    this.query = query === undefined ? {} : { ...parse(query, '&', '=', { maxKeys: 0 }) };
+    this.query = query;
+    const type = this.headers['content-type'];
+    this.mediaType = type === undefined ? undefined : mediaTypeOf(type);
   }
 
   get hasBody(): boolean {
     const { 'transfer-encoding': coding, 'content-length': length = '0' } = this.headers;
     return coding !== undefined || length !== '0';
-  }
-
-  /** The media type of the body. */
-  get mediaType(): string | undefined {
-    return this.headers['content-type']?.split(';', 1)[0]?.trim().toLowerCase();
   }
 
   get protocol(): 'http' | 'https' {

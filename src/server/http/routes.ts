@@ -82,6 +82,8 @@ export interface Route {
   readonly status?: number;
   /** Parameters allowed in the query; none when absent. Routes that check by themselves say 'own'. */
   readonly query?: 'own';
+  /** An overloaded node may refuse the request. */
+  readonly isAppend?: true;
   readonly run: Handler;
 }
 
@@ -117,16 +119,17 @@ export class Routes {
     });
     return [
       ...operations,
-      { method: 'POST', url: RECORDS_PATH, query: 'own', run: (...all) => this.#append(...all) },
+      { method: 'POST', url: RECORDS_PATH, query: 'own', isAppend: true, run: this.#append.bind(this) },
       { method: 'GET', url: RECORDS_PATH, query: 'own', run: (...all) => this.#read(...all) },
       {
         method: 'POST',
         url: '/v1/topics/:topic/jobs',
         query: 'own',
+        isAppend: true,
         run: (request, _reply, broker) =>
           this.#measured(broker, () => enqueueJobs(this.#appendDependencies(request, broker), request)),
       },
-      { method: 'POST', url: STREAM_PATH, query: 'own', run: (...all) => this.#appendToStream(...all) },
+      { method: 'POST', url: STREAM_PATH, query: 'own', isAppend: true, run: (...all) => this.#appendToStream(...all) },
       { method: 'GET', url: STREAM_PATH, query: 'own', run: (...all) => this.#readStream(...all) },
       {
         method: 'POST',
@@ -157,18 +160,27 @@ export class Routes {
 
   /** Runs a request that appends, and records its duration or its error. */
   async #measured<T>(broker: BrokerApi, append: () => Promise<T>): Promise<T> {
-    const { env, metrics } = this.#world;
-    const startedMs = env.clock.monotonicMs();
+    const startedMs = this.#world.env.clock.monotonicMs();
     try {
       const result = await append();
-      metrics.observe('logdrive_append_seconds', (env.clock.monotonicMs() - startedMs) / 1_000, FACE);
+      this.#observeAppend(startedMs);
       return result;
     } catch (caught) {
-      const error = caught instanceof Refusal ? caught : toLogError(caught, env.logger, broker.caller);
-      const { code } = error instanceof Refusal ? error.error : error;
-      metrics.add('logdrive_append_errors_total', 1, { ...FACE, code });
-      throw error;
+      throw this.#countedError(caught, broker);
     }
+  }
+
+  #observeAppend(startedMs: number): void {
+    const { env, metrics } = this.#world;
+    metrics.observe('logdrive_append_seconds', (env.clock.monotonicMs() - startedMs) / 1_000, FACE);
+  }
+
+  #countedError(caught: unknown, broker: BrokerApi): Refusal | LogError {
+    const { env, metrics } = this.#world;
+    const error = caught instanceof Refusal ? caught : toLogError(caught, env.logger, broker.caller);
+    const { code } = error instanceof Refusal ? error.error : error;
+    metrics.add('logdrive_append_errors_total', 1, { ...FACE, code });
+    return error;
   }
 
   #appendDependencies(request: HttpRequest, broker: BrokerApi): AppendDependencies {
@@ -187,9 +199,13 @@ export class Routes {
 
   async #append(request: HttpRequest, reply: HttpReply, broker: BrokerApi): Promise<unknown> {
     const world = this.#appendDependencies(request, broker);
+    const startedMs = world.env.clock.monotonicMs();
     try {
-      return await this.#measured(broker, () => this.#appendBody(world, request, reply));
-    } catch (error) {
+      const answer = await this.#appendBody(world, request, reply);
+      this.#observeAppend(startedMs);
+      return answer;
+    } catch (caught) {
+      const error = this.#countedError(caught, broker);
       if (!LogError.is(error)) throw error;
       const { leaderUrl } = error.details;
       // A client that is redirected sends the whole body again, also what is in the log already.

@@ -3,8 +3,11 @@
  * Implemented by the WebSocket listener and by the in-process transport of the embedded broker.
  */
 export interface ClientSocket {
-  /** Sends one message made of these chunks. They are frozen: the transport keeps them until they left. */
-  send(chunks: readonly Uint8Array[]): void;
+  /**
+   * Sends one message made of these chunks. They are frozen: the transport keeps them until they left.
+   * @param isAlone No other message is expected in this tick, and nothing waits for onDrain().
+   */
+  send(chunks: readonly Uint8Array[], isAlone?: boolean): void;
   /** Bytes given to send() and not yet taken by the other side's buffers. */
   readonly queuedBytes: number;
   /** Total bytes sent. If it stalls while queuedBytes > 0, the client is not reading. */

@@ -41,6 +41,8 @@ export interface PortOptions {
   readonly refusePlain: ((socket: Socket) => void) | undefined;
   /** Also limits the connections that no listener has received yet. */
   readonly unknownCallers?: UnknownCallers | undefined;
+  /** Called for each step in opening a connection. */
+  readonly onStep?: () => void;
   /** A handshake failed; the socket is closed. */
   readonly onFailed: (error: Error, socket: TLSSocket) => void;
 }
@@ -164,6 +166,7 @@ export class TlsOrPlain {
     while (this.#waiting.length > 0) {
       const endMs = clock.monotonicMs() + TURN_MS;
       do {
+        this.#options.onStep?.();
         this.#waiting.shift()!();
         // Continues when the bytes that have arrived are handled, which is the work.
         await undefined;

@@ -1,10 +1,13 @@
 /**
  * Spreads a burst of requests over several event-loop ticks. One read from a socket can bring hundreds, and the node
  * would answer nobody else until it had started them all. The frames of a connection keep their order.
+ * Appends also wait for their share of the node's ticks (request-slices.ts).
  */
+
 import type { Timers } from '../../base/env.ts';
 import { Fifo } from '../../base/fifo.ts';
 import type { Frame } from '../../protocol/index.ts';
+import type { RequestSlices } from '../socket/request-slices.ts';
 
 /** Between two calls of Timers.soon(), of which a real tick runs up to two rounds. */
 const REQUESTS_AT_ONCE = 50;
@@ -13,6 +16,8 @@ const WAITING_BYTES_MAX = 256 * 1024;
 
 export interface InboxParts {
   readonly timers: Pick<Timers, 'soon'>;
+  /** Absent: the connection does not compete with a listen queue. */
+  readonly slices?: RequestSlices | undefined;
   handle(frame: Frame): void;
   /** The number of requests in flight. */
   requests(): number;
@@ -32,6 +37,7 @@ export class Inbox {
   }
 
   receive(frame: Frame, bytes: number): void {
+    if (!this.#isYielding && frame.message.kind === 'append') this.#enterSlice();
     if (!this.#isYielding) {
       this.#handle(frame);
       return;
@@ -52,9 +58,18 @@ export class Inbox {
     if (Math.min(this.#started, this.#parts.requests()) < REQUESTS_AT_ONCE) return;
     this.#started = 0;
     this.#isYielding = true;
-    this.#parts.timers.soon(() => {
-      this.#isYielding = false;
-      while (!this.#isYielding && this.#waiting.length > 0) this.#handle(this.#waiting.shift()!);
-    });
+    this.#parts.timers.soon(() => this.#resume());
+  }
+
+  /** An overdue append is not refused: its client would only send it again. */
+  #enterSlice(): void {
+    const slice = this.#parts.slices?.enter();
+    this.#isYielding = slice !== undefined;
+    void slice?.then(() => this.#resume());
+  }
+
+  #resume(): void {
+    this.#isYielding = false;
+    while (!this.#isYielding && this.#waiting.length > 0) this.#handle(this.#waiting.shift()!);
   }
 }

@@ -2,10 +2,11 @@
  * The WebSocket listener for clients: upgrades on /v1/ws become sessions. It shares its port with HTTP, which hands
  * over each upgrade request; origin and subprotocol are checked before anything is agreed to.
  *
- * `ws` parses what arrives and closes; what is sent goes past it, straight to the socket: a frame from a server is a
- * header of 2 to 10 bytes and the payload as it is, and ws would either copy megabytes to make it one buffer or make
- * fragments of it, which the receiver then puts together again.
+ * `ws` closes, and parses all that whole-frames.ts leaves to it. What is sent goes past it, straight to the socket: a
+ * frame from a server is a header of 2 to 10 bytes and the payload as it is, and ws would either copy megabytes to make
+ * it one buffer or make fragments of it, which the receiver then puts together again.
  */
+
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
@@ -16,7 +17,8 @@ import type { BrokerApi } from '../../api/index.ts';
 import type { Env, Timers } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import { sleep } from '../../base/sleep.ts';
-import { frameHead } from '../../base/websocket-frame.ts';
+import { copyChunks, frameHeadBytes, writeFrameHead } from '../../base/websocket-frame.ts';
+import { readWholeFrames } from '../../base/whole-frames.ts';
 import { CLOSE_CODES, FRAME_BYTES_MAX, LogError, SUBPROTOCOL } from '../../protocol/index.ts';
 import { httpError, problemOf, rawAnswer } from '../http/problem.ts';
 import type { ClientSocket, ClientSocketEvents } from '../socket/client-socket.ts';
@@ -34,6 +36,8 @@ export const WS_PATH = '/v1/ws';
 const FRAGMENTS_MAX = 1_024;
 /** Chunks one message may arrive in: a largest message in TCP segments of loopback and of Ethernet size. */
 const BUFFERED_CHUNKS_MAX = 16_384;
+/** A message of up to this size shares one buffer with the header of its frame. */
+const COPIED_BYTES_MAX = 256;
 const CLOSE_MS = 5_000;
 /** The pause between two clients' GOAWAYs: about what a new TLS connection costs the node that accepts it. */
 const GOAWAY_STEP_MS = 2;
@@ -212,11 +216,16 @@ class WsSocket implements ClientSocket {
       if (isBinary) this.events?.onMessage(data as Buffer);
       else this.events?.onForeign('messages are binary; this one was text');
     });
-    // This runs after the listener of ws, which has delivered the messages that the bytes complete.
+    readWholeFrames(socket, 'client', (bytes) => {
+      this.#isWhole = true;
+      this.events?.onMessage(bytes);
+    });
+    // This runs after the reader of frames, which has delivered the messages that the bytes complete.
     socket.on('data', (bytes) => {
+      const before = this.#halfBytes;
       this.#halfBytes = this.#isWhole ? 0 : this.#halfBytes + bytes.length;
       this.#isWhole = false;
-      onPart(this.#halfBytes);
+      if (this.#halfBytes !== before) onPart(this.#halfBytes);
       this.events?.onBytes();
     });
     // What ws found wrong (framing, size) it has answered with a close code of its own; 'close' follows.
@@ -233,14 +242,15 @@ class WsSocket implements ClientSocket {
     return this.#socket.bytesWritten - this.#socket.writableLength;
   }
 
-  send(chunks: readonly Uint8Array[]): void {
+  send(chunks: readonly Uint8Array[], isAlone = false): void {
     if (this.#webSocket.readyState !== this.#webSocket.OPEN) return;
     if (chunks !== lastSent.chunks) {
-      const bytes = chunks.reduce((sum, chunk) => sum + chunk.byteLength, 0);
       lastSent.chunks = chunks;
-      lastSent.frame = [frameHead(bytes), ...chunks];
+      lastSent.frame = frameOf(chunks);
     } else if (lastSent.frame.length > 1) lastSent.frame = joinSmallChunks(lastSent.frame);
-    this.#writer.push(...lastSent.frame);
+    const { frame } = lastSent;
+    if (isAlone && frame.length === 1 && this.#writer.queuedBytes === 0) this.#socket.write(frame[0]!);
+    else this.#writer.push(...frame);
   }
 
   pause(): void {
@@ -262,6 +272,16 @@ class WsSocket implements ClientSocket {
   abort(): void {
     this.#webSocket.terminate();
   }
+}
+
+function frameOf(chunks: readonly Uint8Array[]): readonly Uint8Array[] {
+  const bytes = chunks.reduce((sum, chunk) => sum + chunk.byteLength, 0);
+  const isCopied = bytes <= COPIED_BYTES_MAX;
+  const first = Buffer.allocUnsafe(frameHeadBytes(bytes) + (isCopied ? bytes : 0));
+  const payloadAt = writeFrameHead(first, bytes);
+  if (!isCopied) return [first, ...chunks];
+  copyChunks(chunks, first, payloadAt);
+  return [first];
 }
 
 function refuse(socket: Duplex, error: LogError, status: number): void {

@@ -12,6 +12,7 @@ import type { Env, TimerHandle } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { OutageWatch } from '../../node/index.ts';
 import {
+  type AckMessage,
   type AppendLaterMessage,
   type AppendMessage,
   assert,
@@ -37,6 +38,7 @@ import {
 import { RESTORE_CLIENT_ID } from '../../protocol/restores.ts';
 import { toLogError } from '../socket/client-errors.ts';
 import type { ClientSocket, ClientSocketEvents } from '../socket/client-socket.ts';
+import type { RequestSlices } from '../socket/request-slices.ts';
 import { Inbox } from './inbox.ts';
 import { Pacer } from './pacer.ts';
 import { BUSY_RETRY_MS, RequestPools } from './request-pools.ts';
@@ -65,12 +67,15 @@ const UNTHROTTLED: ReadonlySet<string> = new Set(['acquireLock', 'syncConsumer',
 const UNREADY_WAIT_MS = 2_000;
 const UNREADY = 'the node is not ready';
 
+const FACES = { ws: { face: 'ws' }, embedded: { face: 'embedded' } };
+
 export interface SessionOptions {
   readonly face: 'ws' | 'embedded';
   readonly recordBytesMax: number;
   readonly batchBytesMax: number;
   readonly sendBytesMax: number;
   readonly heartbeatMs: number;
+  readonly slices?: RequestSlices | undefined;
 }
 
 /** The client of a session. */
@@ -151,6 +156,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     this.#pools = new RequestPools(options.batchBytesMax);
     this.#inbox = new Inbox({
       timers: env.timers,
+      slices: options.slices,
       handle: (frame) => this.#handle(frame),
       requests: () => this.#requests.size,
     });
@@ -301,9 +307,9 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     if (this.#state !== 'closed') this.sendFrame(channel, encodeFrame(channel, message, payload));
   }
 
-  sendFrame(channel: number, frame: readonly Uint8Array[]): void {
+  sendFrame(channel: number, frame: readonly Uint8Array[], isAlone = false): void {
     if (this.#state === 'closed') return;
-    if (this.#pacer === undefined) this.#socket.send(frame);
+    if (this.#pacer === undefined) this.#socket.send(frame, isAlone);
     else this.#pacer.send(channel, frame);
     if (this.#isPaused || !this.#isFull()) return;
     // A client that does not read responses may not send more requests.
@@ -527,7 +533,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       return;
     }
     this.#appendsInflight++;
-    const { face } = this.#options;
+    const face = FACES[this.#options.face];
     const startedMs = this.#env.clock.monotonicMs();
     const batch = ownBytes(payload);
     const batchBytes = batch.byteLength;
@@ -535,7 +541,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       (result) => {
         this.#appendsInflight--;
         const { topicId, baseOffset, recordCount, term, appendTimeMs, isDuplicate: duplicate, partly, dueMs } = result;
-        this.send(0, {
+        this.#sendAck({
           kind: 'ack',
           requestId,
           topicId,
@@ -551,9 +557,9 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
           jobs: result.jobs,
           throttleMs: this.broker.throttleMs('appendBytesPerSecond') ?? this.broker.throttleMs('requestsPerSecond'),
         });
-        this.#metrics.observe('logdrive_append_seconds', (this.#env.clock.monotonicMs() - startedMs) / 1_000, { face });
-        this.#metrics.add('logdrive_append_records_total', recordCount, { face });
-        this.#metrics.add('logdrive_append_bytes_total', batchBytes, { face });
+        this.#metrics.observe('logdrive_append_seconds', (this.#env.clock.monotonicMs() - startedMs) / 1_000, face);
+        this.#metrics.add('logdrive_append_records_total', recordCount, face);
+        this.#metrics.add('logdrive_append_bytes_total', batchBytes, face);
         if (duplicate) this.#metrics.add('logdrive_duplicates_total');
         this.#closeIfAnswered();
       },
@@ -563,6 +569,12 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
         this.#closeIfAnswered();
       },
     );
+  }
+
+  /** The ack of a connection that waits for nothing else does not wait for the end of the tick. */
+  #sendAck(ack: AckMessage): void {
+    const isAlone = this.#appendsInflight + this.#requests.size + this.#subscriptions.size === 0;
+    this.sendFrame(0, encodeFrame(0, ack), isAlone);
   }
 
   #nack(requestId: number, error: LogError): void {

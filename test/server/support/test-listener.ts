@@ -8,6 +8,7 @@ import { Health } from '../../../src/server/http/health.ts';
 import { HttpListener } from '../../../src/server/http/listener.ts';
 import { PrometheusMetrics } from '../../../src/server/prometheus.ts';
 import { PartialMessageLimit } from '../../../src/server/socket/partial-message-limit.ts';
+import { RequestSlices } from '../../../src/server/socket/request-slices.ts';
 import type { UnknownCallers } from '../../../src/server/socket/unknown-callers.ts';
 import { Certificates } from '../../../src/server/tls/certificates.ts';
 import { WsListener } from '../../../src/server/websocket/listener.ts';
@@ -23,6 +24,7 @@ export interface TestListener {
   readonly certificates: Certificates | undefined;
   readonly port: number;
   readonly url: string;
+  readonly slices: RequestSlices;
   close(): Promise<void>;
 }
 
@@ -66,7 +68,8 @@ export async function openListener(env: Env, options: TestListenerOptions = {}):
     hasConsole: false,
   };
   const sendBytesMax = options.sendBytesMax ?? 8 * 1024 * 1024;
-  const session = { face: 'ws' as const, ...limits, sendBytesMax, heartbeatMs: 15_000, origin };
+  const slices = new RequestSlices(env);
+  const session = { face: 'ws' as const, ...limits, sendBytesMax, heartbeatMs: 15_000, origin, slices };
   const halfSent = new PartialMessageLimit(metrics, options.halfSentBytesMax);
   const ws = new WsListener(env, metrics, halfSent, session, () => health.broker);
   const world = {
@@ -76,6 +79,7 @@ export async function openListener(env: Env, options: TestListenerOptions = {}):
     identity,
     crc32c: crc32cPortable,
     turns: new ReadScheduler(env),
+    slices,
     opened: options.opened ?? Promise.resolve(),
     unknownCallers: options.unknownCallers,
   };
@@ -94,5 +98,5 @@ export async function openListener(env: Env, options: TestListenerOptions = {}):
     certificates?.close();
   };
   const url = `${dir === undefined ? 'http' : 'https'}://127.0.0.1:${http.port}`;
-  return { broker, health, metrics, http, ws, certificates, port: http.port, url, close };
+  return { broker, health, metrics, http, ws, certificates, port: http.port, url, slices, close };
 }

@@ -1,0 +1,32 @@
+/**
+ * Measures the used fraction of V8's heap limit or of the container's memory limit. The process ends at either.
+ *
+ * The container also pays for memory that V8 does not report as used: code, stacks, TLS state and free heap pages. The
+ * resident size includes it, but stays high after memory is freed, and would keep an idle node shedding load. So the
+ * difference counts only up to a limit.
+ */
+import { getHeapStatistics } from 'node:v8';
+
+const UNREPORTED_BYTES_MAX = 96 * 1024 * 1024;
+/** The same limit as a fraction of a small container. */
+const UNREPORTED_SHARE_MAX = 0.4;
+
+export function memoryGauge(): () => number {
+  const containerBytes = process.constrainedMemory() || Number.POSITIVE_INFINITY;
+  const unreportedMax = Math.min(UNREPORTED_BYTES_MAX, UNREPORTED_SHARE_MAX * containerBytes);
+  return () => {
+    const { used_heap_size: heap, external_memory: buffers, heap_size_limit: heapLimit } = getHeapStatistics();
+    const reported = heap + buffers;
+    const used = Math.min(Math.max(reported, residentBytes()), reported + unreportedMax);
+    return Math.max(heap / heapLimit, used / containerBytes);
+  };
+}
+
+function residentBytes(): number {
+  try {
+    return process.memoryUsage.rss();
+  } catch {
+    // Reading it needs a free file descriptor. The peak needs none, and is an upper bound.
+    return process.resourceUsage().maxRSS * 1024;
+  }
+}
