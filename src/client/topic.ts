@@ -1,5 +1,6 @@
 /** A topic handle: a name and a codec. Creating one sends no request. */
 import {
+  type AckMessage,
   cursorIn,
   defaultPartition,
   formatCursor,
@@ -250,29 +251,47 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
     return { name: this.name, codec: this.#codec as Encoder<unknown, unknown>, isQueue: false };
   }
 
-  async append(record: NewRecord<In, K>, options: AppendOptions = {}): Promise<Ack> {
-    const { topic, partition, offset, timestamp, term, duplicate, token } = await this.appendBatch([record], options);
-    return { topic, partition, offset, timestamp, term, duplicate, token };
+  append(record: NewRecord<In, K>, options?: AppendOptions): Promise<Ack> {
+    return this.#append([record], options, recordAckOf);
   }
 
-  async appendBatch(records: readonly NewRecord<In, K>[], options: AppendOptions = {}): Promise<BatchAck> {
-    checkOptions('append()', options, { signal: true });
-    const { oneShots } = this.#host;
-    const { batch, targets, encoded } = this.#sealed(records);
-    return await oneShots.run(this.name, async () => {
+  appendBatch(records: readonly NewRecord<In, K>[], options?: AppendOptions): Promise<BatchAck> {
+    return this.#append(records, options, batchAckOf);
+  }
+
+  /** This is one async function instead of run() and #withTopic(), since each layer adds to the cost of every call. */
+  async #append<T>(
+    records: readonly NewRecord<In, K>[],
+    options: AppendOptions | undefined,
+    resultOf: (topic: TopicInfo, ack: AckMessage) => T,
+  ): Promise<T> {
+    if (options !== undefined) checkOptions('append()', options, { signal: true });
+    const signal = options?.signal;
+    const { oneShots, directory, pool } = this.#host;
+    const sealed = this.#sealed(records);
+    oneShots.begin(this.name);
+    try {
       // A needless await would let an enqueue() that begins after this call pass it.
-      if (encoded.some(({ checked }) => checked !== undefined)) await whenChecked(encoded);
-      return await this.#withTopic(options.signal, async (topic) => {
-        const topicId = topic.id;
-        const isForStream = topic.streams === true && encoded.some(({ key }) => key !== undefined);
-        const how = { signal: options.signal, isForStream };
-        const ack = await oneShots.append(this.#refsOf(topic, targets), batch, targets.length, how);
-        const { partition, baseOffset: offset, recordCount: count, appendTimeMs: timestamp, term, duplicate } = ack;
-        const lastOffset = offset === undefined ? undefined : offset + count - 1;
-        const token = tokenOf({ topicId, partition, offset: lastOffset, term });
-        return { topic: topic.name, partition, offset, lastOffset, count, timestamp, term, duplicate, token };
-      });
-    });
+      if (sealed.encoded.some(({ checked }) => checked !== undefined)) await whenChecked(sealed.encoded);
+      let topic = await pool.untilAborted(signal, directory.lookup(this.name));
+      let ack: AckMessage;
+      try {
+        ack = await this.#send(topic, sealed, signal);
+      } catch (error) {
+        topic = await this.#successorOf(topic, error, signal);
+        ack = await this.#send(topic, sealed, signal);
+      }
+      oneShots.succeeded(this.name);
+      return resultOf(topic, ack);
+    } catch (error) {
+      oneShots.failed(this.name, error);
+      throw error;
+    }
+  }
+
+  #send(topic: TopicInfo, { batch, targets, encoded }: Sealed, signal: AbortSignal | undefined): Promise<AckMessage> {
+    const isForStream = topic.streams === true && encoded.some(({ key }) => key !== undefined);
+    return this.#host.oneShots.append(this.#refsOf(topic, targets), batch, targets.length, { signal, isForStream });
   }
 
   async appendLater(
@@ -464,11 +483,17 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
     try {
       return await work(topic);
     } catch (error) {
-      if (!LogError.is(error) || error.code !== 'TOPIC_NOT_FOUND' || error.outcome !== 'none') throw error;
-      const current = await pool.untilAborted(signal, directory.refresh(this.name));
-      if (current.id === topic.id) throw error;
-      return await work(current);
+      return await work(await this.#successorOf(topic, error, signal));
     }
+  }
+
+  /** Returns the topic that has replaced a deleted one. @throws `error` if that is not its cause. */
+  async #successorOf(topic: TopicInfo, error: unknown, signal: AbortSignal | undefined): Promise<TopicInfo> {
+    const { directory, pool } = this.#host;
+    if (!LogError.is(error) || error.code !== 'TOPIC_NOT_FOUND' || error.outcome !== 'none') throw error;
+    const current = await pool.untilAborted(signal, directory.refresh(this.name));
+    if (current.id === topic.id) throw error;
+    return current;
   }
 
   #encode(record: NewRecord<In, K>): RecordScratch {
@@ -493,12 +518,15 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
    */
   #candidatesOf(topic: TopicInfo, targets: readonly (number | Uint8Array | undefined)[]): readonly number[] {
     const count = topic.partitions.length;
-    const found = new Set<number>();
+    let partition: number | undefined;
     for (const target of targets) {
-      if (target !== undefined) found.add(isBytes(target) ? partitionOfKey(target, count) : target);
+      if (target === undefined) continue;
+      const own = isBytes(target) ? partitionOfKey(target, count) : target;
+      if (partition !== undefined && own !== partition) {
+        throw new LogError('INVALID', 'The records of a batch must belong to the same partition.');
+      }
+      partition = own;
     }
-    if (found.size > 1) throw new LogError('INVALID', 'The records of a batch must belong to the same partition.');
-    const [partition] = found;
     if (partition === undefined)
       return this.#host.leaderless.candidatesFrom(this.#keylessAppends++ % count, count, topic.id);
     if (Number.isInteger(partition) && partition >= 0 && partition < count) return [partition];
@@ -512,6 +540,18 @@ interface Sealed {
   readonly batch: Uint8Array;
   readonly encoded: readonly CheckedRecord[];
   readonly targets: readonly (number | Uint8Array | undefined)[];
+}
+
+function recordAckOf(info: TopicInfo, ack: AckMessage): Ack {
+  const { topic, partition, offset, timestamp, term, duplicate, token } = batchAckOf(info, ack);
+  return { topic, partition, offset, timestamp, term, duplicate, token };
+}
+
+function batchAckOf({ id: topicId, name: topic }: TopicInfo, ack: AckMessage): BatchAck {
+  const { partition, baseOffset: offset, recordCount: count, appendTimeMs: timestamp, term, duplicate } = ack;
+  const lastOffset = offset === undefined ? undefined : offset + count - 1;
+  const token = tokenOf({ topicId, partition, offset: lastOffset, term });
+  return { topic, partition, offset, lastOffset, count, timestamp, term, duplicate, token };
 }
 
 function isList<T>(value: T | readonly T[]): value is readonly T[] {

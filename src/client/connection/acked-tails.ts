@@ -16,20 +16,30 @@ interface Partition {
 
 interface AckedTail {
   readonly topicId: number;
-  readonly tail: number;
+  tail: number;
 }
 
 export class AckedTails {
   readonly #topics = new Map<string, Map<number, AckedTail>>();
+  /** The partition of the last ack, and its entry in #topics. The next ack is usually for the same one. */
+  #lastRef: Partition | undefined;
+  #last: AckedTail | undefined;
 
-  onAck({ topic, topicId, partition }: Partition, ack: AckMessage): void {
+  onAck(ref: Partition, ack: AckMessage): void {
+    if (ref !== this.#lastRef || this.#last === undefined) this.#last = this.#use(ref);
+    this.#lastRef = ref;
+    this.#last.tail = Math.max(this.#last.tail, tailAfter(ack));
+  }
+
+  #use({ topic, topicId, partition }: Partition): AckedTail {
     const tails = this.#topics.get(topic) ?? new Map<number, AckedTail>();
-    this.#topics.delete(topic);
-    this.#topics.set(topic, tails);
-    if (this.#topics.size > TOPICS_MAX) this.#topics.delete(this.#topics.keys().next().value!);
-    const tail = tailAfter(ack);
-    const known = tails.get(partition);
-    if (known?.topicId !== topicId || tail > known.tail) tails.set(partition, { topicId, tail });
+    if (topic !== this.#lastRef?.topic) {
+      this.#topics.delete(topic);
+      this.#topics.set(topic, tails);
+      if (this.#topics.size > TOPICS_MAX) this.#topics.delete(this.#topics.keys().next().value!);
+    }
+    if (tails.get(partition)?.topicId !== topicId) tails.set(partition, { topicId, tail: 0 });
+    return tails.get(partition)!;
   }
 
   /** Returns 0 if there was no append. */
@@ -40,7 +50,7 @@ export class AckedTails {
 
   /** A copy of the current tails of a topic, by partition. */
   snapshot(topic: string): ReadonlyMap<number, AckedTail> {
-    return new Map(this.#topics.get(topic));
+    return new Map(Array.from(this.#topics.get(topic) ?? [], ([partition, acked]) => [partition, { ...acked }]));
   }
 
   /** Lowers a tail to the result of a linearizable request, unless an ack raises it meanwhile. */
@@ -48,7 +58,7 @@ export class AckedTails {
     const before = this.of(ref);
     const tail = await committedTail();
     if (tail >= before || this.of(ref) !== before) return;
-    this.#topics.get(ref.topic)!.set(ref.partition, { topicId: ref.topicId, tail });
+    this.#topics.get(ref.topic)!.get(ref.partition)!.tail = tail;
   }
 }
 

@@ -10,7 +10,9 @@
  * A request that was sent may have been executed when the connection ends: it fails with CONNECTION and outcome
  * unknown. One that finds the connection not ready fails with outcome none.
  */
+
 import type { TimerHandle } from '../../base/env.ts';
+import { SmallMap } from '../../base/small-map.ts';
 import { LATER_LEVEL, NAMES_LEVEL, OPTIONS_LEVEL, PACING_LEVEL } from '../../protocol/feature-level.ts';
 import {
   type AckMessage,
@@ -113,7 +115,7 @@ export class Connection {
   readonly #requests = new Map<number, RequestHandler>();
   /** Ids of background requests. */
   readonly #background = new Set<number>();
-  readonly #appends = new Map<number, AppendHandler & { readonly bytes: number }>();
+  readonly #appends = new SmallMap<number, { readonly bytes: number; readonly handler: AppendHandler }>();
   readonly #channels = new Map<number, ChannelHandler>();
   /** Called when the node can accept more bytes of appends. */
   readonly #capacityWaiters = new Set<() => void>();
@@ -292,11 +294,7 @@ export class Connection {
     }
     const requestId = this.#nextRequestId++;
     this.#begin();
-    this.#appends.set(requestId, {
-      bytes: batch.length,
-      onAck: (ack) => handler.onAck(ack),
-      onNack: (error) => handler.onNack(error),
-    });
+    this.#appends.set(requestId, { bytes: batch.length, handler });
     this.#inflightBytes += batch.length;
     this.#send(
       0,
@@ -398,7 +396,7 @@ export class Connection {
   }
 
   #send(channel: number, message: Message, payload?: readonly Uint8Array[]): void {
-    this.#socket.send(encodeFrame(channel, message, payload));
+    this.#socket.send(encodeFrame(channel, message, payload), message.kind === 'append' && this.#appends.size === 1);
   }
 
   #onOpen(): void {
@@ -583,7 +581,7 @@ export class Connection {
     this.#appends.delete(requestId);
     this.#inflightBytes -= append.bytes;
     if (this.#capacityWaiters.size > 0) this.#wakeCapacityWaiters();
-    return append;
+    return append.handler;
   }
 
   #wakeCapacityWaiters(): void {
@@ -626,7 +624,7 @@ export class Connection {
     this.#background.clear();
     this.#channels.clear();
     this.#inflightBytes = 0;
-    for (const append of appends) append.onNack(sent);
+    for (const { handler } of appends) handler.onNack(sent);
     for (const request of requests) request.reject(sent);
     for (const channel of channels) channel.onEnd(sent);
     this.#wakeCapacityWaiters();

@@ -27,6 +27,7 @@ export class LeaderlessPartitions {
   }
 
   get isEmpty(): boolean {
+    if (this.#avoided.size === 0) return true;
     for (const [key, untilMs] of this.#avoided) {
       if (untilMs > this.#clock.monotonicMs()) return false;
       this.#avoided.delete(key);
@@ -47,7 +48,7 @@ export class LeaderlessPartitions {
       const partition = (first + i) % count;
       (this.has(topicId, partition) ? avoided : good).push(partition);
     }
-    return [...good, ...avoided].slice(0, CANDIDATES_MAX);
+    return avoided.length === 0 ? good : [...good, ...avoided].slice(0, CANDIDATES_MAX);
   }
 }
 

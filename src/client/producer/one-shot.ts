@@ -40,6 +40,7 @@ export class OneShotAppends {
   readonly #host: SenderHost;
   /** Pools by topic id and partition. From half of POOLS_MAX on, they are kept in order of last use. */
   readonly #pools = new Map<string, SlotPool>();
+  #lastPool: SlotPool | undefined;
   /** Calls in progress, including those that wait for the metadata of the topic. */
   #calls = 0;
   /** Called when no call is in progress any more. */
@@ -56,20 +57,36 @@ export class OneShotAppends {
    * @throws LogError CIRCUIT_OPEN
    */
   async run<T>(topic: string, call: () => Promise<T>): Promise<T> {
-    const { breaker } = this.#host;
-    breaker?.enter(topic);
-    this.#calls++;
+    this.begin(topic);
     try {
       const result = await call();
-      breaker?.succeeded(topic);
+      this.succeeded(topic);
       return result;
     } catch (error) {
-      breaker?.failed(topic, error);
+      this.failed(topic, error);
       throw error;
-    } finally {
-      this.#calls--;
-      if (this.#calls === 0) for (const resolve of this.#endWaiters.splice(0)) resolve();
     }
+  }
+
+  /** The start of run(), for a caller that then calls succeeded() or failed(). @throws LogError CIRCUIT_OPEN */
+  begin(topic: string): void {
+    this.#host.breaker?.enter(topic);
+    this.#calls++;
+  }
+
+  succeeded(topic: string): void {
+    this.#host.breaker?.succeeded(topic);
+    this.#end();
+  }
+
+  failed(topic: string, error: unknown): void {
+    this.#host.breaker?.failed(topic, error);
+    this.#end();
+  }
+
+  #end(): void {
+    if (--this.#calls > 0 || this.#endWaiters.length === 0) return;
+    for (const resolve of this.#endWaiters.splice(0)) resolve();
   }
 
   /** Resolves once no call is in progress, also after failures. */
@@ -100,9 +117,16 @@ export class OneShotAppends {
     return this.#append(candidates, { bytes, recordCount, signal, ifVersion, later, job, isJobList, kind }, 0);
   }
 
-  #append([ref, ...others]: readonly PartitionRef[], wanted: Wanted, spentMs: number): Promise<AckMessage> {
+  #append(candidates: readonly PartitionRef[], wanted: Wanted, spentMs: number): Promise<AckMessage> {
+    const ref = candidates[0];
     assert(ref !== undefined, 'an append has a partition');
-    const elsewhere = others.length === 0 ? undefined : (usedMs: number) => this.#append(others, wanted, usedMs);
+    const elsewhere =
+      candidates.length === 1 ? undefined : (usedMs: number) => this.#append(candidates.slice(1), wanted, usedMs);
+    if (this.#lastPool?.isFor(ref) !== true) this.#lastPool = this.#poolOf(ref);
+    return this.#lastPool.append(wanted, elsewhere, spentMs);
+  }
+
+  #poolOf(ref: PartitionRef): SlotPool {
     const key = `${ref.topicId}/${ref.partition}`;
     let pool = this.#pools.get(key);
     if (pool === undefined || this.#pools.size > POOLS_MAX / 2) {
@@ -111,7 +135,7 @@ export class OneShotAppends {
       this.#pools.set(key, pool);
       if (this.#pools.size > POOLS_MAX) this.#removeIdlePool();
     }
-    return pool.append(wanted, elsewhere, spentMs);
+    return pool;
   }
 
   #removeIdlePool(): void {

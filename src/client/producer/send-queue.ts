@@ -36,9 +36,9 @@ export interface SealedBatch {
   onAck(ack: AckMessage): void;
   onFailure(error: LogError): void;
   /** Sends it to another partition, within the same time limit. Absent: it belongs to this one. */
-  elsewhere?(deadlineMs: number): void;
+  elsewhere?: ((deadlineMs: number) => void) | undefined;
   /** Whether a refusal fails the batch although a retry may succeed. Asked only if it is certainly not in the log. */
-  isFinal?(error: LogError): boolean;
+  isFinal?: ((error: LogError) => boolean) | undefined;
   /** Fails only the records that the error names. Returns a batch of the others, if there are any. */
   without?(error: LogError, bytes: Uint8Array): SealedBatch | undefined;
 }
@@ -177,7 +177,9 @@ export class SendQueue implements Iterable<Pending> {
 
   /** Removes an acknowledged batch. */
   remove(pending: Pending): void {
-    if (pending === this.#pending[0]) this.#pending.shift();
+    // pop() keeps the memory of the array, which shift() gives up.
+    if (pending === this.#pending.at(-1)) this.#pending.pop();
+    else if (pending === this.#pending[0]) this.#pending.shift();
     else this.#pending.splice(this.#pending.indexOf(pending), 1);
   }
 

@@ -9,6 +9,7 @@
  * - If a call aborts while the batch is certainly not in the log, the others are merged again without it.
  * - A call's time limit runs only while a producer has it.
  */
+import { SmallMap } from '../../base/small-map.ts';
 import { OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
 import { type AckMessage, JOBS_PER_LIST_MAX, LogError } from '../../protocol/index.ts';
 import { onAbort } from '../connection/on-abort.ts';
@@ -29,6 +30,8 @@ const MERGED_BYTES_MAX = 64 * 1024;
 const WINDOW_BYTES = 256 * 1024;
 /** How long jobs are sent singly after a node was too old for their list. */
 const UNLISTED_MS = 60_000;
+
+const RESOLVED = Promise.resolve();
 
 export interface Wanted extends Payload {
   readonly signal: AbortSignal | undefined;
@@ -73,8 +76,8 @@ export class SlotPool {
   readonly #senders: PartitionSender[] = [];
   /** Calls that were taken out of a merged batch. They precede #waiting. */
   readonly #returned = new Set<Call>();
-  readonly #waiting = new Set<Call>();
-  /** The size of the calls in both sets. */
+  readonly #waiting = new SmallMap<Call, Call>();
+  /** The size of the calls in both queues. */
   #waitingBytes = 0;
   #callsInFlight = 0;
   #bytesInFlight = 0;
@@ -91,6 +94,10 @@ export class SlotPool {
   /** No append is in progress. False for a new pool, which would otherwise be removed before its first append. */
   get isIdle(): boolean {
     return this.#senders.length > 0 && this.#callsInFlight === 0 && this.#waitingBytes === 0;
+  }
+
+  isFor({ topicId, partition }: PartitionRef): boolean {
+    return topicId === this.#ref.topicId && partition === this.#ref.partition && !this.#isClosed;
   }
 
   append(wanted: Wanted, elsewhere: Elsewhere | undefined, spentMs: number): Promise<AckMessage> {
@@ -116,18 +123,18 @@ export class SlotPool {
         offSignal: undefined,
       };
       if (signal) call.offSignal = onAbort(signal, () => this.#abort(call, abortedError(signal, 'none')));
-      this.#waiting.add(call);
+      this.#waiting.set(call, call);
       this.#waitingBytes = actualBytes;
       if (kind === undefined || actualBytes >= MERGED_BYTES_MAX) this.#sendWaiting();
       else if (this.#callsInFlight > 0) this.#schedule();
-      else if (this.#waiting.size === 1) void Promise.resolve().then(() => this.#sendWaiting());
+      else if (this.#waiting.size === 1) void RESOLVED.then(() => this.#sendWaiting());
     });
   }
 
   close(cause?: unknown): void {
     this.#isClosed = true;
     const error = closedError('client', cause);
-    for (const call of [...this.#returned, ...this.#waiting]) {
+    for (const call of [...this.#returned, ...this.#waiting.values()]) {
       this.#removeWaiting(call);
       fail(call, withOutcome(error, 'none'));
     }
@@ -157,7 +164,7 @@ export class SlotPool {
   #sendWaiting(): void {
     while (this.#waitingBytes > 0 && (this.#callsInFlight < SLOTS_MAX || this.#bytesInFlight < WINDOW_BYTES)) {
       if (this.#free.length === 0 && this.#senders.length === SLOTS_MAX) return;
-      const calls = this.#takeNeighbors(this.#returned.size > 0 ? this.#returned : this.#waiting);
+      const calls = this.#takeNeighbors(this.#returned.size > 0 ? this.#returned : this.#waiting.values());
       if (calls.length > 0) this.#start(this.#free.pop() ?? this.#newSender(), calls);
     }
   }
@@ -170,10 +177,11 @@ export class SlotPool {
   }
 
   /** Removes the first calls of a queue that can share a batch. */
-  #takeNeighbors(queue: ReadonlySet<Call>): readonly Call[] {
+  #takeNeighbors(queue: Iterable<Call>): readonly Call[] {
     const bytesMax = Math.min(MERGED_BYTES_MAX, this.#host.pool.limits?.batchBytesMax ?? 0);
     const calls: Call[] = [];
-    let [bytes, records] = [0, 0];
+    let bytes = 0;
+    let records = 0;
     for (const call of queue) {
       const { wanted, kind, spentMs } = call;
       // The calls of one signal learn of its abort one after the other.
@@ -200,8 +208,13 @@ export class SlotPool {
     const { platform, settings } = this.#host;
     const { wanted, kind, spentMs } = calls[0]!;
     const isShared = calls.length > 1;
-    const payloads = calls.map((call) => call.wanted);
-    const payload = isShared ? mergedPayload(kind!, payloads, platform) : wanted;
+    const payload = isShared
+      ? mergedPayload(
+          kind!,
+          calls.map((call) => call.wanted),
+          platform,
+        )
+      : wanted;
     const { bytes, recordCount, ifVersion, later, job, isJobList, isMerged } = payload;
     const batch: SealedBatch = {
       bytes,
@@ -213,8 +226,8 @@ export class SlotPool {
       isMerged,
       onAck: (ack) => this.#onAck(flight, ack),
       onFailure: (error) => this.#onFailure(flight, error),
-      ...(isShared && { isFinal: (error) => flight.openCount < calls.length || mayConcernOneCall(error) }),
-      ...(calls.some((call) => call.elsewhere !== undefined) && { elsewhere: () => this.#onLeaderless(flight) }),
+      isFinal: isShared ? (error) => flight.openCount < calls.length || mayConcernOneCall(error) : undefined,
+      elsewhere: calls.some((call) => call.elsewhere !== undefined) ? () => this.#onLeaderless(flight) : undefined,
     };
     const deadlineMs = this.#nowMs + settings.requestTimeoutMs - spentMs;
     const flight: Flight = { sender, batch, calls, deadlineMs, openCount: calls.length };

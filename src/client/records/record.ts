@@ -68,6 +68,7 @@ export interface BatchAck extends Ack {
 
 const ENCODER = new TextEncoder();
 
+const NO_BYTES = new Uint8Array(0);
 const NO_HEADERS: readonly RecordHeader[] = Object.freeze([]);
 
 export interface CheckedRecord extends EncodedRecord {
@@ -91,7 +92,7 @@ export interface RecordScratch extends CheckedRecord {
 
 export function newScratch(): RecordScratch {
   return {
-    value: new Uint8Array(0),
+    value: NO_BYTES,
     key: undefined,
     headers: NO_HEADERS,
     timestampMs: 0,
@@ -244,7 +245,7 @@ export function dropTrace(record: RecordScratch): void {
 
 /** The records as one batch, without their traces if it would be too large with them. */
 export function encodeBatch(records: readonly CheckedRecord[], { platform, pool }: SenderHost): Uint8Array {
-  const options = { nowMs: platform.clock.nowMs(), crc32c: platform.crc32c };
+  const options = { nowMs: platform.clock.nowMs(), crc32c: platform.crc32c, isTransient: true };
   const batch = encodeRecordBatch(records, options);
   if (batch.length <= (pool.limits?.batchBytesMax ?? BATCH_BYTES_MAX)) return batch;
   const untraced = records.map((record) => ({ ...record, headers: record.headers?.slice(0, record.ownHeaders) ?? [] }));
