@@ -188,6 +188,11 @@ export function durabilityOf(nodes: number, fileSystem: string): string {
   return isVolatile(fileSystem) ? `none: ${level}, but ${fileSystem} keeps nothing` : level;
 }
 
+/** The CPU time per operation of these processes together, in microseconds. */
+export function cpuPerOperation(uses: readonly ProcessUse[], operations: number): number {
+  return (uses.reduce((sum, { cpuSeconds }) => sum + cpuSeconds, 0) * 1e6) / operations;
+}
+
 function lookAtClient(): ProcessSample {
   const { user, system } = process.cpuUsage();
   return {

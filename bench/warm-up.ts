@@ -5,9 +5,9 @@
 import { forEachBelow } from './peers/pace.ts';
 import { median } from './statistics.ts';
 
-export const WARM_UP_OPERATIONS = 12_000;
+export const WARM_UP_OPERATIONS = 25_000;
 /** The number of operations at the start of a warm-up from which the cold figures are taken. */
-export const COLD_OPERATIONS = 3_000;
+export const COLD_OPERATIONS = 1_000;
 
 export interface ColdFigures {
   readonly p50Ms: number;

@@ -2,11 +2,13 @@
  * All scenarios in the order in which `all` runs them: the usual load, the machine, single components, then whole
  * clusters.
  */
+
 import type { Scenario } from '../scenario.ts';
 import { backup } from './backup.ts';
 import { badClients } from './bad-clients.ts';
 import { bullmq } from './bullmq.ts';
 import { codec } from './codec.ts';
+import { cold } from './cold.ts';
 import { consume } from './consume.ts';
 import { delays } from './delays.ts';
 import { durableStreams } from './durable-streams.ts';
@@ -59,6 +61,7 @@ export const SCENARIOS: readonly Scenario[] = [
   produce,
   tls,
   latency,
+  cold,
   rate,
   singles,
   consume,
