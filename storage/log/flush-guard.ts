@@ -56,6 +56,8 @@ export class FlushGuard {
   /** The recent minimum of all flushes. It estimates the disk's time, without the contention for the CPU. */
   #minimumMs: Ms = FIRST_AVERAGE_MS;
   #poolUntilMs: Ms = Number.NEGATIVE_INFINITY;
+  /** A tick has ended since the last announce(), and no frame has begun since. */
+  #hasTickEnded = false;
 
   constructor(options: FlushGuardOptions) {
     this.#options = options;
@@ -66,14 +68,26 @@ export class FlushGuard {
     return this.#averageMs;
   }
 
+  /**
+   * Reports that a frame will follow in this tick's microtasks. A leader's round runs at the end of a tick, so its
+   * frame then need not wait for the end of the next one.
+   */
+  announce(): void {
+    this.#hasTickEnded = false;
+    this.#options.timers.soon(() => {
+      this.#hasTickEnded = true;
+    });
+  }
+
   /** Writes the frame on one of the threads; resolves or rejects as the write does. */
   async run(flush: FrameFlush): Promise<void> {
     const { clock, timers } = this.#options;
     let isInline = this.#mayInline(flush);
-    if (isInline) {
+    if (isInline && !this.#hasTickEnded) {
       await new Promise<void>((resolve) => timers.soon(resolve));
       isInline = this.#mayInline(flush);
     }
+    this.#hasTickEnded = false;
     const startMs = clock.monotonicMs();
     try {
       await flush.write(isInline ? 'main' : 'pool');

@@ -345,6 +345,7 @@ export class GroupCommit implements JournalMember {
   #schedule(): void {
     if (this.#isPumping || this.#isFull || !this.#hasWork()) return;
     this.#isPumping = true;
+    if (this.#hasNewEntries) this.#segments.announceFrame();
     // The pump starts after the caller's synchronous code, so that all its appends share the first flush.
     this.#pumped = Promise.resolve().then(() => this.#pump());
   }

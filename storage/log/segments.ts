@@ -131,6 +131,11 @@ export class Segments {
     return bulkWindow?.run(bytes, flush) ?? flush();
   }
 
+  /** See FlushGuard.announce(). */
+  announceFrame(): void {
+    this.#context.flushGuard?.announce();
+  }
+
   /** Preallocates space for the next frames, after one of `frameBytes`. Runs in the background. */
   fillAhead(frameBytes: ByteCount, segmentBytes: ByteCount): void {
     const { scheduler } = this.#context;

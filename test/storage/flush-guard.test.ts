@@ -86,6 +86,25 @@ describe('the flush guard', () => {
     expect(await guarded.flush(FAST_MS, 3)).toEqual(['pool', 'main', 'main']);
   });
 
+  test('lets only one frame use the end of the tick that followed its announcement', async () => {
+    const guarded = await onFastDisk();
+    const threads: WriteThread[] = [];
+    const frame = {
+      entries: 1,
+      bytes: 300,
+      isAlone: () => true,
+      write: async (on: WriteThread) => void threads.push(on),
+    };
+    guarded.guard.announce();
+    await guarded.endTick();
+    await guarded.guard.run(frame);
+    void guarded.guard.run(frame);
+    await microtasksDone();
+    expect(threads).toEqual(['main']);
+    await guarded.endTick();
+    expect(threads).toEqual(['main', 'main']);
+  });
+
   test('only measures when inline flushes are turned off', async () => {
     const guarded = new Guarded(false);
     expect(await guarded.flush(FAST_MS, 200)).not.toContain('main');
