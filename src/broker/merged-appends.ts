@@ -1,7 +1,7 @@
 /**
  * Merges small concurrent appends to one partition into one batch, before they are proposed or forwarded. They then
  * share an entry and a call to the leader. Only batches that this node has encoded are merged, and only without a
- * producer or a condition, so no checksum or sequence of a client is lost. A lone append is sent at once.
+ * producer or a condition, so no checksum or sequence of a client is lost.
  *
  * The records of each append stay adjacent and in order of arrival. All appends of a batch share its outcome, unless
  * the refusal may concern only some: then nothing was appended, and each append is sent on its own.
@@ -80,9 +80,7 @@ export class MergedAppends {
       return;
     }
     group.waitingBytes += bytes;
-    if (group.waiting.push(append) > 1) return;
-    if (group.inFlight === 0) this.#send(group);
-    else this.#schedule(group);
+    if (group.waiting.push(append) === 1) this.#schedule(group);
   }
 
   /** Sends what waits for this partition, so that an append that is not merged does not pass it. */
