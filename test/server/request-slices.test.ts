@@ -49,6 +49,16 @@ test.each([
   expect(await tick(1)).toEqual([3 * SLICE, 0]);
 });
 
+test('a connection that arrived before the requests of its tick extends their slice too', async () => {
+  const { slices, tick } = withRequests(0);
+  for (let ticks = 0; ticks < 2; ticks++) {
+    slices.onConnecting();
+    for (let count = 0; count < SLICE / 2; count++) expect(slices.enter()).toBeUndefined();
+    await tick(1);
+  }
+  expect(slices.enter()).toBeInstanceOf(Promise);
+});
+
 test('only a backlog that is both long and old is shed, and a full slice is still served', async () => {
   expect(await withRequests(3 * SLICE).tick(5_000)).toEqual([2 * SLICE, 0]);
   const { tick } = withRequests(20 * SLICE);

@@ -58,11 +58,11 @@ export class RequestSlices {
     this.#isWatching = true;
     while (this.#begun >= WATCHED_REQUESTS) {
       const endMs = clock.monotonicMs() + SLICE_MS;
-      let ticks = 0;
-      do {
-        this.#hasNewConnection = false;
+      for (let ticks = 1, isExtended = true; isExtended; ticks++) {
         await endOfTick(timers);
-      } while (this.#hasNewConnection && (++ticks < SLICE_TICKS || clock.monotonicMs() < endMs));
+        isExtended = this.#hasNewConnection && (ticks < SLICE_TICKS || clock.monotonicMs() < endMs);
+        this.#hasNewConnection = false;
+      }
       this.#beginSlice(clock.monotonicMs());
     }
     this.#isWatching = false;
