@@ -5,8 +5,7 @@ import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerR
 import { parse } from 'node:querystring';
 import { finished, type Readable } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
-import { type Fields, LogError } from '../../protocol/index.ts';
-import { memoized } from '../../protocol/memoized.ts';
+import { type Fields, LogError, memoized } from '../../protocol/index.ts';
 import { SAFE_HEADERS } from './problem.ts';
 import { encodedUrl } from './values.ts';
 
