@@ -125,9 +125,9 @@ test("a Kafka producer's record reaches a subscriber and a queue", async () => {
   await produce(
     wire,
     'mails',
-    batchOf([{ key: 'k', value: 'ann', header: 'x' }], { attributes: 1, transform: gzipSync }),
+    batchOf([{ key: 'k', value: '"ann"', header: 'x' }], { attributes: 1, transform: gzipSync }),
   );
-  expect((await client.topic('mails', utf8).read()).records).toMatchObject([{ value: 'ann', offset: 0 }]);
+  expect((await client.topic('mails', utf8).read()).records).toMatchObject([{ value: '"ann"', offset: 0 }]);
   expect(await new Promise((resolve) => mails.work(async ({ value }) => resolve(value)))).toBe('ann');
 });
 
