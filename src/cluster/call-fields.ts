@@ -56,6 +56,13 @@ export interface NodeAddress {
   readonly peerAddress: string;
 }
 
+/** A node that the sender reaches, and the receiver does not. */
+export interface RelayedNode {
+  readonly id: string;
+  readonly kafkaAddress: string;
+  readonly leads: readonly CallTypes['leadership'][];
+}
+
 /** The types that the rows of every table of calls can name. */
 export interface CallTypes {
   readonly text: string;
@@ -77,6 +84,7 @@ export interface CallTypes {
   readonly entryId: EntryId;
   readonly address: NodeAddress;
   readonly leadership: { readonly groupId: number; readonly term: number };
+  readonly relayedNode: RelayedNode;
   readonly groupStatus: {
     readonly groupId: number;
     readonly earliest: number;
@@ -103,6 +111,7 @@ const STARTS: Readonly<Record<StartAt['kind'], FieldCheck>> = {
   last: having({ count: isCount }),
 };
 const LEVELS: Readonly<Record<ReadLevel, true>> = { any: true, atLeast: true, linearizable: true, lease: true };
+const isLeadership = having({ groupId: isCount, term: isCount });
 export const isObject: FieldCheck = (value) => typeof value === 'object' && value !== null;
 
 export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
@@ -130,7 +139,8 @@ export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
   token: having<ReadToken>({ topicId: isCount, partition: isCount, offset: isCount, term: isCount }),
   entryId: having<EntryId>({ index: isCount, term: isCount }),
   address: having<NodeAddress>({ id: isText, peerAddress: isText }),
-  leadership: having({ groupId: isCount, term: isCount }),
+  leadership: isLeadership,
+  relayedNode: having<RelayedNode>({ id: isText, kafkaAddress: isText, leads: listOf(isLeadership) }),
   groupStatus: having<CallTypes['groupStatus']>({
     groupId: isCount,
     earliest: isCount,

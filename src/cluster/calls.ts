@@ -89,8 +89,10 @@ const ROWS = {
       isNews: 'flag?', // `leads` has only new leaderships, and the answer may leave its own out
       members: 'address[]?', // in the sender's catalog, with known addresses
       clockMs: 'number?', // the wall clock of the sender; not from 0.1.0
+      unlinked: 'text[]?', // the nodes to which it has no link; since 0.8.0
     },
     answer: {
+      relayed: 'relayedNode[]?', // those of them that the receiver reaches
       leads: 'leadership[]',
       mayLead: 'flag',
       isOnlySlow: 'flag?',

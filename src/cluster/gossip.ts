@@ -14,6 +14,7 @@ import { ask, type CallOf } from './calls.ts';
 import type { ClusterClock } from './cluster-clock.ts';
 import type { Leaders, Leadership } from './leaders.ts';
 import type { Peers } from './peers.ts';
+import { RelayedNodes } from './relayed-nodes.ts';
 
 export interface GossipParts {
   readonly nodeId: string;
@@ -41,6 +42,7 @@ const PERIOD_MS = 5_000;
 const CALL_TIMEOUT_MS = 2_000;
 
 export class Gossip {
+  readonly relayed: RelayedNodes;
   readonly #parts: GossipParts;
   /** Peers that accept no leadership at the moment. */
   readonly #unwilling = new Set<string>();
@@ -58,6 +60,7 @@ export class Gossip {
 
   constructor(parts: GossipParts) {
     this.#parts = parts;
+    this.relayed = new RelayedNodes(parts.peers, parts.leaders);
   }
 
   /** Notes that this node now leads a group, or that its willingness to lead changed. The next tick sends the news. */
@@ -122,10 +125,14 @@ export class Gossip {
     const { peers, env, leaders } = this.#parts;
     // Newer news may be processed before the answer, so the answer ends only leaderships that were known before it.
     const known = call.isNews === true ? [] : leaders.ledBy(peer);
+    const unlinked = this.relayed.unlinked();
     try {
-      const { head } = await ask(peers, peer, 'status', call, { timeoutMs: CALL_TIMEOUT_MS });
+      const { head } = await ask(peers, peer, 'status', unlinked ? { ...call, unlinked } : call, {
+        timeoutMs: CALL_TIMEOUT_MS,
+      });
       this.learnFrom(peer, { ...head, isNews: true });
       this.#endUnlisted(peer, known, head.leads);
+      this.relayed.learn(peer, head.relayed);
     } catch (error) {
       if (!LogError.is(error)) throw error;
       const isNews = error.code === 'INTERNAL' && !this.#incompatible.has(peer);

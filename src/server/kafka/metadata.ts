@@ -46,8 +46,10 @@ export function clusterOf(api: BrokerApi): KafkaCluster {
     throw new LogError('NO_LEADER', 'This node does not reach a majority, so the client has to use another one.');
   }
   const byNode = new Map<string, KafkaBroker>();
+  const relayed = api.relayedNodes();
   for (const { id, isUp, kafkaAddress, zone = null } of nodes) {
-    if (isUp && kafkaAddress) byNode.set(id, { nodeId: brokerIdOf(id), ...parseAddress(kafkaAddress), rack: zone });
+    const address = isUp ? kafkaAddress : relayed.find((node) => node.id === id)?.kafkaAddress;
+    if (address !== undefined) byNode.set(id, { nodeId: brokerIdOf(id), ...parseAddress(address), rack: zone });
   }
   // Any node can change topics. Admin clients hang unless the controller is among the brokers.
   const controllerId = byNode.get(catalogLeader ?? '')?.nodeId ?? brokerIdOf(api.nodeId);
@@ -59,7 +61,10 @@ export const METADATA_HANDLERS: Handlers<'Metadata' | 'DescribeCluster'> = {
     const cluster = clusterOf(api);
     const brokers = [...cluster.byNode.values()];
     if (wanted === null || (version === 0 && wanted.length === 0)) {
-      const { topics } = await api.run('listTopics', {});
+      const { topics: listed } = await api.run('listTopics', {});
+      // That list lacks the leaders to which this node has no link.
+      const topics =
+        api.relayedNodes().length === 0 ? listed : await mapBounded(listed, ({ id }) => findTopic(api, { id }));
       return { ...cluster, brokers, topics: topics.map((topic) => metadataOf(topic, cluster)) };
     }
     const unique = distinct(wanted, ({ name, topicId }) => name || topicId);

@@ -118,6 +118,7 @@ export class FakeBroker implements BrokerApi, Operations {
   readonly locateTopic: () => never = onlyForKafka;
   readonly ledPartition: () => never = onlyForKafka;
   readonly coordinatorOf: () => never = onlyForKafka;
+  readonly relayedNodes: () => never = onlyForKafka;
   readonly classic: () => never = onlyForKafka;
   readonly coordinatedGroups: () => never = onlyForKafka;
 
