@@ -95,7 +95,11 @@ export class CoalescingWriter {
     const buffers = joinSmallChunks(frames.length === 1 ? frames[0]! : chunksOf(frames));
     for (const buffer of buffers) this.#collectedBytes -= buffer.byteLength;
     const last = buffers.pop();
-    if (last === undefined || this.#socket.destroyed) return;
+    if (this.#socket.destroyed) return;
+    if (last === undefined) {
+      onSent?.();
+      return;
+    }
     if (buffers.length === 0) {
       this.#socket.write(last, onSent);
       return;

@@ -7,7 +7,7 @@ import { type TestCertificates, testCertificates } from '../../support/certifica
 import { eventually } from '../../support/eventually.ts';
 import { freePorts } from '../../support/free-ports.ts';
 import { type KafkaNode, startNode } from '../kafka/support/connect.ts';
-import { fetchFrom } from '../kafka/support/requests.ts';
+import { fetchFrom, fetchRequest } from '../kafka/support/requests.ts';
 import { Disconnected } from '../kafka/support/wire.ts';
 
 const MESSAGES = {
@@ -40,6 +40,16 @@ test.each(Object.entries(MESSAGES))('%s takes a token, and never logs one', asyn
     expect((await logIn(node, mechanism, message)).errorCode).toBe(CODES.SASL_AUTHENTICATION_FAILED);
   }
   expect(node.log()).not.toContain(token);
+});
+
+test('the connection goes on after a large response that ends with its records', async () => {
+  const node = await startNode({ tls: { dir: certificates.dirOf('n1') } });
+  const { wire } = await logIn(node, 'PLAIN', MESSAGES.PLAIN(await node.addUser('root', { admin: true })));
+  await node.client.topic('orders').append({ value: new Uint8Array(500_000) });
+  for (const version of [4, 11, 12]) {
+    const { responses } = await wire.ask('Fetch', fetchRequest('orders', 0), version);
+    expect(responses[0].partitions[0].records.length).toBeGreaterThan(500_000);
+  }
 });
 
 test('a plain connection is closed, and the log names the setting', async () => {
