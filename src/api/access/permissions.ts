@@ -33,7 +33,7 @@ import { isSharedId } from '../../protocol/schedule/index.ts';
 import type { Audit } from './audit.ts';
 import { historyStreamIn } from './history-streams.ts';
 import type { Principal } from './principal.ts';
-import type { Quotas, UserQuota } from './quotas.ts';
+import { type CallerQuota, type Quotas, withoutRefusals } from './quotas.ts';
 import { allowedBatch, hasReservedHeader } from './reserved-headers.ts';
 import { digestOf } from './tokens.ts';
 
@@ -66,7 +66,7 @@ const KEY_TEXT = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 export class Permissions {
   readonly principal: Principal;
   /** Undefined if the caller is not a user: only users have quotas. */
-  readonly quota: UserQuota | undefined;
+  readonly quota: CallerQuota | undefined;
   readonly #context: PermissionsContext;
   /** Caches the permissions that cover a topic, by its id or name, so that patterns are not matched for each batch. */
   readonly #covered: Partial<Record<TopicRight, Map<string | number, Rights>>> = {};
@@ -74,7 +74,8 @@ export class Permissions {
   constructor(context: PermissionsContext, principal: Principal) {
     this.#context = context;
     this.principal = principal;
-    this.quota = principal.kind === 'user' ? context.quotas.of(principal.identity.name) : undefined;
+    const quota = principal.kind === 'user' ? context.quotas.of(principal.identity.name) : undefined;
+    this.quota = quota && principal.identity.protocol === 'kafka' ? withoutRefusals(quota) : quota;
   }
 
   /** @throws LogError UNAUTHENTICATED, FORBIDDEN, TOPIC_NOT_FOUND */

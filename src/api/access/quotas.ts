@@ -1,6 +1,6 @@
 /**
  * Per-user quotas on this node. A caller above its rate is served, and the response carries a throttle time, which the
- * client library respects. A caller that ignores it is refused. No connection is muted, and settlements, saved
+ * client library respects. A caller that ignores it is refused, or delayed by the Kafka listener. Settlements, saved
  * positions and requests of consumer groups are never refused, because that would only make others repeat work.
  */
 import type { Clock } from '../../base/env.ts';
@@ -111,6 +111,14 @@ export class UserQuota {
     bucket.atMs = nowMs;
     return bucket;
   }
+}
+
+export type CallerQuota = Pick<UserQuota, 'use' | 'useAnyway' | 'waitMs' | 'connect'>;
+
+/** The quota of a caller whose listener enforces the throttle time. A refusal would reorder its pipelined appends. */
+export function withoutRefusals(quota: UserQuota): CallerQuota {
+  const use = quota.useAnyway.bind(quota);
+  return { use, useAnyway: use, waitMs: quota.waitMs.bind(quota), connect: quota.connect.bind(quota) };
 }
 
 function settingOf(rate: QuotaRate): keyof Quota {

@@ -103,7 +103,7 @@ export class ClassicGroups {
       case 'sync':
         return await this.#sync(group, request, caller);
       case 'heartbeat':
-        caller.expectReader(group.find(request)?.topics ?? []);
+        expectToActAs(group.find(request), caller);
         return void group.heartbeat(request);
       case 'leave':
         return await this.#leave(group, request, caller);
@@ -144,7 +144,18 @@ export class ClassicGroups {
   async remove(name: string, consumer: string): Promise<void> {
     const group = this.#groups.get(name);
     const member = group?.members.find((each) => storedIdOf(each.member) === consumer);
-    if (member !== undefined) await group?.leave(member);
+    if (member !== undefined) await group?.leave([member]);
+  }
+
+  /**
+   * Removes all members of the groups that have a position in a deleted topic. Clients know topics by name, and would
+   * continue at their old offsets in a restored one. After their next join, they read the positions again.
+   */
+  async dismissReadersOf(topicIds: ReadonlySet<number>): Promise<void> {
+    const affected = [...this.#groups].filter(([name, { isInUse }]) => {
+      return isInUse && [...(this.#stored(name)?.topics.keys() ?? [])].some((id) => topicIds.has(id));
+    });
+    await Promise.all(affected.map(([, group]) => group.leave(group.members)));
   }
 
   /** Adds what only the memory has to the description of a stored group: the topics and partitions of its members. */
@@ -208,8 +219,9 @@ export class ClassicGroups {
     const topics = [...new Set(subscriptions.flatMap(({ metadata }) => subscribedTopics(metadata)))].sort();
     // A member stays valid when one with further topics joins. Only the leader's answer has their subscriptions.
     const isLeading = request.member === group.leader && group.state !== 'PreparingRebalance';
-    const shown = request.member === '' || isLeading ? this.#topicsOf(name, group.members) : before?.topics;
-    caller.expectReader([...topics, ...(shown ?? [])]);
+    if (request.member !== '') expectToActAs(before, caller);
+    if (request.member === '' || isLeading) this.#expectReader(name, group.members, caller);
+    caller.expectReader(topics);
     if (before === undefined) {
       if (group.members.length >= GROUP_CONSUMERS_MAX) {
         throw new LogError('TOO_LARGE', `Group "${name}" has ${GROUP_CONSUMERS_MAX} members, which is the limit.`);
@@ -217,7 +229,7 @@ export class ClassicGroups {
       expectSpace(this.#parts.machine, [{ topicId: LOCK.topicId, rows: 1 }]);
     }
     this.#expectMemory(group, bytesOf(request) - (before === undefined ? 0 : bytesOf(before)));
-    const joined = group.join({ ...request, topics, mayRead: caller.mayRead }, caller.signal);
+    const joined = group.join({ ...request, topics, mayRead: caller.mayRead }, caller);
     this.#groups.set(name, group);
     return joined;
   }
@@ -228,7 +240,7 @@ export class ClassicGroups {
     caller: ClassicCaller,
   ): Promise<ClassicAnswer<typeof request>> {
     const isAssigning = request.member === group.leader && group.state === 'CompletingRebalance';
-    caller.expectReader((isAssigning ? group.members : [group.find(request)]).flatMap((each) => each?.topics ?? []));
+    for (const member of isAssigning ? group.members : [group.find(request)]) expectToActAs(member, caller);
     if (isAssigning)
       this.#expectMemory(
         group,
@@ -243,13 +255,16 @@ export class ClassicGroups {
   async #leave(group: ClassicGroup, request: RequestOf<'leave'>, caller: ClassicCaller): Promise<undefined> {
     const member = group.find(request);
     if (member === undefined) throw new ClassicRefusal('unknown-member');
-    caller.expectReader(this.#topicsOf(request.group, [member]));
-    await group.leave(member);
+    this.#expectReader(request.group, [member], caller);
+    await group.leave([member]);
   }
 
   async #commit(group: ClassicGroup, request: RequestOf<'commit'>): Promise<undefined> {
     const { group: name, rows } = request;
     group.expectCommitter(request);
+    if ([...(this.#stored(name)?.topics.keys() ?? [])].some(this.#parts.topics.isDeleted)) {
+      throw new LogError('NOT_YET', 'The readers of a deleted topic are being removed.');
+    }
     if (sumOf(rows, ({ note }) => POSITION_BYTES + Buffer.byteLength(note)) > REQUEST_BYTES_MAX) {
       throw new LogError('TOO_LARGE', `A commit has at most ${REQUEST_BYTES_MAX} bytes.`);
     }
@@ -265,6 +280,12 @@ export class ClassicGroups {
     if (usedFraction(sizeOf(group) + addedBytes, total, MEMORY_BYTES_MAX) <= 1) return;
     const what = `The Kafka groups in this part of the coordinator have used their ${MEMORY_BYTES_MAX} bytes of memory.`;
     throw new LogError('TOO_LARGE', `${what} Use fewer members, or fewer topics for each.`);
+  }
+
+  #expectReader(name: string, members: readonly Member[], caller: ClassicCaller): void {
+    // The positions may include topics that the caller's own members no longer read.
+    const checked = members.filter(({ member, topics }) => topics !== undefined || !member.endsWith(caller.tag));
+    caller.expectReader(this.#topicsOf(name, checked));
   }
 
   /** A member whose subscription is unknown counts as a reader of every topic in which the group has a position. */
@@ -321,6 +342,12 @@ export class ClassicGroups {
       return { member: id, instance, clientId: 'logdrive', host: '', ...blank, assignment: encodeAssignment(assigned) };
     });
   }
+}
+
+/** Tools show the ids of members. While a subscription is unknown, only the user who has joined can use the id. */
+function expectToActAs(member: Member | undefined, caller: ClassicCaller): void {
+  if (member?.topics !== undefined) caller.expectReader(member.topics);
+  else if (member?.member.endsWith(caller.tag) === false) throw new ClassicRefusal('unknown-member');
 }
 
 function inUse(group: string): LogError {

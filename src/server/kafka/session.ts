@@ -254,8 +254,8 @@ export class KafkaSession {
   }
 }
 
-/** The requests of groups are never throttled, because that would only make other members repeat work. */
+/** The requests of members are never throttled, because that would only make other members repeat work. */
 function ratesOf(name: ServedApi): readonly QuotaRate[] {
-  if (name in GROUP_HANDLERS || name in POSITION_HANDLERS) return [];
+  if ((name in GROUP_HANDLERS && name !== 'DeleteGroups') || name in POSITION_HANDLERS) return [];
   return name === 'Fetch' ? READ_RATES : ['requestsPerSecond'];
 }

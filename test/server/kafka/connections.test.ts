@@ -99,6 +99,18 @@ test.each(['appendBytesPerSecond', 'readBytesPerSecond', 'requestsPerSecond'])(
   },
 );
 
+test('connections that share a quota are delayed and never refused, which would reorder their batches', async () => {
+  const { connectAs } = await startNode();
+  const batch = batchOf(['x'.repeat(3_000)]);
+  const wires = [];
+  for (const _ of [1, 2, 3])
+    wires.push(await connectAs('root', { admin: true, quota: { appendBytesPerSecond: 1_000 } }));
+  const startMs = Date.now();
+  const responses = await Promise.all(wires.flatMap((wire) => [1, 2, 3, 4].map(() => produce(wire, 'orders', batch))));
+  expect(responses.filter(({ errorCode }) => errorCode !== 0)).toEqual([]);
+  expect(Date.now() - startMs).toBeGreaterThan(24_000);
+});
+
 test('a drain answers the requests in progress, and then closes', async () => {
   const { connect, broker } = await startNode();
   const wires = await Promise.all([connect(), connect(), connect()]);

@@ -9,7 +9,7 @@ import { CODES } from '../../../src/server/kafka/errors.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { Command, logdriveOk } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
-import { connectTo, coordinates, joinAlone, startNode } from './support/connect.ts';
+import { connectTo, coordinates, joinAlone, scram, startNode } from './support/connect.ts';
 import { batchOf, commit, committed, joinRequest, produce, subscriptionOf } from './support/requests.ts';
 import type { Message } from './support/wire.ts';
 
@@ -150,16 +150,25 @@ async function coordinatorOf(broker: TestBroker, dead = 0) {
   const { host, port, nodeId } = await eventually(find, { what: 'a coordinator' });
   const coordinator = await connectTo(`${host}:${port}`);
   await coordinates(coordinator, 'g');
-  return { wire: coordinator, nodeId };
+  return { wire: coordinator, nodeId, address: `${host}:${port}` };
 }
 
-test('the next coordinator keeps a stable group, and rebalances when it needs an assignment', async () => {
+test('the next coordinator keeps a stable group for its user, and rebalances when it needs an assignment', async () => {
   await using broker = await testBroker({ nodes: 3, kafka: true });
   await broker.client().admin.createTopic({ name: 'orders' });
   const first = await coordinatorOf(broker);
   const member = await joinAlone(first.wire, 'g', 'orders');
   await broker.kill(`n${first.nodeId}`);
-  const { wire } = await coordinatorOf(broker, first.nodeId);
+  const { wire, address } = await coordinatorOf(broker, first.nodeId);
+  const [{ admin }, impostor] = [broker.client(), await connectTo(address)];
+  await admin.setUser({ name: 'root', admin: true });
+  await admin.setUser({ name: 'eve', names: ['g'] });
+  await scram(impostor, 'eve', (await admin.createToken('eve')).token);
+  for (const api of ['JoinGroup', 'SyncGroup', 'Heartbeat'] as const) {
+    expect(await impostor.ask(api, { ...joinRequest('g', []), ...member })).toMatchObject({
+      errorCode: CODES.UNKNOWN_MEMBER_ID,
+    });
+  }
   expect(await wire.ask('Heartbeat', member)).toMatchObject({ errorCode: 0 });
   expect(await commit(wire, member, 'orders', 0)).toBe(0);
   expect(await wire.ask('SyncGroup', member)).toMatchObject({ errorCode: CODES.REBALANCE_IN_PROGRESS });
@@ -168,13 +177,17 @@ test('the next coordinator keeps a stable group, and rebalances when it needs an
   expect(controllerId).not.toBe(first.nodeId);
 });
 
-test('a restore brings back the position, also while the member stays in its group', async () => {
+test('a restore brings back the position, which a running member must read again', async () => {
   const { wire, admin, url } = await begin();
   const dir = await mkdtemp(join(tmpdir(), 'logdrive-kafka-'));
   onTestFinished(() => rm(dir, { recursive: true }));
-  await commit(wire, await joinAlone(wire, 'g', 'orders'), 'orders', 2);
+  const member = await joinAlone(wire, 'g', 'orders');
+  await commit(wire, member, 'orders', 2);
   await logdriveOk(['snapshot', 'save', join(dir, 'backup'), '-s', url]);
   await admin.deleteTopic('orders');
+  await sleep(1_000);
+  expect(await wire.ask('Heartbeat', member)).toMatchObject({ errorCode: CODES.UNKNOWN_MEMBER_ID });
+  await joinAlone(wire, 'g', 'orders');
   await logdriveOk(['snapshot', 'restore', join(dir, 'backup'), '-s', url]);
   expect(await committed(wire, 'g', 'orders')).toMatchObject({ errorCode: 0, committedOffset: 2 });
 });

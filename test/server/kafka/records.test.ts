@@ -45,6 +45,14 @@ describe('an idempotent producer', () => {
     expect(await send(0, record)).toMatchObject({ errorCode: 0, baseOffset });
   });
 
+  test('is not held up for good by a failure whose retry went to another node', async () => {
+    const { wire, send } = await begin();
+    await produce(wire, 'orders', batchOf(['x'], { id: 7 }).fill(0, 17, 21));
+    await send(9, 'a');
+    expect(await send(9, 'a')).toMatchObject({ errorCode: 0 });
+    expect((await fetchFrom(wire, 'orders')).records.readInt32BE(12), 'the leader epoch').toBe(-1);
+  });
+
   test('is refused a retry whose original was trimmed', async () => {
     const { send, client } = await begin();
     await Promise.all([send(0, 'a'), send(1, 'b')]);
