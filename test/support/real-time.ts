@@ -20,6 +20,7 @@ const REAL_TIME: readonly string[] = [
   'test/deploy/',
   'test/house/api-docs.test.ts',
   'test/house/openapi.test.ts',
+  'test/kafka/',
   'test/processes/',
   'test/protocol/browser.test.ts',
   'test/releases/backup-formats.test.ts',

@@ -45,6 +45,8 @@ export const LISTED: Readonly<Record<string, readonly string[]>> = {
   failover: ['test/processes/failover/'],
   integrations: ['test/processes/migrating/', 'test/processes/openapi-', 'test/server/durable-streams-suite.'],
   bullmq: ['test/bullmq/'],
+  'kafka-programs': ['test/kafka/programs/'],
+  kafka: ['test/kafka/'],
   runtimes: ['test/processes/other-runtimes.', 'test/processes/package.', 'test/processes/scripts.'],
   console: ['test/e2e/console.long.', 'test/e2e/console-', 'test/e2e/secure-page.', 'test/e2e/slow-link.long.'],
 };

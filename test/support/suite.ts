@@ -15,7 +15,7 @@ if (SUITE === undefined && process.env.TEST_SUITE !== undefined) {
 }
 
 /** Tests in these folders are slow without a tag. */
-export const SLOW_FOLDERS: readonly string[] = ['test/contract', 'test/processes', 'test/releases'];
+export const SLOW_FOLDERS: readonly string[] = ['test/contract', 'test/kafka', 'test/processes', 'test/releases'];
 /** Exceptions to SLOW_FOLDERS: `npm test` kills a real leader while clients write. */
 const FAST_FILES: readonly string[] = ['test/processes/faults.test.ts'];
 

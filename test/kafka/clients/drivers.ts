@@ -1,0 +1,111 @@
+/**
+ * Each Kafka client has a driver, which is run as `DRIVER COMMAND TOPIC SETTING=VALUE...`. Settings have the names of
+ * librdkafka, except that OAUTHBEARER reads its token from `token.file` for each login. An error ends the driver with
+ * a code other than 0.
+ *
+ * - `produce` sends each input line `KEY VALUE` with an idempotent producer, and prints `acked KEY`.
+ * - `consume` reads in a group, and prints `record PARTITION OFFSET KEY VALUE`. At the end of its input it commits and
+ *   leaves. The drivers of MAIN_CLIENTS also print `assigned PARTITIONS` and `revoked PARTITIONS`, with commas.
+ * - `create` creates the topic with three partitions and a retention of an hour, and `delete` deletes it.
+ * - `describe` prints `partitions COUNT`.
+ *
+ * kcat reports no acknowledgments, and cannot create or delete topics.
+ */
+import { spawnSync } from 'node:child_process';
+import { resolve } from 'node:path';
+import type { Properties } from '../../../bench/kafka/apache-kafka.ts';
+import { HAS_KAFKA } from '../../support/apache-kafka.ts';
+import { HANG_MS } from '../../support/real-time.ts';
+import { hasTools, toolPath } from '../../support/tools.ts';
+import { javaCommand } from '../support/java.ts';
+import type { StoredRecord } from '../support/listener-cluster.ts';
+import { Program } from '../support/program.ts';
+
+export const CLIENTS = [
+  'kcat',
+  'confluent-kafka',
+  'KafkaJS',
+  '@platformatic/kafka',
+  '@confluentinc/kafka-javascript',
+  'Java',
+  'franz-go',
+] as const;
+export type ClientName = (typeof CLIENTS)[number];
+
+/** librdkafka and Java, on which most programs are built. */
+export const MAIN_CLIENTS: readonly ClientName[] = ['confluent-kafka', 'Java'];
+
+export const HAS_CLIENTS: boolean =
+  HAS_KAFKA &&
+  hasTools('node24', 'confluent-py', 'confluent-js', 'platformatic') &&
+  spawnSync('sh', ['-c', 'command -v kcat && command -v go']).status === 0;
+
+/** Settings of a member whose session outlasts the test, and that learns of a rebalance quickly. */
+export const LASTING_MEMBER: Properties = {
+  'session.timeout.ms': HANG_MS,
+  'max.poll.interval.ms': HANG_MS,
+  'heartbeat.interval.ms': 300,
+  'auto.commit.interval.ms': 300,
+};
+
+export interface Target {
+  readonly bootstrap: string;
+  /** A folder for compiled drivers. */
+  readonly dir: string;
+}
+
+const source = (name: string): string => resolve('test/kafka/clients/drivers', name);
+const inNode = (tool: string): string[] => ['env', `NODE_PATH=${toolPath(tool)}`, 'node24', source(`${tool}.cjs`)];
+
+const COMMANDS: Readonly<Record<ClientName, (dir: string) => readonly string[]>> = {
+  kcat: () => ['bash', source('kcat.sh')],
+  'confluent-kafka': () => ['env', `PYTHONPATH=${toolPath('confluent-py')}`, 'python3', '-u', source('confluent.py')],
+  KafkaJS: () => [process.execPath, source('kafkajs.cjs')],
+  '@platformatic/kafka': () => inNode('platformatic'),
+  '@confluentinc/kafka-javascript': () => inNode('confluent-js'),
+  Java: (dir) => javaCommand(source('Driver.java'), dir),
+  'franz-go': () => ['go', '-C', source('franz-go'), 'run', '.'],
+};
+
+type Command = 'produce' | 'consume' | 'create' | 'describe' | 'delete';
+export type Driver = (command: Command, topic: string, settings?: Properties) => Program;
+
+export function driverOf(client: ClientName, { bootstrap, dir }: Target): Driver {
+  return (command, topic, settings) => {
+    const pairs = Object.entries({ 'bootstrap.servers': bootstrap, ...settings }).map((pair) => pair.join('='));
+    return new Program(`${client} ${command}`, [...COMMANDS[client](dir), command, topic, ...pairs]);
+  };
+}
+
+/** A topic or group name of these words. */
+export function nameOf(...words: readonly string[]): string {
+  return words.map((word) => word.replaceAll(/\W/g, '').toLowerCase()).join('-');
+}
+
+/** A record as `consume` prints it. */
+export function printed({ partition, offset, key, value }: StoredRecord): string {
+  return `${partition} ${offset} ${key} ${value}`;
+}
+
+/** The partitions that a consumer has now. */
+export function partitionsOf(consumer: Program): string[] {
+  const owned = new Set<string>();
+  for (const line of consumer.lines) {
+    const [, event, partitions] = /^(assigned|revoked) (.+)/.exec(line) ?? [];
+    for (const partition of partitions?.split(',') ?? []) {
+      if (event === 'assigned') owned.add(partition);
+      else owned.delete(partition);
+    }
+  }
+  return [...owned].sort();
+}
+
+/** Waits until the consumers have equal shares of all partitions. */
+export function untilShared(consumers: readonly Program[], partitions: number): Promise<void> {
+  return consumers.at(-1)!.until('equal shares of the partitions', () => {
+    const shares = consumers.map(partitionsOf);
+    return (
+      new Set(shares.flat()).size === partitions && shares.every((own) => own.length * shares.length === partitions)
+    );
+  });
+}

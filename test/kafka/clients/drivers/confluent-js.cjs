@@ -1,0 +1,34 @@
+/** The driver of @confluentinc/kafka-javascript: see ../drivers.ts. */
+const { KafkaJS } = require('@confluentinc/kafka-javascript');
+const { command, endOfInput, printRecord, run, sendInput, settings, topic } = require('./command-line.cjs');
+
+const kafka = new KafkaJS.Kafka();
+
+async function produce() {
+  const producer = kafka.producer({ 'enable.idempotence': true, ...settings });
+  await producer.connect();
+  await sendInput((messages) => producer.send({ topic, messages }));
+  await producer.disconnect();
+}
+
+async function consume() {
+  const consumer = kafka.consumer({ 'auto.offset.reset': 'earliest', ...settings });
+  await consumer.connect();
+  await consumer.subscribe({ topics: [topic] });
+  await consumer.run({ eachMessage: async ({ partition, message }) => printRecord(partition, message) });
+  await endOfInput();
+  await consumer.disconnect();
+}
+
+async function manage() {
+  const admin = kafka.admin(settings);
+  await admin.connect();
+  const timeout = 60_000;
+  const configEntries = [{ name: 'retention.ms', value: '3600000' }];
+  if (command === 'create') await admin.createTopics({ topics: [{ topic, numPartitions: 3, configEntries }], timeout });
+  else if (command === 'delete') await admin.deleteTopics({ topics: [topic], timeout });
+  else console.log(`partitions ${(await admin.fetchTopicMetadata({ topics: [topic], timeout }))[0].partitions.length}`);
+  await admin.disconnect();
+}
+
+run({ produce, consume, manage });

@@ -1,0 +1,49 @@
+/** The driver of KafkaJS: see ../drivers.ts. */
+const { readFileSync } = require('node:fs');
+const { CompressionTypes, Kafka, logLevel } = require('kafkajs');
+const { brokers, command, endOfInput, printRecord, run, sendInput, settings, topic } = require('./command-line.cjs');
+
+const login = settings['sasl.mechanism'] && {
+  ssl: { ca: readFileSync(settings['ssl.ca.location']) },
+  sasl: {
+    mechanism: settings['sasl.mechanism'].toLowerCase(),
+    username: settings['sasl.username'],
+    password: settings['sasl.password'],
+    oauthBearerProvider: async () => ({ value: readFileSync(settings['token.file'], 'utf8') }),
+  },
+};
+const retry = { retries: 1_000, maxRetryTime: 1_000 };
+const kafka = new Kafka({ brokers, logLevel: logLevel.WARN, connectionTimeout: 60_000, ...login });
+
+async function produce() {
+  const transactionalId = settings['transactional.id'];
+  // If a send() spans partitions, its retry omits those that have moved to a broker that has already responded.
+  const createPartitioner = () => () => 0;
+  const producer = kafka.producer({ idempotent: true, transactionalId, createPartitioner, retry });
+  await producer.connect();
+  if (transactionalId) await producer.transaction();
+  const compression = settings['compression.type'] === 'gzip' ? CompressionTypes.GZIP : CompressionTypes.None;
+  await sendInput((messages) => producer.send({ topic, messages, compression }));
+  await producer.disconnect();
+}
+
+async function consume() {
+  const consumer = kafka.consumer({ groupId: settings['group.id'], maxWaitTimeInMs: 500 });
+  await consumer.connect();
+  await consumer.subscribe({ topic, fromBeginning: true });
+  await consumer.run({ eachMessage: async ({ partition, message }) => printRecord(partition, message) });
+  await endOfInput();
+  await consumer.disconnect();
+}
+
+async function manage() {
+  const admin = kafka.admin();
+  await admin.connect();
+  const configEntries = [{ name: 'retention.ms', value: '3600000' }];
+  if (command === 'create') await admin.createTopics({ topics: [{ topic, numPartitions: 3, configEntries }] });
+  else if (command === 'delete') await admin.deleteTopics({ topics: [topic] });
+  else console.log(`partitions ${(await admin.fetchTopicMetadata({ topics: [topic] })).topics[0].partitions.length}`);
+  await admin.disconnect();
+}
+
+run({ produce, consume, manage });

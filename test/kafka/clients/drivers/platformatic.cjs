@@ -1,0 +1,39 @@
+/** The driver of @platformatic/kafka: see ../drivers.ts. */
+const { Admin, Consumer, Producer, stringSerializers } = require('@platformatic/kafka');
+const { brokers, command, endOfInput, printRecord, run, sendInput, settings, topic } = require('./command-line.cjs');
+
+const options = { clientId: 'driver', bootstrapBrokers: brokers };
+
+async function produce() {
+  const { 'compression.type': compression = 'none', 'transactional.id': transactionalId } = settings;
+  const serializers = stringSerializers;
+  const producer = new Producer({ ...options, idempotent: true, compression, transactionalId, serializers });
+  if (transactionalId) await producer.beginTransaction();
+  await sendInput((messages) => producer.send({ messages: messages.map((message) => ({ topic, ...message })) }));
+  await producer.close();
+}
+
+async function consume() {
+  const { 'group.id': groupId, 'group.protocol': groupProtocol = 'classic' } = settings;
+  const consumer = new Consumer({ ...options, groupId, groupProtocol, maxWaitTime: 500, autocommit: false });
+  const stream = await consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest' });
+  const latest = new Map();
+  stream.on('data', (message) => {
+    latest.set(message.partition, message);
+    printRecord(message.partition, message);
+  });
+  await endOfInput();
+  for (const message of latest.values()) await message.commit();
+  await consumer.close(true);
+}
+
+async function manage() {
+  const admin = new Admin(options);
+  const configs = [{ name: 'retention.ms', value: '3600000' }];
+  if (command === 'create') await admin.createTopics({ topics: [topic], partitions: 3, configs });
+  else if (command === 'delete') await admin.deleteTopics({ topics: [topic] });
+  else console.log(`partitions ${(await admin.metadata({ topics: [topic] })).topics.get(topic).partitionsCount}`);
+  await admin.close();
+}
+
+run({ produce, consume, manage });

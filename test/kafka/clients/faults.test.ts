@@ -1,0 +1,77 @@
+/** Idempotent producers and a group of librdkafka and Java keep running while each of three nodes stops and returns. */
+import { expect, onTestFinished, test } from 'vitest';
+import { eventually } from '../../support/eventually.ts';
+import { ListenerCluster } from '../support/listener-cluster.ts';
+import { WAIT_MS } from '../support/program.ts';
+import {
+  type ClientName,
+  driverOf,
+  HAS_CLIENTS,
+  LASTING_MEMBER,
+  MAIN_CLIENTS,
+  printed,
+  untilShared,
+} from './drivers.ts';
+
+const PARTITIONS = 6;
+const EXACT_PRODUCERS: readonly ClientName[] = [...MAIN_CLIENTS, 'franz-go'];
+/** The JavaScript clients reuse sequence numbers after a failure, so they may store a record twice. */
+const PRODUCERS: readonly ClientName[] = [...EXACT_PRODUCERS, 'KafkaJS', '@platformatic/kafka'];
+
+test.skipIf(!HAS_CLIENTS).for(['SIGKILL', 'SIGTERM'] as const)(
+  '%s of each node loses and doubles nothing, and causes no rebalance',
+  async (signal) => {
+    await using cluster = await ListenerCluster.start({ nodes: 3 });
+    const { admin } = cluster.client;
+    await admin.ensureTopic({ name: 'orders', partitions: PARTITIONS });
+    const settings = { 'group.id': 'billing', ...LASTING_MEMBER };
+    const members = MAIN_CLIENTS.map((client) => driverOf(client, cluster)('consume', 'orders', settings));
+    const producers = PRODUCERS.map((client) => driverOf(client, cluster)('produce', 'orders'));
+    await untilShared(members, PARTITIONS);
+    const revocations = (): string[][] => members.map((member) => member.events('revoked'));
+    const revokedBefore = revocations();
+
+    const keys: string[] = [];
+    const load = setInterval(() => {
+      keys.push(String(keys.length));
+      for (const [at, producer] of producers.entries()) producer.write([`${keys.at(-1)} ${PRODUCERS[at]}`]);
+    }, 10);
+    onTestFinished(() => clearInterval(load));
+    const progress = async (): Promise<void> => {
+      const due = keys.length + 50;
+      for (const producer of producers) {
+        await producer.until(`the first ${due} acknowledgments`, () => {
+          return producer.events('acked').filter((key) => Number(key) < due).length === due;
+        });
+      }
+    };
+    for (const node of cluster.nodes) {
+      const lead = (): Promise<boolean> => admin.transferLeader('orders', 0, node.id).then(() => true);
+      await eventually(lead, { what: `${node.id} to lead a partition`, timeoutMs: WAIT_MS });
+      await progress();
+      node.signal(signal);
+      expect(await node.exited(WAIT_MS)).toMatchObject(signal === 'SIGKILL' ? { signal } : { code: 0 });
+      await progress();
+      await cluster.startNode(node);
+    }
+    clearInterval(load);
+    for (const producer of producers) await producer.finish();
+
+    const stored = await cluster.read('orders');
+    for (const client of PRODUCERS) {
+      const own = stored.filter(({ value }) => value === client);
+      expect(new Set(own.map(({ key }) => key)), client).toEqual(new Set(keys));
+      if (!EXACT_PRODUCERS.includes(client)) continue;
+      expect(own.length, client).toBe(keys.length);
+      expect(own, client).toEqual(own.toSorted((a, b) => a.partition - b.partition || Number(a.key) - Number(b.key)));
+    }
+    const consumed = (): string[] => members.flatMap((member) => member.events('record'));
+    const isDone = async (): Promise<boolean> => {
+      const { partitions } = await admin.describeGroup('billing');
+      return consumed().length >= stored.length && partitions.filter(({ lag }) => lag === 0).length === PARTITIONS;
+    };
+    await Promise.all(members.map((member) => member.until('the group to commit everything', isDone)));
+    expect(revocations()).toEqual(revokedBefore);
+    expect(consumed().sort()).toEqual(stored.map(printed).sort());
+  },
+);
