@@ -266,6 +266,8 @@ test('every example is run, and listed in the README', () => {
   tested.push('mails.go', 'Mails.java');
   // other-runtimes.long.test.ts runs this one.
   tested.push('nestjs.ts');
+  // tarball.test.ts and test/kafka/programs run these.
+  tested.push('kafkajs.test.mjs', 'debezium');
   expect([...covered, ...tested].sort()).toEqual(files.sort());
   const readme = readFileSync(join(EXAMPLES, 'README.md'), 'utf8');
   for (const name of files) expect(readme).toMatch(new RegExp(`^\\| .*\\[${name}\\]\\(${name}\\).* \\|`, 'm'));

@@ -3,11 +3,15 @@
  * dependencies from the checkout, so no registry affects the result. package.long.test.ts really installs it.
  */
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import kafkajs from 'kafkajs';
+import snappy from 'snappyjs';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { eventually } from '../support/eventually.ts';
+import { freePorts } from '../support/free-ports.ts';
 import { skipWithout } from '../support/tools.ts';
 import { APP, APP_RESULT, RUNTIMES } from './support/runtimes.ts';
 import { TestCluster } from './support/test-cluster.ts';
@@ -15,6 +19,7 @@ import { TestCluster } from './support/test-cluster.ts';
 const project = mkdtempSync(join(tmpdir(), 'logdrive-tarball-'));
 const installed = join(project, 'node_modules/logdrive');
 let cluster: TestCluster;
+let kafkaAddress: string;
 
 async function run(cwd: string, program: string, ...words: string[]): Promise<string> {
   return (await promisify(execFile)(program, words, { cwd })).stdout.trim();
@@ -25,14 +30,15 @@ beforeAll(async () => {
   mkdirSync(installed, { recursive: true });
   await run(project, 'tar', '-xzf', tarball, '--strip-components=1', '-C', installed);
   const { bin, dependencies, version } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8'));
-  for (const name of Object.keys(dependencies)) {
+  for (const name of [...Object.keys(dependencies), 'kafkajs']) {
     const link = join(project, 'node_modules', name);
     mkdirSync(dirname(link), { recursive: true });
     symlinkSync(resolve('node_modules', name), link);
   }
   const files = { ...APP, 'package.json': JSON.stringify({ private: true, dependencies: { logdrive: version } }) };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(project, name), text);
-  cluster = await TestCluster.create({ nodes: 1, start: false });
+  kafkaAddress = `127.0.0.1:${(await freePorts(1))[0]}`;
+  cluster = await TestCluster.create({ nodes: 1, start: false, flags: ['--kafka-listen', kafkaAddress] });
   cluster.node('n1').start({ executable: join(installed, bin.logdrive) });
   await cluster.node('n1').ready();
 });
@@ -56,4 +62,31 @@ test('the node serves the console and its OpenAPI document', async () => {
   for (const path of ['console/', 'console/app.js', 'openapi.json']) {
     expect((await fetch(`http://${cluster.node('n1').address}/${path}`)).status, path).toBe(200);
   }
+});
+
+test('KafkaJS creates a topic, produces a snappy batch and reads it in a group', async () => {
+  const { CompressionCodecs, CompressionTypes, Kafka, logLevel } = kafkajs;
+  CompressionCodecs[CompressionTypes.Snappy] = () => ({
+    compress: ({ buffer }: { buffer: Buffer }) => snappy.compress(buffer),
+  });
+  const kafka = new Kafka({ brokers: [kafkaAddress], logLevel: logLevel.ERROR });
+  const admin = kafka.admin();
+  const producer = kafka.producer({ idempotent: true });
+  const consumer = kafka.consumer({ groupId: 'smoke', maxWaitTimeInMs: 100 });
+  for (const client of [admin, producer, consumer]) {
+    onTestFinished(() => client.disconnect());
+    await client.connect();
+  }
+  await admin.createTopics({ topics: [{ topic: 'smoke' }] });
+  const value = 'snappy'.repeat(100);
+  await producer.send({ topic: 'smoke', compression: CompressionTypes.Snappy, messages: [{ value }] });
+  const values: string[] = [];
+  await consumer.subscribe({ topic: 'smoke', fromBeginning: true });
+  await consumer.run({ eachMessage: async ({ message }) => void values.push(String(message.value)) });
+  expect(await eventually(() => values[0], { what: 'the record' })).toBe(value);
+});
+
+test('the example of a KafkaJS test passes', async () => {
+  copyFileSync('docs/examples/kafkajs.test.mjs', join(project, 'kafkajs.test.mjs'));
+  expect(await run(project, 'node', '--test', 'kafkajs.test.mjs')).toMatch(/^(#|ℹ) pass 1$/m);
 });

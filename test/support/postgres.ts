@@ -1,4 +1,4 @@
-/** A real PostgreSQL server in a temporary folder, which listens only on a Unix socket there. */
+/** A real PostgreSQL server in a temporary folder, which listens on a Unix socket there. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
@@ -36,7 +36,8 @@ const NOBODY = 65_534;
 
 export const HAS_POSTGRES: boolean = PROGRAMS !== undefined;
 
-export async function startPostgres(): Promise<Postgres> {
+/** With `replicationPort`, it also listens on that port of 127.0.0.1, and allows logical replication. */
+export async function startPostgres(replicationPort?: number): Promise<Postgres> {
   // TMPDIR may be closed to the server's user, or too long for the path of a socket.
   const folder = mkdtempSync('/tmp/logdrive-pg-');
   // PostgreSQL refuses to run as root.
@@ -45,11 +46,13 @@ export async function startPostgres(): Promise<Postgres> {
   const options = { cwd: folder, env: { LC_ALL: 'C' }, ...(isRoot && { uid: NOBODY, gid: NOBODY }) };
   const data = join(folder, 'data');
   await promisify(execFile)(join(PROGRAMS!, 'initdb'), ['-D', data, '-U', 'test', '-A', 'trust', '--no-sync'], options);
-  const flags = ['-D', data, '-k', folder, '-h', '', '-F', '-c', 'shared_buffers=8MB'];
+  const port = replicationPort ?? 5432;
+  const network = replicationPort === undefined ? ['-h', ''] : ['-h', '127.0.0.1', '-c', 'wal_level=logical'];
+  const flags = ['-D', data, '-k', folder, '-p', `${port}`, ...network, '-F', '-c', 'shared_buffers=8MB'];
   const server = spawn(join(PROGRAMS!, 'postgres'), flags, { ...options, stdio: 'ignore' });
   const ended = once(server, 'exit');
   const pg = createRequire(import.meta.url)('pg') as { Pool: new (settings: object) => Pool };
-  const settings = { host: folder, port: 5432, user: 'test', database: 'postgres', ssl: false };
+  const settings = { host: folder, port, user: 'test', database: 'postgres', ssl: false };
   const pool = new pg.Pool(settings);
   // The server's shutdown may reach a connection that is still closing.
   pool.on('error', () => undefined);
@@ -64,7 +67,7 @@ export async function startPostgres(): Promise<Postgres> {
     await stop();
     throw error;
   }
-  const env = { PGHOST: folder, PGPORT: '5432', PGUSER: 'test', PGDATABASE: 'postgres', PGSSLMODE: 'disable' };
+  const env = { PGHOST: folder, PGPORT: `${port}`, PGUSER: 'test', PGDATABASE: 'postgres', PGSSLMODE: 'disable' };
   return { pool, settings, env, [Symbol.asyncDispose]: () => pool.end().finally(stop) };
 }
 

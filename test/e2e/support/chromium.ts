@@ -31,8 +31,9 @@ export async function newPage(browser: Browser, options: BrowserContextOptions =
   return page;
 }
 
-/** The argument that makes a browser trust a certificate, given as PEM text. */
-export function trustIn(certificate: string): string {
-  const key = new X509Certificate(certificate).publicKey.export({ type: 'spki', format: 'der' });
-  return `--ignore-certificate-errors-spki-list=${createHash('sha256').update(key).digest('base64')}`;
+/** The argument that makes a browser trust certificates, given as PEM text. */
+export function trustIn(...certificates: readonly string[]): string {
+  const keys = certificates.map((text) => new X509Certificate(text).publicKey.export({ type: 'spki', format: 'der' }));
+  const hashes = keys.map((key) => createHash('sha256').update(key).digest('base64'));
+  return `--ignore-certificate-errors-spki-list=${hashes.join()}`;
 }

@@ -1,0 +1,72 @@
+/** Follows a section of the guide on a test's cluster, so that the tests use the documented settings and permissions. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished } from 'vitest';
+import type { Properties } from '../../../bench/kafka/apache-kafka.ts';
+import { logdriveOk } from '../../support/command.ts';
+import { ListenerCluster } from '../support/listener-cluster.ts';
+
+const SECTIONS = readFileSync('docs/kafka-programs.md', 'utf8').split(/^## /m);
+
+export class Guide {
+  readonly cluster: ListenerCluster;
+  readonly #section: string;
+  readonly #tokens = new Map<string, string>();
+
+  private constructor(cluster: ListenerCluster, heading: string) {
+    this.cluster = cluster;
+    this.#section = SECTIONS.find((section) => section.startsWith(`${heading}\n`))!;
+    this.#tokens.set('admin', cluster.adminToken);
+  }
+
+  /** Starts three secured nodes for the rest of the test, and runs the section's `logdrive` commands on them. */
+  static async follow(heading: string, flags: readonly string[] = []): Promise<Guide> {
+    const cluster = await ListenerCluster.start({ nodes: 3, isSecure: true, flags });
+    onTestFinished(() => cluster[Symbol.asyncDispose]());
+    const guide = new Guide(cluster, heading);
+    const script = guide.block('sh').replaceAll('\\\n', '').replaceAll("'", '');
+    for (const [, command] of script.matchAll(/^logdrive (.*)/gm)) await guide.#run(command!.split(/ +/));
+    return guide;
+  }
+
+  /** The section's first code block in this language. */
+  block(language: string): string {
+    return this.#section.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!;
+  }
+
+  /** The variables of a program that runs as this user. */
+  envOf(user: string): Record<string, string> {
+    const { urls, certificates } = this.cluster;
+    return { LOGDRIVE_SERVER: urls.join(), LOGDRIVE_CA: certificates!.caFile, LOGDRIVE_TOKEN: this.#tokens.get(user)! };
+  }
+
+  /** Writes a file in which the nodes and other places of the guide are those of the test. @returns its path. */
+  write(name: string, text: string, places: Readonly<Record<string, string>> = {}): string {
+    const nodes = this.cluster.bootstrap.split(',').map((address, at) => [`10.0.0.${at + 1}:9092`, address] as const);
+    let local = text;
+    for (const [documented, actual] of [...nodes, ...Object.entries(places)]) {
+      expect(local).toContain(documented);
+      local = local.replaceAll(documented, actual);
+    }
+    const path = join(this.cluster.dir, name);
+    writeFileSync(path, local);
+    return path;
+  }
+
+  /** The settings with which a driver logs in as the administrator. */
+  get adminLogin(): Properties {
+    return {
+      'security.protocol': 'SASL_SSL',
+      'ssl.ca.location': this.cluster.certificates!.caFile,
+      'sasl.mechanism': 'PLAIN',
+      'sasl.username': 'admin',
+      'sasl.password': this.cluster.adminToken,
+    };
+  }
+
+  async #run(words: readonly string[]): Promise<void> {
+    const local = words.map((word) => (word.endsWith('.json') ? join(this.cluster.dir, word) : word));
+    const { stdout } = await logdriveOk([...local, '-s', this.cluster.urls.join()], { env: this.envOf('admin') });
+    if (words[0] === 'user') this.#tokens.set(words[2]!, /ld_\S+/.exec(stdout.toString())![0]);
+  }
+}
