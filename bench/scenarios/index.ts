@@ -25,6 +25,7 @@ import { job } from './job.ts';
 import { jobList } from './job-list.ts';
 import { jobResult } from './job-result.ts';
 import { jobStart } from './job-start.ts';
+import { kafka } from './kafka.ts';
 import { latency } from './latency.ts';
 import { limit } from './limit.ts';
 import { memory } from './memory.ts';
@@ -100,4 +101,5 @@ export const SCENARIOS: readonly Scenario[] = [
   pipelines,
   jobList,
   bullmq,
+  kafka,
 ];

@@ -1,0 +1,133 @@
+// A producer and a consumer on librdkafka, in C so that the client takes little of the machine.
+//   librdkafka-load create  BROKERS TOPIC          three partitions with three replicas; waits for the cluster
+//   librdkafka-load produce BROKERS TOPIC RECORDS  idempotent, with acks=all
+//   librdkafka-load consume BROKERS TOPIC RECORDS  in a new group
+//   librdkafka-load delete  BROKERS TOPIC
+//   librdkafka-load version
+// The producer and the consumer print "rate RECORDS_PER_SECOND", counted from their first record.
+#include <librdkafka/rdkafka.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { PARTITIONS = 3, REPLICAS = 3, VALUE_BYTES = 100, RETRY_MICROSECONDS = 50000 };
+
+static char reason[512];
+
+static void fail(const char *message) {
+  fprintf(stderr, "%s\n", message);
+  exit(1);
+}
+
+static void check(rd_kafka_resp_err_t error) {
+  if (error) fail(rd_kafka_err2str(error));
+}
+
+static double now(void) {
+  struct timespec time;
+  clock_gettime(CLOCK_MONOTONIC, &time);
+  return time.tv_sec + time.tv_nsec / 1e9;
+}
+
+static void set(rd_kafka_conf_t *settings, const char *name, const char *value) {
+  if (rd_kafka_conf_set(settings, name, value, reason, sizeof reason) != RD_KAFKA_CONF_OK) fail(reason);
+}
+
+static rd_kafka_t *open_client(rd_kafka_type_t type, rd_kafka_conf_t *settings) {
+  rd_kafka_t *client = rd_kafka_new(type, settings, reason, sizeof reason);
+  if (!client) fail(reason);
+  return client;
+}
+
+static void create(rd_kafka_conf_t *settings, const char *name) {
+  rd_kafka_t *client = open_client(RD_KAFKA_PRODUCER, settings);
+  rd_kafka_queue_t *results = rd_kafka_queue_new(client);
+  rd_kafka_NewTopic_t *topic = rd_kafka_NewTopic_new(name, PARTITIONS, REPLICAS, reason, sizeof reason);
+  for (;;) {
+    rd_kafka_CreateTopics(client, &topic, 1, NULL, results);
+    rd_kafka_event_t *result = rd_kafka_queue_poll(results, -1);
+    check(rd_kafka_event_error(result));
+    size_t count;
+    rd_kafka_resp_err_t error = rd_kafka_topic_result_error(rd_kafka_CreateTopics_result_topics(result, &count)[0]);
+    // Kafka responds with this error until all brokers have registered.
+    if (error != RD_KAFKA_RESP_ERR_INVALID_REPLICATION_FACTOR) {
+      check(error);
+      return;
+    }
+    usleep(RETRY_MICROSECONDS);
+  }
+}
+
+static void delete(rd_kafka_conf_t *settings, const char *name) {
+  rd_kafka_t *client = open_client(RD_KAFKA_PRODUCER, settings);
+  rd_kafka_queue_t *results = rd_kafka_queue_new(client);
+  rd_kafka_DeleteTopic_t *topic = rd_kafka_DeleteTopic_new(name);
+  rd_kafka_DeleteTopics(client, &topic, 1, NULL, results);
+  rd_kafka_event_t *result = rd_kafka_queue_poll(results, -1);
+  check(rd_kafka_event_error(result));
+  size_t count;
+  check(rd_kafka_topic_result_error(rd_kafka_DeleteTopics_result_topics(result, &count)[0]));
+}
+
+static void on_delivery(rd_kafka_t *client, const rd_kafka_message_t *message, void *context) { check(message->err); }
+
+static void produce(rd_kafka_conf_t *settings, const char *name, long records) {
+  set(settings, "enable.idempotence", "true");
+  rd_kafka_conf_set_dr_msg_cb(settings, on_delivery);
+  rd_kafka_t *client = open_client(RD_KAFKA_PRODUCER, settings);
+  rd_kafka_topic_t *topic = rd_kafka_topic_new(client, name, NULL);
+  char value[VALUE_BYTES];
+  for (int at = 0; at < VALUE_BYTES; at++) value[at] = rand();
+  double began = 0;
+  for (long sent = 0; sent < records; sent++) {
+    while (rd_kafka_produce(topic, sent % PARTITIONS, 0, value, sizeof value, NULL, 0, NULL) != 0) {
+      if (rd_kafka_last_error() != RD_KAFKA_RESP_ERR__QUEUE_FULL) check(rd_kafka_last_error());
+      rd_kafka_poll(client, 10);
+    }
+    // The clock starts when every partition has acknowledged a record.
+    if (sent == PARTITIONS - 1) {
+      check(rd_kafka_flush(client, -1));
+      began = now();
+    }
+  }
+  check(rd_kafka_flush(client, -1));
+  printf("rate %.0f\n", records / (now() - began));
+}
+
+static void consume(rd_kafka_conf_t *settings, const char *name, long records) {
+  set(settings, "group.id", name);
+  set(settings, "auto.offset.reset", "earliest");
+  // With a full queue, librdkafka stops fetching for a second, which would hide the speed of the brokers.
+  set(settings, "queued.min.messages", "10000000");
+  set(settings, "queued.max.messages.kbytes", "2000000");
+  rd_kafka_t *client = open_client(RD_KAFKA_CONSUMER, settings);
+  rd_kafka_topic_partition_list_t *topics = rd_kafka_topic_partition_list_new(1);
+  rd_kafka_topic_partition_list_add(topics, name, RD_KAFKA_PARTITION_UA);
+  check(rd_kafka_subscribe(client, topics));
+  int64_t next[PARTITIONS] = {0};
+  double began = 0;
+  for (long received = 0; received < records;) {
+    rd_kafka_message_t *message = rd_kafka_consumer_poll(client, 1000);
+    if (!message) continue;
+    check(message->err);
+    if (message->offset != next[message->partition]++ || message->len != VALUE_BYTES) fail("a record is wrong");
+    if (received++ == 0) began = now();
+    rd_kafka_message_destroy(message);
+  }
+  printf("rate %.0f\n", records / (now() - began));
+}
+
+int main(int count, char **args) {
+  if (strcmp(args[1], "version") == 0) return puts(rd_kafka_version_str()) == EOF;
+  rd_kafka_conf_t *settings = rd_kafka_conf_new();
+  set(settings, "bootstrap.servers", args[2]);
+  if (strcmp(args[1], "create") == 0) create(settings, args[3]);
+  else if (strcmp(args[1], "delete") == 0) delete(settings, args[3]);
+  else if (strcmp(args[1], "produce") == 0) produce(settings, args[3], atol(args[4]));
+  else consume(settings, args[3], atol(args[4]));
+  // The client's threads are still running, so the exit handlers of its libraries must not.
+  fflush(stdout);
+  _exit(0);
+}
