@@ -9,7 +9,9 @@ async function produce() {
   const serializers = stringSerializers;
   const producer = new Producer({ ...options, idempotent: true, compression, transactionalId, serializers });
   if (transactionalId) await producer.beginTransaction();
-  await sendInput((messages) => producer.send({ messages: messages.map((message) => ({ topic, ...message })) }));
+  // A request is retried whole, so it fails forever once its partitions have different leaders.
+  const place = { topic, partition: 0 };
+  await sendInput((messages) => producer.send({ messages: messages.map((message) => ({ ...place, ...message })) }));
   await producer.close();
 }
 
