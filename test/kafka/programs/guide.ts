@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import type { Properties } from '../../../bench/kafka/apache-kafka.ts';
-import { logdriveOk } from '../../support/command.ts';
+import { runProgram } from '../../processes/support/command-line.ts';
 import { ListenerCluster } from '../support/listener-cluster.ts';
 
 const SECTIONS = readFileSync('docs/kafka-programs.md', 'utf8').split(/^## /m);
@@ -66,7 +66,10 @@ export class Guide {
 
   async #run(words: readonly string[]): Promise<void> {
     const local = words.map((word) => (word.endsWith('.json') ? join(this.cluster.dir, word) : word));
-    const { stdout } = await logdriveOk([...local, '-s', this.cluster.urls.join()], { env: this.envOf('admin') });
+    const { code, stdout, stderr } = await runProgram(local, {
+      env: { ...this.envOf('admin'), LOGDRIVE_TIMEOUT: '2m' },
+    });
+    expect(code, stderr).toBe(0);
     if (words[0] === 'user') this.#tokens.set(words[2]!, /ld_\S+/.exec(stdout.toString())![0]);
   }
 }

@@ -43,6 +43,8 @@ test.skipIf(!HAS_CLIENTS)("MirrorMaker 2 copies a topic and a group's position t
   const commit = (offset: number): Promise<void> =>
     admin.setOffsets({ groupId: 'billing', topic, partitions: atOffset(offset) });
   await produce(DELETED + 500);
+  // KafkaJS deletes records only of a topic whose metadata it has loaded.
+  await admin.fetchTopicOffsets(topic);
   await admin.deleteTopicRecords({ topic, partitions: atOffset(DELETED) });
   await commit(DELETED);
 
@@ -50,7 +52,10 @@ test.skipIf(!HAS_CLIENTS)("MirrorMaker 2 copies a topic and a group's position t
   const command = kafkaCommand('org.apache.kafka.connect.mirror.MirrorMaker', file, '--clusters', 'logdrive');
   const mirror = new Program('MirrorMaker', command, guide.envOf('mirror'));
   const copied = (): Promise<void> =>
-    mirror.until('the copy', async () => (await cluster.read(topic)).length >= PARTITIONS.length * (tail - DELETED));
+    mirror.until('the copy', async () => {
+      const { partitions } = await cluster.client.admin.describeTopic(topic);
+      return partitions.every((partition) => (partition.tail ?? 0) >= tail - DELETED);
+    });
   await copied();
   await Promise.all([produce(500), cluster.killLeader(topic)]);
   await produce(500);
