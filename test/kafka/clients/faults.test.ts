@@ -1,5 +1,6 @@
 /** Idempotent producers and a group of librdkafka and Java keep running while each of three nodes stops and returns. */
-import { expect, onTestFinished, test } from 'vitest';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, test } from 'vitest';
 import { eventually } from '../../support/eventually.ts';
 import { ListenerCluster } from '../support/listener-cluster.ts';
 import { WAIT_MS } from '../support/program.ts';
@@ -14,6 +15,7 @@ import {
 } from './drivers.ts';
 
 const PARTITIONS = 6;
+const RECORDS_PER_PHASE = 100;
 const EXACT_PRODUCERS: readonly ClientName[] = [...MAIN_CLIENTS, 'franz-go'];
 /** The JavaScript clients reuse sequence numbers after a failure, so they may store a record twice. */
 const PRODUCERS: readonly ClientName[] = [...EXACT_PRODUCERS, 'KafkaJS', '@platformatic/kafka'];
@@ -32,29 +34,30 @@ test.skipIf(!HAS_CLIENTS).for(['SIGKILL', 'SIGTERM'] as const)(
     const revokedBefore = revocations();
 
     const keys: string[] = [];
-    const load = setInterval(() => {
-      keys.push(String(keys.length));
-      for (const [at, producer] of producers.entries()) producer.write([`${keys.at(-1)} ${PRODUCERS[at]}`]);
-    }, 10);
-    onTestFinished(() => clearInterval(load));
-    const progress = async (): Promise<void> => {
-      const due = keys.length + 50;
+    const send = async (): Promise<void> => {
+      for (let count = 0; count < RECORDS_PER_PHASE; count++) {
+        await sleep(5);
+        keys.push(String(keys.length));
+        for (const [at, producer] of producers.entries()) producer.write([`${keys.at(-1)} ${PRODUCERS[at]}`]);
+      }
+    };
+    const sendAndWait = async (): Promise<void> => {
+      await send();
       for (const producer of producers) {
-        await producer.until(`the first ${due} acknowledgments`, () => {
-          return producer.events('acked').filter((key) => Number(key) < due).length === due;
-        });
+        await producer.until(`${keys.length} acknowledgments`, () => producer.events('acked').length === keys.length);
       }
     };
     for (const node of cluster.nodes) {
       const lead = (): Promise<boolean> => admin.transferLeader('orders', 0, node.id).then(() => true);
       await eventually(lead, { what: `${node.id} to lead a partition`, timeoutMs: WAIT_MS });
-      await progress();
+      await sendAndWait();
+      // The signal finds records in flight.
+      await send();
       node.signal(signal);
+      await sendAndWait();
       expect(await node.exited(WAIT_MS)).toMatchObject(signal === 'SIGKILL' ? { signal } : { code: 0 });
-      await progress();
-      await cluster.startNode(node);
+      await Promise.all([cluster.startNode(node), sendAndWait()]);
     }
-    clearInterval(load);
     for (const producer of producers) await producer.finish();
 
     const stored = await cluster.read('orders');
