@@ -20,7 +20,7 @@ const NO_TRANSACTIONS: readonly (readonly [ClientName, RegExp])[] = [
   ['franz-go', /TRANSACTIONAL_ID_AUTHORIZATION_FAILED/],
 ];
 const NO_CONSUMER_PROTOCOL: readonly (readonly [ClientName, RegExp])[] = [
-  ['confluent-kafka', /group\.protocol/],
+  ['confluent-kafka', /API version not supported: ConsumerGroupHeartbeat/],
   ['@platformatic/kafka', /group\.protocol/],
   ['Java', /group\.protocol/],
 ];
@@ -93,5 +93,6 @@ describe.skipIf(!HAS_CLIENTS)('one node', () => {
   test.for(NO_CONSUMER_PROTOCOL)('%s fails with group.protocol=consumer', async ([client, reason]) => {
     const settings = { 'group.id': 'refused', 'group.protocol': 'consumer' };
     expect(await driverOf(client, node)('consume', 'refused', settings).failure()).toMatch(reason);
+    await expect.poll(() => node.cluster.nodes[0]!.log).toContain('group.protocol');
   });
 });

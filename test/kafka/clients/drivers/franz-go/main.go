@@ -41,7 +41,8 @@ func connect(options ...kgo.Opt) *kgo.Client {
 }
 
 func produce(topic string) {
-	options := []kgo.Opt{kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(codecs[settings["compression.type"]])}
+	codec := codecs[settings["compression.type"]]
+	options := []kgo.Opt{kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(codec)}
 	id, isTransactional := settings["transactional.id"]
 	if isTransactional {
 		options = append(options, kgo.TransactionalID(id))
