@@ -1,4 +1,4 @@
-/** Follows a section of the guide on a test's cluster, so that the tests use the documented settings and permissions. */
+/** Follows a section of the guide, so that the tests use the documented settings and permissions. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
