@@ -90,7 +90,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
   ) {
     super(host, topicName, codec);
     checkOptions('subscribe()', options, SUBSCRIBE_OPTIONS);
-    this.passOver = passOverFor(host, topicName, options);
+    this.passOver = options.onUndecodable === undefined ? undefined : passOverFor(host, topicName, options);
     this.#stream = stream;
     this.#host = host;
     this.#options = options;
