@@ -1,6 +1,6 @@
 /** What a connection may send and use, and how it ends. */
 // @module-tag slow
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { UNKNOWN_CALLER_MS } from '../../../src/protocol/index.ts';
 import { CODES } from '../../../src/server/kafka/errors.ts';
 import { testBroker } from '../../../src/testing/index.ts';
@@ -109,6 +109,15 @@ test('connections that share a quota are delayed and never refused, which would 
   const responses = await Promise.all(wires.flatMap((wire) => [1, 2, 3, 4].map(() => produce(wire, 'orders', batch))));
   expect(responses.filter(({ errorCode }) => errorCode !== 0)).toEqual([]);
   expect(Date.now() - startMs).toBeGreaterThan(24_000);
+});
+
+test('a node that is short of memory sheds appends with a retriable error, and still serves groups', async () => {
+  const limit = vi.spyOn(process, 'constrainedMemory').mockReturnValue(1);
+  onTestFinished(() => limit.mockRestore());
+  const wire = await (await startNode()).connect();
+  await sleep(6_000);
+  expect(await produce(wire, 'orders', batchOf(['a']))).toMatchObject({ errorCode: CODES.NOT_ENOUGH_REPLICAS });
+  await joinAlone(wire, 'g', 'orders');
 });
 
 test('a drain answers the requests in progress, and then closes', async () => {
