@@ -101,13 +101,13 @@ export class Readiness {
 
   #catalog(linkError: string): HealthCheck {
     const { host, lag } = this.#parts;
+    if (host.unreadableCatalog !== undefined) {
+      const detail = `cannot be opened, and too few other members are connected: ${host.unreadableCatalog.message}`;
+      return { name: 'catalog', isOk: false, detail };
+    }
     if (lag.isBehind) {
       const state = `is behind, at entry ${lag.appliedIndex} of ${lag.knownIndex}, so clients must use other nodes`;
       return { name: 'catalog', isOk: false, detail: `${state}; check this node's disk and links${linkError}` };
-    }
-    if (host.unreadableCatalog !== undefined) {
-      const detail = `cannot be opened, and no other member is connected: ${host.unreadableCatalog.message}`;
-      return { name: 'catalog', isOk: false, detail };
     }
     const breakage = host.breakage(CATALOG_GROUP);
     if (breakage !== undefined) return { name: 'catalog', isOk: false, detail: `is stopped: ${breakage.message}` };

@@ -275,20 +275,35 @@ test.each([TOPIC_LOG, CATALOG_LOG])('a sole voter raises the stale term of %s, w
   expect((await append(cluster, 'n1', 'next')).baseOffset).toBe(1);
 });
 
-test('an unreadable catalog stays untouched until another member connects', async () => {
+test('an unreadable catalog stays untouched until the other members connect', async () => {
   const cluster = await filled();
   for (const id of THREE) await cluster.crash(id);
   await spoil(cluster, 'n2', `${CATALOG_LOG}/manifest`);
   await cluster.start('n2');
+  // One peer alone may have been removed while it was down.
+  await cluster.start('n1');
   await cluster.time.advance(5_000);
   expect(await files(cluster, 'n2', '/data/logs')).toEqual(['0000000000', '0000000001']);
   const catalog = cluster
     .broker('n2')
     .readiness()
     .find(({ name }) => name === 'catalog');
-  expect(catalog?.detail).toMatch(/no other member is connected: .*manifest/);
-  await cluster.start('n1');
+  expect(catalog?.detail).toMatch(/too few other members are connected: .*manifest/);
   await cluster.start('n3');
   await cluster.ready();
   expect(await readToTail(cluster, 'n2')).toBe(RECORDS);
+});
+
+test('an unreadable catalog is replaced once a peer leads, even while another one is down', async () => {
+  const cluster = new SimCluster([...THREE, 'n4', 'n5']);
+  endLater(cluster);
+  await cluster.startAll();
+  await cluster.ready();
+  for (const id of ['n2', 'n5']) await cluster.crash(id);
+  await spoil(cluster, 'n2', `${CATALOG_LOG}/manifest`);
+  await cluster.start('n2');
+  await cluster.time.advance(2_000);
+  expect(cluster.node('n2').lines.map(({ message }) => message)).toContain(
+    'a replica has rejoined, and can vote again',
+  );
 });

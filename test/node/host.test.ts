@@ -18,6 +18,7 @@ const EVENTS: HostEvents = {
   onStatus: () => undefined,
   onApplied: () => undefined,
   onLostAcks: () => undefined,
+  hasCatalogLeader: () => false,
   onAwake: () => undefined,
   onRejoining: () => undefined,
   onFork: () => Promise.resolve(),
