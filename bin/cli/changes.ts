@@ -14,7 +14,7 @@ export function reportChanges(terminal: Terminal, subject: string, before: Setti
     const kept = after[name] ?? [];
     const removed = typeof kept === 'string' ? [] : [before[name] ?? []].flat().filter((item) => !kept.includes(item));
     if (removed.length === 0) terminal.info(line);
-    else terminal.warn(`warning: ${line} (removed${kept.length === 0 ? '' : ` ${textOf(removed)}`})`);
+    else terminal.caution(`warning: ${line} (removed${kept.length === 0 ? '' : ` ${textOf(removed)}`})`);
   }
 }
 

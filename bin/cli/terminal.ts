@@ -16,12 +16,16 @@ export interface TerminalOptions {
   readonly isColoured: boolean;
   readonly isQuiet: boolean;
   readonly isVerbose: boolean;
+  /** Errors are written as JSON. */
+  readonly isJson?: boolean;
 }
 
 export class Terminal {
   readonly out: ByteSink;
   /** Called when nothing reads the output any more. The process exits when the result has resolved. */
   onOutputClosed: () => Promise<void> = () => Promise.resolve();
+  /** The lines of caution() that wait for the end of the command. */
+  readonly heldWarnings: string[] = [];
   readonly #messages: MessageStream;
   readonly #options: TerminalOptions;
   /** True while the last line of the terminal is a progress line, which the next output overwrites. */
@@ -57,6 +61,12 @@ export class Terminal {
   warn(line: string): void {
     this.clearProgress();
     this.#messages.write(`${this.#messages.isTTY === true ? escapeForTerminal(line) : line}\n`);
+  }
+
+  /** Like warn(), but with JSON errors the line is held, because scripts parse all of stderr as one document. */
+  caution(line: string): void {
+    if (this.#options.isJson === true) this.heldWarnings.push(line);
+    else this.warn(line);
   }
 
   /** Replaces the progress line. */

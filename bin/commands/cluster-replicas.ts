@@ -60,7 +60,7 @@ async function* raiseAll(invocation: Invocation, { admin }: Client, to: number):
       if (!invocation.isOn('dry-run')) await admin.setReplicas(topic.name, to);
     } catch (error) {
       if (LogError.is(error) && error.code === 'TOPIC_NOT_FOUND') continue;
-      invocation.terminal.warn(`Stopped at topic ${topic.name}. To finish: logdrive cluster replicas ${to}`);
+      invocation.terminal.caution(`Stopped at topic ${topic.name}. To finish: logdrive cluster replicas ${to}`);
       throw error;
     }
     yield { topic: topic.name, from, to };

@@ -119,7 +119,8 @@ function planOf(invocation: Invocation): Plan {
       const what = isAtEnd ? 'the first line ends with a CR, which is kept; use --crlf to remove it' : inside;
       report(what);
     },
-    onCompressed: (advice) => invocation.terminal.warn(`logdrive: the records will be meaningless, because ${advice}`),
+    onCompressed: (advice) =>
+      invocation.terminal.caution(`logdrive: the records will be meaningless, because ${advice}`),
     onNoKey: (lineNumber) =>
       report(`line ${lineNumber} has no '${separator}' (--key-separator); such lines become records without a key`),
   });

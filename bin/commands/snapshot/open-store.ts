@@ -27,7 +27,9 @@ export async function openStore(location: string, invocation: Invocation): Promi
   }
   if (scheme !== undefined) throw new UsageError(`a repository is a folder or s3://BUCKET/FOLDER/, not ${scheme}://`);
   for (const flag of Object.keys(S3_FLAGS).filter((name) => invocation.text(name) !== undefined)) {
-    invocation.terminal.warn(`--${flag} is ignored, because ${location} is a folder. A bucket is s3://BUCKET/FOLDER/.`);
+    invocation.terminal.caution(
+      `--${flag} is ignored, because ${location} is a folder. A bucket is s3://BUCKET/FOLDER/.`,
+    );
   }
   return new FolderStore(location);
 }

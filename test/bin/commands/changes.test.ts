@@ -147,3 +147,15 @@ test('cluster replicas raises all topics, and lowers none', async () => {
   expect(await raised('2')).toEqual([]);
   expect(await raised('3')).toEqual([]);
 });
+
+test.each(['set', 'redrive', 'drop', 'clean', 'resolve', 'rm'])('queue %s never guesses its queue', async (command) => {
+  expect(await run(`queue ${command} mails`)).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('missing argument'),
+  });
+});
+
+test('a JSON error stays one document, and has the warnings', async () => {
+  const { stderr } = await run('topic info nope --output table --output json');
+  expect(JSON.parse(stderr).warnings).toEqual([expect.stringContaining("ignoring 'table'")]);
+});

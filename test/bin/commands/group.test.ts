@@ -57,10 +57,11 @@ test('info shows the lag of each partition and of all', async () => {
     ],
   });
   expect(info.savedAtMs).toBeGreaterThan(Date.now() - 60_000);
-  const text = (await logdriveOk(['group', 'info', 'reports', '-s', node.httpUrl!])).stdout.toString();
+  const { stdout, stderr } = await logdriveOk(['group', 'info', 'reports', '-s', node.httpUrl!]);
+  const text = stdout.toString();
   expect(text).toMatch(/^reports: 0 consumers, lag 100 records, last save \d+s ago\n/);
   expect(text).toMatch(/^orders +1 +10 +40 +\d+s +-$/m);
-  expect(text).toMatch(/^The oldest unread record of orders is \d+s old\.$/m);
+  expect(stderr).toMatch(/^The oldest unread record of orders is \d+s old\.$/m);
 });
 
 test('set has a group expire, or not any more', async () => {

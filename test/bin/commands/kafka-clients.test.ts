@@ -32,6 +32,6 @@ test('a member shows its host, client id and last heartbeat', async () => {
   onTestFinished(() => consumer.disconnect());
   await consumer.subscribe({ topic: 'orders' });
   await consumer.run({ eachMessage: async () => undefined });
-  const { stdout } = await logdriveOk(['group', 'info', 'billing', '-s', node.httpUrl!]);
-  expect(stdout.toString()).toMatch(/^Member kafka:\S+ process 127\.0\.0\.1 \(shop\), last heartbeat \d+s ago\.$/m);
+  const { stderr } = await logdriveOk(['group', 'info', 'billing', '-s', node.httpUrl!]);
+  expect(stderr).toMatch(/^Member kafka:\S+ process 127\.0\.0\.1 \(shop\), last heartbeat \d+s ago\.$/m);
 });
