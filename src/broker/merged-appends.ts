@@ -128,7 +128,7 @@ export class MergedAppends {
     send({
       ...first,
       batch,
-      header: readBatchHeader(batch),
+      header: members.length === 1 ? first.header : readBatchHeader(batch),
       onAnswer: ({ baseOffset, appendTimeMs, term }) => {
         let offset = baseOffset!;
         for (const { header, onAnswer } of members) {

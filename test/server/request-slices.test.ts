@@ -66,7 +66,7 @@ test('only a backlog that is both long and old is shed, and a full slice is stil
   expect(await tick(200)).toEqual([3 * SLICE, SLICE]);
 });
 
-test('an append over a WebSocket waits for its slice, and later frames stay behind it', async () => {
+test('an append over a WebSocket waits for its slice, and later frames except pings stay behind it', async () => {
   const { slices, tick, time } = withRequests(SLICE);
   const handled: string[] = [];
   const inbox = new Inbox({
@@ -75,7 +75,7 @@ test('an append over a WebSocket waits for its slice, and later frames stay behi
     handle: ({ message }) => handled.push(message.kind),
     requests: () => 0,
   });
-  for (const kind of ['ping', 'append', 'request']) inbox.receive({ message: { kind } } as Frame, 100);
+  for (const kind of ['append', 'request', 'ping']) inbox.receive({ message: { kind } } as Frame, 100);
   expect(handled).toEqual(['ping']);
   await tick(1);
   expect(handled).toEqual(['ping', 'append', 'request']);

@@ -31,6 +31,7 @@ export class Inbox {
   /** The requests that were started since the last yield. */
   #started = 0;
   #isYielding = false;
+  #awaitsSlice = false;
 
   constructor(parts: InboxParts) {
     this.#parts = parts;
@@ -38,7 +39,8 @@ export class Inbox {
 
   receive(frame: Frame, bytes: number): void {
     if (!this.#isYielding && frame.message.kind === 'append') this.#enterSlice();
-    if (!this.#isYielding) {
+    // A client whose ping waited behind its append would take a busy node for dead.
+    if (!this.#isYielding || (this.#awaitsSlice && frame.message.kind === 'ping')) {
       this.#handle(frame);
       return;
     }
@@ -64,11 +66,13 @@ export class Inbox {
   /** An overdue append is not refused: its client would only send it again. */
   #enterSlice(): void {
     const slice = this.#parts.slices?.enter();
-    this.#isYielding = slice !== undefined;
+    this.#awaitsSlice = slice !== undefined;
+    this.#isYielding = this.#awaitsSlice;
     void slice?.then(() => this.#resume());
   }
 
   #resume(): void {
+    this.#awaitsSlice = false;
     this.#isYielding = false;
     while (!this.#isYielding && this.#waiting.length > 0) this.#handle(this.#waiting.shift()!);
   }
