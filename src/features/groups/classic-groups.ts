@@ -89,8 +89,19 @@ export class ClassicGroups {
   }
 
   tick(): void {
-    for (const [name, group] of this.#groups) if (!group.tick()) this.#groups.delete(name);
+    for (const [name, group] of this.#groups) {
+      if (!group.tick()) this.#groups.delete(name);
+      // librdkafka does not notice by itself that a deleted topic is back.
+      else if (group.state === 'Stable' && group.members.some(({ awaited }) => awaited?.some(this.#isOpen)))
+        group.rebalance();
+    }
   }
+
+  readonly #isOpen = (topic: string): boolean => {
+    const { topics } = this.#parts;
+    const id = topics.idOf(topic);
+    return id !== undefined && topics.openedAtMs(id) !== undefined;
+  };
 
   /** @throws ClassicRefusal, LogError */
   async answer(request: ClassicRequest, caller: ClassicCaller): Promise<ClassicAnswer<ClassicRequest>> {
@@ -108,7 +119,7 @@ export class ClassicGroups {
       case 'leave':
         return await this.#leave(group, request, caller);
       case 'commit':
-        return await this.#commit(group, request);
+        return await this.#commit(group, request, caller);
       case 'positions':
         return this.#positions(name, caller);
       case 'describe':
@@ -229,7 +240,8 @@ export class ClassicGroups {
       expectSpace(this.#parts.machine, [{ topicId: LOCK.topicId, rows: 1 }]);
     }
     this.#expectMemory(group, bytesOf(request) - (before === undefined ? 0 : bytesOf(before)));
-    const joined = group.join({ ...request, topics, mayRead: caller.mayRead }, caller);
+    const awaited = topics.filter((topic) => !this.#isOpen(topic));
+    const joined = group.join({ ...request, topics, awaited, mayRead: caller.mayRead }, caller);
     this.#groups.set(name, group);
     return joined;
   }
@@ -259,8 +271,9 @@ export class ClassicGroups {
     await group.leave([member]);
   }
 
-  async #commit(group: ClassicGroup, request: RequestOf<'commit'>): Promise<undefined> {
+  async #commit(group: ClassicGroup, request: RequestOf<'commit'>, caller: ClassicCaller): Promise<undefined> {
     const { group: name, rows } = request;
+    expectToActAs(group.member(request.member), caller);
     group.expectCommitter(request);
     if ([...(this.#stored(name)?.topics.keys() ?? [])].some(this.#parts.topics.isDeleted)) {
       throw new LogError('NOT_YET', 'The readers of a deleted topic are being removed.');

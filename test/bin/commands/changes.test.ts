@@ -36,7 +36,7 @@ test('a change names its subject and both values, and a removal shows even with 
     ['topic set a --partitions 2', 'topic a: partitions 1 -> 2'],
     ['topic replicas a 1', 'topic a: no change'],
     ['user set mailer --read a -q', 'warning: user mailer: read mails.steps -> a (removed mails.steps)'],
-    ['queue set mails --paused=yes', 'queue mails of mails: paused off -> on'],
+    ['queue set mails mails --paused=yes', 'queue mails of mails: paused off -> on'],
     ['group reset g -t a --to earliest --create', 'Moved 2 positions of group g in topic a.'],
     ['group set g --expires-after 7d', 'group g: expires-after none -> 7d'],
     ['group rm g', 'Deleted g and its positions in a.'],

@@ -1,5 +1,6 @@
 /** What a connection may send and use, and how it ends. */
 // @module-tag slow
+import { gzipSync } from 'node:zlib';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { UNKNOWN_CALLER_MS } from '../../../src/protocol/index.ts';
 import { CODES } from '../../../src/server/kafka/errors.ts';
@@ -109,6 +110,26 @@ test('connections that share a quota are delayed and never refused, which would 
   const responses = await Promise.all(wires.flatMap((wire) => [1, 2, 3, 4].map(() => produce(wire, 'orders', batch))));
   expect(responses.filter(({ errorCode }) => errorCode !== 0)).toEqual([]);
   expect(Date.now() - startMs).toBeGreaterThan(24_000);
+});
+
+test('a quota delays the next request, and not the rest of the present one', async () => {
+  const wire = await (await startNode()).connectAs('root', { admin: true, quota: { appendBytesPerSecond: 100 } });
+  const partitionData = Array(3).fill({ records: batchOf(['x'.repeat(3_000)]) });
+  const startMs = Date.now();
+  const { throttleTimeMs } = await wire.ask('Produce', { acks: -1, topicData: [{ name: 'orders', partitionData }] });
+  expect([Date.now() - startMs < 1_000, throttleTimeMs > 80_000]).toEqual([true, true]);
+});
+
+test("a burst from many connections waits instead of exceeding the partition's limit", async () => {
+  await using broker = await testBroker({ nodes: 3, kafka: true });
+  const { partitions } = await broker.client().admin.createTopic({ name: 'orders' });
+  const address = broker.kafkaAddress!.split(',')[Number(partitions[0]!.leader!.slice(1)) - 1]!;
+  const wires = await Promise.all(Array.from({ length: 10 }, () => connectTo(address)));
+  const batch = batchOf(['x'.repeat(1_000_000)], { attributes: 1, transform: gzipSync });
+  const responses = await Promise.all(
+    wires.flatMap((wire) => [1, 2, 3, 4, 5].map(() => produce(wire, 'orders', batch))),
+  );
+  expect(responses.filter(({ errorCode }) => errorCode !== 0)).toEqual([]);
 });
 
 test('a node that is short of memory sheds appends with a retriable error, and still serves groups', async () => {

@@ -187,8 +187,10 @@ test('a restore brings back the position, which a running member must read again
   await admin.deleteTopic('orders');
   await sleep(1_000);
   expect(await wire.ask('Heartbeat', member)).toMatchObject({ errorCode: CODES.UNKNOWN_MEMBER_ID });
-  await joinAlone(wire, 'g', 'orders');
+  const waiting = await joinAlone(wire, 'g', 'orders');
   await logdriveOk(['snapshot', 'restore', join(dir, 'backup'), '-s', url]);
+  await sleep(1_000);
+  expect(await wire.ask('Heartbeat', waiting)).toMatchObject({ errorCode: CODES.REBALANCE_IN_PROGRESS });
   expect(await committed(wire, 'g', 'orders')).toMatchObject({ errorCode: 0, committedOffset: 2 });
 });
 

@@ -106,6 +106,7 @@ function rowsOf(member: Message, topicId: string): readonly Row[] {
     ],
     ['OffsetCommit', commitRequest(member, name, 1), consume],
     ['OffsetCommit', commitRequest({ groupId: 'idle' }, name, 1), consume],
+    ['OffsetCommit', commitRequest(member, 'other', 1), consume],
     ['Heartbeat', member, consume],
     ['SyncGroup', member, consume],
     ['JoinGroup', joinRequest('own', [name]), consume],
@@ -131,6 +132,7 @@ async function begin() {
   const node = await startNode({ listen: '127.0.0.1:0', auth: { anonymous: 'no' }, kafka: { createTopics: true } });
   const { admin } = node.client;
   const { id } = await admin.createTopic({ name: 'secret', streams: true, retention: { maxAgeMs: 777_000_777 } });
+  await admin.createTopic({ name: 'other' });
   const root = await node.connectAs('root', { admin: true });
   await produce(root, 'secret', batchOf([{ key: 'theirs', value: 'v' }]));
   const member = await joinAlone(root, 'billing', 'secret');
@@ -177,7 +179,7 @@ test('a hidden topic gets the same responses as one that does not exist', async 
     Promise.all(
       rows.map(
         ([api, request, , , version]) =>
-          /Group/.test(api) || api === 'InitProducerId' || wire.ask(api, request, version),
+          /Group|InitProducerId/.test(api) || 'memberId' in request || wire.ask(api, request, version),
       ),
     );
   const before = await answers();

@@ -1,11 +1,14 @@
 /** Runs the production session of Kafka's protocol on a simulated connection. */
 import type { BrokerApi } from '../../../src/api/index.ts';
+import { AppendWindow } from '../../../src/server/kafka/append-window.ts';
 import type { KafkaContext } from '../../../src/server/kafka/call.ts';
 import { KafkaSession } from '../../../src/server/kafka/session.ts';
 import { Warnings } from '../../../src/server/kafka/warnings.ts';
 import type { ClientSocket } from '../../../src/server/socket/client-socket.ts';
 import { crc32c } from '../../../storage/index.ts';
 
+/** Small enough for the fifth batch of a producer to wait. */
+const WINDOW_BYTES = 600;
 const OPTIONS = { createTopics: false, recordBytesMax: 8 * 1024, batchBytesMax: 16 * 1024 };
 
 /** @param sessions Has the session until its connection closes. */
@@ -18,7 +21,8 @@ export function serveKafka(
   let isClosed = false;
   const ignore = (): void => undefined;
   const close = (): void => socket.close(1000, '');
-  const session = new KafkaSession({ env, metrics, crc32c, options: OPTIONS, warnings: new Warnings(env) }, api, {
+  const shared = { warnings: new Warnings(env), window: new AppendWindow(WINDOW_BYTES) };
+  const session = new KafkaSession({ env, metrics, crc32c, options: OPTIONS, ...shared }, api, {
     client: { ...api.caller, isForwarded: false },
     send: (chunks) => socket.send(chunks),
     queuedBytes: () => socket.queuedBytes,

@@ -1,0 +1,44 @@
+/**
+ * Keeps the appends of all Kafka connections below the limits at which the node refuses some. Kafka's clients expect
+ * backpressure instead: unless they are idempotent, the retry of a refused batch lands behind its successors.
+ * Partitions share the window as base/shares.ts describes.
+ */
+import { usedFraction } from '../../base/shares.ts';
+import { NODE_INFLIGHT_BYTES_MAX } from '../../protocol/index.ts';
+
+export class AppendWindow {
+  readonly #bytesMax: number;
+  readonly #bytesOf = new Map<string, number>();
+  readonly #waiting: (() => void)[] = [];
+  #bytes = 0;
+
+  /** @param uncommittedBytesMax The limit of a partition, which has room for at least two of the largest batches. */
+  constructor(uncommittedBytesMax: number) {
+    this.#bytesMax = Math.min(uncommittedBytesMax, NODE_INFLIGHT_BYTES_MAX) / 2;
+  }
+
+  hasRoom(partition: string): boolean {
+    return usedFraction(this.#bytesOf.get(partition) ?? 0, this.#bytes, this.#bytesMax) < 1;
+  }
+
+  /** Resolves when any append has ended. Callers continue in the order of their calls. */
+  changed(): Promise<void> {
+    return new Promise((resolve) => this.#waiting.push(resolve));
+  }
+
+  /** @returns the function that ends the append. */
+  add(partition: string, bytes: number): () => void {
+    this.#count(partition, bytes);
+    return () => {
+      this.#count(partition, -bytes);
+      for (const wake of this.#waiting.splice(0)) wake();
+    };
+  }
+
+  #count(partition: string, bytes: number): void {
+    const own = (this.#bytesOf.get(partition) ?? 0) + bytes;
+    this.#bytes += bytes;
+    if (own === 0) this.#bytesOf.delete(partition);
+    else this.#bytesOf.set(partition, own);
+  }
+}
