@@ -226,7 +226,7 @@ export function writeBatchHeader(batch: Uint8Array, header: ProducedHeader, crc3
   writeInt32(batch, CRC_AT, checksumOf(batch, crc32c));
 }
 
-/** For a small batch, a view and a native call cost more than the checksum itself. */
+/** A view and a native call cost more than the checksum of a small batch. */
 function checksumOf(batch: Uint8Array, crc32c: Crc32c): number {
   return batch.length <= SMALL_BATCH_BYTES ? crc32cFrom(batch, ATTRIBUTES_AT) : crc32c(batch.subarray(ATTRIBUTES_AT));
 }

@@ -2,8 +2,8 @@
  * The classic groups of one coordinator partition: who may join them, how much memory they take, when they expire, and
  * how tools see them. A group never has classic members and logdrive consumers at the same time.
  *
- * Any member can become the leader, which sees and assigns the topics of all. So whoever adds, replaces or removes a
- * member must be allowed to read those topics.
+ * Any member can become the leader, which sees and assigns the topics of all. So a user who adds, replaces or removes
+ * a member must be allowed to read those topics.
  */
 import type { Env } from '../../base/env.ts';
 import { groupBy } from '../../base/group-by.ts';

@@ -11,7 +11,7 @@ export const NO_BYTES: Uint8Array = new Uint8Array(0);
 export interface Subscriber extends JoinRequest {
   /** The subscribed topics. Undefined if the member has joined through an earlier coordinator. */
   readonly topics: readonly string[] | undefined;
-  /** Those of them that did not exist at its join, or were being restored. */
+  /** The subscribed topics that did not exist at its join, or were being restored. */
   readonly awaited?: readonly string[];
   readonly mayRead: ClassicCaller['mayRead'];
 }
