@@ -275,7 +275,7 @@ test.each([TOPIC_LOG, CATALOG_LOG])('a sole voter raises the stale term of %s, w
   expect((await append(cluster, 'n1', 'next')).baseOffset).toBe(1);
 });
 
-test('an unreadable catalog stays untouched until the other members connect', async () => {
+test('an unreadable catalog stays untouched until another node leads it', async () => {
   const cluster = await filled();
   for (const id of THREE) await cluster.crash(id);
   await spoil(cluster, 'n2', `${CATALOG_LOG}/manifest`);
@@ -288,10 +288,23 @@ test('an unreadable catalog stays untouched until the other members connect', as
     .broker('n2')
     .readiness()
     .find(({ name }) => name === 'catalog');
-  expect(catalog?.detail).toMatch(/too few other members are connected: .*manifest/);
+  expect(catalog?.detail).toMatch(/no other node leads it: .*manifest/);
   await cluster.start('n3');
   await cluster.ready();
   expect(await readToTail(cluster, 'n2')).toBe(RECORDS);
+});
+
+test('an unreadable catalog stays untouched if all peers are connected, but cannot elect a leader', async () => {
+  const cluster = new SimCluster(['n1', 'n2']);
+  endLater(cluster);
+  await cluster.startAll();
+  await cluster.ready();
+  await cluster.crash('n2');
+  await spoil(cluster, 'n2', `${CATALOG_LOG}/manifest`);
+  await cluster.time.advance(5_000);
+  await cluster.start('n2');
+  await cluster.time.advance(5_000);
+  expect(await files(cluster, 'n2', '/data/logs')).toEqual(['0000000000']);
 });
 
 test('an unreadable catalog is replaced once a peer leads, even while another one is down', async () => {
