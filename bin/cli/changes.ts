@@ -7,8 +7,9 @@ export type Settings = Readonly<Record<string, string | readonly string[] | unde
 /** @param subject The owner of the settings, such as `topic orders`. */
 export function reportChanges(terminal: Terminal, subject: string, before: Settings, after: Settings): void {
   const textOf = (value: Settings[string]): string => [value ?? []].flat().join(',') || 'none';
-  const changed = Object.keys({ ...before, ...after }).filter((name) => textOf(before[name]) !== textOf(after[name]));
-  if (changed.length === 0) terminal.info(`${subject}: no change`);
+  const names = Object.keys({ ...before, ...after });
+  const changed = names.filter((name) => textOf(before[name]) !== textOf(after[name]));
+  if (changed.length === 0) terminal.info(`${subject}: no change${names.length === 1 ? ` of ${names[0]}` : ''}`);
   for (const name of changed) {
     const line = `${subject}: ${name} ${textOf(before[name])} -> ${textOf(after[name])}`;
     const kept = after[name] ?? [];

@@ -69,6 +69,10 @@ export class Terminal {
     else this.warn(line);
   }
 
+  printHeldWarnings(): void {
+    for (const line of this.heldWarnings.splice(0)) this.warn(line);
+  }
+
   /** Replaces the progress line. */
   progress(line: string): void {
     if (!this.showsProgress) return;

@@ -34,7 +34,7 @@ test('a change names its subject and both values, and a removal shows even with 
     ['topic set a --retention-age 1d -q', 'warning: topic a: retention-bytes 10GiB -> none (removed)'],
     ['topic retention a --retention-age 2d', 'topic a: retention-age 1d -> 2d'],
     ['topic set a --partitions 2', 'topic a: partitions 1 -> 2'],
-    ['topic replicas a 1', 'topic a: no change'],
+    ['topic replicas a 1', 'topic a: no change of replicas'],
     ['user set mailer --read a -q', 'warning: user mailer: read mails.steps -> a (removed mails.steps)'],
     ['queue set mails mails --paused=yes', 'queue mails of mails: paused off -> on'],
     ['group reset g -t a --to earliest --create', 'Moved 2 positions of group g in topic a.'],
