@@ -51,6 +51,8 @@ export interface KafkaTransport extends Outlet, LoginTransport {
   queuedBytes(): number;
   /** Reports the size of the unhandled requests. While `isFull`, the transport must stop reading. */
   onHeld(bytes: number, isFull: boolean): void;
+  /** The session has taken up its next request. */
+  onProgress(): void;
   /** Sends what is queued, and then closes. */
   end(): void;
 }
@@ -77,7 +79,7 @@ export class KafkaSession {
   constructor(context: KafkaContext, broker: BrokerApi, transport: KafkaTransport) {
     this.#context = context;
     this.#transport = transport;
-    this.#login = new Login(broker, context.env.random, transport, (reason) => this.#fail(reason));
+    this.#login = new Login(broker, context.env.random, transport, (reason) => this.fail(reason));
     this.#memory = broker.readMemory(transport, READ_BYTES_MAX);
     void this.#run();
   }
@@ -90,7 +92,7 @@ export class KafkaSession {
         this.#requestBytes += request.length;
       }
     } catch (error) {
-      this.#fail(error);
+      this.fail(error);
     }
     this.#reportHeld();
     if (this.#requests.length > 0) this.#wake?.();
@@ -113,8 +115,8 @@ export class KafkaSession {
     this.onClose();
   }
 
-  /** The protocol has no response for a request that is not understood, so only the log can name the reason. */
-  #fail(error: unknown): void {
+  /** Ends the connection. The protocol has no message for that, so only the log can name the reason. */
+  fail(error: unknown): void {
     const { env, warnings } = this.#context;
     const { caller } = this.#login;
     warnings.warn(caller, toLogError(error, env.logger, caller).message, 'a Kafka connection was closed');
@@ -122,9 +124,10 @@ export class KafkaSession {
   }
 
   #reportHeld(): void {
-    const bytes = this.#reader.partialBytes + this.#requestBytes + this.#currentBytes;
+    const aheadBytes = this.#reader.partialBytes + this.#requestBytes;
+    const isFull = this.#currentBytes + this.#requestBytes > 0 && aheadBytes >= QUEUED_BYTES_MAX;
     // An ending connection discards its input, because closing it with unread bytes would drop the last responses.
-    this.#transport.onHeld(bytes, this.#requestBytes >= QUEUED_BYTES_MAX && !this.#isEnding);
+    this.#transport.onHeld(this.#currentBytes + aheadBytes, isFull && !this.#isEnding);
   }
 
   async #run(): Promise<void> {
@@ -135,8 +138,9 @@ export class KafkaSession {
       this.#requestBytes -= this.#currentBytes;
       if (request === undefined) await this.#idle();
       else {
+        transport.onProgress();
         this.#reportHeld();
-        await this.#handle(request).catch((error) => this.#fail(error));
+        await this.#handle(request).catch((error) => this.fail(error));
         if (this.#requests.length > 0) await this.#pace();
       }
     }
@@ -200,7 +204,9 @@ export class KafkaSession {
   async #produce(envelope: Envelope, call: Call): Promise<void> {
     const request = envelope.readBody<'Produce'>();
     const { acks } = request;
-    const { response } = await this.#producers.begin(request, call);
+    // A client that gets no response sends the records again.
+    const isAbandoned = (): boolean => this.#transport.isClosed() && (acks !== 0 || this.#isEnding);
+    const { response } = await this.#producers.begin(request, call, isAbandoned);
     const [produces, bytes] = [this.#produces, this.#currentBytes];
     produces.count += 1;
     produces.bytes += bytes;
@@ -210,11 +216,11 @@ export class KafkaSession {
         produces.bytes -= bytes;
         if (acks !== 0) this.#respond(envelope, { ...body, throttleTimeMs: throttleMsOf(call.api, APPEND_RATES) });
         // Without responses, only a closed connection makes the client look for the leader again.
-        else if (this.#report(envelope, body)) this.#fail(new LogError('INVALID', 'An append with acks=0 failed.'));
+        else if (this.#report(envelope, body)) this.fail(new LogError('INVALID', 'An append with acks=0 failed.'));
         this.onDrain();
       })
       .catch((error) => {
-        this.#fail(error);
+        this.fail(error);
         // Later responses must not take the place of this one.
         this.#transport.abort();
       });

@@ -12,6 +12,7 @@ export class PartialMessageLimit {
   readonly #bytesMax: number;
   /** In the order in which the messages began. */
   readonly #bytes = new Map<Socket, number>();
+  readonly #dropped = new WeakSet<Socket>();
   #sum = 0;
 
   constructor(metrics: Metrics, bytesMax: number = NODE_HALF_SENT_BYTES_MAX) {
@@ -31,7 +32,12 @@ export class PartialMessageLimit {
     while (this.#sum > this.#bytesMax) this.#drop(this.#bytes.keys().next().value!);
   }
 
+  hasDropped(socket: Socket): boolean {
+    return this.#dropped.has(socket);
+  }
+
   #drop(socket: Socket): void {
+    this.#dropped.add(socket);
     this.set(socket, 0);
     this.#metrics.add('logdrive_connections_refused_total', 1, { face: 'http' });
     socket.destroy();

@@ -51,12 +51,13 @@ test.each([
 });
 
 test('requests that stay incomplete share the memory limit of the node', async () => {
-  const { connect } = await startNode();
+  const { connect, log } = await startNode();
   const part = Buffer.concat([int(16 << 20), Buffer.alloc(15 << 20)]);
   const wires = await Promise.all(Array.from({ length: 19 }, () => connect()));
   for (const wire of wires) wire.write(part);
   await sleep(5_000);
   expect(wires.filter(({ isClosed }) => isClosed)).toHaveLength(2);
+  expect(log()).toContain('reached their memory limit');
 });
 
 test('both ports share limits.connectionsMax', async () => {
@@ -130,6 +131,19 @@ test("a burst from many connections waits instead of exceeding the partition's l
     wires.flatMap((wire) => [1, 2, 3, 4, 5].map(() => produce(wire, 'orders', batch))),
   );
   expect(responses.filter(({ errorCode }) => errorCode !== 0)).toEqual([]);
+});
+
+test('a connection that has closed begins no append that its client would repeat', async () => {
+  const { connect } = await startNode();
+  const wire = await connect();
+  wire.write(sized(encodeRequest('Fetch', { ...fetchRequest('orders', 0), maxWaitMs: 30_000 }, 4)));
+  for (const acks of [0, -1]) {
+    wire.write(sized(encodeRequest('Produce', { ...produceRequest('orders', batchOf(['a'])), acks }, 7)));
+  }
+  await sleep(100);
+  wire.close();
+  await sleep(1_000);
+  expect(await produce(await connect(), 'orders', batchOf(['b']))).toMatchObject({ baseOffset: 1 });
 });
 
 test('a node that is short of memory sheds appends with a retriable error, and still serves groups', async () => {

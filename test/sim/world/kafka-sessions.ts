@@ -27,7 +27,7 @@ export function serveKafka(
     send: (chunks) => socket.send(chunks),
     queuedBytes: () => socket.queuedBytes,
     isClosed: () => isClosed,
-    ...{ end: close, abort: close, onHeld: ignore, onCredential: ignore, onLogin: ignore },
+    ...{ end: close, abort: close, onHeld: ignore, onProgress: ignore, onCredential: ignore, onLogin: ignore },
   });
   sessions.add(session);
   socket.events = {
