@@ -21,7 +21,7 @@ export class AppendWindow {
     return usedFraction(this.#bytesOf.get(partition) ?? 0, this.#bytes, this.#bytesMax) < 1;
   }
 
-  /** Resolves when any append has ended. Callers continue in the order of their calls. */
+  /** Resolves when any append or connection has ended. Callers continue in the order of their calls. */
   changed(): Promise<void> {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
@@ -31,8 +31,12 @@ export class AppendWindow {
     this.#count(partition, bytes);
     return () => {
       this.#count(partition, -bytes);
-      for (const wake of this.#waiting.splice(0)) wake();
+      this.wake();
     };
+  }
+
+  wake(): void {
+    for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
   #count(partition: string, bytes: number): void {

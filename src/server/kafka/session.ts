@@ -53,7 +53,7 @@ export interface KafkaTransport extends Outlet, LoginTransport {
   onHeld(bytes: number, isFull: boolean): void;
   /** The session has taken up its next request. */
   onProgress(): void;
-  /** Sends what is queued, and then closes. */
+  /** The session has ended. An open connection sends what is queued, and then closes. */
   end(): void;
 }
 
@@ -102,9 +102,13 @@ export class KafkaSession {
     if (this.#requests.length > 0) this.#wake?.();
   }
 
-  /** The requests that have arrived are still handled: with acks=0, a client closes right after its last one. */
+  /**
+   * The requests that have arrived are still handled, up to the first append that needs a response. With acks=0, a
+   * client closes right after its last one.
+   */
   onClose(): void {
     this.#waits.abort();
+    this.#context.window.wake();
     this.#wake?.();
   }
 
@@ -147,7 +151,7 @@ export class KafkaSession {
     await this.#produces.answered;
     this.#memory.close();
     this.#login.close();
-    if (!transport.isClosed()) transport.end();
+    transport.end();
   }
 
   #isBacklogged(): boolean {

@@ -3,16 +3,20 @@
  * megabytes and stay incomplete for minutes; thousands of them would use all memory. Above the limit the connection
  * whose message began first is closed: a client that sends at full speed has completed its message by then.
  */
-import type { Socket } from 'node:net';
 import type { Metrics } from '../../base/metrics.ts';
 import { NODE_HALF_SENT_BYTES_MAX } from '../../protocol/index.ts';
+
+/** A socket, or something that holds its bytes after it has closed. */
+interface Holder {
+  readonly destroyed: boolean;
+  destroy(): void;
+}
 
 export class PartialMessageLimit {
   readonly #metrics: Metrics;
   readonly #bytesMax: number;
   /** In the order in which the messages began. */
-  readonly #bytes = new Map<Socket, number>();
-  readonly #dropped = new WeakSet<Socket>();
+  readonly #bytes = new Map<Holder, number>();
   #sum = 0;
 
   constructor(metrics: Metrics, bytesMax: number = NODE_HALF_SENT_BYTES_MAX) {
@@ -21,7 +25,7 @@ export class PartialMessageLimit {
   }
 
   /** @param bytes Received of the current message of `socket`; 0 when it is complete or dropped. May close a socket. */
-  set(socket: Socket, bytes: number): void {
+  set(socket: Holder, bytes: number): void {
     // Bytes that arrived before the close may be read after it.
     const after = socket.destroyed ? 0 : bytes;
     const before = this.#bytes.get(socket) ?? 0;
@@ -32,12 +36,7 @@ export class PartialMessageLimit {
     while (this.#sum > this.#bytesMax) this.#drop(this.#bytes.keys().next().value!);
   }
 
-  hasDropped(socket: Socket): boolean {
-    return this.#dropped.has(socket);
-  }
-
-  #drop(socket: Socket): void {
-    this.#dropped.add(socket);
+  #drop(socket: Holder): void {
     this.set(socket, 0);
     this.#metrics.add('logdrive_connections_refused_total', 1, { face: 'http' });
     socket.destroy();

@@ -20,7 +20,7 @@ export function serveKafka(
 ): void {
   let isClosed = false;
   const ignore = (): void => undefined;
-  const close = (): void => socket.close(1000, '');
+  const close = (): void => (isClosed ? undefined : socket.close(1000, ''));
   const shared = { warnings: new Warnings(env), window: new AppendWindow(WINDOW_BYTES) };
   const session = new KafkaSession({ env, metrics, crc32c, options: OPTIONS, ...shared }, api, {
     client: { ...api.caller, isForwarded: false },
