@@ -108,6 +108,16 @@ export class ReadLevels {
     return this.#ask({ groupId, mayLease: false }, READ_LEVEL_MS);
   }
 
+  async isLeaderConfirmed(groupId: number): Promise<boolean> {
+    try {
+      await this.requestReadIndex(groupId, 0);
+      return true;
+    } catch (error) {
+      if (!LogError.is(error)) throw error;
+      return false;
+    }
+  }
+
   /**
    * Waits until this node's catalog has every change that was committed before the call. A node can lead a partition
    * while its catalog lags by any amount, so it calls this before it removes data because of what the catalog says.

@@ -294,17 +294,16 @@ test('an unreadable catalog stays untouched until another node leads it', async 
   expect(await readToTail(cluster, 'n2')).toBe(RECORDS);
 });
 
-test('an unreadable catalog stays untouched if all peers are connected, but cannot elect a leader', async () => {
+test.each(['n1', 'n2'])('an unreadable catalog stays untouched if its peer has no majority without %s', async (id) => {
   const cluster = new SimCluster(['n1', 'n2']);
   endLater(cluster);
   await cluster.startAll();
   await cluster.ready();
-  await cluster.crash('n2');
-  await spoil(cluster, 'n2', `${CATALOG_LOG}/manifest`);
+  await cluster.crash(id);
+  await spoil(cluster, id, `${CATALOG_LOG}/manifest`);
+  await cluster.start(id);
   await cluster.time.advance(5_000);
-  await cluster.start('n2');
-  await cluster.time.advance(5_000);
-  expect(await files(cluster, 'n2', '/data/logs')).toEqual(['0000000000']);
+  expect(await files(cluster, id, '/data/logs')).toEqual(['0000000000']);
 });
 
 test('an unreadable catalog is replaced once a peer leads, even while another one is down', async () => {
