@@ -22,12 +22,13 @@ export const READS_PER_SECOND = 64;
 const READS_AT_ONCE = 4;
 const WAIT_MS = 300;
 const CACHED_MAX = 20_000;
+const UNUSED_MS_MAX = 3_600_000;
 
 export class RecordAges {
   readonly #parts: RecordAgesParts;
   readonly #caller: Caller = { name: 'groups', address: '', protocol: 'in-process', inflightBytes: 0 };
   /** Append times, the least recently used first. */
-  readonly #times = new Map<string, number>();
+  readonly #times = new Map<string, { readonly timeMs: number; readonly usedAtMs: number }>();
   #budget = { untilMs: Number.NEGATIVE_INFINITY, reads: 0 };
 
   constructor(parts: RecordAgesParts) {
@@ -53,7 +54,7 @@ export class RecordAges {
 
   ageMsOf(record: UnreadRecord): number | undefined {
     const key = keyOf(record);
-    const timeMs = this.#times.get(key);
+    const timeMs = this.#times.get(key)?.timeMs;
     if (timeMs === undefined) return undefined;
     this.#remember(key, timeMs);
     return Math.max(0, Math.round(this.#parts.env.clock.nowMs() - timeMs));
@@ -76,9 +77,13 @@ export class RecordAges {
   }
 
   #remember(key: string, timeMs: number): void {
+    const nowMs = this.#parts.env.clock.nowMs();
     this.#times.delete(key);
-    this.#times.set(key, timeMs);
-    if (this.#times.size > CACHED_MAX) this.#times.delete(this.#times.keys().next().value!);
+    this.#times.set(key, { timeMs, usedAtMs: nowMs });
+    for (const [oldest, { usedAtMs }] of this.#times) {
+      if (this.#times.size <= CACHED_MAX && nowMs - usedAtMs < UNUSED_MS_MAX) break;
+      this.#times.delete(oldest);
+    }
   }
 }
 
