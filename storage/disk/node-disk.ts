@@ -132,11 +132,11 @@ class NodeFile implements File {
     return writeAll(WRITE_CALLS.pool, this.#fd, this.#path, position, chunks);
   }
 
-  writeDurable(position: number, chunks: readonly Uint8Array[], thread: WriteThread = 'pool'): Promise<void> {
+  async writeDurable(position: number, chunks: readonly Uint8Array[], thread: WriteThread = 'pool'): Promise<void> {
     if (chunks.length > CHUNKS_MAX) assert.fail(`${chunks.length} chunks in one flush`);
     const calls = WRITE_CALLS[thread];
-    const written = writeAll(calls, this.#fd, this.#path, position, chunks);
-    return this.#isSynchronous ? written : written.then(() => calls.fdatasync(this.#fd, this.#path));
+    await writeAll(calls, this.#fd, this.#path, position, chunks);
+    if (!this.#isSynchronous) await calls.fdatasync(this.#fd, this.#path);
   }
 
   async setBytes(bytes: number): Promise<void> {
