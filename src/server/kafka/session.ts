@@ -62,10 +62,10 @@ export class KafkaSession {
   readonly #transport: KafkaTransport;
   readonly #login: Login;
   readonly #memory: ReadMemory;
-  readonly #reader = new RequestReader();
+  #reader = new RequestReader();
   readonly #producers = new Producers();
   readonly #waits = new AbortController();
-  readonly #requests = new Fifo<Buffer>();
+  #requests = new Fifo<Buffer>();
   #requestBytes = 0;
   /** The size of the request that is being handled. */
   #currentBytes = 0;
@@ -148,10 +148,19 @@ export class KafkaSession {
         if (this.#requests.length > 0) await this.#pace();
       }
     }
+    this.#discardInput();
     await this.#produces.answered;
     this.#memory.close();
     this.#login.close();
     transport.end();
+  }
+
+  /** Frees the unhandled requests, because the last appends can take long. */
+  #discardInput(): void {
+    this.#reader = new RequestReader();
+    this.#requests = new Fifo();
+    this.#requestBytes = 0;
+    this.#reportHeld();
   }
 
   #isBacklogged(): boolean {
