@@ -37,6 +37,7 @@ export class RecordAges {
 
   /** Reads the missing times. The oldest positions come first, so that busy groups cannot hide a stalled one. */
   async load(records: readonly UnreadRecord[]): Promise<void> {
+    this.#forgetUnused();
     const missing = records.filter((record) => !this.#times.has(keyOf(record)));
     if (missing.length === 0) return;
     const queue = missing.sort((a, b) => a.savedAtMs - b.savedAtMs).slice(0, READS_PER_SECOND);
@@ -77,11 +78,15 @@ export class RecordAges {
   }
 
   #remember(key: string, timeMs: number): void {
-    const nowMs = this.#parts.env.clock.nowMs();
     this.#times.delete(key);
-    this.#times.set(key, { timeMs, usedAtMs: nowMs });
+    this.#times.set(key, { timeMs, usedAtMs: this.#parts.env.clock.nowMs() });
+    if (this.#times.size > CACHED_MAX) this.#times.delete(this.#times.keys().next().value!);
+  }
+
+  #forgetUnused(): void {
+    const nowMs = this.#parts.env.clock.nowMs();
     for (const [oldest, { usedAtMs }] of this.#times) {
-      if (this.#times.size <= CACHED_MAX && nowMs - usedAtMs < UNUSED_MS_MAX) break;
+      if (nowMs - usedAtMs < UNUSED_MS_MAX) break;
       this.#times.delete(oldest);
     }
   }
