@@ -102,7 +102,7 @@ export class Readiness {
   #catalog(linkError: string): HealthCheck {
     const { host, lag } = this.#parts;
     if (host.unreadableCatalog !== undefined) {
-      const detail = `cannot be opened, and no other node leads it: ${host.unreadableCatalog.message}`;
+      const detail = `cannot be opened, and no majority confirms another leader: ${host.unreadableCatalog.message}`;
       return { name: 'catalog', isOk: false, detail };
     }
     if (lag.isBehind) {

@@ -288,7 +288,7 @@ test('an unreadable catalog stays untouched until another node leads it', async 
     .broker('n2')
     .readiness()
     .find(({ name }) => name === 'catalog');
-  expect(catalog?.detail).toMatch(/no other node leads it: .*manifest/);
+  expect(catalog?.detail).toMatch(/no majority confirms another leader: .*manifest/);
   await cluster.start('n3');
   await cluster.ready();
   expect(await readToTail(cluster, 'n2')).toBe(RECORDS);
