@@ -1,5 +1,6 @@
 """The driver of confluent-kafka, which wraps librdkafka: see ../drivers.ts."""
 
+import os
 import queue
 import sys
 import threading
@@ -18,6 +19,12 @@ def read_input():
     with open(0, closefd=False) as stream:
         for line in stream:
             lines.put(line.split())
+
+
+def exit_with(*exception):
+    """Skips the interpreter's shutdown, because the threads of a failed client still run."""
+    sys.__excepthook__(*exception)
+    os._exit(1)
 
 
 def on_error(error):
@@ -71,6 +78,7 @@ def manage():
         print("partitions", len(admin.list_topics().topics[topic].partitions))
 
 
+sys.excepthook = exit_with
 settings["error_cb"] = on_error
 if token_file := settings.pop("token.file", None):
     # librdkafka asks again before the returned time.
