@@ -25,6 +25,11 @@ export class ActiveJobs {
     return isHeld;
   }
 
+  /** Renews a lock, unless that would shorten it. */
+  keep(job: ActiveJob): void {
+    if (this.#locks.get(job.json.id)!.untilMs < monotonicMs() + job.lockMs) this.lock(job);
+  }
+
   /** A later delivery of the job stays. */
   forget(job: ActiveJob): void {
     if (this.#locks.get(job.json.id)?.job === job) this.#locks.delete(job.json.id);

@@ -1,19 +1,28 @@
 /** Adds a job, unless its `jobId` belongs to one that exists. */
 import { exists, inspect } from './lookup.ts';
 import { offsetOf } from './names.ts';
-import { dueMsOf, jobOffsets, recordOf, type StoredJob } from './records.ts';
+import { dueMsOf, type JobRecord, jobOffsets, recordOf, type StoredJob } from './records.ts';
 import type { Store } from './store.ts';
+
+/** Receives the id of a job before its events are emitted. */
+export type OnStored = (id: string) => void;
 
 /** @returns the BullMQ id of the job. */
 export async function addJob(store: Store, job: StoredJob, chars?: number): Promise<string> {
-  const record = recordOf(job);
+  return store.ids.idOf(await enqueue(store, recordOf(job), chars), job);
+}
+
+/** @returns the ref of the job, or of the one that has its name. */
+export async function enqueue(store: Store, record: JobRecord, chars?: number, onStored?: OnStored): Promise<string> {
+  const job = record.value;
   let { id: ref, isNew, wasTaken } = await store.appender.append(record, chars);
   if (wasTaken && (await freeIfGone(store, ref))) ({ id: ref, isNew } = await store.appender.append(record, chars));
   const jobId = store.ids.idOf(ref, job);
   if (job.opts.jobId) jobOffsets.set(job.opts, offsetOf(ref));
+  onStored?.(jobId);
   if (isNew) announceJob(store, jobId, job);
   else store.events.emit('duplicated', { jobId });
-  return jobId;
+  return ref;
 }
 
 export function announceJob({ events }: Store, jobId: string, job: StoredJob): void {

@@ -1,4 +1,5 @@
 /** BullMQ's storage interface. Each method translates its arguments and its result, and delegates the work. */
+
 import type {
   IQueueBackend,
   Job,
@@ -15,13 +16,16 @@ import type {
 import { mapBounded } from '../base/map-bounded.ts';
 import { LogError } from '../client/index.ts';
 import { addJob } from './adding.ts';
+import { changeDelay } from './change-delay.ts';
 import * as changes from './changes.ts';
-import { addDeduplicated, holderOf, release } from './deduplication.ts';
+import { release, standingOf } from './claims.ts';
+import { addDeduplicated } from './deduplication.ts';
 import { unsupported } from './errors.ts';
 import { keepHouse } from './housekeeping.ts';
 import { limitOf } from './limiter.ts';
 import { countsOf, countsPerPriority, pageOf } from './lists.ts';
 import { describeJob, findJob, pendingChanges, stateOf } from './lookup.ts';
+import { durationOf, numberOf, withoutInfinity } from './numbers.ts';
 import { persist } from './outages.ts';
 import { awaitOutcome, isOwnEnd, type Outcome, outcomeOf } from './outcomes.ts';
 import { checkJobOptions, isRepeatable } from './records.ts';
@@ -96,9 +100,10 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     token?: string,
     opts: MoveToDelayedOpts = {},
   ): Promise<Next> {
+    const delayMs = durationOf('A backoff or delay', delay);
     const failure = opts.skipAttempt ? undefined : (opts.fieldsToUpdate ?? {});
     const next = await this.run((store) =>
-      requeue(store, this.#ending(store, id, token, opts.fetchNext), 'moveToDelayed', failure, delay),
+      requeue(store, this.#ending(store, id, token, opts.fetchNext), 'moveToDelayed', failure, delayMs),
     );
     return next ?? [];
   }
@@ -133,7 +138,7 @@ export class Backend extends WithoutFlows implements IQueueBackend {
   }
 
   addLog(id: string, row: string, keep?: number): Promise<number> {
-    return this.run((store) => changes.addLog(store, id, row, keep));
+    return this.run((store) => changes.addLog(store, id, row, numberOf(keep)));
   }
 
   clearLogs(id: string, keep = 0): Promise<void> {
@@ -151,12 +156,12 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     });
   }
 
-  changeDelay(id: string): Promise<void> {
-    return this.run((store) => changes.changeDelay(store, id));
+  changeDelay(id: string, delay: number): Promise<void> {
+    return this.run((store) => changeDelay(store, id, delay));
   }
 
   changePriority(id: string, priority = 0, lifo = false): Promise<void> {
-    return this.run((store) => changes.changePriority(store, id, priority, lifo));
+    return this.run((store) => changes.changePriority(store, id, Number(priority), lifo));
   }
 
   promote(id: string): Promise<void> {
@@ -208,7 +213,7 @@ export class Backend extends WithoutFlows implements IQueueBackend {
   }
 
   getDeduplicationJobId(id: string): Promise<string | null> {
-    return this.run((store) => holderOf(store, id));
+    return this.run(async (store) => (await standingOf(store, id)).holder?.id ?? null);
   }
 
   removeDeduplicationKey(id: string, jobId: string): Promise<number> {
@@ -227,8 +232,8 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     times: RepeatableOptions,
     runOpts: JobsOptions,
   ): Promise<[string, number]> {
-    const definition = { times, data, opts: JSON.stringify(template) };
-    return this.run((store) => schedulers.upsertScheduler(store, key, definition, nextMs, runOpts));
+    const definition = { times: withoutInfinity(times), data, opts: JSON.stringify(withoutInfinity(template)) };
+    return this.run((store) => schedulers.upsertScheduler(store, key, definition, nextMs, withoutInfinity(runOpts)));
   }
 
   updateJobSchedulerNextMillis(
@@ -238,7 +243,9 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     _runOpts: JobsOptions,
     runId = '',
   ): Promise<string | null> {
-    return this.run((store) => persist(store.closed, () => schedulers.advanceScheduler(store, key, runId, nextMs)));
+    return this.run((store) =>
+      this.keepingLocks(persist(store.closed, () => schedulers.advanceScheduler(store, key, runId, nextMs))),
+    );
   }
 
   async removeJobScheduler(key: string): Promise<number> {
@@ -264,8 +271,8 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     return rangeOf(asc ? all : all.reverse(), start, end).flatMap(({ key, nextMs }) => [key, String(nextMs)]);
   }
 
-  async getJobSchedulersCount(): Promise<number> {
-    return (await this.run(schedulers.listSchedulers)).length;
+  getJobSchedulersCount(): Promise<number> {
+    return this.run(schedulers.countSchedulers);
   }
 
   async getJobData(id: string): Promise<JobJson | undefined> {
@@ -288,7 +295,7 @@ export class Backend extends WithoutFlows implements IQueueBackend {
 
   async isFinished(id: string, isAwaited = false): Promise<number | Outcome> {
     if (!isAwaited) return (await this.run((store) => outcomeOf(store, id)))[0];
-    return await awaitOutcome(this.store(), id, this.toKey(id), () => this.#listeners.has(id));
+    return await this.withStore((opening) => awaitOutcome(opening, id, this.toKey(id), () => this.#listeners.has(id)));
   }
 
   countListener(id: string, change: 1 | -1): void {
@@ -372,11 +379,13 @@ export class Backend extends WithoutFlows implements IQueueBackend {
   }
 
   getRateLimitTtl(max?: number): Promise<number> {
-    return this.run(async (store) => store.limiter.limitedMs(max || limitOf(await store.notices.current())?.max));
+    return this.run(async (store) =>
+      store.limiter.limitedMs(numberOf(max) || limitOf(await store.notices.current())?.max),
+    );
   }
 
   setRateLimit(ms: number): Promise<void> {
-    return this.run((store) => store.limiter.exhaust(ms));
+    return this.run((store) => store.limiter.exhaust(durationOf('The time of rateLimit()', ms)));
   }
 
   removeRateLimitKey(): Promise<number> {
@@ -406,7 +415,9 @@ function checkNewJob({ name, data = '', opts }: JobJson): void {
 }
 
 async function add(store: Store, { name, data = '{}', opts, timestamp, repeatJobKey }: JobJson): Promise<string> {
-  const job = { name, data: JSON.parse(data), opts, timestamp, repeatJobKey };
+  // The object must stay that of the Job, because it is the key of jobOffsets.
+  Object.assign(opts, withoutInfinity(opts));
+  const job = { name, data: JSON.parse(data), opts, timestamp: numberOf(timestamp) ?? timestamp, repeatJobKey };
   // An earlier remove() frees the id first. Other jobs do not wait, so that they keep their order.
   const pending = opts.jobId && pendingChanges(store, opts.jobId);
   if (pending) await pending;

@@ -1,7 +1,7 @@
 /** Changes stored jobs: their notes, their logs, and their place in the queue. */
 import type { JobProgress, RetryOptions } from 'bullmq';
 import { mapBounded } from '../base/map-bounded.ts';
-import { endClaim } from './deduplication.ts';
+import { endClaim } from './claims.ts';
 import { unsupported, wrongState } from './errors.ts';
 import { jobsOf } from './lists.ts';
 import { changedMsOf, changing, expectJob, type FoundJob } from './lookup.ts';
@@ -36,11 +36,6 @@ export function addLog(store: Store, id: string, row: string, keep: number | und
   return changing(store, id, async () => store.journals.log((await expectJob(store, id, 'addLog')).job, row, keep));
 }
 
-export async function changeDelay(store: Store, id: string): Promise<never> {
-  await expectJob(store, id, 'changeDelay', 'delayed');
-  throw unsupported(`changeDelay(). ${ADD_AGAIN}`);
-}
-
 /** The new priority of an active job applies to its retries. */
 export async function changePriority(store: Store, id: string, priority: number, lifo: boolean): Promise<void> {
   if (lifo) throw unsupported('the option lifo');
@@ -54,9 +49,11 @@ export async function changePriority(store: Store, id: string, priority: number,
   await updateJob(store, id, 'changePriority', { priority });
 }
 
-export async function promoteJob(store: Store, id: string): Promise<void> {
-  if (!(await promote(store, await expectJob(store, id, 'promote', 'delayed'))))
-    throw wrongState(id, 'delayed', 'promote');
+export function promoteJob(store: Store, id: string): Promise<void> {
+  return changing(store, id, async () => {
+    const job = await expectJob(store, id, 'promote', 'delayed');
+    if (!(await promote(store, job))) throw wrongState(id, 'delayed', 'promote');
+  });
 }
 
 export async function promoteAll(store: Store): Promise<void> {

@@ -4,7 +4,7 @@
  * The end of a job has the job's offset in `$job`, which becomes a third part of the id.
  */
 import type { Topic } from '../client/index.ts';
-import { hasCode } from './errors.ts';
+import { connectionClosed, hasCode } from './errors.ts';
 import { Deferred, type Report } from './timing.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -13,7 +13,6 @@ export type EventEntry = [id: string, fields: string[]];
 const LINGER_MS = 10;
 const RECORD_CHARS_MAX = 64 * 1024;
 const UNSENT_CHARS_MAX = 32 * 1024 * 1024;
-const WAIT_MS_MAX = 30_000;
 
 export class Events {
   readonly #topic: Topic<string, string>;
@@ -62,20 +61,14 @@ export class Events {
     return `${(await this.#topic.tail()).offset}-${RECORD_CHARS_MAX}`;
   }
 
-  /** Yields the events after an id in pages, and an empty page whenever none has come for `waitMs`. */
-  async *pages(afterId: string, waitMs: number, signal: AbortSignal): AsyncGenerator<EventEntry[], never> {
-    const [number = 0, index = 0] = afterId.split('-').map(Number);
-    const how = { waitMs: Math.min(Math.ceil(waitMs) || WAIT_MS_MAX, WAIT_MS_MAX), signal };
+  /** Yields the events after an id in pages. Unlike long polls, subscriptions do not wait for each other. */
+  async *pages(afterId: string, signal: AbortSignal): AsyncGenerator<EventEntry[], never> {
+    const [number = 0, index = 0] = String(afterId).split('-').map(Number);
     // An id beyond the end is from Redis, or from before a restore.
     const tail = (await this.#topic.tail(0, { signal })).offset;
-    let offset = Math.max(0, Math.min(number - 1, tail));
+    const from = { offset: Math.max(0, Math.min(number - 1, tail)) };
     const partlyRead = number <= tail ? number - 1 : -1;
-    for (;;) {
-      const page = await this.#topic.read({ from: { offset }, ...how }).catch((error) => {
-        if (hasCode(error, 'TRIMMED')) return this.#topic.read(how);
-        throw error;
-      });
-      offset = page.nextOffset;
+    for await (const page of this.#topic.subscribe({ from, onTrimmed: 'earliest', signal }).batches()) {
       yield page.records.flatMap(({ offset, value }) =>
         (JSON.parse(value) as Fields[])
           .map(
@@ -87,6 +80,7 @@ export class Events {
           .slice(offset === partlyRead ? index + 1 : 0),
       );
     }
+    throw connectionClosed();
   }
 
   async #send(): Promise<void> {

@@ -1,4 +1,5 @@
 /** Creates the back ends of BullMQ's objects. */
+
 import type { BackendFactory, IQueueBackend } from 'bullmq';
 import * as bullmq from 'bullmq';
 import { type Client, type ConnectOptions, connect, LogError } from '../client/index.ts';
@@ -8,6 +9,7 @@ import { unsupported } from './errors.ts';
 import type { BackendOptions } from './lifecycle.ts';
 import { restoreRepeatables } from './repeatables.ts';
 import { type Connector, Session } from './session.ts';
+import { ConnectionWarning, warnOfVersion } from './warnings.ts';
 
 type Servers = Parameters<typeof connect>[0];
 
@@ -29,10 +31,13 @@ export function createBackendFactory(
   if (!hasExtendedBullmq) {
     restoreRepeatables(bullmq.Queue.prototype);
     filterAwaitedEvents(bullmq.Job);
+    warnOfVersion();
     hasExtendedBullmq = true;
   }
+  const warning = new ConnectionWarning();
   return (name, opts, kind) => {
     if (name === '') throw unsupported('flows (FlowProducer)');
+    warning.check(name, opts as BackendOptions);
     return new Backend(session, name, opts as BackendOptions, kind?.blocking === true);
   };
 }

@@ -1,7 +1,7 @@
 /** Bounds TOPIC.state. About once an hour, one of a queue's processes visits every cell. */
 
 import { mapBounded } from '../base/map-bounded.ts';
-import { CLAIMS, sweepClaim } from './deduplication.ts';
+import { CLAIMS, sweepClaim } from './claims.ts';
 import { reviveScheduler, SCHEDULERS } from './schedulers.ts';
 import type { Store } from './store.ts';
 import { DAY_MS, HOUR_MS } from './timing.ts';

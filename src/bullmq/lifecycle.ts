@@ -1,6 +1,7 @@
 /** The part of a back end that names its queue, opens it, waits on it and closes it. */
 import { EventEmitter } from 'node:events';
 import type { StreamReadRaw, WorkerOptions } from 'bullmq';
+import * as bullmq from 'bullmq';
 import { connectionClosed, unsupported } from './errors.ts';
 import type { EventEntry } from './events.ts';
 import { topicOf } from './names.ts';
@@ -45,7 +46,7 @@ export class Lifecycle extends EventEmitter {
   /** Waits for a cluster that is unreachable, and emits each failed attempt as an error. */
   waitUntilReady(): Promise<void> {
     const open = async (): Promise<void> => {
-      const { events } = await this.store();
+      const { events } = await this.#store();
       if (this.#readsEvents) this.#firstEventId = await events.lastId();
     };
     this.#ready ??= persist(this.#disconnection.signal, open, this.#report).catch((error) => {
@@ -96,7 +97,7 @@ export class Lifecycle extends EventEmitter {
 
   async moveToActive(token: string): Promise<Next> {
     try {
-      return (await this.#takerOf(await this.store())?.next(token, true)) ?? NO_JOB;
+      return (await this.keepingLocks(this.#takerOf(await this.#store())?.next(token, true))) ?? NO_JOB;
     } catch (error) {
       // BullMQ repeats a failed call at once.
       await sleep(RETRY_MS, this.#disconnection.signal);
@@ -109,7 +110,7 @@ export class Lifecycle extends EventEmitter {
     if (this.closing) throw connectionClosed();
     // Only a running worker waits. BullMQ does not reconnect one that has resumed before its pause was complete.
     void this.reconnectBlocking();
-    await this.#takerOf(await this.store())?.wait(seconds * 1000);
+    await this.#takerOf(await this.#store())?.wait(seconds * 1000);
     return null;
   }
 
@@ -117,11 +118,11 @@ export class Lifecycle extends EventEmitter {
     return this.#taker?.takeStalled() ?? [];
   }
 
-  async readEvents(id: string, waitMs: number): Promise<StreamReadRaw> {
+  async readEvents(id: string): Promise<StreamReadRaw> {
     const { signal } = this.#disconnection;
     try {
       await this.waitUntilReady();
-      this.#eventPages ??= (await this.store()).events.pages(id === '$' ? this.#firstEventId : id, waitMs, signal);
+      this.#eventPages ??= (await this.#store()).events.pages(id === '$' ? this.#firstEventId : id, signal);
       return [[this.#topic, (await this.#eventPages.next()).value]];
     } catch (error) {
       this.#eventPages = undefined;
@@ -129,15 +130,31 @@ export class Lifecycle extends EventEmitter {
     }
   }
 
-  protected store(): Promise<Store> {
+  /** Keeps the locks of a worker during a call that its main loop waits for. */
+  protected async keepingLocks<T>(call: T | Promise<T>): Promise<T> {
+    const renewals = this.#taker?.renewLocks();
+    try {
+      return await call;
+    } finally {
+      renewals?.cancel();
+    }
+  }
+
+  /** close() leaves the application's own Redis client open, so an object that was given one still works afterward. */
+  protected withStore<T>(use: (opening: Promise<Store>) => Promise<T>): Promise<T> {
+    if (!this.closing || !bullmq.isRedisInstance(this.options.connection)) return use(this.#store());
+    const guest = (error: unknown): void => this.#report(error);
+    this.#session.join(this.#topic, guest);
+    return use(this.#store()).finally(() => this.#session.leave(this.#topic, guest));
+  }
+
+  #store(): Promise<Store> {
     return this.#session.store(this.#topic);
   }
 
   /** Runs a call that close() waits for. */
   protected run<T>(work: (store: Store) => T | Promise<T>): Promise<T> {
-    const call = this.store()
-      .then(work)
-      .finally(() => this.#calls.delete(call));
+    const call = this.withStore((opening) => opening.then(work)).finally(() => this.#calls.delete(call));
     this.#calls.add(call);
     return call;
   }

@@ -62,10 +62,19 @@ export async function findJob(store: Store, id: string): Promise<FoundJob | unde
   await store.retention.flush();
   const name = String(id);
   const ref = store.ids.refOf(name);
-  const job = (ref && (await inspect(store, ref))) || (await inspect(store, { name }));
+  const original = ref === undefined ? undefined : await inspect(store, ref);
+  // After changeDelay(), an automatic id is a name too.
+  const job = original && exists(original) ? original : await inspect(store, { name });
   if (job === undefined || !exists(job)) return undefined;
   const value = job.record?.isCut ? await largeValueOf(store, job) : job.value;
   return value && store.ids.idOf(job.job, value) === name ? ({ ...job, value } as FoundJob) : undefined;
+}
+
+/** Drops a job unless it has started. @returns whether it did. */
+export async function dropQueued({ queue }: Store, job: string): Promise<boolean> {
+  for (const state of ['postponed', 'waiting'] as const)
+    if (await queue.dropJobs({ job, state, freeName: true })) return true;
+  return false;
 }
 
 /** Runs the changes of a job in the order of their calls. */

@@ -23,8 +23,8 @@ export class JobIds {
     this.#firstTimeline = timelines?.[0]?.number ?? id;
   }
 
-  idOf(ref: string, { opts }: StoredJob): string {
-    return opts.jobId || this.automaticIdOf(ref);
+  idOf(ref: string, { id, opts }: StoredJob): string {
+    return id || opts.jobId || this.automaticIdOf(ref);
   }
 
   automaticIdOf(ref: string): string {

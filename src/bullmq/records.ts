@@ -1,7 +1,9 @@
 /** How a BullMQ job is stored: an immutable record, notes for what changes later, and a result. */
+
 import type { JobJson, JobProgress, JobsOptions } from 'bullmq';
 import type { NewJob } from '../client/index.ts';
 import { unsupported } from './errors.ts';
+import { DURATION_MS_MAX, numberOf } from './numbers.ts';
 import { DAY_MS } from './timing.ts';
 
 export interface StoredJob {
@@ -10,6 +12,9 @@ export interface StoredJob {
   readonly opts: JobsOptions;
   readonly timestamp: number;
   readonly repeatJobKey?: string | undefined;
+  /** The id and the notes of the job that this record has replaced. See change-delay.ts. */
+  readonly id?: string;
+  readonly notes?: JobNotes;
 }
 
 /** The mutable fields of a job. `data`, `stacktrace` and `returnvalue` are JSON text. */
@@ -36,8 +41,7 @@ export interface JobNotes {
 
 export type JobRecord = NewJob<StoredJob, string>;
 
-const DEDUPLICATION_OPTIONS = ['id', 'ttl', 'extend', 'replace'];
-const DELAY_MS_MAX = 3_650 * DAY_MS;
+const DEDUPLICATION_OPTIONS = ['id', 'ttl', 'extend', 'replace', 'keepLastIfActive'];
 const ID_BYTES_MAX = 490;
 const PRIORITY_MAX = 31;
 /** How long a finished job keeps its `jobId`, unless it is removed or expires. Dead letters last 30 days. */
@@ -57,9 +61,8 @@ export function checkJobOptions({ parent, lifo, priority, deduplication, jobId, 
   for (const [mode, value] of Object.entries(deduplication ?? {})) {
     if (value && !DEDUPLICATION_OPTIONS.includes(mode)) throw unsupported(`deduplication with ${mode}`);
   }
-  if (deduplication && jobId) throw unsupported('deduplication together with a jobId');
-  if (Number(delay) > DELAY_MS_MAX) throw unsupported('a delay of more than ten years');
-  if (Buffer.byteLength(String(jobId || deduplication?.id)) > ID_BYTES_MAX)
+  if (Number(delay) > DURATION_MS_MAX) throw unsupported('a delay of more than ten years');
+  if ([jobId, deduplication?.id].some((id) => Buffer.byteLength(String(id)) > ID_BYTES_MAX))
     throw unsupported(`an id of more than ${ID_BYTES_MAX} bytes`);
   rankOf(priority);
 }
@@ -92,11 +95,13 @@ export function jsonOf(id: string, stored: StoredJob, notes: JobNotes): JobJson 
     opts,
     timestamp,
     repeatJobKey,
-    delay: opts.delay ?? 0,
-    priority: opts.priority ?? 0,
+    delay: numberOf(opts.delay) ?? 0,
+    priority: numberOf(opts.priority) ?? 0,
+    deduplicationId: opts.deduplication?.id?.toString(),
     attemptsMade: 0,
     attemptsStarted: 0,
     stalledCounter: 0,
+    ...stored.notes,
     ...notes,
   } as JobJson;
 }

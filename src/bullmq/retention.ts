@@ -1,6 +1,8 @@
 /** Applies the counts and ages of `removeOnComplete` and `removeOnFail`, once for all jobs that end within a second. */
+
 import type { WorkQueue } from '../client/index.ts';
 import type { Cells } from './cells.ts';
+import { durationOf, numberOf } from './numbers.ts';
 import type { StoredJob } from './records.ts';
 import { Deferred, type Report } from './timing.ts';
 
@@ -15,9 +17,12 @@ type Finished = 'completed' | 'dead';
 
 const DELAY_MS = 1_000;
 
-export function keepOf(option: KeepOption): Keep {
+/** The option of a job takes precedence over its worker's. BullMQ reads any text in it as `true`. */
+export function keepOf(ofJob: KeepOption, ofWorker: KeepOption): Keep {
+  const option = typeof ofJob === 'string' ? Boolean(ofJob) : (ofJob ?? ofWorker);
   if (typeof option === 'number') return { count: option };
-  return option === true ? { count: 0 } : option || {};
+  if (option === true) return { count: 0 };
+  return option ? { count: limitOf(option.count), age: limitOf(option.age) } : {};
 }
 
 export class Retention {
@@ -52,7 +57,7 @@ export class Retention {
     const due = [...this.#due];
     this.#due.clear();
     for (const [state, { count, age }] of due) {
-      if (Number.isFinite(age)) await this.#remove(state, { olderThanMs: Math.ceil(age * 1000) });
+      if (Number.isFinite(age)) await this.#remove(state, { olderThanMs: durationOf('age', age * 1000) });
       if (Number.isFinite(count)) await this.#keepNewest(state, Math.ceil(count));
     }
   }
@@ -79,5 +84,6 @@ export class Retention {
 }
 
 function limitOf(given: number | undefined): number {
-  return typeof given === 'number' && given >= 0 ? given : Number.POSITIVE_INFINITY;
+  const limit = numberOf(given) ?? -1;
+  return limit >= 0 && limit < Number.MAX_SAFE_INTEGER ? limit : Number.POSITIVE_INFINITY;
 }

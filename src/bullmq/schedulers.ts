@@ -11,13 +11,15 @@
  * 4. A restore or an operator can leave a cell without its run. The next older or newer run that is delivered repairs
  *    that, and so does housekeeping. A scheduler whose last run has ended is marked, and stays so.
  */
+
 import type { JobsOptions, RepeatableOptions } from 'bullmq';
 import { mapBounded } from '../base/map-bounded.ts';
 import { addJob, announceJob } from './adding.ts';
 import type { Cell } from './cells.ts';
 import { runExists, unsupported } from './errors.ts';
-import { type FoundJob, findJob, isQueued } from './lookup.ts';
+import { dropQueued, type FoundJob, findJob, isQueued } from './lookup.ts';
 import { checkJobOptions, recordOf, type StoredJob } from './records.ts';
+import { collect } from './sequences.ts';
 import { firstSlot, slotAfter } from './slots.ts';
 import type { Store } from './store.ts';
 
@@ -65,7 +67,7 @@ export function upsertScheduler(
       const previous = old && (await findJob(store, runIdOf(old)));
       const queued = previous && isQueued(previous) ? previous : undefined;
       let nextMs = patternMs;
-      if (times.every && old?.definition.times.every === times.every) {
+      if (times.every && old && Number(old.definition.times.every) === Number(times.every)) {
         nextMs = queued ? old.nextMs : slotAfter(old.nextMs, times.every, old.offset, plannedMs);
       } else if (times.every) nextMs = firstSlot(times.every, times, plannedMs);
       while (!(queued && nextMs === old?.nextMs) && (await findJob(store, runIdOf({ key, nextMs })))) {
@@ -180,6 +182,10 @@ export async function listSchedulers({ cells }: Store): Promise<Scheduler[]> {
   return all.sort((a, b) => a.nextMs - b.nextMs || (a.key < b.key ? -1 : 1));
 }
 
+export async function countSchedulers({ cells }: Store): Promise<number> {
+  return (await collect(cells.list(SCHEDULERS))).length;
+}
+
 /** Whether removing this job would end a scheduler. */
 export async function isCurrentRun(store: Store, { repeatJobKey, opts }: StoredJob): Promise<boolean> {
   const scheduler = repeatJobKey === undefined ? undefined : (await readScheduler(store, repeatJobKey)).value;
@@ -213,11 +219,6 @@ async function dropRun(store: Store, key: string, { job, value }: FoundJob): Pro
   await dropQueued(store, job);
   const scheduler = await getScheduler(store, key);
   if (scheduler !== undefined && runIdOf(scheduler) === value.opts.jobId) await addJob(store, runOf(scheduler));
-}
-
-async function dropQueued({ queue }: Store, job: string): Promise<void> {
-  for (const state of ['postponed', 'waiting'] as const)
-    if (await queue.dropJobs({ job, state, freeName: true })) return;
 }
 
 async function hasStarted(store: Store, id: string): Promise<boolean> {

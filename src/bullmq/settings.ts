@@ -1,6 +1,8 @@
 /** BullMQ's metadata of a queue. `paused` and `concurrency` are queue settings, and the rest is a notice. */
+
 import type { QueueInfo } from '../client/index.ts';
 import { unsupported } from './errors.ts';
+import { numberOf } from './numbers.ts';
 import type { Store } from './store.ts';
 
 export function describeQueue({ client, topic }: Store): Promise<QueueInfo> {
@@ -18,9 +20,10 @@ export async function writeMeta(
   fields: Readonly<Record<string, string | number | null>>,
 ): Promise<number> {
   const { concurrency, ...rest } = fields;
-  if (concurrency === 0) throw unsupported('a global concurrency of 0. Use pause()');
-  if (concurrency !== undefined)
-    await store.queue.set({ concurrency: concurrency === null ? null : Number(concurrency) });
+  const limit = numberOf(concurrency);
+  if (limit === 0) throw unsupported('a global concurrency of 0. Use pause()');
+  const isUnlimited = concurrency === null || limit === Number.MAX_SAFE_INTEGER;
+  if (concurrency !== undefined) await store.queue.set({ concurrency: isUnlimited ? null : Number(concurrency) });
   const texts = Object.fromEntries(Object.entries(rest).map(([name, value]) => [name, value?.toString()]));
   await store.notices.change(({ meta }) => ({ meta: { ...meta, ...texts } }));
   return Object.keys(fields).length;

@@ -2,11 +2,14 @@
  * Ends the attempt of an active job. Notes are written before the settlement, so the next delivery finds them. A crash
  * in between leaves the job to stall, with that attempt counted.
  */
+
 import type { WorkerOptions } from 'bullmq';
 import type { LeaseSettlement } from '../client/index.ts';
 import type { ActiveJob } from './active.ts';
+import { handOver } from './claims.ts';
 import { hasCode, missingLock, unsupported, wrongState, wrongToken } from './errors.ts';
 import { expectJob } from './lookup.ts';
+import { numberOf } from './numbers.ts';
 import { persist } from './outages.ts';
 import { type JobNotes, rankOf } from './records.ts';
 import { type KeepOption, keepOf } from './retention.ts';
@@ -48,7 +51,7 @@ export function extendLock({ active }: Store, id: string, token: string, ms: num
 }
 
 export async function complete(store: Store, ending: Ending, value: unknown, option: KeepOption): Promise<Finished> {
-  const keep = keepOf(option ?? ending.options.removeOnComplete);
+  const keep = keepOf(option, ending.options.removeOnComplete);
   const [finishedOn, returnvalue] = [Date.now(), JSON.stringify(value) ?? 'null'];
   const report = ({ lease }: ActiveJob): void => {
     store.events.emit('completed', { jobId: ending.id, returnvalue, prev: 'active', $job: lease.offset });
@@ -66,7 +69,7 @@ export async function complete(store: Store, ending: Ending, value: unknown, opt
 }
 
 export async function fail(store: Store, ending: Ending, given: Failure, option: KeepOption): Promise<Finished> {
-  const keep = keepOf(option ?? ending.options.removeOnFail);
+  const keep = keepOf(option, ending.options.removeOnFail);
   const [finishedOn, jobId, failure] = [Date.now(), ending.id, bounded(given)];
   const report = ({ json, lease }: ActiveJob): void => {
     const attemptsMade = json.attemptsMade + 1;
@@ -137,6 +140,10 @@ async function settleNow(
     if (repeatJobKey !== undefined) await persist(store.closed, () => noteLastRun(store, repeatJobKey, id, timestamp));
     await store.journals.flush(lease.id);
     const settlement = await prepare(job);
+    const { deduplication } = job.json.opts;
+    if (deduplication?.keepLastIfActive && (settlement.how === 'ack' || settlement.how === 'reject')) {
+      await persist(store.closed, () => handOver(store, deduplication.id, lease.name));
+    }
     const settling = leases.settle(lease, settlement);
     next = takeNext?.();
     await settling;
@@ -169,16 +176,17 @@ function finished({ active, events }: Store, result: Next | undefined, finishedO
 }
 
 function count({ metrics }: Store, { options }: Ending, outcome: 'completed' | 'failed', atMs: number): void {
-  if (options.metrics?.maxDataPoints) metrics.count(outcome, atMs, options.metrics.maxDataPoints);
+  const pointsMax = numberOf(options.metrics?.maxDataPoints);
+  if (pointsMax) metrics.count(outcome, atMs, pointsMax);
 }
 
 function note({ closed, journals }: Store, { lease }: ActiveJob, notes: JobNotes): Promise<void> {
   return journals.note(lease.id, notes, closed);
 }
 
-/** A removal frees a `jobId`. The name of a deduplicated job lasts for its `ttl`. */
+/** A removal frees a `jobId`. The random name of a deduplicated job lasts for its `ttl`. */
 function removalOf({ json }: ActiveJob): { readonly discard: true; readonly freeName: boolean } {
-  return { discard: true, freeName: !json.opts.deduplication };
+  return { discard: true, freeName: Boolean(json.opts.jobId) || !json.opts.deduplication };
 }
 
 function attemptOf({ json }: ActiveJob, counts: boolean): JobNotes {

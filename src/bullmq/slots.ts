@@ -13,6 +13,6 @@ export function slotAfter(previousMs: number, everyMs: number, offsetMs: number,
 }
 
 function alignedAfter(nowMs: number, everyMs: number, offsetMs: number): number {
-  const slotMs = nowMs - (nowMs % everyMs) + offsetMs;
+  const slotMs = nowMs - (nowMs % everyMs) + Number(offsetMs);
   return Math.floor(slotMs > nowMs ? slotMs : slotMs + Number(everyMs));
 }

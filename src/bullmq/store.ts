@@ -69,7 +69,7 @@ export async function openStore(client: Client, topic: string, closed: AbortSign
     events: new Events(client.topic(`${topic}.events`, utf8), report),
     retention: new Retention(queue, cells, report),
     metrics: new Metrics(cells, report),
-    limiter: new Limiter(cells),
+    limiter: new Limiter(cells, report),
     turns: new Turns(),
     active: new ActiveJobs(),
     closed,
@@ -78,6 +78,6 @@ export async function openStore(client: Client, topic: string, closed: AbortSign
   };
 }
 
-export async function flushStore({ events, retention, metrics }: Store): Promise<void> {
-  await Promise.all([events.flush(), retention.flush(), metrics.flush()]);
+export async function flushStore({ events, retention, metrics, limiter }: Store): Promise<void> {
+  await Promise.all([events.flush(), retention.flush(), metrics.flush(), limiter.flush()]);
 }

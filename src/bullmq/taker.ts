@@ -3,7 +3,7 @@
  * time. One request serves all of those calls: its jobs are *ready* until BullMQ asks, or else return to the queue.
  */
 import { setMaxListeners } from 'node:events';
-import type { JobJson, WorkerOptions } from 'bullmq';
+import type { JobJson, RateLimiterOptions, WorkerOptions } from 'bullmq';
 import type { JobLeases, LeasedJob } from '../client/index.ts';
 import type { ActiveJob } from './active.ts';
 import { unless } from './errors.ts';
@@ -22,6 +22,8 @@ type Lease = LeasedJob<StoredJob, string>;
 interface Ready {
   readonly lease: Lease;
   readonly json: JobJson;
+  /** The end of the rate limit's window that has counted its start. */
+  windowMs?: number;
 }
 
 /** A job and its id, or else how long the rate limit lasts. */
@@ -64,8 +66,6 @@ export class Taker {
     const limited = this.#ready.length > 0 ? 0 : await this.#take(isFilling ? this.#freeSlots() : 1, 0);
     for (let job = this.#ready.shift(); job !== undefined; job = this.#ready.shift()) {
       const { lease, json } = job;
-      const refusedMs = await this.#admit(job);
-      if (refusedMs > 0) return [undefined, undefined, refusedMs];
       if (!this.#store.active.lock({ lease, json, token, leases: this.#leases, lockMs: this.#lockMs })) continue;
       json.processedOn = Date.now();
       this.#store.events.emit('active', { jobId: json.id, prev: 'waiting' });
@@ -78,6 +78,17 @@ export class Taker {
   /** Resolves when next() has a job or a rate limit to report, or after the time. */
   async wait(ms: number): Promise<void> {
     if (this.#ready.length === 0) await this.#take(this.#freeSlots(), Math.min(Math.ceil(ms), WAIT_MS_MAX));
+  }
+
+  /** Renews the worker's locks until it is canceled. BullMQ renews only those of the jobs that it has started. */
+  renewLocks(): Timer {
+    const schedule = (): Timer =>
+      timers.after(Math.min(this.#lockMs / 4, HOUR_MS), () => {
+        for (const job of this.#ownJobs()) this.#store.active.keep(job);
+        timer = schedule();
+      });
+    let timer = schedule();
+    return { cancel: () => timer.cancel() };
   }
 
   /** Ends the waits, and takes no job until resume(). */
@@ -122,42 +133,49 @@ export class Taker {
     keepHouse(store);
     if (this.#notice.meta?.max !== undefined) this.#notice = await store.notices.recent();
     const limit = limitOf(this.#notice, this.#options.limiter);
-    const limitedMs = limit === undefined ? 0 : await store.limiter.limitedMs(limit.max);
+    const limitedMs = limit === undefined || store.limiter.hasSpare ? 0 : await store.limiter.limitedMs(limit.max);
     if (limitedMs > 0) return limitedMs;
     // The lock begins in next(). Until then, no outage may count as a stall.
     const leases = await this.#leases.take({
-      max: limit === undefined ? slots : Math.min(slots, Math.ceil(limit.max), LIMITED_AT_ONCE_MAX),
+      max: limit === undefined ? slots : Math.min(slots, limit.max, LIMITED_AT_ONCE_MAX),
       waitMs,
       leaseMs: HOUR_MS,
       signal,
     });
-    if (leases.length === 0) return 0;
-    let isReady = false;
+    return leases.length === 0 ? 0 : await this.#receive(leases, signal);
+  }
+
+  /** Makes jobs ready, or returns them. @returns how long the rate limit lasts, if it has refused all of them. */
+  async #receive(leases: readonly Lease[], signal: AbortSignal): Promise<number> {
+    const { notices, limiter } = this.#store;
+    let unused: readonly Omit<Ready, 'json'>[] = leases.map((lease) => ({ lease }));
+    let limit: RateLimiterOptions | undefined;
     try {
-      this.#notice = await persist(signal, () => store.notices.recent());
-      const jobs = await Promise.all(leases.map((lease) => persist(signal, () => this.#prepare(lease))));
+      this.#notice = await persist(signal, () => notices.recent());
+      const prepared = await Promise.all(leases.map((lease) => persist(signal, () => this.#prepare(lease))));
+      const jobs = prepared.filter((job) => job !== undefined);
+      unused = jobs;
+      limit = limitOf(this.#notice, this.#options.limiter);
+      const refused = limit === undefined ? [] : await this.#admit(jobs, limit);
       if (signal.aborted) return 0;
-      isReady = true;
-      for (const job of jobs) if (job !== undefined) this.#ready.push(job);
+      unused = refused;
+      this.#ready.push(...jobs.filter((job) => !refused.includes(job)));
     } finally {
-      if (!isReady) this.#giveBack(leases.map((lease) => ({ lease })));
+      this.#giveBack(unused);
     }
+    if (unused.length === leases.length) return Math.max(1, await limiter.limitedMs(limit?.max));
     this.#returnTimer?.cancel();
     this.#returnTimer = timers.after(READY_MS, () => this.#giveBack(this.#ready.splice(0)));
     return 0;
   }
 
-  /** Counts a start toward the rate limit, or returns all ready jobs. @returns how long the limit then lasts. */
-  async #admit(job: Ready): Promise<number> {
-    const { limiter } = this.#store;
-    const limit = limitOf(this.#notice, this.#options.limiter);
-    let isAdmitted = false;
-    try {
-      isAdmitted = limit === undefined || Boolean(job.json.deferredFailure) || (await limiter.admit(limit));
-    } finally {
-      if (!isAdmitted) this.#giveBack([job, ...this.#ready.splice(0)]);
-    }
-    return isAdmitted ? 0 : Math.max(1, await limiter.limitedMs(limit?.max));
+  /** Counts the starts toward the rate limit. @returns the jobs that exceed it. */
+  async #admit(jobs: readonly Ready[], limit: RateLimiterOptions): Promise<Ready[]> {
+    const starting = jobs.filter(({ json }) => !json.deferredFailure);
+    if (starting.length === 0) return [];
+    const { untilMs, starts } = await this.#store.limiter.admit(limit, starting.length);
+    for (const job of starting.slice(0, starts)) job.windowMs = untilMs;
+    return starting.slice(starts);
   }
 
   /** A first delivery reads nothing else, unless notes have been announced. */
@@ -173,7 +191,12 @@ export class Taker {
     if (lease.crashes > (notes.crashes ?? 0)) await this.#countStall(lease, json);
     if (json.opts.jobId) jobOffsets.set(json.opts, lease.offset);
     json.attemptsStarted += 1;
-    Object.assign(json, { delay: 0, processedBy: this.#options.name, finishedOn: undefined, returnvalue: undefined });
+    Object.assign(json, {
+      delay: 0,
+      processedBy: this.#options.name?.toString() ?? json.processedBy,
+      finishedOn: undefined,
+      returnvalue: undefined,
+    });
     return { lease, json };
   }
 
@@ -195,8 +218,9 @@ export class Taker {
     this.#store.events.emit('stalled', { jobId: json.id });
   }
 
-  #giveBack(jobs: readonly Pick<Ready, 'lease'>[]): void {
-    for (const { lease } of jobs) {
+  #giveBack(jobs: readonly Omit<Ready, 'json'>[]): void {
+    for (const { lease, windowMs } of jobs) {
+      if (windowMs !== undefined) this.#store.limiter.refund(windowMs);
       unless(this.#leases.settle(lease, { how: 'return' }), 'NOT_HELD', 'CLOSED').catch(this.#store.report);
     }
   }

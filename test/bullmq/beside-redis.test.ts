@@ -8,12 +8,13 @@ import { type Redis, startRedis } from '../processes/migrating/support/redis.ts'
 import { skipWithout } from '../support/tools.ts';
 import { Application } from './scenarios/application.ts';
 import { MANAGING } from './scenarios/managing.ts';
+import { RESCHEDULING } from './scenarios/rescheduling.ts';
 import { RUNNING } from './scenarios/running.ts';
 
 let redis: Promise<Redis> | undefined;
 afterAll(async () => (await redis)?.[Symbol.asyncDispose]());
 
-describe.for(Object.entries({ ...RUNNING, ...MANAGING }))('%s', ([name, scenario]) => {
+describe.for(Object.entries({ ...RUNNING, ...MANAGING, ...RESCHEDULING }))('%s', ([name, scenario]) => {
   test('on Redis', async (context) => {
     skipWithout(context, 'redis-server');
     redis ??= startRedis();

@@ -9,6 +9,7 @@ import { topicOf } from '../../src/bullmq/names.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { Application, HOUR_MS, namesOf, TOKEN, until } from './scenarios/application.ts';
 import { MANAGING } from './scenarios/managing.ts';
+import { RESCHEDULING } from './scenarios/rescheduling.ts';
 import { RUNNING } from './scenarios/running.ts';
 
 let broker: TestBroker;
@@ -26,7 +27,7 @@ afterEach(async () => {
 
 const failNextEnqueue = (): unknown => vi.spyOn(Appender.prototype, 'append').mockRejectedValueOnce(new Error('crash'));
 
-const SCENARIOS = Object.entries({ ...RUNNING, ...MANAGING });
+const SCENARIOS = Object.entries({ ...RUNNING, ...MANAGING, ...RESCHEDULING });
 test.for(SCENARIOS.slice(0, 1))('%s', ([, scenario]) => scenario(app));
 test.for(SCENARIOS.slice(1))('%s', { tags: 'slow' }, ([, scenario]) => scenario(app));
 
@@ -34,11 +35,9 @@ test.for<[string, JobsOptions]>([
   ['lifo', { lifo: true }],
   ['priority 32', { priority: 32 }],
   ['flows', { parent: { id: '1', queue: 'bull:other' } }],
-  ['keepLastIfActive', { deduplication: { id: 'a', keepLastIfActive: true } }],
   ['reschedule', { deduplication: { id: 'a', reschedule: true } }],
   ['490 bytes', { jobId: 'x'.repeat(491) }],
   ['ten years', { delay: 1e12 }],
-  ['together with a jobId', { deduplication: { id: 'a' }, jobId: 'b' }],
   ['repeat', { repeat: { every: 5 } } as JobsOptions],
 ])('a list is refused whole, and the error says "%s"', async ([what, opts]) => {
   const adding = app.queue.addBulk([
@@ -52,7 +51,6 @@ test.for<[string, JobsOptions]>([
 test('unsupported calls name themselves', async () => {
   expect(() => new FlowProducer({ connection: {} }, createBackendFactory(broker.client()))).toThrow('FlowProducer');
   const job = await app.queue.add('a', {}, { delay: HOUR_MS });
-  await expect(job.changeDelay(1)).rejects.toThrow('changeDelay(). Add a job');
   await expect(job.changePriority({ priority: 1 })).rejects.toThrow('changePriority() outside');
   await job.promote();
   await expect((await app.take()).extendLock(TOKEN, 2 * HOUR_MS)).rejects.toThrow('longer than lockDuration');

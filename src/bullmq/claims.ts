@@ -1,0 +1,196 @@
+/**
+ * The cell of a deduplication id has a *claim*: the name of its job, and the end of the `ttl`. No duplicate is reported
+ * before that job is stored, so a crash after the claim suppresses nothing in favor of a job that never runs.
+ *
+ * - An *open* claim has a random name. Every producer that finds no job of that name enqueues its own under it, and
+ *   the node accepts one.
+ * - An *assigned* claim is for one job, which stays in the cell as pending until it is enqueued. Readers wait for that,
+ *   and then do it themselves. Its name makes this idempotent.
+ */
+import { randomUUID } from 'node:crypto';
+import type { ListedJob } from '../client/index.ts';
+import { addJob, enqueue, type OnStored } from './adding.ts';
+import type { Cell } from './cells.ts';
+import { type FoundJob, inspect, isQueued } from './lookup.ts';
+import { recordOf, type StoredJob } from './records.ts';
+import type { Store } from './store.ts';
+import { sleep } from './timing.ts';
+
+export interface Claim {
+  readonly name: string;
+  readonly atMs: number;
+  readonly untilMs?: number | undefined;
+  /** The job, which a `ttl` can outlast together with its name. */
+  readonly ref?: string;
+  /** The id of the job, unless that follows from its ref. */
+  readonly jobId?: string | undefined;
+  readonly pending?: Pending | undefined;
+  /** Whether the job has `keepLastIfActive`, so that its worker calls handOver(). */
+  readonly keepsLast?: boolean | undefined;
+  /** The last job that was added while this one was active. */
+  readonly next?: StoredJob;
+}
+
+interface Pending {
+  readonly job: StoredJob;
+  /** The ref of a removed job that the name finds until this one is stored. */
+  readonly namesake?: string | undefined;
+  /** The ref of a delayed job that is dropped once this one is stored. */
+  readonly replaces?: string | undefined;
+}
+
+interface Holder extends Pick<ListedJob, 'job' | 'state'> {
+  readonly id: string;
+}
+
+export interface Standing {
+  readonly cell: Cell<Claim>;
+  /** The claim, if it is in force. */
+  readonly claim?: Claim;
+  readonly holder?: Holder;
+}
+
+export const CLAIMS = 'deduplication/';
+/** How long an open claim without a `ttl` waits for its job. */
+const UNUSED_MS = 60_000;
+/** How long the writer of a claim has to store its job before others act. */
+const PATIENCE_MS = 5_000;
+const POLL_MS = 10;
+
+/** BullMQ refuses a jobId with one colon, so no other job has this name. */
+export function randomName(): string {
+  return `:${randomUUID()}`;
+}
+
+export async function standingOf(store: Store, id: string): Promise<Standing> {
+  const cell = await readClaim(store, id);
+  const claim = cell.value;
+  const hasExpired = (): boolean => claim?.untilMs !== undefined && claim.untilMs <= Date.now();
+  if (claim === undefined || hasExpired()) return { cell };
+  const holder = await findHolder(store, id, claim);
+  if (hasExpired()) return { cell };
+  const isInUse = holder ? isQueued(holder) || holder.state === 'running' : Date.now() < claim.atMs + UNUSED_MS;
+  return claim.untilMs !== undefined || isInUse ? { cell, claim, ...(holder && { holder }) } : { cell };
+}
+
+/** Waits briefly for the writer of a claim to store its job. @returns false if that writer seems dead. */
+export async function yieldTo({ atMs }: Claim): Promise<boolean> {
+  const ageMs = Math.abs(Date.now() - atMs);
+  if (ageMs < PATIENCE_MS) await sleep(POLL_MS + ageMs / 10);
+  return ageMs < PATIENCE_MS;
+}
+
+/** Assigns the claim to a job, and adds that. @returns its id, or undefined if the cell has changed. */
+export async function assign(
+  store: Store,
+  cell: Cell<Claim>,
+  { job, replaces }: Pending,
+  untilMs?: number,
+  onStored?: OnStored,
+): Promise<string | undefined> {
+  const jobId = job.opts.jobId || undefined;
+  const namesake = jobId && (await inspect(store, { name: jobId }))?.job;
+  const claim: Claim = {
+    name: jobId ?? randomName(),
+    atMs: Date.now(),
+    untilMs,
+    jobId,
+    keepsLast: job.opts.deduplication!.keepLastIfActive,
+    pending: { job, namesake, replaces },
+  };
+  if (!(await store.cells.swap(cell, claim))) return undefined;
+  return store.ids.idOf(await fulfill(store, cell.name, claim, undefined, onStored), job);
+}
+
+/**
+ * Ends the claim of a job with `keepLastIfActive`, or passes it to the next job. This precedes the job's settlement, so
+ * its next worker repeats it after a crash. A producer that still saw the job active finds the cell changed.
+ */
+export async function handOver(store: Store, id: string, name: string | undefined): Promise<void> {
+  for (;;) {
+    const cell = await readClaim(store, id);
+    if (cell.value === undefined || cell.value.name !== name || (await passOn(store, cell))) return;
+  }
+}
+
+/** Lets the claim of a job follow its copy, which is named after its id. */
+export async function renameClaim({ cells }: Store, { name, value }: FoundJob, jobId: string): Promise<void> {
+  if (!value.opts.deduplication) return;
+  await cells.update<Claim>(CLAIMS + value.opts.deduplication.id, (claim) =>
+    claim !== undefined && claim.name === name ? { ...claim, name: jobId, jobId, pending: undefined } : claim,
+  );
+}
+
+/** Ends a claim. With `jobId`, only that job's. @returns the number of ended claims. */
+export async function release(store: Store, id: string, jobId?: string): Promise<number> {
+  for (;;) {
+    const { cell, holder } = await standingOf(store, id);
+    if (holder === undefined || (jobId !== undefined && holder.id !== jobId)) return 0;
+    const next = nextOf(cell);
+    if (next !== undefined) await addJob(store, next);
+    if (await store.cells.swap(cell, undefined)) return 1;
+  }
+}
+
+/** Ends the claim of a job that the application removes or retries. A `ttl` outlasts a retry. */
+export async function endClaim({ cells }: Store, { name, value }: FoundJob, cause: 'removal' | 'retry'): Promise<void> {
+  if (!value.opts.deduplication) return;
+  await cells.update<Claim>(CLAIMS + value.opts.deduplication.id, (claim) =>
+    claim?.name === name && (cause === 'removal' || claim?.untilMs === undefined) ? undefined : claim,
+  );
+}
+
+/** Ends a claim that is no longer in force. @returns whether the claim is in force. */
+export async function sweepClaim(store: Store, id: string): Promise<boolean> {
+  const { cell, claim } = await standingOf(store, id);
+  if (claim === undefined && cell.value !== undefined) await passOn(store, cell);
+  return claim !== undefined;
+}
+
+/** @returns false if the cell has changed. */
+async function passOn(store: Store, cell: Cell<Claim>): Promise<boolean> {
+  const job = nextOf(cell);
+  return job ? (await assign(store, cell, { job })) !== undefined : await store.cells.swap(cell, undefined);
+}
+
+/** The delay of the next job counts from now. */
+function nextOf({ value }: Cell<Claim>): StoredJob | undefined {
+  return value?.next && { ...value.next, timestamp: Date.now() };
+}
+
+/** Reads a claim once its job is no longer pending. */
+async function readClaim(store: Store, id: string): Promise<Cell<Claim>> {
+  for (;;) {
+    const cell = await store.cells.read<Claim>(CLAIMS + id);
+    const claim = cell.value;
+    if (claim?.pending === undefined) return cell;
+    if (await yieldTo(claim)) continue;
+    const found = (await inspect(store, { name: claim.name }))?.job;
+    await fulfill(store, cell.name, claim, found === claim.pending.namesake ? undefined : found);
+  }
+}
+
+/** Completes a pending claim. @param stored The ref of its job, if that is enqueued. @returns that ref. */
+async function fulfill(
+  store: Store,
+  cell: string,
+  { name, atMs, pending }: Claim,
+  stored?: string,
+  onStored?: OnStored,
+): Promise<string> {
+  const { job, replaces } = pending!;
+  const ref = stored ?? (await enqueue(store, { ...recordOf(job), name }, undefined, onStored));
+  if (replaces !== undefined) await store.queue.dropJobs({ job: replaces, state: 'postponed', freeName: true });
+  await store.cells.update<Claim>(cell, (now) =>
+    now?.name === name && now.atMs === atMs ? { ...now, ref, pending: undefined } : now,
+  );
+  return ref;
+}
+
+async function findHolder(store: Store, id: string, { name, ref, jobId }: Claim): Promise<Holder | undefined> {
+  const found = await inspect(store, { name });
+  // A jobId can pass to a job that has nothing to do with the claim.
+  const isStranger = found?.value?.opts !== undefined && String(found.value.opts.deduplication?.id) !== String(id);
+  const { job, state } = found && !isStranger ? found : ({ job: ref ?? found?.job, state: 'finished' } as const);
+  return job === undefined ? undefined : { job, state, id: jobId ?? store.ids.automaticIdOf(job) };
+}

@@ -1,0 +1,203 @@
+/** Odd options, many objects, shutdowns, and a crash at each write of the calls that need several. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type JobsOptions, Queue } from 'bullmq';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { Appender } from '../../src/bullmq/appender.ts';
+import { Cells } from '../../src/bullmq/cells.ts';
+import { createBackendFactory } from '../../src/bullmq/index.ts';
+import { ConnectionWarning, warnOfVersion } from '../../src/bullmq/warnings.ts';
+import { nodePlatform } from '../../src/client/index.ts';
+import { type TestBroker, testBroker } from '../../src/testing/index.ts';
+import { Application, HOUR_MS, namesOf, TOKEN, until } from './scenarios/application.ts';
+
+const KEEP_LAST = { deduplication: { id: 'x', keepLastIfActive: true } };
+
+let broker: TestBroker;
+let app: Application;
+
+beforeEach(async () => {
+  broker = await testBroker();
+  app = new Application('mails', () => createBackendFactory(broker.client()));
+  await app.queue.getVersion();
+});
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await using _ = broker;
+  await app[Symbol.asyncDispose]();
+});
+
+/** Runs a call whose process dies after this many writes of jobs and claims. */
+async function crashAfter(writes: number, call: () => Promise<unknown>): Promise<void> {
+  let left = writes;
+  const [{ append }, { swap }] = [Appender.prototype, Cells.prototype];
+  const counted = async <T>(writing: Promise<T>): Promise<T> => {
+    const result = await writing;
+    if (--left === 0) throw new Error('crash');
+    return result;
+  };
+  vi.spyOn(Appender.prototype, 'append').mockImplementation(function (this: Appender, ...args) {
+    return counted(append.apply(this, args));
+  });
+  vi.spyOn(Cells.prototype, 'swap').mockImplementation(function (this: Cells, cell, value) {
+    const swapping = swap.call(this, cell, value);
+    return cell.name.startsWith('deduplication/') ? counted(swapping) : swapping;
+  });
+  await expect(call()).rejects.toThrow('crash');
+  vi.restoreAllMocks();
+}
+
+test.for([1, 2, 3])('a debounce with a jobId leaves one job after a crash at write %i', async (writes) => {
+  const add = (jobId: string) =>
+    app.queue.add(jobId, {}, { jobId, delay: HOUR_MS, deduplication: { id: 'x', replace: true } });
+  await add('old');
+  await crashAfter(writes, () => add('crashed'));
+  expect(await app.queue.getDelayedCount()).toBeGreaterThan(0);
+  await add('new');
+  expect(namesOf(await app.queue.getDelayed())).toEqual(['new']);
+});
+
+test.for([1, 2, 3])('a kept job runs once after a crash at write %i of its handover', async (writes) => {
+  await app.queue.add('first', {}, KEEP_LAST);
+  const first = await app.take({ lockDuration: 500 });
+  await app.queue.add('kept', {}, { ...KEEP_LAST, removeOnComplete: true });
+  await crashAfter(writes, () => first.moveToCompleted(1, TOKEN, false));
+  const names: string[] = [];
+  app.worker(async ({ name }) => names.push(name));
+  await sleep(10_000);
+  expect(names.sort()).toEqual(['first', 'kept']);
+});
+
+test('a job is kept although the active one ends during add()', async () => {
+  await app.queue.add('first', {}, KEEP_LAST);
+  const first = await app.take();
+  await sleep(100);
+  vi.spyOn(Cells.prototype, 'swap').mockImplementationOnce(async function (this: Cells, cell, value) {
+    await first.moveToCompleted(1, TOKEN, false);
+    return await this.swap(cell, value);
+  });
+  await app.queue.add('kept', {}, KEEP_LAST);
+  expect(namesOf(await app.queue.getWaiting())).toEqual(['kept']);
+});
+
+test.for([1, 2])('repeating changeDelay() after a crash at write %i leaves one job', async (writes) => {
+  const job = await app.queue.add('a', {}, { delay: HOUR_MS, deduplication: { id: 'x' } });
+  await crashAfter(writes, () => job.changeDelay(2 * HOUR_MS));
+  expect(await job.getState()).toBe('delayed');
+  await job.changeDelay(2 * HOUR_MS);
+  expect(await app.queue.getDelayed()).toMatchObject([{ id: job.id, delay: 2 * HOUR_MS }]);
+});
+
+test.for([{}, { jobId: 'one' }])('concurrent changes of a delay leave one job: %o', async (opts) => {
+  const { id } = await app.queue.add('a', {}, { delay: HOUR_MS, ...opts });
+  const views = await Promise.all([1, 2, 3].map(() => app.producer().getJob(id!)));
+  await Promise.all(views.map((job) => job!.changeDelay(2 * HOUR_MS)));
+  expect(await app.queue.getDelayed()).toMatchObject([{ id, delay: 2 * HOUR_MS }]);
+});
+
+test('changeDelay() fails if its job starts meanwhile', async () => {
+  const job = await app.queue.add('a', {}, { delay: 500 });
+  vi.spyOn(Appender.prototype, 'append').mockImplementationOnce(async function (this: Appender, record) {
+    await app.take();
+    return await this.append(record);
+  });
+  await expect(job.changeDelay(HOUR_MS)).rejects.toThrow('not in the delayed state');
+  expect(await app.queue.count()).toBe(0);
+});
+
+test('a backoff may be text, and attempts and a limit may be Infinity', async () => {
+  const opts = { attempts: Number.POSITIVE_INFINITY, backoff: { type: 'fixed', delay: '200' } };
+  const job = await app.queue.add('retried', {}, opts as unknown as JobsOptions);
+  await app.queue.upsertJobScheduler('tick', { every: 500, limit: Number.POSITIVE_INFINITY });
+  app.worker(async ({ name, attemptsMade }) => {
+    if (name === 'retried' && attemptsMade < 3) throw new Error('busy');
+  });
+  await sleep(1_400);
+  expect(await job.getState()).toBe('completed');
+  expect(await app.queue.getCompletedCount()).toBe(4);
+});
+
+test('each of 50 listeners on one client gets an event at once', async () => {
+  const factory = createBackendFactory(broker.client());
+  await using crowded = new Application('crowded', () => factory);
+  const onAdded = vi.fn();
+  for (let count = 0; count < 50; count++) crowded.events().on('added', onAdded);
+  await sleep(1_000);
+  await crowded.queue.add('a', {});
+  await sleep(200);
+  expect(onAdded).toHaveBeenCalledTimes(50);
+});
+
+test('a closed queue works only if the application owns its Redis client', async () => {
+  const redis = { connect: vi.fn(), disconnect: vi.fn(), duplicate: vi.fn() };
+  await using shared = new Application('mails', () => createBackendFactory(broker.client()), redis as object);
+  const own = app.producer();
+  await Promise.all([shared.queue.close(), own.close()]);
+  await shared.queue.add('late', {});
+  await expect(own.add('refused', {})).rejects.toThrow('Connection is closed');
+  expect(namesOf(await app.queue.getWaiting())).toEqual(['late']);
+});
+
+test('four workers use all of a rate limit and no more, with few writes', async () => {
+  await app.queue.addBulk(Array.from({ length: 1_100 }, () => ({ name: 'a', data: {} })));
+  const swap = vi.spyOn(Cells.prototype, 'swap');
+  let [starts, earlyWrites] = [0, 0];
+  const processor = async (): Promise<void> => {
+    if (++starts === 500) earlyWrites = swap.mock.calls.filter(([{ name }]) => name === 'limiter').length;
+    await sleep(starts % 7);
+  };
+  for (const _ of 'abcd') app.worker(processor, { concurrency: 3, limiter: { max: 1_000, duration: HOUR_MS } });
+  await until(() => starts >= 1_000);
+  await sleep(1_000);
+  expect(starts).toBe(1_000);
+  expect(earlyWrites).toBeLessThan(100);
+});
+
+test('rateLimit() also stops a worker that has spare starts', async () => {
+  await app.queue.addBulk(Array.from({ length: 30 }, () => ({ name: 'a', data: {} })));
+  let starts = 0;
+  app.worker(async () => ++starts === 20 && (await app.queue.rateLimit(HOUR_MS)), {
+    limiter: { max: 1_000, duration: HOUR_MS },
+  });
+  await sleep(2_000);
+  expect(starts).toBe(20);
+});
+
+test('a run keeps its lock while its scheduler is slow to plan the next', async () => {
+  const run = await app.queue.upsertJobScheduler('tick', { every: HOUR_MS });
+  vi.spyOn(Appender.prototype, 'append').mockImplementationOnce(function (this: Appender, record) {
+    return sleep(5_000).then(() => this.append(record));
+  });
+  app.worker(() => sleep(2_000), { lockDuration: 1_000 });
+  expect((await app.reach(run, 'completed')).attemptsStarted).toBe(1);
+});
+
+test('schedulers are counted without being read', async () => {
+  for (const key of 'abc') await app.queue.upsertJobScheduler(key, { every: HOUR_MS });
+  await app.queue.removeJobScheduler('b');
+  const read = vi.spyOn(Cells.prototype, 'read');
+  expect(await app.queue.getJobSchedulersCount()).toBe(2);
+  expect(read).not.toHaveBeenCalled();
+});
+
+test.for<[number, ...object[]]>([
+  [0, { connection: {} }, { connection: { url: 'redis://127.0.0.1' } }, { connection: { options: { port: '6379' } } }],
+  [0, { connection: { db: 1 }, prefix: 'a' }, { connection: { db: 2 }, prefix: 'b' }],
+  [1, { connection: { db: 1 }, prefix: 'a' }, { connection: { db: 2 }, prefix: 'a' }],
+  [1, { connection: { host: 'eu' } }, { connection: { host: 'us' } }, { connection: { host: 'us' } }],
+  [1, { connection: { url: 'redis://:secret@eu/3' } }],
+])('%i warnings for queues with %j and %j', ([count, ...all]) => {
+  const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();
+  const warning = new ConnectionWarning();
+  for (const options of all) warning.check('mails', options);
+  expect(warn).toHaveBeenCalledTimes(count);
+  expect(warn.mock.calls.join()).not.toContain('secret');
+});
+
+test('only an untested major version causes a warning', () => {
+  const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();
+  warnOfVersion();
+  vi.spyOn(Queue.prototype, 'metaValues', 'get').mockReturnValue({ version: 'bullmq:7.0.1' });
+  warnOfVersion();
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('version 7.0.1')]]);
+});
