@@ -67,7 +67,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A topic, queue or client has used over 80% of a shared limit.
-          description: '`limit` names it. Look it up in `docs/shared-limits.md`, then raise it or reduce the use.'
+          description: '`limit` names it. Look it up in `docs/sizing.md`, then raise it or reduce the use.'
 
       - alert: LogdriveDiskFails
         expr: increase(logdrive_scrub_damage_total[7d]) > 0

@@ -14,7 +14,7 @@ export function usedFraction(own: number, total: number, limit: number): number 
   return (own + OTHERS_WEIGHT * (total - own)) / limit;
 }
 
-/** Reports the used fraction of the party that is closest to a limit. docs/shared-limits.md lists the names. */
+/** Reports the used fraction of the party that is closest to a limit. docs/sizing.md lists the names. */
 export function reportLimit(metrics: Pick<Metrics, 'set'>, limit: string, fraction: number): void {
   metrics.set('logdrive_limit_used_ratio', fraction, { limit });
 }

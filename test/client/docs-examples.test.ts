@@ -1,4 +1,4 @@
-/** Runs the examples of the client's guide, reference and options against a broker. */
+/** Runs the examples of the client's guide and reference against a broker. */
 // @module-tag slow
 import { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -21,7 +21,7 @@ import { eventually } from '../support/eventually.ts';
 import { examplesOf, runExample } from './support/document-examples.ts';
 
 /** By heading. */
-const PAGES = ['docs/client.md', 'docs/client-reference.md', 'docs/client-options.md'];
+const PAGES = ['docs/client.md', 'docs/client-reference.md'];
 const EXAMPLES = new Map(PAGES.flatMap(examplesOf).map(({ heading, code }) => [heading, code]));
 
 type Order = { readonly id: number };

@@ -1,4 +1,4 @@
-/** docs/client-options.md lists every option, with the default the code has, and no option that is not there. */
+/** docs/client-reference.md lists every option, with the default the code has, and no option that is not there. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { CONNECT_DEFAULTS } from '../../src/client/connection/options.ts';
@@ -12,7 +12,7 @@ import { PRODUCER_DEFAULTS } from '../../src/client/producer/producer-options.ts
 import { READ_DEFAULTS } from '../../src/client/topic.ts';
 
 const ROOT = new URL('../../', import.meta.url);
-const DOCUMENT = readFileSync(new URL('docs/client-options.md', ROOT), 'utf8');
+const DOCUMENT = readFileSync(new URL('docs/client-reference.md', ROOT), 'utf8');
 
 /** Option -> default, of the table marked with the name of the interface. */
 function documented(name: string): Map<string, string> {

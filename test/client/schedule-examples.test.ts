@@ -1,11 +1,11 @@
-/** Runs the examples of docs/schedules.md and docs/stored-schedules.md against a broker. */
+/** Runs the examples of docs/schedules.md against a broker. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { json } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { examplesOf, runExample } from './support/document-examples.ts';
 
-const [ofJob, ofHandler, ofStored] = ['docs/schedules.md', 'docs/stored-schedules.md'].flatMap(examplesOf);
+const [ofJob, ofHandler, ofStored] = examplesOf('docs/schedules.md');
 
 let broker: TestBroker;
 

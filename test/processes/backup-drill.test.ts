@@ -45,7 +45,8 @@ async function addUser(dataDir: string, ...words: readonly string[]): Promise<st
 }
 
 test('the manual lists the metrics', () => {
-  for (const [name, help] of Object.entries(BACKUP_METRICS)) expect(MANUAL).toContain(`| \`${name}\` | ${help} |`);
+  const reference = readFileSync('docs/backup-reference.md', 'utf8');
+  for (const [name, help] of Object.entries(BACKUP_METRICS)) expect(reference).toContain(`| \`${name}\` | ${help} |`);
 });
 
 test('users and jobs return on an empty machine, as they were before a topic was deleted', async (context) => {

@@ -1,4 +1,4 @@
-/** The options of topic.producer(), with defaults and checks. A test compares them with docs/client-options.md. */
+/** The options of topic.producer(), with defaults and checks. A test compares them with docs/client-reference.md. */
 import {
   BATCH_BYTES_MAX,
   BATCH_RECORDS_MAX,

@@ -1,4 +1,4 @@
-/** Runs the examples of docs/work-queues.md, docs/queue-options.md and docs/webhooks.md against a broker. */
+/** Runs the examples of docs/work-queues.md, docs/queue-reference.md and docs/webhooks.md against a broker. */
 // @module-tag slow
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { json, nodePlatform, Reject, type Topic, utf8 } from '../../../src/client/index.ts';
@@ -8,7 +8,7 @@ import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { examplesOf, runExample } from '../support/document-examples.ts';
 
-const EXAMPLES = ['docs/work-queues.md', 'docs/queue-options.md', 'docs/webhooks.md'].flatMap(examplesOf);
+const EXAMPLES = ['docs/work-queues.md', 'docs/queue-reference.md', 'docs/webhooks.md'].flatMap(examplesOf);
 
 interface Order {
   readonly id: number;
@@ -109,6 +109,28 @@ describe('the manual of queues', () => {
     await running;
   });
 
+  test('shows manual takes', async () => {
+    const queue = await broker.client().queue('manual');
+    const { id } = await queue.enqueue({ value: 1 });
+    await runExample(EXAMPLES[8]!.code, { queue });
+    expect(await queue.getJob(id)).toMatchObject({ state: 'completed' });
+  });
+
+  test('shows the calls of an admin page', async () => {
+    const client = broker.client();
+    const exports = await client.queue('exports');
+    await exports.enqueue(Array.from({ length: 260 }, (_, value) => ({ value })));
+    exports.work(() => 'done');
+    await eventually(async () => (await exports.counts()).completed === 260, { what: 'the end of all jobs' });
+    const lines: unknown[][] = [];
+    const console = { log: (...line: unknown[]) => lines.push(line) };
+    await runExample(EXAMPLES[10]!.code, { client, console });
+    expect(lines.shift()).toEqual(['Jobs 200 to 249 of 260']);
+    expect(lines.map(([, , result]) => result)).toEqual(Array(50).fill('done'));
+    await runExample(`${EXAMPLES[11]!.code} console.log(completed.length);`, { exports, console });
+    expect(lines.at(-1)).toEqual([24 * 60]);
+  });
+
   test('shows a job that overtakes another', async () => {
     const client = broker.client();
     await client.admin.createTopic({ name: 'single' });
@@ -125,7 +147,7 @@ describe('the manual of queues', () => {
     const client = broker.client();
     for (const [id, name] of ['urgent', 'bulk'].entries()) await (await client.queue(name)).enqueue({ value: { id } });
     const handler = ({ value }: { readonly value: Order }): void => void handled.push(value.id);
-    await example(8, { client, handler }, [0, 1]);
+    await example(9, { client, handler }, [0, 1]);
   });
 
   test('shows how to have the effect of a record once', async () => {
@@ -152,11 +174,11 @@ describe('the manual of queues', () => {
     };
     const webhook = (options: WebhookOptions) =>
       webhookIn({ ...nodePlatform, network, breakers: new Breakers(nodePlatform) }, options);
-    await example(9, { webhook, secret: `whsec_${Buffer.alloc(24).toString('base64')}` }, []);
+    await example(12, { webhook, secret: `whsec_${Buffer.alloc(24).toString('base64')}` }, []);
     await eventually(() => dialled.has('crm.example'), { what: 'a request' });
   });
 
   test('has no other examples', () => {
-    expect(EXAMPLES).toHaveLength(10);
+    expect(EXAMPLES).toHaveLength(13);
   });
 });

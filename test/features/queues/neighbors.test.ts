@@ -1,4 +1,4 @@
-/** One key or queue at a limit leaves the others their turns, leases and results. See docs/shared-limits.md. */
+/** One key or queue at a limit leaves the others their turns, leases and results. See docs/sizing.md. */
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
 import type { QueueLimits } from '../../../src/features/queues/leader/limits.ts';
