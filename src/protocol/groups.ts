@@ -52,9 +52,9 @@ export interface GroupConsumerInfo {
   readonly instance?: string | undefined;
   readonly topics: readonly string[];
   readonly sessionMs: number;
-  /** With `details`: the host and process, as in `web-3:4711`. Absent if the consumer has not reported them. */
+  /** The consumer's host and process, as in `web-3:4711`. Present with `details`, if it has reported them. */
   readonly process?: string | undefined;
-  /** With `details`: the time since its last request. Absent if the current coordinator has had none. */
+  /** The time since the consumer's last request. Present with `details`, if the current coordinator has had one. */
   readonly heartbeatAgeMs?: number | undefined;
 }
 
@@ -72,7 +72,7 @@ export interface GroupPartitionInfo {
   readonly savedAtMs?: number | undefined;
   /** Records from the position to the tail; absent without a position, or when no leader answers. */
   readonly lag?: number | undefined;
-  /** With `details`: the age of the oldest unread record by its append time, or 0 without one. Absent if unknown. */
+  /** The age of the oldest unread record by its append time, or 0 without one. Present with `details`, if known. */
   readonly lagMs?: number | undefined;
 }
 

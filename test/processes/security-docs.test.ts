@@ -76,6 +76,7 @@ test.skipIf(process.platform !== 'linux')(
       const orders = client.topic('orders', utf8);
       await orders.producer().send({ value: 'one' });
       for await (const { value } of orders.subscribe({ from: 'earliest', to: 'tail' })) console.log(value);
+      await orders.subscribe({ group: 'billing' }).started();
       const refused = await client.topic('prices').tail().catch(({ code }) => code);
       console.log(refused);
       await client.close();`;

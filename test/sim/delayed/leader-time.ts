@@ -1,4 +1,4 @@
-/** The time by which P22 and P27 decide whether a record is early: that of the leaders of a topic. */
+/** The time by which P22 and P31 decide whether a record is early: that of the leaders of a topic. */
 import type { Invariant, View } from '../invariants/view.ts';
 
 export class LeaderTime {

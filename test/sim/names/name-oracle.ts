@@ -1,4 +1,4 @@
-/** Checks P27 by the committed records of a topic, and by what its producers and workers see. */
+/** Checks P27 and P30 to P32 by the committed records of a topic, and by what its producers and workers see. */
 import type { Enqueued } from '../../../src/client/enqueue.ts';
 import type { Job } from '../../../src/client/queue/job.ts';
 import { jobMarkIn } from '../../../src/protocol/index.ts';

@@ -1,4 +1,4 @@
-/** Named and delayed jobs, and the concurrency of a queue (P27), while workers die and stall. */
+/** Named and delayed jobs, and the concurrency of a queue (P27, P30 to P32), while workers die and stall. */
 
 import { NAMES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { retry } from '../clients/operators.ts';

@@ -7,6 +7,7 @@ import { NODE_FILES } from '../../../src/tools/backup/files.ts';
 import { withBackup } from '../../../src/tools/backup/reader.ts';
 import { restoreFrom, type SourceOptions } from '../../../src/tools/backup/restore.ts';
 import { markedIn } from '../../../src/tools/mirror/topics.ts';
+import { examplesOf, runExample } from '../../client/support/document-examples.ts';
 import { eventually } from '../../support/eventually.ts';
 import { intercepted } from '../mirror/support.ts';
 import { DAY_MS, listOf, Scene } from './support/scene.ts';
@@ -61,6 +62,29 @@ function deleteShop({ source }: Scene): Promise<void> {
 async function firstOffsetOf(client: Client, topic = 'orders'): Promise<number | undefined> {
   for await (const { offset } of client.topic(topic).subscribe({ group: 'audit', saveMs: false })) return offset;
 }
+
+test.each(['exists', 'is missing'])(
+  "the manual's service survives a restore, and ends at a drain while its topic %s",
+  async (state) => {
+    await using scene = await Scene.start();
+    await saveShop(scene);
+    const client = scene.eu.client();
+    const offsets: number[] = [];
+    const handler = ({ offset }: { readonly offset: number }): void => void offsets.push(offset);
+    const code = examplesOf('docs/backups.md')[0]!.code.replace('billing', 'audit');
+    const service = runExample(code, { client, json, sleep, handler, console: scene.report });
+    await sleep(3_000);
+    await deleteShop(scene);
+    await sleep(60_000);
+    await restore(scene);
+    await sleep(10_000);
+    expect(offsets).toEqual([2, 2]);
+    if (state === 'is missing') await deleteShop(scene);
+    await sleep(5_500);
+    await client.drain();
+    await service;
+  },
+);
 
 describe('a topic under restore', () => {
   test('makes workers, groups, readers and producers wait, also across the death of the restore', async () => {
