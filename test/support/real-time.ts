@@ -78,6 +78,7 @@ const REAL_TIME: readonly string[] = [
 /** Files in those folders that run on virtual time. */
 const EXCEPTIONS: readonly string[] = [
   'test/bullmq/edges.test.ts',
+  'test/bullmq/bursts.test.ts',
   'test/bullmq/races.test.ts',
   'test/bullmq/restore.test.ts',
   'test/bullmq/virtual.test.ts',

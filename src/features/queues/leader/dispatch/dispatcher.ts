@@ -50,6 +50,7 @@ import { letterCopies } from './letter-copies.ts';
 import { PoisonJobs } from './poison-jobs.ts';
 import { byPriority, type PrioritizedRange, readInOrder } from './priority-read.ts';
 import { type RangeRead, RangeReader } from './range-reader.ts';
+import { ReturningWorkers } from './returning-workers.ts';
 
 /** How much a worker can take. */
 export interface Capacity extends JobDemand {
@@ -116,6 +117,7 @@ export class Dispatcher {
   #favorsNew = false;
   /** The long polls, oldest first. */
   readonly #polls = new Map<Wake, Poll>();
+  readonly #returning: ReturningWorkers;
   readonly #unlisten: () => void;
   readonly #unwatchRounds: (() => void) | undefined;
   /** Urgent and redriven jobs that could not be read. They become candidates again at the next tick. */
@@ -174,6 +176,7 @@ export class Dispatcher {
       queue: state,
       nowMs: () => time.nowMs,
     });
+    this.#returning = new ReturningWorkers(env.clock);
     this.#reader = new RangeReader(reads, letterCopies(context, queue));
     this.#rate = new RateLimit({
       clock: env.clock,
@@ -308,6 +311,7 @@ export class Dispatcher {
 
   forgetWorker(id: string): void {
     this.#poisonJobs.forget(id);
+    this.#returning.delete(id);
   }
 
   /** Leases jobs to the worker. It tracks the dispatch, so that the jobs can be released if it leaves meanwhile. */
@@ -424,6 +428,7 @@ export class Dispatcher {
         pause?.cancel();
         signal?.removeEventListener('abort', end);
         this.#polls.delete(wake);
+        if (signal?.aborted !== true) this.#returning.add(worker.id);
         if (worker.endPoll === end) worker.endPoll = undefined;
         proposeAcks?.();
       };
@@ -445,6 +450,7 @@ export class Dispatcher {
           return;
         }
         this.#polls.set(wake, poll);
+        this.#returning.delete(worker.id);
         this.wake();
       };
       const { timers } = this.#context.env;
@@ -527,16 +533,18 @@ export class Dispatcher {
     if (asking !== undefined) await asking;
     const { recordsMax, ahead } = withinBudget(capacity, capacity.budget());
     const tail = proposedTail ?? this.gate.tail;
-    // The available jobs are spread over the polling workers, so that a few jobs run on as many workers.
+    // The available jobs are spread over the idle workers, so that a few jobs run on as many workers.
     const count = isEarly
       ? this.candidates.countNew(tail)
       : this.candidates.count(tail, this.#context.env.clock.nowMs());
-    const fairShare = Math.max(1, Math.ceil(count / (this.#polls.size + 1)));
+    const others = this.#polls.size + this.#returning.countBeside(worker.id);
+    const fairShare = Math.max(1, Math.ceil(count / (others + 1)));
     // A worker that only renews its leases must not request a time slot, which would expire unused.
     const isIdle = recordsMax <= 0 || (count === 0 && this.#poisonJobs.isEmpty);
     const max = isIdle ? 0 : Math.min(recordsMax, fairShare, this.#allowed());
     const freeHandlers = Math.max(0, Math.min(max, recordsMax - ahead));
     const chosen = this.#choose(worker, freeHandlers, max, settings, tail);
+    this.#returning.onDispatch(worker.id, recordsMax - ahead - countOf(chosen), count - countOf(chosen));
     if (chosen.length === 0) return NOTHING;
     this.#rate.use(countOf(chosen));
     const { slot } = this.#rate;
