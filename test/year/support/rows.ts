@@ -4,8 +4,11 @@ import { Session } from 'node:inspector';
 type Field = readonly [name: string, value: unknown];
 type Owned = readonly [owner: string, value: object];
 
-/** The rows of these general-purpose classes count for the field that holds them. */
-const CONTAINERS = new Set(['DueQueue', 'Fifo', 'OffsetMap', 'OffsetSet', 'RunList']);
+/**
+ * The rows of these classes count for the field that holds them. Most are general-purpose. ProducerRows reaches the
+ * same rows through several fields, whose separate counts would depend on the order of the last appends.
+ */
+const CONTAINERS = new Set(['DueQueue', 'Fifo', 'OffsetMap', 'OffsetSet', 'ProducerRows', 'RunList']);
 /** The inspector reaches the objects of this module only through a global. */
 const SLOT = 'logdriveInspected';
 
