@@ -13,6 +13,7 @@ import { append } from './support/records.ts';
 import { SimCluster } from './support/sim-cluster.ts';
 
 const LOG = '/data/logs/0000000001';
+const CATALOG_LOG = '/data/logs/0000000000';
 afterEach(crashAll);
 
 type Damage = (bytes: Uint8Array) => Uint8Array;
@@ -143,6 +144,15 @@ test('replicas with torn ends do not wait for one that reports the loss of its l
   await expectRecovered(cluster, THREE);
 });
 
+test('catalogs with torn ends do not wait for an unreadable one, which is then replaced', async () => {
+  const cluster = await withoutFollowers();
+  await cluster.crash('n1');
+  for (const id of ['n1', 'n2']) await change(cluster, id, tear, CATALOG_LOG);
+  await cluster.node('n3').disk.remove(`${CATALOG_LOG}/manifest`);
+  await cluster.startAll();
+  await expectRecovered(cluster, THREE);
+});
+
 test('a replica with a torn end does not wait for one whose uncommitted entry is damaged', async () => {
   const cluster = await withoutFollowers();
   await expect(append(cluster, 'n1', 'uncommitted')).rejects.toMatchObject({ outcome: 'unknown' });
@@ -179,7 +189,7 @@ test('a leader ends the doubt of a follower without an election', async () => {
 
 test.each([
   ['a topic', LOG],
-  ['the catalog', '/data/logs/0000000000'],
+  ['the catalog', CATALOG_LOG],
 ])('the first replica of %s does not lead alone again after it has grown to three', async (_, log) => {
   const cluster = await Growing.of(1, { replicas: 1 });
   await cluster.append();
