@@ -1,5 +1,6 @@
 /** The results of the operations `listJobs`, `getJob` and `findJobs`. */
 import type { FailedAttempt } from './attempts.ts';
+import type { ErrorCode } from './errors.ts';
 import type { FinishedState, JobOutput } from './job-history.ts';
 import type { JobBlocker, JobInfo, JobOutcome, JobState } from './queues.ts';
 
@@ -109,4 +110,9 @@ export interface JobStep {
 export interface MissingJobPart {
   readonly part: 'record' | 'attempts' | 'steps' | 'history';
   readonly reason: string;
+  /**
+   * The code of the error, if reading the part has failed, so that it may still exist. Absent if the part is gone,
+   * malformed or too large. Nodes before 0.8.0 never set it.
+   */
+  readonly errorCode?: ErrorCode | undefined;
 }

@@ -23,6 +23,7 @@ import { inTime, jobRecordOf, keyField, placedJob, recordInLetter } from './job-
 import { readTimeline } from './job-timeline.ts';
 import { storedOptionsOf } from './leader/options/named-records.ts';
 import { expectQueue } from './settings.ts';
+import { unreadablePart } from './unreadable-part.ts';
 
 export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>): Promise<JobDetails> {
   const { queue } = fields;
@@ -43,8 +44,7 @@ export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>):
       return await inTime(context, reading);
     } catch (error) {
       if (!LogError.is(error)) throw error;
-      // The message is left out, because it may name a topic that the caller may not know.
-      missing.push({ part, reason: `cannot be read now (${error.code})` });
+      missing.push(unreadablePart(part, error));
       return undefined;
     }
   };

@@ -7,6 +7,7 @@ import {
   type JobDetails,
   type JobList,
   type JobStatus,
+  type ListedJob,
   LogError,
   type OperationName,
   type Overview,
@@ -63,6 +64,16 @@ const JOB_DETAILS: OptIn = {
   }),
 };
 
+const ERROR_CODES: OptIn = {
+  parameter: 'errorCodes',
+  description: "Adds `errorCode` to the parts in a job's `missing` whose read has failed.",
+  impliedBy: ['options', 'values'],
+  omit(job) {
+    const { missing } = job as ListedJob;
+    return missing === undefined ? job : { ...job, missing: missing.map(({ errorCode: _, ...part }) => part) };
+  },
+};
+
 const OF_TOPIC = [TRIM_DELETED, JOB_OPTIONS];
 
 export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>> = {
@@ -105,6 +116,7 @@ export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>>
       omit: (result) => ({ ...result, jobs: (result as JobList).jobs.map(({ blockedBy: _, ...job }) => job) }),
     },
     JOB_DETAILS,
+    { ...ERROR_CODES, omit: (result) => ({ ...result, jobs: (result as JobList).jobs.map(ERROR_CODES.omit) }) },
   ],
   findJobs: [{ ...JOB_DETAILS, description: 'Adds `startedMs` to the jobs that have it.' }],
   jobResult: [
@@ -146,6 +158,7 @@ export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>>
         return { ...job, steps: job.steps?.map(({ answeredBy: _, ...step }) => step) };
       },
     },
+    ERROR_CODES,
   ],
   overview: [
     {

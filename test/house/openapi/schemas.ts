@@ -28,7 +28,7 @@ const FRACTIONAL = [
 ];
 
 /** Later versions may add values to these properties, and generated clients refuse unknown members of an enum. */
-const OPEN_CHOICES: ReadonlySet<string> = new Set(['blockedBy']);
+const OPEN_CHOICES: ReadonlySet<string> = new Set(['blockedBy', 'errorCode']);
 
 export function readSchemas(): Schemas {
   const api = new API({ cwd: ROOT });

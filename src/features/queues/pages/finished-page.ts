@@ -1,5 +1,5 @@
 /** Lists the jobs in the history of a queue by the time at which they ended, on any node. */
-import type { DecodedRecord, JobList, ListedJob, MissingPartition } from '../../../protocol/index.ts';
+import type { DecodedRecord, JobList, ListedJob, MissingJobPart, MissingPartition } from '../../../protocol/index.ts';
 import { LogError } from '../../../protocol/index.ts';
 import { CarriedReader } from '../carried-jobs.ts';
 import type { QueueContext } from '../context.ts';
@@ -7,6 +7,7 @@ import { decodeEntry, type HistoryState } from '../history/entries.ts';
 import { type FinishedJob, FinishedJobs } from '../history/finished-jobs.ts';
 import { jobIdAt } from '../job-ids.ts';
 import { textOf } from '../job-records.ts';
+import { unreadablePart } from '../unreadable-part.ts';
 import { firstRows, type Place } from './merge.ts';
 import { invalidCursor, Page, type PageRequest, unlessTransient } from './page.ts';
 import { RecordReader, type StoredRecord } from './record-reader.ts';
@@ -72,8 +73,10 @@ function listed({ topic, hasValues }: PageRequest, job: FinishedJob, history: St
   const row = { job: jobIdAt(topic, partition, offset), partition, offset, state };
   const entry = LogError.is(history) ? undefined : decodeEntry(textOf(history.record.value));
   if (entry === undefined) {
-    const reason = LogError.is(history) ? `cannot be read now (${history.code})` : 'is malformed';
-    return { ...row, deliveries: 0, finishedMs: place[0], missing: [{ part: 'history', reason }] };
+    const part: MissingJobPart = LogError.is(history)
+      ? unreadablePart('history', history)
+      : { part: 'history', reason: 'is malformed' };
+    return { ...row, deliveries: 0, finishedMs: place[0], missing: [part] };
   }
   // Spreads would take several times as long. HTTP shows an undefined field as null, so none is added.
   const fields: Record<string, unknown> = row;

@@ -1,8 +1,9 @@
 /** Collects the rows of one response, within its limits of jobs, bytes and time. */
 import type { CatalogTopic } from '../../../machines/index.ts';
-import { type DecodedRecord, type ListedJob, LogError } from '../../../protocol/index.ts';
+import { type DecodedRecord, type ListedJob, LogError, type MissingJobPart } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { recordFields, wholeRecordOf } from '../job-records.ts';
+import { unreadablePart } from '../unreadable-part.ts';
 
 /** The record of a job, undefined if it is gone, or the error that keeps it from being read. */
 export type FoundRecord = DecodedRecord | LogError | undefined;
@@ -62,9 +63,8 @@ export class Page {
   #rowOf(job: ListedJob, record: FoundRecord): ListedJob {
     const { topic, hasValues } = this.#request;
     if (record === undefined || LogError.is(record)) {
-      // The message is left out, because it may name a topic that the caller may not know.
-      const reason = record === undefined ? 'is gone or malformed' : `cannot be read now (${record.code})`;
-      return { ...(hasValues ? withoutRecord(job, reason) : job), isKeyUnknown: true };
+      const why = record === undefined ? { reason: 'is gone or malformed' } : unreadablePart('record', record);
+      return { ...(hasValues ? withoutRecord(job, why) : job), isKeyUnknown: true };
     }
     const row = Object.assign(job, recordFields(topic, record));
     return hasValues ? Object.assign(row, { record: wholeRecordOf(record) }) : row;
@@ -90,11 +90,11 @@ function* formsOf(row: ListedJob, record: FoundRecord): Generator<ListedJob> {
   // JSON needs six bytes for a control character.
   yield { ...row, record: wholeRecordOf(record, 'base64') };
   // Only a producer that builds its own batches can exceed the limits of a record.
-  yield withoutRecord(row, 'is too large for a list');
+  yield withoutRecord(row, { reason: 'is too large for a list' });
 }
 
-function withoutRecord({ record: _, ...job }: ListedJob, reason: string): ListedJob {
-  return { ...job, missing: [...(job.missing ?? []), { part: 'record', reason }] };
+function withoutRecord({ record: _, ...job }: ListedJob, why: Omit<MissingJobPart, 'part'>): ListedJob {
+  return { ...job, missing: [...(job.missing ?? []), { part: 'record', ...why }] };
 }
 
 function jsonBytes(row: ListedJob): number {
