@@ -44,6 +44,7 @@ export const LISTED: Readonly<Record<string, readonly string[]>> = {
   ],
   failover: ['test/processes/failover/'],
   integrations: ['test/processes/migrating/', 'test/processes/openapi-', 'test/server/durable-streams-suite.'],
+  sockets: ['test/bullmq/oracle/gate.'],
   bullmq: ['test/bullmq/'],
   'kafka-programs': ['test/kafka/programs/'],
   kafka: ['test/kafka/'],
