@@ -45,7 +45,8 @@ export async function inspect(
   const unread = job?.missing?.find(
     ({ part }) => part === 'history' || (part === 'record' && job.record === undefined),
   );
-  if (unread?.reason.startsWith('cannot be read'))
+  // A node of 0.7.0 sends no code.
+  if (unread !== undefined && (unread.errorCode !== undefined || unread.reason.startsWith('cannot be read')))
     throw new LogError('NOT_YET', `The ${unread.part} of job ${job!.job} ${unread.reason}.`);
   return job;
 }

@@ -48,6 +48,8 @@ export class Taker {
   #interruption = new AbortController();
   #notice: Notice = {};
   #hasAnnounced = false;
+  /** Doubles with each take, so that workers that start together share the jobs that they find. */
+  #takeMax = 1;
   readonly #closer = new AbortController();
 
   constructor(store: Store, options: Partial<WorkerOptions>) {
@@ -135,13 +137,12 @@ export class Taker {
     const limit = limitOf(this.#notice, this.#options.limiter);
     const limitedMs = limit === undefined || store.limiter.hasSpare ? 0 : await store.limiter.limitedMs(limit.max);
     if (limitedMs > 0) return limitedMs;
+    const max = Math.min(slots, this.#takeMax, limit === undefined ? slots : Math.min(limit.max, LIMITED_AT_ONCE_MAX));
+    this.#takeMax = Math.min(2 * this.#takeMax, TAKEN_AT_ONCE_MAX);
     // The lock begins in next(). Until then, no outage may count as a stall.
-    const leases = await this.#leases.take({
-      max: limit === undefined ? slots : Math.min(slots, limit.max, LIMITED_AT_ONCE_MAX),
-      waitMs,
-      leaseMs: HOUR_MS,
-      signal,
-    });
+    const leases = await this.#leases.take({ max, waitMs, leaseMs: HOUR_MS, signal });
+    // The node shares later jobs among the workers that wait.
+    if (leases.length === 0) this.#takeMax = TAKEN_AT_ONCE_MAX;
     return leases.length === 0 ? 0 : await this.#receive(leases, signal);
   }
 
@@ -230,10 +231,7 @@ export class Taker {
   }
 
   #freeSlots(): number {
-    return Math.max(
-      1,
-      Math.min(TAKEN_AT_ONCE_MAX, Math.floor(this.#options.concurrency ?? 1) - this.#ownJobs().length),
-    );
+    return Math.max(1, Math.floor(this.#options.concurrency ?? 1) - this.#ownJobs().length);
   }
 
   async #keepAnnouncing(): Promise<void> {

@@ -26,3 +26,13 @@ test.for([[18], [1, 17], [2, 16], [3, 15]].map((parts) => ({ parts })))(
     expect(started).toEqual([6, 6, 6]);
   },
 );
+
+test('three workers that start together share the waiting jobs', async () => {
+  const broker = await listeningBroker();
+  await using app = new Application('mails', () => createBackendFactory(broker.client()));
+  await app.queue.addBulk(Array.from({ length: 18 }, () => ({ name: 'mail', data: {} })));
+  const started = [0, 0, 0];
+  for (const at of started.keys()) app.worker(() => sleep(5_000, started[at]!++), { concurrency: 20 });
+  await sleep(2_000);
+  expect(Math.min(...started)).toBeGreaterThanOrEqual(3);
+});

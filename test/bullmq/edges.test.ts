@@ -117,6 +117,17 @@ test('a backoff may be text, and attempts and a limit may be Infinity', async ()
   expect(await app.queue.getCompletedCount()).toBe(4);
 });
 
+test('a delay, an interval and its offset may be text', async () => {
+  const job = await app.queue.add('later', {}, { delay: '1000' } as object);
+  await app.queue.upsertJobScheduler('tick', { every: '500', offset: '100' } as object);
+  app.worker(async () => 1);
+  await sleep(900);
+  expect(await job.getState()).toBe('delayed');
+  await sleep(700);
+  expect(await job.getState()).toBe('completed');
+  expect(await app.queue.getCompletedCount()).toBeOneOf([4, 5]);
+});
+
 test('each of 50 listeners on one client gets an event at once', async () => {
   const factory = createBackendFactory(broker.client());
   await using crowded = new Application('crowded', () => factory);
