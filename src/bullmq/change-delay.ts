@@ -1,7 +1,7 @@
 /**
- * Changes the delay of a job. A node can only end a delay, so a copy replaces the job. The copy is named after the job's
- * id and carries its notes. It is stored before the original is dropped, so a crash can leave both, but never neither.
- * If the original has that name already, the node does both in one step.
+ * Changes the delay of a job. A node can only end a delay, so a copy replaces the job. The copy is named after the
+ * job's id and carries its notes. It is stored before the original is dropped, so a crash can leave both, but never
+ * neither. If the original has that name already, the node does both in one step.
  */
 
 import { renameClaim } from './claims.ts';

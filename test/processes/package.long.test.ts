@@ -99,7 +99,7 @@ const PACKED: readonly RegExp[] = [
   /^dist\/docs\/openapi\.json$/,
   /^dist\/commonjs\/([\w-]+\.cjs|types\/[\w/-]+\.d\.cts)$/,
   /^dist\/(src|storage)\/[\w/-]+\.(js|d\.ts)$/,
-  /^docs\/[\w/.@-]+\.(md|mjs|go|java|sh|html|json|yaml|proto|service|png)$/,
+  /^docs\/[\w/.@-]+\.(md|mjs|go|java|sh|html|json|yaml|properties|proto|service|png)$/,
   /^docs\/deploy\/Dockerfile$/,
   /^src\/python\/(LICENSE|pyproject\.toml|logdrive\/(py\.typed|[\w/]+\.py))$/,
 ];

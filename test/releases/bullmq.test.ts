@@ -1,0 +1,72 @@
+/** The BullMQ back ends of 0.7.0 and of today on one queue, with the node of either. */
+// @module-tag slow
+import type { Job } from 'bullmq';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { createBackendFactory } from '../../src/bullmq/index.ts';
+import * as today from '../../src/index.ts';
+import { Application, HOUR_MS, namesOf, TOKEN, until } from '../bullmq/scenarios/application.ts';
+import { hasReleased, Released } from '../support/released.ts';
+
+async function start(node: string): Promise<readonly [old: Application, current: Application]> {
+  const released = await Released.build('0.7.0');
+  const { createBroker } = node === 'today' ? today : await released.module('logdrive');
+  const broker = await createBroker({ storage: 'memory', listen: '127.0.0.1:0', log: { level: 'silent' } });
+  onTestFinished(() => broker.stop());
+  await broker.ready();
+  const open = (create: typeof createBackendFactory): Application => {
+    const app = new Application('mails', () => create(broker.url!));
+    onTestFinished(() => app[Symbol.asyncDispose]());
+    return app;
+  };
+  return [open((await released.module('logdrive/bullmq')).createBackendFactory), open(createBackendFactory)];
+}
+
+describe.runIf(hasReleased).for(['0.7.0', 'today'])('on a node of %s', (node) => {
+  test('their workers share one rate limit', async () => {
+    const apps = await start(node);
+    const { queue } = apps[1];
+    await queue.addBulk(Array.from({ length: 220 }, (_, data) => ({ name: 'a', data })));
+    const runs: [number[], number[]] = [[], []];
+    const workers = apps.map((app, at) => {
+      const process = async ({ data }: Job): Promise<void> => {
+        runs[at]!.push(data);
+        await until(() => runs.every((own) => own.length > 0));
+      };
+      return app.worker(process, {
+        concurrency: 5,
+        limiter: { max: 200, duration: HOUR_MS },
+        maximumRateLimitDelay: 100,
+      });
+    });
+    await until(async () => (await queue.getCompletedCount()) >= 200);
+    await Promise.all(workers.map((worker) => worker.close()));
+    expect([runs.flat().length, new Set(runs.flat()).size]).toEqual([200, 200]);
+  });
+
+  test("they honor each other's deduplication, and continue each other's scheduler", async () => {
+    const [old, current] = await start(node);
+    const debounce = { delay: HOUR_MS, deduplication: { id: 'save', ttl: HOUR_MS, extend: true, replace: true } };
+    await old.queue.upsertJobScheduler('tick', { every: 2 * HOUR_MS });
+    for (const [at, app] of [current, old, current, old].entries()) {
+      await app.queue.add(`save ${at}`, {}, debounce);
+      await (await app.take()).moveToCompleted(1, TOKEN, false);
+      const delayed = await app.queue.getDelayed();
+      expect(namesOf(delayed)).toEqual([`save ${at}`, 'tick']);
+      await delayed[1]!.promote();
+    }
+  });
+
+  test('a worker of 0.7.0 runs a job with a jobId and deduplication, and one with a changed delay', async () => {
+    const [old, current] = await start(node);
+    const opts = { deduplication: { id: 'charge' }, removeOnComplete: true };
+    for (const data of [1, 2]) {
+      const job = await current.queue.add('a', data, { ...opts, jobId: 'one', delay: HOUR_MS });
+      await old.queue.add('duplicate', {}, opts);
+      await job.changeDelay(1);
+      const taken = await old.take();
+      expect(taken).toMatchObject({ id: 'one', data });
+      await taken.moveToCompleted(1, TOKEN, false);
+    }
+    expect(await current.queue.count()).toBe(0);
+  });
+});
