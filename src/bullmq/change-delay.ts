@@ -4,8 +4,7 @@
  * neither. If the original has that name already, the node does both in one step.
  */
 
-import { renameClaim } from './claims.ts';
-import { wrongState } from './errors.ts';
+import { unsupported, wrongState } from './errors.ts';
 import { changing, dropQueued, exists, expectJob, inspect } from './lookup.ts';
 import { durationOf } from './numbers.ts';
 import { checkJobOptions, rankOf, recordOf } from './records.ts';
@@ -17,6 +16,9 @@ export function changeDelay(store: Store, id: string, given: number): Promise<vo
   const { journals } = store;
   return changing(store, id, async () => {
     const job = await expectJob(store, id, 'changeDelay', 'delayed');
+    // The copy could overwrite a concurrent replacement.
+    if (job.value.opts.deduplication)
+      throw unsupported('changeDelay() for a job with deduplication. Use its option replace');
     const [written, rows] = await Promise.all([journals.notes(job.job), journals.logs(job.job)]);
     // The node counts the crashes of the copy from 0.
     const { data, crashes: _crashes, ...notes } = { ...job.value.notes, ...written, delay };
@@ -27,7 +29,6 @@ export function changeDelay(store: Store, id: string, given: number): Promise<vo
     const { id: copy } = await store.appender.append(record);
     await Promise.all(rows.map((row) => journals.log(copy, row)));
     if (job.name !== id) {
-      await renameClaim(store, job, id);
       const original = (await dropQueued(store, job.job)) ? undefined : await inspect(store, job.job);
       if (original !== undefined && exists(original)) {
         await dropQueued(store, copy);

@@ -5,12 +5,14 @@
  * - An *open* claim has a random name. Every producer that finds no job of that name enqueues its own under it, and
  *   the node accepts one.
  * - An *assigned* claim is for one job, which stays in the cell as pending until it is enqueued. Readers wait for that,
- *   and then do it themselves. Its name makes this idempotent.
+ *   and do it themselves once the writer's request must have ended.
  */
+
 import { randomUUID } from 'node:crypto';
 import type { ListedJob } from '../client/index.ts';
-import { addJob, enqueue, type OnStored } from './adding.ts';
+import { enqueue, type OnStored } from './adding.ts';
 import type { Cell } from './cells.ts';
+import { hasCode, unless } from './errors.ts';
 import { type FoundJob, inspect, isQueued } from './lookup.ts';
 import { recordOf, type StoredJob } from './records.ts';
 import type { Store } from './store.ts';
@@ -53,9 +55,10 @@ export interface Standing {
 export const CLAIMS = 'deduplication/';
 /** How long an open claim without a `ttl` waits for its job. */
 const UNUSED_MS = 60_000;
-/** How long the writer of a claim has to store its job before others act. */
-const PATIENCE_MS = 5_000;
+/** How long the writer of a claim has to store its job before others act. It exceeds the default request timeout. */
+const PATIENCE_MS = 15_000;
 const POLL_MS = 10;
+const REFUSALS = ['INVALID', 'TOO_LARGE'] as const;
 
 /** BullMQ refuses a jobId with one colon, so no other job has this name. */
 export function randomName(): string {
@@ -99,7 +102,7 @@ export async function assign(
     pending: { job, namesake, replaces },
   };
   if (!(await store.cells.swap(cell, claim))) return undefined;
-  return store.ids.idOf(await fulfill(store, cell.name, claim, undefined, onStored), job);
+  return store.ids.idOf(await fulfill(store, cell.name, claim, onStored), job);
 }
 
 /**
@@ -113,22 +116,12 @@ export async function handOver(store: Store, id: string, name: string | undefine
   }
 }
 
-/** Lets the claim of a job follow its copy, which is named after its id. */
-export async function renameClaim({ cells }: Store, { name, value }: FoundJob, jobId: string): Promise<void> {
-  if (!value.opts.deduplication) return;
-  await cells.update<Claim>(CLAIMS + value.opts.deduplication.id, (claim) =>
-    claim !== undefined && claim.name === name ? { ...claim, name: jobId, jobId, pending: undefined } : claim,
-  );
-}
-
 /** Ends a claim. With `jobId`, only that job's. @returns the number of ended claims. */
 export async function release(store: Store, id: string, jobId?: string): Promise<number> {
   for (;;) {
     const { cell, holder } = await standingOf(store, id);
     if (holder === undefined || (jobId !== undefined && holder.id !== jobId)) return 0;
-    const next = nextOf(cell);
-    if (next !== undefined) await addJob(store, next);
-    if (await store.cells.swap(cell, undefined)) return 1;
+    if (await passOn(store, cell)) return 1;
   }
 }
 
@@ -147,15 +140,11 @@ export async function sweepClaim(store: Store, id: string): Promise<boolean> {
   return claim !== undefined;
 }
 
-/** @returns false if the cell has changed. */
+/** Assigns a claim to its next job, whose delay counts from now, or deletes it. @returns false if it has changed. */
 async function passOn(store: Store, cell: Cell<Claim>): Promise<boolean> {
-  const job = nextOf(cell);
-  return job ? (await assign(store, cell, { job })) !== undefined : await store.cells.swap(cell, undefined);
-}
-
-/** The delay of the next job counts from now. */
-function nextOf({ value }: Cell<Claim>): StoredJob | undefined {
-  return value?.next && { ...value.next, timestamp: Date.now() };
+  const next = cell.value?.next;
+  if (next === undefined) return await store.cells.swap(cell, undefined);
+  return (await assign(store, cell, { job: { ...next, timestamp: Date.now() } })) !== undefined;
 }
 
 /** Reads a claim once its job is no longer pending. */
@@ -166,25 +155,30 @@ async function readClaim(store: Store, id: string): Promise<Cell<Claim>> {
     if (claim?.pending === undefined) return cell;
     if (await yieldTo(claim)) continue;
     const found = (await inspect(store, { name: claim.name }))?.job;
-    await fulfill(store, cell.name, claim, found === claim.pending.namesake ? undefined : found);
+    if (found !== undefined && found !== claim.pending.namesake) await conclude(store, cell.name, claim, found);
+    else await unless(fulfill(store, cell.name, claim), ...REFUSALS);
   }
 }
 
-/** Completes a pending claim. @param stored The ref of its job, if that is enqueued. @returns that ref. */
-async function fulfill(
-  store: Store,
-  cell: string,
-  { name, atMs, pending }: Claim,
-  stored?: string,
-  onStored?: OnStored,
-): Promise<string> {
-  const { job, replaces } = pending!;
-  const ref = stored ?? (await enqueue(store, { ...recordOf(job), name }, undefined, onStored));
-  if (replaces !== undefined) await store.queue.dropJobs({ job: replaces, state: 'postponed', freeName: true });
-  await store.cells.update<Claim>(cell, (now) =>
-    now?.name === name && now.atMs === atMs ? { ...now, ref, pending: undefined } : now,
-  );
+/** Enqueues the pending job of a claim. @returns its ref. */
+async function fulfill(store: Store, cell: string, claim: Claim, onStored?: OnStored): Promise<string> {
+  const record = { ...recordOf(claim.pending!.job), name: claim.name };
+  const ref = await enqueue(store, record, undefined, onStored).catch(async (error) => {
+    if (hasCode(error, ...REFUSALS)) await conclude(store, cell, claim, undefined);
+    throw error;
+  });
+  await conclude(store, cell, claim, ref);
   return ref;
+}
+
+/** Records the ref of a pending job. A refused job has none, and ends its claim. */
+async function conclude({ queue, cells }: Store, cell: string, claim: Claim, ref: string | undefined): Promise<void> {
+  const { replaces } = claim.pending!;
+  if (ref && replaces) await queue.dropJobs({ job: replaces, state: 'postponed', freeName: true });
+  await cells.update<Claim>(cell, (now) => {
+    if (now?.name !== claim.name || now.atMs !== claim.atMs) return now;
+    return ref === undefined ? undefined : { ...now, ref, pending: undefined };
+  });
 }
 
 async function findHolder(store: Store, id: string, { name, ref, jobId }: Claim): Promise<Holder | undefined> {

@@ -1,6 +1,8 @@
 /** Adds a job with the option `deduplication`. Each attempt acts on one reading of its claim; see claims.ts. */
+
 import { announceJob } from './adding.ts';
 import { assign, CLAIMS, type Claim, randomName, type Standing, standingOf, yieldTo } from './claims.ts';
+import { unless } from './errors.ts';
 import { findJob } from './lookup.ts';
 import { durationOf, numberOf } from './numbers.ts';
 import { jobOffsets, recordOf, type StoredJob } from './records.ts';
@@ -48,6 +50,8 @@ function isDuplicate({ opts }: StoredJob, { claim, holder }: Standing): boolean 
 async function suppress(store: Store, job: StoredJob, { cell, claim, holder }: Standing): Promise<string | undefined> {
   const { extend, replace, keepLastIfActive } = job.opts.deduplication!;
   const isKept = Boolean(keepLastIfActive) && holder!.state === 'running';
+  // This lookup refuses a malformed id, which would otherwise fail only the worker that adds the job.
+  if (isKept && job.opts.jobId) await unless(store.queue.getJob({ name: job.opts.jobId }), 'NOT_FOUND');
   const untilMs = extend && !replace && !claim!.keepsLast ? expiryOf(job) : undefined;
   const change = isKept ? { next: job } : untilMs && { untilMs, ref: holder!.job };
   if (change && !(await store.cells.swap(cell, { ...claim!, ...change }))) return undefined;

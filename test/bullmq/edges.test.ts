@@ -64,7 +64,7 @@ test.for([1, 2, 3])('a kept job runs once after a crash at write %i of its hando
   await crashAfter(writes, () => first.moveToCompleted(1, TOKEN, false));
   const names: string[] = [];
   app.worker(async ({ name }) => names.push(name));
-  await sleep(10_000);
+  await sleep(20_000);
   expect(names.sort()).toEqual(['first', 'kept']);
 });
 
@@ -80,9 +80,39 @@ test('a job is kept although the active one ends during add()', async () => {
   expect(namesOf(await app.queue.getWaiting())).toEqual(['kept']);
 });
 
-test.for([1, 2])('repeating changeDelay() after a crash at write %i leaves one job', async (writes) => {
-  const job = await app.queue.add('a', {}, { delay: HOUR_MS, deduplication: { id: 'x' } });
-  await crashAfter(writes, () => job.changeDelay(2 * HOUR_MS));
+test('concurrent removals of a deduplication key add the kept job once', async () => {
+  await app.queue.add('first', {}, KEEP_LAST);
+  const first = await app.take();
+  await app.queue.add('kept', {}, KEEP_LAST);
+  const removals = [1, 2, 3].map(() => app.queue.removeDeduplicationKey('x'));
+  await Promise.all([...removals, first.moveToCompleted(1, TOKEN, false)]);
+  expect(namesOf(await app.queue.getWaiting())).toEqual(['kept']);
+});
+
+test('a refused job blocks neither its deduplication id nor the active job', async () => {
+  const addMalformed = () => app.queue.add('malformed', {}, { ...KEEP_LAST, jobId: 'half \ud83d' });
+  await expect(addMalformed()).rejects.toMatchObject({ code: 'INVALID' });
+  await app.queue.add('first', {}, KEEP_LAST);
+  const first = await app.take();
+  await expect(addMalformed()).rejects.toMatchObject({ code: 'INVALID' });
+  await first.moveToCompleted(1, TOKEN, false);
+  expect(namesOf(await app.queue.getJobs())).toEqual(['first']);
+});
+
+test('the job of a producer whose request nearly times out runs once', async () => {
+  const processor = vi.fn(async () => 1);
+  app.worker(processor);
+  vi.spyOn(Appender.prototype, 'append').mockImplementationOnce(function (this: Appender, record) {
+    return sleep(9_900).then(() => this.append(record));
+  });
+  await Promise.all([app.queue.add('a', {}, KEEP_LAST), sleep(100).then(() => app.queue.getDeduplicationJobId('x'))]);
+  await sleep(1_000);
+  expect(processor).toHaveBeenCalledOnce();
+});
+
+test('repeating changeDelay() after a crash leaves one job', async () => {
+  const job = await app.queue.add('a', {}, { delay: HOUR_MS });
+  await crashAfter(1, () => job.changeDelay(2 * HOUR_MS));
   expect(await job.getState()).toBe('delayed');
   await job.changeDelay(2 * HOUR_MS);
   expect(await app.queue.getDelayed()).toMatchObject([{ id: job.id, delay: 2 * HOUR_MS }]);

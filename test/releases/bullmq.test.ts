@@ -60,13 +60,14 @@ describe.runIf(hasReleased).for(['0.7.0', 'today'])('on a node of %s', (node) =>
     const [old, current] = await start(node);
     const opts = { deduplication: { id: 'charge' }, removeOnComplete: true };
     for (const data of [1, 2]) {
-      const job = await current.queue.add('a', data, { ...opts, jobId: 'one', delay: HOUR_MS });
+      await current.queue.add('a', data, { ...opts, jobId: 'one' });
       await old.queue.add('duplicate', {}, opts);
-      await job.changeDelay(1);
       const taken = await old.take();
       expect(taken).toMatchObject({ id: 'one', data });
       await taken.moveToCompleted(1, TOKEN, false);
     }
+    await (await current.queue.add('moved', {}, { delay: HOUR_MS })).changeDelay(1);
+    expect((await old.take()).name).toBe('moved');
     expect(await current.queue.count()).toBe(0);
   });
 });

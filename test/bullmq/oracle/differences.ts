@@ -59,7 +59,7 @@ function onlyFinite<T>(options: T): T {
 export const DIFFERENCES: readonly Difference[] = [
   { row: ['`lifo`', 'Use priorities'], refusal: /lifo/ },
   { row: ['A `priority` above 31', '0 to 31'], refusal: /priority (32|Infinity)/ },
-  { row: ['`deduplication` with', '`reschedule`'], refusal: /reschedule/ },
+  { row: ['`deduplication` with', '`reschedule` or `changeDelay()`'], refusal: /reschedule|with deduplication/ },
   {
     row: ["`retry('completed')`", '`changePriority()` outside'],
     refusal: /retrying a completed job|changePriority\(\) outside/,
