@@ -1,10 +1,10 @@
 // A producer and a consumer on librdkafka, in C so that the client takes little of the machine.
 //   librdkafka-load create  BROKERS TOPIC          three partitions with three replicas; waits for the cluster
-//   librdkafka-load produce BROKERS TOPIC RECORDS  idempotent, with acks=all
+//   librdkafka-load produce BROKERS TOPIC SECONDS  idempotent, with acks=all; one record if SECONDS is 0
 //   librdkafka-load consume BROKERS TOPIC RECORDS  in a new group
 //   librdkafka-load delete  BROKERS TOPIC
 //   librdkafka-load version
-// The producer and the consumer print "rate RECORDS_PER_SECOND", counted from their first record.
+// The producer and the consumer print "done RECORDS SECONDS", timed from their first record.
 #include <librdkafka/rdkafka.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { PARTITIONS = 3, REPLICAS = 3, VALUE_BYTES = 100, RETRY_MICROSECONDS = 50000 };
+enum { PARTITIONS = 3, REPLICAS = 3, VALUE_BYTES = 100, RETRY_MICROSECONDS = 50000, RECORDS_PER_CLOCK_READ = 1000 };
 
 static char reason[512];
 
@@ -30,6 +30,8 @@ static double now(void) {
   clock_gettime(CLOCK_MONOTONIC, &time);
   return time.tv_sec + time.tv_nsec / 1e9;
 }
+
+static void report(long records, double began) { printf("done %ld %f\n", records, now() - began); }
 
 static void set(rd_kafka_conf_t *settings, const char *name, const char *value) {
   if (rd_kafka_conf_set(settings, name, value, reason, sizeof reason) != RD_KAFKA_CONF_OK) fail(reason);
@@ -73,15 +75,16 @@ static void delete(rd_kafka_conf_t *settings, const char *name) {
 
 static void on_delivery(rd_kafka_t *client, const rd_kafka_message_t *message, void *context) { check(message->err); }
 
-static void produce(rd_kafka_conf_t *settings, const char *name, long records) {
+static void produce(rd_kafka_conf_t *settings, const char *name, double seconds) {
   set(settings, "enable.idempotence", "true");
   rd_kafka_conf_set_dr_msg_cb(settings, on_delivery);
   rd_kafka_t *client = open_client(RD_KAFKA_PRODUCER, settings);
   rd_kafka_topic_t *topic = rd_kafka_topic_new(client, name, NULL);
   char value[VALUE_BYTES];
   for (int at = 0; at < VALUE_BYTES; at++) value[at] = rand();
-  double began = 0;
-  for (long sent = 0; sent < records; sent++) {
+  double began = now();
+  long sent = 0;
+  for (int is_over = 0; !is_over; sent++) {
     while (rd_kafka_produce(topic, sent % PARTITIONS, 0, value, sizeof value, NULL, 0, NULL) != 0) {
       if (rd_kafka_last_error() != RD_KAFKA_RESP_ERR__QUEUE_FULL) check(rd_kafka_last_error());
       rd_kafka_poll(client, 10);
@@ -91,13 +94,16 @@ static void produce(rd_kafka_conf_t *settings, const char *name, long records) {
       check(rd_kafka_flush(client, -1));
       began = now();
     }
+    is_over = sent % RECORDS_PER_CLOCK_READ == 0 && now() - began >= seconds;
   }
   check(rd_kafka_flush(client, -1));
-  printf("rate %.0f\n", records / (now() - began));
+  report(sent, began);
 }
 
 static void consume(rd_kafka_conf_t *settings, const char *name, long records) {
-  set(settings, "group.id", name);
+  char group[300];
+  snprintf(group, sizeof group, "%s-%d", name, getpid());
+  set(settings, "group.id", group);
   set(settings, "auto.offset.reset", "earliest");
   // With a full queue, librdkafka stops fetching for a second, which would hide the speed of the brokers.
   set(settings, "queued.min.messages", "10000000");
@@ -116,7 +122,7 @@ static void consume(rd_kafka_conf_t *settings, const char *name, long records) {
     if (received++ == 0) began = now();
     rd_kafka_message_destroy(message);
   }
-  printf("rate %.0f\n", records / (now() - began));
+  report(records, began);
 }
 
 int main(int count, char **args) {
@@ -125,7 +131,7 @@ int main(int count, char **args) {
   set(settings, "bootstrap.servers", args[2]);
   if (strcmp(args[1], "create") == 0) create(settings, args[3]);
   else if (strcmp(args[1], "delete") == 0) delete(settings, args[3]);
-  else if (strcmp(args[1], "produce") == 0) produce(settings, args[3], atol(args[4]));
+  else if (strcmp(args[1], "produce") == 0) produce(settings, args[3], atof(args[4]));
   else consume(settings, args[3], atol(args[4]));
   // The client's threads are still running, so the exit handlers of its libraries must not.
   fflush(stdout);

@@ -3,7 +3,7 @@
  * left out.
  */
 import type { Machine } from '../machine.ts';
-import type { Ratio, Result } from '../result.ts';
+import type { Figure, Ratio, Result } from '../result.ts';
 import { median } from '../statistics.ts';
 import { type Comparison, PAIRS_MIN, SECTIONS, type Step, WINDOW_SECONDS_MIN } from './plan.ts';
 
@@ -17,6 +17,7 @@ interface Compared extends Comparison {
 }
 
 const NOT_MEASURED = 'Not measured.';
+const COMPARISON_HEAD = ['Load', 'Nodes', 'logdrive', 'Other system', 'Its result', "logdrive's advantage"];
 
 /** The commit and the machine in words. Results may share a page only if this text is the same for all of them. */
 export function originOf({ commit, cpu, cores, memoryBytes, kernel, fileSystem, node }: Machine): string {
@@ -37,16 +38,21 @@ export function renderPage(page: string, measured: readonly Measured[]): string 
 /** @throws as renderPage() does. */
 export function renderReadme(readme: string, measured: readonly Measured[]): string {
   const origin = commonOrigin(measured.map(({ result }) => result));
-  const compared = measured.flatMap(comparedIn).filter(({ isInReadme }) => isInReadme);
-  return replaceBlock(readme, 'speed', `${comparisonTable(compared)}\n\nMeasured at ${origin}.`);
+  const rows = measured.flatMap((each) => {
+    const compared = comparedIn(each).filter(({ isInReadme }) => isInReadme);
+    return [...compared.map(comparisonRow), ...headlineRows(each)];
+  });
+  return replaceBlock(readme, 'speed', `${table(COMPARISON_HEAD, rows)}\n\nMeasured at ${origin}.`);
 }
 
 /** The figures and ratios that a step names, but that its result does not provide. */
 export function missingFigures({ step, result }: Measured): string[] {
   const names = step.rows.flatMap(([, ...figures]) => figures);
+  const headlines = step.headline === undefined ? [] : [step.headline.figure];
   return [
     ...names.filter((name) => !result.figures.some((figure) => figure.name === name)),
     ...step.comparisons.map(({ work }) => work).filter((work) => publishable(result, work) === undefined),
+    ...headlines.filter((name) => headlineFigure(result, name) === undefined),
   ];
 }
 
@@ -54,6 +60,11 @@ export function missingFigures({ step, result }: Measured): string[] {
 function publishable({ ratios = [], options: { seconds = 0 } }: Result, work: string): Ratio | undefined {
   if (seconds < WINDOW_SECONDS_MIN) return undefined;
   return ratios.find((ratio) => ratio.work === work && ratio.ratios.length >= PAIRS_MIN);
+}
+
+function headlineFigure({ figures, options: { seconds = 0 } }: Result, name: string): Figure | undefined {
+  if (seconds < WINDOW_SECONDS_MIN) return undefined;
+  return figures.find((figure) => figure.name === name && figure.samples.length >= PAIRS_MIN);
 }
 
 function comparedIn({ step, result }: Measured): Compared[] {
@@ -84,20 +95,20 @@ function machineText(results: readonly Result[]): string {
 }
 
 function sectionText(measured: readonly Measured[]): string {
-  const tables = [comparisonTable(measured.flatMap(comparedIn)), ownTable(measured)];
+  const tables = [table(COMPARISON_HEAD, measured.flatMap(comparedIn).map(comparisonRow)), ownTable(measured)];
   return tables.filter((text) => text !== NOT_MEASURED).join('\n\n') || NOT_MEASURED;
 }
 
-function comparisonTable(compared: readonly Compared[]): string {
-  const rows = compared.map(({ label, nodes, other, ratio }) => [
-    label,
-    `${nodes}`,
-    summary([ratio.logdriveMedian], ratio.unit),
-    other,
-    summary([ratio.peerMedian], ratio.unit),
-    speedup(ratio),
-  ]);
-  return table(['Load', 'Nodes', 'logdrive', 'Other system', 'Its result', "logdrive's advantage"], rows);
+function comparisonRow({ label, nodes, other, ratio }: Compared): string[] {
+  const { logdriveMedian, peerMedian, unit } = ratio;
+  return [label, `${nodes}`, summary([logdriveMedian], unit), other, summary([peerMedian], unit), speedup(ratio)];
+}
+
+function headlineRows({ step: { headline }, result }: Measured): string[][] {
+  if (headline === undefined) return [];
+  const figure = headlineFigure(result, headline.figure);
+  if (figure === undefined) return [];
+  return [[headline.label, `${headline.nodes}`, summary(figure.samples, figure.unit), 'Not compared', '–', '–']];
 }
 
 function ownTable(measured: readonly Measured[]): string {

@@ -1,12 +1,13 @@
 /**
  * The measurements of README.md and docs/performance.md, those of the README first, and the table rows that they fill.
- * Sizes are chosen so that the plan takes about 40 minutes on two cores.
+ * Sizes are chosen so that the plan takes about 50 minutes on two cores.
  */
 import type { RatioName } from '../peers/peer.ts';
 
 /** The marked sections of docs/performance.md. Each shows the comparisons of its steps, and then their rows. */
 export const SECTIONS = [
   'logs',
+  'kafka',
   'readers',
   'queues',
   'bullmq',
@@ -37,6 +38,14 @@ export interface Comparison {
   readonly isInReadme: boolean;
 }
 
+/** A row of the README that shows logdrive alone. It needs as many repeats and seconds as a ratio. */
+export interface Headline {
+  readonly label: string;
+  /** The name of the figure in the result. */
+  readonly figure: string;
+  readonly nodes: number;
+}
+
 export interface Step {
   /** The arguments after `npm run bench --`, separated by spaces. They also identify the stored result. */
   readonly command: string;
@@ -45,9 +54,11 @@ export interface Step {
   readonly section: (typeof SECTIONS)[number];
   readonly rows: readonly Row[];
   readonly comparisons: readonly Comparison[];
+  readonly headline?: Headline;
 }
 
 const WINDOWS = `--seconds ${WINDOW_SECONDS_MIN} --repeats ${PAIRS_MIN}`;
+const HTTP_POSTS = 'POST of one record, 100 connections';
 
 /** The systems of `peers`, by their names for --only. */
 const SYSTEMS = {
@@ -102,6 +113,15 @@ function delayRow(label: string, figure: string): Row {
   return [label, figure, `${figure}, in floors`];
 }
 
+function kafkaRow(label: string, figure: string): Row {
+  return [`${label}: logdrive; Kafka`, `${figure}: logdrive`, `${figure}: Kafka`];
+}
+
+function kafkaLoad(label: string, work: string): Comparison {
+  const { nodes, other } = SYSTEMS.kafka;
+  return { label, work, nodes, other, isInReadme: false };
+}
+
 function readersBeside(system: string, other: string): Comparison[] {
   const sides = { nodes: 1, other, isInReadme: false };
   return [
@@ -120,9 +140,26 @@ function bullmqLoad(label: string, load: string): Comparison[] {
 
 export const PLAN: readonly Step[] = [
   inReadme(peer('kafka', 'batches', 145, '--client platformatic --warm-ups 5')),
-  inReadme(peer('kafka', 'batches-1k', 145, '--client platformatic --warm-ups 5')),
+  inReadme({
+    ...own(
+      'kafka',
+      270,
+      `kafka ${WINDOWS}`,
+      kafkaRow('Start to the first consumed record', 'start to the first consumed record'),
+      kafkaRow('Resident memory of all nodes after that record', 'memory after the first record'),
+      kafkaRow('The same after the load', 'memory after the load'),
+    ),
+    comparisons: [
+      kafkaLoad('Producing with librdkafka on both systems', 'produce 100 B'),
+      kafkaLoad('Consuming with librdkafka on both systems', 'consume 100 B'),
+    ],
+  }),
   inReadme(peer('nats-always', 'append', 100, '--client single')),
   inReadme(peer('redis', 'singles', 70)),
+  {
+    ...own('log', 40, `http ${WINDOWS}`, ['HTTP POST, 100 connections', HTTP_POSTS]),
+    headline: { label: 'HTTP appends under autocannon, 100 connections', figure: HTTP_POSTS, nodes: 3 },
+  },
   inReadme(peer('redis', 'reading', 80)),
   inReadme({
     ...own('readers', 190, `readers --records 1 ${WINDOWS}`, [
@@ -138,6 +175,7 @@ export const PLAN: readonly Step[] = [
   inReadme(peer('bullmq', 'bulk', 80)),
   inReadme(peer('bullmq', 'named', 85)),
   inReadme(peer('bullmq', 'arrivals', 100)),
+  peer('kafka', 'batches-1k', 145, '--client platformatic --warm-ups 5'),
   peer('bullmq-always', 'arrivals', 95),
   peer('redis', 'append', 75),
   {
@@ -167,7 +205,6 @@ export const PLAN: readonly Step[] = [
     '200 connections, one append in flight each',
     'acknowledged, 200 connections',
   ]),
-  own('log', 15, 'http --seconds 2 --repeats 3', ['HTTP POST, 100 connections', 'POST of one record, 100 connections']),
   own('log', 32, 'rate --rate 10000 --seconds 2', [
     'Producer to consumer, p50; p99',
     '10,000 records/s, due to consumed, p50',

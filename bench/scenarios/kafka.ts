@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { freePorts } from '../../src/tools/crash-lab/free-ports.ts';
 import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
 import { formatKafkaNodes, KAFKA_JVM } from '../kafka/apache-kafka.ts';
-import { compileLoad, missingLibrdkafka } from '../kafka/librdkafka-load.ts';
+import { compileLoad, missingLibrdkafka, repeatFor, type Transfer } from '../kafka/librdkafka-load.ts';
 import { PEER_TEXTS } from '../peers/index.ts';
 import { IN_SYNC_MIN, kafka as kafkaPeer } from '../peers/kafka.ts';
 import { PeersDir } from '../peers/peers-dir.ts';
@@ -17,6 +17,7 @@ import { listens } from '../process-group.ts';
 import type { ProcessSample } from '../process-use.ts';
 import { type FigureSpec, figureOf } from '../result.ts';
 import { type BenchContext, defineScenario, type Scenario } from '../scenario.ts';
+import { turns } from '../turns.ts';
 
 const NODES = 3;
 const READY_MS_MAX = 300_000;
@@ -35,7 +36,8 @@ const FIGURES = {
 type FigureName = keyof typeof FIGURES;
 
 interface System {
-  readonly label: string;
+  /** Names the figures of the system, so it has no version. */
+  readonly name: string;
   readonly startedAtMs: number;
   readonly ports: readonly number[];
   readonly nodes: readonly { sample(): Promise<ProcessSample> }[];
@@ -49,12 +51,12 @@ export const kafka: Scenario = defineScenario({
   name: 'kafka',
   description: "librdkafka on logdrive's Kafka listener and on Kafka: rates, start and memory.",
   options: {
-    records: { default: 2_000_000, least: 1_000, description: 'records of 100 bytes per round' },
+    seconds: { default: 5, least: 0.1, description: 'minimum duration of producing, and of consuming, per round' },
     warmups: { default: 5, least: 0, description: 'rounds that are not counted' },
     repeats: { default: 5, least: 1, description: 'rounds that are counted' },
   },
   texts: { 'peers-dir': PEER_TEXTS['peers-dir'] },
-  async run(context, { records, warmups, repeats }, texts) {
+  async run(context, { seconds, warmups, repeats }, texts) {
     const tools = new PeersDir(resolve(texts['peers-dir']!));
     const durability = durabilityOf(NODES, context.machine.fileSystem);
     const missing = [...missingLibrdkafka(), ...(await kafkaPeer.missing(tools))];
@@ -62,36 +64,40 @@ export const kafka: Scenario = defineScenario({
 
     const load = await compileLoad(context);
     const firstRecord = async (system: System): Promise<Side> => {
-      await load.round(system.ports, 'first', 1);
+      const { records } = await load.produce(system.ports, 'first', 0);
+      await load.consume(system.ports, 'first', records);
       const start = [performance.now() - system.startedAtMs];
       return { ...system, samples: { start, idle: [await memoryOf(system)], produce: [], consume: [], loaded: [] } };
     };
     const ours = await firstRecord(await startLogdrive(context));
     const theirs = await firstRecord(await startKafka(context, tools));
-    for (let round = 1; round <= warmups + repeats; round++) {
-      for (const side of round % 2 === 0 ? [ours, theirs] : [theirs, ours]) {
-        const { produce, consume } = await load.round(side.ports, `round-${round}`, records);
-        context.log(`round ${round}, ${side.label}: produced ${produce} and consumed ${consume} records/s`);
-        const memory = await memoryOf(side);
-        // Otherwise the kernel would write Kafka's records to the disk during a later round.
-        await load.deleteTopic(side.ports, `round-${round}`);
-        await delay(DELETION_MS);
-        if (round <= warmups) continue;
-        side.samples.produce.push(produce);
-        side.samples.consume.push(consume);
-        side.samples.loaded.push(memory);
-      }
+    for (const { side, repeat, isCounted } of turns([theirs, ours], repeats, warmups)) {
+      const topic = `round-${repeat + 1}`;
+      const produced = await load.produce(side.ports, topic, seconds);
+      // Each pass has a new consumer, because a seek would wait for the fetch that is pending at the tail.
+      const consumed = await repeatFor(isCounted ? seconds : 0, () =>
+        load.consume(side.ports, topic, produced.records),
+      );
+      context.log(`${topic}, ${side.name}: produced ${rateOf(produced)} and consumed ${rateOf(consumed)} records/s`);
+      const memory = await memoryOf(side);
+      // Otherwise the kernel would write Kafka's records to the disk during a later round.
+      await load.deleteTopic(side.ports, topic);
+      await delay(DELETION_MS);
+      if (!isCounted) continue;
+      side.samples.produce.push(rateOf(produced));
+      side.samples.consume.push(rateOf(consumed));
+      side.samples.loaded.push(memory);
     }
 
     const specs = Object.entries(FIGURES) as [FigureName, FigureSpec][];
-    const pair = { peer: theirs.label, client: load.label };
+    const peer = `Kafka ${tools.jarVersion('kafka_2.13')}, R${NODES}, acks=all, not flushed`;
     return {
       durability,
       figures: specs.flatMap(([key, { name, unit, better }]) =>
-        [ours, theirs].map(({ label, samples }) => figureOf({ name: `${name}: ${label}`, unit, better }, samples[key])),
+        [ours, theirs].map((side) => figureOf({ name: `${name}: ${side.name}`, unit, better }, side.samples[key])),
       ),
       ratios: specs.map(([key, spec]) =>
-        ratioOf({ ...pair, spec, logdrive: ours.samples[key], theirs: theirs.samples[key] }),
+        ratioOf({ peer, client: load.label, spec, logdrive: ours.samples[key], theirs: theirs.samples[key] }),
       ),
       notes: [
         'Each round has a new topic of three partitions, an idempotent producer without compression, and one consumer.',
@@ -106,7 +112,7 @@ async function startLogdrive(context: BenchContext): Promise<System> {
   const ports = await freePorts(NODES);
   const startedAtMs = performance.now();
   const { nodes } = await BenchCluster.start(context, { nodes: NODES, kafkaPorts: ports });
-  return { label: 'logdrive', startedAtMs, ports, nodes };
+  return { name: 'logdrive', startedAtMs, ports, nodes };
 }
 
 async function startKafka(context: BenchContext, tools: PeersDir): Promise<System> {
@@ -119,12 +125,11 @@ async function startKafka(context: BenchContext, tools: PeersDir): Promise<Syste
   });
   const startedAtMs = performance.now();
   await startServers(context, nodes, { isReady: (at) => () => listens(ports[at]!), timeoutMs: READY_MS_MAX });
-  return {
-    label: `Kafka ${tools.jarVersion('kafka_2.13')}, R${NODES}, acks=all, not flushed`,
-    startedAtMs,
-    ports,
-    nodes,
-  };
+  return { name: 'Kafka', startedAtMs, ports, nodes };
+}
+
+function rateOf({ records, seconds }: Transfer): number {
+  return Math.round(records / seconds);
 }
 
 /** The resident memory of all nodes, in MiB. */

@@ -3,6 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { repeatFor } from '../../bench/kafka/librdkafka-load.ts';
 import { type Machine, repositoryRoot } from '../../bench/machine.ts';
 import { loadMeasured, measurePlan } from '../../bench/manual/measure.ts';
 import { type Measured, missingFigures, renderPage, renderReadme } from '../../bench/manual/page.ts';
@@ -49,6 +50,13 @@ function comparison(seconds: number, logdrive: readonly number[]): Measured {
   return {
     step: { ...stepOf('peers --only other'), comparisons },
     result: resultOf([], { ratios, options: { seconds } }),
+  };
+}
+
+function headline(seconds: number, samples: number[]): Measured {
+  return {
+    step: { ...stepOf('http'), headline: { label: 'Alone', figure: 'acknowledged', nodes: 3 } },
+    result: resultOf([speed(samples)], { options: { seconds } }),
   };
 }
 
@@ -115,6 +123,30 @@ describe('the page', () => {
   });
 });
 
+describe('the README', () => {
+  test('shows a figure without another system', () => {
+    const measured = headline(5, [4, 8, 6, 6, 6]);
+    expect(block(renderReadme(README, [measured]), 'speed')[2]).toBe(
+      '| Alone | 3 | 6 records/s (4–8) | Not compared | – | – |',
+    );
+    expect(missingFigures(measured)).toEqual([]);
+  });
+
+  test.each([
+    ['short windows', headline(3, [4, 4, 4, 4, 4])],
+    ['four repeats', headline(5, [4, 4, 4, 4])],
+  ])('has no figure from %s', (_, measured) => {
+    expect(block(renderReadme(README, [measured]), 'speed')[0]).toBe('Not measured.');
+    expect(missingFigures(measured)).toEqual(['acknowledged']);
+  });
+
+  test('gets at most ten rows from the plan', () => {
+    const compared = PLAN.flatMap((step) => step.comparisons).filter(({ isInReadme }) => isInReadme);
+    const alone = PLAN.filter((step) => step.headline !== undefined);
+    expect(compared.length + alone.length).toBeLessThanOrEqual(10);
+  });
+});
+
 test.each(PLAN.map(({ command }) => command))('the plan names a scenario and valid options in "%s"', (command) => {
   const [name, ...options] = command.split(' --');
   const scenario = SCENARIOS.find((each) => each.name === name)!;
@@ -145,6 +177,12 @@ test('a window of counted jobs lasts its time, also if the application becomes f
     expect(await measure()).toEqual({ application: 2, server: 3, elapsed });
     expect(Math.floor(spentMs / 1_000)).toBe(5);
   }
+});
+
+test('a topic is read at least once, and again until the window is full', async () => {
+  const read = async () => ({ records: 100, seconds: 2 });
+  expect(await repeatFor(0, read)).toEqual({ records: 100, seconds: 2 });
+  expect(await repeatFor(5, read)).toEqual({ records: 300, seconds: 6 });
 });
 
 describe('a run of the plan', () => {
