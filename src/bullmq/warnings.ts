@@ -41,7 +41,7 @@ export class ConnectionWarning {
     const cause = first === address ? `Redis database ${db}` : 'different Redis servers or databases';
     nodePlatform.warn(
       `logdrive: Queue "${queue}" is configured for ${cause}, but all queues with its name and prefix share their ` +
-        'jobs on logdrive. To separate them, give each its own `prefix`.',
+        'jobs on logdrive. To separate them, give each its own `prefix`. This may apply to other queues too.',
     );
   }
 }
