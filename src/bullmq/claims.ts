@@ -39,6 +39,8 @@ interface Pending {
   readonly namesake?: string | undefined;
   /** The ref of a delayed job that is dropped once this one is stored. */
   readonly replaces?: string | undefined;
+  /** The claim in force before this one. It returns if the job is refused. */
+  readonly earlier?: Claim | undefined;
 }
 
 interface Holder extends Pick<ListedJob, 'job' | 'state'> {
@@ -87,10 +89,11 @@ export async function yieldTo({ atMs }: Claim): Promise<boolean> {
 export async function assign(
   store: Store,
   cell: Cell<Claim>,
-  { job, replaces }: Pending,
+  pending: Pending,
   untilMs?: number,
   onStored?: OnStored,
 ): Promise<string | undefined> {
+  const { job } = pending;
   const jobId = job.opts.jobId || undefined;
   const namesake = jobId && (await inspect(store, { name: jobId }))?.job;
   const claim: Claim = {
@@ -99,7 +102,7 @@ export async function assign(
     untilMs,
     jobId,
     keepsLast: job.opts.deduplication!.keepLastIfActive,
-    pending: { job, namesake, replaces },
+    pending: { ...pending, namesake },
   };
   if (!(await store.cells.swap(cell, claim))) return undefined;
   return store.ids.idOf(await fulfill(store, cell.name, claim, onStored), job);
@@ -144,7 +147,14 @@ export async function sweepClaim(store: Store, id: string): Promise<boolean> {
 async function passOn(store: Store, cell: Cell<Claim>): Promise<boolean> {
   const next = cell.value?.next;
   if (next === undefined) return await store.cells.swap(cell, undefined);
-  return (await assign(store, cell, { job: { ...next, timestamp: Date.now() } })) !== undefined;
+  try {
+    return (await assign(store, cell, { job: { ...next, timestamp: Date.now() } })) !== undefined;
+  } catch (error) {
+    if (!hasCode(error, ...REFUSALS)) throw error;
+    // The caller has no part in that job, and must not fail with it.
+    store.report(error);
+    return await store.cells.swap(cell, undefined);
+  }
 }
 
 /** Reads a claim once its job is no longer pending. */
@@ -171,13 +181,13 @@ async function fulfill(store: Store, cell: string, claim: Claim, onStored?: OnSt
   return ref;
 }
 
-/** Records the ref of a pending job. A refused job has none, and ends its claim. */
+/** Records the ref of a pending job. A refused job has none, and undoes its claim. */
 async function conclude({ queue, cells }: Store, cell: string, claim: Claim, ref: string | undefined): Promise<void> {
-  const { replaces } = claim.pending!;
+  const { replaces, earlier } = claim.pending!;
   if (ref && replaces) await queue.dropJobs({ job: replaces, state: 'postponed', freeName: true });
   await cells.update<Claim>(cell, (now) => {
     if (now?.name !== claim.name || now.atMs !== claim.atMs) return now;
-    return ref === undefined ? undefined : { ...now, ref, pending: undefined };
+    return ref === undefined ? earlier : { ...now, ref, pending: undefined };
   });
 }
 

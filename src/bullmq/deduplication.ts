@@ -65,7 +65,8 @@ async function addAssigned(store: Store, job: StoredJob, standing: Standing): Pr
   if (claim !== undefined && holder === undefined && (await yieldTo(claim))) return undefined;
   const replaced = holder?.state === 'postponed' ? holder : undefined;
   const announce = replaced && ((id: string) => announceReplacement(store, job, id, replaced.id));
-  return await assign(store, cell, { job, replaces: replaced?.job }, expiryOf(job, replaced && claim), announce);
+  const pending = { job, replaces: replaced?.job, earlier: claim };
+  return await assign(store, cell, pending, expiryOf(job, replaced && claim), announce);
 }
 
 /**

@@ -19,6 +19,9 @@ export function removeJob(store: Store, jobId: string): Promise<boolean> {
       if (job.state === 'running') return false;
       if (await isProtected(store, job)) throw ownedByScheduler(jobId);
       if (!(await drop(store, job))) continue;
+      // An interrupted changeDelay() can have left a copy, which is named after the id.
+      if (job.name === undefined && isQueued(job))
+        await store.queue.dropJobs({ name: String(jobId), state: 'postponed' });
       store.events.emit('removed', { jobId, prev: stateOf(job) === 'waiting' ? 'wait' : stateOf(job) });
       return true;
     }

@@ -7,7 +7,7 @@ import { Appender } from '../../src/bullmq/appender.ts';
 import { Cells } from '../../src/bullmq/cells.ts';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
 import { ConnectionWarning, warnOfVersion } from '../../src/bullmq/warnings.ts';
-import { nodePlatform } from '../../src/client/index.ts';
+import { LogError, nodePlatform } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { Application, HOUR_MS, namesOf, TOKEN, until } from './scenarios/application.ts';
 
@@ -97,6 +97,31 @@ test('a refused job blocks neither its deduplication id nor the active job', asy
   await expect(addMalformed()).rejects.toMatchObject({ code: 'INVALID' });
   await first.moveToCompleted(1, TOKEN, false);
   expect(namesOf(await app.queue.getJobs())).toEqual(['first']);
+});
+
+test('a refused replacement leaves the claim with the earlier job', async () => {
+  const add = (jobId: string) =>
+    app.queue.add(jobId, {}, { jobId, delay: HOUR_MS, deduplication: { id: 'x', replace: true } });
+  await add('old');
+  await expect(add('half \ud83d')).rejects.toMatchObject({ code: 'INVALID' });
+  await add('new');
+  expect(namesOf(await app.queue.getDelayed())).toEqual(['new']);
+});
+
+test('the refusal of a kept job is emitted, and lets the active job complete', async () => {
+  await app.queue.add('first', {}, KEEP_LAST);
+  const first = await app.take();
+  await app.queue.add('kept', {}, KEEP_LAST);
+  vi.spyOn(Appender.prototype, 'append').mockRejectedValueOnce(new LogError('TOO_LARGE'));
+  await first.moveToCompleted(1, TOKEN, false);
+  expect(app.errors.splice(0)).toMatchObject([{ code: 'TOO_LARGE' }]);
+});
+
+test('remove() also removes the copy of an interrupted changeDelay()', async () => {
+  const job = await app.queue.add('a', {}, { delay: HOUR_MS });
+  await crashAfter(1, () => job.changeDelay(2 * HOUR_MS));
+  await job.remove();
+  expect(await app.queue.count()).toBe(0);
 });
 
 test('the job of a producer whose request nearly times out runs once', async () => {
