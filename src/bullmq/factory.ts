@@ -9,7 +9,7 @@ import { unsupported } from './errors.ts';
 import type { BackendOptions } from './lifecycle.ts';
 import { restoreRepeatables } from './repeatables.ts';
 import { type Connector, Session } from './session.ts';
-import { ConnectionWarning, warnOfVersion } from './warnings.ts';
+import { ConnectionWarning, warnOfLimiter, warnOfVersion } from './warnings.ts';
 
 type Servers = Parameters<typeof connect>[0];
 
@@ -38,6 +38,7 @@ export function createBackendFactory(
   return (name, opts, kind) => {
     if (name === '') throw unsupported('flows (FlowProducer)');
     warning.check(name, opts as BackendOptions);
+    warnOfLimiter(name, opts as BackendOptions);
     return new Backend(session, name, opts as BackendOptions, kind?.blocking === true);
   };
 }

@@ -1,9 +1,12 @@
 /** Finds one job, and describes it in BullMQ's terms. */
+
 import type { JobJson, JobState } from 'bullmq';
 import { type JobDetails, json, type ListedJob, LogError, type WithValue } from '../client/index.ts';
 import { missingJob, unless, wrongState } from './errors.ts';
+import { RETRY_MS } from './outages.ts';
 import { type JobNotes, jobOffsets, jsonOf, type StoredJob } from './records.ts';
 import type { Store } from './store.ts';
+import { sleep } from './timing.ts';
 
 export interface FoundJob extends ListedJob {
   readonly state: keyof typeof STATES;
@@ -17,6 +20,8 @@ const STATES = {
   dead: 'failed',
   completed: 'completed',
 } as const;
+/** A busy node gives up on the parts of a job long before a request would time out. */
+const READS_MAX = 10;
 
 /** The node also finds a removed job, for as long as it has its record. */
 export function exists({ state, finishedMs }: ListedJob): boolean {
@@ -37,18 +42,20 @@ export function stateOf(job: FoundJob): JobState {
 
 /** What the node knows of a ref or name, even if the job was removed. */
 export async function inspect(
-  { queue, turns }: Store,
+  { queue, turns, closed }: Store,
   which: string | { readonly name: string },
 ): Promise<WithValue<JobDetails, StoredJob> | undefined> {
-  const job = await turns.bounded(() => unless(queue.getJob(which), 'NOT_FOUND', 'INVALID'));
-  // Without these parts, the job would pass for a removed one.
-  const unread = job?.missing?.find(
-    ({ part }) => part === 'history' || (part === 'record' && job.record === undefined),
-  );
-  // A node of 0.7.0 sends no code.
-  if (unread !== undefined && (unread.errorCode !== undefined || unread.reason.startsWith('cannot be read')))
-    throw new LogError('NOT_YET', `The ${unread.part} of job ${job!.job} ${unread.reason}.`);
-  return job;
+  for (let attempt = 1; ; attempt++) {
+    const job = await turns.bounded(() => unless(queue.getJob(which), 'NOT_FOUND', 'INVALID'));
+    // Without these parts, the job would pass for a removed one.
+    const unread = job?.missing?.find(
+      ({ part }) => part === 'history' || (part === 'record' && job.record === undefined),
+    );
+    // A node of 0.7.0 sends no code.
+    if (unread?.errorCode === undefined && !unread?.reason.startsWith('cannot be read')) return job;
+    if (attempt === READS_MAX) throw new LogError('NOT_YET', `The ${unread.part} of job ${job!.job} ${unread.reason}.`);
+    await sleep(RETRY_MS, closed);
+  }
 }
 
 /** When a job last started or ended, or else when it was added. A dead letter is written some time after the end. */

@@ -1,7 +1,9 @@
 /** Warns of setups that work differently than on Redis, but are not always wrong. */
+
 import * as bullmq from 'bullmq';
 import { nodePlatform } from '../client/index.ts';
 import type { BackendOptions } from './lifecycle.ts';
+import { numberOf } from './numbers.ts';
 
 interface RedisAddress {
   readonly url?: string;
@@ -20,6 +22,13 @@ export function warnOfVersion(): void {
   if (Number.parseInt(version, 10) === TESTED_MAJOR) return;
   nodePlatform.warn(
     `logdrive: The back end is tested with BullMQ ${TESTED_MAJOR}, but version ${version} is installed.`,
+  );
+}
+
+export function warnOfLimiter(queue: string, { limiter }: BackendOptions): void {
+  if (!limiter || (numberOf(limiter.max) !== undefined && Number(limiter.duration) > 0)) return;
+  nodePlatform.warn(
+    `logdrive: The limiter of queue "${queue}" needs a number as \`max\`, and milliseconds as \`duration\`. It has no effect.`,
   );
 }
 

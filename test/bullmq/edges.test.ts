@@ -1,11 +1,13 @@
 /** Odd options, many objects, shutdowns, and a crash at each write of the calls that need several. */
 // @module-tag slow
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type JobsOptions, Queue } from 'bullmq';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { Appender } from '../../src/bullmq/appender.ts';
 import { Cells } from '../../src/bullmq/cells.ts';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
+import { Turns } from '../../src/bullmq/turns.ts';
 import { ConnectionWarning, warnOfVersion } from '../../src/bullmq/warnings.ts';
 import { LogError, nodePlatform } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
@@ -259,6 +261,24 @@ test.for<[number, ...object[]]>([
   expect(warn).toHaveBeenCalledTimes(count);
   expect(warn.mock.calls.join()).not.toContain('secret');
 });
+
+test('a limiter without effect causes a warning', () => {
+  const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();
+  for (const duration of ['5000', '5s']) app.worker(null, { limiter: { max: 1, duration } } as object);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('no effect')]]);
+});
+
+test.for([{ errorCode: 'TIMEOUT', reason: 'is slow' }, { reason: 'cannot be read now (TIMEOUT)' }])(
+  'a job whose record $reason is read again, and never passes for a removed one',
+  async (why) => {
+    const job = await app.queue.add('a', {});
+    const partial = { job: '1-0-0', state: 'waiting', missing: [{ part: 'record', ...why }] };
+    const lookup = vi.spyOn(Turns.prototype, 'bounded').mockResolvedValueOnce(partial);
+    expect(await job.getState()).toBe('waiting');
+    lookup.mockResolvedValue(partial);
+    await expect(job.getState()).rejects.toMatchObject({ code: 'NOT_YET' });
+  },
+);
 
 test('only an untested major version causes a warning', () => {
   const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();
