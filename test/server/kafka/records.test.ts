@@ -70,6 +70,14 @@ describe('an idempotent producer', () => {
     await Promise.all([send(failing, 'b'), send(failing + 1, 'c')]);
     expect(await stored()).toEqual(['a', 'b', 'c'].slice(1 - failing));
   });
+
+  test('does not begin behind a refused batch, even if its number has wrapped to 0', async () => {
+    const { wire, send, stored } = await begin();
+    await produce(wire, 'orders', batchOf(['x'], { id: 7, sequence: 2 ** 31 - 1 }).fill(0, 17, 21));
+    expect(await send(0, 'b')).toMatchObject({ errorCode: CODES.CORRUPT_MESSAGE });
+    await Promise.all([send(2 ** 31 - 1, 'a'), send(0, 'b')]);
+    expect(await stored()).toEqual(['a', 'b']);
+  });
 });
 
 test('the producer id -1 with the sequence 0 is no producer', async () => {
