@@ -79,7 +79,8 @@ export const SECTIONS: readonly Section[] = [
   },
   {
     title: 'Storing schedules',
-    introduction: 'The cluster appends the runs of a [stored schedule](schedules.md#stored-schedules), without any client.',
+    introduction:
+      'The cluster appends the runs of a [stored schedule](schedules.md#stored-schedules), without any client.',
     items: admin('storeSchedule describeSchedule listSchedules pauseSchedule resumeSchedule deleteSchedule'),
   },
   {
