@@ -14,8 +14,9 @@ import { leanClient } from './lean-client.ts';
 import { isMain } from './main-module.ts';
 import { writeNotices } from './notices.ts';
 
-/** The HTTP route of each row in the declared table of operations. No type of the client refers to it. */
-const ROUTE_COLUMNS = /^\t\treadonly (http|status): ['\d].*\n/gm;
+const OPERATION_TABLES = /^export declare const \w+_OPERATIONS: \{$.*?^\};$/gms;
+/** The client's types use only the fields and the result of an operation, and add `readonly` themselves. */
+const UNUSED_IN_TABLES = /^\t\treadonly (?!fields|result)\w+: .*;\n|(?<=\t)readonly /gm;
 
 /** The entry modules, relative to src, by subpath of the package. */
 const ENTRIES = { index: 'client/index', tokens: 'client/tokens/index', webhook: 'client/webhook/index' };
@@ -79,7 +80,11 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
   const entries = [...Object.values(ALL_ENTRIES), 'client/browser'];
   await copyDeclarations({ from: join(root, 'dist/src'), to: join(outDir, 'types'), entries });
   const operations = join(outDir, 'types/protocol/operations.d.cts');
-  await writeFile(operations, (await readFile(operations, 'utf8')).replaceAll(ROUTE_COLUMNS, ''));
+  const declared = await readFile(operations, 'utf8');
+  await writeFile(
+    operations,
+    declared.replace(OPERATION_TABLES, (table) => table.replace(UNUSED_IN_TABLES, '')),
+  );
   // Both module formats share one set of declarations.
   for (const entry of entries) {
     const shared = JSON.stringify(`./${basename(entry)}.cjs`);
