@@ -56,23 +56,17 @@ const RETRY_SETTINGS: OptIn = {
 
 const JOB_DETAILS: OptIn = {
   parameter: 'details',
-  description: 'Adds `startedMs` and `name` to the jobs that have them.',
+  description: 'Adds `startedMs`, `name` and the `errorCode` of a missing part to the jobs that have them.',
   impliedBy: ['values', 'newest', 'skip'],
   omit: (result) => ({
     ...result,
-    jobs: (result as JobList).jobs.map(({ startedMs: _startedMs, name: _name, ...job }) => job),
+    jobs: (result as JobList).jobs.map(({ startedMs: _startedMs, name: _name, ...job }) => withoutErrorCodes(job)),
   }),
 };
 
-const ERROR_CODES: OptIn = {
-  parameter: 'errorCodes',
-  description: "Adds `errorCode` to the parts in a job's `missing` whose read has failed.",
-  impliedBy: ['options', 'values'],
-  omit(job) {
-    const { missing } = job as ListedJob;
-    return missing === undefined ? job : { ...job, missing: missing.map(({ errorCode: _, ...part }) => part) };
-  },
-};
+function withoutErrorCodes(job: Pick<ListedJob, 'job' | 'missing'>): object {
+  return job.missing === undefined ? job : { ...job, missing: job.missing.map(({ errorCode: _, ...part }) => part) };
+}
 
 const OF_TOPIC = [TRIM_DELETED, JOB_OPTIONS];
 
@@ -116,7 +110,6 @@ export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>>
       omit: (result) => ({ ...result, jobs: (result as JobList).jobs.map(({ blockedBy: _, ...job }) => job) }),
     },
     JOB_DETAILS,
-    { ...ERROR_CODES, omit: (result) => ({ ...result, jobs: (result as JobList).jobs.map(ERROR_CODES.omit) }) },
   ],
   findJobs: [{ ...JOB_DETAILS, description: 'Adds `startedMs` to the jobs that have it.' }],
   jobResult: [
@@ -151,14 +144,14 @@ export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>>
     },
     {
       parameter: 'causes',
-      description: 'Adds the cause to a dropped job, such as `canceledBy`, and `answeredBy` to its answers.',
+      description:
+        'Adds the cause to a dropped job, such as `canceledBy`, `answeredBy` to its answers, and `errorCode` to its missing parts.',
       omit(result) {
         const { canceledBy: _by, isReplaced: _isReplaced, ...rest } = result as JobDetails;
         const { isMoved: _isMoved, isExpired: _isExpired, ...job } = rest;
-        return { ...job, steps: job.steps?.map(({ answeredBy: _, ...step }) => step) };
+        return { ...withoutErrorCodes(job), steps: job.steps?.map(({ answeredBy: _, ...step }) => step) };
       },
     },
-    ERROR_CODES,
   ],
   overview: [
     {

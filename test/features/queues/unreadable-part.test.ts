@@ -29,7 +29,7 @@ test('getJob() has the code of a failed read, and over HTTP only on request', as
   const { queue, id, get } = await withCompletedJob();
   vi.spyOn(Attempts.prototype, 'read').mockRejectedValue(new LogError(errorCode));
   const part = { part: 'attempts', reason };
-  for (const job of [await queue.getJob(id), await get(`/${id}?errorCodes=true`), await get(`/${id}?options=true`)]) {
+  for (const job of [await queue.getJob(id), await get(`/${id}?causes=true`)]) {
     expect(job).toHaveProperty('missing', [{ ...part, errorCode }]);
   }
   expect(await get(`/${id}`)).toHaveProperty('missing', [part]);
@@ -43,7 +43,7 @@ test('a list has the codes of failed reads, and over HTTP only on request', asyn
     { ...part, errorCode },
     { part: 'record', reason, errorCode },
   ]);
-  expect(await get('?state=completed&errorCodes=true')).toHaveProperty('jobs.0.missing', [{ ...part, errorCode }]);
+  expect(await get('?state=completed&details=true')).toHaveProperty('jobs.0.missing', [{ ...part, errorCode }]);
   expect(await get('?state=completed')).toHaveProperty('jobs.0.missing', [part]);
 });
 
