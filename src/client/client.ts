@@ -74,7 +74,7 @@ export interface Client extends AsyncDisposable {
    * Returns the work queue with this name, for JSON values and string keys. If it is missing, the call creates it and
    * its topic, with steps, history and bounded retention. Only that needs the permission `manage`.
    * @throws LogError QUEUE_EXISTS or TOPIC_EXISTS if a given setting differs from the existing one, without `update`.
-   * Another stored rate, or a lower stored `concurrency`, only causes a warning.
+   * Another stored rate, a lower stored `concurrency` or a higher partition count only causes a warning.
    */
   queue<V = unknown>(name: string, options?: QueueOptions): Promise<WorkQueue<V, string>>;
   /**

@@ -160,6 +160,16 @@ def test_a_stored_rate_or_a_lower_concurrency_stays_with_one_warning(client, nam
     assert settings_of(client, name) != before
 
 
+@pytest.mark.parametrize("update", [{}, {"update": True, "add_partitions": True}])
+def test_more_partitions_stay_with_one_warning(client, either, name, caplog, update):
+    client.queue(name, partitions=2)
+    either.queue(name, partitions=1, **update)
+    assert ["keeps its 2 partitions" in message for message in caplog.messages] == [True]
+    for other in ({"partitions": 3}, {"partitions": 0}, {"partitions": 1, "keep_finished_ms": 1_000}):
+        with fails_with("TOPIC_EXISTS"):
+            either.queue(name, **other)
+
+
 def test_a_queue_without_history_or_retention_causes_one_warning_for_each(client, either, name, caplog):
     client.ensure_topic(name, retention={"settled": True})
     client.ensure_queue(name, name)

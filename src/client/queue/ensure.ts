@@ -28,7 +28,7 @@ import type { SetupWarnings } from './setup-warnings.ts';
  * apply only at creation. `null` turns a limit off.
  */
 export interface QueueOptions extends Omit<QueueChanges, 'paused'>, Partial<Pick<QueueSettings, 'from'>> {
-  /** The number of partitions of the topic. Default: 1. */
+  /** The number of partitions of the topic. If it already has more, they stay, with a warning. Default: 1. */
   readonly partitions?: number;
   /** How long the records, results and steps of finished jobs are kept, at least 1000. Default: seven days. */
   readonly keepFinishedMs?: number;
@@ -225,8 +225,12 @@ class QueueSetup {
       const call = { ...this.#call, update: this.#update };
       differences = asked((await this.#admin.ensureTopic({ ...spec, ...streams }, call)).differences);
     }
-    if (differences.length === 0) return;
-    const list = differences.map(({ member, asked, actual }) => `${member} is ${textOf(actual)}, not ${asked}`);
+    const grown = differences.find(hasGrown);
+    if (grown !== undefined)
+      this.#warnings.warn(name, `keeps its ${grown.actual} partitions, because none can be removed.`);
+    const refused = differences.filter((difference) => difference !== grown);
+    if (refused.length === 0) return;
+    const list = refused.map(({ member, asked, actual }) => `${member} is ${textOf(actual)}, not ${asked}`);
     const advice = 'Pass update: true for longer retention, or update: { lowerRetention: true, addPartitions: true }';
     const what = `Topic "${name}" exists with other settings: ${list.join('; ')}. ${advice}.`;
     throw new LogError('TOPIC_EXISTS', what, { details: { topic: name } });
@@ -238,6 +242,10 @@ function isTuned(queue: QueueSettings, setting: QueueSettingName, given: unknown
   if (queue[setting] === undefined || (given !== null && typeof given !== 'number')) return false;
   if (setting === 'concurrency') return given === null || queue.concurrency! < given;
   return setting === 'ratePerSecond' || setting === 'ratePerKey';
+}
+
+function hasGrown({ member, asked, actual }: TopicDifference): boolean {
+  return member === 'partitions' && Number(asked) >= 1 && Number(actual) > Number(asked);
 }
 
 function asStored(setting: QueueSettingName, value: unknown): unknown {

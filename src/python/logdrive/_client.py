@@ -147,7 +147,7 @@ class Client(ScheduleCalls):
 
         Defaults apply only at creation, and only creation needs the permission `manage`. A given setting that differs
         from the existing one fails with QUEUE_EXISTS or TOPIC_EXISTS, unless `update` applies it. Another stored rate,
-        or a lower stored `concurrency`, only causes a warning.
+        a lower stored `concurrency` or a higher partition count only causes a warning.
 
         Args:
             name: The name of the queue and of its topic.
@@ -161,10 +161,9 @@ class Client(ScheduleCalls):
                 None turns a limit off.
         """
         retention = keep_finished_ms, keep_dead_ms
-        setup = QueueSetup(
-            self._transport, name, partitions, *retention, update, lower_retention, add_partitions, settings
-        )
-        run(setup.ensure(self._setup_warnings))
+        updates = (update, lower_retention, add_partitions)
+        setup = QueueSetup(self._transport, self._setup_warnings, name, partitions, *retention, *updates, settings)
+        run(setup.ensure())
         return Queue(self, name, setup)
 
     def ensure_topic(

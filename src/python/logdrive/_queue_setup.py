@@ -71,6 +71,7 @@ class QueueSetup:
     def __init__(
         self,
         transport: Transport,
+        warnings: SetupWarnings,
         name: str,
         partitions: int | None,
         keep_finished_ms: float | None,
@@ -87,6 +88,7 @@ class QueueSetup:
         if keep_dead_ms is not None and settings.get("dead_letters") is False:
             raise LogError("INVALID", "keep_dead_ms needs dead letters, and dead_letters is False.")
         self._transport = transport
+        self._warnings = warnings
         self._name = check_text("name", name)
         self._partitions = partitions
         self._keep_finished_ms = _kept("keep_finished_ms", keep_finished_ms)
@@ -95,18 +97,18 @@ class QueueSetup:
         self._may_change = {"lower_retention": lower_retention, "add_partitions": add_partitions}
         self._given = _queue_fields(settings)
 
-    async def ensure(self, warnings: SetupWarnings) -> None:
+    async def ensure(self) -> None:
         queue = await self._find() or await self._create()
         settings: Json = (queue or _DEFAULTS) | self._given
         dead_letters = settings.get("deadLetters", f"{self._name}.dead")
         if queue is not None:
-            await self._adopt(self._changes(queue, warnings), dead_letters)
+            await self._adopt(self._changes(queue), dead_letters)
         if not settings.get("history") and "history" not in self._given:
             advice = f"Run `logdrive queue set {self._name} {self._name} --history`, or pass history=False."
-            warnings.warn(self._name, f"has no history, so it keeps no results. {advice}")
+            self._warnings.warn(self._name, f"has no history, so it keeps no results. {advice}")
         # Without history, the steps of a job are deleted when it ends.
         growing = [topic for topic, *_ in self._topics(dead_letters) if settings.get("history") or topic != self._steps]
-        await warnings.check_retention(self._name, growing)
+        await self._warnings.check_retention(self._name, growing)
 
     async def _adopt(self, changes: Json, dead_letters: str | bool) -> None:
         """Apply the given settings to an existing queue and its topics, or refuse them if they differ."""
@@ -187,7 +189,7 @@ class QueueSetup:
             topics.append((dead_letters, "maxAgeMs", self._keep_dead_ms, 30))
         return topics
 
-    def _changes(self, queue: Json, warnings: SetupWarnings) -> Json:
+    def _changes(self, queue: Json) -> Json:
         """Return the given settings to apply. Refuse one that differs, and may be neither applied nor left."""
         changes = {
             field: value
@@ -207,7 +209,7 @@ class QueueSetup:
             raise LogError("QUEUE_EXISTS", message)
         if self._update or not changes:
             return changes
-        warnings.warn(self._name, f"keeps its stored limits: {listed(changes)}. Pass update=True to replace them.")
+        self._warnings.warn(self._name, f"keeps its stored limits: {listed(changes)}. Pass update=True to replace them.")
         return {}
 
     async def _reconcile(self, name: str, limit: str, keep_ms: int | None) -> None:
@@ -217,8 +219,12 @@ class QueueSetup:
             return
 
         def differences_of(topic: Json) -> list[str]:
+            count = len(topic["partitions"])
+            has_grown = partitions in range(1, count)
+            if has_grown:
+                self._warnings.warn(name, f"keeps its {count} partitions, because none can be removed.")
             pairs = (
-                ("partitions", len(topic["partitions"]), partitions),
+                ("partitions", count, None if has_grown else partitions),
                 (limit, topic["retention"].get(limit), keep_ms),
             )
             return [

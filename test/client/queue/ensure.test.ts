@@ -206,6 +206,18 @@ describe('what exists', () => {
     expect(await stateOf(client)).not.toEqual(before);
   });
 
+  test.for([false, true, { addPartitions: true }])('keeps added partitions with update: %j', async (update) => {
+    const { client } = await start();
+    const warnings = watchWarnings();
+    await client.queue('mails', { partitions: 2 });
+    await client.admin.setPartitions('mails', 4);
+    await client.queue('mails', { partitions: 2, update });
+    expect(warnings).toEqual([expect.stringContaining('keeps its 4 partitions')]);
+    for (const other of [{ partitions: 8 }, { partitions: 0 }, { partitions: 2, keepFinishedMs: 1_000 }]) {
+      await expect(client.queue('mails', other)).rejects.toMatchObject({ code: 'TOPIC_EXISTS' });
+    }
+  });
+
   test('causes one warning if it lacks history, and one for its topics without retention', async () => {
     const { broker, client } = await start();
     const warnings = watchWarnings();

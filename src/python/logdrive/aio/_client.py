@@ -164,10 +164,9 @@ class Client(ScheduleCalls):
     ) -> Queue:
         """Return the work queue with this name. If it is missing, create it and its topic, with bounded retention."""
         retention = keep_finished_ms, keep_dead_ms
-        setup = QueueSetup(
-            self._transport, name, partitions, *retention, update, lower_retention, add_partitions, settings
-        )
-        await setup.ensure(self._setup_warnings)
+        updates = (update, lower_retention, add_partitions)
+        setup = QueueSetup(self._transport, self._setup_warnings, name, partitions, *retention, *updates, settings)
+        await setup.ensure()
         return Queue(self, name, setup)
 
     async def ensure_topic(
