@@ -3,7 +3,7 @@
  * written after the changes that they report, so a crash can lose them. An event's id is `OFFSET-INDEX`, from `1-0`.
  * The end of a job has the job's offset in `$job`, which becomes a third part of the id.
  */
-import type { Topic } from '../client/index.ts';
+import { type Topic, utf8 } from '../client/index.ts';
 import { connectionClosed, hasCode } from './errors.ts';
 import { Deferred, type Report } from './timing.ts';
 
@@ -15,7 +15,7 @@ const RECORD_CHARS_MAX = 64 * 1024;
 const UNSENT_CHARS_MAX = 32 * 1024 * 1024;
 
 export class Events {
-  readonly #topic: Topic<string, string>;
+  readonly #topic: Topic<Uint8Array>;
   readonly #report: Report;
   readonly #sender: Deferred;
   /** Each item is the JSON of several events, separated by commas. */
@@ -23,7 +23,7 @@ export class Events {
   #unsentChars = 0;
   #lastEvent = '';
 
-  constructor(topic: Topic<string, string>, report: Report) {
+  constructor(topic: Topic<Uint8Array>, report: Report) {
     this.#topic = topic;
     this.#report = report;
     this.#sender = new Deferred(LINGER_MS, () => this.#send(), report);
@@ -51,7 +51,7 @@ export class Events {
 
   /** Stores an event of the application. @returns its id. */
   async publish(fields: Fields): Promise<string> {
-    const { offset = -1 } = await this.#topic.append({ value: JSON.stringify([fields]) });
+    const { offset = -1 } = await this.#topic.append({ value: utf8.encodeValue(JSON.stringify([fields])) });
     return `${offset + 1}-0`;
   }
 
@@ -70,7 +70,7 @@ export class Events {
     const partlyRead = number <= tail ? number - 1 : -1;
     for await (const page of this.#topic.subscribe({ from, onTrimmed: 'earliest', signal }).batches()) {
       yield page.records.flatMap(({ offset, value }) =>
-        (JSON.parse(value) as Fields[])
+        this.#eventsOf(offset, value)
           .map(
             ({ $job, ...fields }, at): EventEntry => [
               `${offset + 1}-${at}${$job === undefined ? '' : `-${$job}`}`,
@@ -83,6 +83,21 @@ export class Events {
     throw connectionClosed();
   }
 
+  /** A record that another program has appended must not block the listeners. */
+  #eventsOf(offset: number, value: Uint8Array): Fields[] {
+    try {
+      const events: unknown = JSON.parse(new TextDecoder().decode(value));
+      if (Array.isArray(events) && events.every((fields) => typeof fields === 'object' && fields !== null))
+        return events;
+      throw new TypeError('It is not a list of objects.');
+    } catch (cause) {
+      this.#report(
+        new Error(`Record ${offset} of topic "${this.#topic.name}" has no events, so it was skipped.`, { cause }),
+      );
+      return [];
+    }
+  }
+
   async #send(): Promise<void> {
     if (this.#unsentChars > UNSENT_CHARS_MAX) {
       this.#report(new Error(`Events were dropped, because topic "${this.#topic.name}" did not take them in time.`));
@@ -90,7 +105,7 @@ export class Events {
     const unsent = this.#unsent;
     [this.#unsent, this.#unsentChars] = [[], 0];
     for (const events of unsent) {
-      await this.#topic.append({ value: `[${events}]` }).catch((error) => {
+      await this.#topic.append({ value: utf8.encodeValue(`[${events}]`) }).catch((error) => {
         if (!hasCode(error, 'TOO_LARGE')) throw error;
         this.#report(error);
       });

@@ -1,5 +1,5 @@
 /** The topics of one BullMQ queue, and the state that its Queue, Worker and QueueEvents objects share in a process. */
-import { type Client, json, utf8, type WorkQueue } from '../client/index.ts';
+import { type Client, json, type WorkQueue } from '../client/index.ts';
 import { ActiveJobs } from './active.ts';
 import { Appender } from './appender.ts';
 import { Cells } from './cells.ts';
@@ -66,7 +66,7 @@ export async function openStore(client: Client, topic: string, closed: AbortSign
     notices,
     journals: new Journals(client.topic(`${topic}.steps`, json()), topic),
     appender: new Appender(queue, notices),
-    events: new Events(client.topic(`${topic}.events`, utf8), report),
+    events: new Events(client.topic(`${topic}.events`), report),
     retention: new Retention(queue, cells, report),
     metrics: new Metrics(cells, report),
     limiter: new Limiter(cells, report),

@@ -287,3 +287,19 @@ test('only an untested major version causes a warning', () => {
   warnOfVersion();
   expect(warn.mock.calls).toEqual([[expect.stringContaining('version 7.0.1')]]);
 });
+
+test.for(['hello', '{}', '[null]', '', '\xff'])('a listener reports and skips the record %j', async (value) => {
+  const added: string[] = [];
+  await app
+    .events()
+    .on('added', ({ name }) => added.push(name))
+    .waitUntilReady();
+  await broker
+    .client()
+    .topic('bull.mails.events')
+    .append({ value: Buffer.from(value, 'latin1') });
+  await app.queue.add('after', {});
+  await until(() => added.length > 0);
+  expect(added).toEqual(['after']);
+  expect(app.errors.splice(0).map(String)).toEqual([expect.stringContaining('has no events')]);
+});
