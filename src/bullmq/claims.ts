@@ -129,11 +129,15 @@ export async function release(store: Store, id: string, jobId?: string): Promise
 }
 
 /** Ends the claim of a job that the application removes or retries. A `ttl` outlasts a retry. */
-export async function endClaim({ cells }: Store, { name, value }: FoundJob, cause: 'removal' | 'retry'): Promise<void> {
+export async function endClaim(store: Store, { name, value }: FoundJob, cause: 'removal' | 'retry'): Promise<void> {
   if (!value.opts.deduplication) return;
-  await cells.update<Claim>(CLAIMS + value.opts.deduplication.id, (claim) =>
-    claim?.name === name && (cause === 'removal' || claim?.untilMs === undefined) ? undefined : claim,
-  );
+  for (;;) {
+    // A pending replacement may be refused, which would restore this job's claim.
+    const cell = await readClaim(store, value.opts.deduplication.id);
+    const ends =
+      cell.value !== undefined && cell.value.name === name && (cause === 'removal' || cell.value.untilMs === undefined);
+    if (!ends || (await store.cells.swap(cell, undefined))) return;
+  }
 }
 
 /** Ends a claim that is no longer in force. @returns whether the claim is in force. */

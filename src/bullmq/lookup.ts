@@ -79,9 +79,10 @@ export async function findJob(store: Store, id: string): Promise<FoundJob | unde
 }
 
 /** Drops a job unless it has started. @returns whether it did. */
-export async function dropQueued({ queue }: Store, job: string): Promise<boolean> {
+export async function dropQueued({ queue }: Store, which: string | { readonly name: string }): Promise<boolean> {
+  const filter = typeof which === 'string' ? { job: which } : which;
   for (const state of ['postponed', 'waiting'] as const)
-    if (await queue.dropJobs({ job, state, freeName: true })) return true;
+    if (await queue.dropJobs({ ...filter, state, freeName: true })) return true;
   return false;
 }
 

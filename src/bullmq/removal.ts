@@ -5,7 +5,7 @@ import { CLAIMS, endClaim } from './claims.ts';
 import { ownedByScheduler } from './errors.ts';
 import { HOLD } from './hold.ts';
 import { jobsOf } from './lists.ts';
-import { changedMsOf, changing, type FoundJob, findJob, isQueued, stateOf } from './lookup.ts';
+import { changedMsOf, changing, dropQueued, type FoundJob, findJob, isQueued, stateOf } from './lookup.ts';
 import { NOTICES } from './notices.ts';
 import { isCurrentRun, listSchedulers, reviveScheduler, SCHEDULERS } from './schedulers.ts';
 import { flushStore, type Store } from './store.ts';
@@ -20,8 +20,7 @@ export function removeJob(store: Store, jobId: string): Promise<boolean> {
       if (await isProtected(store, job)) throw ownedByScheduler(jobId);
       if (!(await drop(store, job))) continue;
       // An interrupted changeDelay() can have left a copy, which is named after the id.
-      if (job.name === undefined && isQueued(job))
-        await store.queue.dropJobs({ name: String(jobId), state: 'postponed' });
+      if (job.name === undefined && isQueued(job)) await dropQueued(store, { name: String(jobId) });
       store.events.emit('removed', { jobId, prev: stateOf(job) === 'waiting' ? 'wait' : stateOf(job) });
       return true;
     }

@@ -119,9 +119,25 @@ test('the refusal of a kept job is emitted, and lets the active job complete', a
   expect(app.errors.splice(0)).toMatchObject([{ code: 'TOO_LARGE' }]);
 });
 
-test('remove() also removes the copy of an interrupted changeDelay()', async () => {
+test('a refused replacement does not restore the claim of a job that is removed meanwhile', async () => {
+  const add = (jobId: string) =>
+    app.queue.add(jobId, {}, { jobId, delay: HOUR_MS, deduplication: { id: 'x', replace: true, ttl: HOUR_MS } });
+  const old = await add('old');
+  let removal: Promise<void> | undefined;
+  vi.spyOn(Appender.prototype, 'append').mockImplementationOnce(async () => {
+    removal = old.remove();
+    await sleep(200);
+    throw new LogError('TOO_LARGE');
+  });
+  await expect(add('refused')).rejects.toMatchObject({ code: 'TOO_LARGE' });
+  await removal;
+  await add('new');
+  expect(namesOf(await app.queue.getJobs())).toEqual(['new']);
+});
+
+test.for([0, 2 * HOUR_MS])('remove() also removes the copy of an interrupted changeDelay(%i)', async (delay) => {
   const job = await app.queue.add('a', {}, { delay: HOUR_MS });
-  await crashAfter(1, () => job.changeDelay(2 * HOUR_MS));
+  await crashAfter(1, () => job.changeDelay(delay));
   await job.remove();
   expect(await app.queue.count()).toBe(0);
 });
