@@ -69,7 +69,8 @@ export async function compareRecords(pair: Pair, prefix: string, steps: number):
     if (kind === 'again' && !trimmed.has(name))
       return await pair.ask('Produce', produceRequest(name, random.pick(producer.sent)));
     const epoch = producer.epoch + (kind === 'epoch' ? 1 : kind === 'old' ? -1 : 0);
-    const sequence = kind === 'epoch' ? random.pick([0, 0, 3]) : producer.next + (kind === 'gap' ? 2 : 0);
+    const sequence =
+      kind === 'epoch' ? random.pick([0, 0, 0, 3, -1, -(2 ** 31)]) : producer.next + (kind === 'gap' ? 2 : 0);
     const records = recordsOf();
     const batch = batchOf(records, { id, epoch, sequence });
     const [{ responses }] = await pair.ask('Produce', produceRequest(name, batch));

@@ -71,6 +71,26 @@ describe('an idempotent producer', () => {
     expect(await stored()).toEqual(['a', 'b', 'c'].slice(1 - failing));
   });
 
+  test.each([0, 5, 2 ** 31 - 1])(
+    'begins with the retry of batch %i while its successor is in flight',
+    async (first) => {
+      const { wire, send, stored } = await begin();
+      const next = (first + 1) % 2 ** 31;
+      await produce(wire, 'orders', batchOf(['x'], { id: 7, sequence: first }).fill(0, 17, 21));
+      const [successor, retry] = await Promise.all([send(next, 'b'), send(first, 'a')]);
+      expect([successor.errorCode, retry.errorCode]).toEqual([CODES.NOT_LEADER_OR_FOLLOWER, 0]);
+      await send(next, 'b');
+      expect(await stored()).toEqual(['a', 'b']);
+    },
+  );
+
+  test.each([{ sequence: -(2 ** 31) }, { epoch: -(2 ** 15) }])('is refused after an overflow to %j', async (fields) => {
+    const { wire, stored } = await begin();
+    const response = await produce(wire, 'orders', batchOf(['a'], { id: 7, ...fields }));
+    expect(response).toMatchObject({ errorCode: CODES.INVALID_RECORD });
+    expect(await stored()).toEqual([]);
+  });
+
   test('does not begin behind a refused batch, even if its number has wrapped to 0', async () => {
     const { wire, send, stored } = await begin();
     await produce(wire, 'orders', batchOf(['x'], { id: 7, sequence: 2 ** 31 - 1 }).fill(0, 17, 21));
