@@ -1,4 +1,4 @@
-/** Runs the programs of README.md and docs/frameworks.md in an empty folder, with the built package. */
+/** Runs the programs of README.md, docs/kafka.md and docs/frameworks.md in an empty folder, with the built package. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { json } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
@@ -36,6 +36,11 @@ test("the README's consumer resumes at its saved position after a kill", async (
 test("the README's delayed, named job returns its result after a retry", async () => {
   project.save('README.md', 'queue.mjs');
   expect(await outputOf(project.node(['queue.mjs']))).toEqual(['mailed ann']);
+});
+
+test("the manual's KafkaJS test passes and exits", async () => {
+  project.save('docs/kafka.md', 'orders.test.mjs');
+  expect(await outputOf(project.node(['--test', '--test-reporter=tap']))).toContain('# pass 1');
 });
 
 test('the Fastify route and the Next.js route handler append the body of a request', async () => {

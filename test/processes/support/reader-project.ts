@@ -26,7 +26,9 @@ export class ReaderProject {
     this.#readdress = readdress;
     mkdirSync(join(this.#folder, 'node_modules'));
     symlinkSync(resolve('.'), join(this.#folder, 'node_modules/logdrive'));
-    symlinkSync(resolve('node_modules/fastify'), join(this.#folder, 'node_modules/fastify'));
+    for (const name of ['fastify', 'kafkajs']) {
+      symlinkSync(resolve('node_modules', name), join(this.#folder, 'node_modules', name));
+    }
   }
 
   /** Saves the first JavaScript or HTML example after `marker`. */
