@@ -209,7 +209,8 @@ class QueueSetup:
             raise LogError("QUEUE_EXISTS", message)
         if self._update or not changes:
             return changes
-        self._warnings.warn(self._name, f"keeps its stored limits: {listed(changes)}. Pass update=True to replace them.")
+        advice = "Pass update=True to replace them."
+        self._warnings.warn(self._name, f"keeps its stored limits: {listed(changes)}. {advice}")
         return {}
 
     async def _reconcile(self, name: str, limit: str, keep_ms: int | None) -> None:
