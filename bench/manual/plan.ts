@@ -139,7 +139,7 @@ function bullmqLoad(label: string, load: string): Comparison[] {
 }
 
 export const PLAN: readonly Step[] = [
-  inReadme(peer('kafka', 'batches', 145, '--client platformatic --warm-ups 5')),
+  inReadme(peer('kafka', 'batches-1k', 145, '--client platformatic --warm-ups 5')),
   inReadme({
     ...own(
       'kafka',
@@ -175,7 +175,7 @@ export const PLAN: readonly Step[] = [
   inReadme(peer('bullmq', 'bulk', 80)),
   inReadme(peer('bullmq', 'named', 85)),
   inReadme(peer('bullmq', 'arrivals', 100)),
-  peer('kafka', 'batches-1k', 145, '--client platformatic --warm-ups 5'),
+  peer('kafka', 'batches', 145, '--client platformatic --warm-ups 5'),
   peer('bullmq-always', 'arrivals', 95),
   peer('redis', 'append', 75),
   {
