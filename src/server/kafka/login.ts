@@ -10,6 +10,8 @@ import { LogError, shown, UNKNOWN_CALLER_BYTES_MAX } from '../../protocol/index.
 import { DONE, type Status, statusOf } from './errors.ts';
 import type { Requests, Responses } from './messages.ts';
 
+/** From this version of SaslHandshake, the login continues in SaslAuthenticate requests (KIP-152). */
+const AUTHENTICATE_REQUESTS_VERSION = 1;
 const SCRAM_MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512'];
 const TOKEN_MECHANISMS = ['PLAIN', 'OAUTHBEARER'];
 /** A longer lifetime would overflow the timers of some clients. */
@@ -69,7 +71,7 @@ export class Login {
       const why = TOKEN_MECHANISMS.includes(mechanism) ? 'needs TLS' : 'is not supported';
       return { mechanisms, ...statusOf('UNSUPPORTED_SASL_MECHANISM', `The mechanism ${shown(mechanism)} ${why}.`) };
     }
-    this.#exchange = { mechanism, isBare: version === 0 };
+    this.#exchange = { mechanism, isBare: version < AUTHENTICATE_REQUESTS_VERSION };
     return { mechanisms, ...DONE };
   }
 
