@@ -7,8 +7,8 @@
 import { type BrokerApi, type Credential, type Identity, ScramExchange } from '../../api/index.ts';
 import type { Random } from '../../base/env.ts';
 import { LogError, shown, UNKNOWN_CALLER_BYTES_MAX } from '../../protocol/index.ts';
-import { DONE, type Status, statusOf } from './errors.ts';
-import type { Requests, Responses } from './messages.ts';
+import { DONE, type Status, statusOf } from './wire/errors.ts';
+import type { Requests, Responses } from './wire/messages.ts';
 
 /** From this version of SaslHandshake, the login continues in SaslAuthenticate requests (KIP-152). */
 const AUTHENTICATE_REQUESTS_VERSION = 1;

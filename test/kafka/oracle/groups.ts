@@ -1,5 +1,5 @@
 /** Random lives of a group with dynamic and static members. Right and wrong requests probe each of its states. */
-import { CODES } from '../../../src/server/kafka/errors.ts';
+import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { connectTo, coordinates } from '../../server/kafka/support/connect.ts';
 import { joinRequest, subscriptionOf } from '../../server/kafka/support/requests.ts';
 import type { Message, Wire } from '../../server/kafka/support/wire.ts';

@@ -1,6 +1,6 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { clusterOf } from '../../../src/server/kafka/metadata.ts';
+import { clusterOf } from '../../../src/server/kafka/topics/metadata.ts';
 import { SimCluster } from '../../broker/support/sim-cluster.ts';
 
 test('a node reports the leaders that only its peer reaches, until they die', async () => {

@@ -3,7 +3,7 @@
 import { gzipSync } from 'node:zlib';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { UNKNOWN_CALLER_MS } from '../../../src/protocol/index.ts';
-import { CODES } from '../../../src/server/kafka/errors.ts';
+import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { connectTo, joinAlone, startNode } from './support/connect.ts';
 import { batchOf, fetchFrom, fetchRequest, joinRequest, produce, produceRequest } from './support/requests.ts';

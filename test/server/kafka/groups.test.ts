@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { assignedTopics } from '../../../src/features/groups/consumer-protocol.ts';
-import { CODES } from '../../../src/server/kafka/errors.ts';
+import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { Command, logdriveOk } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';

@@ -1,7 +1,7 @@
 /** SCRAM, and the life of a login. test/server/tls/kafka.test.ts has the mechanisms that need TLS. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { CODES } from '../../../src/server/kafka/errors.ts';
+import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { scram, startNode } from './support/connect.ts';
 import { fetchFrom } from './support/requests.ts';
 import { Disconnected } from './support/wire.ts';

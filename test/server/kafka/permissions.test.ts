@@ -3,9 +3,9 @@
 import { expect, test } from 'vitest';
 import { type Client, connect as connectNatively, type LogError, utf8 } from '../../../src/index.ts';
 import type { Rights } from '../../../src/protocol/index.ts';
-import { CODES } from '../../../src/server/kafka/errors.ts';
-import { uuidOf } from '../../../src/server/kafka/ids.ts';
-import { APIS } from '../../../src/server/kafka/messages.ts';
+import { CODES } from '../../../src/server/kafka/wire/errors.ts';
+import { uuidOf } from '../../../src/server/kafka/wire/ids.ts';
+import { APIS } from '../../../src/server/kafka/wire/messages.ts';
 import { coordinates, joinAlone, scram, startNode } from './support/connect.ts';
 import {
   batchOf,

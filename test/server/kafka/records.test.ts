@@ -3,7 +3,7 @@
 import { gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { utf8 } from '../../../src/index.ts';
-import { CODES } from '../../../src/server/kafka/errors.ts';
+import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { eventually } from '../../support/eventually.ts';
 import { startNode } from './support/connect.ts';
 import { batchOf, fetchFrom, produce, produceRequest } from './support/requests.ts';

@@ -1,7 +1,7 @@
 /** Topics and their settings, where logdrive differs from Kafka. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { CODES } from '../../../src/server/kafka/errors.ts';
+import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { connectTo, startNode } from './support/connect.ts';
 import type { Message } from './support/wire.ts';

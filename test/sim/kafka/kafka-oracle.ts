@@ -6,7 +6,7 @@
  * - A fault never causes an error after which a client gives up, or moves.
  */
 import { decodeCommand } from '../../../src/features/groups/machine/commands.ts';
-import { CODES } from '../../../src/server/kafka/errors.ts';
+import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { followCommitted } from '../invariants/logged-records.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';
 import type { WorkloadContext } from '../workloads/workload.ts';

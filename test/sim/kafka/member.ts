@@ -1,6 +1,6 @@
 /** A member of a classic group. It reads its partitions, commits, stalls now and then, and leaves or just vanishes. */
 import { SESSION_MS_MAX, SESSION_MS_MIN } from '../../../src/protocol/index.ts';
-import { CODES } from '../../../src/server/kafka/errors.ts';
+import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { commitRequest, consumed, fetchRequest, joinRequest } from '../../server/kafka/support/requests.ts';
 import type { ApiName, Message } from '../../server/kafka/support/wire.ts';
 import { fromRange } from '../workloads/ranges.ts';

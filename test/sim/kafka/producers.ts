@@ -1,6 +1,6 @@
 /** Idempotent Kafka producers. A value is the producer's id, and the number of the record. */
 import { compress } from 'snappyjs';
-import { CODES } from '../../../src/server/kafka/errors.ts';
+import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { batchOf, produceRequest } from '../../server/kafka/support/requests.ts';
 import { type KafkaClient, PARTITIONS, TOPIC } from './kafka-client.ts';
 import type { KafkaOracle } from './kafka-oracle.ts';

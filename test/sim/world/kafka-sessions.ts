@@ -1,7 +1,7 @@
 /** Runs the production session of Kafka's protocol on a simulated connection. */
 import type { BrokerApi } from '../../../src/api/index.ts';
-import { AppendWindow } from '../../../src/server/kafka/append-window.ts';
 import type { KafkaContext } from '../../../src/server/kafka/call.ts';
+import { AppendWindow } from '../../../src/server/kafka/records/append-window.ts';
 import { KafkaSession } from '../../../src/server/kafka/session.ts';
 import { Warnings } from '../../../src/server/kafka/warnings.ts';
 import type { ClientSocket } from '../../../src/server/socket/client-socket.ts';

@@ -1,8 +1,8 @@
 /** The client's end of a connection in Kafka's protocol, over any transport. It neither retries nor interprets. */
-import { Input, Output } from '../../../../src/server/kafka/buffers.ts';
-import { codecOf, scalarOf } from '../../../../src/server/kafka/codec.ts';
-import { APIS, type Requests } from '../../../../src/server/kafka/messages.ts';
-import { RequestReader } from '../../../../src/server/kafka/request-reader.ts';
+import { Input, Output } from '../../../../src/server/kafka/wire/buffers.ts';
+import { codecOf, scalarOf } from '../../../../src/server/kafka/wire/codec.ts';
+import { APIS, type Requests } from '../../../../src/server/kafka/wire/messages.ts';
+import { RequestReader } from '../../../../src/server/kafka/wire/request-reader.ts';
 
 export type ApiName = keyof Requests;
 // biome-ignore lint/suspicious/noExplicitAny: tests read any field of any message.

@@ -32,7 +32,7 @@ export const KAFKA_MUTANTS: readonly Mutant[] = [
   mutant(
     'kafka-batch-overtakes-a-failed-one',
     'The second batch of a new producer is stored although the first has failed.',
-    'src/server/kafka/produce.ts',
+    'src/server/kafka/records/produce.ts',
     "'may-begin' : 'continues'",
     "'may-begin' : 'may-begin'",
   ),

@@ -2,10 +2,10 @@
  * ListOffsets. Kafka searches by the timestamps of records, but the log has an index only of their append times. So a
  * search reads the records, and uses that index to choose its start in a large partition.
  */
-import { decodeRecords, READ_BYTES_MAX, readBatchHeader, type StartAt } from '../../protocol/index.ts';
-import { bytesIn } from './buffers.ts';
-import { type Call, checked, type Handlers, throttle } from './call.ts';
-import { attempt, RECORD_ERRORS, Refusal } from './errors.ts';
+import { decodeRecords, READ_BYTES_MAX, readBatchHeader, type StartAt } from '../../../protocol/index.ts';
+import { type Call, checked, type Handlers, throttle } from '../call.ts';
+import { bytesIn } from '../wire/buffers.ts';
+import { attempt, RECORD_ERRORS, Refusal } from '../wire/errors.ts';
 import { READ_RATES } from './fetch.ts';
 
 /** The timestamps that have a special meaning. */

@@ -2,7 +2,7 @@
  * Looks up the topics that a request names. Kafka clients wait for an unknown topic, so one outside the caller's
  * permissions is reported as forbidden. That depends only on its name, and does not reveal whether it exists.
  */
-import type { BrokerApi } from '../../api/index.ts';
+import type { BrokerApi } from '../../../api/index.ts';
 import {
   isCovered,
   LogError,
@@ -11,8 +11,8 @@ import {
   type TopicInfo,
   type TopicRef,
   topicNameProblem,
-} from '../../protocol/index.ts';
-import { Refusal } from './errors.ts';
+} from '../../../protocol/index.ts';
+import { Refusal } from '../wire/errors.ts';
 
 /** Returns undefined if the topic does not exist. @throws Refusal; LogError if this node cannot tell. */
 export async function findTopic(api: BrokerApi, ref: TopicRef): Promise<TopicInfo | undefined> {

@@ -4,8 +4,8 @@
  * are skipped, because the batch has one.
  */
 import zlib from 'node:zlib';
-import { LogError } from '../../protocol/index.ts';
-import { Refusal } from './errors.ts';
+import { LogError } from '../../../protocol/index.ts';
+import { Refusal } from '../wire/errors.ts';
 
 export const CODECS = { gzip: 1, snappy: 2, lz4: 3, zstd: 4 } as const;
 

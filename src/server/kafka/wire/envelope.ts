@@ -1,5 +1,5 @@
 /** The headers of requests and responses, and the table of the APIs and versions that the listener offers. */
-import { LogError } from '../../protocol/index.ts';
+import { LogError } from '../../../protocol/index.ts';
 import { Input, Output } from './buffers.ts';
 import { type Api, codecOf, scalarOf } from './codec.ts';
 import { CODES } from './errors.ts';

@@ -1,5 +1,5 @@
 /** The ids that Kafka's protocol needs for nodes and topics. They are derived, so all nodes agree on them. */
-import { crc32cPortable } from '../../protocol/index.ts';
+import { crc32cPortable } from '../../../protocol/index.ts';
 
 /** The first half of a topic's UUID. Kafka reserves the ids that begin with zeros. */
 const UUID_PREFIX = Buffer.from('logdrive').toString('hex');

@@ -3,8 +3,8 @@
  * backpressure instead: unless they are idempotent, the retry of a refused batch lands behind its successors.
  * Partitions share the window as base/shares.ts describes.
  */
-import { usedFraction } from '../../base/shares.ts';
-import { NODE_INFLIGHT_BYTES_MAX } from '../../protocol/index.ts';
+import { usedFraction } from '../../../base/shares.ts';
+import { NODE_INFLIGHT_BYTES_MAX } from '../../../protocol/index.ts';
 
 export class AppendWindow {
   readonly #bytesMax: number;

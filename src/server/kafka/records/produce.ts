@@ -2,12 +2,20 @@
  * Produce and InitProducerId. The batches of a connection reach their partitions in order, and each append waits for a
  * majority, whatever `acks` says. docs/feature-internals.md explains why an acknowledged batch is always stored.
  */
-import type { AppendRequest, LedPartition, QuotaRate } from '../../api/index.ts';
-import { LogError, type ProducerTuple, TOPIC_NAME_BYTES_MAX } from '../../protocol/index.ts';
+import type { AppendRequest, LedPartition, QuotaRate } from '../../../api/index.ts';
+import { LogError, type ProducerTuple, TOPIC_NAME_BYTES_MAX } from '../../../protocol/index.ts';
+import { type Call, checked, type Handlers, throttle } from '../call.ts';
+import {
+  DONE,
+  type ErrorMapping,
+  failureOf,
+  NO_TRANSACTIONS,
+  RECORD_ERRORS,
+  Refusal,
+  type Status,
+} from '../wire/errors.ts';
+import type { Requests, Responses } from '../wire/messages.ts';
 import { producerOf, storedForm } from './batches.ts';
-import { type Call, checked, type Handlers, throttle } from './call.ts';
-import { DONE, type ErrorMapping, failureOf, NO_TRANSACTIONS, RECORD_ERRORS, Refusal, type Status } from './errors.ts';
-import type { Requests, Responses } from './messages.ts';
 
 export const APPEND_RATES: readonly QuotaRate[] = ['requestsPerSecond', 'appendBytesPerSecond'];
 

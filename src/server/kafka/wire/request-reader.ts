@@ -1,6 +1,6 @@
 /** Cuts a byte stream into requests, each preceded by its size. It allocates only for the bytes that have arrived. */
-import { LogError } from '../../protocol/index.ts';
-import { GatheredBytes } from '../socket/gathered-bytes.ts';
+import { LogError } from '../../../protocol/index.ts';
+import { GatheredBytes } from '../../socket/gathered-bytes.ts';
 
 export const SIZE_BYTES = 4;
 const REQUEST_BYTES_MAX = 16 * 1024 * 1024;

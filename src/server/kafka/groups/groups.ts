@@ -1,11 +1,19 @@
 /** The members of classic consumer groups. Only the node that coordinates a group serves it. */
-import { type ClassicAnswer, ClassicRefusal, type ClassicRequest, type MemberName } from '../../api/index.ts';
-import { mapBounded } from '../../base/map-bounded.ts';
-import { LogError, SESSION_MS_MAX, SESSION_MS_MIN } from '../../protocol/index.ts';
-import { type Call, checked, type Handlers } from './call.ts';
-import { attempt, GROUP_ERRORS, type KafkaError, NO_TRANSACTIONS, Refusal, type Status, statusOf } from './errors.ts';
-import type { Requests } from './messages.ts';
-import { clusterOf } from './metadata.ts';
+import { type ClassicAnswer, ClassicRefusal, type ClassicRequest, type MemberName } from '../../../api/index.ts';
+import { mapBounded } from '../../../base/map-bounded.ts';
+import { LogError, SESSION_MS_MAX, SESSION_MS_MIN } from '../../../protocol/index.ts';
+import { type Call, checked, type Handlers } from '../call.ts';
+import { clusterOf } from '../topics/metadata.ts';
+import {
+  attempt,
+  GROUP_ERRORS,
+  type KafkaError,
+  NO_TRANSACTIONS,
+  Refusal,
+  type Status,
+  statusOf,
+} from '../wire/errors.ts';
+import type { Requests } from '../wire/messages.ts';
 
 /** From this version, FindCoordinator takes a list of keys (KIP-699). */
 const MANY_COORDINATORS_VERSION = 4;
@@ -53,17 +61,21 @@ export const GROUP_HANDLERS: Handlers<
 > = checked({
   async FindCoordinator({ key: only, keyType, coordinatorKeys }, { api, version }) {
     const { byNode } = clusterOf(api);
-    const coordinators = await mapBounded(version >= MANY_COORDINATORS_VERSION ? coordinatorKeys : [only], async (key) => {
-      const result = await attempt({ ...GROUP_ERRORS, retriable: 'COORDINATOR_NOT_AVAILABLE' }, async () => {
-        if (keyType === KEY_TYPES.transaction) throw new Refusal(NO_TRANSACTIONS.error!, NO_TRANSACTIONS.errorMessage!);
-        if (keyType !== KEY_TYPES.group) throw new Refusal('INVALID_REQUEST', 'logdrive has no share groups.');
-        const node = await api.coordinatorOf(key);
-        if (!byNode.has(node)) throw new LogError('NO_LEADER', `Node ${node} is down, or has no kafka.listen.`);
-        const { nodeId, host, port } = byNode.get(node)!;
-        return { nodeId, host, port };
-      });
-      return { key, nodeId: -1, port: -1, ...result };
-    });
+    const coordinators = await mapBounded(
+      version >= MANY_COORDINATORS_VERSION ? coordinatorKeys : [only],
+      async (key) => {
+        const result = await attempt({ ...GROUP_ERRORS, retriable: 'COORDINATOR_NOT_AVAILABLE' }, async () => {
+          if (keyType === KEY_TYPES.transaction)
+            throw new Refusal(NO_TRANSACTIONS.error!, NO_TRANSACTIONS.errorMessage!);
+          if (keyType !== KEY_TYPES.group) throw new Refusal('INVALID_REQUEST', 'logdrive has no share groups.');
+          const node = await api.coordinatorOf(key);
+          if (!byNode.has(node)) throw new LogError('NO_LEADER', `Node ${node} is down, or has no kafka.listen.`);
+          const { nodeId, host, port } = byNode.get(node)!;
+          return { nodeId, host, port };
+        });
+        return { key, nodeId: -1, port: -1, ...result };
+      },
+    );
     if (version >= MANY_COORDINATORS_VERSION) return { coordinators };
     const { key: _key, ...coordinator } = coordinators[0]!;
     return coordinator;
@@ -170,7 +182,8 @@ async function join(request: Requests['JoinGroup'], call: Call) {
   const { generation: generationId, protocol: protocolName, leader, member: memberId, replacedLeader } = joined;
   const response = { generationId, protocolType, protocolName, leader, memberId };
   // A restarted leader must not assign again. An older client skips that only if another member seems to lead.
-  if (replacedLeader !== undefined && call.version < SKIP_ASSIGNMENT_VERSION) return { ...response, leader: replacedLeader };
+  if (replacedLeader !== undefined && call.version < SKIP_ASSIGNMENT_VERSION)
+    return { ...response, leader: replacedLeader };
   const members = joined.members.map(({ member, instance, metadata }) => {
     return { memberId: member, groupInstanceId: instance || null, metadata };
   });

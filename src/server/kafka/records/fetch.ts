@@ -2,15 +2,15 @@
  * Fetch. Only the leader answers, so that a client notices when its node is cut off. A transient failure is never
  * reported as OFFSET_OUT_OF_RANGE, which would move the consumer. There are no sessions, and `minBytes` counts as 1.
  */
-import type { LedPartition, QuotaRate, ReadResult } from '../../api/index.ts';
-import { wait } from '../../base/waits.ts';
-import { LogError, READ_BYTES_MAX, readBatchHeader, type TopicRef, WAIT_MS_MAX } from '../../protocol/index.ts';
+import type { LedPartition, QuotaRate, ReadResult } from '../../../api/index.ts';
+import { wait } from '../../../base/waits.ts';
+import { LogError, READ_BYTES_MAX, readBatchHeader, type TopicRef, WAIT_MS_MAX } from '../../../protocol/index.ts';
+import { type Call, checked, type Handlers, throttleMsOf } from '../call.ts';
+import { bytesIn } from '../wire/buffers.ts';
+import { type ErrorMapping, failureOf, RECORD_ERRORS, statusOf } from '../wire/errors.ts';
+import { topicIdOf } from '../wire/ids.ts';
+import type { Responses } from '../wire/messages.ts';
 import { fillerAt, withoutEpoch, withoutMarkers } from './batches.ts';
-import { bytesIn } from './buffers.ts';
-import { type Call, checked, type Handlers, throttleMsOf } from './call.ts';
-import { type ErrorMapping, failureOf, RECORD_ERRORS, statusOf } from './errors.ts';
-import { topicIdOf } from './ids.ts';
-import type { Responses } from './messages.ts';
 
 export const READ_RATES: readonly QuotaRate[] = ['requestsPerSecond', 'readBytesPerSecond'];
 

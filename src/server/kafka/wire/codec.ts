@@ -5,7 +5,7 @@
  * From `flexibleFrom` on, a length is an unsigned varint of length + 1, and each struct ends with tagged fields,
  * which are skipped.
  */
-import { LogError } from '../../protocol/index.ts';
+import { LogError } from '../../../protocol/index.ts';
 import { bytesIn, type Input, type Output } from './buffers.ts';
 
 export type Field = readonly [

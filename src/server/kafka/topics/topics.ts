@@ -1,16 +1,16 @@
 /** Creates, grows, trims and deletes topics, with the same operations and permissions as the other interfaces. */
-import type { BrokerApi } from '../../api/index.ts';
-import { onLogError } from '../../base/background.ts';
-import { mapBounded } from '../../base/map-bounded.ts';
-import { LogError, PARTITIONS_PER_TOPIC_MAX } from '../../protocol/index.ts';
-import { type Call, checked, type Handlers, throttle } from './call.ts';
-import { NO_UUID } from './codec.ts';
+import type { BrokerApi } from '../../../api/index.ts';
+import { onLogError } from '../../../base/background.ts';
+import { mapBounded } from '../../../base/map-bounded.ts';
+import { LogError, PARTITIONS_PER_TOPIC_MAX } from '../../../protocol/index.ts';
+import { type Call, checked, type Handlers, throttle } from '../call.ts';
+import { TIMES } from '../records/list-offsets.ts';
+import { NO_UUID } from '../wire/codec.ts';
+import { attempt, RECORD_ERRORS, Refusal, TOPIC_ERRORS } from '../wire/errors.ts';
+import { brokerIdOf, topicIdOf, uuidOf } from '../wire/ids.ts';
+import type { Requests } from '../wire/messages.ts';
 import { configsOf, ignoredIn, isOnlyCompacted, policiesOf } from './configs.ts';
-import { attempt, RECORD_ERRORS, Refusal, TOPIC_ERRORS } from './errors.ts';
 import { expectRight, expectTopic, findTopic, validName } from './find-topic.ts';
-import { brokerIdOf, topicIdOf, uuidOf } from './ids.ts';
-import { TIMES } from './list-offsets.ts';
-import type { Requests } from './messages.ts';
 import { isMember } from './metadata.ts';
 
 /** The number of partitions or replicas that asks for the default. */

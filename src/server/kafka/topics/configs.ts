@@ -1,9 +1,9 @@
 /** The settings of topics and nodes under Kafka's names. */
-import type { BrokerApi } from '../../api/index.ts';
-import { mapBounded } from '../../base/map-bounded.ts';
-import { type FieldsOf, shown, TOMBSTONE_RETENTION_MS_DEFAULT, type TopicInfo } from '../../protocol/index.ts';
-import { type Call, checked, type Handlers } from './call.ts';
-import { attempt, Refusal, type Status, TOPIC_ERRORS } from './errors.ts';
+import type { BrokerApi } from '../../../api/index.ts';
+import { mapBounded } from '../../../base/map-bounded.ts';
+import { type FieldsOf, shown, TOMBSTONE_RETENTION_MS_DEFAULT, type TopicInfo } from '../../../protocol/index.ts';
+import { type Call, checked, type Handlers } from '../call.ts';
+import { attempt, Refusal, type Status, TOPIC_ERRORS } from '../wire/errors.ts';
 import { expectRight, expectTopic, validName } from './find-topic.ts';
 import { isMember } from './metadata.ts';
 

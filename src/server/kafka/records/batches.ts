@@ -16,10 +16,10 @@ import {
   readBatchHeader,
   thinBatch,
   verifyBatch,
-} from '../../protocol/index.ts';
-import type { KafkaContext } from './call.ts';
+} from '../../../protocol/index.ts';
+import type { KafkaContext } from '../call.ts';
+import { Refusal } from '../wire/errors.ts';
 import { decompress } from './decompress.ts';
-import { Refusal } from './errors.ts';
 
 const LENGTH_AT = 8;
 /** The length counts the bytes from here on. */

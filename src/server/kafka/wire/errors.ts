@@ -1,5 +1,5 @@
 /** Kafka's error codes, and which of them a LogError becomes. Clients decide by the code whether they retry. */
-import { type ErrorCode, LogError } from '../../protocol/index.ts';
+import { type ErrorCode, LogError } from '../../../protocol/index.ts';
 
 export const CODES = {
   UNKNOWN_SERVER_ERROR: -1,

@@ -2,16 +2,16 @@
  * Tells clients which nodes there are, and which of them lead. Leader epochs are always -1: clients discard metadata
  * with a lower epoch, and the terms of a topic, its mirror and its restored copy are unrelated.
  */
-import type { BrokerApi } from '../../api/index.ts';
-import { mapBounded } from '../../base/map-bounded.ts';
-import { parseAddress } from '../../config/config.ts';
-import { LogError, type MemberInfo, type TopicInfo } from '../../protocol/index.ts';
-import { isClosedForRestore } from '../../protocol/restores.ts';
-import { checked, distinct, type Handlers } from './call.ts';
-import { NO_UUID } from './codec.ts';
-import { attempt, type ErrorMapping, statusOf, TOPIC_ERRORS } from './errors.ts';
+import type { BrokerApi } from '../../../api/index.ts';
+import { mapBounded } from '../../../base/map-bounded.ts';
+import { parseAddress } from '../../../config/config.ts';
+import { LogError, type MemberInfo, type TopicInfo } from '../../../protocol/index.ts';
+import { isClosedForRestore } from '../../../protocol/restores.ts';
+import { checked, distinct, type Handlers } from '../call.ts';
+import { NO_UUID } from '../wire/codec.ts';
+import { attempt, type ErrorMapping, statusOf, TOPIC_ERRORS } from '../wire/errors.ts';
+import { brokerIdOf, topicIdOf, uuidOf } from '../wire/ids.ts';
 import { expectTopic, findTopic, hasRight, validName } from './find-topic.ts';
-import { brokerIdOf, topicIdOf, uuidOf } from './ids.ts';
 
 /** From this version, null asks for all topics, and an empty list asks for none (KIP-4). */
 const NULL_TOPICS_VERSION = 1;

@@ -1,5 +1,5 @@
 /** Reads and writes the numbers and bytes of messages. Numbers are big-endian, and every read is checked. */
-import { LogError } from '../../protocol/index.ts';
+import { LogError } from '../../../protocol/index.ts';
 
 /** The most list items in one request. An item may take one byte there, and a kilobyte while it is handled. */
 const ITEMS_MAX = 50_000;

@@ -2,16 +2,16 @@
  * OffsetCommit and OffsetFetch. Committed offsets are the saved positions of logdrive's groups. "No offset" resets a
  * consumer, so it is never the answer for a position that could not be looked up.
  */
-import type { BrokerApi, ClassicPosition } from '../../api/index.ts';
-import { groupBy } from '../../base/group-by.ts';
-import { mapBounded } from '../../base/map-bounded.ts';
-import { LogError, mayDescribeTopic, POSITION_NOTE_BYTES_MAX, type TopicInfo } from '../../protocol/index.ts';
-import { type Call, checked, distinct, type Handlers } from './call.ts';
-import { attempt, type ErrorMapping, failureOf, GROUP_ERRORS, Refusal, type Status, statusOf } from './errors.ts';
-import { expectRight, expectTopic, findTopic } from './find-topic.ts';
+import type { BrokerApi, ClassicPosition } from '../../../api/index.ts';
+import { groupBy } from '../../../base/group-by.ts';
+import { mapBounded } from '../../../base/map-bounded.ts';
+import { LogError, mayDescribeTopic, POSITION_NOTE_BYTES_MAX, type TopicInfo } from '../../../protocol/index.ts';
+import { type Call, checked, distinct, type Handlers } from '../call.ts';
+import { TIMES } from '../records/list-offsets.ts';
+import { expectRight, expectTopic, findTopic } from '../topics/find-topic.ts';
+import { attempt, type ErrorMapping, failureOf, GROUP_ERRORS, Refusal, type Status, statusOf } from '../wire/errors.ts';
+import type { Requests } from '../wire/messages.ts';
 import { askGroup, memberOf } from './groups.ts';
-import { TIMES } from './list-offsets.ts';
-import type { Requests } from './messages.ts';
 
 /** From this version, OffsetFetch has an error for the group, and not only for each partition (KIP-88). */
 const GROUP_ERROR_VERSION = 2;
