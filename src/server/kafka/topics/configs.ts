@@ -33,7 +33,10 @@ interface Resource {
   readonly resourceName: string;
 }
 
-type DescribedSetting = Setting & { readonly configSource: number };
+interface DescribedSetting extends Setting {
+  readonly configSource: number;
+  readonly readOnly?: boolean;
+}
 
 export function ignoredIn(settings: readonly Setting[]): readonly string[] {
   return settings.filter(({ name }) => !DEFAULTS.has(name)).map(({ name }) => shown(name));
@@ -77,7 +80,7 @@ export function configsOf(topic: TopicInfo): readonly DescribedSetting[] {
     'retention.bytes': retention.maxBytes,
     'delete.retention.ms': compaction?.tombstoneRetentionMs,
   };
-  return Array.from(DEFAULTS, ([name, fallback]) => {
+  return Array.from(DEFAULTS, ([name, fallback]): DescribedSetting => {
     const value = String(own[name] ?? fallback);
     return { name, value, configSource: value === fallback ? SOURCES.default : SOURCES.topic };
   });
@@ -87,7 +90,9 @@ export const CONFIG_HANDLERS: Handlers<'DescribeConfigs' | 'AlterConfigs' | 'Inc
   async DescribeConfigs({ resources }, call) {
     const results = await mapBounded(resources, async ({ configurationKeys: keys, ...resource }) => {
       const result = await attempt(TOPIC_ERRORS, async () => {
-        return { configs: (await describe(resource, call)).filter(({ name }) => !keys?.length || keys.includes(name)) };
+        const wanted = (await describe(resource, call)).filter(({ name }) => !keys?.length || keys.includes(name));
+        // Version 0 has this flag in place of the source (KIP-226).
+        return { configs: wanted.map((each) => ({ ...each, isDefault: each.configSource === SOURCES.default })) };
       });
       return { ...resource, ...result };
     });
@@ -111,7 +116,7 @@ export const CONFIG_HANDLERS: Handlers<'DescribeConfigs' | 'AlterConfigs' | 'Inc
   },
 });
 
-async function describe(resource: Resource, { api, options }: Call) {
+async function describe(resource: Resource, { api, options }: Call): Promise<readonly DescribedSetting[]> {
   const { resourceType, resourceName } = resource;
   if (resourceType === RESOURCES.topic) return configsOf(await expectTopic(api, { name: validName(resourceName) }));
   if (resourceType !== RESOURCES.broker) throw new Refusal('INVALID_REQUEST', 'Only topics and brokers have settings.');
@@ -122,7 +127,7 @@ async function describe(resource: Resource, { api, options }: Call) {
     'num.partitions': 1,
     'default.replication.factor': Math.min(3, api.cluster().nodes.filter(isMember).length),
   };
-  return Object.entries(settings).map(([name, value]) => {
+  return Object.entries(settings).map(([name, value]): DescribedSetting => {
     return { name, value: String(value), configSource: SOURCES.node, readOnly: true };
   });
 }
