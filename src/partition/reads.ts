@@ -70,6 +70,8 @@ export type ReadOutcome =
   | { readonly kind: 'closed' }
   | Unreadable;
 
+type Page = Extract<ReadOutcome, { kind: 'batches' }>;
+
 export type OffsetOutcome =
   | { readonly kind: 'offset'; readonly offset: Offset }
   | { readonly kind: 'closed' }
@@ -278,11 +280,14 @@ export class Reads {
     if (offset < this.earliest) return { kind: 'trimmed' };
     if (offset === this.tail) return { kind: 'at-tail' };
     let outcome = await this.#readAt(offset, bytesMax);
+    let stepBytes = HOLE_BYTES;
     // Skips a hole that compaction left, so that the caller need not read each of its empty entries.
     while (outcome.kind === 'batches' && outcome.batches.length === 0 && outcome.nextOffset < this.tail) {
-      const next = await this.#readAt(outcome.nextOffset, Math.min(bytesMax, HOLE_BYTES));
-      if (next.kind !== 'batches') return next.kind === 'at-tail' ? outcome : next;
-      outcome = { ...next, isCompacted: true };
+      const next = await this.#readAt(outcome.nextOffset, stepBytes);
+      if (next.kind === 'batches') outcome = { ...limitedTo(bytesMax, next), isCompacted: true };
+      // The damage may lie behind the records that the caller wants.
+      else if (next.kind === 'damaged' && stepBytes > bytesMax) stepBytes = bytesMax;
+      else return next.kind === 'at-tail' ? outcome : next;
     }
     // A compacted batch may have no record from the offset on, and an empty page must not end below the log start.
     const isOvertaken = outcome.kind === 'batches' && outcome.isCompacted && outcome.nextOffset < this.earliest;
@@ -788,6 +793,18 @@ function batchesOf(entries: readonly LogEntry[]): ReadOutcome | undefined {
     nextOffset = header.baseOffset + header.recordCount;
   }
   return nextOffset === undefined ? undefined : { kind: 'batches', batches, appendTimes, nextOffset, isCompacted };
+}
+
+/** Shortens a page to `bytesMax`, but keeps its first batch. */
+function limitedTo(bytesMax: number, page: Page): Page {
+  let bytes = 0;
+  for (const [at, batch] of page.batches.entries()) {
+    bytes += batch.length;
+    if (at === 0 || bytes <= bytesMax) continue;
+    const nextOffset = readBatchHeader(batch).baseOffset;
+    return { ...page, batches: page.batches.slice(0, at), appendTimes: page.appendTimes.slice(0, at), nextOffset };
+  }
+  return page;
 }
 
 /** Whether a record with this mark has an index entry, and so belongs to its stream. */
