@@ -20,8 +20,15 @@ const UNCOMPARED = new Set([
 ]);
 /** The fields that say which item has failed. Clients ignore the others beside an error code. */
 const BESIDE_ERROR = new Set(['errorCode', 'name', 'index', 'partitionIndex', 'groupId', 'resourceName']);
-/** Kafka 4 lists older versions of Produce, but refuses them. */
-const FIRST_VERSIONS: Partial<Record<ApiName, number>> = { Produce: 3 };
+/** Kafka 4 refuses the older versions of these APIs. */
+const FIRST_VERSIONS: Partial<Record<ApiName, number>> = {
+  Produce: 3,
+  OffsetCommit: 2,
+  CreateTopics: 2,
+  DeleteTopics: 1,
+  DescribeConfigs: 1,
+  DescribeLogDirs: 1,
+};
 
 /** Each compared API with each of its error codes. */
 export const SEEN: Set<string> = new Set();

@@ -1,7 +1,8 @@
 /**
  * Converts between the batches of Kafka clients and those of the log; record-batch.ts has their layout. The checksum of
- * an uncompressed batch is adjusted and never recomputed, so it still protects the records from producer to consumer.
+ * an uncompressed batch is recomputed only if its records change, so it protects them from producer to consumer.
  */
+import type { LedPartition } from '../../../api/index.ts';
 import {
   BATCH_OVERHEAD_BYTES,
   BATCH_RECORDS_MAX,
@@ -16,6 +17,7 @@ import {
   readBatchHeader,
   thinBatch,
   verifyBatch,
+  visitKeys,
 } from '../../../protocol/index.ts';
 import type { KafkaContext } from '../call.ts';
 import { Refusal } from '../wire/errors.ts';
@@ -27,11 +29,13 @@ const LEADER_EPOCH_AT = 12;
 const MAGIC_AT = 16;
 const CRC_AT = 17;
 const ATTRIBUTES_AT = 21;
+const LAST_OFFSET_DELTA_AT = 23;
 const MAX_TIMESTAMP_AT = 35;
 const PRODUCER_AT = 43;
 const EPOCH_AT = 51;
 const SEQUENCE_AT = 53;
 const COUNT_AT = 57;
+const INT32_MAX = 0x7fff_ffff;
 const CODEC_BITS = 0x07;
 const TRANSACTIONAL_AND_CONTROL = 0x30;
 /** The first half of the id of every Kafka producer. */
@@ -102,10 +106,7 @@ function decompressed(sent: Buffer, bytesMax: number, crc32c: Crc32c): Buffer {
   if (codec === 0) return sent;
   verifyBatch(sent, crc32c);
   const records = decompress(codec, sent.subarray(BATCH_OVERHEAD_BYTES), bytesMax);
-  const batch = Buffer.concat([sent.subarray(0, BATCH_OVERHEAD_BYTES), records]);
-  batch.writeInt32BE(batch.length - LEADER_EPOCH_AT, LENGTH_AT);
-  batch.writeUInt32BE(crc32c(batch.subarray(ATTRIBUTES_AT)), CRC_AT);
-  return batch;
+  return sealed(Buffer.concat([sent.subarray(0, BATCH_OVERHEAD_BYTES), records]), crc32c);
 }
 
 /** A malformed record would stop every Kafka consumer of the partition. @returns the largest timestamp. */
@@ -151,25 +152,81 @@ function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
+/** Returns a stored batch as Kafka's consumers see it, or undefined if they see none of its records from `offset` on. */
+export function fetchedForm(
+  stored: Uint8Array,
+  offset: number,
+  { hasStreams, isCompacted }: Pick<LedPartition, 'hasStreams' | 'isCompacted'>,
+  crc32c: Crc32c,
+): Uint8Array | undefined {
+  try {
+    const batch = hasStreams ? withoutMarkers(stored, crc32c) : stored;
+    if (batch.length === 0 || !hasRecordFrom(offset, batch)) return undefined;
+    return isCompacted ? withNullTombstones(batch, crc32c) : batch;
+  } catch (error) {
+    // A malformed batch must not fail the intact batches of its page. The consumer reports it.
+    if (LogError.is(error) && error.code === 'INVALID') return stored;
+    throw error;
+  }
+}
+
+function hasRecordFrom(offset: number, batch: Uint8Array): boolean {
+  const { baseOffset, recordCount } = readBatchHeader(batch);
+  if (offset < baseOffset + recordCount) return true;
+  let last = baseOffset;
+  visitKeys(batch, (record) => {
+    last = record.offset;
+  });
+  return last >= offset;
+}
+
+/** logdrive's clients delete a key with an empty value, but Kafka's consumers recognize only null as a tombstone. */
+function withNullTombstones(batch: Uint8Array, crc32c: Crc32c): Uint8Array {
+  let copy: Buffer | undefined;
+  visitKeys(batch, ({ isTombstone, keyStart, keyBytes }) => {
+    const lengthAt = keyStart + keyBytes;
+    // As varints, the lengths 0 and -1 differ only in their lowest bit.
+    if (!isTombstone || batch[lengthAt]! & 1) return;
+    copy ??= Buffer.from(batch);
+    copy[lengthAt]! |= 1;
+  });
+  return copy === undefined ? batch : sealed(copy, crc32c);
+}
+
 /** Hides the markers of streams, as logdrive's clients do for a reader of a whole partition. It may leave no bytes. */
-export function withoutMarkers(batch: Uint8Array, crc32c: Crc32c): Uint8Array {
+function withoutMarkers(batch: Uint8Array, crc32c: Crc32c): Uint8Array {
   if (!bufferOf(batch).includes(MARKER_HEADER)) return batch;
   return thinBatch(batch, (record) => !record.isTombstone || markerIn(record.headers) === undefined, crc32c);
 }
 
 /** Replaces the Raft term, which clients would compare across a restore. The checksum does not cover it. */
 export function withoutEpoch(batch: Uint8Array): readonly Uint8Array[] {
-  if (batch.length === 0) return [];
   return [Buffer.from(batch.subarray(0, MAGIC_AT)).fill(0xff, LEADER_EPOCH_AT), batch.subarray(MAGIC_AT)];
 }
 
-/** A batch that moves a consumer past `offset` and shows it no record: the commit marker of a transaction. */
-export function fillerAt(offset: number, crc32c: Crc32c): Uint8Array {
+/** A batch without records, as Kafka's compaction leaves them. */
+export function emptyBatch(offset: number, crc32c: Crc32c): Uint8Array {
+  const whole = encodeRecordBatch([{ value: new Uint8Array(0) }], { nowMs: 0, crc32c });
+  const batch = Buffer.from(whole.subarray(0, BATCH_OVERHEAD_BYTES));
+  batch.writeBigInt64BE(BigInt(offset));
+  batch.writeInt32BE(0, COUNT_AT);
+  return sealed(batch, crc32c);
+}
+
+/** The commit marker of a transaction at `offset`, in a batch that extends to `lastOffset`. */
+export function commitMarker(offset: number, lastOffset: number, crc32c: Crc32c): Uint8Array {
   const marker = { key: Uint8Array.of(0, 0, 0, 1), value: new Uint8Array(6) };
   const batch = Buffer.from(encodeRecordBatch([marker], { nowMs: 0, crc32c }));
   batch.writeBigInt64BE(BigInt(offset));
   batch.writeInt16BE(TRANSACTIONAL_AND_CONTROL, ATTRIBUTES_AT);
+  batch.writeInt32BE(Math.min(lastOffset - offset, INT32_MAX), LAST_OFFSET_DELTA_AT);
   batch.fill(0, PRODUCER_AT, SEQUENCE_AT);
+  return sealed(batch, crc32c);
+}
+
+/** Sets the length and the checksum of a batch. */
+function sealed(batch: Buffer, crc32c: Crc32c): Buffer {
+  batch.writeInt32BE(batch.length - LEADER_EPOCH_AT, LENGTH_AT);
   batch.writeUInt32BE(crc32c(batch.subarray(ATTRIBUTES_AT)), CRC_AT);
   return batch;
 }

@@ -3,6 +3,7 @@
  * reported as OFFSET_OUT_OF_RANGE, which would move the consumer. There are no sessions, and `minBytes` counts as 1.
  */
 import type { LedPartition, QuotaRate, ReadResult } from '../../../api/index.ts';
+import type { Random } from '../../../base/env.ts';
 import { wait } from '../../../base/waits.ts';
 import { LogError, READ_BYTES_MAX, readBatchHeader, type TopicRef, WAIT_MS_MAX } from '../../../protocol/index.ts';
 import { type Call, checked, type Handlers, throttleMsOf } from '../call.ts';
@@ -10,7 +11,8 @@ import { bytesIn } from '../wire/buffers.ts';
 import { type ErrorMapping, failureOf, RECORD_ERRORS, statusOf } from '../wire/errors.ts';
 import { topicIdOf } from '../wire/ids.ts';
 import type { Responses } from '../wire/messages.ts';
-import { fillerAt, withoutEpoch, withoutMarkers } from './batches.ts';
+import { fetchedForm, withoutEpoch } from './batches.ts';
+import { fillerOf } from './gaps.ts';
 
 export const READ_RATES: readonly QuotaRate[] = ['requestsPerSecond', 'readBytesPerSecond'];
 
@@ -42,11 +44,10 @@ export const FETCH_HANDLERS: Handlers<'Fetch'> = checked({
       });
     });
     const asked = byTopic.flat();
-    // A response may be smaller than the client expects, so no partition may always come last.
-    const first = maxBytes > READ_BYTES_MAX ? Math.floor(env.random.next() * asked.length) : 0;
-    const reads = [...asked.slice(first), ...asked.slice(0, first)];
-    const readAll = (): Promise<number> => memory.collect(() => fill(reads, Math.min(maxBytes, READ_BYTES_MAX), call));
-    const isEmpty = (await readAll()) === 0 && reads.every(({ log }) => log !== undefined);
+    // A response may be smaller than the client expects, so each partition gets the same chance to be in it.
+    const reads = maxBytes > READ_BYTES_MAX ? shuffled(asked, env.random) : asked;
+    const readAll = (): Promise<boolean> => memory.collect(() => fill(reads, Math.min(maxBytes, READ_BYTES_MAX), call));
+    const isEmpty = !(await readAll()) && reads.every(({ log }) => log !== undefined);
     if (isEmpty && maxWaitMs > 0 && minBytes > 0) {
       await waitForRecords(reads, Math.min(maxWaitMs, WAIT_MS_MAX), call);
       await readAll();
@@ -58,38 +59,59 @@ export const FETCH_HANDLERS: Handlers<'Fetch'> = checked({
   },
 });
 
-async function waitForRecords(reads: readonly PartitionRead[], waitMs: number, { env, signal }: Call): Promise<void> {
-  if (reads.some(({ log, offset }) => log!.tail > offset)) return;
+function shuffled<T>(items: readonly T[], random: Random): readonly T[] {
+  const result = [...items];
+  for (let at = result.length - 1; at > 0; at--) {
+    const other = Math.floor(random.next() * (at + 1));
+    [result[at], result[other]] = [result[other]!, result[at]!];
+  }
+  return result;
+}
+
+async function waitForRecords(reads: readonly PartitionRead[], waitMs: number, call: Call): Promise<void> {
+  const { env, gaps, signal } = call;
+  if (reads.some(({ log, offset }) => log!.tail > gaps.skip(log!, offset))) return;
   let waiters: readonly { cancel(): void }[] = [];
   const watch = (wake: () => void): undefined => {
-    waiters = reads.map(({ log, offset }) => log!.watch(offset, wake));
+    waiters = reads.map(({ log }) => log!.watch(log!.tail, wake));
   };
   await wait(env.timers, waitMs, watch, signal);
   for (const waiter of waiters) waiter.cancel();
 }
 
-/** Sets the response of each read. @returns the size of their records. */
-async function fill(reads: readonly PartitionRead[], bytesMax: number, call: Call): Promise<number> {
-  const { api, memory, metrics } = call;
+/** Sets the response of each read. @returns whether any read has found records or a new gap. */
+async function fill(reads: readonly PartitionRead[], bytesMax: number, call: Call): Promise<boolean> {
+  const { api, memory, metrics, gaps, version, crc32c } = call;
+  let hasRead = false;
   let bytes = 0;
   // Batches that are read and do not fit count too, which bounds the work for one response.
   let readBytes = 0;
   for (const read of reads) {
     const { topic, partition, offset } = read;
     try {
-      const { log, hasStreams, topicId } = await api.ledPartition(topic, partition, 'read');
+      const led = await api.ledPartition(topic, partition, 'read');
+      const log = led.log!;
       if (offset < 0) throw new LogError('OUT_OF_RANGE');
+      let from = gaps.skip(log, offset);
       let records: readonly Uint8Array[] = [];
-      const isFull = bytes > 0 && (readBytes >= bytesMax || memory.isPageFull || throttleMsOf(api, READ_RATES) > 0);
-      if (offset !== log!.tail && !isFull) {
+      const isFull = hasRead && (readBytes >= bytesMax || memory.isPageFull || throttleMsOf(api, READ_RATES) > 0);
+      if (from !== log.tail && !isFull) {
         const roomBytes = Math.max(1, Math.min(read.bytesMax, bytesMax - bytes));
-        const position = { topic: { id: topicId }, partition, start: { kind: 'offset', offset } } as const;
+        const position = { topic: { id: led.topicId }, partition, start: { kind: 'offset', offset: from } } as const;
         const page = await api.read({ ...position, bytesMax: roomBytes, waitMs: 0, memory, level: 'any' });
+        hasRead = true;
         readBytes += bytesIn(page.batches);
-        records = recordsOf(fitted(page, roomBytes, bytes === 0), offset, hasStreams, call);
+        const { batches, nextOffset } = fitted(page, roomBytes, bytes === 0);
+        records = batches.flatMap((batch) => fetchedForm(batch, from, led, crc32c) ?? []).flatMap(withoutEpoch);
         bytes += bytesIn(records);
+        from = Math.max(from, nextOffset);
       }
-      const { earliest: logStartOffset, tail } = log!;
+      if (records.length === 0 && from > offset) {
+        const gap = { start: offset, end: from };
+        gaps.remember(log, gap);
+        records = [fillerOf(gap, version, crc32c)];
+      }
+      const { earliest: logStartOffset, tail } = log;
       read.log = log;
       read.response = {
         partitionIndex: partition,
@@ -106,7 +128,7 @@ async function fill(reads: readonly PartitionRead[], bytesMax: number, call: Cal
     }
   }
   metrics.add('logdrive_read_bytes_total', bytes, FACE);
-  return bytes;
+  return hasRead;
 }
 
 type Page = Pick<ReadResult, 'batches' | 'nextOffset'>;
@@ -120,12 +142,4 @@ function fitted(page: Page, roomBytes: number, isFirst: boolean): Page {
     return { batches: page.batches.slice(0, at), nextOffset: readBatchHeader(batch).baseOffset };
   }
   return page;
-}
-
-/** A page whose records are all hidden or removed becomes a filler, without which the consumer would not move on. */
-function recordsOf(page: Page, offset: number, hasStreams: boolean, { crc32c }: Call): readonly Uint8Array[] {
-  const batches = hasStreams ? page.batches.map((batch) => withoutMarkers(batch, crc32c)) : page.batches;
-  return bytesIn(batches) === 0 && page.nextOffset > offset
-    ? [fillerAt(page.nextOffset - 1, crc32c)]
-    : batches.flatMap(withoutEpoch);
 }

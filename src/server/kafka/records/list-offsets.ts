@@ -1,37 +1,32 @@
-/**
- * ListOffsets. Kafka searches by the timestamps of records, but the log has an index only of their append times. So a
- * search reads the records, and uses that index to choose its start in a large partition.
- */
-import { decodeRecords, READ_BYTES_MAX, readBatchHeader, type StartAt } from '../../../protocol/index.ts';
+/** ListOffsets. */
 import { type Call, checked, type Handlers, throttle } from '../call.ts';
-import { bytesIn } from '../wire/buffers.ts';
-import { attempt, RECORD_ERRORS, Refusal } from '../wire/errors.ts';
-import { READ_RATES } from './fetch.ts';
+import { attempt, RECORD_ERRORS } from '../wire/errors.ts';
+import { type Match, TimeSearch } from './time-search.ts';
 
 /** The timestamps that have a special meaning. */
 export const TIMES = { latest: -1, earliest: -2, maxTimestamp: -3, earliestLocal: -4 } as const;
 
-/** A partition with at most this many records is searched from its start. */
-const SEARCHED_RECORDS = 100_000;
-/** In a larger one, the search begins with the records that were appended this long before the wanted time. */
-const CLOCK_SKEW_MS = 5_000;
-/** A search that has read this much returns the offset that it has reached, so that a consumer skips nothing. */
-const SEARCHED_BYTES_MAX = 64 * 1024 * 1024;
+/** How long one request builds indexes. Most clients wait 30 s for a response, and some retry only a few times. */
+const INDEXING_MS = 20_000;
 
-interface Match {
-  readonly offset: number;
-  readonly timestamp?: number;
+interface Query {
+  readonly name: string;
+  readonly partition: number;
+  readonly timeMs: number;
+  readonly deadlineMs: number;
 }
 
 export const OFFSET_HANDLERS: Handlers<'ListOffsets'> = checked({
   async ListOffsets(request, call) {
+    const deadlineMs = call.env.clock.monotonicMs() + INDEXING_MS;
     const topics = [];
     // The reads of one connection must not overlap.
     for (const { name, partitions: wanted } of request.topics) {
       const partitions = [];
       for (const { partitionIndex, timestamp } of wanted) {
         await (throttle(call, ['requestsPerSecond']) ?? call.pace());
-        const match = await attempt(RECORD_ERRORS, () => offsetAt(name, partitionIndex, timestamp, call));
+        const query = { name, partition: partitionIndex, timeMs: timestamp, deadlineMs };
+        const match = await attempt(RECORD_ERRORS, () => offsetAt(query, call));
         partitions.push({ partitionIndex, ...match });
       }
       topics.push({ name, partitions });
@@ -40,37 +35,14 @@ export const OFFSET_HANDLERS: Handlers<'ListOffsets'> = checked({
   },
 });
 
-async function offsetAt(name: string, partition: number, timeMs: number, call: Call): Promise<Match | undefined> {
-  const { api, memory, signal } = call;
-  const topic = { id: (await api.ledPartition({ name }, partition, 'read')).topicId };
+async function offsetAt(query: Query, call: Call): Promise<Partial<Match> | undefined> {
+  const { name, partition, timeMs, deadlineMs } = query;
+  const led = await call.api.ledPartition({ name }, partition, 'read');
   // The tail is linearizable, because a consumer that resets to a stale one would get old records.
-  const { earliest, tail } = await api.tail(topic, partition);
+  const { earliest, tail, term } = await call.api.tail({ id: led.topicId }, partition);
   if (timeMs === TIMES.latest) return { offset: tail };
   if (timeMs === TIMES.earliest || timeMs === TIMES.earliestLocal) return { offset: earliest };
   if (timeMs < TIMES.earliestLocal) return undefined;
-  const wantsMax = timeMs === TIMES.maxTimestamp;
-  let start = startOfSearch(timeMs, tail - earliest);
-  let best: Required<Match> | undefined;
-  for (let bytes = 0; !signal.aborted; await throttle(call, READ_RATES)) {
-    const page = await api.read({ topic, partition, start, bytesMax: READ_BYTES_MAX, waitMs: 0, memory, level: 'any' });
-    memory.release();
-    for (const batch of page.batches) {
-      if (readBatchHeader(batch).maxTimestampMs < (best?.timestamp ?? timeMs)) continue;
-      for (const { offset, timestampMs: timestamp } of decodeRecords(batch, page.fromOffset)) {
-        if (!wantsMax && timestamp >= timeMs) return { offset, timestamp };
-        if (wantsMax && timestamp > (best?.timestamp ?? -1)) best = { offset, timestamp };
-      }
-    }
-    bytes += bytesIn(page.batches);
-    if (page.nextOffset >= tail) return best;
-    if (!wantsMax && bytes >= SEARCHED_BYTES_MAX) return { offset: page.nextOffset, timestamp: timeMs };
-    start = { kind: 'offset', offset: page.nextOffset };
-  }
-  throw new Refusal('NOT_LEADER_OR_FOLLOWER');
-}
-
-function startOfSearch(timeMs: number, records: number): StartAt {
-  if (records <= SEARCHED_RECORDS) return { kind: 'earliest' };
-  if (timeMs === TIMES.maxTimestamp) return { kind: 'last', count: SEARCHED_RECORDS };
-  return { kind: 'timestamp', timestampMs: Math.max(0, timeMs - CLOCK_SKEW_MS) };
+  const search = new TimeSearch({ ...led, partition, tail, term, deadlineMs }, call);
+  return await (timeMs === TIMES.maxTimestamp ? search.largest() : search.firstFrom(timeMs));
 }

@@ -1,5 +1,11 @@
 /** Batches as Kafka's clients write them, and the requests that many tests send. */
-import { crc32cPortable, decodeRecords, readBatchHeader, splitBatches } from '../../../../src/protocol/index.ts';
+import {
+  BATCH_OVERHEAD_BYTES,
+  crc32cPortable,
+  decodeRecords,
+  readBatchHeader,
+  splitBatches,
+} from '../../../../src/protocol/index.ts';
 import { int, type Message, type Wire } from './wire.ts';
 
 export interface SentRecord {
@@ -59,6 +65,10 @@ export function batchOf(items: readonly (string | SentRecord)[], options: BatchO
 
 /** What a consumer at `offset` gets from these bytes, and where it continues. */
 export function consumed(bytes: Uint8Array, offset = 0): { offsets: number[]; values: string[]; next: number } {
+  // A batch without records is always alone, and logdrive's own parser refuses it.
+  if (bytes.length === BATCH_OVERHEAD_BYTES) {
+    return { offsets: [], values: [], next: Number(Buffer.from(bytes).readBigInt64BE()) + 1 };
+  }
   const batches = splitBatches(bytes);
   const records = batches.flatMap((batch) =>
     readBatchHeader(batch).attributes & CONTROL ? [] : decodeRecords(batch, offset),
@@ -102,6 +112,10 @@ export async function produce(wire: Wire, topic: string, records: Uint8Array, pa
 export async function fetchFrom(wire: Wire, topic: string, offset = 0, more: object = {}): Promise<Message> {
   const [partition] = (await wire.ask('Fetch', { ...fetchRequest(topic, offset), ...more })).responses[0].partitions;
   return { ...partition, ...consumed(partition.records, offset) };
+}
+
+export function searchRequest(name: string, timestamp: number): Message {
+  return { replicaId: -1, topics: [{ name, partitions: [{ timestamp }] }] };
 }
 
 export async function commit(wire: Wire, member: Message, topic: string, offset: number): Promise<number> {

@@ -1,0 +1,134 @@
+/**
+ * Finds records by their timestamps, which producers set in any order. A result is exact; a search that cannot finish
+ * fails with an error that clients retry. Searches build the partition's TimeIndex as far as they need it, so a retry
+ * continues where its predecessor has stopped.
+ */
+import type { LedPartition, ReadResult } from '../../../api/index.ts';
+import { decodeRecords, LogError, readBatchHeader } from '../../../protocol/index.ts';
+import { type Call, throttle } from '../call.ts';
+import { bytesIn } from '../wire/buffers.ts';
+import { Refusal } from '../wire/errors.ts';
+import { fetchedForm } from './batches.ts';
+import { READ_RATES } from './fetch.ts';
+import type { PartitionLog } from './gaps.ts';
+import { TimeIndex, type TimeRange } from './time-index.ts';
+
+const PAGE_BYTES = 1024 * 1024;
+const NO_TIMESTAMP = -1;
+const TOO_SLOW = 'A search by time is still reading a large partition. Repeat the request to continue the search.';
+
+/** An index ends with its replica. It is valid for one term, because another leader may have accepted a loss. */
+const INDEXES = new WeakMap<PartitionLog, { readonly term: number | undefined; readonly index: TimeIndex }>();
+
+export interface Match {
+  readonly offset: number;
+  readonly timestamp: number;
+}
+
+export interface SearchScope extends LedPartition {
+  readonly partition: number;
+  /** The partition's tail and term when the search began. */
+  readonly tail: number;
+  readonly term: number | undefined;
+  /** When the search stops building the index, on the monotonic clock. */
+  readonly deadlineMs: number;
+}
+
+export class TimeSearch {
+  readonly #scope: SearchScope;
+  readonly #call: Call;
+  readonly #log: PartitionLog;
+  readonly #index: TimeIndex;
+
+  constructor(scope: SearchScope, call: Call) {
+    this.#scope = scope;
+    this.#call = call;
+    this.#log = scope.log!;
+    const known = INDEXES.get(this.#log);
+    this.#index = known !== undefined && known.term === scope.term ? known.index : new TimeIndex();
+    INDEXES.set(this.#log, { term: scope.term, index: this.#index });
+  }
+
+  /** The first record whose timestamp is at least `timeMs`, which must not be negative. */
+  async firstFrom(timeMs: number): Promise<Match | undefined> {
+    for (;;) {
+      const range = this.#index.firstReaching(timeMs);
+      if (range !== undefined) {
+        const match = await this.#scan(range, timeMs);
+        if (match !== undefined) return match;
+      } else if (this.#isIndexed) return undefined;
+      else await this.#extendIndex();
+    }
+  }
+
+  /** The first record with the largest timestamp. */
+  async largest(): Promise<Match | undefined> {
+    while (!this.#isIndexed) await this.#extendIndex();
+    for (;;) {
+      const { boundMs } = this.#index;
+      const range = this.#index.firstReaching(boundMs);
+      if (range === undefined) return undefined;
+      const match = await this.#scan(range, boundMs);
+      if (match !== undefined) return match;
+    }
+  }
+
+  get #isIndexed(): boolean {
+    return this.#index.end >= this.#scope.tail;
+  }
+
+  /** Adds one page to the index, even after the deadline, so that every request makes progress. */
+  async #extendIndex(): Promise<void> {
+    const { env, api, warnings } = this.#call;
+    this.#index.trim(this.#log.earliest);
+    if (this.#isIndexed) return;
+    const start = this.#index.end;
+    const { batches, nextOffset: end } = await this.#read(start);
+    const boundMs = batches.reduce((max, batch) => Math.max(max, readBatchHeader(batch).maxTimestampMs), NO_TIMESTAMP);
+    this.#index.extend({ start, end, bytes: bytesIn(batches), boundMs });
+    if (this.#isIndexed || env.clock.monotonicMs() < this.#scope.deadlineMs) return;
+    warnings.warn(api.caller, `ListOffsets: ${TOO_SLOW}`, 'a Kafka request was refused');
+    throw new Refusal('NOT_LEADER_OR_FOLLOWER', TOO_SLOW);
+  }
+
+  /** Returns the first match in the range. If there is none, it lowers the range's bound below `timeMs`. */
+  async #scan(range: TimeRange, timeMs: number): Promise<Match | undefined> {
+    let boundMs = NO_TIMESTAMP;
+    for (let from = Math.max(range.start, this.#log.earliest); from < range.end; ) {
+      const { batches, nextOffset } = await this.#read(from);
+      for (const stored of batches) {
+        const { baseOffset, maxTimestampMs } = readBatchHeader(stored);
+        if (baseOffset >= range.end) break;
+        if (maxTimestampMs < timeMs) {
+          boundMs = Math.max(boundMs, maxTimestampMs);
+          continue;
+        }
+        const batch = fetchedForm(stored, from, this.#scope, this.#call.crc32c);
+        for (const { offset, timestampMs } of batch === undefined ? [] : decodeRecords(batch, from)) {
+          if (timestampMs >= timeMs) return { offset, timestamp: timestampMs };
+          boundMs = Math.max(boundMs, timestampMs);
+        }
+      }
+      from = nextOffset;
+    }
+    range.boundMs = boundMs;
+    return undefined;
+  }
+
+  /** Returns a page that ends after `offset`. */
+  async #read(offset: number): Promise<ReadResult> {
+    const { api, memory, signal } = this.#call;
+    const { topicId, partition, term } = this.#scope;
+    await (throttle(this.#call, READ_RATES) ?? this.#call.pace());
+    const position = { topic: { id: topicId }, partition, start: { kind: 'offset', offset } } as const;
+    try {
+      const page = await api.read({ ...position, bytesMax: PAGE_BYTES, waitMs: 0, memory, level: 'any' });
+      memory.release();
+      if (page.term === term && page.nextOffset > offset && !signal.aborted) return page;
+    } catch (error) {
+      // Clients would not retry after OFFSET_OUT_OF_RANGE.
+      if (!LogError.is(error) || error.code !== 'TRIMMED') throw error;
+    }
+    throw new Refusal('NOT_LEADER_OR_FOLLOWER');
+  }
+}
