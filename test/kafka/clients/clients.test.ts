@@ -2,7 +2,7 @@
 import zlib from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { utf8 } from '../../../src/client/index.ts';
-import { CLIENTS, type ClientName, driverOf, HAS_CLIENTS, nameOf, printed } from './drivers.ts';
+import { CLIENTS, type ClientName, driverOf, HAS_CLIENTS, IDEMPOTENT, nameOf, printed } from './drivers.ts';
 import { bytesSentOn, type MeteredNode, startMeteredNode } from './metered-node.ts';
 
 /** The nodes run on the Node.js of the test, which has zstd from 22.15. */
@@ -18,6 +18,8 @@ const NO_TRANSACTIONS: readonly (readonly [ClientName, RegExp])[] = [
   ['@confluentinc/kafka-javascript', /no Kafka transactions/],
   ['Java', /TransactionalIdAuthorizationException/],
   ['franz-go', /TRANSACTIONAL_ID_AUTHORIZATION_FAILED/],
+  ['Sarama', /authorization failed/],
+  ['aiokafka', /TransactionalIdAuthorizationFailed/],
 ];
 const NO_CONSUMER_PROTOCOL: readonly (readonly [ClientName, RegExp])[] = [
   ['confluent-kafka', /API version not supported: ConsumerGroupHeartbeat/],
@@ -39,7 +41,8 @@ describe.skipIf(!HAS_CLIENTS)('one node', () => {
       const topic = nameOf(client, codec);
       await node.cluster.client.admin.ensureTopic({ name: topic });
       const bytesBefore = bytesSentOn(node.sockets);
-      await driverOf(client, node)('produce', topic, { 'compression.type': codec }).write(LINES).finish();
+      const settings = { ...IDEMPOTENT, 'compression.type': codec };
+      await driverOf(client, node)('produce', topic, settings).write(LINES).finish();
 
       expect((await node.cluster.read(topic)).map(({ key, value }) => `${key} ${value}`)).toEqual(LINES);
       // A client silently sends plain batches if it takes the broker to be too old for a codec.
@@ -85,7 +88,7 @@ describe.skipIf(!HAS_CLIENTS)('one node', () => {
   });
 
   test.for(NO_TRANSACTIONS)('%s fails to start a transaction', async ([client, reason]) => {
-    const producer = driverOf(client, node)('produce', 'refused', { 'transactional.id': 'payments' });
+    const producer = driverOf(client, node)('produce', 'refused', { ...IDEMPOTENT, 'transactional.id': 'payments' });
     expect(await producer.write(LINES.slice(0, 1)).failure()).toMatch(reason);
     expect(await node.cluster.read('refused')).toEqual([]);
   });

@@ -3,13 +3,13 @@
  * librdkafka, except that OAUTHBEARER reads its token from `token.file` for each login. An error ends the driver with
  * a code other than 0.
  *
- * - `produce` sends each input line `KEY VALUE` with an idempotent producer, and prints `acked KEY`.
+ * - `produce` sends each input line `KEY VALUE` and prints `acked KEY`. Without settings, it has the client's defaults.
  * - `consume` reads in a group, and prints `record PARTITION OFFSET KEY VALUE`. At the end of its input it commits and
  *   leaves. The drivers of MAIN_CLIENTS also print `assigned PARTITIONS` and `revoked PARTITIONS`, with commas.
  * - `create` creates the topic with three partitions and a retention of an hour, and `delete` deletes it.
  * - `describe` prints `partitions COUNT`.
  *
- * kcat reports no acknowledgments, and cannot create or delete topics.
+ * kcat reports no acknowledgments, and cannot create or delete topics. kafka-go has no idempotent producer.
  */
 import { spawnSync } from 'node:child_process';
 import { resolve } from 'node:path';
@@ -29,6 +29,9 @@ export const CLIENTS = [
   '@confluentinc/kafka-javascript',
   'Java',
   'franz-go',
+  'Sarama',
+  'kafka-go',
+  'aiokafka',
 ] as const;
 export type ClientName = (typeof CLIENTS)[number];
 
@@ -37,8 +40,10 @@ export const MAIN_CLIENTS: readonly ClientName[] = ['confluent-kafka', 'Java'];
 
 export const HAS_CLIENTS: boolean =
   HAS_KAFKA &&
-  hasTools('node24', 'confluent-py', 'confluent-js', 'platformatic') &&
+  hasTools('node24', 'confluent-py', 'confluent-js', 'platformatic', 'aiokafka') &&
   spawnSync('sh', ['-c', 'command -v kcat && command -v go']).status === 0;
+
+export const IDEMPOTENT: Properties = { 'enable.idempotence': true, acks: -1 };
 
 /** Settings of a member whose session outlasts the test, and that learns of a rebalance quickly. */
 export const LASTING_MEMBER: Properties = {
@@ -56,15 +61,23 @@ export interface Target {
 
 const source = (name: string): string => resolve('test/kafka/clients/drivers', name);
 const inNode = (tool: string): string[] => ['env', `NODE_PATH=${toolPath(tool)}`, 'node24', source(`${tool}.cjs`)];
+const inGo = (name: string): string[] => ['go', '-C', source('go'), 'run', `./${name}`];
+
+function inPython(tool: string, file: string): string[] {
+  return ['env', `PYTHONPATH=${toolPath(tool)}`, 'python3', '-u', source(file)];
+}
 
 const COMMANDS: Readonly<Record<ClientName, (dir: string) => readonly string[]>> = {
   kcat: () => ['bash', source('kcat.sh')],
-  'confluent-kafka': () => ['env', `PYTHONPATH=${toolPath('confluent-py')}`, 'python3', '-u', source('confluent.py')],
+  'confluent-kafka': () => inPython('confluent-py', 'confluent.py'),
   KafkaJS: () => [process.execPath, source('kafkajs.cjs')],
   '@platformatic/kafka': () => inNode('platformatic'),
   '@confluentinc/kafka-javascript': () => inNode('confluent-js'),
   Java: (dir) => javaCommand(source('Driver.java'), dir),
-  'franz-go': () => ['go', '-C', source('franz-go'), 'run', '.'],
+  'franz-go': () => inGo('franz-go'),
+  Sarama: () => inGo('sarama'),
+  'kafka-go': () => inGo('kafka-go'),
+  aiokafka: () => inPython('aiokafka', 'aio.py'),
 };
 
 type Command = 'produce' | 'consume' | 'create' | 'describe' | 'delete';

@@ -8,6 +8,7 @@ import {
   type ClientName,
   driverOf,
   HAS_CLIENTS,
+  IDEMPOTENT,
   LASTING_MEMBER,
   MAIN_CLIENTS,
   printed,
@@ -28,7 +29,7 @@ test.skipIf(!HAS_CLIENTS).for(['SIGKILL', 'SIGTERM'] as const)(
     await admin.ensureTopic({ name: 'orders', partitions: PARTITIONS });
     const settings = { 'group.id': 'billing', ...LASTING_MEMBER };
     const members = MAIN_CLIENTS.map((client) => driverOf(client, cluster)('consume', 'orders', settings));
-    const producers = PRODUCERS.map((client) => driverOf(client, cluster)('produce', 'orders'));
+    const producers = PRODUCERS.map((client) => driverOf(client, cluster)('produce', 'orders', IDEMPOTENT));
     await untilShared(members, PARTITIONS);
     const revocations = (): string[][] => members.map((member) => member.events('revoked'));
     const revokedBefore = revocations();

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Properties } from '../../../bench/kafka/apache-kafka.ts';
 import { MEASURED, TIMING } from '../../support/measured.ts';
-import { type ClientName, driverOf, HAS_CLIENTS, MAIN_CLIENTS, nameOf } from './drivers.ts';
+import { type ClientName, driverOf, HAS_CLIENTS, IDEMPOTENT, MAIN_CLIENTS, nameOf } from './drivers.ts';
 import { bytesSentOn, type MeteredNode, startMeteredNode } from './metered-node.ts';
 
 const CLIENTS: readonly ClientName[] = [...MAIN_CLIENTS, 'KafkaJS'];
@@ -52,7 +52,9 @@ describe.skipIf(!HAS_CLIENTS).for(CLIENTS)('%s', (client) => {
     const login = loginOf(mechanism, name, token);
     const run = driverOf(client, node);
 
-    await run('produce', name, login).write(['key value']).finish();
+    await run('produce', name, { ...IDEMPOTENT, ...login })
+      .write(['key value'])
+      .finish();
     const consumer = run('consume', name, { ...login, 'group.id': name });
     await consumer.until('the record', () => consumer.events('record').includes('0 0 key value'));
     await consumer.finish();
@@ -68,7 +70,8 @@ describe.skipIf(!HAS_CLIENTS).for(CLIENTS)('%s', (client) => {
     const lasting = await admin.createToken(name);
     const expiring = await admin.createToken(name, { expiresInMs: TOKEN_MS });
     const closedAtMs = Date.now() + TOKEN_MS + CLOSING_MS;
-    const producer = driverOf(client, node)('produce', name, loginOf('OAUTHBEARER', name, expiring.token));
+    const login = loginOf('OAUTHBEARER', name, expiring.token);
+    const producer = driverOf(client, node)('produce', name, { ...IDEMPOTENT, ...login });
     let sent = 0;
     const send = async (value: string): Promise<void> => {
       producer.write([`${sent++} ${value}`]);

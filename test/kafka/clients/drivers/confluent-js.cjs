@@ -5,7 +5,7 @@ const { command, endOfInput, printRecord, run, sendInput, settings, topic } = re
 const kafka = new KafkaJS.Kafka();
 
 async function produce() {
-  const producer = kafka.producer({ 'enable.idempotence': true, ...settings });
+  const producer = kafka.producer(settings);
   await producer.connect();
   await sendInput((messages) => producer.send({ topic, messages }));
   await producer.disconnect();

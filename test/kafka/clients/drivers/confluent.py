@@ -44,7 +44,7 @@ def reporter(event):
 
 
 def produce():
-    producer = Producer({"enable.idempotence": True, **settings})
+    producer = Producer(settings)
     if "transactional.id" in settings:
         producer.init_transactions()
     while reader.is_alive() or not lines.empty():

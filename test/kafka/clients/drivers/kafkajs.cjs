@@ -19,7 +19,8 @@ async function produce() {
   const transactionalId = settings['transactional.id'];
   // If a send() spans partitions, its retry omits those that have moved to a broker that has already responded.
   const createPartitioner = () => () => 0;
-  const producer = kafka.producer({ idempotent: true, transactionalId, createPartitioner, retry });
+  const idempotence = settings['enable.idempotence'] === 'true' && { idempotent: true, createPartitioner, retry };
+  const producer = kafka.producer({ transactionalId, ...idempotence });
   await producer.connect();
   if (transactionalId) await producer.transaction();
   const compression = settings['compression.type'] === 'gzip' ? CompressionTypes.GZIP : CompressionTypes.None;

@@ -8,7 +8,7 @@ done
 kcat=(kcat -F /dev/null -m 600 "${@/#/-X}")
 
 case "$command" in
-  produce) "${kcat[@]}" -P -t "$topic" -K ' ' -X enable.idempotence=true ;;
+  produce) "${kcat[@]}" -P -t "$topic" -K ' ' ;;
   describe) "${kcat[@]}" -L -t "$topic" -J | jq --raw-output '"partitions \(.topics[0].partitions | length)"' ;;
   consume)
     "${kcat[@]}" -u -f 'record %p %o %k %s\n' -X auto.offset.reset=earliest -G "$group" "$topic" &

@@ -7,7 +7,8 @@ const options = { clientId: 'driver', bootstrapBrokers: brokers };
 async function produce() {
   const { 'compression.type': compression = 'none', 'transactional.id': transactionalId } = settings;
   const serializers = stringSerializers;
-  const producer = new Producer({ ...options, idempotent: true, compression, transactionalId, serializers });
+  const idempotent = settings['enable.idempotence'] === 'true';
+  const producer = new Producer({ ...options, idempotent, compression, transactionalId, serializers });
   if (transactionalId) await producer.beginTransaction();
   // A request is retried whole, so it fails forever once its partitions have different leaders.
   const place = { topic, partition: 0 };
