@@ -202,6 +202,7 @@ export function checkedPatterns(patterns: readonly string[], name: string): read
   const right = name.slice(name.lastIndexOf('.') + 1);
   const mayNameStreams = STREAM_RIGHTS.some((known) => known === right);
   for (const pattern of patterns) {
+    if (right === 'names' && isGroupPattern(pattern)) continue;
     const [topic, stream] = partsOf(pattern);
     const isValid = stream === undefined ? isNamePattern(topic) : mayNameStreams && isStreamPattern(topic, stream);
     if (isValid) continue;
@@ -216,6 +217,12 @@ export function checkedPatterns(patterns: readonly string[], name: string): read
 
 function isNamePattern(pattern: string): boolean {
   return pattern === '*' || nameProblem('topic', pattern.replace(/\*$/, '')) === undefined;
+}
+
+/** A star before the end is refused, because it looks like a wildcard but would match only itself. */
+function isGroupPattern(pattern: string): boolean {
+  const name = pattern.replace(/\*$/, '');
+  return !name.includes('*') && nameProblem('group', name) === undefined;
 }
 
 /** A lone surrogate is refused, because it would stand for several bytes of a name. */

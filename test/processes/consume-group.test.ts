@@ -149,7 +149,7 @@ test.each([
   [['--group', 'g', '-e'], /--group cannot be combined with --exit-at-tail/],
   [['--session', '5s'], /--session requires --group/],
   [['--group', 'g', '--session', '5ms'], /--session must be from 1s to 1h/],
-  [['--group', 'a b'], /A group name may hold only/],
+  [['--group', 'a\tb'], /A group name must be text without control characters/],
 ])('%j is refused', async (words, message) => {
   const { code, stderr } = await logdrive(['consume', 'known', '-s', cluster.servers, ...words]);
   expect([code, stderr]).toEqual([2, expect.stringMatching(message)]);

@@ -55,8 +55,16 @@ test.each([
 test('only whole topics have streams in a pattern, and only for three rights', () => {
   const valid = ['chats/u42~*', 'chats/a/b *', 'chats/ü'];
   for (const right of ['append', 'read', 'manage', 'logdrive.read']) expect(checkedPatterns(valid, right)).toBe(valid);
-  for (const right of ['work', 'names']) expect(() => checkedPatterns(['chats/a'], right)).toThrow('"chats/a"');
+  for (const right of ['work', 'jobs']) expect(() => checkedPatterns(['chats/a'], right)).toThrow('"chats/a"');
   for (const pattern of ['cha*/a', 'chats/', '/a', '*/a', '.audit/a', 'chats/\ud800']) {
     expect(() => checkedPatterns([pattern], 'read'), pattern).toThrow('read: ');
+  }
+});
+
+test('`names` takes any name of a group, with a star only at its end', () => {
+  const valid = ['*', 'shop::billing', 'shop/a b*', 'ü'];
+  expect(checkedPatterns(valid, 'names')).toBe(valid);
+  for (const pattern of ['', 'a*b', '**', '.hidden', 'a\nb', '\ud800', '\ufeffa', 'ü'.repeat(128)]) {
+    expect(() => checkedPatterns([pattern], 'names'), pattern).toThrow('is no name');
   }
 });

@@ -1,5 +1,13 @@
 /** The permissions of an issuer's token: those of the matching grants, limited to those that the token claims. */
-import { ALL_RIGHTS, type Grant, includesPattern, NO_RIGHTS, type Rights, TOPIC_RIGHTS } from '../../protocol/index.ts';
+import {
+  ALL_RIGHTS,
+  type Grant,
+  includesPattern,
+  isCovered,
+  NO_RIGHTS,
+  type Rights,
+  TOPIC_RIGHTS,
+} from '../../protocol/index.ts';
 
 type Claims = Readonly<Record<string, unknown>>;
 
@@ -58,7 +66,7 @@ export function commonPermissions(some: Rights, others: Rights): Rights {
   if (others.admin === true) return some;
   return {
     ...listsOf((right) => [
-      ...commonNames(some[right], others[right]),
+      ...commonNames(some[right], others[right], right === 'names' ? includesNames : includesPattern),
       // `work` includes `jobs`.
       ...(right === 'jobs' ? [...commonNames(some.jobs, others.work), ...commonNames(some.work, others.jobs)] : []),
     ]),
@@ -73,9 +81,18 @@ function listsOf(namesOf: (right: (typeof LISTS)[number]) => readonly string[]):
     : Object.fromEntries(lists.filter(([, names]) => names.length > 0));
 }
 
+/** In the permission `names`, a slash is part of a group's name, and does not begin a stream. */
+function includesNames(pattern: string, other: string): boolean {
+  return isCovered([pattern], other);
+}
+
 /** Returns the intersection of two lists of patterns. If two patterns overlap, one of them covers the other. */
-function commonNames(some: readonly string[] = [], others: readonly string[] = []): readonly string[] {
+function commonNames(
+  some: readonly string[] = [],
+  others: readonly string[] = [],
+  includes: typeof includesPattern = includesPattern,
+): readonly string[] {
   return some.flatMap((one) =>
-    others.flatMap((other) => (includesPattern(one, other) ? [other] : includesPattern(other, one) ? [one] : [])),
+    others.flatMap((other) => (includes(one, other) ? [other] : includes(other, one) ? [one] : [])),
   );
 }

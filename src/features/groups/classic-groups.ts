@@ -10,6 +10,7 @@ import { groupBy } from '../../base/group-by.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import { usedFraction } from '../../base/shares.ts';
 import { GROUP_CONSUMERS_MAX, LogError } from '../../protocol/index.ts';
+import { drainStaleMembers, fenceIfStale } from './classic-deletions.ts';
 import { ClassicGroup } from './classic-group.ts';
 import {
   bytesOf,
@@ -41,6 +42,7 @@ import {
   LOCK,
   type PartitionKey,
   type PositionSave,
+  rowOf,
   rowsOf,
 } from './machine/index.ts';
 import type { DescribedGroup, Presence } from './requests.ts';
@@ -81,7 +83,12 @@ export class ClassicGroups {
 
   /** Takes over the members that an earlier leader has stored. */
   recover({ name, consumers }: Group): void {
-    this.#groups.set(name, this.#create(name, [...consumers.values()]));
+    const group = this.#create(name, [...consumers.values()]);
+    this.#groups.set(name, group);
+    const savedIds = this.#savedIdsOf(name);
+    // If a topic is missing, another one may have taken its name, which the members have not noticed.
+    if (savedIds.some((id) => this.#parts.topics.partitionsOf(id) === 0)) return;
+    for (const { topicIds } of group.members) for (const id of savedIds) topicIds.add(id);
   }
 
   end(): void {
@@ -93,7 +100,7 @@ export class ClassicGroups {
       if (!group.tick()) this.#groups.delete(name);
       // librdkafka does not notice by itself that a deleted topic is back.
       else if (group.state === 'Stable' && group.members.some(({ awaited }) => awaited?.some(this.#isOpen)))
-        group.rebalance();
+        group.rebalance('a subscribed topic appeared');
     }
   }
 
@@ -155,18 +162,15 @@ export class ClassicGroups {
   async remove(name: string, consumer: string): Promise<void> {
     const group = this.#groups.get(name);
     const member = group?.members.find((each) => storedIdOf(each.member) === consumer);
-    if (member !== undefined) await group?.leave([member]);
+    if (member !== undefined) await group?.leave(member, 'was removed');
   }
 
-  /**
-   * Removes all members of the groups that have a position in a deleted topic. Clients know topics by name, and would
-   * continue at their old offsets in a restored one. After their next join, they read the positions again.
-   */
-  async dismissReadersOf(topicIds: ReadonlySet<number>): Promise<void> {
-    const affected = [...this.#groups].filter(([name, { isInUse }]) => {
-      return isInUse && [...(this.#stored(name)?.topics.keys() ?? [])].some((id) => topicIds.has(id));
+  /** @returns the deleted topics whose positions must stay for now: see classic-deletions.ts. */
+  drainDeletedTopics(): readonly number[] {
+    return [...this.#groups].flatMap(([name, group]) => {
+      const deletedIds = this.#deletedIdsOf(name);
+      return deletedIds.length === 0 || drainStaleMembers(group, deletedIds) ? [] : deletedIds;
     });
-    await Promise.all(affected.map(([, group]) => group.leave(group.members)));
   }
 
   /** Adds what only the memory has to the description of a stored group: the topics and partitions of its members. */
@@ -241,7 +245,10 @@ export class ClassicGroups {
     }
     this.#expectMemory(group, bytesOf(request) - (before === undefined ? 0 : bytesOf(before)));
     const awaited = topics.filter((topic) => !this.#isOpen(topic));
-    const joined = group.join({ ...request, topics, awaited, mayRead: caller.mayRead }, caller);
+    const ids = topics.map((topic) => this.#parts.topics.idOf(topic));
+    fenceIfStale(group, group.member(request.member), this.#deletedIdsOf(name), ids);
+    const topicIds = new Set(ids.filter((id) => id !== undefined));
+    const joined = group.join({ ...request, topics, topicIds, awaited, mayRead: caller.mayRead }, caller);
     this.#groups.set(name, group);
     return joined;
   }
@@ -268,20 +275,23 @@ export class ClassicGroups {
     const member = group.find(request);
     if (member === undefined) throw new ClassicRefusal('unknown-member');
     this.#expectReader(request.group, [member], caller);
-    await group.leave([member]);
+    await group.leave(member, 'left');
   }
 
   async #commit(group: ClassicGroup, request: RequestOf<'commit'>, caller: ClassicCaller): Promise<undefined> {
-    const { group: name, rows } = request;
-    expectToActAs(group.member(request.member), caller);
+    const { group: name, rows, topicIds } = request;
+    const member = group.member(request.member);
+    expectToActAs(member, caller);
     group.expectCommitter(request);
-    if ([...(this.#stored(name)?.topics.keys() ?? [])].some(this.#parts.topics.isDeleted)) {
-      throw new LogError('NOT_YET', 'The readers of a deleted topic are being removed.');
-    }
+    fenceIfStale(group, member, this.#deletedIdsOf(name), topicIds);
     if (sumOf(rows, ({ note }) => POSITION_BYTES + Buffer.byteLength(note)) > REQUEST_BYTES_MAX) {
       throw new LogError('TOO_LARGE', `A commit has at most ${REQUEST_BYTES_MAX} bytes.`);
     }
-    const saves = rows.map((row) => ({ ...row, term: 0, grant: 0, ifWas: undefined }));
+    for (const id of topicIds) member?.topicIds.add(id);
+    const stored = this.#stored(name);
+    const saves = rows
+      .filter((row) => !row.onlyReplaces || (stored && rowOf(stored, row)?.position) !== undefined)
+      .map((row) => ({ ...row, term: 0, grant: 0, ifWas: undefined }));
     if (saves.length > 0) await this.#withExpiry(name, this.#parts.save(name, saves));
   }
 
@@ -303,8 +313,17 @@ export class ClassicGroups {
 
   /** A member whose subscription is unknown counts as a reader of every topic in which the group has a position. */
   #topicsOf(name: string, members: readonly Member[]): readonly string[] {
-    const saved = Array.from(this.#parts.machine.group(name)?.topics.keys() ?? [], this.#parts.topics.nameOf);
+    const known = this.#parts.topics;
+    const saved = this.#savedIdsOf(name).flatMap((id) => (known.isDeleted(id) ? [] : known.nameOf(id)));
     return [...new Set(members.flatMap(({ topics = saved }) => topics))];
+  }
+
+  #savedIdsOf(name: string): readonly number[] {
+    return [...(this.#stored(name)?.topics.keys() ?? [])];
+  }
+
+  #deletedIdsOf(name: string): readonly number[] {
+    return this.#savedIdsOf(name).filter((id) => this.#parts.topics.isDeleted(id));
   }
 
   #positions(name: string, caller: ClassicCaller): readonly ClassicPosition[] {

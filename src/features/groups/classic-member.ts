@@ -11,6 +11,8 @@ export const NO_BYTES: Uint8Array = new Uint8Array(0);
 export interface Subscriber extends JoinRequest {
   /** The subscribed topics. Undefined if the member has joined through an earlier coordinator. */
   readonly topics: readonly string[] | undefined;
+  /** The topics that the member is known to have used: those of its subscription at its join, and of its commits. */
+  readonly topicIds: Set<number>;
   /** The subscribed topics that did not exist at its join, or were being restored. */
   readonly awaited?: readonly string[];
   readonly mayRead: ClassicCaller['mayRead'];
@@ -56,6 +58,7 @@ export function recoveredMember({ id, instance, sessionMs, revokeMs }: GroupCons
     rebalanceMs: revokeMs,
     heardMs,
     recoveredMs: heardMs,
+    topicIds: new Set(),
     ...unknown,
   };
 }

@@ -506,7 +506,7 @@ describe('a consumer', () => {
     const refused = (options: object) => () => topic.subscribe(options as GroupSubscribeOptions);
     for (const options of [
       { group: '' },
-      { group: 'a b' },
+      { group: 'a\nb' },
       { group: 'a', to: 'tail' },
       { group: 'a', sessionMs: 10 },
       { group: 'a', instance: 'x/y' },

@@ -4,6 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { commonPermissions } from '../../../src/api/access/grants.ts';
 import { assignedTopics } from '../../../src/features/groups/consumer-protocol.ts';
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
@@ -14,6 +15,8 @@ import { batchOf, commit, committed, joinRequest, produce, subscriptionOf } from
 import type { Message } from './support/wire.ts';
 
 const OUTSIDE = { groupId: 'g' };
+/** The longest name, with characters that URLs, metrics and permissions treat specially. */
+const ODD_NAME = `shop::a/../b %41?#"\\,${'ü'.repeat(117)}`;
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 async function begin(config: Parameters<typeof startNode>[0] = {}) {
@@ -88,6 +91,17 @@ test('the offsets -2 and -1 mean the start and the end', async () => {
   expect(await commit(wire, OUTSIDE, 'orders', -1_001)).toBe(CODES.INVALID_REQUEST);
 });
 
+test('the offset -1 leaves a partition without a position if it has none', async () => {
+  const { wire, admin } = await begin();
+  await admin.createTopic({ name: 'other' });
+  await commit(wire, OUTSIDE, 'other', 0);
+  for (const groupId of ['g', 'new']) {
+    await coordinates(wire, groupId);
+    expect(await commit(wire, { groupId }, 'orders', -1)).toBe(0);
+    expect(await committed(wire, groupId, 'orders')).toMatchObject({ errorCode: 0, committedOffset: -1 });
+  }
+});
+
 test.each([
   [5_000, ['active', 'own']],
   [0, ['active', 'left', 'outside', 'own']],
@@ -110,10 +124,41 @@ test('below feature level 8, a group works without an expiry', async () => {
   expect((await admin.describeGroup('g')).expiresAfterMs).toBeUndefined();
 });
 
-test('a name that a restore would refuse is refused, with its reason in the log', async () => {
+test.each([
+  ['a\nb', 'without control characters'],
+  ['.hidden', 'must not begin with a dot'],
+  [`${ODD_NAME}x`, 'at most 255 bytes'],
+])('invalid name %# is refused at the join, with its reason in the log', async (key, reason) => {
   const { wire, log } = await begin();
-  expect(await wire.ask('FindCoordinator', { key: 'a:b' }, 0)).toMatchObject({ errorCode: CODES.INVALID_GROUP_ID });
-  expect(log()).toContain('A group name may hold only');
+  expect(await wire.ask('FindCoordinator', { key }, 0)).toMatchObject({ errorCode: 0 });
+  expect(await wire.ask('JoinGroup', joinRequest(key, []))).toMatchObject({ errorCode: CODES.INVALID_GROUP_ID });
+  expect(log()).toContain(reason);
+});
+
+test('any text is a name for permissions, URLs, metrics and commands', async () => {
+  const { url, addUser, connectAs, wire: anonymous } = await begin();
+  await commit(anonymous, await joinAlone(anonymous, ODD_NAME, 'orders'), 'orders', 1);
+  const origin = `http://${new URL(url).host}`;
+  const described = await fetch(`${origin}/v1/groups/${encodeURIComponent(ODD_NAME)}`);
+  expect(await described.json()).toMatchObject({ group: ODD_NAME, partitions: [{ lag: 2 }] });
+  const metrics = await (await fetch(`${origin}/metrics`)).text();
+  expect(metrics).toContain(`logdrive_group_lag_records{group=${JSON.stringify(ODD_NAME)},topic="orders"} 2`);
+  expect(`${(await logdriveOk(['group', 'info', ODD_NAME, '-s', url])).stdout}`).toContain(ODD_NAME);
+
+  await addUser('root', { admin: true });
+  for (const [user, pattern, errorCode] of [
+    ['exact', ODD_NAME, 0],
+    ['prefix', 'shop::*', 0],
+    ['parent', 'shop::a', CODES.GROUP_AUTHORIZATION_FAILED],
+  ] as const) {
+    const wire = await connectAs(user, { read: ['orders'], names: [pattern] });
+    expect(await committed(wire, ODD_NAME, 'orders')).toMatchObject({ errorCode });
+  }
+});
+
+test("a token cannot extend its issuer's group name with a slash", () => {
+  const claimed = { names: ['shop/billing', 'team/a/*'] };
+  expect(commonPermissions({ names: ['shop', 'team/*'] }, claimed)).toEqual({ names: ['team/a/*'] });
 });
 
 test('a new member whose connection closes does not hold up the rebalance', async () => {
@@ -123,7 +168,9 @@ test('a new member whose connection closes does not hold up the rebalance', asyn
   const abandoned = expect(other.ask('JoinGroup', joinRequest('g', ['orders']))).rejects.toThrow();
   await sleep(100).then(other.close);
   await Promise.all([abandoned, sleep(100)]);
+  const sinceMs = Date.now();
   expect((await wire.ask('JoinGroup', { ...joinRequest('g', ['orders']), ...member })).members).toHaveLength(1);
+  expect(Date.now() - sinceMs).toBeLessThan(100);
 });
 
 test('a static member that restarts with other topics causes a rebalance', async () => {
@@ -181,23 +228,25 @@ test('a restore brings back the position, which a running member must read again
   const { wire, admin, url } = await begin();
   const dir = await mkdtemp(join(tmpdir(), 'logdrive-kafka-'));
   onTestFinished(() => rm(dir, { recursive: true }));
-  const member = await joinAlone(wire, 'g', 'orders');
+  const member = await joinAlone(wire, ODD_NAME, 'orders');
   await commit(wire, member, 'orders', 2);
   await logdriveOk(['snapshot', 'save', join(dir, 'backup'), '-s', url]);
   await admin.deleteTopic('orders');
   await sleep(1_000);
-  expect(await wire.ask('Heartbeat', member)).toMatchObject({ errorCode: CODES.UNKNOWN_MEMBER_ID });
-  const waiting = await joinAlone(wire, 'g', 'orders');
+  expect(await wire.ask('Heartbeat', member)).toMatchObject({ errorCode: CODES.REBALANCE_IN_PROGRESS });
+  const joined = await wire.ask('JoinGroup', { ...joinRequest(ODD_NAME, ['orders']), ...member });
+  expect(joined).toMatchObject({ errorCode: CODES.UNKNOWN_MEMBER_ID });
+  const waiting = await joinAlone(wire, ODD_NAME, 'orders');
   await logdriveOk(['snapshot', 'restore', join(dir, 'backup'), '-s', url]);
   await sleep(1_000);
   expect(await wire.ask('Heartbeat', waiting)).toMatchObject({ errorCode: CODES.REBALANCE_IN_PROGRESS });
-  expect(await committed(wire, 'g', 'orders')).toMatchObject({ errorCode: 0, committedOffset: 2 });
+  expect(await committed(wire, ODD_NAME, 'orders')).toMatchObject({ errorCode: 0, committedOffset: 2 });
 });
 
 test('a mirror carries the position, and its copy refuses Kafka producers until it is promoted', async () => {
   const [from, to] = [await begin(), await begin()];
   await to.admin.deleteTopic('orders');
-  await commit(from.wire, await joinAlone(from.wire, 'g', 'orders'), 'orders', 2);
+  await commit(from.wire, await joinAlone(from.wire, ODD_NAME, 'orders'), 'orders', 2);
   const mirror = new Command(['mirror', '-t', 'orders', '--from', from.url, '--to', to.url]);
   const status = async () =>
     JSON.parse(`${(await logdriveOk(['mirror', 'status', '--to', to.url, '--output', 'json'])).stdout}`);
@@ -208,7 +257,7 @@ test('a mirror carries the position, and its copy refuses Kafka producers until 
   mirror.process.kill('SIGTERM');
   await mirror.finished();
   await logdriveOk(['mirror', 'promote', '--to', to.url]);
-  expect(await committed(to.wire, 'g', 'orders')).toMatchObject({ committedOffset: 2 });
-  expect(await to.admin.describeGroup('g')).toMatchObject({ expiresAfterMs: 7 * 24 * 3_600_000 });
+  expect(await committed(to.wire, ODD_NAME, 'orders')).toMatchObject({ committedOffset: 2 });
+  expect(await to.admin.describeGroup(ODD_NAME)).toMatchObject({ expiresAfterMs: 7 * 24 * 3_600_000 });
   expect(await produce(to.wire, 'orders', batchOf(['d']))).toMatchObject({ baseOffset: 3 });
 });

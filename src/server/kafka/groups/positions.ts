@@ -87,7 +87,9 @@ async function positionOf(api: BrokerApi, topic: TopicInfo, committed: Committed
   if (offset < TIMES.earliest) throw new Refusal('INVALID_REQUEST', `A group cannot commit the offset ${offset}.`);
   // KafkaJS resets a group by committing these two values.
   const { earliest, tail } = await api.tail({ id: topic.id }, partition);
-  return { ...position, next: offset === TIMES.earliest ? earliest : tail };
+  if (offset === TIMES.earliest) return { ...position, next: earliest };
+  // -1 is also what OffsetFetch reports for a missing position, so a program that copies offsets commits it.
+  return { ...position, next: tail, onlyReplaces: true };
 }
 
 async function allPositions(group: string, call: Call) {

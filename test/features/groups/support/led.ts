@@ -49,8 +49,8 @@ class Topics implements KnownTopics {
     return partition < this.tails.length ? this.tails[partition] : 0;
   }
 
-  idOf(): undefined {
-    return undefined;
+  idOf(name: string): number | undefined {
+    return [...this.#partitions.keys()].find((id) => this.nameOf(id) === name);
   }
 
   nameOf(topicId: number): string {
@@ -62,6 +62,8 @@ export const TOPIC = 1;
 
 export interface LedOptions {
   readonly machine?: Coordinator;
+  /** The topics of an earlier leader. */
+  readonly topics?: Topics;
   /** The number of partitions of the topic. */
   readonly partitions?: number;
 }
@@ -69,7 +71,7 @@ export interface LedOptions {
 export class Led {
   readonly time: SimTime = new SimTime();
   readonly machine: Coordinator;
-  readonly topics: Topics = new Topics();
+  readonly topics: Topics;
   readonly lines: LogLine[] = [];
   readonly life: Life = { isOver: false, skewMs: 0 };
   readonly leader: CoordinatorLeader;
@@ -85,9 +87,10 @@ export class Led {
   /** How long a command takes to commit. */
   commitMs = 1;
 
-  constructor({ machine = new Coordinator(), partitions = 4 }: LedOptions = {}) {
+  constructor({ machine = new Coordinator(), topics, partitions = 4 }: LedOptions = {}) {
     this.machine = machine;
-    this.topics.set(TOPIC, partitions);
+    this.topics = topics ?? new Topics();
+    if (topics === undefined) this.topics.set(TOPIC, partitions);
     this.entries = Math.max(0, ...[...machine.groups()].map(({ epoch }) => epoch));
     const metrics = { add: () => undefined, set: () => undefined, observe: () => undefined };
     const env = simEnv(this.time, 1, this.lines, this.life);

@@ -1,0 +1,43 @@
+/**
+ * The members of a classic group that have read a deleted topic. Clients know topics by name, so such a stale member
+ * would read and commit its old offsets in a restored or recreated topic.
+ *
+ * Invariant: a stale member can commit in, and subscribe to, only topics that it had before the deletion. Any other
+ * attempt removes the member, whose client then joins as a new member and reads the positions again.
+ *
+ * The group keeps its positions in the deleted topic until no stale member is left, in memory or in the log. The next
+ * coordinator therefore sees the deletion too. It does not know the subscriptions, so it treats all members as stale.
+ */
+import type { ClassicGroup } from './classic-group.ts';
+import type { Member } from './classic-member.ts';
+import { ClassicRefusal } from './classic-requests.ts';
+
+const CAUSE = 'a topic was deleted';
+
+/** @param deletedIds Here and below: the deleted topics in which the group has positions. */
+function isStale({ topics, topicIds }: Member, deletedIds: readonly number[]): boolean {
+  return deletedIds.some((id) => topics === undefined || topicIds.has(id));
+}
+
+/**
+ * Asks stale members to join again, before which they can commit in their other topics.
+ * @returns whether the group's positions in the deleted topics can be forgotten.
+ */
+export function drainStaleMembers(group: ClassicGroup, deletedIds: readonly number[]): boolean {
+  const hasStaleMembers = group.members.some((member) => isStale(member, deletedIds));
+  if (hasStaleMembers && group.state === 'Stable') group.rebalance(CAUSE);
+  return !hasStaleMembers && !group.hasPendingRemovals;
+}
+
+/** @param wantedIds The topics of a join or commit, with undefined for a missing topic. @throws ClassicRefusal */
+export function fenceIfStale(
+  group: ClassicGroup,
+  member: Member | undefined,
+  deletedIds: readonly number[],
+  wantedIds: readonly (number | undefined)[],
+): void {
+  if (member === undefined || !isStale(member, deletedIds)) return;
+  if (wantedIds.every((id) => id !== undefined && member.topicIds.has(id))) return;
+  group.remove([member], CAUSE);
+  throw new ClassicRefusal('unknown-member');
+}

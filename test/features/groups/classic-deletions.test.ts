@@ -1,0 +1,108 @@
+/** A topic is deleted while a classic group has positions in it. */
+import { expect, test } from 'vitest';
+import type { ClassicRequest, Joined, MemberClaim } from '../../../src/features/groups/classic-requests.ts';
+import { CALLER, claimOf, joinOf, OUTSIDE } from './support/classic.ts';
+import { Led } from './support/led.ts';
+
+const [OLD, KEPT, RESTORED] = [1, 2, 3];
+
+class Scene {
+  #led = new Led();
+
+  /** A group with positions in OLD and KEPT, and a member for each subscription. */
+  async begin(...subscriptions: readonly number[][]): Promise<MemberClaim[]> {
+    this.#led.topics.set(KEPT, 1);
+    for (const id of [OLD, KEPT]) await this.commit(OUTSIDE, id);
+    const joins = subscriptions.map((ids) => this.#join(OUTSIDE, ids));
+    const members = (await this.#led.wait(Promise.all(joins))).map(claimOf);
+    await this.#ask({ kind: 'sync', group: 'g', ...members[0]!, assignments: new Map() });
+    return members;
+  }
+
+  async replaceOldTopic(): Promise<void> {
+    this.#led.topics.delete(OLD);
+    this.#led.topics.set(RESTORED, 1);
+    await this.#led.time.advance(1_000);
+  }
+
+  moveCoordinator(): void {
+    const { machine, topics, leader } = this.#led;
+    leader.end();
+    this.#led = new Led({ machine, topics });
+  }
+
+  async savedTopics(afterMs = 1_000): Promise<number[]> {
+    await this.#led.time.advance(afterMs);
+    return [...this.#led.machine.group('g')!.topics.keys()];
+  }
+
+  join(claim: MemberClaim, ids: readonly number[]): Promise<Joined> {
+    return this.#led.wait(this.#join(claim, ids));
+  }
+
+  heartbeat(claim: MemberClaim): Promise<unknown> {
+    return this.#ask({ kind: 'heartbeat', group: 'g', ...claim });
+  }
+
+  commit(claim: MemberClaim, topicId: number): Promise<unknown> {
+    const rows = [{ topicId, partition: 0, next: 1, note: '' }];
+    return this.#ask({ kind: 'commit', group: 'g', ...claim, topicIds: [topicId], rows });
+  }
+
+  #join({ member }: MemberClaim, ids: readonly number[]): Promise<Joined> {
+    const request = { ...joinOf(ids.map(this.#led.topics.nameOf)), member };
+    return this.#led.leader.answerClassic({ kind: 'join', group: 'g', ...request }, CALLER) as Promise<Joined>;
+  }
+
+  #ask(request: ClassicRequest): Promise<unknown> {
+    return this.#led.wait(this.#led.leader.answerClassic(request, CALLER));
+  }
+}
+
+test('a member that does not subscribe to the topic is not disturbed', async () => {
+  const scene = new Scene();
+  const [member] = await scene.begin([KEPT]);
+  await scene.replaceOldTopic();
+  await expect(scene.heartbeat(member!)).resolves.toBeUndefined();
+  expect(await scene.savedTopics()).toEqual([KEPT]);
+});
+
+test.each([false, true])('a subscriber commits and keeps its other topic (new coordinator: %s)', async (moves) => {
+  const scene = new Scene();
+  const [member] = await scene.begin([OLD, KEPT]);
+  if (moves) scene.moveCoordinator();
+  await scene.replaceOldTopic();
+  await expect(scene.heartbeat(member!)).rejects.toThrow('rebalancing');
+  await scene.commit(member!, KEPT);
+  expect(await scene.join(member!, [KEPT])).toMatchObject({ member: member!.member });
+  expect(await scene.savedTopics()).toEqual([KEPT]);
+});
+
+test.each([OLD, RESTORED])('a subscriber that asks for topic %i must join as a new member', async (id) => {
+  const scene = new Scene();
+  const [member] = await scene.begin([OLD, KEPT]);
+  await scene.replaceOldTopic();
+  await expect(scene.join(member!, [id, KEPT])).rejects.toThrow('unknown-member');
+  expect((await scene.join(OUTSIDE, [id, KEPT])).members).toHaveLength(1);
+  expect(await scene.savedTopics()).toEqual([KEPT]);
+});
+
+test('a subscriber cannot commit in the restored topic, not even on the next coordinator', async () => {
+  const scene = new Scene();
+  const [stale, other] = await scene.begin([OLD], [KEPT]);
+  await scene.replaceOldTopic();
+  await scene.commit(other!, RESTORED);
+  await expect(scene.commit(stale!, RESTORED)).rejects.toThrow('unknown-member');
+  expect(await scene.savedTopics()).toContain(OLD);
+  scene.moveCoordinator();
+  await expect(scene.commit(stale!, RESTORED)).rejects.toThrow('unknown-member');
+});
+
+test('a member that has committed in the topic counts as a subscriber, until its session ends', async () => {
+  const scene = new Scene();
+  const [member] = await scene.begin([]);
+  await scene.commit(member!, OLD);
+  await scene.replaceOldTopic();
+  expect(await scene.savedTopics()).toEqual([OLD, KEPT]);
+  expect(await scene.savedTopics(joinOf([]).sessionMs)).toEqual([KEPT]);
+});
