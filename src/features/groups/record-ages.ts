@@ -1,7 +1,7 @@
 /**
  * Finds the ages of the records at which groups stand. The cost is bounded, however many groups and viewers there are:
  * a node reads at most READS_PER_SECOND batches, and no caller waits longer than WAIT_MS. An append time never changes,
- * so a group that stands still costs one read. An age that was not read is unknown.
+ * so a group that stands still costs one read, which all callers share. An age that was not read is unknown.
  */
 import { onLogError } from '../../base/background.ts';
 import type { Caller } from '../../broker/api.ts';
@@ -20,6 +20,7 @@ interface RecordAgesParts extends Pick<Context, 'env'> {
 
 export const READS_PER_SECOND = 64;
 const READS_AT_ONCE = 4;
+const READS_IN_FLIGHT_MAX = 64;
 const WAIT_MS = 300;
 const CACHED_MAX = 20_000;
 const UNUSED_MS_MAX = 3_600_000;
@@ -29,6 +30,7 @@ export class RecordAges {
   readonly #caller: Caller = { name: 'groups', address: '', protocol: 'in-process', inflightBytes: 0 };
   /** Append times, the least recently used first. */
   readonly #times = new Map<string, { readonly timeMs: number; readonly usedAtMs: number }>();
+  readonly #inFlight = new Map<string, Promise<void>>();
   #budget = { untilMs: Number.NEGATIVE_INFINITY, reads: 0 };
 
   constructor(parts: RecordAgesParts) {
@@ -42,7 +44,7 @@ export class RecordAges {
     if (missing.length === 0) return;
     const queue = missing.sort((a, b) => a.savedAtMs - b.savedAtMs).slice(0, READS_PER_SECOND);
     const readers = Array.from({ length: READS_AT_ONCE }, async () => {
-      while (queue.length > 0) await this.#read(queue.shift()!);
+      while (queue.length > 0) await this.#readOnce(queue.shift()!);
     });
     // Reads that end later fill the cache for the next caller.
     await new Promise<unknown>((resolve, reject) => {
@@ -61,9 +63,17 @@ export class RecordAges {
     return Math.max(0, Math.round(this.#parts.env.clock.nowMs() - timeMs));
   }
 
+  #readOnce(record: UnreadRecord): Promise<void> | undefined {
+    const key = keyOf(record);
+    if (this.#inFlight.has(key)) return this.#inFlight.get(key);
+    if (this.#times.has(key) || this.#inFlight.size >= READS_IN_FLIGHT_MAX || !this.#takeBudget()) return undefined;
+    const read = this.#read(record).finally(() => this.#inFlight.delete(key));
+    this.#inFlight.set(key, read);
+    return read;
+  }
+
   async #read(record: UnreadRecord): Promise<void> {
     const { topicId, partition, offset } = record;
-    if (this.#times.has(keyOf(record)) || !this.#takeBudget()) return;
     const where = { topic: { id: topicId }, partition, start: { kind: 'offset', offset } } as const;
     const read = this.#parts.fetch.read({ ...where, bytesMax: 1, waitMs: 0, level: 'any' }, this.#caller);
     const timeMs = (await read.catch(onLogError(() => undefined)))?.appendTimes?.[0];

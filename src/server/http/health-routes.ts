@@ -3,16 +3,19 @@
  * The probes answer every client; those without the permission `monitor` get no reasons.
  */
 import type { BrokerApi, HealthCheck } from '../../api/index.ts';
+import type { Env } from '../../base/env.ts';
 import { checkNames, LogError } from '../../protocol/index.ts';
 import type { PrometheusMetrics } from '../prometheus.ts';
 import type { HttpReply, HttpRequest, OpenRoute } from './exchange.ts';
 import type { Health, Probe } from './health.ts';
 import { problemOf } from './problem.ts';
 import { sendProblem } from './problem-response.ts';
+import { SharedScrapes } from './shared-scrapes.ts';
 
 const PROBES: readonly Probe[] = ['livez', 'readyz', 'startupz'];
 
 export interface HealthDependencies {
+  readonly env: Env;
   readonly health: Health;
   readonly metrics: PrometheusMetrics;
   readonly identity: { readonly node: string; readonly version: string };
@@ -20,7 +23,7 @@ export interface HealthDependencies {
 
 /** @param login The broker for the caller of a request. */
 export function healthRoutes(
-  { health, metrics, identity }: HealthDependencies,
+  { env, health, metrics, identity }: HealthDependencies,
   login: (request: HttpRequest, broker: BrokerApi) => BrokerApi | Promise<BrokerApi>,
 ): readonly OpenRoute[] {
   const expectMonitor = async (request: HttpRequest): Promise<void> => {
@@ -46,9 +49,10 @@ export function healthRoutes(
     { url: `/${probe}`, show: (request, reply) => answer(probe, undefined, request, reply) },
     { url: `/${probe}/:check`, show: (request, reply) => answer(probe, request.params.check, request, reply) },
   ]);
+  const scrapes = new SharedScrapes(env, () => metrics.scrape());
   const scrape: OpenRoute['show'] = async (request, reply) => {
     await expectMonitor(request);
-    return reply.type(metrics.contentType).send(await metrics.scrape());
+    return reply.type(metrics.contentType).send(await scrapes.get());
   };
   const version = { name: 'logdrive', ...identity, node_js: process.version };
   return [...probes, { url: '/metrics', show: scrape }, { url: '/version', show: () => version }];
