@@ -24,7 +24,7 @@ export interface LocalReads {
   readonly scheduler: ReadScheduler;
   readonly tails: TailDelivery;
   /** Like peekHere(), and counts the result as delivered once. */
-  readHere(...read: Parameters<LocalReads['peekHere']>): Promise<ReadResult>;
+  readHere(caller: Caller, ...read: Parameters<LocalReads['peekHere']>): Promise<ReadResult>;
   peekHere(
     source: ReadSource,
     offset: number,
@@ -150,7 +150,7 @@ export class LocalReader implements Reader, Follower {
         this.#source = source;
         tailBefore = this.tail;
         const view = { isContinued: this.#isContinued, memory: this.#memory };
-        return this.#fetch.readHere(this.#source, this.#position, bytesMax, 'any', this.#stream, view);
+        return this.#fetch.readHere(this.#caller, this.#source, this.#position, bytesMax, 'any', this.#stream, view);
       };
       const { scheduler } = this.#fetch;
       const result = await (this.#isLive ? scheduler.runLive(read) : scheduler.run(this.#caller, read));

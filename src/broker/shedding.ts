@@ -3,6 +3,10 @@
  * first sheds what costs most and is available from other nodes. Settlements, saved positions, consumer groups and
  * other nodes are always served, because others would otherwise repeat work. If the only cause is the appends in
  * flight of one topic, such as one that has lost its majority, only requests for that topic are refused.
+ *
+ * Kafka's clients are refused only for lack of memory, because their retry of a refused batch lands behind later ones.
+ * Their listener slows them down instead. Their load can keep the ticks slow indefinitely, so each slow second in which
+ * only they were exempt is followed by a second in which all callers are exempt.
  */
 
 import type { Env } from '../base/env.ts';
@@ -11,6 +15,7 @@ import { reportLimit } from '../base/shares.ts';
 import type { HealthCheck } from '../node/index.ts';
 import { LogError } from '../protocol/index.ts';
 import type { InflightUse } from './admission.ts';
+import type { Caller } from './api.ts';
 
 /** The kinds of requests that are shed, in this order. */
 const STEPS = ['reads from disk', 'new subscriptions', 'appends of clients with low priority', 'appends'] as const;
@@ -35,6 +40,11 @@ export class Shedding {
   /** How many of STEPS are refused for any topic, and for all topics. */
   #refused = 0;
   #refusedForAll = 0;
+  /** How many of STEPS are refused even for exempt callers. */
+  #refusedForMemory = 0;
+  /** In this second, a Kafka client got work done that other callers were refused. */
+  #hasFavoredKafka = false;
+  #areAllExempt = false;
   /** The topic that last dominated the appends in flight. It alone gets the steps beyond #refusedForAll. */
   #topicId: number | undefined;
   #sinceMs: number;
@@ -52,9 +62,13 @@ export class Shedding {
    * @param applies Whether the request is of this kind. It is only called while this kind is shed.
    * @throws LogError OVERLOADED while the node refuses such work.
    */
-  expect(work: ShedWork, topicId?: number, applies: () => boolean = () => true): void {
+  expect(work: ShedWork, topicId?: number, protocol?: Caller['protocol'], applies: () => boolean = () => true): void {
     const refused = topicId !== undefined && topicId === this.#topicId ? this.#refused : this.#refusedForAll;
     if (refused === 0 || STEPS.indexOf(work) >= refused || !applies()) return;
+    if (STEPS.indexOf(work) >= this.#refusedForMemory && (this.#areAllExempt || protocol === 'kafka')) {
+      this.#hasFavoredKafka = !this.#areAllExempt;
+      return;
+    }
     const what = `This node is overloaded, and refuses ${work} for now.`;
     throw new LogError('OVERLOADED', what, { details: { retryAfterMs: STEP_MS } });
   }
@@ -86,11 +100,16 @@ export class Shedding {
     if (nowMs - this.#sinceMs < STEP_MS) return;
     const { fraction, dominantTopicId } = this.#parts.inflightUse();
     reportLimit(metrics, 'NODE_INFLIGHT_BYTES_MAX', fraction);
-    const causes = this.#causes(tookMs / Math.max(1, this.#ticks), fraction);
+    const tickMs = tookMs / Math.max(1, this.#ticks);
+    const memory = this.#parts.memoryShare();
+    const causes = this.#causes(tickMs, fraction, memory);
     const topicId = fraction > USAGE_MAX ? dominantTopicId : undefined;
     this.#topicId = topicId ?? this.#topicId;
     this.#sinceMs = nowMs;
     this.#ticks = 0;
+    this.#areAllExempt = this.#hasFavoredKafka && tickMs > TICK_MS_MAX;
+    this.#hasFavoredKafka = false;
+    this.#refusedForMemory = nextStep(this.#refusedForMemory, memory > USAGE_MAX);
     const before = this.#refused;
     this.#refused = nextStep(before, causes.length > 0);
     this.#refusedForAll = nextStep(this.#refusedForAll, causes.length > (topicId === undefined ? 0 : 1));
@@ -103,13 +122,12 @@ export class Shedding {
     }
   }
 
-  #causes(tickMs: number, inflight: number): readonly string[] {
-    const { memoryShare } = this.#parts;
+  #causes(tickMs: number, inflight: number, memory: number): readonly string[] {
     const percent = (fraction: number): string => `${Math.round(fraction * 100)} %`;
     return [
       ...(tickMs > TICK_MS_MAX ? [`an event-loop tick takes ${Math.round(tickMs)} ms`] : []),
       ...(inflight > USAGE_MAX ? [`appends in flight use ${percent(inflight)} of their limit`] : []),
-      ...(memoryShare() > USAGE_MAX ? [`${percent(memoryShare())} of the memory is in use`] : []),
+      ...(memory > USAGE_MAX ? [`${percent(memory)} of the memory is in use`] : []),
     ];
   }
 }

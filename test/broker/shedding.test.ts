@@ -93,3 +93,23 @@ test.each(['inflight', 'memory'] as const)('too much %s is a cause as well', (sh
   second(10);
   expect(refused()).toEqual(['reads from disk']);
 });
+
+test("exempts Kafka's clients, and all others in every other second, unless memory is short", () => {
+  const { state, refused, second, shedding } = node();
+  const appendForKafka = () => shedding.expect('appends', 1, 'kafka');
+  for (let steps = 0; steps < 4; steps++) second(125);
+  for (const expected of [[], ORDER, [], ORDER]) {
+    appendForKafka();
+    second(125);
+    expect(refused()).toEqual(expected);
+  }
+  second(125);
+  expect(refused()).toEqual(ORDER);
+  state.memory = 0.9;
+  for (const expected of [ORDER.slice(0, 1), ORDER, ORDER.slice(0, 3), ORDER]) {
+    appendForKafka();
+    second(125);
+    expect(refused()).toEqual(expected);
+  }
+  expect(appendForKafka).toThrow('overloaded');
+});
