@@ -1,7 +1,10 @@
 /** What a connection may send and use, and how it ends. */
 // @module-tag slow
+import { once } from 'node:events';
+import net from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { parseAddress } from '../../../src/config/config.ts';
 import { UNKNOWN_CALLER_MS } from '../../../src/protocol/index.ts';
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { testBroker } from '../../../src/testing/index.ts';
@@ -11,6 +14,11 @@ import { Disconnected, encodeRequest, int, sized } from './support/wire.ts';
 
 const headerOf = (key: number, version: number) => Buffer.concat([int(key, 2), int(version, 2), int(1), int(0, 2)]);
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+
+/** KafkaJS tries its next address only after a reset. */
+async function expectReset(address: string): Promise<void> {
+  await expect(once(net.connect(parseAddress(address)).resume(), 'close')).rejects.toThrow('ECONNRESET');
+}
 
 test.each([
   ['uses HTTP', Buffer.from('GET / HTTP/1.1\r\n')],
@@ -63,7 +71,7 @@ test('requests that stay incomplete share the memory limit of the node', async (
 test('both ports share limits.connectionsMax', async () => {
   const { connect, broker, log } = await startNode({ listen: '127.0.0.1:0', limits: { connectionsMax: 2 } });
   for (const _ of [1, 2]) await (await connect()).ask('ApiVersions');
-  await expect((await connect()).ask('ApiVersions')).rejects.toThrow(Disconnected);
+  await expectReset(broker.kafkaAddress!);
   expect(log()).toContain('limits.connectionsMax');
   expect((await fetch(new URL('/v1/topics', broker.url!.replace('ws:', 'http:')))).status).toBe(503);
 });
@@ -180,6 +188,7 @@ test('a node without a majority sends clients elsewhere, and lists no groups', a
   expect(await produce(wire, 'orders', batchOf(['a']))).toMatchObject({ errorCode: CODES.NOT_LEADER_OR_FOLLOWER });
   expect(await wire.ask('ListGroups')).toMatchObject({ errorCode: CODES.COORDINATOR_LOAD_IN_PROGRESS });
   await expect(wire.ask('Metadata')).rejects.toThrow(Disconnected);
+  await expectReset(broker.kafkaAddress!.split(',')[0]!);
 });
 
 test.each([

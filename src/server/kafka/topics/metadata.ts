@@ -5,13 +5,15 @@
 import type { BrokerApi } from '../../../api/index.ts';
 import { mapBounded } from '../../../base/map-bounded.ts';
 import { parseAddress } from '../../../config/config.ts';
-import { LogError, type MemberInfo, type TopicInfo } from '../../../protocol/index.ts';
+import { type ClusterInfo, LogError, type MemberInfo, type TopicInfo } from '../../../protocol/index.ts';
 import { isClosedForRestore } from '../../../protocol/restores.ts';
 import { checked, distinct, type Handlers } from '../call.ts';
 import { NO_UUID } from '../wire/codec.ts';
 import { attempt, type ErrorMapping, statusOf, TOPIC_ERRORS } from '../wire/errors.ts';
 import { brokerIdOf, topicIdOf, uuidOf } from '../wire/ids.ts';
 import { expectTopic, findTopic, hasRight, validName } from './find-topic.ts';
+
+export const CUT_OFF = 'This node does not reach a majority, so the client has to use another one.';
 
 /** From this version, null asks for all topics, and an empty list asks for none (KIP-4). */
 const NULL_TOPICS_VERSION = 1;
@@ -37,13 +39,16 @@ export function isMember({ state }: MemberInfo): boolean {
   return state === 'member' || state === 'drained';
 }
 
+export function isCutOff({ catalogLeader, nodes }: ClusterInfo): boolean {
+  const members = nodes.filter(isMember);
+  return catalogLeader === undefined && 2 * members.filter(({ isUp }) => isUp).length <= members.length;
+}
+
 /** @throws LogError on a node that is cut off. A client would forget the other nodes, so it must ask one of them. */
 export function clusterOf(api: BrokerApi): KafkaCluster {
-  const { clusterId = '', catalogLeader, nodes } = api.cluster();
-  const members = nodes.filter(isMember);
-  if (catalogLeader === undefined && 2 * members.filter(({ isUp }) => isUp).length <= members.length) {
-    throw new LogError('NO_LEADER', 'This node does not reach a majority, so the client has to use another one.');
-  }
+  const cluster = api.cluster();
+  if (isCutOff(cluster)) throw new LogError('NO_LEADER', CUT_OFF);
+  const { clusterId = '', catalogLeader, nodes } = cluster;
   const byNode = new Map<string, KafkaBroker>();
   const relayed = api.relayedNodes();
   for (const { id, isUp, kafkaAddress, zone = null } of nodes) {
@@ -57,22 +62,22 @@ export function clusterOf(api: BrokerApi): KafkaCluster {
 
 export const METADATA_HANDLERS: Handlers<'Metadata' | 'DescribeCluster'> = checked({
   async Metadata({ topics: wanted, allowAutoTopicCreation }, { api, version, options }) {
-    const cluster = clusterOf(api);
-    const { byNode, ...ids } = cluster;
+    const { byNode, ...ids } = clusterOf(api);
+    const fullNodes = api.fullNodes();
     const brokers = [...byNode.values()];
     if (wanted === null || (version < NULL_TOPICS_VERSION && wanted.length === 0)) {
       const { topics: listed } = await api.run('listTopics', {});
       // That list lacks the leaders to which this node has no link.
       const topics =
         api.relayedNodes().length === 0 ? listed : await mapBounded(listed, ({ id }) => findTopic(api, { id }));
-      return { ...ids, brokers, topics: topics.map((topic) => metadataOf(topic, cluster)) };
+      return { ...ids, brokers, topics: topics.map((topic) => metadataOf(topic, byNode, fullNodes)) };
     }
     const unique = distinct(wanted, ({ name, topicId }) => name || topicId);
     const topics = await mapBounded(unique, async ({ name, topicId }) => {
       const result = await attempt(METADATA_ERRORS, async () => {
         const ref = !name && topicId !== NO_UUID ? { id: topicIdOf(topicId) } : { name: validName(name ?? '') };
         if (name && allowAutoTopicCreation && options.createTopics) await createIfMissing(api, name);
-        return metadataOf(await expectTopic(api, ref), cluster);
+        return metadataOf(await expectTopic(api, ref), byNode, fullNodes);
       });
       return { name, topicId, ...result };
     });
@@ -98,7 +103,7 @@ async function createIfMissing(api: BrokerApi, name: string): Promise<void> {
   }
 }
 
-function metadataOf(topic: TopicInfo, { byNode }: KafkaCluster) {
+function metadataOf(topic: TopicInfo, byNode: KafkaCluster['byNode'], fullNodes: readonly string[]) {
   const identity = { name: topic.name, topicId: uuidOf(topic.id) };
   if (isClosedForRestore(topic)) return { ...identity, ...NO_LEADER };
   const partitions = topic.partitions.map(({ partition, leader = '', replicas }) => ({
@@ -106,7 +111,10 @@ function metadataOf(topic: TopicInfo, { byNode }: KafkaCluster) {
     partitionIndex: partition,
     leaderId: byNode.get(leader)?.nodeId ?? -1,
     replicaNodes: replicas.map(brokerIdOf),
-    isrNodes: replicas.filter((node) => byNode.has(node)).map(brokerIdOf),
+    // A follower with a full disk takes no records. A leader is in sync by definition.
+    isrNodes: replicas
+      .filter((node) => byNode.has(node) && (node === leader || !fullNodes.includes(node)))
+      .map(brokerIdOf),
     offlineReplicas: replicas.filter((node) => !byNode.has(node)).map(brokerIdOf),
   }));
   return { ...identity, partitions };
