@@ -19,6 +19,11 @@ export async function sampleProcess(pid: number): Promise<ProcessSample> {
   return { atMs: performance.now(), cpuSeconds: cpuSecondsOf(stat), ...memoryOf(status) };
 }
 
+/** The bytes that a process has read from files and sockets, including those from the page cache. */
+export async function bytesReadBy(pid: number): Promise<number> {
+  return Number(/^rchar: (\d+)/m.exec(await readFile(`/proc/${pid}/io`, 'utf8'))?.[1]);
+}
+
 /** Sum over all processes of a group, for servers with child processes. Peaks are added up as well. */
 export function sampleGroup(groupId: number): Promise<ProcessSample> {
   return sampleAll((stat) => groupIdOf(stat) === groupId);

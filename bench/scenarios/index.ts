@@ -26,6 +26,7 @@ import { jobList } from './job-list.ts';
 import { jobResult } from './job-result.ts';
 import { jobStart } from './job-start.ts';
 import { kafka } from './kafka.ts';
+import { large } from './large.ts';
 import { latency } from './latency.ts';
 import { limit } from './limit.ts';
 import { memory } from './memory.ts';
@@ -73,6 +74,7 @@ export const SCENARIOS: readonly Scenario[] = [
   start,
   recovery,
   growth,
+  large,
   grow,
   pack,
   topics,
