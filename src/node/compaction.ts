@@ -32,7 +32,9 @@ import { LIMIT_SHARE } from './retention.ts';
 
 export interface CompactionDriverParts extends Pick<NodeContext, 'nodeId' | 'env' | 'metrics' | 'peers' | 'host'> {
   readonly bytesPerSecond: number;
-  readonly mapBytes: number;
+  /** See BrokerOptions. */
+  readonly mapBytes: number | undefined;
+  readonly spareMemoryBytes: (() => number) | undefined;
   readonly lagMsMax: number;
   readonly eraseMs: number;
   readonly gossip: Gossip;
@@ -41,6 +43,11 @@ export interface CompactionDriverParts extends Pick<NodeContext, 'nodeId' | 'env
 
 const PERIODS: CompactionPeriods = { lookMs: 2_000, retryMs: 60_000, reportMs: 5_000 };
 const CALL_TIMEOUT_MS = 2_000;
+/** The range of a key table whose size is not configured. */
+const MAP_BYTES_MIN = 16 * 1024 * 1024;
+const MAP_BYTES_MAX = 256 * 1024 * 1024;
+/** After a pass, one that only removes tombstones waits this many times as long as that pass took. */
+const REST_FACTOR = 10;
 
 type Policy = CompactionPolicy & ErasePolicy;
 
@@ -48,6 +55,8 @@ export class CompactionDriver {
   readonly #parts: CompactionDriverParts;
   /** Groups whose last pass was interrupted, with the time until which they wait. */
   readonly #waits = new Map<number, number>();
+  /** The monotonic time until which a partition rests after its last pass. */
+  readonly #restsUntilMs = new WeakMap<Partition, number>();
   /** What all replicas of a group had reached in the last round. */
   readonly #reached = new Map<number, number>();
   /** The group of the last pass. */
@@ -69,7 +78,7 @@ export class CompactionDriver {
     const { compactionLagMsMax: lagMsMax = COMPACTION_LAG_MS_MAX } = options;
     const { env, metrics, peers } = dependencies;
     const parts = { nodeId, env, metrics, peers, host, gossip, bytesPerSecond, mapBytes, lagMsMax, eraseMs, periods };
-    return new CompactionDriver(parts);
+    return new CompactionDriver({ ...parts, spareMemoryBytes: options.spareMemoryBytes });
   }
 
   tick(): void {
@@ -100,12 +109,14 @@ export class CompactionDriver {
     const nowMs = env.clock.monotonicMs();
     this.#isRunning = true;
     try {
-      // The order is round robin, because a partition whose tombstones expire steadily is due again after each pass.
+      // The order is round robin, because a busy partition may be due again after each pass.
       const cleaned = [...this.#cleaned()];
       const next = cleaned.findIndex(({ partition }) => partition.groupId === this.#lastGroup) + 1;
       for (const { partition, policy } of [...cleaned.slice(next), ...cleaned.slice(0, next)]) {
         const { groupId, cleaner } = partition;
-        if ((this.#waits.get(groupId) ?? 0) > nowMs || !(await cleaner.isDue(policy, env.clock.nowMs()))) continue;
+        if ((this.#waits.get(groupId) ?? 0) > nowMs) continue;
+        const isResting = (this.#restsUntilMs.get(partition) ?? 0) > nowMs;
+        if (!(await cleaner.isDue(policy, env.clock.nowMs(), isResting))) continue;
         this.#lastGroup = groupId;
         await this.#compact(partition, policy);
         // Other partitions may be due as well: the next tick checks again.
@@ -117,17 +128,24 @@ export class CompactionDriver {
     }
   }
 
-  async #compact({ groupId, cleaner }: Partition, policy: Policy): Promise<void> {
-    const { env, host, mapBytes } = this.#parts;
-    const map = new KeyMap(mapBytes);
+  async #compact(partition: Partition, policy: Policy): Promise<void> {
+    const { env, host } = this.#parts;
+    const { groupId, cleaner } = partition;
     const startedMs = env.clock.monotonicMs();
     this.#isInPass = true;
     try {
+      const map = new KeyMap(this.#mapBytesFor(cleaner.waiting));
       const pace = (bytes: number): Promise<void> => this.#pace(bytes);
       const { maxAgeMs = Number.POSITIVE_INFINITY } = host.catalog.topicOfGroup(groupId)?.retention ?? {};
       const mergedSpanMs = maxAgeMs * LIMIT_SHARE;
       const outcome = await cleaner.run({ policy, map, mergedSpanMs, nowMs: env.clock.nowMs(), pace });
-      this.#ended(groupId, outcome, env.clock.monotonicMs() - startedMs);
+      const tookMs = env.clock.monotonicMs() - startedMs;
+      this.#restsUntilMs.set(partition, env.clock.monotonicMs() + REST_FACTOR * tookMs);
+      this.#ended(groupId, outcome, tookMs);
+      if (map.hasOverflowed) {
+        const what = 'the key table of a compaction pass is full, which causes more passes: raise compaction.mapBytes';
+        env.logger.warn({ group: groupId, keys: map.size }, what);
+      }
     } catch (error) {
       // If a write failed, storage has ended the process.
       env.logger.error({ group: groupId, err: error }, 'compaction failed');
@@ -135,6 +153,12 @@ export class CompactionDriver {
     } finally {
       this.#isInPass = false;
     }
+  }
+
+  /** Each pass reads the whole log, so the table should hold all waiting keys, as far as the node's memory allows. */
+  #mapBytesFor(keys: number): number {
+    const { mapBytes, spareMemoryBytes = () => MAP_BYTES_MAX } = this.#parts;
+    return mapBytes ?? Math.max(MAP_BYTES_MIN, Math.min(KeyMap.bytesFor(keys), MAP_BYTES_MAX, spareMemoryBytes()));
   }
 
   #ended(groupId: number, outcome: CompactionOutcome, tookMs: number): void {

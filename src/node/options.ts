@@ -81,8 +81,8 @@ export interface BrokerOptions extends ClientUrls {
   readonly compactionBytesPerSecond: number;
   /** Age at which a sealed segment is packed. Absent: never. */
   readonly packAfterMs?: number | undefined;
-  /** Memory for the table of keys of one pass. */
-  readonly compactionMapBytes: number;
+  /** Memory for the table of keys of one pass. Absent: it follows the number of uncompacted records. */
+  readonly compactionMapBytes?: number | undefined;
   /** Longest time that a record of a compacted topic waits for a pass. Absent: 12 hours. */
   readonly compactionLagMsMax?: number;
   /** The topic of the Durable Streams, which expire by themselves. It is absent if there is none. */
@@ -103,6 +103,8 @@ export interface BrokerOptions extends ClientUrls {
    * Returns the used fraction of the memory that the process may have, from 0 to 1. It is absent if that is unknown.
    */
   readonly memoryShare?: () => number;
+  /** Returns the memory that background work may take now. It is absent if that is unknown. */
+  readonly spareMemoryBytes?: () => number;
   /** The limit of a queue's read-ahead index, in records. Tests use less than the default. */
   readonly keyIndexMax?: number;
   /** Lets tests lower the limits of the queues of some topics, by topic name. */

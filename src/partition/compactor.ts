@@ -20,6 +20,7 @@
 import assert from 'node:assert';
 import {
   crc32c,
+  entryBytes,
   type Log,
   type LogEntry,
   type LogIndex,
@@ -49,6 +50,11 @@ export interface CompactionRun extends PassRun {
 
 /** A pass is due when at least this fraction of the sealed bytes is new. */
 const DIRTY_SHARE_MIN = 0.5;
+/**
+ * A pass for tombstones alone is due at these multiples of their retention, so that many tombstones share it. New
+ * records will cause a pass anyway, so the tombstones wait longer for it.
+ */
+const TOMBSTONE_DELAY = { idle: 1.25, withNewRecords: 2 };
 const READ_BYTES = 256 * 1024;
 
 const NOTHING_CLEAN: CleanPoint = { index: 0, nextOffset: 0, lastOffset: -1 };
@@ -117,8 +123,17 @@ export class Compactor {
     return this.cleanOffset > this.compactedByAll;
   }
 
-  /** Whether there is enough work for a pass, or work that has waited long enough. */
-  isDue(policy: CompactionPolicy, nowMs: number): boolean {
+  /** How many records wait for a pass, at most. */
+  get waiting(): number {
+    const end = this.#sealed().at(-1)?.nextOffset ?? 0;
+    return Math.max(0, end - Math.max(this.#clean.nextOffset, this.#log.firstOffset));
+  }
+
+  /**
+   * Whether there is enough work for a pass, or work that has waited long enough.
+   * @param isResting The last pass was too recent for another one that only removes tombstones.
+   */
+  isDue(policy: CompactionPolicy, nowMs: number, isResting = false): boolean {
     const sealed = this.#sealed();
     // Retention may have removed every sealed segment, and with them the tombstone that the last pass kept.
     if (sealed.length === 0) return false;
@@ -131,8 +146,9 @@ export class Compactor {
     if (dirtyBytes > 0 && dirtyBytes >= bytes * DIRTY_SHARE_MIN) return true;
     if (this.#lagMs(sealed, nowMs) >= (policy.lagMsMax ?? Number.POSITIVE_INFINITY)) return true;
     const tombstone = this.#clean.firstTombstone;
-    if (tombstone === undefined || tombstone.offset >= this.#state.compactedByAll) return false;
-    return tombstone.appendTimeMs + policy.tombstoneRetentionMs < nowMs;
+    if (isResting || tombstone === undefined || tombstone.offset >= this.#state.compactedByAll) return false;
+    const delay = TOMBSTONE_DELAY[this.#log.nextOffset > this.#clean.nextOffset ? 'withNewRecords' : 'idle'];
+    return tombstone.appendTimeMs + delay * policy.tombstoneRetentionMs < nowMs;
   }
 
   /** The age of the oldest segment with uncompacted records. An idle log has none: it gets only control entries. */
@@ -209,7 +225,7 @@ export class Compactor {
         const { index, baseOffset, recordCount } = entry.header;
         // The gap in a copy may span more offsets than the map has room for keys.
         if (index > last || !map.hasSpaceFor(entry.payload.length === 0 ? 0 : recordCount)) return clean;
-        bytes += entry.payload.length;
+        bytes += entryBytes(entry);
         const lastOffset = Math.max(clean.lastOffset, noteKeys(entry, map));
         clean = { index, nextOffset: baseOffset + recordCount, lastOffset };
       }

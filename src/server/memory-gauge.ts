@@ -5,6 +5,7 @@
  * resident size includes it, but stays high after memory is freed, and would keep an idle node shedding load. So the
  * difference counts only up to a limit.
  */
+import { freemem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 
 const UNREPORTED_BYTES_MAX = 96 * 1024 * 1024;
@@ -20,6 +21,12 @@ export function memoryGauge(): () => number {
     const used = Math.min(Math.max(reported, residentBytes()), reported + unreportedMax);
     return Math.max(heap / heapLimit, used / containerBytes);
   };
+}
+
+/** The memory that background work may take: a third of what the container or the machine has left. */
+export function spareMemoryBytes(): number {
+  const containerBytes = process.constrainedMemory() || Number.POSITIVE_INFINITY;
+  return Math.min(containerBytes - residentBytes(), freemem()) / 3;
 }
 
 function residentBytes(): number {

@@ -225,10 +225,15 @@ describe('a compaction pass', () => {
     await bench.compact();
     expect(await texts()).toEqual(['b=1', 'a=', 'z=1']);
     await bench.compactedByAll(bench.compactor.cleanOffset);
-    expect(bench.compactor.isDue({ tombstoneRetentionMs: HOUR_MS }, bench.nowMs - 2)).toBe(false);
-    expect(bench.compactor.isDue({ tombstoneRetentionMs: HOUR_MS }, bench.nowMs)).toBe(true);
+    const isDueIn = (ms: number, isResting = false) =>
+      bench.compactor.isDue({ tombstoneRetentionMs: HOUR_MS }, bench.nowMs + ms, isResting);
+    expect([isDueIn(HOUR_MS / 4 - 2), isDueIn(HOUR_MS / 4), isDueIn(HOUR_MS, true)]).toEqual([false, true, false]);
+    await bench.put(puts([['new', '1']]));
+    expect([isDueIn(HOUR_MS - 2), isDueIn(HOUR_MS), bench.compactor.waiting]).toEqual([false, true, 0]);
+    await bench.log.roll();
+    expect(bench.compactor.waiting).toBe(1);
     await bench.compact();
-    expect(await texts()).toEqual(['b=1', 'z=1']);
+    expect(await texts()).toEqual(['b=1', 'z=1', 'new=1']);
     await bench.close();
   });
 

@@ -19,6 +19,7 @@ export class KeyMap {
   readonly #mask: number;
   readonly #sizeMax: number;
   #size = 0;
+  #hasOverflowed = false;
 
   /** @param bytesMax At least 1,536. The table uses the largest power of two of slots that fits. */
   constructor(bytesMax: number) {
@@ -30,20 +31,32 @@ export class KeyMap {
     this.#sizeMax = Math.floor(slots * LOAD_MAX);
   }
 
+  /** The size of the smallest table that holds this many keys. */
+  static bytesFor(keys: number): number {
+    return SLOT_BYTES * 2 ** Math.ceil(Math.log2(keys / LOAD_MAX));
+  }
+
   get size(): number {
     return this.#size;
   }
 
-  /** Whether up to `count` new keys fit. */
+  /** Whether the table has refused any key. */
+  get hasOverflowed(): boolean {
+    return this.#hasOverflowed;
+  }
+
+  /** Whether up to `count` new keys fit. If not, they count as refused. */
   hasSpaceFor(count: number): boolean {
-    return this.#size + count <= this.#sizeMax;
+    const fits = this.#size + count <= this.#sizeMax;
+    this.#hasOverflowed ||= !fits;
+    return fits;
   }
 
   /** Records an offset for a key; the highest offset of a key counts. False: the key is new and the table is full. */
   put(key: Uint8Array, offset: number): boolean {
     const slot = this.#slotOf(key);
     if (this.#offsets[slot] === FREE) {
-      if (this.#size >= this.#sizeMax) return false;
+      if (!this.hasSpaceFor(1)) return false;
       this.#size += 1;
       this.#hashes.set(hash, 4 * slot);
     }
