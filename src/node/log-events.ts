@@ -29,6 +29,9 @@ export function reportLogEvent(
     case 'missing-segment':
       env.logger.error(fields, 'a segment file is missing: its entries are repaired from other replicas');
       return;
+    case 'deletion-failed':
+      env.logger.error(fields, 'an obsolete file of a log cannot be deleted; retrying later');
+      return;
     case 'damage':
       metrics.add('logdrive_wal_damage_total');
       env.logger.error(fields, 'stored entries are damaged: they are repaired from other replicas');

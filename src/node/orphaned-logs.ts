@@ -1,7 +1,8 @@
 /**
  * Removes logs that this node never opened, because their topic was deleted or their partition moved away while it was
  * down. Such a node may learn of the creation and the deletion of a topic at once. So the disk is searched after every
- * deletion, and once more when the catalog has become current.
+ * deletion, and once more when the catalog has become current. A search also finishes removals that a crash has
+ * interrupted.
  */
 import type { Logger } from '../base/env.ts';
 import { type Catalog, isPlacedOn } from '../machines/index.ts';
@@ -9,7 +10,7 @@ import type { DataDirectory } from '../partition/index.ts';
 
 export interface OrphanedLogsParts {
   readonly nodeId: string;
-  readonly directory: Pick<DataDirectory, 'groups'>;
+  readonly directory: Pick<DataDirectory, 'groups' | 'finishRemovals'>;
   readonly logger: Logger;
   catalog(): Pick<Catalog, 'deletedGroups' | 'isDeleted' | 'partitionOf'>;
   remove(groupId: number): Promise<void>;
@@ -42,6 +43,7 @@ export class OrphanedLogs {
       .then(async () => {
         if (isStopping()) return;
         for (const groupId of await directory.groups()) if (isOrphaned(groupId)) await remove(groupId);
+        await directory.finishRemovals();
       })
       .catch((error: unknown) => {
         // Repeats the search at the next change of the catalog.

@@ -2,7 +2,7 @@
  * Rewrites the sealed segments of a log without some of their records, oldest first. Which ones go is decided by key
  * compaction (compactor.ts) and by erasing (streams/eraser.ts).
  */
-import { keptOf, type Log, type LogEntry, type LogIndex } from '../../storage/index.ts';
+import { entryBytes, keptOf, type Log, type LogEntry, type LogIndex } from '../../storage/index.ts';
 import type { KeyMap } from './state/key-map.ts';
 
 export interface PassRun {
@@ -64,6 +64,8 @@ export async function thinSegments(
     const rewritten = await log.rewrite(group[0]!.firstIndex, group.at(-1)!.lastIndex, plan);
     // Later segments may depend on what this group no longer holds.
     if (rewritten === undefined) return undefined;
+    // A pass needs free space for only one segment at a time.
+    await log.deleteUnlistedFiles();
     reclaimedBytes += rewritten.bytesBefore - rewritten.bytesAfter;
     segmentsRewritten += group.length;
   }
@@ -78,7 +80,7 @@ async function hasLess({ firstIndex, lastIndex }: SealedSegment, thinning: Thinn
     let bytes = 0;
     for (const entry of entries) {
       if (entry.header.index > lastIndex) break;
-      bytes += entry.payload.length;
+      bytes += entryBytes(entry);
       if (keptOf(entry, thinning) !== entry.payload) return true;
     }
     next = entries.at(-1)!.header.index + 1;

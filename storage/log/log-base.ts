@@ -1,8 +1,8 @@
 /**
  * The start of a log, and what moves it: storing a snapshot, trimming the prefix below one, and replacing the whole log
  * by a snapshot from a peer. First the snapshot is durable and verified, then the manifest makes it the base of the
- * log, then old files are removed. A crash between two steps leaves a complete log (docs/storage.md). Changes run as
- * steps of the write queue, so no flush is in flight.
+ * log, then old files are deleted in the background. A crash between two steps leaves a complete log (docs/storage.md).
+ * The manifest changes in a step of the write queue, so no flush is in flight.
  *
  * Invariant: a log that does not begin at index 1 has a snapshot of exactly its base.
  */
@@ -30,6 +30,11 @@ export interface LogBaseParts {
   readonly reserve: SpaceReserve;
   /** Runs writes. A full disk fails only them; any other failure ends the log. */
   writing(work: Promise<void>): Promise<void>;
+}
+
+/** A later trim or start finds the snapshots that could not be removed now. */
+function leaveToNextTrim(error: unknown): void {
+  if (!isTransient(error)) throw error;
 }
 
 export class LogBase {
@@ -65,6 +70,7 @@ export class LogBase {
     this.#isInstalling = true;
     try {
       await commit.step(0, async () => {
+        assert(snapshot.index >= segments.base.index, 'files below the base may be waiting for their deletion');
         // First the snapshot, then the manifest that makes it the base. Until then the old log is in force.
         await snapshots.store(snapshot);
         const point = pointOfSnapshot(snapshot);
@@ -89,16 +95,14 @@ export class LogBase {
    * Removes whole segments below `firstIndexToKeep`: never the active one, and only up to a point with a stored and
    * verified snapshot. Resolves with the new first index.
    */
-  trimPrefix(firstIndexToKeep: LogIndex): Promise<LogIndex> {
-    const { state, segments, snapshots, commit, reserve } = this.#parts;
-    return commit.stepThatFrees(async () => {
+  async trimPrefix(firstIndexToKeep: LogIndex): Promise<LogIndex> {
+    const { state, segments, snapshots, commit, reserve, writing } = this.#parts;
+    await commit.stepThatFrees(async () => {
       const start = this.#trimmableTo(firstIndexToKeep);
-      if (start > state.base.index + 1) {
-        await reserve.runWithReserve(() => segments.trim(start, commit.storableHint, () => this.#trimmed()));
-        await snapshots.keepFrom(state.base.index);
-      }
-      return state.base.index + 1;
+      await reserve.runWithReserve(() => segments.trim(start, commit.storableHint, () => this.#trimmed()));
     });
+    await writing(snapshots.keepFrom(state.base.index).catch(leaveToNextTrim));
+    return state.base.index + 1;
   }
 
   /** The highest possible start at or below `firstIndex`: between two segments, with a stored snapshot. */
@@ -112,12 +116,7 @@ export class LogBase {
   dropSnapshots(isUnwanted: (index: LogIndex) => boolean): Promise<void> {
     const { segments, snapshots, writing } = this.#parts;
     const dropping = snapshots.drop((index) => index !== segments.base.index && isUnwanted(index));
-    return writing(
-      dropping.catch((error: unknown) => {
-        // The next trim or start finds the files that could not be removed now.
-        if (!isTransient(error)) throw error;
-      }),
-    );
+    return writing(dropping.catch(leaveToNextTrim));
   }
 
   #trimmed(): void {

@@ -21,6 +21,8 @@ export interface LogContext {
   readonly handles: HandleCache;
   /** Limits the reads of entries that run at once. */
   readonly reads: Semaphore;
+  /** Limits the deletions of log files that run at once, so that they leave the thread pool to flushes. */
+  readonly deletions: Semaphore;
   readonly scanBuffers: ScanBuffers;
   readonly backlog: WriteBacklog;
   readonly scheduler: FlushScheduler;

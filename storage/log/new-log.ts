@@ -44,6 +44,7 @@ export async function openNewLog(context: LogContext, manifest: Manifest): Promi
     const file = await disk.open(path, 'write', 'durable-writes');
     const active = ActiveSegment.fresh({ path, file, diskUuid: own.diskUuid, segmentId, before });
     return {
+      unlisted: [],
       segments: new Segments(context, manifest, [], active),
       hardState,
       termRuns: new TermRuns(before),

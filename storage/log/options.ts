@@ -13,6 +13,8 @@ export type LogEvent =
   | { readonly kind: 'repaired'; readonly file: string }
   /** A sealed segment was missing when the log was opened. Its entries are reported as damage too. */
   | { readonly kind: 'missing-segment'; readonly file: string }
+  /** An obsolete file could not be deleted. The log keeps trying. */
+  | { readonly kind: 'deletion-failed'; readonly reason: string }
   | { readonly kind: 'damage'; readonly file: string; readonly position: ByteCount; readonly index: number };
 
 /** One-shot timers, supplied by the caller. */

@@ -20,7 +20,7 @@ import type { LogContext } from './log-context.ts';
 import { type LogPoint, pointAfter, samePoint, whyNotAfter } from './log-point.ts';
 import type { LogReader } from './log-reader.ts';
 import { type Packed, type PackLog, pack } from './pack.ts';
-import type { Throttle } from './scrub.ts';
+import { type Throttle, throttledFile } from './scrub.ts';
 import { scanProven } from './segment-scan.ts';
 import { createSegment, type SealedFile, type Segments } from './segments.ts';
 import type { StoredSegment } from './stored-segment.ts';
@@ -30,6 +30,8 @@ import type { StoredSegment } from './stored-segment.ts';
 const CATCH_UPS_MAX = 5;
 /** Bytes per read and per frame, which one event-loop tick handles. */
 const CHUNK_BYTES: ByteCount = 256 * 1024;
+/** A rewrite stores the manifest twice, each time with two copies of about 128 bytes for every segment of the log. */
+const MANIFEST_BYTES_PER_SEGMENT: ByteCount = 512;
 
 export interface RewritePlan {
   /** The rest of a batch's payload: the same array when nothing is removed, an empty one when nothing is left. */
@@ -140,7 +142,9 @@ export class Rewriter {
       if (!(await this.#fill(made, old.at(-1)!.last, plan, supplied))) return undefined;
       const fileBytes = await writing(context.scheduler.run('entries', () => made.seal()));
       const file = { summary: made.summary(), fileBytes };
-      await assertReadsBack(context, made);
+      const throttle: Throttle = (bytes) => plan.throttle(bytes).then(this.#log.assertOpen);
+      await assertReadsBack(context, made, throttle);
+      await throttle(segments.sealed.length * MANIFEST_BYTES_PER_SEGMENT);
       // Until the swap returns false, the file may be listed, even after an error: it may then be the only copy.
       mayBeListed = true;
       const isSwapped = await commit.stepThatFrees(() => this.#swap(old, file, plan));
@@ -179,7 +183,7 @@ export class Rewriter {
         if (!(await this.#fill(made, old.last, plan, supplied))) return undefined;
         // The empty frame proves the frames before it, so that damage by a crash cannot look like a torn end.
         await writing(context.scheduler.run('entries', () => made.writeFrame([], commitHint())));
-        await assertReadsBack(context, made);
+        await assertReadsBack(context, made, plan.throttle);
         mayBeListed = true;
         isSwapped = await commit.step(0, () => segments.replaceActive(old, made, commitHint(), onListed));
         mayBeListed = isSwapped;
@@ -286,11 +290,11 @@ function compacted(entry: LogEntry, plan: RewritePlan): LogEntry {
 }
 
 /** Reads the new segment as recovery would: every byte must be intact, and the end the same. */
-async function assertReadsBack({ disk, own }: LogContext, made: ActiveSegment): Promise<void> {
+async function assertReadsBack({ disk, own }: LogContext, made: ActiveSegment, throttle: Throttle): Promise<void> {
   const { path, last } = made;
   const file = await disk.open(path, 'read');
   try {
-    const { faults } = await scanProven(file, own, { ...made.summary(), path }, (header) =>
+    const { faults } = await scanProven(throttledFile(file, throttle), own, { ...made.summary(), path }, (header) =>
       assert(header.index <= last.index && pointAfter(header).nextOffset <= last.nextOffset, 'in its range'),
     );
     if (faults.length === 0) return;

@@ -146,7 +146,7 @@ async function rewriteDerived(
 }
 
 /** Reads as `file` does, in small reads with a pause after each. */
-function throttledFile(file: ReadableFile, pace: Throttle): Pick<ReadableFile, 'read' | 'bytes'> {
+export function throttledFile(file: ReadableFile, pace: Throttle): Pick<ReadableFile, 'read' | 'bytes'> {
   return {
     bytes: () => file.bytes(),
     read: async (position, into) => {

@@ -4,12 +4,13 @@
  *
  * Each change has the same form; docs/storage.md argues why a crash is harmless. First the new parts (a segment with
  * its header) are made durable while nothing refers to them. Then the manifest is replaced, which makes the change take
- * effect. Then the files that are no longer listed are removed. Recovery removes what a crash leaves at either side.
+ * effect. Then the files that are no longer listed are handed over for deletion (unlisted-files.ts). Recovery finds
+ * what a crash leaves at either side.
  */
 
 import assert from 'node:assert/strict';
 import { totalBytes } from '../disk/disk.ts';
-import { isMissing, isTransient, StorageError } from '../disk/errors.ts';
+import { StorageError } from '../disk/errors.ts';
 import { temporaryOf } from '../disk/small-file.ts';
 import type { ByteCount, LogEntry, LogIndex } from '../types.ts';
 import { ActiveSegment, type RunWrite } from './active-segment.ts';
@@ -19,7 +20,7 @@ import type { Mark } from './index-table.ts';
 import type { LogContext } from './log-context.ts';
 import { type LogPoint, samePoint } from './log-point.ts';
 import { type Manifest, storeManifest } from './manifest.ts';
-import { type CopySizes, removeCopy } from './segment-copy.ts';
+import type { CopySizes } from './segment-copy.ts';
 import { encodeSegmentHeader, writeHeader } from './segment-header.ts';
 import { infoOf, type SegmentInfo, type StoredSegment, segmentPath } from './stored-segment.ts';
 
@@ -43,8 +44,7 @@ export class Segments {
   #manifest: Manifest;
   #sealed: StoredSegment[];
   #active: ActiveSegment;
-  /** Files that are no longer listed and could not be removed yet. */
-  #unlisted: string[] = [];
+  #deleteLater: (paths: readonly string[]) => void = () => assert.fail('only an open log unlists files');
   /** Paths of segments whose unfinished copy could not be removed. */
   readonly #withCopy = new Set<string>();
 
@@ -53,6 +53,11 @@ export class Segments {
     this.#manifest = manifest;
     this.#sealed = sealed.map(({ summary, fileBytes, packedBytes }) => this.#stored(summary, fileBytes, packedBytes));
     this.#active = active;
+  }
+
+  /** Names the function that deletes the files that a durable manifest no longer lists. */
+  onUnlisted(deleteLater: (paths: readonly string[]) => void): void {
+    this.#deleteLater = deleteLater;
   }
 
   get active(): ActiveSegment {
@@ -108,7 +113,7 @@ export class Segments {
 
   /** Whether a sealed segment ends at `index`. */
   endsAt(index: LogIndex): boolean {
-    return this.#sealed.some((segment) => segment.last.index === index);
+    return this.#sealed[this.#sealedHolding(index)]?.last.index === index;
   }
 
   /** Number of flushes of all logs of the data directory. */
@@ -164,7 +169,6 @@ export class Segments {
     this.#sealed.push(this.#stored(summary, fileBytes));
     this.#active = next;
     await old.close();
-    await this.#removeFiles([]);
     return summary.last;
   }
 
@@ -192,9 +196,8 @@ export class Segments {
     this.#active = next;
     onListed();
     await old.close();
-    // Remove files first: the cut has taken effect, and must not be repeated when a file cannot be opened for its
-    // footer.
-    await this.#removeFiles(dropped);
+    // The files go first: the cut has taken effect, and is not repeated when a file cannot be opened for its footer.
+    this.#unlist(dropped);
     if (shortened === undefined) return false;
     old.marks.cut(point.index + 1);
     await this.#writeEnd(shortened, across!.isSealed ? undefined : old.marks.marks);
@@ -212,7 +215,7 @@ export class Segments {
     await this.#storeManifest({ sealed: kept.map(summaryOf), active: this.#active, commitHint });
     this.#sealed = kept;
     onListed();
-    await this.#removeFiles(dropped);
+    this.#unlist(dropped);
   }
 
   /**
@@ -251,7 +254,7 @@ export class Segments {
     await this.#storeManifest({ sealed: kept.map(summaryOf), active: this.#active, commitHint });
     this.#sealed = kept;
     onListed();
-    await this.#removeFiles(found);
+    this.#unlist(found);
     return true;
   }
 
@@ -270,7 +273,7 @@ export class Segments {
     this.#active = made;
     onListed();
     await old.close();
-    await this.#removeFiles([old]);
+    this.#unlist([old]);
     return true;
   }
 
@@ -305,7 +308,7 @@ export class Segments {
     this.#active = next;
     onListed();
     await oldActive.close();
-    await this.#removeFiles(old);
+    this.#unlist(old);
   }
 
   /** Writes the footer of a sealed segment again. It is derived data, and lies after all entries. */
@@ -426,30 +429,8 @@ export class Segments {
     this.#manifest = next;
   }
 
-  /**
-   * Removes files that are no longer listed. The change has taken effect already, so a full disk must not fail it. File
-   * systems that copy on write may need space for a removal; it is then repeated with the next change.
-   */
-  async #removeFiles(segments: readonly Pick<StoredSegment, 'path'>[]): Promise<void> {
-    const { disk, directory, handles } = this.#context;
-    this.#unlisted.push(...segments.map(({ path }) => path));
-    if (this.#unlisted.length === 0) return;
-    try {
-      for (let path = this.#unlisted[0]; path !== undefined; path = this.#unlisted[0]) {
-        if (this.#withCopy.has(path)) await removeCopy(disk, path);
-        this.#withCopy.delete(path);
-        await disk.remove(path).catch((error: unknown) => {
-          if (!isMissing(error)) throw error;
-        });
-        this.#unlisted.shift();
-        // The handle is dropped only after the removal: a read that began earlier may open the file until then, and its
-        // handle would keep the space.
-        await handles.drop(path);
-      }
-      await disk.syncDirectory(directory);
-    } catch (error) {
-      if (!isTransient(error)) throw error;
-    }
+  #unlist(segments: readonly Pick<StoredSegment, 'path'>[]): void {
+    this.#deleteLater(segments.flatMap(({ path }) => (this.#withCopy.delete(path) ? [temporaryOf(path), path] : path)));
   }
 }
 

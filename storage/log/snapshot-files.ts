@@ -7,17 +7,32 @@ import { joinPath } from '../disk/disk.ts';
 import { isMissing, StorageError } from '../disk/errors.ts';
 import type { LogIndex, Snapshot } from '../types.ts';
 import type { LogContext } from './log-context.ts';
-import { loadSnapshot, removeSnapshots, snapshotIndexOf, snapshotName, storeSnapshot } from './snapshot.ts';
+import {
+  isSnapshotBelow,
+  loadSnapshot,
+  removeSnapshots,
+  snapshotIndexOf,
+  snapshotName,
+  storeSnapshot,
+} from './snapshot.ts';
+import type { UnlistedFiles } from './unlisted-files.ts';
 
 export class SnapshotFiles {
   readonly #context: LogContext;
+  readonly #unlisted: UnlistedFiles;
   #latest: Snapshot | undefined;
   /** Indexes of all stored and verified snapshots, ascending. */
   #indexes: LogIndex[];
   #changing: Promise<void> = Promise.resolve();
 
-  constructor(context: LogContext, latest: Snapshot | undefined, indexes: readonly LogIndex[]) {
+  constructor(
+    context: LogContext,
+    unlisted: UnlistedFiles,
+    latest: Snapshot | undefined,
+    indexes: readonly LogIndex[],
+  ) {
     this.#context = context;
+    this.#unlisted = unlisted;
     this.#latest = latest;
     this.#indexes = [...indexes];
   }
@@ -88,7 +103,10 @@ export class SnapshotFiles {
     return this.#change(async () => {
       this.#latest = snapshot;
       this.#indexes = [snapshot.index];
-      await this.#removeOthers();
+      const { disk, directory } = this.#context;
+      // The new log may use the names above its base, so those files cannot wait.
+      const above = (await this.#unlistBelow(snapshot.index)).filter((name) => name !== snapshotName(snapshot.index));
+      await removeSnapshots(disk, directory, above);
     });
   }
 
@@ -98,7 +116,7 @@ export class SnapshotFiles {
       const kept = this.#indexes.filter((other) => other >= index);
       if (kept.length === this.#indexes.length) return;
       this.#indexes = kept;
-      await this.#removeOthers();
+      await this.#unlistBelow(index);
     });
   }
 
@@ -118,11 +136,14 @@ export class SnapshotFiles {
     return changing;
   }
 
-  async #removeOthers(): Promise<void> {
+  /** Hands the files below the base over for deletion, including damaged ones. Returns the names of the others. */
+  async #unlistBelow(baseIndex: LogIndex): Promise<string[]> {
     const { disk, directory } = this.#context;
-    const kept = new Set(this.#indexes.map(snapshotName));
-    const names = (await disk.list(directory)).map((item) => item.name);
-    const others = names.filter((name) => snapshotIndexOf(name) !== undefined && !kept.has(name));
-    await removeSnapshots(disk, directory, others);
+    const names = (await disk.list(directory))
+      .map(({ name }) => name)
+      .filter((name) => snapshotIndexOf(name) !== undefined);
+    const below = names.filter((name) => isSnapshotBelow(name, baseIndex));
+    this.#unlisted.add(below.map((name) => joinPath(directory, name)));
+    return names.filter((name) => !isSnapshotBelow(name, baseIndex));
   }
 }

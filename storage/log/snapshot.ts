@@ -205,6 +205,10 @@ export async function loadSnapshot(
   return snapshot?.index === index ? snapshot : undefined;
 }
 
+export function isSnapshotBelow(name: string, index: LogIndex): boolean {
+  return (snapshotIndexOf(name) ?? index) < index;
+}
+
 export async function removeSnapshots(disk: Disk, directory: string, names: readonly string[]): Promise<void> {
   for (const name of names) await disk.remove(joinPath(directory, name));
   if (names.length > 0) await disk.syncDirectory(directory);

@@ -10,7 +10,14 @@ import { type Disk, joinPath } from '../disk/disk.ts';
 import { isStorageError, isUnreadable } from '../disk/errors.ts';
 import { Semaphore } from '../disk/semaphore.ts';
 import { SpaceReserve } from '../disk/space-reserve.ts';
-import { groupName, logsPath, removeLeftovers, standingPath } from '../log/data-directory.ts';
+import {
+  groupName,
+  logsPath,
+  removedLogPath,
+  removeLeftovers,
+  removeTree,
+  standingPath,
+} from '../log/data-directory.ts';
 import { FlushScheduler } from '../log/flush-scheduler.ts';
 import { IDENTITY_NAME, type Identity, loadIdentity, storeIdentity } from '../log/identity.ts';
 import { IndexTable } from '../log/index-table.ts';
@@ -44,7 +51,7 @@ export async function repairDirectory(disk: Disk, path: string, only?: GroupId):
     return [{ file: logs, groupId: undefined, position: undefined, indexes: undefined, what, needs: 'replica' }];
   }
   if (only === undefined) {
-    await removeLeftovers(disk, path);
+    for (const groupId of await removeLeftovers(disk, path)) await removeTree(disk, removedLogPath(path, groupId));
     unrepaired.push(...(await emptyJournal(disk, path)));
   }
   // A missing log may still have a standing.
@@ -91,6 +98,7 @@ export async function repairReplica(
   try {
     const recovered = await recover(context, end?.witnessed);
     try {
+      for (const file of recovered.unlisted) await disk.remove(file);
       return end === undefined ? await repairRecovered(context, recovered) : [];
     } finally {
       await recovered.segments.close();
@@ -130,6 +138,7 @@ function contextOf(disk: Disk, path: string, identity: Identity, groupId: GroupI
     own: { clusterId: identity.clusterId ?? '', groupId, diskUuid: identity.diskUuid },
     handles: segmentHandles(disk, 1),
     reads: new Semaphore(1),
+    deletions: new Semaphore(1),
     scanBuffers: new ScanBuffers(),
     backlog: new WriteBacklog(),
     scheduler: new FlushScheduler(1),

@@ -28,6 +28,7 @@ export async function replayJournal(disk: Disk, path: string): Promise<void> {
       own: { clusterId, groupId, diskUuid },
       handles: segmentHandles(disk, 1),
       reads: new Semaphore(1),
+      deletions: new Semaphore(1),
       scanBuffers: new ScanBuffers(),
       backlog: new WriteBacklog(),
     }),

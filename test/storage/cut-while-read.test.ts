@@ -84,6 +84,7 @@ test('a snapshot that is requested while a trim removes it is undefined', async 
   const asked = log.snapshotUpTo(1);
   await disk.until(() => opening.waiting > 0);
   expect(await log.trimPrefix(3)).toBe(3);
+  await log.deleteUnlistedFiles();
   opening.release();
   expect(await asked).toBeUndefined();
 });

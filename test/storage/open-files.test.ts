@@ -145,6 +145,7 @@ describe('the files of a log', () => {
     held.release();
     await trimming;
     await read;
+    await log.deleteUnlistedFiles();
     expect(disk.openOf('0001.segment')).toBe(0);
   });
 

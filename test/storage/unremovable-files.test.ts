@@ -61,7 +61,7 @@ const CHANGES: Record<string, (log: Opened['log'], whole: readonly LogEntry[]) =
 };
 
 test.each(Object.keys(CHANGES))('%s although no file can be removed, and files are removed later', async (name) => {
-  const { log, disk, whole, fatal, setFull, segmentFiles } = await filled();
+  const { log, disk, whole, fatal, timers, setFull, segmentFiles } = await filled();
   setFull(true);
   expect(await CHANGES[name]!(log, whole)).not.toBe(name.includes('rewritten') ? undefined : 'refused');
   const [added] = nextEntries(log, [{ payloadBytes: 50, records: 1, term: 2 }]);
@@ -74,7 +74,8 @@ test.each(Object.keys(CHANGES))('%s although no file can be removed, and files a
     expect([again.log.damage, describeEntries(await readAll(again.log))]).toEqual([[], texts]);
   }
   setFull(false);
-  await log.roll();
+  timers.fire();
+  await disk.until(() => !log.hasUnlistedFiles);
   expect(segmentFiles()).toBe(log.segments().length);
   expect(fatal).toEqual([]);
 });

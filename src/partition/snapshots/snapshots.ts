@@ -281,6 +281,7 @@ export class Snapshots {
     const { log } = this.#parts;
     // Stored snapshots come first: on a full disk, that makes room for the one that has to be rebuilt.
     await this.#trimTo(this.#trimTarget());
+    if (this.#trimTarget() > log.firstIndex) await log.deleteUnlistedFiles();
     const keep = this.#trimTarget();
     if (keep <= log.firstIndex) return;
     const boundary = { index: keep - 1, term: log.termAt(keep - 1) };

@@ -18,6 +18,7 @@
  *     supplied may hold one: reset() makes the next pass begin there.
  *   - A pass also purges the node's journal. Retention and installed snapshots remove deletions without a pass, so
  *     `cleanOffset` waits until the journal has none of the entries that they removed.
+ *   - Files are deleted in the background, so `cleanOffset` also waits for the files that the log no longer lists.
  *   - A parcel with copies of records is thinned like a batch. Its writer leaves out what is deleted by then.
  *   - Snapshots hold no records, and a backup reads what readers see.
  */
@@ -61,6 +62,8 @@ export interface ErasePolicy {
 /** A pass begins when the oldest deletion has waited for this fraction of `eraseMs`. The rest is for the pass. */
 const DUE_SHARE = 1 / 2;
 
+const FILES_ARE_LEFT: CompactionOutcome = { kind: 'given-up', why: 'obsolete files of the log were not deleted' };
+
 export class Eraser {
   readonly #parts: EraserParts;
   /** The records of all streams that were deleted below this offset are gone. */
@@ -90,7 +93,7 @@ export class Eraser {
     const { log, state, streams } = this.#parts;
     // An index that is not complete may lack deletions. A repair that is due, or running, may bring back such records.
     if (streams.whole === undefined || log.damage.length > 0) return 0;
-    return this.#isPurgeDue ? this.#done : (this.#next ?? state.highWatermark);
+    return this.#isPurgeDue || log.hasUnlistedFiles ? this.#done : (this.#next ?? state.highWatermark);
   }
 
   /** Whether this replica has erased past `compactedByAll`. */
@@ -149,6 +152,7 @@ export class Eraser {
     const { log, state } = this.#parts;
     const { base, firstOffset } = log;
     await log.purgeJournal(base.index);
+    if (!(await log.deleteUnlistedFiles())) return FILES_ARE_LEFT;
     this.#done = Math.min(firstOffset, state.highWatermark);
     const isComplete = this.#next === undefined;
     return { kind: 'done', reclaimedBytes: 0, segmentsRewritten: 0, opaqueBatches: 0, isComplete };
@@ -201,6 +205,7 @@ export class Eraser {
       thinned.segmentsRewritten += done.segmentsRewritten;
     }
     await log.purgeJournal(endIndex);
+    if (!(await log.deleteUnlistedFiles())) return FILES_ARE_LEFT;
     if (this.#resets !== resets) return { kind: 'given-up', why: 'entries were restored from peers during the pass' };
     // Followers get entries from the cache, so it must not keep the erased records.
     cache.dropUpTo(segments.at(-1)?.lastIndex ?? 0);

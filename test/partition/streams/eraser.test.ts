@@ -7,6 +7,7 @@ import { IndexFiles } from '../../../src/partition/streams/index-files.ts';
 import { StreamIndex } from '../../../src/partition/streams/stream-index.ts';
 import { crc32cPortable, encodeRecordBatch, MARKER_HEADER, patchBatch } from '../../../src/protocol/index.ts';
 import { filesWith, idle, startPair } from '../../storage/journal/fixture.ts';
+import { holdCalls } from '../../storage/support/hold-calls.ts';
 import { ModelDisk } from '../../support/model-disk.ts';
 import { entriesAfter } from '../support/entries.ts';
 
@@ -87,3 +88,22 @@ test.each([false, true])('a pass needs just one checkpoint since its deletions (
   await run(1_000);
   expect([filesWith(disk, SECRET), eraser.cleanOffset, node.count('checkpoint')]).toEqual([[], 3, 1]);
 });
+
+test.each(['a pass', 'retention', 'retention and a checkpoint'])(
+  'after %s, erasing waits for the deletion of the segment',
+  async (by) => {
+    const { disk, node, a, index, eraser, run } = await withDeletedStream();
+    const held = holdCalls(disk, 'remove', '.segment');
+    if (by !== 'a pass') {
+      await a.trim((await a.snapshot()) + 1);
+      await index.trim(2);
+    }
+    if (by === 'retention and a checkpoint') await node.passTime();
+    const running = run(1_000);
+    await idle();
+    expect([held.waiting, eraser.cleanOffset]).toEqual([1, 0]);
+    held.release();
+    await Promise.all([running, idle()]);
+    expect([filesWith(disk, SECRET), eraser.cleanOffset]).toEqual([[], 2]);
+  },
+);

@@ -176,6 +176,7 @@ describe('erasing records of a packed segment', () => {
     const packing = log.pack(1, UNTHROTTLED);
     const erasing = log.rewrite(1, 1, ERASE);
     expect([await packing, await erasing]).toEqual([undefined, expect.anything()]);
+    await log.deleteUnlistedFiles();
     for (const { disk: survivor } of disk.crashStates(20, 1)) expect(isOnDisk(survivor)).toBe(false);
     expect(log.segments()[0]!.packedBytes).toBeUndefined();
     expect(await log.pack(1, UNTHROTTLED)).toBeDefined();
