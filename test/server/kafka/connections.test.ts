@@ -24,6 +24,7 @@ test.each([
   ['uses HTTP', Buffer.from('GET / HTTP/1.1\r\n')],
   ['uses TLS', Buffer.of(0x16, 3, 1, 2)],
   ['not 2147483647', int(2 ** 31 - 1)],
+  ['not 104857601', int((100 << 20) + 1)],
   ['not -1', int(-1)],
   ['cut short', sized(encodeRequest('Fetch', fetchRequest('orders', 0), 4).subarray(0, -1))],
   ['more than 50000 items', sized(Buffer.concat([headerOf(3, 1), int(2 ** 31 - 1)]))],

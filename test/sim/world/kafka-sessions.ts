@@ -4,6 +4,7 @@ import type { KafkaContext } from '../../../src/server/kafka/call.ts';
 import { AppendWindow } from '../../../src/server/kafka/records/append-window.ts';
 import { KafkaSession } from '../../../src/server/kafka/session.ts';
 import { Warnings } from '../../../src/server/kafka/warnings.ts';
+import { RequestBudget } from '../../../src/server/kafka/wire/request-budget.ts';
 import type { ClientSocket } from '../../../src/server/socket/client-socket.ts';
 import { crc32c } from '../../../storage/index.ts';
 
@@ -21,7 +22,11 @@ export function serveKafka(
   let isClosed = false;
   const ignore = (): void => undefined;
   const close = (): void => (isClosed ? undefined : socket.close(1000, ''));
-  const shared = { warnings: new Warnings(env), window: new AppendWindow(WINDOW_BYTES) };
+  const shared = {
+    warnings: new Warnings(env),
+    window: new AppendWindow(WINDOW_BYTES),
+    budget: new RequestBudget(env.timers),
+  };
   const session = new KafkaSession({ env, metrics, crc32c, options: OPTIONS, ...shared }, api, {
     client: { ...api.caller, isForwarded: false },
     send: (chunks) => socket.send(chunks),

@@ -3,8 +3,10 @@
  * majority, whatever `acks` says. docs/feature-internals.md explains why an acknowledged batch is always stored.
  */
 import type { AppendRequest, LedPartition, QuotaRate } from '../../../api/index.ts';
+import { sleep } from '../../../base/sleep.ts';
 import { LogError, type ProducerTuple, TOPIC_NAME_BYTES_MAX } from '../../../protocol/index.ts';
-import { type Call, checked, type Handlers, throttle } from '../call.ts';
+import { type Call, checked, type Handlers, throttle, throttleMsOf } from '../call.ts';
+import { ORDINARY_REQUEST_BYTES_MAX, REQUEST_BYTES_MAX } from '../wire/buffers.ts';
 import {
   DONE,
   type ErrorMapping,
@@ -65,15 +67,23 @@ export const PRODUCER_HANDLERS: Handlers<'InitProducerId'> = checked({
 export class Producers {
   readonly #pipelines = new Map<string, Pipeline>();
   #inFlight = 0;
+  #awaitsWindow = false;
+  /** The uncompressed size of the appends that the present request has begun. */
+  #begunBytes = 0;
+
+  get isAppending(): boolean {
+    return this.#inFlight > 0 || this.#awaitsWindow;
+  }
 
   /** Resolves when all appends of the request have begun. @throws LogError if it is abandoned before that. */
   async begin(
-    { acks, topicData }: Requests['Produce'],
+    { acks, timeoutMs, topicData }: Requests['Produce'],
     call: Call,
     isAbandoned: () => boolean,
   ): Promise<{ readonly response: Promise<Responses['Produce']> }> {
-    const { api, window } = call;
-    // A delay within the request could outlast the client's timeout, so that it would repeat the stored part.
+    const { api, window, env } = call;
+    const patientUntilMs = env.clock.monotonicMs() + timeoutMs / 2;
+    this.#begunBytes = 0;
     await throttle(call, APPEND_RATES);
     const topics: { readonly name: string; readonly appends: Promise<PartitionResponse>[] }[] = [];
     for (const { name, partitionData } of topicData) {
@@ -81,6 +91,7 @@ export class Producers {
       topics.push({ name, appends });
       for (const { index, records } of partitionData) {
         await call.pace();
+        if (this.#begunBytes > ORDINARY_REQUEST_BYTES_MAX) await this.#awaitQuota(call, patientUntilMs);
         // Appends that waited for the catalog or for a leader could overtake each other, so that is settled here.
         const [target] = await Promise.allSettled([api.ledPartition({ name }, index, 'append')]);
         const sent = {
@@ -89,7 +100,9 @@ export class Producers {
           records: records ?? new Uint8Array(0),
           acks,
         };
+        this.#awaitsWindow = true;
         while (!isAbandoned() && (this.#isFull(call) || !window.hasRoom(sent.key))) await window.changed();
+        this.#awaitsWindow = false;
         if (isAbandoned()) throw new LogError('OVERLOADED', 'Appends that had not begun were dropped.');
         const append = this.#append(sent, target, call);
         // A rejection reaches the caller through the response, which does not exist yet.
@@ -99,6 +112,17 @@ export class Producers {
     }
     const all = topics.map(async ({ name, appends }) => ({ name, partitionResponses: await Promise.all(appends) }));
     return { response: Promise.all(all).then((responses) => ({ responses })) };
+  }
+
+  /**
+   * Delays the rest of a large request. A client that times out repeats the stored part, possibly forever, so the delay
+   * ends early unless the request has expanded to more than an uncompressed one can hold.
+   */
+  async #awaitQuota(call: Call, patientUntilMs: number): Promise<void> {
+    if (this.#begunBytes > REQUEST_BYTES_MAX) return await throttle(call, APPEND_RATES);
+    const { api, env, signal } = call;
+    const delayMs = Math.min(throttleMsOf(api, APPEND_RATES), patientUntilMs - env.clock.monotonicMs());
+    if (delayMs > 0) await sleep(env.timers, delayMs, signal);
   }
 
   async #append(sent: SentBatch, target: PromiseSettledResult<LedPartition>, call: Call): Promise<PartitionResponse> {
@@ -113,7 +137,11 @@ export class Producers {
       if (Math.abs(sent.acks) > 1) throw new Refusal('INVALID_REQUIRED_ACKS', 'acks must be 0, 1 or all.');
       if (target.status === 'rejected') throw target.reason;
       const { topicId, isCompacted, log } = target.value;
+      if (records.length > ORDINARY_REQUEST_BYTES_MAX) {
+        throw new LogError('TOO_LARGE', `A batch has at most ${call.options.batchBytesMax} bytes.`);
+      }
       const batch = storedForm(records, isCompacted, call);
+      this.#begunBytes += batch.length;
       leaveWindow = call.window.add(sent.key, batch.length);
       const request = { topic: { id: topicId }, partition: index, batch, producer, shortSequence, redirect: true };
       const { baseOffset = -1, recordCount } = await call.api.append(request);

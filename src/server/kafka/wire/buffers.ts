@@ -1,6 +1,10 @@
 /** Reads and writes the numbers and bytes of messages. Numbers are big-endian, and every read is checked. */
 import { LogError } from '../../../protocol/index.ts';
 
+/** Kafka's default limit, up to which franz-go and Sarama fill a request. */
+export const REQUEST_BYTES_MAX: number = 100 * 1024 * 1024;
+/** A request may exceed this size only by having many batches, which are handled one at a time. */
+export const ORDINARY_REQUEST_BYTES_MAX: number = 16 * 1024 * 1024;
 /** The most list items in one request. An item may take one byte there, and a kilobyte while it is handled. */
 const ITEMS_MAX = 50_000;
 
@@ -8,6 +12,7 @@ export class Input {
   readonly #bytes: Buffer;
   #at = 0;
   #items = 0;
+  #copiedBytes = 0;
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes;
@@ -46,6 +51,13 @@ export class Input {
       this.varint();
       this.#skip(this.varint());
     }
+  }
+
+  /** Counts the strings and bytes that are copied out of the request, and that a response may repeat. */
+  countCopied(bytes: number): void {
+    this.#copiedBytes += bytes;
+    if (this.#copiedBytes <= ORDINARY_REQUEST_BYTES_MAX) return;
+    throw new LogError('TOO_LARGE', `A request has more than ${ORDINARY_REQUEST_BYTES_MAX} bytes besides records.`);
   }
 
   countItems(count: number): void {

@@ -149,7 +149,9 @@ export function scalarOf(type: string, isFlexible: boolean): Codec {
   return {
     read(input) {
       const count = length.read(input);
-      return count < 0 ? null : convert(input.slice(count));
+      if (count < 0) return null;
+      if (type !== 'records') input.countCopied(count);
+      return convert(input.slice(count));
     },
     write(output, value: string | Uint8Array | readonly Uint8Array[] | null) {
       if (value === null) length.write(output, -1);

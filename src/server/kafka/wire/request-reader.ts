@@ -1,15 +1,19 @@
 /** Cuts a byte stream into requests, each preceded by its size. It allocates only for the bytes that have arrived. */
 import { LogError } from '../../../protocol/index.ts';
 import { GatheredBytes } from '../../socket/gathered-bytes.ts';
+import { REQUEST_BYTES_MAX } from './buffers.ts';
 
 export const SIZE_BYTES = 4;
-const REQUEST_BYTES_MAX = 16 * 1024 * 1024;
 const TLS_HANDSHAKE = 0x16;
 
 export class RequestReader {
   readonly #part = new GatheredBytes();
-  /** The size of the request that is arriving, or undefined until that is known. */
   #size: number | undefined;
+
+  /** The size of the request that is arriving, or undefined until that is known. */
+  get size(): number | undefined {
+    return this.#size;
+  }
 
   get partialBytes(): number {
     return this.#part.byteLength;

@@ -1,0 +1,128 @@
+/**
+ * Decides when a connection may read the rest of a request. The connection reserves the request's size, and pauses
+ * until that fits. Closing it instead would let producers evict each other forever, and repeat their records.
+ *
+ * The reservations of a lane never exceed its capacity. Together, the lanes stay below NODE_HALF_SENT_BYTES_MAX, which
+ * still counts every byte. A request that makes no progress loses its reservation to one that waits.
+ */
+import assert from 'node:assert';
+import type { TimerHandle, Timers } from '../../../base/env.ts';
+import { ORDINARY_REQUEST_BYTES_MAX, REQUEST_BYTES_MAX } from './buffers.ts';
+
+/** Time is counted in ticks, so that a pause of the node is not blamed on a client. */
+const TICK_MS = 250;
+/** Receiving this much counts as progress. */
+const PROGRESS_BYTES = 1024 * 1024;
+
+interface LaneRules {
+  readonly capacityBytes: number;
+  readonly idleTicksMax: number;
+  /** Whether a stalled sender is disconnected. Otherwise it continues without a reservation. */
+  readonly evicts: boolean;
+}
+
+const ORDINARY: LaneRules = { capacityBytes: 4 * ORDINARY_REQUEST_BYTES_MAX, idleTicksMax: 2, evicts: false };
+const LARGE: LaneRules = { capacityBytes: REQUEST_BYTES_MAX, idleTicksMax: 20, evicts: true };
+
+export interface Sender {
+  /** All bytes that the connection has received so far. */
+  receivedBytes(): number;
+  /** The connection waits for the node to store its records, which counts as progress. */
+  isAppending(): boolean;
+  /** Closes the connection if the request is still incomplete. */
+  evict(): void;
+}
+
+export interface Reservation {
+  /** Resolves when the connection may read the request. */
+  readonly granted: Promise<void>;
+  isWaiting(): boolean;
+  /** Ends the reservation, or the wait for it. */
+  release(): void;
+}
+
+interface Claim {
+  readonly bytes: number;
+  readonly sender: Sender;
+  readonly grant: () => void;
+}
+
+export class RequestBudget {
+  readonly #ordinary: Lane;
+  /** Large requests have a lane of their own, so that they hold up no others. */
+  readonly #large: Lane;
+
+  constructor(timers: Timers) {
+    this.#ordinary = new Lane(timers, ORDINARY);
+    this.#large = new Lane(timers, LARGE);
+  }
+
+  reserve(bytes: number, sender: Sender): Reservation {
+    return (bytes > ORDINARY_REQUEST_BYTES_MAX ? this.#large : this.#ordinary).reserve(bytes, sender);
+  }
+}
+
+class Lane {
+  readonly #timers: Timers;
+  readonly #rules: LaneRules;
+  readonly #waiting: Claim[] = [];
+  /** The granted claims, with the timers that check their progress. */
+  readonly #granted = new Map<Claim, TimerHandle>();
+  #reservedBytes = 0;
+  #isNewestNext = false;
+
+  constructor(timers: Timers, rules: LaneRules) {
+    this.#timers = timers;
+    this.#rules = rules;
+  }
+
+  reserve(bytes: number, sender: Sender): Reservation {
+    assert(bytes <= this.#rules.capacityBytes, 'a request fits into its empty lane');
+    let claim: Claim;
+    const granted = new Promise<void>((grant) => {
+      claim = { bytes, sender, grant };
+      this.#waiting.push(claim);
+    });
+    this.#grantWaiting();
+    return { granted, isWaiting: () => this.#waiting.includes(claim), release: () => this.#release(claim) };
+  }
+
+  /** The oldest and the newest claim take turns. In a long queue, the oldest client is always about to time out. */
+  #grantWaiting(): void {
+    while (this.#waiting.length > 0) {
+      const at = this.#isNewestNext ? this.#waiting.length - 1 : 0;
+      const claim = this.#waiting[at]!;
+      if (this.#reservedBytes + claim.bytes > this.#rules.capacityBytes) return;
+      this.#waiting.splice(at, 1);
+      this.#isNewestNext = !this.#isNewestNext;
+      this.#reservedBytes += claim.bytes;
+      this.#granted.set(claim, this.#watch(claim));
+      claim.grant();
+    }
+  }
+
+  #watch(claim: Claim): TimerHandle {
+    const { sender } = claim;
+    let receivedBytes = sender.receivedBytes();
+    let idleTicks = 0;
+    return this.#timers.every(TICK_MS, () => {
+      idleTicks += 1;
+      if (sender.isAppending() || sender.receivedBytes() - receivedBytes >= PROGRESS_BYTES) {
+        receivedBytes = sender.receivedBytes();
+        idleTicks = 0;
+      }
+      if (idleTicks < this.#rules.idleTicksMax || this.#waiting.length === 0) return;
+      if (this.#rules.evicts) sender.evict();
+      this.#release(claim);
+    });
+  }
+
+  #release(claim: Claim): void {
+    const at = this.#waiting.indexOf(claim);
+    if (at >= 0) this.#waiting.splice(at, 1);
+    this.#granted.get(claim)?.cancel();
+    if (this.#granted.delete(claim)) this.#reservedBytes -= claim.bytes;
+    assert(this.#granted.size > 0 || this.#reservedBytes === 0, 'an empty lane has nothing reserved');
+    this.#grantWaiting();
+  }
+}
