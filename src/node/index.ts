@@ -7,6 +7,7 @@ export type { NodeContext } from './context.ts';
 export { DiskHealth } from './disk-health.ts';
 export { EntryRequests } from './entry-requests.ts';
 export { Host } from './host.ts';
+export { IdleCommits } from './idle-commits.ts';
 export type { InternalLog, InternalTopic, StreamLog, TopicLog, TopicMachine } from './internal-topics.ts';
 export { reportJournalEvent } from './journal-events.ts';
 export { LeadershipTransfer } from './leadership-transfer.ts';

@@ -77,13 +77,16 @@ export const VISIBLE: {
 function visibleTopic(topic: TopicInfo, rights: Rights): TopicInfo {
   if (mayDescribeTopic(rights, topic.name)) return topic;
   const { name, id, streams, partitions } = topic;
-  const blank = partitions.map(
-    ({ streamsFrom: _, isStreamsFromFinal: _final, storedBytes: _stored, diskBytes: _disk, ...partition }) => ({
-      ...partition,
-      earliest: 0,
-      tail: 0,
-    }),
-  );
+  const blank = partitions.map(({ partition, leader, term, replicas, move, state }) => ({
+    partition,
+    leader,
+    term,
+    replicas,
+    ...(move && { move }),
+    earliest: 0,
+    tail: 0,
+    state,
+  }));
   const retention = { maxBytes: undefined, maxAgeMs: undefined, maxRecords: undefined };
   return { name, id, streams, retention, partitions: blank };
 }

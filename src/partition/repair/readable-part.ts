@@ -17,6 +17,8 @@ export interface Replica {
   readonly streamsFrom: Offset | undefined;
   /** A lower bound for that offset: the end of the applied records, unless the offset is known. */
   readonly streamsFromMin: Offset;
+  /** The offset after the last record in the log, committed or not. */
+  readonly storedTail: Offset;
   readonly term: Term;
   readonly leader: string | undefined;
   readonly role: RaftStatus['role'];
@@ -42,7 +44,8 @@ export async function readablePart(
     state: { logStart, highWatermark, appliedIndex, compactedByAll },
   });
   const streamsFromMin = streamsFrom ?? replayedTo;
-  return { reads, streamsFrom, streamsFromMin, term: log.hardState.term, leader: undefined, role: 'follower' };
+  const { nextOffset: storedTail, hardState } = log;
+  return { reads, streamsFrom, streamsFromMin, storedTail, term: hardState.term, leader: undefined, role: 'follower' };
 }
 
 /** The offsets that readers see of a log that is committed up to `last`. Trims after the damage count too. */

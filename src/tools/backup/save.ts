@@ -50,6 +50,7 @@ import { saveCompacted } from './save-compacted.ts';
 import { type PlannedRange, type SavedPart, savedSoFar, savePartition } from './save-partition.ts';
 import type { ObjectWriter } from './store.ts';
 import { type BackupSummary, describeLoss, readSummarizedItems, summaryOf } from './summary.ts';
+import { warnOfUnsaved } from './survivor.ts';
 import { recordTrim, unexplainedGapEnd } from './unrecorded-trims.ts';
 import { BackupWriter, partialOf } from './writer.ts';
 
@@ -352,6 +353,7 @@ async function saveTopic(saving: Writing, at: number, missing: Missing[]): Promi
     }
     report.progress(`${name}: ${formatBytes(writer.bytes)}`);
   }
+  if (withoutMajority) await warnOfUnsaved(saving, name, saved);
   return saved;
 }
 

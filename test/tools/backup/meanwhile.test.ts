@@ -788,6 +788,22 @@ test('--resume learns where the streams begin in partitions that its node does n
 });
 
 test.each([
+  [{}, []],
+  [{ storedTail: 3 }, ['orders/0: offsets [1, 3) are not saved']],
+  [{ state: 'damaged' }, ['orders/0: the replica is damaged']],
+  [{ state: 'unknown' }, ['orders/0: this node has no open replica']],
+])('a backup without a majority says what the survivor could not give: %j', async (status, warnings) => {
+  await using scene = await Scene.start();
+  await scene.source.admin.createTopic({ name: 'orders' });
+  await scene.source.topic('orders', utf8).append({ value: 'paid' });
+  await scene.save('backup', { client: withStatus(scene.eu.client(), [0], status), withoutMajority: true });
+  const expected = ['orders/0: saving the records below offset 1', ...warnings];
+  expect(scene.lines.filter((line) => line.startsWith('orders/0'))).toEqual(
+    expected.map((text) => expect.stringContaining(text)),
+  );
+});
+
+test.each([
   { status: {}, isNamed: false },
   { status: UNREPORTED, isNamed: true },
   { status: { tail: 4, streamsFrom: 4 }, isNamed: true },
