@@ -5,6 +5,10 @@
  * During an outage, every connection is either asked to leave, or has learned of the outage when it began. New ones are
  * still served, because without a majority no node is better. They may have come from a balancer that has not noticed
  * the outage yet, so HTTP clients, which cannot look for another node meanwhile, are asked to leave later.
+ *
+ * A node cannot tell whether it is cut off or the majority is down. In the second case, a balancer admits no new
+ * connection. A client that cannot keep its connection while it looks for another one therefore leaves only once it is
+ * *unserved*: a request has failed for lack of a leader, or has found no new records.
  */
 import type { Env, TimerHandle } from '../base/env.ts';
 

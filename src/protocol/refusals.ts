@@ -1,6 +1,6 @@
 /**
- * Classifies the refusals of nodes that are older than their caller. The details decide. Nodes up to 0.5.0 send none,
- * so their messages are the fallback. Released clients and tools match the same messages, which must therefore stay.
+ * Classifies the refusals of nodes. For a node that is older than its caller, the details decide. Nodes up to 0.5.0
+ * send none, so their messages are the fallback. Released clients and tools match the same messages, which must stay.
  */
 import { LogError } from './errors.ts';
 
@@ -23,4 +23,9 @@ export function isTooOld({ code, message, details }: LogError): boolean {
 export function highestLevelIn(error: unknown): number | undefined {
   const level = LogError.is(error) && /^This release supports feature levels up to (\d+)/.exec(error.message)?.[1];
   return level ? Number(level) : undefined;
+}
+
+/** Whether another node may succeed after this failure. */
+export function needsOtherNode({ code }: { readonly code: string }): boolean {
+  return ['NOT_LEADER', 'NO_LEADER', 'CONNECTION', 'DRAINING', 'TIMEOUT', 'NOT_YET'].includes(code);
 }

@@ -77,7 +77,7 @@ export interface OpenRoute {
 /** What a reply needs from the listener. */
 export interface ReplyHost {
   /** Nothing follows this response on its connection. */
-  isLast(request: HttpRequest): boolean;
+  isLast(reply: HttpReply): boolean;
   /** The content of a response failed before any of it was sent. */
   onFailed(error: unknown, reply: HttpReply): void;
 }
@@ -85,6 +85,8 @@ export interface ReplyHost {
 export class HttpReply {
   readonly request: HttpRequest;
   readonly raw: ServerResponse;
+  /** Whether the request lacks something that another node may have: a leader, or new records. See turnover.ts. */
+  isUnserved = false;
   readonly #host: ReplyHost;
   readonly #headers: OutgoingHttpHeaders = { ...SAFE_HEADERS };
   #status = 200;
@@ -127,7 +129,7 @@ export class HttpReply {
 
   /** Strings and bytes are sent as they are, other values as JSON. */
   send(content?: string | Uint8Array | Readable | object): this {
-    if (this.#host.isLast(this.request)) this.header('connection', 'close');
+    if (this.#host.isLast(this)) this.header('connection', 'close');
     if (isReadable(content)) {
       this.#pipe(content);
       return this;

@@ -269,7 +269,10 @@ export class Routes {
 
   #readDependencies(reply: HttpReply, broker: BrokerApi, pageBytes: number = READ_BYTES_MAX): ReadDependencies {
     const { env, turns, metrics } = this.#world;
-    const onRead: ReadDependencies['onRead'] = (page) => metrics.add('logdrive_read_bytes_total', bytesOf(page), FACE);
+    const onRead: ReadDependencies['onRead'] = (page) => {
+      metrics.add('logdrive_read_bytes_total', bytesOf(page), FACE);
+      reply.isUnserved = page.batches.length === 0;
+    };
     const outlet = outletOf(reply);
     return { broker, env, turns, onRead, outlet, memory: broker.readMemory(outlet, pageBytes) };
   }

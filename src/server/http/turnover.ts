@@ -1,15 +1,20 @@
 /**
  * Applies node/outages.ts to HTTP. A connection that is asked to leave stops its long polls, and ends after its next
- * response. It is not closed while idle, because a request on its way would have an unknown outcome.
+ * unserved request. It is not closed while idle, because a request on its way would have an unknown outcome.
  */
 import type { Socket } from 'node:net';
 import type { BrokerApi } from '../../api/index.ts';
+import type { OutageWatch } from '../../node/index.ts';
 import type { HttpConnection } from './connection.ts';
+import type { HttpReply } from './exchange.ts';
 import { LocalSocket } from './local-socket.ts';
+import { isForEvents } from './routes.ts';
 
 export class Turnover {
   /** The long polls of each TCP connection that is watched. */
   readonly #polls = new WeakMap<Socket, Set<HttpConnection>>();
+  /** The connections that were asked to leave. */
+  readonly #asked = new WeakMap<Socket, OutageWatch>();
   readonly #due = new WeakSet<Socket>();
 
   /** @param broker Undefined while the node starts. A later request then begins the watch. */
@@ -19,21 +24,33 @@ export class Turnover {
     const polls = new Set<HttpConnection>();
     this.#polls.set(carrier, polls);
     const leave = (): void => {
-      this.#due.add(carrier);
+      this.#asked.set(carrier, watch);
       for (const poll of polls) poll.endWaits();
     };
-    carrier.once('close', broker.watchOutages({ isMovable: true, leave }).stop);
+    const watch = broker.watchOutages({ isMovable: true, leave });
+    carrier.once('close', watch.stop);
   }
 
+  /** Called when a response begins, and when it ends: an event stream may have begun before the outage. */
+  onResponse({ request, isUnserved }: HttpReply): void {
+    const { socket } = request.raw;
+    if (this.#isAsked(socket) && (isUnserved || isForEvents(request))) this.#due.add(carrierOf(socket));
+  }
+
+  /** Whether the connection must end after the responses in flight. */
   isDue(socket: Socket): boolean {
     return this.#due.has(carrierOf(socket));
   }
 
-  /** Registers a long poll before it waits. Returns the function to call at its end. */
+  /** Registers a long poll once it has its signal. Returns the function to call at its end. */
   addPoll(socket: Socket, connection: HttpConnection): () => void {
-    if (this.isDue(socket)) connection.stopWaiting();
+    if (this.#isAsked(socket)) connection.endWaits();
     const polls = this.#polls.get(carrierOf(socket))?.add(connection);
     return () => polls?.delete(connection);
+  }
+
+  #isAsked(socket: Socket): boolean {
+    return this.#asked.get(carrierOf(socket))?.isUnready() === true;
   }
 }
 

@@ -35,6 +35,7 @@ import {
   SUBSCRIPTIONS_PER_CONNECTION_MAX,
   type SubscribeMessage,
 } from '../../protocol/index.ts';
+import { needsOtherNode } from '../../protocol/refusals.ts';
 import { RESTORE_CLIENT_ID } from '../../protocol/restores.ts';
 import { toLogError } from '../socket/client-errors.ts';
 import type { ClientSocket, ClientSocketEvents } from '../socket/client-socket.ts';
@@ -118,6 +119,8 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   #early: Frame[] = [];
   #stopWatching: (() => void) | undefined;
   #outages: OutageWatch | undefined;
+  /** Whether the client was asked to leave, but takes no advice. See node/outages.ts. */
+  #leavesIfUnserved = false;
   /** Why it closes as soon as nothing waits for an answer. */
   #leaving: string | undefined;
   /** The nonce of the PING after a GOAWAY. Its PONG follows everything that the client sent before it saw GOAWAY. */
@@ -289,6 +292,12 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     for (const request of this.#requests) request.abort(unready());
   }
 
+  #leaveOnceUnserved(): void {
+    this.#leavesIfUnserved = true;
+    if ([...this.#subscriptions.values()].some(({ isStranded }) => isStranded)) this.leave(UNREADY);
+    else for (const request of this.#requests) request.abort(unready());
+  }
+
   close(code: number, reason: string): void {
     if (this.#state === 'closed') return;
     this.#pacer?.flush();
@@ -305,6 +314,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
 
   send(channel: number, message: Message, payload?: readonly Uint8Array[]): void {
     if (this.#state !== 'closed') this.sendFrame(channel, encodeFrame(channel, message, payload));
+    if (this.#leavesIfUnserved && this.#outages?.isUnready() && isUnserved(message, payload)) this.leave(UNREADY);
   }
 
   sendFrame(channel: number, frame: readonly Uint8Array[], isAlone = false): void {
@@ -497,7 +507,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     this.#broker = broker;
     this.#state = 'open';
     if (this.#options.face === 'ws') {
-      const leave = (): void => (takesAdvice ? this.#adviseToLeave() : this.leave(UNREADY));
+      const leave = (): void => (takesAdvice ? this.#adviseToLeave() : this.#leaveOnceUnserved());
       this.#outages = broker.watchOutages({ isMovable: false, leave });
     }
     this.#env.logger.debug({ clientId, agent, ...callerFields(broker.caller) }, 'a client connected');
@@ -698,6 +708,13 @@ function closeCodeOf({ code, retriable }: LogError): number {
 function ownBytes(view: Uint8Array): Uint8Array {
   // Not slice(): on a Buffer that is a view again.
   return view.byteLength * 2 < view.buffer.byteLength ? new Uint8Array(view) : view;
+}
+
+/** Whether a message reports the lack of something that another node may have: a leader, or new records. */
+function isUnserved(message: Message, payload: readonly Uint8Array[] = []): boolean {
+  const answer = message.kind === 'response' ? message.body : message;
+  if (answer.kind === 'read' || answer.kind === 'taken') return payload.length === 0;
+  return 'failure' in answer && answer.failure !== undefined && needsOtherNode(answer.failure);
 }
 
 function unready(): LogError {

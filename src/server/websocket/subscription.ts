@@ -92,6 +92,11 @@ export class Subscription {
     this.#credit = creditBytes;
   }
 
+  /** Whether the subscription waits at the tail of a replica that receives no new records. */
+  get isStranded(): boolean {
+    return this.#reader?.isStranded === true && (this.#isCaughtUp || this.#reader.restsAt !== undefined);
+  }
+
   /** Runs until it ended; never rejects but for a broken invariant. */
   async run(request: SubscribeRequest): Promise<void> {
     let failure: LogError | undefined;
@@ -137,12 +142,12 @@ export class Subscription {
    *  data. */
   onHeartbeat(): void {
     const reader = this.#reader;
-    if (reader?.isStranded && (this.#isCaughtUp || reader.restsAt !== undefined)) {
+    if (reader === undefined) return;
+    if (this.isStranded) {
       this.#stranded = new LogError('NO_LEADER', 'This replica receives nothing new at the moment.');
       reader.close();
       return;
     }
-    if (reader === undefined) return;
     // A subscription that waits for credit is in no read that could fail.
     if (this.#wake !== undefined && reader.isRefused === true) {
       this.wake();

@@ -45,8 +45,8 @@ export interface TestListenerOptions {
 }
 
 /** Returns a function that asks the connections opened from now on to leave, as a node does that is cut off. */
-export function dismisserOf({ broker }: { readonly broker: BrokerApi }): () => void {
-  const { mock } = vi.spyOn(broker, 'watchOutages');
+export function dismisserOf({ broker }: { readonly broker: BrokerApi }, isUnready = (): boolean => true): () => void {
+  const { mock } = vi.spyOn(broker, 'watchOutages').mockReturnValue({ isUnready, stop: () => undefined });
   return () => {
     for (const [client] of mock.calls) client.leave();
   };

@@ -8,9 +8,10 @@ import {
   constants,
   type OutgoingHttpHeaders,
 } from 'node:http2';
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { createBroker } from '../../../src/index.ts';
 import type { NodeServer } from '../../../src/server/index.ts';
+import { PrometheusMetrics } from '../../../src/server/prometheus.ts';
 import { type TestCertificates, testCertificates } from '../../support/certificates.ts';
 import { eventually } from '../../support/eventually.ts';
 import { closeAll, closeLater } from '../support/closing.ts';
@@ -211,10 +212,15 @@ test.each(['request', 'connection'])(
 );
 
 test('a caller without a token is refused, and its connection ends after seconds of silence', async () => {
+  const add = vi.spyOn(PrometheusMetrics.prototype, 'add');
+  closeLater(() => add.mockRestore());
   const node = await openNode({ tls: { dir: made.dirOf('n1') } });
   const session = dial(node);
+  const closed = new Promise((resolve) => session.once('close', resolve));
   expect(statusOf(await call(session, 'GET /v1/topics'))).toBe(401);
-  await once(session, 'close');
+  await closed;
+  // The idle timeout would close it too, ten minutes later, but counts no refusal.
+  expect(add).toHaveBeenCalledWith('logdrive_connections_refused_total', 1, { face: 'http' });
 });
 
 test('a draining node answers requests in flight, and sends its clients elsewhere', async () => {
@@ -238,7 +244,7 @@ test('a draining node answers requests in flight, and sends its clients elsewher
   await eventually(() => later.closed, { what: 'the end of the next connection' });
 });
 
-test('a node that is cut off sends its clients elsewhere', async () => {
+test('a node that is cut off sends a client elsewhere once it finds no records', async () => {
   const listener = await openListener(realWorld().env, { tlsDir: made.dirOf('n1') });
   const session = dial({ httpUrl: listener.url });
   closeLater(() => listener.close());
@@ -246,6 +252,9 @@ test('a node that is cut off sends its clients elsewhere', async () => {
   const dismiss = dismisserOf(listener);
   await call(session, 'GET /livez');
   dismiss();
-  await eventually(() => session.closed || call(session, 'GET /livez').then(() => false), { what: 'a GOAWAY' });
+  for (const request of ['GET /livez', 'GET /v1/topics']) expect(statusOf(await call(session, request))).toBe(200);
+  expect(session.closed).toBe(false);
+  listener.broker.addTopic('orders');
+  await call(session, `GET ${RECORDS}`);
   expect((await goAway)[0]).toBe(constants.NGHTTP2_NO_ERROR);
 });
