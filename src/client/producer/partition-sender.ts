@@ -23,6 +23,7 @@
  */
 import type { TimerHandle } from '../../base/env.ts';
 import { type AckMessage, assert, type LogError, withoutFirst } from '../../protocol/index.ts';
+import { needsOtherNode } from '../../protocol/refusals.ts';
 import { type Backoff, operationBackoff } from '../connection/backoff.ts';
 import type { Connection } from '../connection/connection.ts';
 import type { NodePool } from '../connection/node-pool.ts';
@@ -34,7 +35,7 @@ import type { PartitionRef, TopicDirectory } from '../connection/topic-directory
 import type { CircuitBreaker } from './circuit-breaker.ts';
 import { isWithoutLeader, type LeaderlessPartitions } from './leaderless.ts';
 import { randomProducerId } from './producer-options.ts';
-import { ackProblem, needsOtherNode, notSent, skippedAck, timeoutError, wholeAck } from './responses.ts';
+import { ackProblem, notSent, skippedAck, timeoutError, wholeAck } from './responses.ts';
 import { type Pending, type SealedBatch, SendQueue } from './send-queue.ts';
 
 /** The parts of the client that a sender uses. */
@@ -69,7 +70,9 @@ const SNAPSHOT_MS = 5_000;
 
 export class PartitionSender {
   readonly #host: SenderHost;
-  readonly #ref: PartitionRef;
+  #ref: PartitionRef;
+  /** The id of the topic in which the sender may continue once its own topic is gone. */
+  successorId: number | undefined;
   /** Called after responses: more batches may be submitted. */
   readonly #onProgress: () => void;
   readonly #backoff: Backoff;
@@ -231,6 +234,7 @@ export class PartitionSender {
 
   #onConnectFailed(error: LogError): void {
     if (this.#state !== 'connecting') return;
+    if (error.code === 'TOPIC_NOT_FOUND' && this.#moveToSuccessor()) return;
     for (const pending of this.#queue) pending.lastError = error;
     if (!error.retriable || !this.#host.settings.retries) {
       for (const pending of this.#queue) pending.failure ??= error;
@@ -239,6 +243,16 @@ export class PartitionSender {
       return;
     }
     this.#retryLater();
+  }
+
+  /** A batch that may be in the deleted topic must not move, because the successor may be restored from that topic. */
+  #moveToSuccessor(): boolean {
+    const topicId = this.successorId ?? this.#ref.topicId;
+    if (topicId === this.#ref.topicId || [...this.#queue].some(({ mayBeInLog }) => mayBeInLog)) return false;
+    this.#ref = { ...this.#ref, topicId };
+    this.#queue.restartEpoch();
+    this.#connect();
+    return true;
   }
 
   #retryLater(): void {

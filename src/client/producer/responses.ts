@@ -4,11 +4,6 @@ import { withOutcome } from '../connection/operation.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
 import type { SealedBatch } from './send-queue.ts';
 
-/** Failures after which another node may succeed. */
-export function needsOtherNode(error: LogError): boolean {
-  return ['NOT_LEADER', 'NO_LEADER', 'CONNECTION', 'DRAINING', 'TIMEOUT', 'NOT_YET'].includes(error.code);
-}
-
 /** An ack must match the batch that was sent. */
 export function ackProblem(batch: SealedBatch, ref: PartitionRef, ack: AckMessage): LogError | undefined {
   const isMatch =

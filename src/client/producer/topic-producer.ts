@@ -465,7 +465,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   /** Opens the partitions that are not open yet: at first all, later those that were added to the topic. */
   #openPartitions(topic: TopicInfo, producerId: string): void {
     if (topic.id !== this.#topic?.id) {
-      this.#isTopicGone = this.#settings.id === undefined;
+      this.#onRecreated(topic);
       return;
     }
     const identity = { producerId, epoch: this.#settings.epoch, isAnonymous: this.#settings.id === undefined };
@@ -487,6 +487,15 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
       this.#partitions.push({ ...empty, isFree: false });
       this.#free.push({ ...empty, isFree: true });
     }
+  }
+
+  /** Existing batches fit the new topic only if their keys select the same partitions there. */
+  #onRecreated(topic: TopicInfo): void {
+    const { autoResume, id } = this.#settings;
+    if (autoResume && this.#host.settings.retries && topic.partitions.length === this.#partitions.length) {
+      this.#topic = topic;
+      for (const { sender } of this.#partitions) sender.successorId = topic.id;
+    } else this.#isTopicGone = id === undefined;
   }
 
   #states(): readonly PartitionState[] {
