@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ClientEvent } from '../../src/client/connection/events.ts';
 import { utf8 } from '../../src/client/records/codec.ts';
+import { failureOf, LogError } from '../../src/protocol/index.ts';
 import type { FakeCluster } from './support/fake-cluster.ts';
 import { FakePartition } from './support/fake-partition.ts';
 import { batches, subscribe, take, values } from './support/reading.ts';
@@ -140,6 +141,43 @@ describe('a subscription on another node than the first', () => {
     const it = await drawnAway();
     await it.world.run(subscribe(it, { to: { offset: 5 } }).started());
     expect(nodesOf(it).reading).toEqual(['n1']);
+  });
+});
+
+describe('a subscription whose node has restarted', () => {
+  async function displaced() {
+    const it = await drawnAway();
+    const subscription = subscribe(it);
+    await it.world.run(subscription.started());
+    it.cluster.node('n2').kill();
+    fill(it.partition, batches(2));
+    await it.world.advance(100_000);
+    it.cluster.node('n2').state = 'up';
+    return { it, subscription };
+  }
+
+  test('returns within a minute, and continues at its position', async () => {
+    const { it, subscription } = await displaced();
+    await it.world.advance(62_000);
+    expect(nodesOf(it)).toEqual({ connected: ['n2'], reading: ['n2'] });
+    await it.world.run(it.client.topic('orders', utf8).append({ value: 'new' }));
+    expect(await it.world.run(take(subscription, 7))).toEqual([...values(2), 'new']);
+  });
+
+  test('stays away while that node has not caught up', async () => {
+    const { it } = await displaced();
+    const before = nodesOf(it).reading;
+    it.cluster.incoming = (session, { message }) => {
+      if (message.kind !== 'request' || message.body.kind !== 'tail') return false;
+      const body = { kind: 'failure', failure: failureOf(new LogError('NOT_YET')) } as const;
+      session.send(0, { kind: 'response', requestId: message.requestId, body });
+      return true;
+    };
+    await it.world.advance(120_000);
+    expect(nodesOf(it).reading).toEqual(before);
+    it.cluster.incoming = () => false;
+    await it.world.advance(62_000);
+    expect(nodesOf(it).reading).toEqual(['n2']);
   });
 });
 

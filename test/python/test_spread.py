@@ -34,3 +34,17 @@ def test_a_subscription_leaves_a_drawn_node_that_is_down(node, proxy):
         for value in ("first", "second"):
             client.append(topic, value)
             assert next(records).value == value
+
+
+def test_a_subscription_returns_to_its_drawn_node_once_that_is_ready(node, proxy, monkeypatch):
+    monkeypatch.setattr(_transport, "_RETURN_PAUSE", 0)
+    monkeypatch.setattr(_transport, "_RETURN_PATIENCE", 600)
+    with Proxy(free_ports(1)[0]) as drawn, node.client(servers=[proxy.address, drawn.address]) as client:
+        topic = create_topic(client)
+        records = client.read(topic, follow=True)
+        for value in ("first", "away", "still away", "back"):
+            if value == "back":
+                drawn.node_port = node.ports["n1"]
+            client.append(topic, value)
+            assert next(records).value == value
+        assert [path.split("?")[0] for path in drawn.gets] == ["/readyz", f"/v1/topics/{topic}/records"]

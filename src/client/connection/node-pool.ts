@@ -168,6 +168,22 @@ export class NodePool {
     return this.#ranked(preference)[0]?.connection === connection;
   }
 
+  /** Whether acquire() would try this connection first if all nodes were healthy. */
+  isFirstChoice(connection: Connection, preference: NodePreference): boolean {
+    return this.#ranked(preference, 'as if healthy')[0]?.connection === connection;
+  }
+
+  /** Dials the nodes that `current` stands in for. @returns a better connection, if one of those nodes is back. */
+  async findBetter(current: Connection, preference: NodePreference): Promise<Connection | undefined> {
+    for (const endpoint of this.#ranked(preference, 'as if healthy')) {
+      if (endpoint.connection === current || !current.isReady) break;
+      if (endpoint.connection?.isReady !== true) this.#beginOpening(endpoint, preference);
+      const connection = await (endpoint.opening ?? endpoint.connection);
+      if (connection !== undefined && this.isBest(connection, preference)) return connection;
+    }
+    return undefined;
+  }
+
   /** Why no node is connected; undefined if one is. */
   get connectionError(): LogError | undefined {
     return this.hasReady ? undefined : this.#noConnection(undefined);
@@ -319,18 +335,21 @@ export class NodePool {
   }
 
   /** All endpoints, the best first. */
-  #ranked(preference: NodePreference): Endpoint[] {
+  #ranked(preference: NodePreference, view: 'as known' | 'as if healthy' = 'as known'): Endpoint[] {
+    const isIdeal = view === 'as if healthy';
     const candidates = Array.from(this.#endpoints.values(), (endpoint) => {
       const { nodeId, connection, isSeed, lastError } = endpoint;
-      const node = this.#nodes.find(({ id }) => id === nodeId);
-      const isDrawn = preference.isSpread === true && isSeed && node?.isUp !== false && lastError === undefined;
+      const known = this.#nodes.find(({ id }) => id === nodeId);
+      const node = isIdeal && known !== undefined ? { ...known, isUp: true } : known;
+      const isHealthy = isIdeal || (node?.isUp !== false && lastError === undefined);
+      const isDrawn = preference.isSpread === true && isSeed && isHealthy;
       if (isDrawn) endpoint.lot ??= this.#platform.random.next();
       return {
         endpoint,
         nodeId,
         node,
         isConnected: connection?.isReady === true,
-        isUnready: connection?.isToUnreadyNode === true,
+        isUnready: !isIdeal && connection?.isToUnreadyNode === true,
         lot: isDrawn ? endpoint.lot : undefined,
       };
     });

@@ -31,6 +31,7 @@ import {
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import type { Connection } from '../connection/connection.ts';
 import type { EventHub } from '../connection/events.ts';
+import type { NodePreference } from '../connection/node-choice.ts';
 import { type Operation, withOutcome } from '../connection/operation.ts';
 import type { WantedLevel } from '../connection/read-level.ts';
 import { checkData, type ReceivedBatch } from '../connection/received-data.ts';
@@ -112,6 +113,9 @@ export interface ReaderEvents {
 /** The longest wait before an end time is checked again. The clock may be set, and a timer is limited to 24 days. */
 const END_CHECK_MS = 3_600_000;
 
+/** A reader tries to return to its client's node after a random time between this and twice as much. */
+const RETURN_MS = 30_000;
+
 /** Damaged or wrongly ordered messages at one offset, from any node, before the subscription fails. */
 const FAULTS_MAX = 3;
 
@@ -176,7 +180,7 @@ export class PartitionReader {
   #leader: string | undefined;
   /** Whether the reader is moving from the leader to its client's node. */
   #isFromLeader = false;
-  /** Connects again after a failure, or at the time of the end. */
+  /** Connects again after a failure, at the time of the end, or to return to the client's node. */
   #timer: TimerHandle | undefined;
   #faults = 0;
   #faultOffset = -1;
@@ -425,10 +429,14 @@ export class PartitionReader {
       .finally(() => pool.end(operation));
   }
 
+  get #spreads(): boolean {
+    return this.#host.pool.canSpread && this.#options.end === undefined;
+  }
+
   /** @returns `isStopover` if the node is only asked for the position and the tail. */
   async #chooseNode(operation: Operation): Promise<{ connection: Connection; isStopover: boolean }> {
     const { pool, directory } = this.#host;
-    const spreads = pool.canSpread && this.#options.end === undefined;
+    const spreads = this.#spreads;
     const isSpread = spreads && this.#hasAsked;
     const topic = await operation.race(directory.lookup(this.#ref.topic));
     const placed = topic.id === this.#ref.topicId ? topic.partitions[this.#ref.partition] : undefined;
@@ -439,6 +447,31 @@ export class PartitionReader {
     const isStopover = spreads && !isSpread && !pool.isBest(connection, { ...preference, isSpread: true });
     if (spreads && !isStopover) pool.closeSpare();
     return { connection, isStopover };
+  }
+
+  /** Without a return, a rolling restart would leave the last node without readers. */
+  #planReturn(current: Connection, attempt: number): void {
+    const { pool, directory, platform } = this.#host;
+    const oneOf = directory.known(this.#ref.topic)?.partitions[this.#ref.partition]?.replicas;
+    const preference = { oneOf, preferred: this.#leader, isSpread: true, isBackground: true };
+    if (pool.isFirstChoice(current, preference)) return;
+    this.#timer = platform.timers.after(RETURN_MS * (1 + platform.random.next()), async () => {
+      // After a failure, the reader stays on its node, and tries again later.
+      const canReturn = await this.#canReturn(current, preference).catch(() => false);
+      pool.closeSpare();
+      if (attempt !== this.#attempt) return;
+      if (canReturn) this.#reconnect();
+      else this.#planReturn(current, attempt);
+    });
+  }
+
+  /** Whether a better node has the reader's next records. Only a replica that has caught up answers this request. */
+  async #canReturn(current: Connection, preference: NodePreference): Promise<boolean> {
+    const better = await this.#host.pool.findBetter(current, preference);
+    if (better === undefined) return false;
+    const where = { topic: { id: this.#ref.topicId }, partition: this.partition, stream: this.stream };
+    const { body } = await better.request({ kind: 'tail', ...where, level: 'linearizable' }, 'background');
+    return body.kind === 'tail' && body.earliest <= (this.#received ?? 0);
   }
 
   /** The request is linearizable, because a replica may not have the latest appends of this application. */
@@ -491,6 +524,7 @@ export class PartitionReader {
     // A follower is usually a moment behind, which would make the reader of a stream leave it again.
     const mustCatchUp = end !== undefined || (this.#isFromLeader && this.stream !== undefined);
     this.#isFromLeader = false;
+    if (this.#spreads && !isStopover) this.#planReturn(connection, attempt);
     let isFirst = true;
     this.#channel = connection.subscribe(
       {

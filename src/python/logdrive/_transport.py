@@ -28,6 +28,10 @@ _LONGEST_PAUSE = 1.0
 _TOKEN_GRACE = 120.0
 #: After these errors, another node behind the same name or load balancer may do better.
 _NODE_FAILURES = {"CONNECTION", "TIMEOUT", "NO_LEADER", "DRAINING"}
+#: Subscriptions try to return to their node after a random time between this many seconds and twice as many.
+_RETURN_PAUSE = 30.0
+#: A reader waits this many seconds for the answer of a node to which it might return.
+_RETURN_PATIENCE = 0.5
 _PROBLEM_FIELDS = {"type", "title", "status", "code", "detail", "outcome", "retriable"}
 
 
@@ -88,9 +92,21 @@ class _Rotation:
     def __init__(self, order: Sequence[int]) -> None:
         self._order = order
         self.current = order[0]
+        self._return_at = math.inf
 
     def leave(self, node: int) -> None:
         self.current = self._order[(self._order.index(node) + 1) % len(self._order)]
+        self._plan_return()
+
+    def due_returns(self) -> Sequence[int]:
+        """Return the nodes that precede the one in use, if it is time to try them again."""
+        if time.monotonic() < self._return_at:
+            return ()
+        self._plan_return()
+        return self._order[: self._order.index(self.current)]
+
+    def _plan_return(self) -> None:
+        self._return_at = time.monotonic() + random.uniform(_RETURN_PAUSE, 2 * _RETURN_PAUSE)
 
 
 class Transport:
@@ -136,13 +152,13 @@ class Transport:
     async def send(self, request: Request) -> Any:
         """Return the parsed response. Temporary failures are retried until the time limit."""
         body = None if request.body is None else to_json_bytes(request.body)
+        rotation = await self._drawn_rotation(request) if request.is_spread else self._calls
         deadline = min(time.monotonic() + self._timeout, request.cutoff)
         # Leave a hung node in time to ask another one, but give a cluster that is merely slow longer each time.
         patience = min(self._timeout / 3, request.patience)
         pause = _FIRST_PAUSE
         doubt: LogError | None = None
         may_renew_token = callable(self._token)
-        rotation = self._drawn_rotation() if request.is_spread else self._calls
         while True:
             node = rotation.current
             try:
@@ -210,11 +226,25 @@ class Transport:
         for pool in self._pools:
             await pool.close()
 
-    def _drawn_rotation(self) -> _Rotation:
-        """Draw the order at its first use, so that processes that fork from one client get their own."""
+    async def _drawn_rotation(self, request: Request) -> _Rotation:
+        """Return the order for subscriptions, which move back to an earlier node once that is ready again."""
+        # The order is drawn at its first use, so that processes that fork from one client get their own.
         if self._subscriptions is None:
             self._subscriptions = _Rotation(random.sample(range(len(self._pools)), len(self._pools)))
+        for node in self._subscriptions.due_returns():
+            if await self._is_ready(node, request.cutoff):
+                self._subscriptions.current = node
+                break
         return self._subscriptions
+
+    async def _is_ready(self, node: int, cutoff: float) -> bool:
+        probe = Request("GET", "/readyz", cutoff=cutoff)
+        try:
+            status, *_ = await self._attempt(node, probe, None, _RETURN_PATIENCE, time.monotonic() + _RETURN_PATIENCE)
+        except LogError as error:
+            logger.debug("Not returning to %s: %s", self._addresses[node], error)
+            return False
+        return status == 200
 
     async def _attempt(
         self, node: int, request: Request, body: bytes | None, patience: float, deadline: float
