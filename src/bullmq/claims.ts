@@ -6,6 +6,20 @@
  *   the node accepts one.
  * - An *assigned* claim is for one job, which stays in the cell as pending until it is enqueued. Readers wait for that,
  *   and do it themselves once the writer's request must have ended.
+ *
+ * | State       | Cell and job                             | Next state                                             |
+ * | ----------- | ---------------------------------------- | ------------------------------------------------------ |
+ * | free        | no claim                                 | open or pending, by add()                              |
+ * | open        | a random name that no job has yet        | held once a job is stored; else stale after its `ttl`  |
+ * |             |                                          | or UNUSED_MS, or pending after PATIENCE_MS             |
+ * | pending     | `pending` has the job                    | held by conclude(), which drops a replaced job unless  |
+ * |             |                                          | that has started; the earlier state after a refusal    |
+ * | held        | the job is stored, and the `ttl` lasts;  | held or pending by a replacement; followed by add();   |
+ * |             | without a `ttl`, the job has not ended   | free by handOver(), release() or endClaim(); or stale  |
+ * | followed    | held, and `next` has a further job       | pending by passOn(); free by endClaim()                |
+ * | stale       | a claim that is no longer in force       | open or pending by add(); sweepClaim() calls passOn()  |
+ *
+ * Each write of the cell is conditional on the value that was read. The job can change its state at any time.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -13,7 +27,7 @@ import type { ListedJob } from '../client/index.ts';
 import { enqueue, type OnStored } from './adding.ts';
 import type { Cell } from './cells.ts';
 import { hasCode, unless } from './errors.ts';
-import { type FoundJob, inspect, isQueued } from './lookup.ts';
+import { dropQueued, type FoundJob, inspect, isQueued } from './lookup.ts';
 import { recordOf, type StoredJob } from './records.ts';
 import type { Store } from './store.ts';
 import { sleep } from './timing.ts';
@@ -186,10 +200,11 @@ async function fulfill(store: Store, cell: string, claim: Claim, onStored?: OnSt
 }
 
 /** Records the ref of a pending job. A refused job has none, and undoes its claim. */
-async function conclude({ queue, cells }: Store, cell: string, claim: Claim, ref: string | undefined): Promise<void> {
+async function conclude(store: Store, cell: string, claim: Claim, ref: string | undefined): Promise<void> {
   const { replaces, earlier } = claim.pending!;
-  if (ref && replaces) await queue.dropJobs({ job: replaces, state: 'postponed', freeName: true });
-  await cells.update<Claim>(cell, (now) => {
+  // The replaced job may have become due since the claim was assigned.
+  if (ref && replaces) await dropQueued(store, replaces);
+  await store.cells.update<Claim>(cell, (now) => {
     if (now?.name !== claim.name || now.atMs !== claim.atMs) return now;
     return ref === undefined ? earlier : { ...now, ref, pending: undefined };
   });

@@ -1,10 +1,16 @@
-/** Applies the counts and ages of `removeOnComplete` and `removeOnFail`, once for all jobs that end within a second. */
+/**
+ * Applies the counts and ages of `removeOnComplete` and `removeOnFail`, once for all jobs that end within a second.
+ * Each rule counts back from the end of its own job, so it removes no job that has ended later, in any process.
+ */
 
-import type { WorkQueue } from '../client/index.ts';
+import { mapBounded } from '../base/map-bounded.ts';
+import type { ListedJob, WorkQueue } from '../client/index.ts';
 import type { Cells } from './cells.ts';
+import type { Journals } from './journals.ts';
 import { durationOf, numberOf } from './numbers.ts';
 import type { StoredJob } from './records.ts';
-import { Deferred, type Report } from './timing.ts';
+import { collect } from './sequences.ts';
+import { Deferred, monotonicMs, type Report } from './timing.ts';
 
 export interface Keep {
   readonly count?: number;
@@ -15,7 +21,18 @@ export interface Keep {
 export type KeepOption = boolean | number | Keep | undefined;
 type Finished = 'completed' | 'dead';
 
+/** How many jobs each rule keeps, by the ref of the job that has the rule. */
+type Counts = Map<string, number>;
+
+interface Rules {
+  readonly counts: Counts;
+  /** The monotonic time up to which the ages remove jobs. */
+  expiredMs: number;
+}
+
 const DELAY_MS = 1_000;
+/** Limits the search for the job of a rule, which may have been removed. The next job with a rule catches up. */
+const SEARCHED_MAX = 20_000;
 
 /** The option of a job takes precedence over its worker's. BullMQ reads any text in it as `true`. */
 export function keepOf(ofJob: KeepOption, ofWorker: KeepOption): Keep {
@@ -28,59 +45,111 @@ export function keepOf(ofJob: KeepOption, ofWorker: KeepOption): Keep {
 export class Retention {
   readonly #queue: WorkQueue<StoredJob, string>;
   readonly #cells: Cells;
+  readonly #journals: Journals;
   readonly #remover: Deferred;
-  readonly #due = new Map<Finished, Required<Keep>>();
+  readonly #due = new Map<Finished, Rules>();
 
-  constructor(queue: WorkQueue<StoredJob, string>, cells: Cells, report: Report) {
+  constructor(queue: WorkQueue<StoredJob, string>, cells: Cells, journals: Journals, report: Report) {
     this.#queue = queue;
     this.#cells = cells;
+    this.#journals = journals;
     this.#remover = new Deferred(DELAY_MS, () => this.#applyAll(), report);
   }
 
   /** Notes that a job with this rule has ended. */
-  request(state: Finished, keep: Keep): void {
-    if (keep.count === 0) return;
-    const due = this.#due.get(state);
-    // Jobs that end after one with a count do not fall under it.
-    const count = Math.min(limitOf(keep.count), limitOf(due?.count) + 1);
-    const age = Math.min(limitOf(keep.age), limitOf(due?.age));
-    if (!Number.isFinite(Math.min(count, age))) return;
-    this.#due.set(state, { count, age });
-    this.#remover.request();
+  request(state: Finished, ref: string, keep: Keep): void {
+    const age = limitOf(keep.age);
+    // No clock is exact enough to tell the job from the next one, so an age of 0 becomes a count.
+    const count = age === 0 ? 0 : Math.ceil(limitOf(keep.count));
+    if (keep.count === 0 || !Number.isFinite(Math.min(count, age))) return;
+    const rules = this.#schedule(state);
+    if (Number.isFinite(count)) rules.counts.set(ref, count);
+    if (age > 0) rules.expiredMs = Math.max(rules.expiredMs, monotonicMs() - age * 1000);
   }
 
   flush(): Promise<void> {
     return this.#remover.flush();
   }
 
+  /** Requests a removal. @returns the rules that it will apply. */
+  #schedule(state: Finished): Rules {
+    const rules = this.#due.get(state) ?? { counts: new Map(), expiredMs: Number.NEGATIVE_INFINITY };
+    this.#due.set(state, rules);
+    this.#remover.request();
+    return rules;
+  }
+
   async #applyAll(): Promise<void> {
     const due = [...this.#due];
     this.#due.clear();
-    for (const [state, { count, age }] of due) {
-      if (Number.isFinite(age)) await this.#remove(state, { olderThanMs: durationOf('age', age * 1000) });
-      if (Number.isFinite(count)) await this.#keepNewest(state, Math.ceil(count));
+    for (const [state, { counts, expiredMs }] of due) {
+      if (counts.size > 0) await this.#applyCounts(state, counts);
+      if (!Number.isFinite(expiredMs)) continue;
+      const expired = { olderThanMs: durationOf('age', monotonicMs() - expiredMs), freeName: true };
+      await (state === 'dead' ? this.#queue.dropJobs({ state, ...expired }) : this.#queue.removeCompletedJobs(expired));
     }
   }
 
-  async #keepNewest(state: Finished, kept: number): Promise<void> {
-    const excess = async (): Promise<number> => ((await this.#queue.counts())[state] ?? 0) - kept;
-    if ((await excess()) <= 0) return;
+  async #applyCounts(state: Finished, counts: Counts): Promise<void> {
+    if (((await this.#queue.counts())[state] ?? 0) <= lowestOf(counts)) return;
+    const trim = (): Promise<void> => (state === 'dead' ? this.#trimDead(counts) : this.#trimCompleted(counts));
     // Two processes that each removed the same number of oldest jobs would remove too many.
-    const isDone = await this.#cells.tryLocked(state, async () => {
-      const count = await excess();
-      if (count > 0) await this.#remove(state, { count });
-    });
-    if (!isDone) this.request(state, { count: kept });
+    if (await this.#cells.tryLocked(state, trim)) return;
+    const next = this.#schedule(state);
+    for (const [ref, count] of counts) next.counts.set(ref, count);
   }
 
-  #remove(state: Finished, filter: { readonly olderThanMs?: number; readonly count?: number }): Promise<number> {
-    if (state === 'dead') return this.#queue.dropJobs({ state, ...filter, freeName: true });
-    return this.#queue.removeCompletedJobs({
-      ...(filter.count !== undefined && { all: true }),
-      ...filter,
-      freeName: true,
-    });
+  /** The total is read before the list, so a job that completes in between can only lower the excess. */
+  async #trimCompleted(counts: Counts): Promise<void> {
+    const { completed = 0 } = await this.#queue.counts();
+    const excess = completed - (await keptOf(this.#queue.listJobs({ state: 'completed', newest: true }), counts));
+    if (excess > 0) await this.#queue.removeCompletedJobs({ all: true, count: excess, freeName: true });
   }
+
+  /** A node lists and drops dead jobs in the order in which they were added, so they are selected here. */
+  async #trimDead(counts: Counts): Promise<void> {
+    const dead = await collect(this.#queue.listJobs({ state: 'dead', count: Number.MAX_SAFE_INTEGER }));
+    const ends = new Map<ListedJob, number>();
+    // Dead letters are written in batches, and only the notes tell the order within a batch.
+    const sortAround = async (jobs: readonly ListedJob[]): Promise<void> => {
+      const batches = new Set(jobs.map(letterMsOf));
+      const unread = dead.filter((one) => batches.has(letterMsOf(one)) && !ends.has(one));
+      const read = async (one: ListedJob): Promise<void> => {
+        ends.set(one, (await this.#journals.notes(one.job)).finishedOn ?? letterMsOf(one));
+      };
+      await mapBounded(unread, read);
+      dead.sort(
+        (a, b) => letterMsOf(b) - letterMsOf(a) || (ends.get(b) ?? 0) - (ends.get(a) ?? 0) || b.offset - a.offset,
+      );
+    };
+    await sortAround(dead.filter(({ job }) => counts.has(job)));
+    const kept = await keptOf(dead, counts);
+    await sortAround(dead.slice(kept, kept + 1));
+    const excess = dead.slice(kept).reverse();
+    await mapBounded(excess, ({ job }) => this.#queue.dropJobs({ job, state: 'dead', freeName: true }));
+  }
+}
+
+/** How many of the newest jobs the strictest rule keeps: its count, and all jobs that have ended after its own. */
+async function keptOf(newestFirst: AsyncIterable<ListedJob> | Iterable<ListedJob>, counts: Counts): Promise<number> {
+  const lowest = lowestOf(counts);
+  let kept = Number.POSITIVE_INFINITY;
+  let later = 0;
+  for await (const { job } of newestFirst) {
+    kept = Math.min(kept, later + (counts.get(job) ?? Number.POSITIVE_INFINITY));
+    later++;
+    if (later + lowest >= kept || later === SEARCHED_MAX) break;
+  }
+  return kept;
+}
+
+/** A job whose dead letter is not written yet is among the newest. */
+function letterMsOf({ deadSinceMs }: ListedJob): number {
+  return deadSinceMs ?? Number.MAX_SAFE_INTEGER;
+}
+
+function lowestOf(counts: Counts): number {
+  return [...counts.values()].reduce((lowest, count) => Math.min(lowest, count));
 }
 
 function limitOf(given: number | undefined): number {

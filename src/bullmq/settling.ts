@@ -55,7 +55,7 @@ export async function complete(store: Store, ending: Ending, value: unknown, opt
   const [finishedOn, returnvalue] = [Date.now(), JSON.stringify(value) ?? 'null'];
   const report = ({ lease }: ActiveJob): void => {
     store.events.emit('completed', { jobId: ending.id, returnvalue, prev: 'active', $job: lease.offset });
-    store.retention.request('completed', keep);
+    store.retention.request('completed', lease.id, keep);
     count(store, ending, 'completed', finishedOn);
   };
   const result = await settle(store, ending, 'moveToFinished', report, async (job) => {
@@ -75,7 +75,7 @@ export async function fail(store: Store, ending: Ending, given: Failure, option:
     const attemptsMade = json.attemptsMade + 1;
     store.events.emit('failed', { jobId, failedReason: failure.failedReason, prev: 'active', $job: lease.offset });
     if (attemptsMade >= (json.opts.attempts ?? 0)) store.events.emit('retries-exhausted', { jobId, attemptsMade });
-    store.retention.request('dead', keep);
+    store.retention.request('dead', lease.id, keep);
     count(store, ending, 'failed', finishedOn);
   };
   const result = await settle(store, ending, 'moveToFinished', report, async (job) => {

@@ -57,6 +57,7 @@ export async function openStore(client: Client, topic: string, closed: AbortSign
   ]);
   const cells = new Cells(client, `${topic}.state`);
   const notices = new Notices(cells);
+  const journals = new Journals(client.topic(`${topic}.steps`, json()), topic);
   return {
     client,
     topic,
@@ -64,10 +65,10 @@ export async function openStore(client: Client, topic: string, closed: AbortSign
     ids: new JobIds(await admin.describeTopic(topic)),
     cells,
     notices,
-    journals: new Journals(client.topic(`${topic}.steps`, json()), topic),
+    journals,
     appender: new Appender(queue, notices),
     events: new Events(client.topic(`${topic}.events`), report),
-    retention: new Retention(queue, cells, report),
+    retention: new Retention(queue, cells, journals, report),
     metrics: new Metrics(cells, report),
     limiter: new Limiter(cells, report),
     turns: new Turns(),

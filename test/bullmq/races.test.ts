@@ -145,6 +145,42 @@ test('the lock of a dead process delays removals, but no reads', async () => {
   expect(await app.queue.getCompletedCount()).toBe(1);
 });
 
+test.for([
+  ['completed', 1, ['ping']],
+  ['completed', { age: 0.5 }, ['ping']],
+  ['completed', { age: 0 }, []],
+  ['failed', 1, ['ping']],
+  ['failed', { age: 0.5 }, ['ping']],
+  ['failed', { age: 0 }, []],
+] as const)('of the %s jobs, the rule %j removes none that end later elsewhere', async ([state, keep, own]) => {
+  await using other = new Application('mails', () => createBackendFactory(broker.client()));
+  const start = async (where: Application, name: string, opts = {}): Promise<() => Promise<unknown>> => {
+    await app.queue.add(name, {}, opts);
+    const job = await where.take();
+    return () => (state === 'failed' ? job.moveToFailed(new Error('no'), TOKEN) : job.moveToCompleted(1, TOKEN, false));
+  };
+  const endEarly = await start(other, 'added early');
+  const endPing = await start(app, 'ping', { removeOnComplete: keep, removeOnFail: keep });
+  const endLate = await start(other, 'added late');
+  await (await start(other, 'old'))();
+  await sleep(1_000);
+  for (const end of [endPing, endEarly, endLate]) await end().then(() => sleep(20));
+  await sleep(2_000);
+  expect(namesOf(await app.queue.getJobs([state])).sort()).toEqual(['added early', 'added late', ...own]);
+});
+
+test.for([true, false])('a job that becomes due while it is replaced is dropped (jobId: %s)', async (hasId) => {
+  const add = (name: string, delay: number): Promise<unknown> =>
+    app.queue.add(name, {}, { ...(hasId && { jobId: name }), delay, deduplication: { id: 'x', replace: true } });
+  await add('old', 500);
+  const { append } = Appender.prototype;
+  vi.spyOn(Appender.prototype, 'append').mockImplementationOnce(function (this: Appender, ...args) {
+    return sleep(1_000).then(() => append.apply(this, args));
+  });
+  await add('new', HOUR_MS);
+  expect(namesOf(await app.queue.getJobs())).toEqual(['new']);
+});
+
 test('a failed job blocks its jobId after completed jobs have expired', async () => {
   await app.queue.add('old', {}, { jobId: 'one' });
   await (await app.take()).moveToFailed(new Error('no'), TOKEN);

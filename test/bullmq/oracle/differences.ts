@@ -85,15 +85,6 @@ export const DIFFERENCES: readonly Difference[] = [
     },
   },
   {
-    row: ['`removeOnComplete`', 'A count keeps the failed jobs that were added last'],
-    divergesAt: ({ method, before, redis: { jobs } }) =>
-      method === 'moveToFailed' &&
-      before.jobs.failed.some(
-        (old) =>
-          !jobs.failed.some(({ id }) => id === old.id) && jobs.failed.some((kept) => kept.timestamp <= old.timestamp),
-      ),
-  },
-  {
     row: ['Counts', 'the priority that a job was added with'],
     divergesAt: ({ redis }) => queuedIn(redis).some((job) => job.priority !== (job.opts.priority ?? 0)),
   },
