@@ -187,3 +187,14 @@ test('with --secure, clients need the authority and the token that it prints, al
     expect((await command.finished()).code).toBe(0);
   }
 });
+
+test('--http-origins admits the listed pages, and the log names a refused one', async () => {
+  const port = await basePort();
+  const origins = 'http://localhost:3000,http://localhost:5173';
+  const command = dev(['--nodes', '1', '--port', String(port), '--http-origins', origins]);
+  await untilReady(command);
+  const statusFor = async (origin: string): Promise<number> =>
+    (await fetch(`http://127.0.0.1:${port}/v1/topics`, { headers: { origin } })).status;
+  expect([await statusFor('http://localhost:5173'), await statusFor('http://localhost:5174')]).toEqual([200, 403]);
+  await eventually(() => command.stderr.includes('http://localhost:5174'), { what: 'the warning' });
+});

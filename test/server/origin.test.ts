@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { type OriginRule, originProblem } from '../../src/server/socket/origin.ts';
+import { type OriginRule, originProblem, originWarner } from '../../src/server/socket/origin.ts';
+import { World } from '../client/support/world.ts';
+import { MemoryLogger } from './support/world.ts';
 
 /** A node with a certificate, which other machines can reach. */
 const rule: OriginRule = {
@@ -77,4 +79,17 @@ describe('a page', () => {
     expect(from('https://app.example', 'n1.internal')).toBe(true);
     expect(from('http://app.example', 'n1.internal')).toBe(false);
   });
+});
+
+test('each refused origin is logged once an hour, up to a limit', async () => {
+  const [world, logger] = [new World(), new MemoryLogger()];
+  const onRefused = originWarner({ ...world.platform, logger });
+  const visit = (origin: string): boolean => isServed({ origin, host: 'n1.internal' }, { onRefused });
+  for (const origin of ['https://app.example', 'http://localhost:5173', 'http://localhost:5173']) visit(origin);
+  expect(logger.lines).toMatchObject([{ level: 'warn', fields: { origin: 'http://localhost:5173' } }]);
+  for (let port = 1; port <= 200; port++) visit(`http://localhost:${port}`);
+  expect(logger.lines).toHaveLength(100);
+  await world.advance(3_600_000);
+  visit('x'.repeat(1_000));
+  expect(logger.lines[100]?.fields.origin).toHaveLength(300);
 });

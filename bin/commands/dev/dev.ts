@@ -51,9 +51,15 @@ export const dev: Command = {
       description: `Kafka port of the first node; the others follow it. Implies --kafka. Default: ${KAFKA_PORT}.`,
       placeholder: 'PORT',
     },
+    'http-origins': {
+      kind: 'text',
+      description: 'Origins of the web pages that may use the nodes, separated by commas.',
+      placeholder: 'LIST',
+    },
     'log-level': {
       kind: 'text',
-      description: 'Minimum log level of the nodes: debug, info, warn, error. Default: error, or warn with --kafka.',
+      description:
+        'Minimum log level of the nodes: debug, info, warn, error. Default: error, or warn with --kafka or --http-origins.',
       placeholder: 'LEVEL',
     },
   },
@@ -77,6 +83,7 @@ interface DevCluster {
   readonly dir: string;
   /** Undefined if clients need neither a certificate nor a token. */
   readonly security: Security | undefined;
+  readonly origins: string | undefined;
 }
 
 async function runDev(invocation: Invocation): Promise<void> {
@@ -88,15 +95,16 @@ async function runDev(invocation: Invocation): Promise<void> {
     kafkaPort === undefined ? undefined : parseCount('--kafka-port', kafkaPort, 1),
   );
   const dataDir = invocation.text('data-dir');
-  // Often only a node's warning says why a Kafka client fails.
-  const logLevel = invocation.text('log-level') ?? (kafkaPort === undefined ? 'error' : 'warn');
-  checkNodeFlags({ 'data-dir': dataDir, 'log-level': logLevel });
+  const origins = invocation.text('http-origins');
+  // Often only a node's warning says why a Kafka client or a web page fails.
+  const logLevel = invocation.text('log-level') ?? ((kafkaPort ?? origins) === undefined ? 'error' : 'warn');
+  checkNodeFlags({ 'data-dir': dataDir, 'log-level': logLevel, 'http-origins': origins });
   const root = dataDir === undefined ? await mkdtemp(join(tmpdir(), 'logdrive-dev-')) : resolve(dataDir);
   const lock = await lockRoot(terminal, root);
   try {
     const clusterDir = join(root, `${nodes.length}-nodes`);
     const security = invocation.isOn('secure') ? await securityOf(clusterDir, nodes) : undefined;
-    await runCluster(terminal, { nodes, dir: clusterDir, security }, logLevel);
+    await runCluster(terminal, { nodes, dir: clusterDir, security, origins }, logLevel);
   } finally {
     await lock.release();
     if (dataDir === undefined) await rm(root, { recursive: true, force: true });
@@ -195,7 +203,7 @@ async function runCluster(terminal: Terminal, cluster: DevCluster, logLevel: str
   if (end.kind === 'failed' || signals > 1) throw new ExitError(EXIT_OTHER);
 }
 
-function serveFlags(node: DevNode, { nodes, dir, security }: DevCluster, logLevel: string): string[] {
+function serveFlags(node: DevNode, { nodes, dir, security, origins }: DevCluster, logLevel: string): string[] {
   const peers = nodes.map((peer) => `${peer.id}=127.0.0.1:${peer.peerPort}`).join(',');
   return [
     ...['--node-id', node.id],
@@ -206,6 +214,7 @@ function serveFlags(node: DevNode, { nodes, dir, security }: DevCluster, logLeve
     '--bootstrap',
     ...(security === undefined ? [] : ['--tls-dir', security.tlsDirOf(node.id)]),
     ...(node.kafkaAddress === undefined ? [] : ['--kafka-listen', node.kafkaAddress, '--kafka-create-topics']),
+    ...(origins === undefined ? [] : ['--http-origins', origins]),
     ...['--log-level', logLevel],
     ...['--log-pretty', 'yes'],
     ...['--shutdown-deadline-ms', String(DRAIN_MS)],

@@ -14,6 +14,8 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
+import type { Env } from '../../base/env.ts';
+import { textWithoutSecrets } from '../../base/secrets.ts';
 import { urlIn } from '../../base/url.ts';
 
 export interface OriginRule {
@@ -25,6 +27,27 @@ export interface OriginRule {
   readonly isCertified?: (name: string) => boolean;
   /** Host has to be a name of this node. */
   readonly isNameChecked: boolean;
+  readonly onRefused?: (origin: string) => void;
+}
+
+const WARNING_WINDOW_MS = 3_600_000;
+const WARNINGS_PER_WINDOW = 100;
+const LOGGED_CHARS_MAX = 300;
+
+/** Logs each refused origin once an hour, because browsers do not tell a page why its request has failed. */
+export function originWarner({ clock, logger }: Pick<Env, 'clock' | 'logger'>): (origin: string) => void {
+  const logged = new Set<string>();
+  let windowEndMs = Number.NEGATIVE_INFINITY;
+  return (header) => {
+    if (clock.monotonicMs() >= windowEndMs) {
+      logged.clear();
+      windowEndMs = clock.monotonicMs() + WARNING_WINDOW_MS;
+    }
+    const origin = textWithoutSecrets(header).slice(0, LOGGED_CHARS_MAX);
+    if (logged.has(origin) || logged.size >= WARNINGS_PER_WINDOW) return;
+    logged.add(origin);
+    logger.warn({ origin }, 'refused a web page; to allow it, add its origin to http.origins');
+  };
 }
 
 /** An entry of `http.origins` as browsers send it. Undefined: no page can have it, as with a wildcard or a path. */
@@ -43,6 +66,7 @@ export function originProblem(rule: OriginRule, headers: IncomingHttpHeaders, is
   // site, which everybody on the page's network can change.
   const isSameHost = page?.host === host?.toLowerCase() && (page?.protocol === 'https:' || !isTls);
   if (page !== undefined && isSameHost && isOwnHost(rule, page)) return undefined;
+  rule.onRefused?.(origin);
   return 'pages of this origin may not call this node';
 }
 
