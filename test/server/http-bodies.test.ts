@@ -155,6 +155,20 @@ describe('an NDJSON body that is not over', () => {
   });
 });
 
+test.for(['  ', '\t', ' \r', '\ufeff\r'])('the blank NDJSON line %j is skipped', async (blank) => {
+  expect((await post('application/x-ndjson', `{"value":"a"}\n${blank}\n{"value":"b"}\n${blank}`)).status).toBe(200);
+  expect(values()).toEqual(['a', 'b']);
+});
+
+test.for([
+  ['{"value":"a"}\r{"value":"b"}\r', 'end with CR'],
+  ['[{"value":"a"}]', 'JSON array'],
+  ['[\r\n{"value":"a"}\r\n]', 'JSON array'],
+  ['{\n"value":"a"\n}', 'several lines'],
+] as const)('the error for the NDJSON body %j says "%s"', async ([body, cause]) => {
+  expect(await post('application/x-ndjson', body)).toMatchObject({ status: 400, text: expect.stringContaining(cause) });
+});
+
 test('a record at the limit is taken as a line too', { tags: 'slow' }, async () => {
   await openListenerWith({ recordBytesMax: 1024 * 1024 });
   const value = 'x'.repeat(1024 * 1024);

@@ -3,6 +3,7 @@
  * input can also be one record.
  */
 import { parseJson, recordOfJson } from '../../../src/base/json.ts';
+import { isBlankLine, layoutAdvice } from '../../../src/base/json-lines.ts';
 import { epochMs } from '../../../src/base/times.ts';
 import { LogError } from '../../../src/client/index.ts';
 import type { LineFormat, LineRecord } from './line-records.ts';
@@ -29,7 +30,6 @@ export interface TextOptions extends CommonParts {
 }
 
 const CARRIAGE_RETURN = 0x0d;
-const SPACE = 0x20;
 
 /** The first bytes of compressed files in hex, by the program that reads them. */
 const SIGNATURES = { gzip: '1f8b08', zstd: '28b52ffd', xz: 'fd377a585a00', lz4: '04224d18' } as const;
@@ -73,9 +73,6 @@ export interface JsonOptions extends CommonParts {
   readonly onSeconds: (lineNumber: number) => void;
 }
 
-const ARRAY_ADVICE =
-  "the input looks like a JSON array, but --json takes one object per line (convert it with jq -c '.[]')";
-
 /** @param advice Explains an error by the kind of the whole input. */
 function parseLine(line: Buffer, advice: string | undefined): ReturnType<typeof recordOfJson> {
   let json: unknown;
@@ -97,8 +94,8 @@ export function jsonFormat({ recordBytesMax, onSeconds, ...common }: JsonOptions
   let isFirst = true;
   let advice: string | undefined;
   const recordOf = (line: Buffer, lineNumber: number): LineRecord | undefined => {
-    if (line.every((byte) => byte === SPACE || byte === CARRIAGE_RETURN)) return undefined;
-    if (isFirst) advice = /^\s*\[\s*(\{|$)/.test(line.toString()) ? ARRAY_ADVICE : compressionAdvice(line);
+    if (isBlankLine(line)) return undefined;
+    if (isFirst) advice = compressionAdvice(line) ?? layoutAdvice(line);
     isFirst = false;
     const { key, value, headers: own = [], timestampMs } = parseLine(line, advice);
     if (!hasReported && timestampMs !== undefined && epochMs(timestampMs) !== timestampMs) {

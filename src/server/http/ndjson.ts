@@ -7,6 +7,7 @@ import { IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
 import type { Env } from '../../base/env.ts';
 import { parseJson, recordOfJson } from '../../base/json.ts';
+import { isBlankLine, layoutAdvice } from '../../base/json-lines.ts';
 import { orAfter } from '../../base/waits.ts';
 import {
   BATCH_OVERHEAD_BYTES,
@@ -52,7 +53,7 @@ export async function appendNdjson(world: AppendDependencies, target: AppendTarg
       world.onHalfLine,
     )) {
       line++;
-      if (isEmptyLine(text)) continue;
+      if (isBlankLine(text)) continue;
       const record = atLine(line, () => recordOfLine(world, text));
       const partition = partitionOf(record);
       if (atLine(line, () => waiting.tryAdd(record, partition))) continue;
@@ -169,13 +170,17 @@ function settlesWithin(promise: Promise<unknown>, ms: number, timers: Env['timer
   return orAfter(timers, Math.max(0, ms), promise.then(settled, settled), false);
 }
 
-/** To JSON the \r of a file with \r\n is white space after a record, but no record by itself. */
-function isEmptyLine(text: Uint8Array): boolean {
-  return text.byteLength === 0 || (text.byteLength === 1 && text[0] === 0x0d);
+function parseLine(text: Uint8Array): NewRecord {
+  try {
+    return recordOfJson(parseJson(text));
+  } catch (cause) {
+    const advice = layoutAdvice(text);
+    throw advice === undefined ? cause : new LogError('INVALID', advice, { cause });
+  }
 }
 
 function recordOfLine(world: AppendDependencies, text: Uint8Array): NewRecord {
-  const record = recordOfJson(parseJson(text));
+  const record = parseLine(text);
   checkRecord(world, record);
   return withTrace(world, [record])[0]!;
 }
