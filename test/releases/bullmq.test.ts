@@ -1,14 +1,15 @@
-/** The BullMQ back ends of 0.7.0 and of today on one queue, with the node of either. */
+/** The BullMQ back ends of a release and of today on one queue, with the node of either. */
 // @module-tag slow
 import type { Job } from 'bullmq';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Appender } from '../../src/bullmq/appender.ts';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
 import * as today from '../../src/index.ts';
 import { Application, HOUR_MS, namesOf, TOKEN, until } from '../bullmq/scenarios/application.ts';
-import { hasReleased, Released } from '../support/released.ts';
+import { hasReleased, Released, type Version } from '../support/released.ts';
 
-async function start(node: string): Promise<readonly [old: Application, current: Application]> {
-  const released = await Released.build('0.7.0');
+async function start(version: Version, node: string): Promise<readonly [old: Application, current: Application]> {
+  const released = await Released.build(version);
   const { createBroker } = node === 'today' ? today : await released.module('logdrive');
   const broker = await createBroker({ storage: 'memory', listen: '127.0.0.1:0', log: { level: 'silent' } });
   onTestFinished(() => broker.stop());
@@ -21,9 +22,14 @@ async function start(node: string): Promise<readonly [old: Application, current:
   return [open((await released.module('logdrive/bullmq')).createBackendFactory), open(createBackendFactory)];
 }
 
-describe.runIf(hasReleased).for(['0.7.0', 'today'])('on a node of %s', (node) => {
+describe.runIf(hasReleased).for([
+  ['0.7.0', '0.7.0'],
+  ['0.7.0', 'today'],
+  ['0.8.0', '0.8.0'],
+  ['0.8.0', 'today'],
+] as const)('with %s, on a node of %s', ([version, node]) => {
   test('their workers share one rate limit', async () => {
-    const apps = await start(node);
+    const apps = await start(version, node);
     const { queue } = apps[1];
     await queue.addBulk(Array.from({ length: 220 }, (_, data) => ({ name: 'a', data })));
     const runs: [number[], number[]] = [[], []];
@@ -44,7 +50,7 @@ describe.runIf(hasReleased).for(['0.7.0', 'today'])('on a node of %s', (node) =>
   });
 
   test("they honor each other's deduplication, and continue each other's scheduler", async () => {
-    const [old, current] = await start(node);
+    const [old, current] = await start(version, node);
     const debounce = { delay: HOUR_MS, deduplication: { id: 'save', ttl: HOUR_MS, extend: true, replace: true } };
     await old.queue.upsertJobScheduler('tick', { every: 2 * HOUR_MS });
     for (const [at, app] of [current, old, current, old].entries()) {
@@ -56,8 +62,8 @@ describe.runIf(hasReleased).for(['0.7.0', 'today'])('on a node of %s', (node) =>
     }
   });
 
-  test('a worker of 0.7.0 runs a job with a jobId and deduplication, and one with a changed delay', async () => {
-    const [old, current] = await start(node);
+  test('a released worker runs a job with a jobId and deduplication, and one with a changed delay', async () => {
+    const [old, current] = await start(version, node);
     const opts = { deduplication: { id: 'charge' }, removeOnComplete: true };
     for (const data of [1, 2]) {
       await current.queue.add('a', data, { ...opts, jobId: 'one' });
@@ -69,5 +75,38 @@ describe.runIf(hasReleased).for(['0.7.0', 'today'])('on a node of %s', (node) =>
     await (await current.queue.add('moved', {}, { delay: HOUR_MS })).changeDelay(1);
     expect((await old.take()).name).toBe('moved');
     expect(await current.queue.count()).toBe(0);
+  });
+});
+
+describe.runIf(hasReleased)('the claims of 0.8.0 and of today', () => {
+  test('let each replace the job of the other', async () => {
+    const apps = await start('0.8.0', 'today');
+    for (const [at, { queue }] of [...apps, ...apps].entries()) {
+      await queue.add('save', {}, { jobId: `v${at}`, delay: HOUR_MS, deduplication: { id: 'x', replace: true } });
+      expect((await queue.getDelayed()).map(({ id }) => id)).toEqual([`v${at}`]);
+    }
+  });
+
+  test('pass to the job that the other has kept', async () => {
+    const [old, current] = await start('0.8.0', 'today');
+    const opts = { deduplication: { id: 'x', keepLastIfActive: true } };
+    await old.queue.add('0', {}, opts);
+    for (const [at, worker] of [current, old, current].entries()) {
+      const job = await worker.take();
+      expect(job.name).toBe(`${at}`);
+      for (const name of ['overtaken', `${at + 1}`]) await (worker === old ? current : old).queue.add(name, {}, opts);
+      expect(await worker.queue.count()).toBe(0);
+      await job.moveToCompleted(1, TOKEN, false);
+    }
+  });
+
+  test('let 0.8.0 store a job that was left pending', async () => {
+    const [old, current] = await start('0.8.0', 'today');
+    const append = vi.spyOn(Appender.prototype, 'append').mockRejectedValueOnce(new Error('crashed'));
+    onTestFinished(() => append.mockRestore());
+    const deduplication = { id: 'x' };
+    await expect(current.queue.add('first', {}, { jobId: 'one', deduplication })).rejects.toThrow('crashed');
+    expect((await old.queue.add('second', {}, { deduplication })).id).toBe('one');
+    expect(namesOf(await current.queue.getWaiting())).toEqual(['first']);
   });
 });
