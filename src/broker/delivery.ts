@@ -29,19 +29,19 @@
  * A target forgets a producer seven days after its last append. So a sender that was idle for a day starts a new epoch,
  * and a batch that has been in flight for six days is in doubt: an operator decides whether it is sent again.
  *
- * A source that has lost entries would reuse their sequences, and the target would drop new records as duplicates. Its
- * senders therefore ask the target for its epoch before their first new batch, and skip to a higher one. Asking changes
- * nothing, so a crash or a deposed leader does no harm. The new epoch also exceeds the time in seconds. That guards
- * against a lost batch whose request is still on its way, provided that the clock has passed its epoch.
+ * A source that has lost entries would reuse their sequences, and the target would drop new records as duplicates. A
+ * loss may leave no evidence, so every sender asks the target for its epoch before the first new batch, and skips to a
+ * higher epoch. This probe changes nothing, so a crash or a deposed leader does no harm. The new epoch also exceeds the
+ * time in seconds. That guards against a lost batch whose request is still on its way, provided that the clock has
+ * passed the epoch of that batch.
  *
- * The loss can also put a batch back in flight after the target has seen a later epoch. Nobody can tell whether that
+ * A loss can also put a batch back in flight after the target has seen a later epoch. Nobody can tell whether that
  * batch arrived, so it is aborted and sent again, like the records of the lost batches after it.
  */
 import { onLogError } from '../base/background.ts';
 import { Backoff } from '../base/backoff.ts';
 import type { Env } from '../base/env.ts';
 import type { Catalog, CatalogTopic } from '../machines/index.ts';
-import type { TopicLog } from '../node/index.ts';
 import { crc32c } from '../partition/index.ts';
 import { FENCE_LEVEL } from '../protocol/feature-level.ts';
 import { type ErrorCode, type ErrorDetails, encodeRecordBatch, LogError } from '../protocol/index.ts';
@@ -49,7 +49,6 @@ import type { AppendRequest, AppendResult } from './api.ts';
 
 export interface SenderContext {
   readonly env: Env;
-  readonly log: Pick<TopicLog, 'mayHaveForked'>;
   catalog(): Pick<Catalog, 'topic' | 'topicOfGroup' | 'isDeleted' | 'level' | 'clusterId'>;
   tryRaiseLevel(level: number): Promise<boolean>;
   append(request: AppendRequest): Promise<Pick<AppendResult, 'baseOffset' | 'isDuplicate'>>;
@@ -124,7 +123,7 @@ const IN_FLIGHT_MS_MAX = 6 * DAY_MS;
 const RETRY_MS_MIN = 250;
 const RETRY_MS_MAX = 10_000;
 /** A sequence that no producer reaches, so the target refuses it in every epoch. */
-const PROBE_SEQUENCE = 2 ** 52;
+export const PROBE_SEQUENCE: number = 2 ** 52;
 /** The target expects another epoch or sequence. */
 const OUT_OF_SEQUENCE: readonly ErrorCode[] = ['SEQUENCE_GAP', 'PRODUCER_FENCED'];
 /** The target will refuse the same batch again. */
@@ -157,7 +156,7 @@ export class Sender<Batch> {
     this.#context = context;
     this.#target = target;
     this.#source = source;
-    this.#epochMin = context.log.mayHaveForked ? Math.floor(context.env.clock.nowMs() / 1_000) % 2 ** 32 : 0;
+    this.#epochMin = Math.floor(context.env.clock.nowMs() / 1_000) % 2 ** 32;
   }
 
   get stall(): Stall | undefined {
@@ -219,7 +218,7 @@ export class Sender<Batch> {
   }
 
   async #sendAll(): Promise<void> {
-    const { env, log, catalog, isEnded } = this.#context;
+    const { env, catalog, isEnded } = this.#context;
     const source = this.#source;
     while (!isEnded()) {
       if (catalog().isDeleted(this.#target)) return await source.onTargetDeleted();
@@ -235,7 +234,7 @@ export class Sender<Batch> {
       if (batch === undefined) return;
       const epochMin = Math.max(this.#probed.epoch, scaledEpoch(this.#epochMin, source.firstEpoch?.() ?? 0));
       const id = nextId(state, env.clock.nowMs(), epochMin);
-      if (log.mayHaveForked && this.#probed.producerId !== source.producerId(id.epoch)) {
+      if (this.#probed.producerId !== source.producerId(id.epoch)) {
         await this.#probe(id.epoch, batch);
         continue;
       }
@@ -305,7 +304,7 @@ export class Sender<Batch> {
     if ((needsFence || isDemoted) && (await this.#context.tryRaiseLevel(FENCE_LEVEL))) {
       const result = await fence();
       if (!LogError.is(result)) return result.isDuplicate ? result : undefined;
-      if (result.code === 'PRODUCER_FENCED' && this.#context.log.mayHaveForked) return undefined;
+      if (result.code === 'PRODUCER_FENCED') return undefined;
       throw this.#unresolved(result);
     }
     // A target checks sequences before streams, so the batch has not arrived. Without a fence, only the same refusal

@@ -67,6 +67,22 @@ describe.each([
   ['delayed records', delayedRecords],
   ['dead letters', deadLetters],
 ])('%s', (_, create) => {
+  test.each(['killed before', 'failed before', 'late'] as const)(
+    'nothing begins while the probe is %s',
+    async (fate) => {
+      const harness = await create();
+      harness.logs.fateOf = (step: string) => (step === 'probe' ? fate : 'done');
+      harness.add('a');
+      await harness.run();
+      expect([harness.values(), harness.isInFlight()]).toEqual([[], false]);
+      scriptAppends(harness);
+      harness.logs.elect();
+      await harness.run();
+      await harness.logs.arriveLate();
+      expect(harness.values()).toEqual(['a']);
+    },
+  );
+
   test('a batch that is known not to have arrived is aborted, so it never expires', async () => {
     const harness = await create();
     harness.refuse(new LogError('STORAGE_FULL'));

@@ -5,11 +5,12 @@ import { Rejoining } from '../../src/partition/repair/rejoining.ts';
 import { acceptEnd, isBad, StorageError, verifyFiles } from '../../storage/index.ts';
 import { later } from '../features/later/support/later.ts';
 import { A, take } from '../features/queues/workers.ts';
+import { ModelDisk } from '../support/model-disk.ts';
 import { started, THREE, valuesOn } from './support/clients.ts';
-import { crashAll } from './support/endings.ts';
+import { crashAll, endLater } from './support/endings.ts';
 import { fileBytes, putFile, segmentsOf } from './support/files.ts';
 import { append } from './support/records.ts';
-import type { SimCluster } from './support/sim-cluster.ts';
+import { SimCluster } from './support/sim-cluster.ts';
 
 afterEach(crashAll);
 
@@ -245,6 +246,39 @@ test.each([1, 2])('a group of %i delivers new dead letters after more segments a
   await cluster.time.advance(4_000);
   await finish(cluster, 'shipped', 'reject');
   expect(await valuesOn(cluster, 'n1', 'dead')).toEqual(['0:paid', '1:shipped']);
+  // After a rollback to 0.8.0, senders would change their epochs only because of this file.
+  const files = await cluster.node('n1').disk.list('/data/logs/0000000001');
+  expect(files.filter(({ name }) => name.startsWith('accepted-'))).toHaveLength(1);
+});
+
+test('new dead letters and delayed records also arrive after a loss that nothing proves', async () => {
+  const cluster = new SimCluster(['n1']);
+  const disk = new ModelDisk();
+  cluster.node('n1').disk = disk;
+  endLater(cluster);
+  await cluster.startAll();
+  await cluster.ready();
+  for (const name of ['mails', 'dead']) await cluster.createTopic(name, { replicas: 1 });
+  await cluster.wait(cluster.broker('n1').run('createQueue', { topic: 'mails', queue: 'send', deadLetters: 'dead' }));
+  const deliverAndStop = async (value: string): Promise<void> => {
+    await cluster.wait(later(cluster, [`${value} later`], { delayMs: 1_000 }, { topic: 'dead' }));
+    await finish(cluster, value, 'reject');
+    await cluster.stop('n1');
+  };
+  await deliverAndStop('early');
+  const earlier = disk.afterCrash(1);
+  await start(cluster);
+  await deliverAndStop('paid');
+  // Only the target keeps its later state.
+  cluster.node('n1').disk = earlier;
+  for (const { name } of await disk.list('/data/logs/0000000002')) {
+    const path = `/data/logs/0000000002/${name}`;
+    await putFile(cluster, 'n1', path, disk.peek(path));
+  }
+  await start(cluster);
+  await deliverAndStop('shipped');
+  await start(cluster);
+  expect((await valuesOn(cluster, 'n1', 'dead')).slice(3)).toEqual(['3:paid later', '4:shipped', '5:shipped later']);
 });
 
 test('two of three voters that accept a loss deliver new dead letters', async () => {

@@ -51,7 +51,7 @@ export interface LaterPartition extends SenderContext {
   readonly machine: LaterMachine;
   readonly cache: BucketCache;
   readonly waiters: CommitWaiters;
-  readonly log: Pick<StreamLog, 'propose' | 'mayHaveForked'>;
+  readonly log: Pick<StreamLog, 'propose'>;
   readonly batchBytesMax: number;
   /**
    * Commits changes to due batches.

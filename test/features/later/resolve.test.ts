@@ -25,8 +25,8 @@ test.each([true, false])('a doubt ends with the delivery of its batch (drop: %s)
   expect([logs.valuesOf(1), records]).toEqual([['first', 'second'], 0]);
 });
 
-test('after a loss, records can be dropped if their target refuses even the probe', async () => {
-  const logs = new LaterLogs({ mayHaveForked: true });
+test('records can be dropped if their target refuses even the probe', async () => {
+  const logs = new LaterLogs();
   await logs.time.advance(100);
   logs.hasCopies = true;
   void logs.accept(1, 'refused', 10);

@@ -122,7 +122,7 @@ export class Names {
   }
 
   /** After an exempt fork. */
-  forget(): void {
-    this.#things.clear();
+  forget(names: readonly string[] = this.all): void {
+    for (const name of names) this.#things.delete(name);
   }
 }

@@ -3,6 +3,7 @@
  * log is often refilled to its former tail and ends with an equal record. fork-oracle.ts judges all positions.
  */
 import { CATALOG_GROUP } from '../../../src/machines/index.ts';
+import { crc32cPortable } from '../../../src/protocol/index.ts';
 import { orUndefined, type SimClient } from '../clients/client-world.ts';
 import { type FaultWorld, jumpClock } from '../faults/fault.ts';
 import { NETWORK_FAULTS } from '../faults/network-faults.ts';
@@ -11,14 +12,15 @@ import { Violation } from '../invariants/view.ts';
 import { HOUR_MS, MINUTE_MS } from '../workloads/skip-time.ts';
 import { loseCatalogEnd, WITNESSED_MS } from './catalog-loss.ts';
 import { Backups, type Copy, JobMirror, Mirror } from './copies.ts';
-import { destroyAcceptableEnd, tearEnd } from './damage.ts';
+import { type Damage, destroyAcceptableEnd, tearEnd } from './damage.ts';
 import { HEARTBEAT, Names, PartitionHistory } from './fork-oracle.ts';
-import { JOBS, Jobs, type Loss } from './jobs.ts';
+import { JOBS, Jobs } from './jobs.ts';
 import { Operator } from './operator.ts';
 import { type Place, Records } from './records.ts';
 import type { World } from './world.ts';
 
 const TOPIC = 'log';
+const LOCK = 'leader';
 const YEAR_MS = 365 * 24 * HOUR_MS;
 /** Some of these clocks are before 2020 or after 2079, where terms ignore them. */
 const CLOCK_ERRORS_MS = [0, -HOUR_MS, HOUR_MS, -2 * YEAR_MS, -30 * YEAR_MS, 40 * YEAR_MS, 90 * YEAR_MS];
@@ -152,9 +154,7 @@ export class Forks {
   async #lock(): Promise<void> {
     const client = this.#lockOwner?.sdk;
     if (client === undefined) return;
-    const lock = await this.#world.until('the lock', () =>
-      orUndefined(client.lock('leader', { sessionMs: SESSION_MS })),
-    );
+    const lock = await this.#world.until('the lock', () => orUndefined(client.lock(LOCK, { sessionMs: SESSION_MS })));
     this.#tokens.note(String(lock.token), `the grant at ${this.#world.scheduler.nowMs} ms`);
     await orUndefined(lock.release());
   }
@@ -187,27 +187,22 @@ export class Forks {
       const isAccepted = this.#operator.seen.get(`${replicas[at]![0]}/${at + 1}`)?.state === 'stopped';
       return isAccepted && !plan.has('earlier-level') ? 'timeline' : 'terms';
     };
-    await this.#recover(forkOf, this.#watchLoss(this.#places.length));
+    await this.#recover(forkOf);
   }
 
-  /** A replica knows of a loss if its witness proves it, and then reports it. */
-  #watchLoss(log: number): Loss {
-    const since = (events: readonly { node: string; log: number }[]): (() => string[]) => {
-      const { length } = events;
-      return () => events.slice(length).flatMap((event) => (event.log === log ? event.node : []));
-    };
-    const [aware, leaders] = [since(this.#world.reports), since(this.#world.elections)];
-    return { hadUnawareLeader: () => leaders().some((node) => !aware().includes(node)) };
-  }
-
+  /** A token is the index of an entry, and may repeat only if a majority of the lock's replicas has lost that entry. */
   #loseLocks(): void {
     const { cluster, plan } = this.#world;
     const first = this.#places.length + (this.#jobs === undefined ? 1 : 2);
+    const lockLog = first + (crc32cPortable(Buffer.from(LOCK)) % COORDINATOR_GROUPS);
+    const damages: (Damage | undefined)[] = [];
     for (const node of cluster.nodes.values())
       for (let log = first; log < first + COORDINATOR_GROUPS; log += 1)
-        if (plan.random.chance(0.5)) destroyAcceptableEnd(node, log, plan.random);
+        if (plan.random.chance(0.5)) damages.push(destroyAcceptableEnd(node, log, plan.random));
         else tearEnd(node, log);
-    this.#tokens.forget();
+    const lostCopies = (token: string): number =>
+      damages.filter((damage) => damage?.log === lockLog && damage.kept < Number(token)).length;
+    this.#tokens.forget(this.#tokens.all.filter((token) => lostCopies(token) > cluster.nodes.size / 2));
   }
 
   /** The nodes restart after the snapshots, so that the discarded history has terms which the volumes do not know. */
@@ -240,7 +235,7 @@ export class Forks {
   }
 
   /** @param forkOf Tells how the log of a place has forked, once it serves again. */
-  async #recover(forkOf: (at: number) => Fork, jobsLoss?: Loss): Promise<void> {
+  async #recover(forkOf: (at: number) => Fork): Promise<void> {
     const world = this.#world;
     this.#formerTails = this.#histories.map(({ values }) => values.length);
     await this.#attended(async () => {
@@ -253,7 +248,7 @@ export class Forks {
         world.count(`fork with ${forkOf(at)}`);
       }
       const jobsFork = this.#jobs === undefined ? 'none' : forkOf(this.#histories.length);
-      if (jobsFork !== 'none') this.#jobs?.forked(jobsFork === 'timeline', jobsLoss);
+      if (jobsFork !== 'none') this.#jobs?.forked(jobsFork === 'timeline');
       noteJob?.();
     });
   }

@@ -7,14 +7,6 @@ import type { World } from './world.ts';
 
 export const JOBS: Place = { name: 'jobs', partition: 0 };
 const LETTERS: Place = { name: 'letters', partition: 0 };
-/** About how long a dead letter takes. */
-const LETTER_MS = 200;
-
-/** The lost end of a log. */
-export interface Loss {
-  /** Whether a replica that does not know of the loss has led since. */
-  hadUnawareLeader(): boolean;
-}
 
 export class Jobs {
   /** The jobs of leave() that no worker has received. */
@@ -26,8 +18,6 @@ export class Jobs {
   /** The jobs that were enqueued since the last outage, and not handled yet. */
   readonly #open = new Set<string>();
   #count = 0;
-  /** From a loss without a timeline until the next new dead letter has arrived. */
-  #loss: Loss | undefined;
 
   constructor(world: World, records: Records) {
     this.#world = world;
@@ -42,10 +32,8 @@ export class Jobs {
     await this.#world.ask('the queue', (api) => api.run('createQueue', queue));
   }
 
-  /** @param loss Absent after a rollback, when all partitions agree on what was sent. */
-  forked(hasTimeline: boolean, loss: Loss | undefined): void {
+  forked(hasTimeline: boolean): void {
     if (!hasTimeline) this.#ids.forget();
-    this.#loss = hasTimeline ? undefined : loss;
   }
 
   /** @returns a function that tells the oracle, which may first have to learn of a fork. */
@@ -80,40 +68,10 @@ export class Jobs {
     }
     const rejected: string[] = [];
     await world.until('the jobs', () => orUndefined(this.#handle(rejected)));
-    if (this.#loss !== undefined) await this.#excuseFirstLetters(this.#loss, rejected);
-    this.#loss = undefined;
     await world.until(`the dead letters of ${rejected}`, async () => {
       const letters = await this.#letters();
       return rejected.every((value) => letters.includes(value)) || undefined;
     });
-  }
-
-  /**
-   * An unaware leader reuses the sequences of lost letters, so the target drops its first ones as duplicates. This
-   * rejects more jobs than there are such sequences, and removes the dropped ones from the list.
-   */
-  async #excuseFirstLetters(loss: Loss, rejected: string[]): Promise<void> {
-    const world = this.#world;
-    const droppedMax = (await this.#letters()).filter((value) => !rejected.includes(value)).length;
-    let first = -1;
-    while (first < 0 && rejected.length <= droppedMax) {
-      (await this.enqueue())();
-      await world.until('a job', () => orUndefined(this.#handle(rejected, 1)));
-      await world.sleep(LETTER_MS);
-      first = await this.#firstWithLetter(rejected);
-    }
-    first = await world.until(`a dead letter of ${rejected}`, async () => {
-      const at = await this.#firstWithLetter(rejected);
-      return at < 0 ? undefined : at;
-    });
-    if (first === 0 || !loss.hadUnawareLeader()) return;
-    rejected.splice(0, first);
-    world.count('dead letters dropped');
-  }
-
-  async #firstWithLetter(rejected: readonly string[]): Promise<number> {
-    const letters = await this.#letters();
-    return rejected.findIndex((value) => letters.includes(value));
   }
 
   /** A clock that jumps by six days puts the batch in flight in doubt. The operator then sends it again. */
@@ -129,12 +87,12 @@ export class Jobs {
     return [...(await this.#records.read(LETTERS)).values.values()];
   }
 
-  async #handle(rejected: string[], rejectChance = 0.5): Promise<true> {
+  async #handle(rejected: string[]): Promise<true> {
     if (this.#open.size === 0) return true;
     for await (const job of this.#queue.jobs()) {
       this.#ids.note(job.id, job.value);
       this.undelivered.delete(job.value);
-      const isRejected = this.#open.delete(job.value) && this.#world.plan.random.chance(rejectChance);
+      const isRejected = this.#open.delete(job.value) && this.#world.plan.random.chance(0.5);
       await (isRejected ? job.reject('refused') : job.ack());
       if (isRejected) rejected.push(job.value);
       if (this.#open.size === 0) break;

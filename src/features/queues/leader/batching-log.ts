@@ -30,7 +30,6 @@ export function batchingLog(log: TopicLog, timers: Pick<Timers, 'soon'>): TopicL
   };
   return {
     reads: log.reads,
-    mayHaveForked: log.mayHaveForked,
     isLeading: () => log.isLeading(),
     watchRounds: (watcher) =>
       log.watchRounds((records) => {

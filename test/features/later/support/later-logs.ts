@@ -2,7 +2,9 @@
  * One partition of `.later` and two topics that get its records, in memory. Each request can fail, or be the last one
  * of its process, and clocks can jump.
  */
+
 import type { AppendRequest } from '../../../../src/api/index.ts';
+import { PROBE_SEQUENCE } from '../../../../src/broker/delivery.ts';
 import { type Accepted, LaterLeader } from '../../../../src/features/later/leader.ts';
 import { LaterMachine } from '../../../../src/features/later/machine/index.ts';
 import { OutboxLeader } from '../../../../src/features/later/outbox/leader.ts';
@@ -25,7 +27,7 @@ import { type Life, SimTime, simEnv } from '../../../broker/support/sim-env.ts';
 
 /** As for dead letters (test/features/queues/dead-letters/support/two-logs.ts). */
 export type Fate = 'done' | 'killed before' | 'killed after' | 'failed before' | 'failed after' | 'late';
-export type Step = 'accept' | 'begin-batch' | 'append' | 'delivered' | 'advance' | 'rewind' | 'other';
+export type Step = 'accept' | 'probe' | 'begin-batch' | 'append' | 'delivered' | 'advance' | 'rewind' | 'other';
 
 export interface Arrived {
   readonly value: string;
@@ -76,7 +78,6 @@ export class LaterLogs {
   refusesMoves = false;
   /** Whether the targets are copies, which refuse every request. */
   hasCopies = false;
-  readonly #mayHaveForked: boolean;
   leader: LaterLeader;
   outbox!: OutboxLeader;
   /** The batches of `.later`. */
@@ -92,8 +93,7 @@ export class LaterLogs {
   #term = 0;
   #late: (() => unknown)[] = [];
 
-  constructor({ mayHaveForked = false }: { readonly mayHaveForked?: boolean } = {}) {
-    this.#mayHaveForked = mayHaveForked;
+  constructor() {
     const at = (index: number) => ({ index, appendTimeMs: 0 });
     const topic = (name: string) => ({ kind: 'create-topic', name, partitions: 1, replicas: 1, retention: {} });
     const birth = { kind: 'birth', clusterId: 'c', nodes: [{ id: 'n1', diskUuid: 'd1' }] };
@@ -197,7 +197,6 @@ export class LaterLogs {
     };
     const log: StreamLog = {
       reads: this.#reads(),
-      mayHaveForked: this.#mayHaveForked,
       checkProducer: ({ id, epoch, sequence }) => {
         const baseOffset = this.#known.get(`${id} ${epoch} ${sequence}`);
         if (baseOffset === undefined) return { kind: 'new' };
@@ -240,7 +239,7 @@ export class LaterLogs {
         const arrive = (): void => {
           isDuplicate = this.#arrive(request);
         };
-        await this.#request('append', arrive, true);
+        await this.#request(request.producer?.sequence === PROBE_SEQUENCE ? 'probe' : 'append', arrive, true);
         return { baseOffset: undefined, isDuplicate };
       },
       tryRaiseLevel: async (level) => this.catalog.level >= level,

@@ -73,7 +73,6 @@ describe('every rejected record is a dead letter once', () => {
 
   test('after losses of entries on both sides of the year 2038, each of which starts a higher epoch', async () => {
     const logs = new TwoLogs();
-    logs.mayHaveForked = true;
     logs.openTwin('audit', OPTIONS_LEVEL);
     const epochs: number[] = [];
     for (const [at, seconds] of [2 ** 31 - 100, 2 ** 31 + 100].entries()) {
@@ -89,7 +88,6 @@ describe('every rejected record is a dead letter once', () => {
 
   test.each([0, 1])('after several losses within a second, with %i batches that were not lost', async (kept) => {
     const logs = new TwoLogs();
-    logs.mayHaveForked = true;
     logs.openTwin('audit', OPTIONS_LEVEL);
     for (let at = 0; at < 4; at += 1) {
       const lose = await logs.mark();
@@ -100,10 +98,8 @@ describe('every rejected record is a dead letter once', () => {
     expect(numbersIn(logs)).toEqual([0, 1, 2, 3]);
   });
 
-  test('after a loss, in one epoch however often the sender is idle', async () => {
+  test('in one epoch however often the sender is idle', async () => {
     const logs = new TwoLogs();
-    logs.mayHaveForked = true;
-    logs.elect();
     for (let at = 0; at < 3; at += 1) {
       logs.reject(values(at, 1));
       await logs.run();
@@ -115,11 +111,8 @@ describe('every rejected record is a dead letter once', () => {
 
   test('after a second loss, if the request of a lost batch arrives just before the next batch', async () => {
     const logs = new TwoLogs();
-    logs.mayHaveForked = true;
-    logs.elect();
     const lose = await logs.mark();
-    const isInFlight = (): boolean => logs.machine.get('send')!.unsent.size === 0;
-    logs.fateOf = (step) => (step === 'append' && isInFlight() ? 'late' : 'done');
+    logs.fateOf = (step) => (step === 'append' ? 'late' : 'done');
     logs.reject(values(0, 1));
     await logs.run();
     lose();
@@ -204,19 +197,16 @@ describe('a batch that the other topic may have forgotten', () => {
     expect([numbersIn(logs), logs.leader.counts]).toEqual([[0, 1, 2, 3], { pending: 0, stalled: 0 }]);
   });
 
-  test.each([
-    ['is sent again if lost entries can have begun a later epoch', true, [0, 1, 2, 3, 2, 3], 0],
-    ['waits for an operator if no loss explains a later epoch', false, [0, 1, 2, 3], 1],
-  ])('%s', async (_, mayHaveForked, letters, stalled) => {
+  test('is sent again if lost entries have begun a later epoch', async () => {
     const logs = await inDoubt();
+    const epoch = logs.machine.get('send')!.targets.get(2)!.epoch + 5;
     const check = logs.producers.check.bind(logs.producers);
     logs.producers.check = (producer, count) =>
-      producer.epoch < 5 ? { kind: 'fenced', epoch: 5 } : check(producer, count);
+      producer.epoch < epoch ? { kind: 'fenced', epoch } : check(producer, count);
     logs.fateOf = () => 'done';
-    logs.mayHaveForked = mayHaveForked;
     logs.elect();
     await logs.run(10);
-    expect([numbersIn(logs), logs.leader.counts.stalled]).toEqual([letters, stalled]);
+    expect([numbersIn(logs), logs.leader.counts.stalled]).toEqual([[0, 1, 2, 3, 2, 3], 0]);
   });
 
   test('is the only one that an operator sends again, also if a retry delivers it meanwhile', async () => {

@@ -57,10 +57,16 @@ export const FORK_MUTANTS: readonly Mutant[] = [
     losses: ['queues'],
   },
   {
-    id: 'moved-sender-forgets-loss',
-    mistake: 'After a move, dead letters reuse the sequences of lost ones.',
-    edits: [{ file: 'src/node/internal-topics.ts', from: 'hasLossTimeline || ', to: '' }],
-    losses: ['queues', 'moves'],
+    id: 'sender-trusts-its-state',
+    mistake: 'A new leader continues the stored sequence, so its dead letters count as duplicates of lost ones.',
+    edits: [
+      {
+        file: 'src/broker/delivery.ts',
+        from: 'env.clock.nowMs(), epochMin)',
+        to: 'env.clock.nowMs(), source.firstEpoch?.() ?? 0)',
+      },
+    ],
+    losses: ['queues'],
   },
   {
     id: 'late-node-adopts-log',
@@ -181,7 +187,7 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'loss-leaves-batch-in-doubt',
     mistake: 'A batch that a loss has put back in flight blocks all later dead letters.',
-    edits: [{ file: 'src/broker/delivery.ts', from: 'this.#context.log.mayHaveForked', to: 'false' }],
+    edits: [{ file: 'src/broker/delivery.ts', from: "result.code === 'PRODUCER_FENCED'", to: 'false' }],
     test: 'test/features/queues/dead-letters/exactly-once.test.ts',
   },
   {
@@ -282,8 +288,10 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   },
   {
     id: 'sender-skips-probe',
-    mistake: 'After a loss, a sender does not ask which epoch its target has seen.',
-    edits: [{ file: 'src/broker/delivery.ts', from: 'log.mayHaveForked && ', to: 'false && ' }],
+    mistake: 'A new sender does not ask which epoch its target has seen.',
+    edits: [
+      { file: 'src/broker/delivery.ts', from: 'this.#probed.producerId !== source.producerId(id.epoch)', to: 'false' },
+    ],
     test: 'test/features/queues/dead-letters/exactly-once.test.ts',
   },
   {

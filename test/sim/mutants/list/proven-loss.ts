@@ -133,12 +133,6 @@ export const TESTED_PROVEN_LOSS_MUTANTS: readonly TestedMutant[] = [
     test: 'test/features/queues/dead-letters/exactly-once.test.ts',
   },
   {
-    id: 'dead-letters-ignore-loss',
-    mistake: 'The senders of dead letters do not learn of a loss.',
-    edits: [{ file: 'src/features/queues/leader/batching-log.ts', from: 'log.mayHaveForked', to: 'false' }],
-    test,
-  },
-  {
     id: 'two-voters-never-fork',
     mistake: 'Two voters assume that their loss was restored.',
     edits: [{ file: REJOINING, from: ' || voters.length <= 2', to: '' }],
@@ -164,7 +158,7 @@ export const TESTED_PROVEN_LOSS_MUTANTS: readonly TestedMutant[] = [
   },
   {
     id: 'accepted-loss-outgrown',
-    mistake: 'A partition forgets its loss before its senders have changed their epochs.',
+    mistake: 'A partition forgets a loss that its senders must know of after a rollback to 0.8.0.',
     edits: [{ file: 'storage/log/doubt.ts', from: 'if (groupId !== 0) return false;', to: '' }],
     test,
   },

@@ -3,8 +3,10 @@
  * topic of dead letters, with the producer table of a partition. Each request can fail, or be the last one of its
  * process.
  */
+
 import type { AppendRequest } from '../../../../../src/api/index.ts';
 import { runInChunks } from '../../../../../src/base/chunks.ts';
+import { PROBE_SEQUENCE } from '../../../../../src/broker/delivery.ts';
 import { DeadLetterLeader } from '../../../../../src/features/queues/dead-letters/leader.ts';
 import { encodeQueueCommand, type QueueCommand, Queues } from '../../../../../src/features/queues/machine/index.ts';
 import { Catalog } from '../../../../../src/machines/index.ts';
@@ -55,13 +57,11 @@ export class TwoLogs {
   readonly letters: DecodedRecord[] = [];
   readonly lines: { readonly level: string; readonly message: string; readonly fields: object }[] = [];
   /** Called for each request. */
-  fateOf: (step: 'begin-batch' | 'append' | 'delivered' | 'other') => Fate = () => 'done';
+  fateOf: (step: 'probe' | 'begin-batch' | 'append' | 'delivered' | 'other') => Fate = () => 'done';
   /** Why the dead-letter topic refuses a batch that is not a duplicate. */
   refusal: LogError | undefined;
   /** The leader has been replaced, and has not noticed yet. */
   isDeposed = false;
-  /** Whether the source may have lost entries, as its next leader learns. */
-  mayHaveForked = false;
   producers: ProducerTable = new ProducerTable();
   leader: DeadLetterLeader;
   /** The batches of the source topic. */
@@ -91,7 +91,7 @@ export class TwoLogs {
     this.leader = this.#newLeader();
   }
 
-  /** @returns a function that makes the source lose all later entries, and elects a leader that knows of a loss. */
+  /** @returns a function that makes the source lose all later entries, and elects a new leader. */
   async mark(): Promise<() => void> {
     const timers = { soon: queueMicrotask };
     const saved = await runInChunks(this.machine.freeze().encode(), timers);
@@ -99,7 +99,7 @@ export class TwoLogs {
     const [batches, tail] = [this.#batches.length, this.#tail];
     return () => {
       restore();
-      [this.#batches.length, this.#tail, this.mayHaveForked] = [batches, tail, true];
+      [this.#batches.length, this.#tail] = [batches, tail];
       this.elect();
     };
   }
@@ -173,7 +173,7 @@ export class TwoLogs {
         const append = (): void => {
           baseOffset = this.#append(request);
         };
-        await this.#request('append', append, true);
+        await this.#request(request.producer?.sequence === PROBE_SEQUENCE ? 'probe' : 'append', append, true);
         return { baseOffset, isDuplicate: baseOffset === undefined };
       },
       tryRaiseLevel: async () => true,
@@ -181,7 +181,6 @@ export class TwoLogs {
       readOriginal: async () => undefined,
       log: {
         reads: this.#reads(),
-        mayHaveForked: this.mayHaveForked,
         isLeading: async () => !this.isDeposed,
         watchRounds: () => () => undefined,
         propose: async (bytes) => {
