@@ -5,12 +5,13 @@ import { DirectChanges } from './direct-changes.ts';
 import { trimDirectly } from './direct-trims.ts';
 import { callBrokers } from './in-process-calls.ts';
 import type { GroupTopic, InProcess } from './in-process-client.ts';
+import { postInBursts } from './merged-posts.ts';
 import { repeatJob } from './repeated-jobs.ts';
 import { shareProducer } from './shared-producers.ts';
 
 export const IN_PROCESS = ['in-process', 'shared-producers', 'direct-trims', 'direct-changes'] as const;
 /** Chosen by a random stream of their own. */
-export const LATER_IN_PROCESS = ['repeated-jobs'] as const;
+export const LATER_IN_PROCESS = ['repeated-jobs', 'merged-posts'] as const;
 export type InProcessKind = (typeof IN_PROCESS | typeof LATER_IN_PROCESS)[number];
 const ALL_IN_PROCESS: readonly InProcessKind[] = [...IN_PROCESS, ...LATER_IN_PROCESS];
 
@@ -51,6 +52,7 @@ export function startInProcessClients({
     const context = contextOf('repeated-jobs');
     for (const topic of topics) repeatJob(context, topic, 2 * paceMs);
   }
+  if (inProcess.includes('merged-posts')) postInBursts(contextOf('merged-posts'), 8 * paceMs);
   if (!inProcess.includes('direct-changes')) return undefined;
   const changes = new DirectChanges(contextOf('direct-changes'), rest.mayVoteOut);
   changes.start(8 * paceMs);

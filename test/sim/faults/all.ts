@@ -6,7 +6,7 @@ import { FORGED_ENTRIES } from './forged-entries.ts';
 import { JOURNAL_FAULTS } from './journal-faults.ts';
 import { CRASH_AFTER_CUT, LEADER_FAULTS, WRITING_LEADER_FAULTS } from './leader-faults.ts';
 import { NETWORK_FAULTS } from './network-faults.ts';
-import { PROCESS_FAULTS } from './process-faults.ts';
+import { PROCESS_FAULTS, TOLERATED_DRIFT } from './process-faults.ts';
 import { MOVING_DAMAGE } from './repairs.ts';
 import { REPLICA_FAULTS } from './replica-faults.ts';
 
@@ -29,6 +29,7 @@ export const NAMED_FAULTS: ReadonlyMap<Fault, number> = new Map([
   [TORN_FOLLOWER, 0.08],
   [KILL_AT_SEAL, 0.08],
   [CRASH_AFTER_CUT, 0.15],
+  [TOLERATED_DRIFT, 0.25],
   ...FILE_FAULTS.map((fault) => [fault, 0.15] as const),
   ...JOURNAL_FAULTS.map((fault) => [fault, fault.name === 'offline-repair' ? 0.1 : 0.3] as const),
 ]);

@@ -2,6 +2,25 @@
 import { CLOCK_ERROR_MS_MAX } from '../world/process.ts';
 import { awhile, type Fault, jumpClock } from './fault.ts';
 
+/** The ratio of two clock rates that locks, jobs and read leases promise to tolerate. */
+const TOLERATED_RATIO = 1.1;
+
+/** Clients keep the true rate. The nodes all err to one side, so that no two clocks differ by more than the ratio. */
+export const TOLERATED_DRIFT: Fault = {
+  name: 'tolerated-drift',
+  everyMs: 1_000,
+  strike({ cluster, nodeIds }, random) {
+    // Fast nodes are the dangerous case, because they end a session early.
+    const rate = random.chance(0.8) ? TOLERATED_RATIO : 1 / TOLERATED_RATIO;
+    for (const id of nodeIds) {
+      const { process, faults } = cluster.node(id);
+      faults.clockRate = random.chance(0.75) ? rate : 1;
+      if (process !== undefined) process.rate = faults.clockRate;
+    }
+    return true;
+  },
+};
+
 export const PROCESS_FAULTS: readonly Fault[] = [
   {
     name: 'kill',

@@ -33,8 +33,7 @@ const NAMES = ['dead', 'reminder'] as const;
 export const KEPT_JOBS: Workload = {
   name: 'kept-jobs',
   chance: 0.04,
-  // Retention gives up the copies of ended jobs on a full disk.
-  excludes: ['clock-drift', 'full-disk'],
+  excludes: ['clock-drift'],
   levelMin: KEPT_JOBS_LEVEL,
   settleMs: 90_000,
   shape: () => ({ chaosMsMin: 6_000 }),
@@ -43,12 +42,17 @@ export const KEPT_JOBS: Workload = {
     clockHoldMs: CLOCK_HOLD_MS,
     attemptsRetention: { maxAgeMs: 2 * HOUR_MS, maxBytes: 1024 ** 3 },
   }),
-  create: () => new Notices(),
+  create: ({ kinds }) => new Notices(kinds.includes('full-disk')),
 };
 
 class Notices implements WorkloadRun {
   /** The reminder has not ended before this time. */
   #startedMs = Number.POSITIVE_INFINITY;
+  readonly #hasFullDisks: boolean;
+
+  constructor(hasFullDisks: boolean) {
+    this.#hasFullDisks = hasFullDisks;
+  }
 
   readonly prepare = async (it: SimClient): Promise<void> => {
     const { admin } = it.sdk;
@@ -105,7 +109,9 @@ class Notices implements WorkloadRun {
     for (const name of NAMES) {
       const what = `the job "${name}" of ${TOPIC}`;
       const job = await it.sdk.admin.getJob(TOPIC, QUEUE, { name }).catch(failure);
-      if (name === 'reminder' && trueTimeMs(it.process.scheduler) > this.#startedMs + OWED_MS) continue;
+      // On a full disk, retention gives up the record of a completed job.
+      const owedMs = this.#hasFullDisks ? 0 : OWED_MS;
+      if (name === 'reminder' && trueTimeMs(it.process.scheduler) > this.#startedMs + owedMs) continue;
       if ('kind' in job) {
         if (job.kind === 'failed' && job.code === 'NOT_FOUND') throw new Violation(`${what} is not found by its name`);
         return `${what} cannot be read`;

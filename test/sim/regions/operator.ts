@@ -36,7 +36,7 @@ const COMMAND_MS = 400;
 const OVERTAKING_MS = 4_000;
 const SWITCH_TIMEOUT_MS = 5_000;
 
-type Recovery = Pick<Fork, 'attempts' | 'isDemoted' | 'isRestore' | 'recoveryMs' | 'warnings'>;
+type Recovery = Pick<Fork, 'attempts' | 'chain' | 'isDemoted' | 'isRestore' | 'recoveryMs' | 'warnings'>;
 
 export class Operator {
   readonly #world: World;
@@ -192,9 +192,10 @@ export class Operator {
     await this.#repository.untilSaved(2);
     await this.#work();
     await this.#loseActive();
-    const point = await this.#repository.stop(report);
+    const chain = await this.#repository.stop(report);
+    const point = chain.at(-1)!;
     await this.#restoreAll((it, selection) => this.#repository.restore(it, point, report, selection));
-    return { recoveryMs: point.takenAtMs!, attempts: 1, isRestore: true, warnings };
+    return { recoveryMs: point.takenAtMs!, attempts: 1, isRestore: true, chain, warnings };
   }
 
   #restoreAll(restore: Restore): Promise<void> {

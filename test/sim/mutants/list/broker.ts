@@ -5,6 +5,12 @@ const PRODUCE = 'src/broker/produce.ts';
 
 export const BROKER_MUTANTS: readonly Mutant[] = [
   {
+    id: 'merged-posts-share-offset',
+    mistake: 'The offsets of merged POSTs count requests instead of records.',
+    edits: [{ file: 'src/broker/merged-appends.ts', from: 'offset += header.recordCount;', to: 'offset += 1;' }],
+    alone: ['merged-posts'],
+  },
+  {
     id: 'forwarded-again-without-producer',
     mistake: 'An append without a producer id is forwarded again although the first attempt may have worked.',
     edits: [

@@ -7,6 +7,13 @@ const OWNED = 'src/client/consumer/owned-partition.ts';
 
 export const GROUP_MUTANTS: readonly Mutant[] = [
   {
+    id: 'session-ignores-drift',
+    mistake:
+      'A client relies on its lock or its jobs for the whole session, although the clock of a node may be faster.',
+    edits: [{ file: 'src/client/session.ts', from: 'SAFE_SHARE = 0.9', to: 'SAFE_SHARE = 1' }],
+    alone: ['locks', 'tolerated-drift'],
+  },
+  {
     id: 'partition-taken-at-once',
     mistake: 'A partition gets its new owner before the old one has released it.',
     edits: [

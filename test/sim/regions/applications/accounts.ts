@@ -15,9 +15,7 @@ const PADDING = '.'.repeat(700);
 export class Accounts implements Application {
   readonly topics: readonly TopicRules[] = [{ name: TOPIC, isCompacted: true }];
   readonly #context: ApplicationContext;
-  /** A backup has said that it may contain deleted keys. */
-  #isWarned = false;
-  /** The keys whose tombstones a mirror missed after its recovery point, which the promotion has warned of. */
+  /** The keys whose tombstones were missed, with a warning, during a backup or after a mirror's recovery point. */
   readonly #excused = new Set<string | undefined>();
   #oldest = 0;
   #made = 0;
@@ -40,11 +38,12 @@ export class Accounts implements Application {
     });
   }
 
-  moved({ warnings, recoveryMs }: Fork): void {
-    this.#isWarned ||= warnings.some((line) => line.includes('tombstone retention'));
-    if (!warnings.some((line) => line.includes('may have missed tombstones'))) return;
+  moved({ warnings, recoveryMs, chain = [] }: Fork): void {
+    if (!warnings.some((line) => /tombstone retention|may have missed tombstones/.test(line))) return;
+    const mayBeMissed = (atMs: number): boolean =>
+      atMs >= recoveryMs || chain.some(({ takenAtMs, endedAtMs }) => takenAtMs! <= atMs && atMs <= endedAtMs!);
     for (const { key, value, atMs, isAbsent } of this.#context.lineage.recordsOf(TOPIC))
-      if (value === '' && isAbsent === true && atMs >= recoveryMs) this.#excused.add(key);
+      if (value === '' && isAbsent === true && mayBeMissed(atMs)) this.#excused.add(key);
   }
 
   async check({ sdk }: SimClient): Promise<void> {
@@ -52,7 +51,7 @@ export class Accounts implements Application {
     const read = await listOf(sdk.topic(TOPIC, utf8).subscribe({ to: 'tail', level: 'linearizable' }));
     const expected = new Map(lineage.recordsOf(TOPIC).map(({ key, value }) => [key, value]));
     for (const [key, value] of new Map(read.map((record) => [record.key, record.value]))) {
-      if (value !== '' && expected.get(key) === '' && !this.#isWarned && !this.#excused.has(key))
+      if (value !== '' && expected.get(key) === '' && !this.#excused.has(key))
         world.anomalies.add('deleted-key', `${key} was deleted, and is in the copy`);
     }
   }

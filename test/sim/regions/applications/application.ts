@@ -24,6 +24,8 @@ export interface Fork {
   /** The source was demoted before the last round, so nothing may be repeated. */
   readonly isDemoted?: boolean;
   readonly isRestore?: boolean;
+  /** The backups of a repository that were restored. */
+  readonly chain?: readonly { readonly takenAtMs?: number | undefined; readonly endedAtMs?: number | undefined }[];
   /** The warnings of the backup and restore, or of the promotion. */
   readonly warnings: readonly string[];
   readonly recoveryMs: number;
