@@ -13,6 +13,8 @@ import type { Member } from './classic-member.ts';
 import { ClassicRefusal } from './classic-requests.ts';
 
 const CAUSE = 'a topic was deleted';
+/** Time limit for a stale member to join again. Java would retry its commit in the deleted topic for minutes. */
+const GRACE_MS = 10_000;
 
 /** @param deletedIds Here and below: the deleted topics in which the group has positions. */
 function isStale({ topics, topicIds }: Member, deletedIds: readonly number[]): boolean {
@@ -24,9 +26,11 @@ function isStale({ topics, topicIds }: Member, deletedIds: readonly number[]): b
  * @returns whether the group's positions in the deleted topics can be forgotten.
  */
 export function drainStaleMembers(group: ClassicGroup, deletedIds: readonly number[]): boolean {
-  const hasStaleMembers = group.members.some((member) => isStale(member, deletedIds));
-  if (hasStaleMembers && group.state === 'Stable') group.rebalance(CAUSE);
-  return !hasStaleMembers && !group.hasPendingRemovals;
+  const stale = group.members.filter((member) => isStale(member, deletedIds));
+  if (stale.length === 0) return !group.hasPendingRemovals;
+  if (group.state === 'Stable') group.rebalance(CAUSE);
+  else if (group.stateAgeMs >= GRACE_MS) group.remove(stale, CAUSE);
+  return false;
 }
 
 /** @param wantedIds The topics of a join or commit, with undefined for a missing topic. @throws ClassicRefusal */

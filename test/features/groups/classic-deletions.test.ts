@@ -98,11 +98,13 @@ test('a subscriber cannot commit in the restored topic, not even on the next coo
   await expect(scene.commit(stale!, RESTORED)).rejects.toThrow('unknown-member');
 });
 
-test('a member that has committed in the topic counts as a subscriber, until its session ends', async () => {
+test('a member that has committed in the topic counts as a subscriber, and has 10 s to join again', async () => {
   const scene = new Scene();
   const [member] = await scene.begin([]);
   await scene.commit(member!, OLD);
   await scene.replaceOldTopic();
-  expect(await scene.savedTopics()).toEqual([OLD, KEPT]);
-  expect(await scene.savedTopics(joinOf([]).sessionMs)).toEqual([KEPT]);
+  expect(await scene.savedTopics(8_000)).toEqual([OLD, KEPT]);
+  await expect(scene.heartbeat(member!)).rejects.toThrow('rebalancing');
+  expect(await scene.savedTopics(2_000)).toEqual([KEPT]);
+  await expect(scene.heartbeat(member!)).rejects.toThrow('unknown-member');
 });
