@@ -211,6 +211,7 @@ const EFFECTS = [
   'crash-at-checkpoint',
   'offline-repair',
   'crash-after-cut',
+  'crash-in-deletion',
   'disk searched after erasing',
   'disk searched after a removal',
   'call to deposed leader',

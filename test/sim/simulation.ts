@@ -23,6 +23,7 @@ import { hasMajorities, interruptChange, isFinished } from './end/interrupted-ch
 import { type CompactedGroup, cleanRecords, isCompacted, passesMs } from './end/is-compacted.ts';
 import { isConverged } from './end/is-converged.ts';
 import { isPlaced } from './end/is-placed.ts';
+import { obsoleteFilesAreGone } from './end/is-swept.ts';
 import { catalogIsWitnessed } from './end/is-witnessed.ts';
 import { failOneNode, NODE_FAILURE, NODE_FAILURE_MS } from './end/node-failure.ts';
 import type { Fault } from './faults/fault.ts';
@@ -572,6 +573,7 @@ class Simulation {
     this.#until(() => isPlaced(this.view), 'every partition is where the catalog has it', RECOVERY_MS);
     this.#untilCompacted();
     this.#until(catalogIsWitnessed(this.#cluster), 'every witness is current', START_MS);
+    this.#until(obsoleteFilesAreGone(this.#cluster), 'every obsolete file is deleted', RECOVERY_MS);
   }
 
   #hasMajority(topic: string, ids: readonly string[]): boolean {

@@ -1,3 +1,4 @@
+import { CRASH_IN_DELETION } from './deletion-faults.ts';
 import { DISK_FAULTS } from './disk-faults.ts';
 import { END_FAULTS, KILL_AT_SEAL, TORN_FOLLOWER } from './end-faults.ts';
 import type { Fault } from './fault.ts';
@@ -29,6 +30,7 @@ export const NAMED_FAULTS: ReadonlyMap<Fault, number> = new Map([
   [TORN_FOLLOWER, 0.08],
   [KILL_AT_SEAL, 0.08],
   [CRASH_AFTER_CUT, 0.15],
+  [CRASH_IN_DELETION, 0.2],
   [TOLERATED_DRIFT, 0.25],
   ...FILE_FAULTS.map((fault) => [fault, 0.15] as const),
   ...JOURNAL_FAULTS.map((fault) => [fault, fault.name === 'offline-repair' ? 0.1 : 0.3] as const),

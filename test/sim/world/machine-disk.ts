@@ -4,7 +4,11 @@
  * that never return. Results reach the process as events, so a paused process gets them later and a dead one never.
  * A write on the main thread pauses the process until it returns.
  */
+import assert from 'node:assert/strict';
+import { basename, dirname } from 'node:path/posix';
 import { type File, type OpenMode, StorageError, type WriteThread } from '../../../storage/index.ts';
+import { decodeManifest, MANIFEST_NAME } from '../../../storage/log/manifest.ts';
+import { segmentIdOf } from '../../../storage/log/stored-segment.ts';
 import type { ModelDisk } from '../../support/model-disk.ts';
 import { WrappedDisk, WrappedFile } from '../../support/wrapped-disk.ts';
 import type { SimProcess } from './process.ts';
@@ -26,23 +30,33 @@ export interface DiskFaults {
   durableMs(bytes?: number): number;
   /** Duration of the next read, ms; 0: it returns at once. */
   readMs(): number;
+  /** Duration of the deletion of a segment, ms; 0: it returns at once. */
+  readonly deletionMs: number;
   resultOf(call: DurableCall, path: string): DurableResult;
   /** Counts a write on the main thread. */
   blocked(result: DurableResult): void;
 }
 
 export class MachineDisk extends WrappedDisk {
+  readonly #model: ModelDisk;
   readonly #process: SimProcess;
   readonly #faults: DiskFaults;
 
   constructor(disk: ModelDisk, process: SimProcess, faults: DiskFaults) {
     super(disk);
+    this.#model = disk;
     this.#process = process;
     this.#faults = faults;
   }
 
   override async open(path: string, mode: OpenMode): Promise<File> {
     return new MachineFile(await super.open(path, mode), path, this);
+  }
+
+  override remove(path: string): Promise<void> {
+    assert(!isListedSegment(this.#model, path), `${path} is deleted while its manifest lists it`);
+    const ms = path.endsWith('.segment') ? this.#faults.deletionMs : 0;
+    return ms > 0 ? this.#after(ms).then(() => super.remove(path)) : super.remove(path);
   }
 
   override async syncDirectory(path: string): Promise<void> {
@@ -118,6 +132,15 @@ class MachineFile extends WrappedFile {
   override flush(): Promise<void> {
     return this.#disk.flush(this.below, this.#path);
   }
+}
+
+/** Peers would repair such a segment after a crash, so no other oracle notices its loss. */
+function isListedSegment(disk: ModelDisk, path: string): boolean {
+  const manifestPath = `${dirname(path)}/${MANIFEST_NAME}`;
+  if (!/\/\d+\/\d+\.segment$/.test(path) || !disk.files().includes(manifestPath)) return false;
+  const manifest = decodeManifest(disk.peek(manifestPath), manifestPath)?.manifest;
+  const listed = manifest === undefined ? [] : [...manifest.sealed, manifest.active];
+  return listed.some(({ segmentId }) => segmentId === segmentIdOf(basename(path)));
 }
 
 function ioError(action: string, file: string): StorageError {

@@ -24,6 +24,7 @@ export class MachineFaults implements DiskFaults {
   #idleAtMs = 0;
   /** Maximum extra time of a read, ms. */
   slowReadMs = 0;
+  deletionMs = 0;
   /** Durable calls report success without doing anything. */
   ignoresFlushes = false;
   /** Data that was reported as flushed may be missing. */
@@ -127,6 +128,7 @@ export class MachineFaults implements DiskFaults {
   heal(): void {
     this.slowMs = 0;
     this.slowReadMs = 0;
+    this.deletionMs = 0;
     this.ignoresFlushes = false;
     this.isHanging = false;
     this.nextFailure = undefined;

@@ -10,6 +10,24 @@ const SMALL = 'storage/disk/small-file.ts';
 
 export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
+    id: 'deletion-not-resumed',
+    mistake: 'The files that a crash has left during their background deletion stay forever.',
+    alone: ['crash-in-deletion'],
+    edits: [{ file: 'storage/log/log.ts', from: 'this.#unlisted.add(recovered.unlisted);', to: '' }],
+  },
+  {
+    id: 'deletion-before-manifest',
+    mistake: 'The background deletion of trimmed segments begins while the manifest still lists them.',
+    alone: ['crash-in-deletion'],
+    edits: [
+      {
+        file: 'storage/log/segments.ts',
+        from: 'if (dropped.length === 0) return;',
+        to: 'if (dropped.length === 0) return; this.#unlist(dropped);',
+      },
+    ],
+  },
+  {
     id: 'frame-not-flushed',
     mistake: 'Entries are written and reported durable without a flush.',
     edits: [

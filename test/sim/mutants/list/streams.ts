@@ -65,6 +65,15 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
 
 export const TESTED_STREAM_MUTANTS: readonly TestedMutant[] = [
   {
+    // A simulated deletion is slow only during the faults, in which all replicas rarely finish a pass.
+    id: 'erased-before-deletion',
+    mistake: 'Streams are reported as erased while their old segments still wait for their deletion.',
+    test: 'test/partition/streams/eraser.test.ts',
+    edits: [
+      { file: 'storage/log/log.ts', from: 'return this.#unlisted.deleteAll();', to: 'return Promise.resolve(true);' },
+    ],
+  },
+  {
     id: 'trimmed-stream-loses-cursor',
     mistake: 'The trim of deleted streams passes the offset at which readers of a trimmed stream continue.',
     edits: [
