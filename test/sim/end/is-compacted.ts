@@ -19,7 +19,7 @@ export function isCompacted(cluster: SimCluster, { group, compaction, mayBeStuck
   });
 }
 
-/** A pass reads a log to note its keys, to find what it can remove, and to rewrite it. It writes it, and reads it back. */
+/** A pass reads a log for its keys, for what it can remove and to rewrite it. It writes it, and reads it back. */
 const PASS_IO_PER_BYTE = 5;
 
 /** How long one pass over each of these groups can take on the slowest node. Progress shows only after a pass. */
