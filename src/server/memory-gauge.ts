@@ -11,6 +11,8 @@ import { getHeapStatistics } from 'node:v8';
 const UNREPORTED_BYTES_MAX = 96 * 1024 * 1024;
 /** The same limit as a fraction of a small container. */
 const UNREPORTED_SHARE_MAX = 0.4;
+/** Above this fraction of a container, the node sheds load (broker/shedding.ts). */
+const USABLE_SHARE = 0.8;
 
 export function memoryGauge(): () => number {
   const containerBytes = process.constrainedMemory() || Number.POSITIVE_INFINITY;
@@ -26,7 +28,7 @@ export function memoryGauge(): () => number {
 /** The memory that background work may take: a third of what the container or the machine has left. */
 export function spareMemoryBytes(): number {
   const containerBytes = process.constrainedMemory() || Number.POSITIVE_INFINITY;
-  return Math.min(containerBytes - residentBytes(), freemem()) / 3;
+  return Math.min(USABLE_SHARE * containerBytes - residentBytes(), freemem()) / 3;
 }
 
 function residentBytes(): number {
