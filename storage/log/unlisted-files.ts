@@ -87,6 +87,8 @@ export class UnlistedFiles {
 
   async #delete(path: string): Promise<boolean> {
     const { disk, handles } = this.#context;
+    // The log may have been closed while it waited for its turn.
+    if (this.#isClosed) return false;
     try {
       await disk.remove(path);
     } catch (error) {

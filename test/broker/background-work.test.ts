@@ -6,6 +6,8 @@
 import { describe, expect, test } from 'vitest';
 import type { BrokerOptions } from '../../src/api/index.ts';
 import { crc32cPortable, encodeRecordBatch } from '../../src/protocol/index.ts';
+import { holdCalls } from '../storage/support/hold-calls.ts';
+import { ModelDisk } from '../support/model-disk.ts';
 import { DELETION_MS, MeteredDisk } from './support/metered-disk.ts';
 import { SimCluster } from './support/sim-cluster.ts';
 
@@ -194,4 +196,63 @@ describe.each([4, 40])('with %i segments', (segments) => {
     expect(updates).toBeGreaterThan(segments * SEGMENT_BYTES);
     expect(await bytesRead('')).toBeLessThan(1.1 * updates);
   });
+});
+
+test.each(['setRetention', 'deleteTopic'])(
+  'after %s of many partitions, no shutdown waits for their files',
+  async (name) => {
+    const node = await filled(80, { partitions: 40 });
+    const { cluster, disk } = node;
+    await node.run(name, { topic: 't', ...(name === 'setRetention' && { maxRecords: 1 }) });
+    await cluster.until(() => disk.counts.deletions > 0, 'the deletion begins');
+    for (const _ of ['the first process', 'the process that resumes']) {
+      const beganMs = cluster.time.nowMs;
+      await cluster.stop('n1');
+      expect(cluster.time.nowMs - beganMs).toBeLessThan(10 * DELETION_MS);
+      await cluster.start('n1');
+      await cluster.ready();
+    }
+    const segments = name === 'deleteTopic' ? 120 : 40;
+    await cluster.until(() => disk.counts.deletions >= segments, 'the files are deleted', 60_000);
+    expect(cluster.node('n1').lines.filter(({ level }) => level === 'error')).toEqual([]);
+  },
+);
+
+test('nodes that are killed while they delete a topic free their full disks without a leader', async () => {
+  const cluster = new SimCluster(['n1', 'n2', 'n3'], OPTIONS);
+  const writesLeft = new Map<string, number>();
+  const write = (id: string) => {
+    const left = writesLeft.get(id) ?? Number.POSITIVE_INFINITY;
+    writesLeft.set(id, left - 1);
+    return left > 0 ? undefined : 'ENOSPC';
+  };
+  const nodes = [...cluster.nodes.keys()].map((id) => ({
+    id,
+    disk: new ModelDisk({
+      onCall: ({ kind, path }) => (kind.startsWith('write') && path.endsWith('.segment') ? write(id) : undefined),
+    }),
+  }));
+  for (const { id, disk } of nodes) cluster.node(id).disk = disk;
+  await cluster.startAll();
+  await cluster.ready();
+  await cluster.createTopic('t');
+  await cluster.time.advance(1_000);
+  const held = nodes.map(({ disk }) => holdCalls(disk, 'remove', '.segment'));
+  // The catalog can store the deletion, but not that it is committed.
+  for (const { id } of nodes) writesLeft.set(id, 1);
+  void cluster.broker('n1').run('deleteTopic', { topic: 't' });
+  await cluster.until(() => held.every(({ waiting }) => waiting > 0), 'the deletions begin');
+  for (const { id, disk } of nodes) {
+    cluster.kill(id);
+    // A full file system that copies on write refuses every write.
+    const isFull = () => survivor.files().some((path) => /\.removed\/.*\.segment$/.test(path));
+    const survivor: ModelDisk = disk.afterKill({
+      onCall: ({ kind }) => (kind.startsWith('write') && isFull() ? 'ENOSPC' : undefined),
+    });
+    expect(isFull()).toBe(true);
+    cluster.node(id).disk = survivor;
+  }
+  await cluster.startAll();
+  await cluster.ready();
+  await cluster.createTopic('next');
 });

@@ -163,7 +163,7 @@ describe('a topic', () => {
     made.command(remove('t'));
     made.command(create('t'));
     await made.host.settled();
-    expect([made.host.get(1), made.host.get(2)?.status.lastIndex]).toEqual([undefined, 0]);
+    expect([made.host.get(1), made.host.get(2)?.reads.tail]).toEqual([undefined, 0]);
     expect(await made.directory.groups()).toEqual([0, 2]);
   });
 
