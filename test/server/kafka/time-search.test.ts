@@ -2,6 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
+import { Fetch } from '../../../src/broker/fetch.ts';
 import { Reads } from '../../../src/partition/reads.ts';
 import { TIMES } from '../../../src/server/kafka/records/list-offsets.ts';
 import { TimeIndex } from '../../../src/server/kafka/records/time-index.ts';
@@ -107,11 +108,23 @@ test('a search that takes too long fails in time, and its retry continues', asyn
   expect(await search(wire, 9)).toMatchObject({ errorCode: 0, offset: 9 });
 });
 
-test('a search that a trim overtakes gets an error that clients retry', async () => {
+test('a search that a trim overtakes gets a retriable error', async () => {
   const { wire, client } = await begin(2);
   beforeEachRead(() => client.admin.trim('orders', 1));
   expect(await search(wire, 0)).toMatchObject({ errorCode: CODES.NOT_LEADER_OR_FOLLOWER });
   expect(await search(wire, 0)).toMatchObject({ errorCode: 0, offset: 1 });
+});
+
+test('the index of an earlier term is not used', async () => {
+  const { wire } = await begin(4);
+  await search(wire, 3);
+  const { stamp } = Fetch.prototype;
+  vi.spyOn(Fetch.prototype, 'stamp').mockImplementation(function (this: Fetch, ...request) {
+    return { ...stamp.apply(this, request), term: 99 };
+  });
+  const reads = vi.spyOn(Reads.prototype, 'read');
+  expect(await search(wire, 3)).toMatchObject({ offset: 3 });
+  expect(reads.mock.calls[0]![0]).toBe(0);
 });
 
 test('the index of a log of 20 GiB has at most 4,096 ranges, which leave no record out', () => {

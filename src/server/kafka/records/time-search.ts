@@ -1,6 +1,6 @@
 /**
  * Finds records by their timestamps, which producers set in any order. A result is exact; a search that cannot finish
- * fails with an error that clients retry. Searches build the partition's TimeIndex as far as they need it, so a retry
+ * fails with a retriable error. Searches build the partition's TimeIndex as far as they need it, so a retry
  * continues where its predecessor has stopped.
  */
 import type { LedPartition, ReadResult } from '../../../api/index.ts';
@@ -15,6 +15,8 @@ import { TimeIndex, type TimeRange } from './time-index.ts';
 
 const PAGE_BYTES = 1024 * 1024;
 const NO_TIMESTAMP = -1;
+/** Clients retry this error or throw it. After LEADER_NOT_AVAILABLE, librdkafka can return the offset -1, the end. */
+const RETRY = 'NOT_LEADER_OR_FOLLOWER';
 const TOO_SLOW = 'A search by time is still reading a large partition. Repeat the request to continue the search.';
 
 /** An index ends with its replica. It is valid for one term, because another leader may have accepted a loss. */
@@ -88,7 +90,7 @@ export class TimeSearch {
     this.#index.extend({ start, end, bytes: bytesIn(batches), boundMs });
     if (this.#isIndexed || env.clock.monotonicMs() < this.#scope.deadlineMs) return;
     warnings.warn(api.caller, `ListOffsets: ${TOO_SLOW}`, 'a Kafka request was refused');
-    throw new Refusal('NOT_LEADER_OR_FOLLOWER', TOO_SLOW);
+    throw new Refusal(RETRY, TOO_SLOW);
   }
 
   /** Returns the first match in the range. If there is none, it lowers the range's bound below `timeMs`. */
@@ -129,6 +131,6 @@ export class TimeSearch {
       // Clients would not retry after OFFSET_OUT_OF_RANGE.
       if (!LogError.is(error) || error.code !== 'TRIMMED') throw error;
     }
-    throw new Refusal('NOT_LEADER_OR_FOLLOWER');
+    throw new Refusal(RETRY);
   }
 }
