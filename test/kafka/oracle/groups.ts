@@ -19,22 +19,23 @@ interface Member {
 
 export class GroupComparison {
   readonly #pair: Pair;
-  /** The name of both the group and its topic. */
   readonly #name: string;
+  readonly #topic: string;
   #members: Member[] = [];
   /** Members that have left or were replaced. */
   readonly #former: Pick<Member, 'ids' | 'instance'>[] = [{ ids: ['nobody', 'nobody'], instance: null }];
   /** The last responses to JoinGroup. */
   #joined: Both<Message> = [{ generationId: 0 }, { generationId: 0 }];
 
-  constructor(pair: Pair, name: string) {
+  constructor(pair: Pair, name: string, topic: string) {
     this.#pair = pair;
     this.#name = name;
+    this.#topic = topic;
   }
 
   async run(steps: number): Promise<void> {
     const pair = this.#pair;
-    const topics = [{ name: this.#name, numPartitions: 2, replicationFactor: 1 }];
+    const topics = [{ name: this.#topic, numPartitions: 2, replicationFactor: 1 }];
     await pair.ask('CreateTopics', { topics }, 4);
     await pair.settle();
     await both((side) => coordinates(pair.wires[side], this.#name));
@@ -105,7 +106,7 @@ export class GroupComparison {
     const version = pair.version('JoinGroup', member.instance === null ? 0 : 5);
     const protocols = member.protocols.map((name) => ({
       name,
-      metadata: subscriptionOf([this.#name], member.userData),
+      metadata: subscriptionOf([this.#topic], member.userData),
     }));
     const request = { ...joinRequest(this.#name, []), groupInstanceId: member.instance, protocols };
     const responses = await both(async (side) => {
@@ -171,14 +172,14 @@ export class GroupComparison {
 
   #fetchOffsets(): Promise<unknown> {
     const version = this.#pair.version('OffsetFetch');
-    const named = [this.#name, 'missing'].map((name) => ({ name, partitionIndexes: [0, 1, 5] }));
+    const named = [this.#topic, 'missing'].map((name) => ({ name, partitionIndexes: [0, 1, 5] }));
     const group = { groupId: this.#name, topics: version > 1 && this.#pair.random.chance(0.3) ? null : named };
     return this.#pair.ask('OffsetFetch', { ...group, groups: [group] }, version);
   }
 
   /** Sends requests that do not change the members. @param maySync A valid SyncGroup would not wait. */
   async #probe(maySync: boolean): Promise<void> {
-    const [pair, groupId] = [this.#pair, this.#name];
+    const [pair, groupId, topic] = [this.#pair, this.#name, this.#topic];
     const { random } = pair;
     const known = this.#members.filter(({ ids }) => ids[0] !== '');
     for (let left = 5; left > 0; left--) {
@@ -195,7 +196,7 @@ export class GroupComparison {
         const partitions = [
           { partitionIndex: random.pick([0, 1, 5]), committedOffset: random.below(99), committedMetadata },
         ];
-        const topics = [{ name: random.pick([groupId, groupId, groupId, 'missing']), partitions }];
+        const topics = [{ name: random.pick([topic, topic, topic, 'missing']), partitions }];
         return pair.ask('OffsetCommit', (side: Side) => ({
           groupId,
           topics,
@@ -203,7 +204,7 @@ export class GroupComparison {
         }));
       };
       const join = (mistake: (side: Side) => object) =>
-        pair.ask('JoinGroup', (side: Side) => ({ ...joinRequest(groupId, [groupId]), ...mistake(side) }));
+        pair.ask('JoinGroup', (side: Side) => ({ ...joinRequest(groupId, [topic]), ...mistake(side) }));
       await random.pick<() => unknown>([
         () => pair.ask('Heartbeat', (side: Side) => this.#claimOf(sender, side, shift)),
         () => pair.ask('SyncGroup', (side: Side) => this.#syncOf(sender, side, maySync ? shift : 1)),
@@ -227,12 +228,7 @@ export class GroupComparison {
           return join(() => mistake);
         },
         () => known.length > 0 && pair.ask('DeleteGroups', { groupsNames: [groupId] }),
-        () =>
-          known.length === this.#members.length &&
-          pair.ask('DescribeGroups', { groups: [groupId] }, undefined, ({ groups: [group] }) => {
-            // During a rebalance, Kafka shows the previous assignments.
-            if (group.groupState !== 'Stable') for (const member of group.members) member.memberAssignment = null;
-          }),
+        () => known.length === this.#members.length && pair.ask('DescribeGroups', { groups: [groupId] }),
         () =>
           pair.ask('ListGroups', { statesFilter: random.pick([[], ['stable']]) }, undefined, (response) => {
             response.groups = response.groups.filter((each: Message) => each.groupId === groupId);

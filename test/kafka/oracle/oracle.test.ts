@@ -8,8 +8,20 @@ import { type ApacheKafka, HAS_KAFKA, startKafka } from '../../support/apache-ka
 import { GroupComparison } from './groups.ts';
 import { Pair, SEEN } from './pair.ts';
 import { compareRecords } from './records.ts';
+import { compareBacklogs, compareGaps, compareLargeRequest, compareSearches } from './sizes.ts';
 
 const SEEDS = Array.from({ length: amount(8, 60) }, (_, at) => firstSeed() + at);
+const GROUP_NAMES = [
+  'g',
+  'shop::billing',
+  ' a b ',
+  'a/../b?c=%2F#',
+  'Größe-注文-🛒',
+  '"{a,b}"\\*',
+  '$Default',
+  'n'.repeat(240),
+];
+const NODE = { nodeId: 'n1', storage: 'memory', listen: false, kafka: { listen: '127.0.0.1:0' } } as const;
 const EXPECTED = {
   Produce: [0, 2, 3, 10, 21, 45, 47, 87],
   Fetch: [0, 1, 3, 100],
@@ -24,11 +36,13 @@ const EXPECTED = {
 describe.runIf(HAS_KAFKA)('beside Apache Kafka', () => {
   let kafka: ApacheKafka;
   let broker: Broker;
-  const open = (seed: number) => Pair.open([kafka.brokers[0]!, broker.kafkaAddress!], new Prng(seed));
+  const open = (seed: number, node = broker) => Pair.open([kafka.brokers[0]!, node.kafkaAddress!], new Prng(seed));
 
   beforeAll(async () => {
-    kafka = await startKafka({ properties: { 'log.retention.ms': '-1', 'offsets.topic.num.partitions': '1' } });
-    broker = await createBroker({ nodeId: 'n1', storage: 'memory', listen: false, kafka: { listen: '127.0.0.1:0' } });
+    kafka = await startKafka({
+      properties: { 'log.retention.ms': '-1', 'offsets.topic.num.partitions': '1', 'log.cleaner.backoff.ms': '500' },
+    });
+    broker = await createBroker(NODE);
     await broker.ready();
   });
   afterAll(async () => {
@@ -38,7 +52,21 @@ describe.runIf(HAS_KAFKA)('beside Apache Kafka', () => {
 
   test.each(SEEDS)('topics and records, seed %i', async (seed) => compareRecords(await open(seed), `t${seed}`, 200));
 
-  test.each(SEEDS)('a group, seed %i', async (seed) => new GroupComparison(await open(-seed), `g${seed}`).run(20));
+  test.each(SEEDS)('a group, seed %i', async (seed) => {
+    const name = `${GROUP_NAMES[seed % GROUP_NAMES.length]}${seed}`;
+    await new GroupComparison(await open(-seed), name, `g${seed}`).run(20);
+  });
+
+  test.each([
+    ['searches by time in a partition of 80 MB', compareSearches],
+    ['compacted gaps', compareGaps],
+    ['uneven backlogs', compareBacklogs],
+    ['a request of 50 MB', compareLargeRequest],
+  ])('at real sizes: %s', async (_, compare) => {
+    await using node = await createBroker({ ...NODE, compaction: { lagMsMax: 1_000 } });
+    await node.ready();
+    await compare(await open(firstSeed(), node), compare.name);
+  });
 
   test('the seeds have compared the errors on which clients act', () => {
     const wanted = Object.entries(EXPECTED).flatMap(([api, codes]) => codes.map((code) => `${api} ${code}`));

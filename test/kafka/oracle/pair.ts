@@ -1,4 +1,5 @@
-/** Sends each request to Kafka and to logdrive, and requires equal responses, except as docs/kafka.md says. */
+/** Sends each request to Kafka and to logdrive, and requires equal responses, except as differences.ts says. */
+import { inspect } from 'node:util';
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'vitest';
 import { BATCH_OVERHEAD_BYTES, readBatchHeader } from '../../../src/protocol/index.ts';
@@ -6,18 +7,14 @@ import type { Prng } from '../../raft/support/prng.ts';
 import { connectTo } from '../../server/kafka/support/connect.ts';
 import { type ApiName, apiOf, type Message, type Wire } from '../../server/kafka/support/wire.ts';
 import { eventually } from '../../support/eventually.ts';
+import { DIFFERENCES } from './differences.ts';
 
 export type Both<T> = readonly [kafka: T, logdrive: T];
 export type Side = 0 | 1;
 
-/** Fields that identify a cluster or are text for people, and the leader epoch, which is always -1. */
-const UNCOMPARED = new Set([
-  ...['errorMessage', 'recordErrors', 'host', 'port', 'clusterId', 'topicId', 'producerId', 'leaderEpoch'],
-  // Only transactions have these, and both null and an empty list mean none.
-  'abortedTransactions',
-  // Kafka fills this in for a duplicate.
-  'logAppendTimeMs',
-]);
+/** These fields also differ between two Kafka clusters. */
+const IDENTITIES = ['host', 'port', 'clusterId', 'topicId', 'producerId'];
+const UNCOMPARED = new Set([...IDENTITIES, ...DIFFERENCES.flatMap(({ fields = [] }) => fields)]);
 /** The fields that say which item has failed. Clients ignore the others beside an error code. */
 const BESIDE_ERROR = new Set(['errorCode', 'name', 'index', 'partitionIndex', 'groupId', 'resourceName']);
 /** Kafka 4 refuses the older versions of these APIs. */
@@ -32,6 +29,9 @@ const FIRST_VERSIONS: Partial<Record<ApiName, number>> = {
 
 /** Each compared API with each of its error codes. */
 export const SEEN: Set<string> = new Set();
+
+/** Keeps the names of barriers apart when two pairs have the same seed. */
+let barriers = 0;
 
 export function both<T>(work: (side: Side) => Promise<T>): Promise<Both<T>> {
   return Promise.all([work(0), work(1)]);
@@ -59,7 +59,7 @@ export class Pair {
     return first + this.random.below(apiOf(name).last - first + 1);
   }
 
-  /** @param adjust Removes a documented difference from a response. */
+  /** @param adjust Removes what other tests have added to a response. */
   async ask(
     name: ApiName,
     request: object | ((side: Side) => object),
@@ -68,8 +68,11 @@ export class Pair {
   ): Promise<Both<Message>> {
     const bodyOf = (side: Side) => (typeof request === 'function' ? request(side) : request);
     const responses = await both((side) => this.wires[side].ask(name, bodyOf(side), version));
-    for (const response of responses) adjust?.(response);
-    const shown = JSON.stringify(bodyOf(1), (_, value) => (value?.type === 'Buffer' ? value.data.length : value));
+    for (const response of responses) {
+      for (const { masks } of DIFFERENCES) masks?.[name]?.(response, bodyOf(1));
+      adjust?.(response);
+    }
+    const shown = inspect(bodyOf(1), { depth: null, compact: true, breakLength: Infinity, maxStringLength: 300 });
     this.compare(name, `${version} ${shown}`, responses);
     return responses;
   }
@@ -84,7 +87,7 @@ export class Pair {
   /** Kafka's broker applies changes after it has acknowledged them, but in order. So this waits for one more. */
   async settle(): Promise<void> {
     const [kafka] = this.wires;
-    const name = `barrier-${this.random.below(2 ** 31)}`;
+    const name = `barrier-${this.random.below(2 ** 31)}-${barriers++}`;
     await kafka.ask('CreateTopics', { topics: [{ name, numPartitions: 1, replicationFactor: 1 }] });
     const request = { replicaId: -1, topics: [{ name, partitions: [{ timestamp: -1 }] }] };
     const isLed = async () => (await kafka.ask('ListOffsets', request, 5)).topics[0].partitions[0].errorCode === 0;
@@ -93,7 +96,7 @@ export class Pair {
 
   /** The order of topics, partitions and members has no meaning. */
   #comparable(value: Message, key = ''): Message {
-    if (key === 'records') return batchesIn(value ?? Buffer.alloc(0));
+    if (key === 'records') return wholeBatchesIn(value).map(comparableBatch);
     if (value instanceof Uint8Array) return Buffer.from(value).toString('hex');
     if (typeof value !== 'object' || value === null) return this.aliases.get(value) ?? value;
     if (Array.isArray(value)) {
@@ -108,12 +111,16 @@ export class Pair {
   }
 }
 
-/** Kafka keeps the compression and the producer of a batch, and may cut off the last one. */
-function batchesIn(bytes: Buffer): object[] {
-  if (bytes.length < BATCH_OVERHEAD_BYTES) return [];
-  const { batchBytes, attributes, crc: _crc, leaderEpoch: _epoch, ...header } = readBatchHeader(bytes);
-  if (batchBytes > bytes.length) return [];
-  const records = bytes.subarray(BATCH_OVERHEAD_BYTES, batchBytes);
-  const plain = attributes === 0 ? records : gunzipSync(records);
-  return [{ ...header, records: plain.toString('hex') }, ...batchesIn(bytes.subarray(batchBytes))];
+/** Kafka may cut off the last batch of a partition. */
+export function wholeBatchesIn(bytes: Buffer | null): Buffer[] {
+  if (bytes === null || bytes.length < BATCH_OVERHEAD_BYTES) return [];
+  const end = 12 + bytes.readInt32BE(8);
+  return end > bytes.length ? [] : [bytes.subarray(0, end), ...wholeBatchesIn(bytes.subarray(end))];
+}
+
+/** Kafka keeps the compression and the producer of a batch. */
+function comparableBatch(batch: Buffer): object {
+  const { batchBytes: _bytes, attributes, crc: _crc, leaderEpoch: _epoch, ...header } = readBatchHeader(batch);
+  const records = batch.subarray(BATCH_OVERHEAD_BYTES);
+  return { ...header, records: (attributes === 0 ? records : gunzipSync(records)).toString('hex') };
 }

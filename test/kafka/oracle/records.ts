@@ -1,11 +1,10 @@
 /** Random requests about topics, their settings and their records. Many of them are wrong on purpose. */
 import { gzipSync } from 'node:zlib';
 import { batchOf, produceRequest } from '../../server/kafka/support/requests.ts';
-import type { Message } from '../../server/kafka/support/wire.ts';
+import { SETTINGS, TIGHT_BYTES } from './differences.ts';
 import { both, type Pair, type Side } from './pair.ts';
 
 const TOPIC = 2;
-const SETTINGS = ['cleanup.policy', 'retention.ms', 'retention.bytes', 'delete.retention.ms', 'message.timestamp.type'];
 const LONG = '99999999999999';
 const WRONG = [
   { name: 'retention.ms', value: 'soon' },
@@ -54,9 +53,7 @@ export async function compareRecords(pair: Pair, prefix: string, steps: number):
   const create = (name: string, mistake: object = {}, validateOnly = false) => {
     const configs = name === compacted ? [{ name: 'cleanup.policy', value: 'compact' }] : LIMITS.slice(random.below(3));
     const topic = { name, numPartitions: random.pick([-1, 2]), replicationFactor: 1, configs, ...mistake };
-    return change('CreateTopics', { topics: [topic], validateOnly }, undefined, ({ topics: [created] }) => {
-      created.configs = validateOnly ? [] : settingsIn(created);
-    });
+    return change('CreateTopics', { topics: [topic], validateOnly });
   };
 
   const idempotent = async () => {
@@ -98,7 +95,7 @@ export async function compareRecords(pair: Pair, prefix: string, steps: number):
     const topic = anyTopic();
     const ids = await idsOf(topic);
     // A limit counts uncompressed bytes here, and a response above 4 MiB may begin with any partition.
-    const limit = () => (topic === zipped ? 1 << 20 : random.pick([1, 300, 1 << 20]));
+    const limit = () => (topic === zipped ? 1 << 20 : random.pick([1, TIGHT_BYTES, 1 << 20]));
     const partitions = [...new Set([anyPartition(), anyPartition()])].map((partition) => {
       return {
         partition,
@@ -107,18 +104,7 @@ export async function compareRecords(pair: Pair, prefix: string, steps: number):
       };
     });
     const limits = { maxBytes: partitions.length > 1 ? 1 << 21 : limit(), isolationLevel: random.below(2) };
-    await pair.ask(
-      'Fetch',
-      (side: Side) => ({ ...limits, topics: [{ topic, topicId: ids[side], partitions }] }),
-      undefined,
-      ({ responses }) => {
-        // logdrive may stop one batch before a tight limit.
-        if (limits.maxBytes !== 300 && partitions.every(({ partitionMaxBytes }) => partitionMaxBytes !== 300)) return;
-        for (const each of responses[0].partitions) {
-          if (each.records?.length > 12) each.records = each.records.subarray(0, 12 + each.records.readInt32BE(8));
-        }
-      },
-    );
+    await pair.ask('Fetch', (side: Side) => ({ ...limits, topics: [{ topic, topicId: ids[side], partitions }] }));
   };
   const listOffsets = () => {
     const name = anyTopic();
@@ -182,9 +168,7 @@ export async function compareRecords(pair: Pair, prefix: string, steps: number):
     () => pair.ask('DescribeCluster', {}),
     () => {
       const resources = [{ resourceType: TOPIC, resourceName: anyTopic(), configurationKeys: SETTINGS }];
-      return pair.ask('DescribeConfigs', { resources }, undefined, ({ results: [result] }) => {
-        result.configs = settingsIn(result);
-      });
+      return pair.ask('DescribeConfigs', { resources });
     },
   ];
   const usual = [idempotent, idempotent, idempotent, produce, produce, produceWrongly, fetch, fetch, listOffsets];
@@ -193,9 +177,4 @@ export async function compareRecords(pair: Pair, prefix: string, steps: number):
   for (let step = 0; step < steps; step++) {
     await random.pick<() => Promise<unknown>>(random.chance(0.1) ? rare : random.chance(0.15) ? others : usual)();
   }
-}
-
-/** logdrive has only these settings, and describes neither their types nor their synonyms. */
-function settingsIn({ configs }: Message): string[] {
-  return (configs ?? []).flatMap(({ name, value }: Message) => (SETTINGS.includes(name) ? `${name}=${value}` : []));
 }

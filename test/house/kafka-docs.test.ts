@@ -1,0 +1,16 @@
+/** The manual lists every difference that the comparison with Kafka allows. */
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { DIFFERENCES } from '../kafka/oracle/differences.ts';
+
+const textOf = (path: string): string => readFileSync(path, 'utf8').replaceAll(/\s+/g, ' ');
+
+test('each allowed difference quotes the list in kafka.md', () => {
+  const list = textOf('docs/kafka.md').split('## Differences from Kafka')[1]!;
+  expect(DIFFERENCES.map(({ quote }) => quote).filter((quote) => !list.includes(quote))).toEqual([]);
+});
+
+test('the code that allows a difference still exists', () => {
+  const places = DIFFERENCES.flatMap(({ allowedIn }) => (allowedIn === undefined ? [] : [allowedIn]));
+  expect(places.filter(([file, code]) => !textOf(`test/kafka/oracle/${file}`).includes(code))).toEqual([]);
+});
