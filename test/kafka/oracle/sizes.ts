@@ -131,7 +131,7 @@ async function search(pair: Pair, name: string, times: readonly number[]): Promi
   }
 }
 
-/** Reads the first partitions from these offsets to their ends. Like KafkaJS, it advances only by the records it gets. */
+/** Reads the first partitions from these offsets to their ends. Like KafkaJS, it ignores fillers. */
 async function drain(
   wire: Wire,
   topic: string,

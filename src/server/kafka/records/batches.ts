@@ -22,6 +22,7 @@ import {
 import type { KafkaContext } from '../call.ts';
 import { Refusal } from '../wire/errors.ts';
 import { decompress } from './decompress.ts';
+import type { Gap } from './gaps.ts';
 
 const LENGTH_AT = 8;
 /** The length counts the bytes from here on. */
@@ -38,6 +39,8 @@ const COUNT_AT = 57;
 const INT32_MAX = 0x7fff_ffff;
 const CODEC_BITS = 0x07;
 const TRANSACTIONAL_AND_CONTROL = 0x30;
+/** kafka-go rewinds to offset 1 after a batch without records. Its readers stay below this version (KIP-392). */
+const EMPTY_BATCHES_VERSION = 11;
 /** The first half of the id of every Kafka producer. */
 const PRODUCER_PREFIX = Buffer.from('kafka\0\0\0').toString('hex');
 
@@ -152,7 +155,7 @@ function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** Returns a stored batch as Kafka's consumers see it, or undefined if they see none of its records from `offset` on. */
+/** Returns a stored batch as Kafka's consumers see it, or undefined if they see no record from `offset` on. */
 export function fetchedForm(
   stored: Uint8Array,
   offset: number,
@@ -204,8 +207,15 @@ export function withoutEpoch(batch: Uint8Array): readonly Uint8Array[] {
   return [Buffer.from(batch.subarray(0, MAGIC_AT)).fill(0xff, LEADER_EPOCH_AT), batch.subarray(MAGIC_AT)];
 }
 
+/** A batch that moves a consumer from the start of a gap to its end, and shows it no record. */
+export function fillerOf({ start, end }: Gap, fetchVersion: number, crc32c: Crc32c): Uint8Array {
+  if (fetchVersion >= EMPTY_BATCHES_VERSION || start === 0) return emptyBatch(end - 1, crc32c);
+  // kafka-go delivers a commit marker as a record, unless the marker lies below the offset that it has asked for.
+  return commitMarker(start - 1, end - 1, crc32c);
+}
+
 /** A batch without records, as Kafka's compaction leaves them. */
-export function emptyBatch(offset: number, crc32c: Crc32c): Uint8Array {
+function emptyBatch(offset: number, crc32c: Crc32c): Uint8Array {
   const whole = encodeRecordBatch([{ value: new Uint8Array(0) }], { nowMs: 0, crc32c });
   const batch = Buffer.from(whole.subarray(0, BATCH_OVERHEAD_BYTES));
   batch.writeBigInt64BE(BigInt(offset));
@@ -214,7 +224,7 @@ export function emptyBatch(offset: number, crc32c: Crc32c): Uint8Array {
 }
 
 /** The commit marker of a transaction at `offset`, in a batch that extends to `lastOffset`. */
-export function commitMarker(offset: number, lastOffset: number, crc32c: Crc32c): Uint8Array {
+function commitMarker(offset: number, lastOffset: number, crc32c: Crc32c): Uint8Array {
   const marker = { key: Uint8Array.of(0, 0, 0, 1), value: new Uint8Array(6) };
   const batch = Buffer.from(encodeRecordBatch([marker], { nowMs: 0, crc32c }));
   batch.writeBigInt64BE(BigInt(offset));

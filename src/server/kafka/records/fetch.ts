@@ -11,8 +11,7 @@ import { bytesIn } from '../wire/buffers.ts';
 import { type ErrorMapping, failureOf, RECORD_ERRORS, statusOf } from '../wire/errors.ts';
 import { topicIdOf } from '../wire/ids.ts';
 import type { Responses } from '../wire/messages.ts';
-import { fetchedForm, withoutEpoch } from './batches.ts';
-import { fillerOf } from './gaps.ts';
+import { fetchedForm, fillerOf, withoutEpoch } from './batches.ts';
 
 export const READ_RATES: readonly QuotaRate[] = ['requestsPerSecond', 'readBytesPerSecond'];
 
