@@ -10,14 +10,7 @@ import { type Disk, joinPath } from '../disk/disk.ts';
 import { isStorageError, isUnreadable } from '../disk/errors.ts';
 import { Semaphore } from '../disk/semaphore.ts';
 import { SpaceReserve } from '../disk/space-reserve.ts';
-import {
-  groupName,
-  logsPath,
-  removedLogPath,
-  removeLeftovers,
-  removeTree,
-  standingPath,
-} from '../log/data-directory.ts';
+import { groupName, logsPath, removedLogPath, removeLeftovers, standingPath } from '../log/data-directory.ts';
 import { FlushScheduler } from '../log/flush-scheduler.ts';
 import { IDENTITY_NAME, type Identity, loadIdentity, storeIdentity } from '../log/identity.ts';
 import { IndexTable } from '../log/index-table.ts';
@@ -25,6 +18,7 @@ import type { LogContext } from '../log/log-context.ts';
 import { segmentHandles, withSegment } from '../log/open-segment.ts';
 import { PackedFile } from '../log/packed-file.ts';
 import { type Recovered, recover } from '../log/recovery.ts';
+import { removeTree } from '../log/removed-logs.ts';
 import { ScanBuffers } from '../log/scan-buffers.ts';
 import { needsRepacking } from '../log/segment-copy.ts';
 import { readIndex } from '../log/segment-reader.ts';

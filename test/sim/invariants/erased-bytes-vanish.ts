@@ -77,6 +77,8 @@ export function erasedBytesVanish({ logged, hasStreams, node, count }: ErasingPa
         expectGone(replica.node, batchesOf(id), 'a creation');
     },
     removed(id, group) {
+      // A shutdown leaves the files to the next start, which end/is-swept.ts checks.
+      if (node(id).isStopping) return;
       // A removal must work on a full disk, so it leaves the journal to the next checkpoint then.
       if (!node(id).isCheckpointFailing) expectGone(id, batchesOf(group), 'a removal');
     },

@@ -244,10 +244,10 @@ function wrapDataDirectory(): void {
     DataDirectory.prototype,
     'removeLog',
     (remove) =>
-      function (this: DataDirectory, groupId) {
+      function (this: DataDirectory, groupId, isStopping) {
         const mine = watch;
         mine?.events.removing(this.nodeId, groupId);
-        const removal = remove.call(this, groupId);
+        const removal = remove.call(this, groupId, isStopping);
         // Not awaited, so that the caller is not delayed. The caller handles a failure.
         removal.then(
           () => mine?.events.removed(this.nodeId, groupId),
