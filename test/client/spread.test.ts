@@ -1,8 +1,11 @@
 /** Which node a subscription reads from when its client knows several addresses. */
-import { describe, expect, test } from 'vitest';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Connection } from '../../src/client/connection/connection.ts';
 import type { ClientEvent } from '../../src/client/connection/events.ts';
 import { utf8 } from '../../src/client/records/codec.ts';
 import { failureOf, LogError } from '../../src/protocol/index.ts';
+import { testBroker } from '../../src/testing/index.ts';
 import type { FakeCluster } from './support/fake-cluster.ts';
 import { FakePartition } from './support/fake-partition.ts';
 import { batches, subscribe, take, values } from './support/reading.ts';
@@ -162,6 +165,27 @@ describe('a subscription whose node has restarted', () => {
     expect(nodesOf(it)).toEqual({ connected: ['n2'], reading: ['n2'] });
     await it.world.run(it.client.topic('orders', utf8).append({ value: 'new' }));
     expect(await it.world.run(take(subscription, 7))).toEqual([...values(2), 'new']);
+  });
+
+  test('returns to a real node that has missed records', { tags: 'slow' }, async () => {
+    await using broker = await testBroker({ nodes: 3 });
+    const subscribing = vi.spyOn(Connection.prototype, 'subscribe');
+    onTestFinished(() => subscribing.mockRestore());
+    const readingNode = (): string => (subscribing.mock.contexts.at(-1) as Connection).nodeId!;
+    const client = broker.client();
+    await client.admin.createTopic({ name: 'orders' });
+    const orders = client.topic('orders', utf8);
+    const subscription = orders.subscribe({ from: 'earliest' });
+    await subscription.started();
+    const drawn = await broker.kill(readingNode());
+    await orders.append({ value: 'away' });
+    await sleep(1_000);
+    expect(readingNode()).not.toBe(drawn);
+    await broker.restart();
+    await sleep(61_000);
+    expect(readingNode()).toBe(drawn);
+    await orders.append({ value: 'back' });
+    expect(await take(subscription, 2)).toEqual(['away', 'back']);
   });
 
   test('stays away while that node has not caught up', async () => {
