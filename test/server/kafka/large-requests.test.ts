@@ -65,8 +65,25 @@ test('stalled senders of ordinary requests give way, and stay connected', async 
   const stalled = await connectMany(node, 12);
   for (const wire of stalled) wire.write(Buffer.concat([int(16 * MiB), Buffer.alloc(100_000)]));
   await sleep(100);
-  expect(await timeProduce(await node.connect(), 1)).toBeLessThan(1_000);
+  expect(await timeProduce(await node.connect(), 3)).toBeLessThan(1_000);
   expect(stalled.filter(({ isClosed }) => isClosed)).toEqual([]);
+});
+
+test('a few senders on slow links delay no small request, and others only briefly', async () => {
+  const node = await startNode();
+  const [producer, slow] = [await node.connect(), await connectMany(node, 6)];
+  const sent = slow.map(async (wire) => {
+    wire.write(int(16 * MiB));
+    for (let count = 0; count < 15; count++) {
+      wire.write(Buffer.alloc(MiB));
+      await sleep(400);
+    }
+  });
+  await sleep(100);
+  const [smallMs, mediumMs] = await Promise.all([timeProduce(producer, 1), timeProduce(await node.connect(), 3)]);
+  await Promise.all(sent);
+  expect.soft(smallMs).toBeLessThan(200);
+  expect(mediumMs).toBeLessThan(1_000);
 });
 
 test('producers that together exceed the memory for requests are paused, and not disconnected', async () => {
@@ -87,12 +104,13 @@ test('only many batches may make a request large', async () => {
   expect(log()).toContain('bytes besides records');
 });
 
-test('a quota delays the rest of a request after 16 MiB, but not until the client would repeat it', async () => {
+test('a quota leaves no pipelined request half stored, which its client would repeat after a timeout', async () => {
   const node = await startNode();
-  const tookMs = timeProduce(await node.connectAs('root', QUOTA), 40, COMPRESSED);
+  const wire = await node.connectAs('root', QUOTA);
+  const tookMs = Promise.all([timeProduce(wire, 20, COMPRESSED), timeProduce(wire, 20, COMPRESSED)]);
   await sleep(10_000);
-  expect(await tailOf(node)).toBe(17);
-  expect(await tookMs).toBeLessThan(16_000);
+  expect.soft(await tailOf(node)).toBe(20);
+  expect(Math.max(...(await tookMs))).toBeLessThan(20_000);
 });
 
 test('a compressed request overdraws its quota by no more than an uncompressed one can', async () => {

@@ -3,9 +3,8 @@
  * majority, whatever `acks` says. docs/feature-internals.md explains why an acknowledged batch is always stored.
  */
 import type { AppendRequest, LedPartition, QuotaRate } from '../../../api/index.ts';
-import { sleep } from '../../../base/sleep.ts';
 import { LogError, type ProducerTuple, TOPIC_NAME_BYTES_MAX } from '../../../protocol/index.ts';
-import { type Call, checked, type Handlers, throttle, throttleMsOf } from '../call.ts';
+import { type Call, checked, type Handlers, throttle } from '../call.ts';
 import { ORDINARY_REQUEST_BYTES_MAX, REQUEST_BYTES_MAX } from '../wire/buffers.ts';
 import {
   DONE,
@@ -77,12 +76,11 @@ export class Producers {
 
   /** Resolves when all appends of the request have begun. @throws LogError if it is abandoned before that. */
   async begin(
-    { acks, timeoutMs, topicData }: Requests['Produce'],
+    { acks, topicData }: Requests['Produce'],
     call: Call,
     isAbandoned: () => boolean,
   ): Promise<{ readonly response: Promise<Responses['Produce']> }> {
-    const { api, window, env } = call;
-    const patientUntilMs = env.clock.monotonicMs() + timeoutMs / 2;
+    const { api, window } = call;
     this.#begunBytes = 0;
     await throttle(call, APPEND_RATES);
     const topics: { readonly name: string; readonly appends: Promise<PartitionResponse>[] }[] = [];
@@ -91,7 +89,9 @@ export class Producers {
       topics.push({ name, appends });
       for (const { index, records } of partitionData) {
         await call.pace();
-        if (this.#begunBytes > ORDINARY_REQUEST_BYTES_MAX) await this.#awaitQuota(call, patientUntilMs);
+        // A client that times out during this delay repeats the stored part. So the delay applies only to a request
+        // that has expanded to more than an uncompressed request can hold.
+        if (this.#begunBytes > REQUEST_BYTES_MAX) await throttle(call, APPEND_RATES);
         // Appends that waited for the catalog or for a leader could overtake each other, so that is settled here.
         const [target] = await Promise.allSettled([api.ledPartition({ name }, index, 'append')]);
         const sent = {
@@ -112,17 +112,6 @@ export class Producers {
     }
     const all = topics.map(async ({ name, appends }) => ({ name, partitionResponses: await Promise.all(appends) }));
     return { response: Promise.all(all).then((responses) => ({ responses })) };
-  }
-
-  /**
-   * Delays the rest of a large request. A client that times out repeats the stored part, possibly forever, so the delay
-   * ends early unless the request has expanded to more than an uncompressed one can hold.
-   */
-  async #awaitQuota(call: Call, patientUntilMs: number): Promise<void> {
-    if (this.#begunBytes > REQUEST_BYTES_MAX) return await throttle(call, APPEND_RATES);
-    const { api, env, signal } = call;
-    const delayMs = Math.min(throttleMsOf(api, APPEND_RATES), patientUntilMs - env.clock.monotonicMs());
-    if (delayMs > 0) await sleep(env.timers, delayMs, signal);
   }
 
   async #append(sent: SentBatch, target: PromiseSettledResult<LedPartition>, call: Call): Promise<PartitionResponse> {

@@ -11,18 +11,26 @@ import { ORDINARY_REQUEST_BYTES_MAX, REQUEST_BYTES_MAX } from './buffers.ts';
 
 /** Time is counted in ticks, so that a pause of the node is not blamed on a client. */
 const TICK_MS = 250;
-/** Receiving this much counts as progress. */
-const PROGRESS_BYTES = 1024 * 1024;
+const MiB = 1024 * 1024;
 
 interface LaneRules {
+  readonly requestBytesMax: number;
   readonly capacityBytes: number;
   readonly idleTicksMax: number;
-  /** Whether a stalled sender is disconnected. Otherwise it continues without a reservation. */
+  /**
+   * Whether a sender that loses its reservation is disconnected. If so, each MiB that arrives counts as progress.
+   * Otherwise a slow sender gives way like a stalled sender, and continues without a reservation.
+   */
   readonly evicts: boolean;
 }
 
-const ORDINARY: LaneRules = { capacityBytes: 4 * ORDINARY_REQUEST_BYTES_MAX, idleTicksMax: 2, evicts: false };
-const LARGE: LaneRules = { capacityBytes: REQUEST_BYTES_MAX, idleTicksMax: 20, evicts: true };
+/** A request takes the first lane that allows its size, so that a few large requests hold up no small requests. */
+const LANES: readonly LaneRules[] = [
+  // By default, Java's client and librdkafka send about 1 MiB at most.
+  { requestBytesMax: 2 * MiB, capacityBytes: 64 * MiB, idleTicksMax: 2, evicts: false },
+  { requestBytesMax: ORDINARY_REQUEST_BYTES_MAX, capacityBytes: 48 * MiB, idleTicksMax: 2, evicts: false },
+  { requestBytesMax: REQUEST_BYTES_MAX, capacityBytes: REQUEST_BYTES_MAX, idleTicksMax: 20, evicts: true },
+];
 
 export interface Sender {
   /** All bytes that the connection has received so far. */
@@ -48,17 +56,14 @@ interface Claim {
 }
 
 export class RequestBudget {
-  readonly #ordinary: Lane;
-  /** Large requests have a lane of their own, so that they hold up no others. */
-  readonly #large: Lane;
+  readonly #lanes: readonly Lane[];
 
   constructor(timers: Timers) {
-    this.#ordinary = new Lane(timers, ORDINARY);
-    this.#large = new Lane(timers, LARGE);
+    this.#lanes = LANES.map((rules) => new Lane(timers, rules));
   }
 
   reserve(bytes: number, sender: Sender): Reservation {
-    return (bytes > ORDINARY_REQUEST_BYTES_MAX ? this.#large : this.#ordinary).reserve(bytes, sender);
+    return this.#lanes.find((lane) => lane.allows(bytes))!.reserve(bytes, sender);
   }
 }
 
@@ -74,6 +79,10 @@ class Lane {
   constructor(timers: Timers, rules: LaneRules) {
     this.#timers = timers;
     this.#rules = rules;
+  }
+
+  allows(bytes: number): boolean {
+    return bytes <= this.#rules.requestBytesMax;
   }
 
   reserve(bytes: number, sender: Sender): Reservation {
@@ -107,7 +116,7 @@ class Lane {
     let idleTicks = 0;
     return this.#timers.every(TICK_MS, () => {
       idleTicks += 1;
-      if (sender.isAppending() || sender.receivedBytes() - receivedBytes >= PROGRESS_BYTES) {
+      if (sender.isAppending() || (this.#rules.evicts && sender.receivedBytes() - receivedBytes >= MiB)) {
         receivedBytes = sender.receivedBytes();
         idleTicks = 0;
       }
