@@ -41,10 +41,12 @@ export function rightsOf(invocation: Invocation): Rights {
  */
 export function changedRights(invocation: Invocation): Rights {
   const given = invocation.given();
-  const lists = LISTS.map((right) => [right, invocation.list(right)] as const).filter(([, texts]) => texts.length > 0);
+  const lists = LISTS.filter((right) => invocation.list(right).length > 0);
+  const patternsOf = (right: string): readonly string[] =>
+    right === 'names' ? groupPatternsOf(invocation, right) : invocation.list(right).flatMap(patternsIn);
   const switches = SWITCHES.filter((right) => given[right] !== undefined);
   return {
-    ...Object.fromEntries(lists.map(([right, texts]) => [right, texts.flatMap(patternsIn)])),
+    ...Object.fromEntries(lists.map((right) => [right, patternsOf(right)])),
     ...Object.fromEntries(switches.map((right) => [right, given[right]])),
   };
 }
@@ -76,7 +78,7 @@ export function roleRightsOf(invocation: Invocation): readonly Rights[] {
 
 function consumerRightsOf(invocation: Invocation): readonly Rights[] {
   const read = topicsOf(invocation, 'consumer');
-  const names = invocation.list('group').flatMap((text) => itemsOf(text));
+  const names = groupPatternsOf(invocation, 'group');
   if (read.length === 0 && names.length === 0) return [];
   if (read.length > 0 && names.length > 0) return [{ read, names }];
   throw new UsageError('--consumer and --group belong together, as in --consumer orders --group billing');
@@ -102,7 +104,21 @@ export function withAddedRights<Given extends Rights>(rights: Given, added: read
   return { ...rights, ...Object.fromEntries(lists) };
 }
 
-/** Splits a list of patterns. Topic and group names have no spaces, but stream names may. */
+/** A group's name may contain the separators of a list, so a backslash makes the next character part of the name. */
+function groupPatternsOf(invocation: Invocation, flag: string): readonly string[] {
+  return invocation.list(flag).flatMap((text) => {
+    const items = text.match(/(\\.|[^\s,;])+/gs) ?? [];
+    const patterns = items.map((item) => item.replace(/\\(.)/gs, '$1'));
+    const commaSeparated = text.match(/(\\.|[^,])+/gs) ?? [];
+    if (patterns.length > commaSeparated.length) {
+      const remedy = 'If a space or semicolon is part of a name, put a backslash before it.';
+      invocation.terminal.caution(`--${flag} grants each of ${JSON.stringify(patterns)}. ${remedy}`);
+    }
+    return patterns;
+  });
+}
+
+/** Splits a list of patterns. Topic names have no spaces, but stream names may. */
 function patternsIn(text: string): readonly string[] {
   if (!text.includes('/')) return itemsOf(text);
   const patterns = text.split(',').map((pattern) => pattern.trim());
