@@ -4,7 +4,7 @@
  */
 
 import { mapBounded } from '../base/map-bounded.ts';
-import type { ListedJob, WorkQueue } from '../client/index.ts';
+import type { Admin, ListedJob, WorkQueue } from '../client/index.ts';
 import type { Cells } from './cells.ts';
 import type { Journals } from './journals.ts';
 import { durationOf, numberOf } from './numbers.ts';
@@ -30,6 +30,14 @@ interface Rules {
   expiredMs: number;
 }
 
+interface RetentionParts {
+  readonly admin: Admin;
+  readonly topic: string;
+  readonly queue: WorkQueue<StoredJob, string>;
+  readonly cells: Cells;
+  readonly journals: Journals;
+}
+
 const DELAY_MS = 1_000;
 /** Limits the search for the job of a rule, which may have been removed. The next job with a rule catches up. */
 const SEARCHED_MAX = 20_000;
@@ -43,13 +51,17 @@ export function keepOf(ofJob: KeepOption, ofWorker: KeepOption): Keep {
 }
 
 export class Retention {
+  readonly #admin: Admin;
+  readonly #topic: string;
   readonly #queue: WorkQueue<StoredJob, string>;
   readonly #cells: Cells;
   readonly #journals: Journals;
   readonly #remover: Deferred;
   readonly #due = new Map<Finished, Rules>();
 
-  constructor(queue: WorkQueue<StoredJob, string>, cells: Cells, journals: Journals, report: Report) {
+  constructor({ admin, topic, queue, cells, journals }: RetentionParts, report: Report) {
+    this.#admin = admin;
+    this.#topic = topic;
     this.#queue = queue;
     this.#cells = cells;
     this.#journals = journals;
@@ -83,11 +95,15 @@ export class Retention {
     const due = [...this.#due];
     this.#due.clear();
     for (const [state, { counts, expiredMs }] of due) {
+      // Ages come first. Otherwise the excess would include expired jobs, which other processes are removing too.
+      if (Number.isFinite(expiredMs)) await this.#applyAges(state, expiredMs);
       if (counts.size > 0) await this.#applyCounts(state, counts);
-      if (!Number.isFinite(expiredMs)) continue;
-      const expired = { olderThanMs: durationOf('age', monotonicMs() - expiredMs), freeName: true };
-      await (state === 'dead' ? this.#queue.dropJobs({ state, ...expired }) : this.#queue.removeCompletedJobs(expired));
     }
+  }
+
+  async #applyAges(state: Finished, expiredMs: number): Promise<void> {
+    const expired = { olderThanMs: durationOf('age', monotonicMs() - expiredMs), freeName: true };
+    await (state === 'dead' ? this.#queue.dropJobs({ state, ...expired }) : this.#queue.removeCompletedJobs(expired));
   }
 
   async #applyCounts(state: Finished, counts: Counts): Promise<void> {
@@ -102,8 +118,27 @@ export class Retention {
   /** The total is read before the list, so a job that completes in between can only lower the excess. */
   async #trimCompleted(counts: Counts): Promise<void> {
     const { completed = 0 } = await this.#queue.counts();
-    const excess = completed - (await keptOf(this.#queue.listJobs({ state: 'completed', newest: true }), counts));
-    if (excess > 0) await this.#queue.removeCompletedJobs({ all: true, count: excess, freeName: true });
+    const newestFirst = { state: 'completed', newest: true } as const;
+    const kept = await keptOf(this.#queue.listJobs(newestFirst), counts);
+    if (completed <= kept) return;
+    const [last] = await collect(this.#queue.listJobs({ ...newestFirst, skip: kept, count: 1 }));
+    if (last?.finishedMs !== undefined) await this.#removeOldest(completed - kept, last.finishedMs);
+  }
+
+  /** Stops at the end time `lastMs`, because another process may have removed some of the oldest jobs already. */
+  async #removeOldest(count: number, lastMs: number): Promise<void> {
+    const fields = {
+      topic: this.#topic,
+      queue: this.#queue.name,
+      all: true,
+      freeName: true,
+      after: `${Math.floor(lastMs)}`,
+    };
+    for (let left = count; left > 0; ) {
+      const { records, more } = await this.#admin.run('removeCompletedJobs', { ...fields, count: left });
+      if (!more) return;
+      left -= records;
+    }
   }
 
   /** A node lists and drops dead jobs in the order in which they were added, so they are selected here. */

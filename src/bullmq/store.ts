@@ -68,7 +68,7 @@ export async function openStore(client: Client, topic: string, closed: AbortSign
     journals,
     appender: new Appender(queue, notices),
     events: new Events(client.topic(`${topic}.events`), report),
-    retention: new Retention(queue, cells, journals, report),
+    retention: new Retention({ admin, topic, queue, cells, journals }, report),
     metrics: new Metrics(cells, report),
     limiter: new Limiter(cells, report),
     turns: new Turns(),

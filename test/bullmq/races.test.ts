@@ -10,8 +10,9 @@ import { Journals } from '../../src/bullmq/journals.ts';
 import { Notices } from '../../src/bullmq/notices.ts';
 import { Retention } from '../../src/bullmq/retention.ts';
 import type { Scheduler } from '../../src/bullmq/schedulers.ts';
+import { collect } from '../../src/bullmq/sequences.ts';
 import { Turns } from '../../src/bullmq/turns.ts';
-import { LogError } from '../../src/client/index.ts';
+import { type Admin, LogError } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { block } from '../support/virtual/block.ts';
 import { Application, HOUR_MS, namesOf, TOKEN, until } from './scenarios/application.ts';
@@ -167,6 +168,39 @@ test.for([
   for (const end of [endPing, endEarly, endLate]) await end().then(() => sleep(20));
   await sleep(2_000);
   expect(namesOf(await app.queue.getJobs([state])).sort()).toEqual(['added early', 'added late', ...own]);
+});
+
+test('a count does not remove new jobs in place of those that expire in another process', async () => {
+  await using other = new Application('mails', () => createBackendFactory(broker.client()));
+  const run = async (where: Application, name: string): Promise<void> => {
+    await app.queue.add(name, {}, { removeOnComplete: { age: 10, count: 2 } });
+    await (await where.take()).moveToCompleted(1, TOKEN, false);
+  };
+  for (const name of ['old', 'older']) await run(app, name);
+  await sleep(11_000);
+  await Promise.all([run(app, 'a'), run(other, 'b')]);
+  await sleep(3_000);
+  expect(namesOf(await app.queue.getJobs(['completed'])).sort()).toEqual(['a', 'b']);
+});
+
+test.for([1, 2])('a count keeps its job if clean() removes the excess after list request %d', async (request) => {
+  await app.queue.add('old', {});
+  await (await app.take()).moveToCompleted(1, TOKEN, false);
+  await sleep(11_000);
+  await app.queue.add('new', {}, { removeOnComplete: 1 });
+  await (await app.take()).moveToCompleted(1, TOKEN, false);
+  const prototype: Admin = Object.getPrototypeOf(broker.client().admin);
+  const { listJobs } = prototype;
+  let requests = 0;
+  let cleaned: string[] = [];
+  vi.spyOn(prototype, 'listJobs').mockImplementation(async function* (this: Admin, ...args) {
+    const jobs = await collect(listJobs.apply(this, args));
+    if (++requests === request) cleaned = await app.queue.clean(10_000, 0, 'completed');
+    yield* jobs;
+  });
+  await sleep(3_000);
+  expect(cleaned).toHaveLength(1);
+  expect(namesOf(await app.queue.getJobs(['completed']))).toEqual(['new']);
 });
 
 test.for([true, false])('a job that becomes due while it is replaced is dropped (jobId: %s)', async (hasId) => {

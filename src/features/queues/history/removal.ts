@@ -71,7 +71,10 @@ export async function removeCompleted(context: QueueContext, fields: Fields): Pr
   return { records, more: true, next: `${lastMs}` };
 }
 
-/** @throws LogError INVALID */
+/**
+ * A cursor is the latest end time to remove. The format must stay, because bullmq/retention.ts builds cursors too.
+ * @throws LogError INVALID
+ */
 function parseCursor(after: string): number {
   if (!/^\d{1,16}$/.test(after)) throw new LogError('INVALID', 'after is the `next` of an earlier answer.');
   return Number(after);
