@@ -3,7 +3,7 @@ import { CLOCK_ERROR_MS_MAX } from '../world/process.ts';
 import { awhile, type Fault, jumpClock } from './fault.ts';
 
 /** The ratio of two clock rates that locks, jobs and read leases promise to tolerate. */
-const TOLERATED_RATIO = 1.1;
+export const TOLERATED_RATIO = 1.1;
 
 /** Clients keep the true rate. The nodes all err to one side, so that no two clocks differ by more than the ratio. */
 export const TOLERATED_DRIFT: Fault = {

@@ -7,6 +7,7 @@ import { offsetsOf } from '../../../src/features/queues/machine/index.ts';
 import { PAGES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
+import { TOLERATED_DRIFT, TOLERATED_RATIO } from '../faults/process-faults.ts';
 import { Members, SESSION_MS, type Work } from '../groups/members.ts';
 import { changeOf, firstSteps } from '../invariants/queue-rules.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';
@@ -107,11 +108,12 @@ class Crawls implements WorkloadRun {
   #started(own: SimClient, key: string | undefined, leasedMs: number): void {
     const { ratePerSecond = Number.POSITIVE_INFINITY, ratePerKey = Number.POSITIVE_INFINITY } = this.#rates;
     const { hasClockJumped, skippedMs } = own.process.scheduler;
+    const clockRate = this.#context.kinds.includes(TOLERATED_DRIFT.name) ? TOLERATED_RATIO : 1;
     // A new leader knows the last start only by the wall clock.
     for (const other of hasClockJumped || skippedMs > 0 ? [] : this.#starts) {
       const intervalMs = 1_000 / Math.min(ratePerSecond, other.key === key ? ratePerKey : Number.POSITIVE_INFINITY);
       const apartMs = Math.abs(leasedMs - other.leasedMs);
-      if (apartMs >= intervalMs - SLACK_MS) continue;
+      if (apartMs * clockRate >= intervalMs - SLACK_MS) continue;
       const what = `jobs of ${other.key} and ${key} are leased ${apartMs} ms apart`;
       this.#context.fail(new Violation(`${what}, although ${TOPIC} has ${JSON.stringify(this.#rates)}`));
     }
