@@ -1,6 +1,7 @@
 /** A demoted topic no longer changes, and each of its delayed records is either delivered or pending. */
 // @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
+import { PROBE_SEQUENCE } from '../../src/broker/delivery.ts';
 import { Produce } from '../../src/broker/produce.ts';
 import { LaterLeader } from '../../src/features/later/leader.ts';
 import { OutboxLeader } from '../../src/features/later/outbox/leader.ts';
@@ -105,7 +106,7 @@ test.each([true, false])('a batch in flight is settled without an operator if it
   await start();
   const send = Produce.prototype.append;
   const spy = vi.spyOn(Produce.prototype, 'append').mockImplementation(async function (this: Produce, ...parameters) {
-    if (arrives) await send.apply(this, parameters);
+    if (arrives || parameters[0].producer?.sequence === PROBE_SEQUENCE) await send.apply(this, parameters);
     throw new LogError('TIMEOUT');
   });
   await cluster.wait(later(cluster, ['a'], { delayMs: 1 }));
