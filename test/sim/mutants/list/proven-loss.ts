@@ -136,13 +136,13 @@ export const TESTED_PROVEN_LOSS_MUTANTS: readonly TestedMutant[] = [
     id: 'two-voters-never-fork',
     mistake: 'Two voters assume that their loss was restored.',
     edits: [{ file: REJOINING, from: ' || voters.length <= 2', to: '' }],
-    test,
+    test: 'test/partition/may-have-forked.test.ts',
   },
   {
     id: 'accepted-wait-is-no-fork',
     mistake: 'A waiting replica assumes that its accepted loss was restored.',
     edits: [{ file: REJOINING, from: ' || this.#acceptedInTerm !== undefined', to: '' }],
-    test,
+    test: 'test/partition/may-have-forked.test.ts',
   },
   {
     id: 'fork-without-loss',
