@@ -2,8 +2,9 @@
  * The members of a classic group that have read a deleted topic. Clients know topics by name, so such a stale member
  * would read and commit its old offsets in a restored or recreated topic.
  *
- * Invariant: a stale member can commit in, and subscribe to, only topics that it had before the deletion. Any other
+ * Invariant: a stale member can commit in, and be assigned, only topics that it had before the deletion. Any other
  * attempt removes the member, whose client then joins as a new member and reads the positions again.
+ * Cooperative clients keep their offsets if JoinGroup fails, so once the topic is back, SyncGroup fails instead.
  *
  * The group keeps its positions in the deleted topic until no stale member is left, in memory or in the log. The next
  * coordinator therefore sees the deletion too. It does not know the subscriptions, so it treats all members as stale.
@@ -28,20 +29,40 @@ function isStale({ topics, topicIds }: Member, deletedIds: readonly number[]): b
 export function drainStaleMembers(group: ClassicGroup, deletedIds: readonly number[]): boolean {
   const stale = group.members.filter((member) => isStale(member, deletedIds));
   if (stale.length === 0) return !group.hasPendingRemovals;
+  const absent = stale.filter(({ waiting }) => waiting === undefined);
   if (group.state === 'Stable') group.rebalance(CAUSE);
-  else if (group.stateAgeMs >= GRACE_MS) group.remove(stale, CAUSE);
+  else if (group.stateAgeMs >= GRACE_MS && absent.length > 0) group.remove(absent, CAUSE);
   return false;
 }
 
-/** @param wantedIds The topics of a join or commit, with undefined for a missing topic. @throws ClassicRefusal */
+/** The topics of a subscription or commit, with undefined for a missing topic. */
+type WantedIds = readonly (number | undefined)[];
+
+function mustBeFenced(member: Member, deletedIds: readonly number[], wantedIds: WantedIds): boolean {
+  return isStale(member, deletedIds) && wantedIds.some((id) => id === undefined || !member.topicIds.has(id));
+}
+
+/** Returns a joining member's topics. A member that its SyncGroup must fence stays stale. @throws ClassicRefusal */
+export function admitTopics(
+  group: ClassicGroup,
+  member: Member | undefined,
+  deletedIds: readonly number[],
+  wantedIds: WantedIds,
+): Set<number> {
+  const existingIds = wantedIds.filter((id) => id !== undefined);
+  if (member && mustBeFenced(member, deletedIds, existingIds)) return new Set([...member.topicIds, ...deletedIds]);
+  fenceIfStale(group, member, deletedIds, wantedIds);
+  return new Set(existingIds);
+}
+
+/** @throws ClassicRefusal */
 export function fenceIfStale(
   group: ClassicGroup,
   member: Member | undefined,
   deletedIds: readonly number[],
-  wantedIds: readonly (number | undefined)[],
+  wantedIds: WantedIds,
 ): void {
-  if (member === undefined || !isStale(member, deletedIds)) return;
-  if (wantedIds.every((id) => id !== undefined && member.topicIds.has(id))) return;
+  if (member === undefined || !mustBeFenced(member, deletedIds, wantedIds)) return;
   group.remove([member], CAUSE);
   throw new ClassicRefusal('unknown-member');
 }

@@ -10,7 +10,7 @@ import { groupBy } from '../../base/group-by.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import { usedFraction } from '../../base/shares.ts';
 import { GROUP_CONSUMERS_MAX, LogError } from '../../protocol/index.ts';
-import { drainStaleMembers, fenceIfStale } from './classic-deletions.ts';
+import { admitTopics, drainStaleMembers, fenceIfStale } from './classic-deletions.ts';
 import { ClassicGroup } from './classic-group.ts';
 import {
   bytesOf,
@@ -246,8 +246,7 @@ export class ClassicGroups {
     this.#expectMemory(group, bytesOf(request) - (before === undefined ? 0 : bytesOf(before)));
     const awaited = topics.filter((topic) => !this.#isOpen(topic));
     const ids = topics.map((topic) => this.#parts.topics.idOf(topic));
-    fenceIfStale(group, group.member(request.member), this.#deletedIdsOf(name), ids);
-    const topicIds = new Set(ids.filter((id) => id !== undefined));
+    const topicIds = admitTopics(group, group.member(request.member), this.#deletedIdsOf(name), ids);
     const joined = group.join({ ...request, topics, topicIds, awaited, mayRead: caller.mayRead }, caller);
     this.#groups.set(name, group);
     return joined;
@@ -260,6 +259,9 @@ export class ClassicGroups {
   ): Promise<ClassicAnswer<typeof request>> {
     const isAssigning = request.member === group.leader && group.state === 'CompletingRebalance';
     for (const member of isAssigning ? group.members : [group.find(request)]) expectToActAs(member, caller);
+    const member = group.member(request.member);
+    const ids = member?.topics?.map((topic) => this.#parts.topics.idOf(topic)) ?? [];
+    fenceIfStale(group, member, this.#deletedIdsOf(request.group), ids);
     if (isAssigning)
       this.#expectMemory(
         group,

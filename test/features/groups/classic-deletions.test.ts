@@ -13,9 +13,9 @@ class Scene {
   async begin(...subscriptions: readonly number[][]): Promise<MemberClaim[]> {
     this.#led.topics.set(KEPT, 1);
     for (const id of [OLD, KEPT]) await this.commit(OUTSIDE, id);
-    const joins = subscriptions.map((ids) => this.#join(OUTSIDE, ids));
+    const joins = subscriptions.map((ids) => this.startJoin(OUTSIDE, ids));
     const members = (await this.#led.wait(Promise.all(joins))).map(claimOf);
-    await this.#ask({ kind: 'sync', group: 'g', ...members[0]!, assignments: new Map() });
+    await this.sync(members[0]!);
     return members;
   }
 
@@ -37,7 +37,11 @@ class Scene {
   }
 
   join(claim: MemberClaim, ids: readonly number[]): Promise<Joined> {
-    return this.#led.wait(this.#join(claim, ids));
+    return this.#led.wait(this.startJoin(claim, ids));
+  }
+
+  sync(claim: MemberClaim): Promise<unknown> {
+    return this.#ask({ kind: 'sync', group: 'g', ...claim, assignments: new Map() });
   }
 
   heartbeat(claim: MemberClaim): Promise<unknown> {
@@ -49,7 +53,7 @@ class Scene {
     return this.#ask({ kind: 'commit', group: 'g', ...claim, topicIds: [topicId], rows });
   }
 
-  #join({ member }: MemberClaim, ids: readonly number[]): Promise<Joined> {
+  startJoin({ member }: MemberClaim, ids: readonly number[]): Promise<Joined> {
     const request = { ...joinOf(ids.map(this.#led.topics.nameOf)), member };
     return this.#led.leader.answerClassic({ kind: 'join', group: 'g', ...request }, CALLER) as Promise<Joined>;
   }
@@ -82,10 +86,26 @@ test.each([OLD, RESTORED])('a subscriber that asks for topic %i must join as a n
   const scene = new Scene();
   const [member] = await scene.begin([OLD, KEPT]);
   await scene.replaceOldTopic();
-  await expect(scene.join(member!, [id, KEPT])).rejects.toThrow('unknown-member');
+  const joined = scene.join(member!, [id, KEPT]);
+  await expect(id === OLD ? joined : scene.sync(claimOf(await joined))).rejects.toThrow('unknown-member');
   expect((await scene.join(OUTSIDE, [id, KEPT])).members).toHaveLength(1);
   expect(await scene.savedTopics()).toEqual([KEPT]);
 });
+
+test.each([false, true])(
+  'a subscriber that waits for another fails in its sync (new coordinator: %s)',
+  async (moves) => {
+    const scene = new Scene();
+    const [member, slow] = await scene.begin([OLD], [OLD]);
+    await scene.replaceOldTopic();
+    if (moves) scene.moveCoordinator();
+    const joined = scene.startJoin(member!, [RESTORED]);
+    await scene.savedTopics(6_000);
+    await expect(scene.heartbeat(slow!)).rejects.toThrow('rebalancing');
+    expect(await scene.savedTopics(6_000)).toContain(OLD);
+    await expect(scene.sync(claimOf(await joined))).rejects.toThrow('unknown-member');
+  },
+);
 
 test('a subscriber cannot commit in the restored topic, not even on the next coordinator', async () => {
   const scene = new Scene();
