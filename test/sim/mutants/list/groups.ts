@@ -7,13 +7,6 @@ const OWNED = 'src/client/consumer/owned-partition.ts';
 
 export const GROUP_MUTANTS: readonly Mutant[] = [
   {
-    id: 'session-ignores-drift',
-    mistake:
-      'A client relies on its lock or its jobs for the whole session, although the clock of a node may be faster.',
-    edits: [{ file: 'src/client/session.ts', from: 'SAFE_SHARE = 0.9', to: 'SAFE_SHARE = 1' }],
-    alone: ['locks', 'tolerated-drift'],
-  },
-  {
     id: 'partition-taken-at-once',
     mistake: 'A partition gets its new owner before the old one has released it.',
     edits: [
@@ -71,6 +64,14 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
 
 /** Those that a test finds. */
 export const TESTED_GROUP_MUTANTS: readonly TestedMutant[] = [
+  {
+    // Simulated sessions last a second, so the extra tick that a node allows exceeds their drift.
+    id: 'session-ignores-drift',
+    mistake:
+      'A client relies on its lock or its jobs for the whole session, although the clock of a node may be faster.',
+    edits: [{ file: 'src/client/session.ts', from: 'SAFE_SHARE = 0.9', to: 'SAFE_SHARE = 1' }],
+    test: 'test/client/session.test.ts',
+  },
   {
     id: 'dropped-buffer-passed',
     mistake: 'A batch that ends during a drain moves the position past the records that were buffered behind it.',
