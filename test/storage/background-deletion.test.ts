@@ -114,3 +114,15 @@ test.each(['nothing', 'a new log', 'a marker'])(
     expect(isLeft()).toBe(false);
   },
 );
+
+test('a shutdown does not wait for a removal that is repeated', async () => {
+  const disk = new ModelDisk();
+  const { log, directory } = await filled(disk);
+  await log.close();
+  const isLeft = () => disk.files().some((path) => path.includes('.removed/'));
+  await directory.removeLog(1, () => true);
+  await directory.removeLog(1, () => true);
+  expect(isLeft()).toBe(true);
+  await directory.finishRemovals();
+  expect(isLeft()).toBe(false);
+});
