@@ -1,6 +1,7 @@
 /**
  * Applies the counts and ages of `removeOnComplete` and `removeOnFail`, once for all jobs that end within a second.
- * Each rule counts back from the end of its own job, so it removes no job that has ended later, in any process.
+ * Each rule counts back from the end of its own job, so it removes no job that has ended later. The ends of jobs in
+ * different processes are compared by the millisecond.
  */
 
 import { mapBounded } from '../base/map-bounded.ts';
@@ -26,6 +27,11 @@ type Counts = Map<string, number>;
 
 interface Rules {
   readonly counts: Counts;
+  /**
+   * How many jobs the counts keep if only this process ends jobs. The list of a node cannot replace this number,
+   * because the jobs of one batch have the same end time.
+   */
+  keptMin: number;
   /** The monotonic time up to which the ages remove jobs. */
   expiredMs: number;
 }
@@ -73,8 +79,10 @@ export class Retention {
     const age = limitOf(keep.age);
     // No clock is exact enough to tell the job from the next one, so an age of 0 becomes a count.
     const count = age === 0 ? 0 : Math.ceil(limitOf(keep.count));
-    if (keep.count === 0 || !Number.isFinite(Math.min(count, age))) return;
-    const rules = this.#schedule(state);
+    if (keep.count === 0) return;
+    const rules = Number.isFinite(Math.min(count, age)) ? this.#schedule(state) : this.#due.get(state);
+    if (rules === undefined) return;
+    rules.keptMin = Math.min(count, rules.keptMin + 1);
     if (Number.isFinite(count)) rules.counts.set(ref, count);
     if (age > 0) rules.expiredMs = Math.max(rules.expiredMs, monotonicMs() - age * 1000);
   }
@@ -85,7 +93,11 @@ export class Retention {
 
   /** Requests a removal. @returns the rules that it will apply. */
   #schedule(state: Finished): Rules {
-    const rules = this.#due.get(state) ?? { counts: new Map(), expiredMs: Number.NEGATIVE_INFINITY };
+    const rules = this.#due.get(state) ?? {
+      counts: new Map(),
+      keptMin: Number.POSITIVE_INFINITY,
+      expiredMs: Number.NEGATIVE_INFINITY,
+    };
     this.#due.set(state, rules);
     this.#remover.request();
     return rules;
@@ -94,10 +106,10 @@ export class Retention {
   async #applyAll(): Promise<void> {
     const due = [...this.#due];
     this.#due.clear();
-    for (const [state, { counts, expiredMs }] of due) {
+    for (const [state, rules] of due) {
       // Ages come first. Otherwise the excess would include expired jobs, which other processes are removing too.
-      if (Number.isFinite(expiredMs)) await this.#applyAges(state, expiredMs);
-      if (counts.size > 0) await this.#applyCounts(state, counts);
+      if (Number.isFinite(rules.expiredMs)) await this.#applyAges(state, rules.expiredMs);
+      if (rules.counts.size > 0) await this.#applyCounts(state, rules);
     }
   }
 
@@ -106,20 +118,21 @@ export class Retention {
     await (state === 'dead' ? this.#queue.dropJobs({ state, ...expired }) : this.#queue.removeCompletedJobs(expired));
   }
 
-  async #applyCounts(state: Finished, counts: Counts): Promise<void> {
-    if (((await this.#queue.counts())[state] ?? 0) <= lowestOf(counts)) return;
-    const trim = (): Promise<void> => (state === 'dead' ? this.#trimDead(counts) : this.#trimCompleted(counts));
+  async #applyCounts(state: Finished, rules: Rules): Promise<void> {
+    if (((await this.#queue.counts())[state] ?? 0) <= rules.keptMin) return;
+    const trim = (): Promise<void> => (state === 'dead' ? this.#trimDead(rules) : this.#trimCompleted(rules));
     // Two processes that each removed the same number of oldest jobs would remove too many.
     if (await this.#cells.tryLocked(state, trim)) return;
     const next = this.#schedule(state);
-    for (const [ref, count] of counts) next.counts.set(ref, count);
+    next.keptMin = Math.min(next.keptMin, rules.keptMin);
+    for (const [ref, count] of rules.counts) next.counts.set(ref, count);
   }
 
   /** The total is read before the list, so a job that completes in between can only lower the excess. */
-  async #trimCompleted(counts: Counts): Promise<void> {
+  async #trimCompleted(rules: Rules): Promise<void> {
     const { completed = 0 } = await this.#queue.counts();
     const newestFirst = { state: 'completed', newest: true } as const;
-    const kept = await keptOf(this.#queue.listJobs(newestFirst), counts);
+    const kept = await keptOf(this.#queue.listJobs(newestFirst), rules);
     if (completed <= kept) return;
     const [last] = await collect(this.#queue.listJobs({ ...newestFirst, skip: kept, count: 1 }));
     if (last?.finishedMs !== undefined) await this.#removeOldest(completed - kept, last.finishedMs);
@@ -142,7 +155,7 @@ export class Retention {
   }
 
   /** A node lists and drops dead jobs in the order in which they were added, so they are selected here. */
-  async #trimDead(counts: Counts): Promise<void> {
+  async #trimDead(rules: Rules): Promise<void> {
     const dead = await collect(this.#queue.listJobs({ state: 'dead', count: Number.MAX_SAFE_INTEGER }));
     const ends = new Map<ListedJob, number>();
     // Dead letters are written in batches, and only the notes tell the order within a batch.
@@ -157,8 +170,8 @@ export class Retention {
         (a, b) => letterMsOf(b) - letterMsOf(a) || (ends.get(b) ?? 0) - (ends.get(a) ?? 0) || b.offset - a.offset,
       );
     };
-    await sortAround(dead.filter(({ job }) => counts.has(job)));
-    const kept = await keptOf(dead, counts);
+    await sortAround(dead.filter(({ job }) => rules.counts.has(job)));
+    const kept = await keptOf(dead, rules);
     await sortAround(dead.slice(kept, kept + 1));
     const excess = dead.slice(kept).reverse();
     await mapBounded(excess, ({ job }) => this.#queue.dropJobs({ job, state: 'dead', freeName: true }));
@@ -166,7 +179,8 @@ export class Retention {
 }
 
 /** How many of the newest jobs the strictest rule keeps: its count, and all jobs that have ended after its own. */
-async function keptOf(newestFirst: AsyncIterable<ListedJob> | Iterable<ListedJob>, counts: Counts): Promise<number> {
+async function keptOf(newestFirst: AsyncIterable<ListedJob> | Iterable<ListedJob>, rules: Rules): Promise<number> {
+  const { counts, keptMin } = rules;
   const lowest = lowestOf(counts);
   let kept = Number.POSITIVE_INFINITY;
   let later = 0;
@@ -175,7 +189,7 @@ async function keptOf(newestFirst: AsyncIterable<ListedJob> | Iterable<ListedJob
     later++;
     if (later + lowest >= kept || later === SEARCHED_MAX) break;
   }
-  return kept;
+  return Math.max(kept, keptMin);
 }
 
 /** A job whose dead letter is not written yet is among the newest. */

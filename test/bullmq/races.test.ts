@@ -148,9 +148,11 @@ test('the lock of a dead process delays removals, but no reads', async () => {
 
 test.for([
   ['completed', 1, ['ping']],
+  ['completed', 2, ['old', 'ping']],
   ['completed', { age: 0.5 }, ['ping']],
   ['completed', { age: 0 }, []],
   ['failed', 1, ['ping']],
+  ['failed', 2, ['old', 'ping']],
   ['failed', { age: 0.5 }, ['ping']],
   ['failed', { age: 0 }, []],
 ] as const)('of the %s jobs, the rule %j removes none that end later elsewhere', async ([state, keep, own]) => {
@@ -201,6 +203,39 @@ test.for([1, 2])('a count keeps its job if clean() removes the excess after list
   await sleep(3_000);
   expect(cleaned).toHaveLength(1);
   expect(namesOf(await app.queue.getJobs(['completed']))).toEqual(['new']);
+});
+
+test('a count removes its whole excess if that takes several requests', async () => {
+  const prototype: Admin = Object.getPrototypeOf(broker.client().admin);
+  const { run } = prototype;
+  let requests = 0;
+  vi.spyOn(prototype, 'run').mockImplementation(async function (this: Admin, name, fields, options) {
+    if (name !== 'removeCompletedJobs') return await run.call(this, name, fields, options);
+    requests++;
+    Object.assign(fields, { count: 1 });
+    return { ...(await run.call(this, name, fields, options)), more: true };
+  });
+  for (const name of ['a', 'b', 'c', 'last']) {
+    await app.queue.add(name, {}, { removeOnComplete: name === 'last' && 1 });
+    await (await app.take()).moveToCompleted(1, TOKEN, false);
+  }
+  await sleep(2_000);
+  expect([namesOf(await app.queue.getJobs(['completed'])), requests]).toEqual([['last'], 3]);
+});
+
+test.for(['completed', 'failed'] as const)('a count keeps the later %s jobs of its own batch', async (state) => {
+  for (const name of ['old', 'a', 'b']) await app.queue.add(name, {});
+  await app.queue.add('ping', {}, { removeOnComplete: 1, removeOnFail: 1 });
+  const worker = app.worker(null);
+  const take = () => worker.getNextJob(TOKEN);
+  const [old, a, b, ping] = [await take(), await take(), await take(), await take()];
+  const end = (job: typeof old): Promise<unknown> =>
+    state === 'failed' ? job.moveToFailed(new Error('no'), TOKEN) : job.moveToCompleted(1, TOKEN, false);
+  await end(old);
+  await sleep(20);
+  await Promise.all([ping, a, b].map(end));
+  await sleep(2_000);
+  expect(namesOf(await app.queue.getJobs([state])).sort()).toEqual(['a', 'b', 'ping']);
 });
 
 test.for([true, false])('a job that becomes due while it is replaced is dropped (jobId: %s)', async (hasId) => {
