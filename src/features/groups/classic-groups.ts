@@ -10,7 +10,6 @@ import { groupBy } from '../../base/group-by.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import { usedFraction } from '../../base/shares.ts';
 import { GROUP_CONSUMERS_MAX, LogError } from '../../protocol/index.ts';
-import { admitTopics, drainStaleMembers, fenceIfStale } from './classic-deletions.ts';
 import { ClassicGroup } from './classic-group.ts';
 import {
   bytesOf,
@@ -83,12 +82,7 @@ export class ClassicGroups {
 
   /** Takes over the members that an earlier leader has stored. */
   recover({ name, consumers }: Group): void {
-    const group = this.#create(name, [...consumers.values()]);
-    this.#groups.set(name, group);
-    const savedIds = this.#savedIdsOf(name);
-    // If a topic is missing, another one may have taken its name, which the members have not noticed.
-    if (savedIds.some((id) => this.#parts.topics.partitionsOf(id) === 0)) return;
-    for (const { topicIds } of group.members) for (const id of savedIds) topicIds.add(id);
+    this.#groups.set(name, this.#create(name, [...consumers.values()]));
   }
 
   end(): void {
@@ -115,6 +109,8 @@ export class ClassicGroups {
     const { group: name, kind } = request;
     const group = this.#groups.get(name) ?? this.#create(name);
     if (caller.signal.aborted && (kind === 'join' || kind === 'sync')) throw new LogError('DRAINING');
+    // Before the next tick, a join would hide the old subscription, and a commit could reach a recreated topic.
+    if (kind === 'join' || kind === 'commit') dismissReadersOf(this.#deletedIdsOf(name), group);
     switch (kind) {
       case 'join':
         return await this.#join(group, request, caller);
@@ -165,11 +161,15 @@ export class ClassicGroups {
     if (member !== undefined) await group?.leave(member, 'was removed');
   }
 
-  /** @returns the deleted topics whose positions must stay for now: see classic-deletions.ts. */
-  drainDeletedTopics(): readonly number[] {
+  /**
+   * Removes the subscribers of deleted topics.
+   * @returns the topics whose positions must stay until the removal is stored, so that the next coordinator repeats it.
+   */
+  dismissReadersOfDeletedTopics(): readonly number[] {
     return [...this.#groups].flatMap(([name, group]) => {
       const deletedIds = this.#deletedIdsOf(name);
-      return deletedIds.length === 0 || drainStaleMembers(group, deletedIds) ? [] : deletedIds;
+      dismissReadersOf(deletedIds, group);
+      return group.hasPendingRemovals ? deletedIds : [];
     });
   }
 
@@ -245,8 +245,7 @@ export class ClassicGroups {
     }
     this.#expectMemory(group, bytesOf(request) - (before === undefined ? 0 : bytesOf(before)));
     const awaited = topics.filter((topic) => !this.#isOpen(topic));
-    const ids = topics.map((topic) => this.#parts.topics.idOf(topic));
-    const topicIds = admitTopics(group, group.member(request.member), this.#deletedIdsOf(name), ids);
+    const topicIds = new Set(topics.flatMap((topic) => this.#parts.topics.idOf(topic) ?? []));
     const joined = group.join({ ...request, topics, topicIds, awaited, mayRead: caller.mayRead }, caller);
     this.#groups.set(name, group);
     return joined;
@@ -259,9 +258,6 @@ export class ClassicGroups {
   ): Promise<ClassicAnswer<typeof request>> {
     const isAssigning = request.member === group.leader && group.state === 'CompletingRebalance';
     for (const member of isAssigning ? group.members : [group.find(request)]) expectToActAs(member, caller);
-    const member = group.member(request.member);
-    const ids = member?.topics?.map((topic) => this.#parts.topics.idOf(topic)) ?? [];
-    fenceIfStale(group, member, this.#deletedIdsOf(request.group), ids);
     if (isAssigning)
       this.#expectMemory(
         group,
@@ -285,7 +281,6 @@ export class ClassicGroups {
     const member = group.member(request.member);
     expectToActAs(member, caller);
     group.expectCommitter(request);
-    fenceIfStale(group, member, this.#deletedIdsOf(name), topicIds);
     if (sumOf(rows, ({ note }) => POSITION_BYTES + Buffer.byteLength(note)) > REQUEST_BYTES_MAX) {
       throw new LogError('TOO_LARGE', `A commit has at most ${REQUEST_BYTES_MAX} bytes.`);
     }
@@ -376,6 +371,18 @@ export class ClassicGroups {
       return { member: id, instance, clientId: 'logdrive', host: '', ...blank, assignment: encodeAssignment(assigned) };
     });
   }
+}
+
+/**
+ * Clients know topics by name, and would continue at their old offsets in a restored or recreated topic. A removed
+ * member joins again and reads the saved positions. A member whose subscription is unknown counts as a subscriber.
+ */
+function dismissReadersOf(deletedIds: readonly number[], group: ClassicGroup): void {
+  if (deletedIds.length === 0) return;
+  const readers = group.members.filter(
+    ({ topics, topicIds }) => topics === undefined || deletedIds.some((id) => topicIds.has(id)),
+  );
+  if (readers.length > 0) group.remove(readers, 'a topic was deleted');
 }
 
 /** Tools show the ids of members. While a subscription is unknown, only the user who has joined can use the id. */

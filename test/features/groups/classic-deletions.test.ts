@@ -19,10 +19,10 @@ class Scene {
     return members;
   }
 
-  async replaceOldTopic(): Promise<void> {
+  async replaceOldTopic(waitMs = 1_000): Promise<void> {
     this.#led.topics.delete(OLD);
     this.#led.topics.set(RESTORED, 1);
-    await this.#led.time.advance(1_000);
+    await this.#led.time.advance(waitMs);
   }
 
   moveCoordinator(): void {
@@ -31,8 +31,8 @@ class Scene {
     this.#led = new Led({ machine, topics });
   }
 
-  async savedTopics(afterMs = 1_000): Promise<number[]> {
-    await this.#led.time.advance(afterMs);
+  async savedTopics(): Promise<number[]> {
+    await this.#led.time.advance(1_000);
     return [...this.#led.machine.group('g')!.topics.keys()];
   }
 
@@ -71,41 +71,32 @@ test('a member that does not subscribe to the topic is not disturbed', async () 
   expect(await scene.savedTopics()).toEqual([KEPT]);
 });
 
-test.each([false, true])('a subscriber commits and keeps its other topic (new coordinator: %s)', async (moves) => {
+test.each([false, true])('a subscriber is removed at once (new coordinator: %s)', async (moves) => {
   const scene = new Scene();
   const [member] = await scene.begin([OLD, KEPT]);
   if (moves) scene.moveCoordinator();
   await scene.replaceOldTopic();
-  await expect(scene.heartbeat(member!)).rejects.toThrow('rebalancing');
-  await scene.commit(member!, KEPT);
-  expect(await scene.join(member!, [KEPT])).toMatchObject({ member: member!.member });
+  await expect(scene.heartbeat(member!)).rejects.toThrow('unknown-member');
   expect(await scene.savedTopics()).toEqual([KEPT]);
 });
 
-test.each([OLD, RESTORED])('a subscriber that asks for topic %i must join as a new member', async (id) => {
+test('the other members of its group can commit before they rebalance', async () => {
   const scene = new Scene();
-  const [member] = await scene.begin([OLD, KEPT]);
+  const [, other] = await scene.begin([OLD], [KEPT]);
   await scene.replaceOldTopic();
-  const joined = scene.join(member!, [id, KEPT]);
-  await expect(id === OLD ? joined : scene.sync(claimOf(await joined))).rejects.toThrow('unknown-member');
-  expect((await scene.join(OUTSIDE, [id, KEPT])).members).toHaveLength(1);
+  await expect(scene.heartbeat(other!)).rejects.toThrow('rebalancing');
+  await scene.commit(other!, KEPT);
+  expect((await scene.join(other!, [KEPT])).members).toMatchObject([{ member: other!.member }]);
   expect(await scene.savedTopics()).toEqual([KEPT]);
 });
 
-test.each([false, true])(
-  'a subscriber that waits for another fails in its sync (new coordinator: %s)',
-  async (moves) => {
-    const scene = new Scene();
-    const [member, slow] = await scene.begin([OLD], [OLD]);
-    await scene.replaceOldTopic();
-    if (moves) scene.moveCoordinator();
-    const joined = scene.startJoin(member!, [RESTORED]);
-    await scene.savedTopics(6_000);
-    await expect(scene.heartbeat(slow!)).rejects.toThrow('rebalancing');
-    expect(await scene.savedTopics(6_000)).toContain(OLD);
-    await expect(scene.sync(claimOf(await joined))).rejects.toThrow('unknown-member');
-  },
-);
+test.each(['join', 'commit'])('a subscriber cannot %s before the next tick', async (kind) => {
+  const scene = new Scene();
+  const [member] = await scene.begin([OLD]);
+  await scene.replaceOldTopic(0);
+  const answer = kind === 'join' ? scene.join(member!, [RESTORED]) : scene.commit(member!, RESTORED);
+  await expect(answer).rejects.toThrow('unknown-member');
+});
 
 test('a subscriber cannot commit in the restored topic, not even on the next coordinator', async () => {
   const scene = new Scene();
@@ -118,13 +109,10 @@ test('a subscriber cannot commit in the restored topic, not even on the next coo
   await expect(scene.commit(stale!, RESTORED)).rejects.toThrow('unknown-member');
 });
 
-test('a member that has committed in the topic counts as a subscriber, and has 10 s to join again', async () => {
+test('a member that has committed in the topic counts as a subscriber', async () => {
   const scene = new Scene();
   const [member] = await scene.begin([]);
   await scene.commit(member!, OLD);
   await scene.replaceOldTopic();
-  expect(await scene.savedTopics(8_000)).toEqual([OLD, KEPT]);
-  await expect(scene.heartbeat(member!)).rejects.toThrow('rebalancing');
-  expect(await scene.savedTopics(2_000)).toEqual([KEPT]);
   await expect(scene.heartbeat(member!)).rejects.toThrow('unknown-member');
 });

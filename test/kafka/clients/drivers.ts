@@ -5,8 +5,7 @@
  *
  * - `produce` sends each input line `KEY VALUE` and prints `acked KEY`. Without settings, it has the client's defaults.
  * - `consume` reads in a group, and prints `record PARTITION OFFSET KEY VALUE`. At the end of its input it commits and
- *   leaves. The drivers of MAIN_CLIENTS also print `assigned PARTITIONS` and `revoked PARTITIONS`, with commas. They
- *   accept several topics, also with commas.
+ *   leaves. The drivers of MAIN_CLIENTS also print `assigned PARTITIONS` and `revoked PARTITIONS`, with commas.
  * - `create` creates the topic with three partitions and a retention of an hour, and `delete` deletes it.
  * - `describe` prints `partitions COUNT`.
  *

@@ -2,7 +2,6 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Properties } from '../../../bench/kafka/apache-kafka.ts';
 import { utf8 } from '../../../src/client/index.ts';
-import { HANG_MS } from '../../support/real-time.ts';
 import { ListenerCluster } from '../support/listener-cluster.ts';
 import type { Program } from '../support/program.ts';
 import { driverOf, HAS_CLIENTS, LASTING_MEMBER, MAIN_CLIENTS, nameOf, partitionsOf, untilShared } from './drivers.ts';
@@ -10,8 +9,6 @@ import { driverOf, HAS_CLIENTS, LASTING_MEMBER, MAIN_CLIENTS, nameOf, partitions
 const PARTITIONS = 4;
 
 describe.skipIf(!HAS_CLIENTS).for(MAIN_CLIENTS)('%s', (client) => {
-  const assignor =
-    client === 'Java' ? 'org.apache.kafka.clients.consumer.CooperativeStickyAssignor' : 'cooperative-sticky';
   let cluster: ListenerCluster;
 
   beforeAll(async () => {
@@ -66,32 +63,9 @@ describe.skipIf(!HAS_CLIENTS).for(MAIN_CLIENTS)('%s', (client) => {
     await expectWorking('fenced', 'after', [second]);
   });
 
-  test.for(['eager', 'cooperative'])('deleting one topic repeats no record of another (%s)', async (kind) => {
-    const { admin } = cluster.client;
-    const [deleted, kept] = [nameOf(kind, 'deleted'), nameOf(kind, 'kept')];
-    for (const name of [deleted, kept]) await admin.ensureTopic({ name });
-    await admin.savePositions(kept, [{ topic: deleted, partition: 0, next: 0 }]);
-    const member = driverOf(client, cluster)('consume', `${deleted},${kept}`, {
-      ...LASTING_MEMBER,
-      'group.id': kept,
-      'auto.commit.interval.ms': HANG_MS,
-      ...(kind === 'cooperative' && { 'partition.assignment.strategy': assignor }),
-    });
-    const pass = async (value: string): Promise<void> => {
-      await cluster.client.topic(kept, utf8).append({ key: 'key', value });
-      await member.until(`the record ${value}`, () => member.events('record').some((line) => line.endsWith(value)));
-    };
-    await pass('before');
-    const assignments = member.events('assigned').length;
-
-    await admin.deleteTopic(deleted);
-    await member.until('a rebalance', () => member.events('assigned').length > assignments);
-    await pass('after');
-
-    expect(member.events('record')).toEqual(['0 0 key before', '0 1 key after']);
-  });
-
   test('a cooperative assignor revokes only the partitions that move', async () => {
+    const assignor =
+      client === 'Java' ? 'org.apache.kafka.clients.consumer.CooperativeStickyAssignor' : 'cooperative-sticky';
     const first = await join('cooperative', { 'partition.assignment.strategy': assignor });
     await expectWorking('cooperative', 'alone', [first]);
     const second = await join('cooperative', { 'partition.assignment.strategy': assignor });

@@ -233,9 +233,7 @@ test('a restore brings back the position, which a running member must read again
   await logdriveOk(['snapshot', 'save', join(dir, 'backup'), '-s', url]);
   await admin.deleteTopic('orders');
   await sleep(1_000);
-  expect(await wire.ask('Heartbeat', member)).toMatchObject({ errorCode: CODES.REBALANCE_IN_PROGRESS });
-  const joined = await wire.ask('JoinGroup', { ...joinRequest(ODD_NAME, ['orders']), ...member });
-  expect(joined).toMatchObject({ errorCode: CODES.UNKNOWN_MEMBER_ID });
+  expect(await wire.ask('Heartbeat', member)).toMatchObject({ errorCode: CODES.UNKNOWN_MEMBER_ID });
   const waiting = await joinAlone(wire, ODD_NAME, 'orders');
   await logdriveOk(['snapshot', 'restore', join(dir, 'backup'), '-s', url]);
   await sleep(1_000);

@@ -69,7 +69,7 @@ public class Driver {
     settings.put("auto.offset.reset", "earliest");
     var endOfInput = CompletableFuture.supplyAsync(() -> input.lines().count());
     try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
-      consumer.subscribe(List.of(topic.split(",")), new ConsumerRebalanceListener() {
+      consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {
         public void onPartitionsAssigned(Collection<TopicPartition> partitions) { report("assigned", partitions); }
         public void onPartitionsRevoked(Collection<TopicPartition> partitions) { report("revoked", partitions); }
       });

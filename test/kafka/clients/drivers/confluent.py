@@ -10,8 +10,6 @@ from pathlib import Path
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-MISSING_TOPIC = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC, KafkaError._UNKNOWN_PARTITION)
-
 command, topic, *pairs = sys.argv[1:]
 settings = dict(pair.split("=", 1) for pair in pairs)
 lines = queue.SimpleQueue()
@@ -59,13 +57,10 @@ def produce():
 
 def consume():
     consumer = Consumer({"auto.offset.reset": "earliest", **settings})
-    consumer.subscribe(topic.split(","), on_assign=reporter("assigned"), on_revoke=reporter("revoked"))
+    consumer.subscribe([topic], on_assign=reporter("assigned"), on_revoke=reporter("revoked"))
     while reader.is_alive():
         message = consumer.poll(0.1)
         if message is None:
-            continue
-        if message.error() and message.error().code() in MISSING_TOPIC:
-            print(message.error(), file=sys.stderr)
             continue
         if message.error():
             raise KafkaException(message.error())
