@@ -115,7 +115,7 @@ test('a search that a trim overtakes gets a retriable error', async () => {
   expect(await search(wire, 0)).toMatchObject({ errorCode: 0, offset: 1 });
 });
 
-test('the index of an earlier term is not used', async () => {
+test('a replica keeps its index in a later term', async () => {
   const { wire } = await begin(4);
   await search(wire, 3);
   const { stamp } = Fetch.prototype;
@@ -124,7 +124,7 @@ test('the index of an earlier term is not used', async () => {
   });
   const reads = vi.spyOn(Reads.prototype, 'read');
   expect(await search(wire, 3)).toMatchObject({ offset: 3 });
-  expect(reads.mock.calls[0]![0]).toBe(0);
+  expect(reads.mock.calls[0]![0]).toBe(2);
 });
 
 test('the index of a log of 20 GiB has at most 4,096 ranges, which leave no record out', () => {

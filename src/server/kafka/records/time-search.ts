@@ -19,8 +19,8 @@ const NO_TIMESTAMP = -1;
 const RETRY = 'NOT_LEADER_OR_FOLLOWER';
 const TOO_SLOW = 'A search by time is still reading a large partition. Repeat the request to continue the search.';
 
-/** An index ends with its replica. It is valid for one term, because another leader may have accepted a loss. */
-const INDEXES = new WeakMap<PartitionLog, { readonly term: number | undefined; readonly index: TimeIndex }>();
+/** An index ends with its replica. It survives elections, because an open replica never truncates applied entries. */
+const INDEXES = new WeakMap<PartitionLog, TimeIndex>();
 
 export interface Match {
   readonly offset: number;
@@ -46,9 +46,8 @@ export class TimeSearch {
     this.#scope = scope;
     this.#call = call;
     this.#log = scope.log!;
-    const known = INDEXES.get(this.#log);
-    this.#index = known !== undefined && known.term === scope.term ? known.index : new TimeIndex();
-    INDEXES.set(this.#log, { term: scope.term, index: this.#index });
+    this.#index = INDEXES.get(this.#log) ?? new TimeIndex();
+    INDEXES.set(this.#log, this.#index);
   }
 
   /** The first record whose timestamp is at least `timeMs`, which must not be negative. */
