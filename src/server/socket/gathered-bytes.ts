@@ -28,6 +28,11 @@ export class GatheredBytes {
     this.#onSize(this.#byteLength);
   }
 
+  /** A copy of the first bytes, which stay gathered. */
+  peek(bytesMax: number): Buffer {
+    return Buffer.concat(this.#chunks, Math.min(bytesMax, this.#byteLength));
+  }
+
   /** A copy of all of them, in order; none are left. */
   take(): Buffer {
     const whole = Buffer.concat(this.#chunks, this.#byteLength);

@@ -1,7 +1,9 @@
 /** Requests of up to 100 MiB wait for memory and for their quota, and hold up no other client. */
 // @module-tag slow
 import { gzipSync } from 'node:zlib';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { Produce } from '../../../src/broker/produce.ts';
+import { LogError } from '../../../src/protocol/index.ts';
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { type KafkaNode, startNode } from './support/connect.ts';
 import { batchOf, fetchFrom, produce, produceRequest } from './support/requests.ts';
@@ -93,6 +95,33 @@ test('producers that together exceed the memory for requests are paused, and not
   for (const wire of wires) wire.write(request);
   await Promise.all(wires.map((wire) => wire.ask('ApiVersions')));
   expect(await tailOf(node)).toBe(320);
+});
+
+test.each([
+  { producers: 80, batches: 1, version: 7 },
+  { producers: 6, batches: 12, version: 12 },
+])('a stuck topic with $producers producers holds up no other topic', async ({ producers, batches, version }) => {
+  const node = await startNode();
+  await node.client.admin.createTopic({ name: 'stuck' });
+  const [other, wires] = [await node.connect(), await connectMany(node, producers)];
+  const recovered = sleep(8_000);
+  const stuck = vi.spyOn(Produce.prototype, 'append').mockImplementation(async () => {
+    await recovered;
+    throw new LogError('TIMEOUT');
+  });
+  onTestFinished(() => stuck.mockRestore());
+  const send = (wire: Wire, name: string) => {
+    const topicData = [{ name, partitionData: Array(batches).fill({ records: PLAIN }) }];
+    return wire.ask('Produce', { acks: -1, topicData }, version);
+  };
+  const answers = wires.map((wire) => send(wire, 'stuck'));
+  await sleep(1_000);
+  stuck.mockRestore();
+  const startMs = Date.now();
+  for (let count = 0; count < 2; count++) await send(other, 'orders');
+  expect.soft(Date.now() - startMs).toBeLessThan(1_000);
+  expect(await tailOf(node)).toBe(2 * batches);
+  await Promise.all(answers);
 });
 
 test('only many batches may make a request large', async () => {

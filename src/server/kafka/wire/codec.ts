@@ -80,7 +80,7 @@ function structOf(fields: readonly Field[], version: number, isFlexible: boolean
 }
 
 /** A length or a count; -1 stands for null. */
-function lengthOf(size: number, isFlexible: boolean): { read(input: Input): number; write: Codec['write'] } {
+export function lengthOf(size: number, isFlexible: boolean): { read(input: Input): number; write: Codec['write'] } {
   if (isFlexible) return { read: (input) => input.varint() - 1, write: (output, length) => output.varint(length + 1) };
   return { read: (input) => input.int(size), write: (output, length) => output.int(length, size) };
 }

@@ -1,7 +1,7 @@
 /** The headers of requests and responses, and the table of the APIs and versions that the listener offers. */
 import { LogError } from '../../../protocol/index.ts';
 import { Input, Output } from './buffers.ts';
-import { type Api, codecOf, scalarOf } from './codec.ts';
+import { type Api, codecOf, lengthOf, scalarOf } from './codec.ts';
 import { CODES } from './errors.ts';
 import { API_NAMES, APIS, type Requests, type Responses } from './messages.ts';
 
@@ -9,6 +9,9 @@ const BY_KEY = new Map(APIS.map((api) => [api.key, api]));
 const OFFERED = APIS.map(({ key, first, last }) => ({ apiKey: key, minVersion: first, maxVersion: last }));
 /** The client id has a two-byte length in flexible versions too. */
 const CLIENT_ID = scalarOf('string', false);
+/** From this version on, Produce begins with a transactional id (KIP-98). */
+const TRANSACTIONAL_ID_VERSION = 3;
+const ACKS_AND_TIMEOUT_BYTES = 6;
 
 export class Envelope {
   readonly version: number;
@@ -55,6 +58,18 @@ export class Envelope {
   readBody<Name extends keyof Requests>(): Requests[Name] {
     if (this.#isFlexible) this.#input.skipTags();
     return codecOf(this.#api.request, this.version, this.#isFlexible).read(this.#input) as Requests[Name];
+  }
+
+  /** Reads an incomplete Produce request up to its first topic, instead of readBody(). @throws LogError */
+  readFirstTopic(): string | undefined {
+    if (this.name !== 'Produce') return undefined;
+    const input = this.#input;
+    const text = scalarOf('string', this.#isFlexible);
+    if (this.#isFlexible) input.skipTags();
+    if (this.version >= TRANSACTIONAL_ID_VERSION) text.read(input);
+    input.slice(ACKS_AND_TIMEOUT_BYTES);
+    lengthOf(4, this.#isFlexible).read(input);
+    return (text.read(input) as string | null) ?? undefined;
   }
 
   encodeResponse(body: object): readonly Uint8Array[] {

@@ -4,6 +4,9 @@
  *
  * The reservations of a lane never exceed its capacity. Together, the lanes stay below NODE_HALF_SENT_BYTES_MAX, which
  * still counts every byte. A request that makes no progress loses its reservation to one that waits.
+ *
+ * The requests for a stuck partition keep their reservations, and can fill a lane. A lane therefore has spare
+ * capacity, in which each topic can have one request that skips the queue.
  */
 import assert from 'node:assert';
 import type { TimerHandle, Timers } from '../../../base/env.ts';
@@ -16,6 +19,7 @@ const MiB = 1024 * 1024;
 interface LaneRules {
   readonly requestBytesMax: number;
   readonly capacityBytes: number;
+  readonly spareBytes: number;
   readonly idleTicksMax: number;
   /**
    * Whether a sender that loses its reservation is disconnected. If so, each MiB that arrives counts as progress.
@@ -27,12 +31,26 @@ interface LaneRules {
 /** A request takes the first lane that allows its size, so that a few large requests hold up no small requests. */
 const LANES: readonly LaneRules[] = [
   // By default, Java's client and librdkafka send about 1 MiB at most.
-  { requestBytesMax: 2 * MiB, capacityBytes: 64 * MiB, idleTicksMax: 2, evicts: false },
-  { requestBytesMax: ORDINARY_REQUEST_BYTES_MAX, capacityBytes: 48 * MiB, idleTicksMax: 2, evicts: false },
-  { requestBytesMax: REQUEST_BYTES_MAX, capacityBytes: REQUEST_BYTES_MAX, idleTicksMax: 20, evicts: true },
+  { requestBytesMax: 2 * MiB, capacityBytes: 48 * MiB, spareBytes: 16 * MiB, idleTicksMax: 2, evicts: false },
+  {
+    requestBytesMax: ORDINARY_REQUEST_BYTES_MAX,
+    capacityBytes: 32 * MiB,
+    spareBytes: 32 * MiB,
+    idleTicksMax: 2,
+    evicts: false,
+  },
+  {
+    requestBytesMax: REQUEST_BYTES_MAX,
+    capacityBytes: REQUEST_BYTES_MAX,
+    spareBytes: 0,
+    idleTicksMax: 20,
+    evicts: true,
+  },
 ];
 
 export interface Sender {
+  /** The first topic of a Produce request. */
+  readonly topic: string | undefined;
   /** All bytes that the connection has received so far. */
   receivedBytes(): number;
   /** The connection waits for the node to store its records, which counts as progress. */
@@ -73,6 +91,9 @@ class Lane {
   readonly #waiting: Claim[] = [];
   /** The granted claims, with the timers that check their progress. */
   readonly #granted = new Map<Claim, TimerHandle>();
+  /** The granted claims that use the spare capacity, by topic. */
+  readonly #spares = new Map<string | undefined, Claim>();
+  #spareBytes = 0;
   #reservedBytes = 0;
   #isNewestNext = false;
 
@@ -96,18 +117,32 @@ class Lane {
     return { granted, isWaiting: () => this.#waiting.includes(claim), release: () => this.#release(claim) };
   }
 
-  /** The oldest and the newest claim take turns. In a long queue, the oldest client is always about to time out. */
   #grantWaiting(): void {
+    this.#grantInTurn();
+    for (const claim of [...this.#waiting]) {
+      if (this.#spares.has(claim.sender.topic) || this.#spareBytes + claim.bytes > this.#rules.spareBytes) continue;
+      this.#spares.set(claim.sender.topic, claim);
+      this.#spareBytes += claim.bytes;
+      this.#grant(claim);
+    }
+  }
+
+  /** The oldest and the newest claim take turns. In a long queue, the oldest client is always about to time out. */
+  #grantInTurn(): void {
     while (this.#waiting.length > 0) {
       const at = this.#isNewestNext ? this.#waiting.length - 1 : 0;
       const claim = this.#waiting[at]!;
       if (this.#reservedBytes + claim.bytes > this.#rules.capacityBytes) return;
-      this.#waiting.splice(at, 1);
       this.#isNewestNext = !this.#isNewestNext;
       this.#reservedBytes += claim.bytes;
-      this.#granted.set(claim, this.#watch(claim));
-      claim.grant();
+      this.#grant(claim);
     }
+  }
+
+  #grant(claim: Claim): void {
+    this.#waiting.splice(this.#waiting.indexOf(claim), 1);
+    this.#granted.set(claim, this.#watch(claim));
+    claim.grant();
   }
 
   #watch(claim: Claim): TimerHandle {
@@ -130,8 +165,15 @@ class Lane {
     const at = this.#waiting.indexOf(claim);
     if (at >= 0) this.#waiting.splice(at, 1);
     this.#granted.get(claim)?.cancel();
-    if (this.#granted.delete(claim)) this.#reservedBytes -= claim.bytes;
-    assert(this.#granted.size > 0 || this.#reservedBytes === 0, 'an empty lane has nothing reserved');
+    const wasGranted = this.#granted.delete(claim);
+    if (this.#spares.get(claim.sender.topic) === claim) {
+      this.#spares.delete(claim.sender.topic);
+      this.#spareBytes -= claim.bytes;
+    } else if (wasGranted) this.#reservedBytes -= claim.bytes;
+    assert(
+      this.#granted.size > 0 || this.#reservedBytes + this.#spareBytes === 0,
+      'an empty lane has nothing reserved',
+    );
     this.#grantWaiting();
   }
 }

@@ -2,9 +2,12 @@
 import { LogError } from '../../../protocol/index.ts';
 import { GatheredBytes } from '../../socket/gathered-bytes.ts';
 import { REQUEST_BYTES_MAX } from './buffers.ts';
+import { Envelope } from './envelope.ts';
 
 export const SIZE_BYTES = 4;
 const TLS_HANDSHAKE = 0x16;
+/** Enough for a request's header and the name of its first topic. */
+const HEAD_BYTES = 2_048;
 
 export class RequestReader {
   readonly #part = new GatheredBytes();
@@ -17,6 +20,17 @@ export class RequestReader {
 
   get partialBytes(): number {
     return this.#part.byteLength;
+  }
+
+  /** The first topic of the Produce request that is arriving. Undefined for other requests. */
+  firstTopic(): string | undefined {
+    try {
+      return new Envelope(this.#part.peek(HEAD_BYTES)).readFirstTopic();
+    } catch (error) {
+      // The header may only be long. An invalid request is refused once it is complete.
+      if (LogError.is(error)) return undefined;
+      throw error;
+    }
   }
 
   /** Yields the requests that the chunk completes. @throws LogError INVALID, TOO_LARGE */
