@@ -107,7 +107,7 @@ test('reset creates a group only with --create', async () => {
   expect(await refusalOf(...words)).toEqual({ exitCode: 7, code: 'GROUP_NOT_FOUND' });
   expect(await resultOf(...words, '--create')).toMatchObject({ partitions: [{ from: null, to: 42 }] });
   expect(await resultOf('info', 'first')).toMatchObject({ partitions: [{ partition: 0, next: 42 }] });
-  const named = ['reset', 'a b', '-t', TOPIC, '--to', 'latest', '--create'];
+  const named = ['reset', 'a\tb', '-t', TOPIC, '--to', 'latest', '--create'];
   expect(await refusalOf(...named)).toEqual({ exitCode: 2, code: 'INVALID' });
 });
 
