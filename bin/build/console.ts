@@ -38,8 +38,6 @@ const UNUSED: Readonly<Record<string, readonly string[]>> = {
   'src/client/stream/writer.ts': ['WriterOfStream'],
   'src/client/topic-spec.ts': ['differencesOf'],
   'src/client/topic-update.ts': ['TopicUpdater'],
-  // The console appends single records, so it never resends a part of a batch.
-  'src/protocol/thin-batch.ts': ['withoutFirst'],
 };
 
 /** Shadows the unused names with functions that throw, so that tree shaking removes the real ones. */

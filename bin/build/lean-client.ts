@@ -4,6 +4,8 @@ import type { Plugin } from 'esbuild';
 
 /** What protobufjs requires and wire.ts never uses: 64-bit integers, floating-point fields, base64 and services. */
 const UNUSED_MODULES = /^(long|\.\/(float|base64|rpc|aspromise|eventemitter))$/;
+/** The methods of protobufjs for packed arrays, such as `uint32s()`, which wire.ts never calls either. */
+const PACKED_METHODS = /^(Reader|Writer)\.prototype\.(\w+(32|64)|bool|float|double)s = function .*?^\};/gms;
 /** The columns of the table of operations that only nodes read. The client reads `effect` and `fields`. */
 const SERVER_COLUMNS = /^ {4}(http|status|permission|result|level|is[A-Z]\w*): .*,\n/gm;
 
@@ -14,6 +16,9 @@ export const leanClient: Plugin = {
       importer.includes('protobufjs') ? { path, namespace: 'left-out' } : undefined,
     );
     onLoad({ filter: /./, namespace: 'left-out' }, () => ({ contents: 'module.exports = undefined;' }));
+    onLoad({ filter: /protobufjs[/\\]src[/\\](reader|writer)\.js$/, namespace: 'file' }, async ({ path }) => ({
+      contents: (await readFile(path, 'utf8')).replaceAll(PACKED_METHODS, ''),
+    }));
     onLoad({ filter: /protocol[/\\]operations\.ts$/, namespace: 'file' }, async ({ path }) => ({
       contents: (await readFile(path, 'utf8')).replaceAll(SERVER_COLUMNS, ''),
       loader: 'ts',
