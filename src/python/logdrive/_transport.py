@@ -106,7 +106,7 @@ class _Rotation:
         return self._order[: self._order.index(self.current)]
 
     def _plan_return(self) -> None:
-        self._return_at = time.monotonic() + random.uniform(_RETURN_PAUSE, 2 * _RETURN_PAUSE)
+        self._return_at = time.monotonic() + _RETURN_PAUSE * (1 + random.random())
 
 
 class Transport:

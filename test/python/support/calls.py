@@ -3,6 +3,7 @@
 import contextlib
 import json
 import math
+import random
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -57,7 +58,7 @@ def giving_up_after(attempts):
     A short time limit would also cut the last attempt short, whose error may then be TIMEOUT.
     """
     pauses = [0] * (attempts - 1) + [math.inf]
-    return mock.patch("logdrive._transport.random", mock.Mock(uniform=mock.Mock(side_effect=pauses)))
+    return mock.patch("logdrive._transport.random", mock.Mock(wraps=random, uniform=mock.Mock(side_effect=pauses)))
 
 
 @contextlib.contextmanager
