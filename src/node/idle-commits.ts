@@ -8,7 +8,7 @@ import type { NodeContext } from './context.ts';
 import type { Host } from './host.ts';
 
 export interface IdleCommitsParts extends Pick<NodeContext, 'env'> {
-  readonly host: Pick<Host, 'open'>;
+  readonly host: Pick<Host, 'open' | 'diskHealth'>;
 }
 
 /** The pause between two rounds. A log is idle if it has applied nothing since the previous round. */
@@ -30,6 +30,8 @@ export class IdleCommits {
 
   tick(): void {
     const { env, host } = this.#parts;
+    // On a slow disk, an election or an append would wait for these flushes.
+    if (host.diskHealth.flushes.isSlow) return;
     const nowMs = env.clock.monotonicMs();
     if (this.#round.length === 0) {
       if (nowMs < this.#nextRoundMs) return;

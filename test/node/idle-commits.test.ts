@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Env } from '../../src/base/env.ts';
-import { IdleCommits } from '../../src/node/index.ts';
+import { type DiskHealth, IdleCommits } from '../../src/node/index.ts';
 import type { Partition } from '../../src/partition/index.ts';
 
 class Replica {
@@ -17,13 +17,13 @@ class Replica {
 }
 
 /** Ticks four times a second, as a node does. */
-async function run(replicas: readonly Replica[], seconds: number, onTick?: () => void): Promise<void> {
+async function run(replicas: readonly Replica[], seconds: number, onTick?: () => void, isSlow = false): Promise<void> {
   let nowMs = 0;
   const env = { clock: { monotonicMs: () => nowMs } } as Env;
   const open = function* (): Generator<Partition> {
     yield* replicas as unknown as Partition[];
   };
-  const commits = new IdleCommits({ env, host: { open } });
+  const commits = new IdleCommits({ env, host: { open, diskHealth: { flushes: { isSlow } } as DiskHealth } });
   for (; nowMs < seconds * 1_000; nowMs += 250) {
     onTick?.();
     commits.tick();
@@ -36,6 +36,12 @@ test('an idle log stores its hint once, also beside a hanging log, and a busy lo
   hanging.isHanging = true;
   await run([idle, busy, hanging], 30, () => busy.reads.appliedIndex++);
   expect([idle.flushes, busy.flushes, hanging.flushes]).toEqual([1, 0, 1]);
+});
+
+test('a slow disk gets no further flushes', async () => {
+  const idle = new Replica();
+  await run([idle], 30, undefined, true);
+  expect(idle.flushes).toBe(0);
 });
 
 test.each([100, 1_000])('%i idle logs store 16 hints a second', async (length) => {
