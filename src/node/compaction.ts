@@ -47,7 +47,7 @@ const CALL_TIMEOUT_MS = 2_000;
 const MAP_BYTES_MIN = 16 * 1024 * 1024;
 const MAP_BYTES_MAX = 256 * 1024 * 1024;
 /** After a pass, one that only removes tombstones waits this many times as long as that pass took. */
-const REST_FACTOR = 10;
+export const REST_FACTOR = 10;
 
 type Policy = CompactionPolicy & ErasePolicy;
 

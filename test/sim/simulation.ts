@@ -5,6 +5,7 @@
  */
 
 import { CATALOG_GROUP } from '../../src/machines/catalog/catalog.ts';
+import { REST_FACTOR } from '../../src/node/compaction.ts';
 import { type Counts, checkHistory, describeAnomalies, Recorder } from '../../src/tools/crash-lab/history/index.ts';
 import { Prng } from '../raft/support/prng.ts';
 import { type ClientWorld, type PlatformChange, SimClient } from './clients/client-world.ts';
@@ -623,10 +624,12 @@ class Simulation {
     while (!isDone()) {
       const clean = cleanRecords(this.#cluster, groups);
       const isOn = (): boolean => isDone() || cleanRecords(this.#cluster, groups) > clean;
+      // A pass for tombstones alone waits for a multiple of the last pass, which took at most as long as the run.
+      const restMs = REST_FACTOR * this.#cluster.scheduler.nowMs;
       this.#until(
         isOn,
         'every log is compacted',
-        RECOVERY_MS + passesMs(this.#cluster, groups, this.#plan.cluster.broker),
+        RECOVERY_MS + restMs + passesMs(this.#cluster, groups, this.#plan.cluster.broker),
       );
     }
   }
