@@ -171,7 +171,11 @@ async function refusalOf(store: Store, id: string, token: string, command: strin
 }
 
 function finished({ active, events }: Store, result: Next | undefined, finishedOn: number): Finished {
-  if (result?.length === 0 && active.all().length === 0) events.emitOnce('drained');
+  if (result?.length === 0 && active.all().length === 0) {
+    events.emitOnce('drained');
+    // An idle worker adds no further events, and a caller may be waiting for these.
+    void events.flush();
+  }
   return { result, finishedOn };
 }
 
