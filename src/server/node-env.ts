@@ -42,9 +42,15 @@ const TIMERS = longTimers({
 const ROUNDS_MAX = 2;
 
 export class NodeTimers implements Timers {
+  readonly #afterTick: (() => void) | undefined;
   /** What the next round calls. */
   #soon: (() => void)[] = [];
   #isSet = false;
+
+  /** @param afterTick Called at the end of each tick that had work, so it never wakes an idle node. */
+  constructor(afterTick?: () => void) {
+    this.#afterTick = afterTick;
+  }
 
   after(delayMs: number, fn: () => void): TimerHandle {
     return TIMERS.after(delayMs, fn);
@@ -70,6 +76,7 @@ export class NodeTimers implements Timers {
   #endTurn(): void {
     try {
       for (let round = 0; round < ROUNDS_MAX && this.#soon.length > 0; round++) this.#callRound();
+      this.#afterTick?.();
     } finally {
       this.#isSet = this.#soon.length > 0;
       if (this.#isSet) setImmediate(() => this.#endTurn());
@@ -120,8 +127,8 @@ class NodeRandom implements Random {
   }
 }
 
-export function nodeEnv(logger: Logger): Env {
-  return { clock: new NodeClock(), timers: new NodeTimers(), random: new NodeRandom(), logger };
+export function nodeEnv(logger: Logger, afterTick?: () => void): Env {
+  return { clock: new NodeClock(), timers: new NodeTimers(afterTick), random: new NodeRandom(), logger };
 }
 
 /** The default size of libuv's thread pool, which reads its setting once, before its first use. */

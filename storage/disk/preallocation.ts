@@ -14,6 +14,7 @@ import type { ByteCount } from '../types.ts';
 import type { File } from './disk.ts';
 import { PAGE_BYTES } from './disk.ts';
 import { isStorageError } from './errors.ts';
+import type { ZeroBudget } from './zero-budget.ts';
 
 /** Files grow in steps, from this size and doubling, so that a flush seldom changes the size of the file. */
 const GROW_BYTES_MIN: ByteCount = 1024 * 1024;
@@ -80,6 +81,7 @@ export class Preallocation {
   fillAhead(
     at: { readonly dataEnd: ByteCount; readonly frameBytes: ByteCount; readonly endMax: ByteCount },
     run: (fill: () => Promise<void>) => Promise<void>,
+    budget?: ZeroBudget,
   ): void {
     if (this.#fill !== undefined || this.#isDisabled) return;
     const { dataEnd, frameBytes, endMax } = at;
@@ -88,7 +90,7 @@ export class Preallocation {
     if (this.#filledEnd - dataEnd >= step / 2) return;
     const from = Math.max(this.#filledEnd, pageAfter(dataEnd + Math.min(step, GAP_BYTES)));
     const to = pageAfter(Math.min(from + step, endMax));
-    if (to <= from) return;
+    if (to <= from || budget?.take(to - from) === false) return;
     const fill: Fill = { from, to, done: undefined };
     this.#fill = fill;
     void run(async () => {

@@ -84,7 +84,7 @@ export class BlockWriter {
   async #writeBlock(): Promise<void> {
     // The messages of this tick are sent first, so that followers write at the same time as their leader.
     await new Promise<void>((resolve) => this.#options.timers.soon(resolve));
-    const { scheduler, flushGuard } = this.#home;
+    const { scheduler, flushGuard, zeros } = this.#home;
     const target = this.#target;
     const { bytes } = this.#buffer;
     const records = this.#buffer.take();
@@ -96,7 +96,7 @@ export class BlockWriter {
       await (flushGuard?.runBlock(bytes, scheduler.inFlight === 1, write) ?? write('pool'));
       this.#bytesInFlight = 0;
       this.#report(queued, bytes);
-      target.file.fillAhead(bytes, target.fileBytes * OVERFLOW_FACTOR, scheduler);
+      target.file.fillAhead(bytes, target.fileBytes * OVERFLOW_FACTOR, scheduler, zeros?.journal);
     } catch (error) {
       await this.#onFailure(error, target, queued);
     }

@@ -6,6 +6,7 @@ import { type Disk, type File, joinPath, totalBytes, type WriteThread } from '..
 import { isMissing, isUnreadable } from '../disk/errors.ts';
 import { readAroundBadPages } from '../disk/file-window.ts';
 import { Preallocation } from '../disk/preallocation.ts';
+import type { ZeroBudget } from '../disk/zero-budget.ts';
 import type { FlushScheduler } from '../log/flush-scheduler.ts';
 import type { ListedJournalFile } from '../log/identity.ts';
 import type { ByteCount } from '../types.ts';
@@ -110,9 +111,9 @@ export class JournalFile {
   }
 
   /** Writes zeros ahead of the blocks in the background (preallocation.ts). */
-  fillAhead(blockBytes: ByteCount, endMax: ByteCount, scheduler: FlushScheduler): void {
+  fillAhead(blockBytes: ByteCount, endMax: ByteCount, scheduler: FlushScheduler, budget?: ZeroBudget): void {
     const at = { dataEnd: this.#end, frameBytes: blockBytes, endMax };
-    this.#preallocation.fillAhead(at, (fill) => scheduler.run('files', fill));
+    this.#preallocation.fillAhead(at, (fill) => scheduler.run('files', fill), budget);
   }
 
   /** Removes the remains of a failed write, which would raise a doubt after a crash. */

@@ -26,7 +26,7 @@ export interface JournalOptions {
   observe?(event: JournalEvent): void;
 }
 
-export interface JournalHome extends Pick<LogContext, 'disk' | 'scheduler' | 'flushGuard' | 'reserve'> {
+export interface JournalHome extends Pick<LogContext, 'disk' | 'scheduler' | 'flushGuard' | 'zeros' | 'reserve'> {
   /** The data directory. */
   readonly path: string;
   readonly witness: Witness;

@@ -8,6 +8,7 @@
 import assert from 'node:assert/strict';
 import { CHUNKS_MAX, type File, totalBytes, type WriteThread } from '../disk/disk.ts';
 import { Preallocation } from '../disk/preallocation.ts';
+import type { ZeroBudget } from '../disk/zero-budget.ts';
 import type { ByteCount, EntryHeader, LogEntry, LogIndex } from '../types.ts';
 import { encodeFooter, type SegmentSummary } from './footer.ts';
 import { entryBytes } from './format.ts';
@@ -217,8 +218,9 @@ export class ActiveSegment {
   fillAhead(
     at: { readonly frameBytes: ByteCount; readonly endMax: ByteCount },
     run: (fill: () => Promise<void>) => Promise<void>,
+    budget?: ZeroBudget,
   ): void {
-    this.#preallocation.fillAhead({ ...at, dataEnd: this.#dataEnd }, run);
+    this.#preallocation.fillAhead({ ...at, dataEnd: this.#dataEnd }, run, budget);
   }
 
   /** Closes the file once, also when several callers do: an abandoned rewrite may still have become the active

@@ -6,6 +6,7 @@ import type { Disk } from '../disk/disk.ts';
 import type { HandleCache } from '../disk/handle-cache.ts';
 import type { Semaphore } from '../disk/semaphore.ts';
 import type { SpaceReserve } from '../disk/space-reserve.ts';
+import type { ZeroBudgets } from '../disk/zero-budget.ts';
 import type { BulkWindow } from './bulk-window.ts';
 import type { FlushGuard } from './flush-guard.ts';
 import type { FlushScheduler } from './flush-scheduler.ts';
@@ -28,5 +29,6 @@ export interface LogContext {
   readonly scheduler: FlushScheduler;
   readonly flushGuard?: FlushGuard | undefined;
   readonly bulkWindow?: BulkWindow | undefined;
+  readonly zeros?: ZeroBudgets | undefined;
   readonly reserve: SpaceReserve;
 }

@@ -143,8 +143,9 @@ export class Segments {
 
   /** Preallocates space for the next frames, after one of `frameBytes`. Runs in the background. */
   fillAhead(frameBytes: ByteCount, segmentBytes: ByteCount): void {
-    const { scheduler } = this.#context;
-    this.#active.fillAhead({ frameBytes, endMax: segmentBytes }, (fill) => scheduler.run('files', fill));
+    const { scheduler, zeros } = this.#context;
+    const at = { frameBytes, endMax: segmentBytes };
+    this.#active.fillAhead(at, (fill) => scheduler.run('files', fill), zeros?.segments);
   }
 
   async cutToFlushed(): Promise<void> {

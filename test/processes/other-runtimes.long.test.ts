@@ -148,6 +148,7 @@ test.for(Object.keys(RUNTIMES).filter((name) => name.startsWith('node')))(
     const url = await serve(plain, '/readyz', (port) => [...command, '--listen', `127.0.0.1:${port}`]);
     expect(JSON.parse(await run(plain, [node, 'app.mjs', url, 'chats']))).toEqual(APP_RESULT);
     expect(await run(plain, [node, '--print', "typeof require('logdrive').createBroker"])).toBe('function');
+    expect(await run('.', [node, 'test/processes/support/buffer-load.mjs'])).toBe('young');
   },
 );
 

@@ -1,5 +1,7 @@
 /** Builders for storage tests: timers that a test fires, entries that continue a log, a directory on a disk. */
+
 import { createHash } from 'node:crypto';
+import type { ZeroBudgets } from '../../storage/disk/zero-budget.ts';
 import type { Disk, LogEntry, LogOptions, LogTimers, NewEntry } from '../../storage/index.ts';
 import { crc32c, DataDirectory, encodeEntry, type Log, type StorageError } from '../../storage/index.ts';
 
@@ -123,14 +125,15 @@ export const DATA_PATH = '/data';
 /** Opens log 1 of a data directory on `disk`. */
 export async function openLog(
   disk: Disk,
-  options: Partial<LogOptions> & { path?: string; nodeId?: string; groupId?: number } = {},
+  options: Partial<LogOptions> & { path?: string; nodeId?: string; groupId?: number; zeros?: ZeroBudgets } = {},
 ): Promise<Opened> {
   const fatal: StorageError[] = [];
   const flushed: { term: number; index: number }[] = [];
   const timers = new ManualTimers();
-  const { path = DATA_PATH, nodeId = 'n1', groupId = 1, ...logOptions } = options;
+  const { path = DATA_PATH, nodeId = 'n1', groupId = 1, zeros, ...logOptions } = options;
   const directory = await DataDirectory.open(disk, path, {
     nodeId,
+    zeros,
     randomBytes: (count) => bytesOf('disk', count),
     onFatal: (error) => fatal.push(error),
   });

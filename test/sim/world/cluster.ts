@@ -9,7 +9,7 @@ import type { Metrics } from '../../../src/base/metrics.ts';
 import type { Partition } from '../../../src/partition/index.ts';
 import type { KafkaSession } from '../../../src/server/kafka/session.ts';
 import { Session, type SessionOptions } from '../../../src/server/websocket/session.ts';
-import { DataDirectory, FlushGuard, isStorageError, type JournalEvent } from '../../../storage/index.ts';
+import { DataDirectory, FlushGuard, isStorageError, type JournalEvent, zeroBudgets } from '../../../storage/index.ts';
 import { Prng } from '../../raft/support/prng.ts';
 import { type Call, type CallKind, ModelDisk, type ModelDiskOptions } from '../../support/model-disk.ts';
 import { noKeySets } from '../../support/no-key-sets.ts';
@@ -249,6 +249,7 @@ export class SimCluster {
       randomBytes: (count) => env.random.bytes(count),
       flushGuard: new FlushGuard({ ...env, allowsInline: true, onInline: () => undefined, onStall: () => undefined }),
       bulkWindow: this.bulkLoad?.windowFor(env.clock),
+      zeros: zeroBudgets(env.clock),
       journal: {
         ...this.#settings.journal.next(),
         timers: env.timers,
