@@ -29,7 +29,7 @@ test.each([
   ['cut short', sized(encodeRequest('Fetch', fetchRequest('orders', 0), 4).subarray(0, -1))],
   ['more than 50000 items', sized(Buffer.concat([headerOf(3, 1), int(2 ** 31 - 1)]))],
   ['more than 32767 bytes', sized(Buffer.concat([headerOf(10, 0), int(20_000, 2), Buffer.alloc(20_000, 0xff)]))],
-  ['lacks the Kafka API DescribeAcls', sized(headerOf(29, 1))],
+  ['lacks the Kafka API CreateAcls', sized(headerOf(30, 1))],
   ['lacks the Kafka API with key 999', sized(headerOf(999, 0))],
   ['versions 4 to 17 of Fetch, not 3', sized(headerOf(1, 3))],
 ])('a connection is closed at once, and the log says "%s"', async (reason, bytes) => {
