@@ -12,7 +12,7 @@ import {
 } from './call-table.ts';
 
 const ROWS = {
-  // The bytes of the request are the record batch.
+  // The bytes of the request are the record batch. From feature level 14, it may be compressed.
   append: {
     fields: {
       groupId: 'count',
@@ -52,6 +52,7 @@ const ROWS = {
       stream: 'text?',
       isContinued: 'flag?', // see StreamView
       isSource: 'flag?',
+      codecs: 'count?', // ignored before 0.9.0
       seenTerm: 'count?', // the term of a cursor of this log; ignored before 0.6.0
       unlessStranded: 'flag?', // a replica that receives no new records refuses, because the caller has another one
     },

@@ -15,7 +15,7 @@
  *   - younger than the policy allows;
  *   - at or above `compactedByAll`: another replica may still hold an older record of the key. A third replica that
  *     received that record from there, and the later entries from here, would never learn of the deletion;
- *   - after a batch whose records cannot be read because it is compressed: it may hold the key.
+ *   - after a batch whose records cannot be read because it is malformed: it may hold the key.
  */
 import assert from 'node:assert';
 import {
@@ -29,6 +29,7 @@ import {
   StorageError,
 } from '../../storage/index.ts';
 import { hasPlainRecords, type KeyedRecord, LogError, thinBatch, visitKeys } from '../protocol/index.ts';
+import { plainOf } from './compressed-entries.ts';
 import type { Reads } from './reads.ts';
 import type { CleanPoint, CleanPointFile } from './state/clean-point.ts';
 import type { KeyMap } from './state/key-map.ts';
@@ -238,9 +239,11 @@ export class Compactor {
   #keep(entry: LogEntry, pass: Pass): Uint8Array {
     const { header, payload } = entry;
     if (payload.length === 0 || header.index > pass.index || this.#clean !== pass.known) return payload;
+    const plain = plainOf(entry);
     try {
-      if (hasPlainRecords(payload)) {
-        return thinBatch(payload, (record) => isKept(record, header.appendTimeMs, pass), crc32c);
+      if (hasPlainRecords(plain)) {
+        const kept = thinBatch(plain, (record) => isKept(record, header.appendTimeMs, pass), crc32c);
+        return kept === plain ? payload : kept;
       }
     } catch (error) {
       // Brokers do not read records when they append them. A batch that cannot be read here is left to its readers.
@@ -255,9 +258,10 @@ export class Compactor {
 }
 
 /** Adds the keys of one entry to the map. Returns the offset of its last readable record, or -1. */
-function noteKeys({ header, payload }: LogEntry, map: KeyMap): Offset {
+function noteKeys(entry: LogEntry, map: KeyMap): Offset {
+  const payload = plainOf(entry);
   let last = -1;
-  if (header.kind !== 'batch' || payload.length === 0) return last;
+  if (entry.header.kind !== 'batch' || payload.length === 0) return last;
   try {
     if (!hasPlainRecords(payload)) return last;
     // Reads the whole batch first: one that is malformed at its end supersedes nothing.

@@ -6,8 +6,8 @@
 import {
   crc32c,
   isOutOfHandles,
+  isStorageError,
   type Log,
-  type LogEntry,
   type LogIndex,
   type Offset,
   StorageError,
@@ -26,6 +26,7 @@ import {
   thinBatch,
 } from '../protocol/index.ts';
 import { IndexedBatch } from './indexed-batch.ts';
+import { type Page, Pages } from './pages.ts';
 import { CommitFeed, type FeedWaiter, type WakeReason } from './state/commit-feed.ts';
 import { parcelIn } from './state/control.ts';
 import type { PartitionState } from './state/partition-state.ts';
@@ -49,28 +50,13 @@ export interface Unreadable {
 type Failure = Unreadable | { readonly kind: 'closed' };
 
 export type ReadOutcome =
-  | {
-      readonly kind: 'batches';
-      /**
-       * Whole batches as stored; the first one may begin below the requested offset. They must not be changed. Empty
-       * when compaction left no record between the requested offset and the high watermark.
-       */
-      readonly batches: readonly Uint8Array[];
-      /** When the leader appended each of them, in ms since the epoch. */
-      readonly appendTimes: readonly number[];
-      /** Where the next read begins: after the last batch, and after a hole that compaction left there. */
-      readonly nextOffset: Offset;
-      /** Compaction may have removed records between the requested offset and nextOffset. */
-      readonly isCompacted: boolean;
-    }
+  | Page
   | { readonly kind: 'at-tail' }
   | { readonly kind: 'trimmed' }
   | { readonly kind: 'out-of-range' }
   /** The partition was closed. It may be opened again, or be gone with its topic. */
   | { readonly kind: 'closed' }
   | Unreadable;
-
-type Page = Extract<ReadOutcome, { kind: 'batches' }>;
 
 export type OffsetOutcome =
   | { readonly kind: 'offset'; readonly offset: Offset }
@@ -146,12 +132,14 @@ export interface ListedPart {
   readonly skipsUnreadable?: boolean | undefined;
 }
 
-/** What a reader of one stream gets. */
+/** What a reader gets. */
 export interface StreamView {
   /** The reader has read everything before the offset, so it sees the stream's deletion even if the name was reused. */
   readonly isContinued?: boolean | undefined;
   /** The reader serves a fork, so it also sees a deleted stream that is kept for its forks. */
   readonly isSource?: boolean | undefined;
+  /** Bit n is set if a reader of whole batches accepts codec n. Batches with other codecs are expanded. */
+  readonly codecs?: number | undefined;
 }
 
 const TEXT = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -185,12 +173,14 @@ export class Reads {
   readonly #offsets = new CommitFeed();
   readonly #indexes = new CommitFeed();
   readonly #diskBatches: DiskBatches;
+  readonly #pages: Pages;
   #barrier: ReadBarrier | undefined;
   #isClosed = false;
 
   constructor(parts: ReadsParts) {
     this.#parts = parts;
     this.#diskBatches = new DiskBatches(parts);
+    this.#pages = new Pages(parts.cache);
   }
 
   /** The first readable offset: the log start, but never above the tail. */
@@ -273,17 +263,17 @@ export class Reads {
     return this.#indexes.watch(index - 1, wake);
   }
 
-  async read(offset: Offset, bytesMax: number): Promise<ReadOutcome> {
+  async read(offset: Offset, bytesMax: number, codecs = 0): Promise<ReadOutcome> {
     // This check comes first: a reader at the tail of a closed partition would wait there forever.
     if (this.#isClosed) return CLOSED;
     if (offset > this.tail) return { kind: 'out-of-range' };
     if (offset < this.earliest) return { kind: 'trimmed' };
     if (offset === this.tail) return { kind: 'at-tail' };
-    let outcome = await this.#readAt(offset, bytesMax);
+    let outcome = await this.#readAt(offset, bytesMax, codecs);
     let stepBytes = HOLE_BYTES;
     // Skips a hole that compaction left, so that the caller need not read each of its empty entries.
     while (outcome.kind === 'batches' && outcome.batches.length === 0 && outcome.nextOffset < this.tail) {
-      const next = await this.#readAt(outcome.nextOffset, stepBytes);
+      const next = await this.#readAt(outcome.nextOffset, stepBytes, codecs);
       if (next.kind === 'batches') outcome = { ...limitedTo(bytesMax, next), isCompacted: true };
       // The damage may lie behind the records that the caller wants.
       else if (next.kind === 'damaged' && stepBytes > bytesMax) stepBytes = bytesMax;
@@ -601,14 +591,22 @@ export class Reads {
     return row === undefined || row.last < offset ? this.tail : Math.max(offset, row.first);
   }
 
-  async #readAt(offset: Offset, bytesMax: number): Promise<ReadOutcome> {
+  async #readAt(offset: Offset, bytesMax: number, codecs = 0): Promise<ReadOutcome> {
+    const page = this.#cachedPage(offset, bytesMax, codecs);
+    return page ?? this.#fromDisk(() => this.#readFromDisk(offset, bytesMax, codecs));
+  }
+
+  #cachedPage(offset: Offset, bytesMax: number, codecs: number): Page | undefined {
     const { cache } = this.#parts;
-    const cached = cache.indexOfOffset(offset);
-    if (cached !== undefined) {
-      const found = batchesOf(cache.slice(cached, this.appliedIndex, bytesMax) ?? []);
-      if (found !== undefined) return found;
+    const index = cache.indexOfOffset(offset);
+    if (index === undefined) return undefined;
+    try {
+      return this.#pages.of(cache.slice(index, this.appliedIndex, bytesMax) ?? [], bytesMax, codecs);
+    } catch (error) {
+      // The copy on disk may be intact. Otherwise, reading that copy reports the damage.
+      if (isStorageError(error, 'CORRUPT')) return undefined;
+      throw error;
     }
-    return this.#fromDisk(() => this.#readFromDisk(offset, bytesMax));
   }
 
   /** The append time of a record, if its entry is in memory. */
@@ -694,12 +692,13 @@ export class Reads {
     return { kind: 'offset', offset: high };
   }
 
-  async #readFromDisk(offset: Offset, bytesMax: number): Promise<ReadOutcome> {
+  async #readFromDisk(offset: Offset, bytesMax: number, codecs: number): Promise<ReadOutcome> {
     const { log } = this.#parts;
     try {
-      const entries = await log.readFrom(offset, bytesMax);
+      const entries = await log.readFrom(offset, this.#pages.storedBytesFor(bytesMax, codecs));
       // The log may hold later entries that are not committed.
-      return batchesOf(entries.filter(({ header }) => header.index <= this.appliedIndex)) ?? { kind: 'at-tail' };
+      const applied = entries.filter(({ header }) => header.index <= this.appliedIndex);
+      return this.#pages.of(applied, bytesMax, codecs) ?? { kind: 'at-tail' };
     } catch (error) {
       if (error instanceof StorageError && error.code === 'TRIMMED') return { kind: 'trimmed' };
       throw error;
@@ -775,24 +774,6 @@ async function firstRecord(
 
 function isSameKey(key: Uint8Array | undefined, name: Uint8Array): boolean {
   return key !== undefined && key.length === name.length && key.every((byte, at) => byte === name[at]);
-}
-
-/** The batches among the entries, as far as compaction left them; undefined: there are none. */
-function batchesOf(entries: readonly LogEntry[]): ReadOutcome | undefined {
-  const batches: Uint8Array[] = [];
-  const appendTimes: number[] = [];
-  let nextOffset: Offset | undefined;
-  let isCompacted = false;
-  for (const { header, payload } of entries) {
-    if (header.kind !== 'batch') continue;
-    if (header.compacted !== undefined) isCompacted = true;
-    if (payload.length > 0) {
-      batches.push(payload);
-      appendTimes.push(header.appendTimeMs);
-    }
-    nextOffset = header.baseOffset + header.recordCount;
-  }
-  return nextOffset === undefined ? undefined : { kind: 'batches', batches, appendTimes, nextOffset, isCompacted };
 }
 
 /** Shortens a page to `bytesMax`, but keeps its first batch. */

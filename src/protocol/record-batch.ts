@@ -10,7 +10,7 @@
  *    17  u32  CRC-32C              of everything from 21 to the end, and of nothing before: so the leader can fill in
  *                                  offset and epoch without touching what the producer's checksum covers
  *    21  i16  attributes           bits 0-2 compression (0: none), 3 timestamp type, 4 transactional, 5 control;
- *                                  logdrive takes 0 alone
+ *                                  0, except in the compressed form (compressed-batch.ts)
  *    23  i32  last offset delta    count - 1: offsets in a produced batch have no hole. Compaction takes records out
  *                                  and leaves this as it was
  *    27  i64  base timestamp       ms; usually that of the first record
@@ -21,6 +21,22 @@
  *    57  i32  count                1..BATCH_RECORDS_MAX
  *    61       records
  */
+import {
+  ATTRIBUTES_AT,
+  BASE_TIMESTAMP_AT,
+  COMPRESSION_MASK,
+  CONTROL_BIT,
+  COUNT_AT,
+  CRC_AT,
+  LAST_OFFSET_DELTA_AT,
+  LEADER_EPOCH_AT,
+  LENGTH_AT,
+  LENGTH_EXCLUDES,
+  MAGIC_AT,
+  MAX_TIMESTAMP_AT,
+  PRODUCER_ID_AT,
+  TRANSACTIONAL_BIT,
+} from './batch-layout.ts';
 import { type Crc32c, crc32cFrom } from './crc32c.ts';
 import { assert, LogError } from './errors.ts';
 import { BATCH_RECORDS_MAX, NUMBER_MAX } from './limits.ts';
@@ -41,24 +57,8 @@ export interface BatchHeader {
 
 export const BATCH_OVERHEAD_BYTES = 61;
 
-const LENGTH_AT = 8;
-const LEADER_EPOCH_AT = 12;
-const MAGIC_AT = 16;
-const CRC_AT = 17;
-const ATTRIBUTES_AT = 21;
-const LAST_OFFSET_DELTA_AT = 23;
-const BASE_TIMESTAMP_AT = 27;
-const MAX_TIMESTAMP_AT = 35;
-const PRODUCER_ID_AT = 43;
-const COUNT_AT = 57;
-
 const MAGIC = 2;
 const SMALL_BATCH_BYTES = 512;
-/** Bytes before and within the length field, which the length does not count. */
-const LENGTH_EXCLUDES = 12;
-const COMPRESSION_MASK = 0b111;
-const TRANSACTIONAL_BIT = 1 << 4;
-const CONTROL_BIT = 1 << 5;
 const INT32_MAX = 0x7fff_ffff;
 
 /**

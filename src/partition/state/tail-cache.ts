@@ -28,6 +28,8 @@ export class CacheBudget {
   readonly batchBytesMax: number;
   /** The tables of batches that are read in parts. Their budget is half of that of the tail caches. */
   readonly partTables: ReadCache<PartTable>;
+  /** The plain forms of compressed batches. Their budget is half of that of the tail caches. */
+  readonly expansions: ReadCache<ReadBatch>;
   readonly #bytesMax: number;
   #bytes = 0;
   /** The tail caches, least recently appended first. */
@@ -40,6 +42,7 @@ export class CacheBudget {
     this.batches = new ReadCache(bytesMax / 4);
     this.batchBytesMax = Math.max(bytesMax / 8, SMALL_BATCH_BYTES);
     this.partTables = new ReadCache(bytesMax / 2);
+    this.expansions = new ReadCache(bytesMax / 2);
   }
 
   get bytes(): number {

@@ -8,6 +8,7 @@
  */
 import type { Log, LogEntry, LogIndex, Offset, PayloadLocation } from '../../../storage/index.ts';
 import type { Timers } from '../../base/env.ts';
+import { isCompressed, plainOf } from '../compressed-entries.ts';
 import type { TailCache } from '../state/tail-cache.ts';
 import { partTableOf, type ReadBatch, readParts } from './large-batches.ts';
 
@@ -100,7 +101,7 @@ export class DiskBatches {
       batches.push(read);
       if (cache.rewrites !== rewrites) continue;
       if (read.batch.length <= budget.batchBytesMax) budget.batches.add(cache, read, read.batch.length);
-      const location = locations.get(entry);
+      const location = isCompressed(entry) ? undefined : locations.get(entry);
       const isKnown = budget.partTables.get(cache, read.baseOffset) !== undefined;
       const table = location === undefined || isKnown ? undefined : partTableOf(read, location);
       if (table !== undefined) budget.partTables.add(cache, table, table.head.length + table.parts.byteLength);
@@ -109,8 +110,9 @@ export class DiskBatches {
   }
 }
 
-function batchOf({ header, payload }: LogEntry): ReadBatch {
-  const { baseOffset, recordCount, appendTimeMs } = header;
+function batchOf(entry: LogEntry): ReadBatch {
+  const { baseOffset, recordCount, appendTimeMs } = entry.header;
+  const payload = plainOf(entry);
   const batch = payload.buffer.byteLength - payload.length > SPARE_BYTES_MAX ? new Uint8Array(payload) : payload;
   return { batch, baseOffset, nextOffset: baseOffset + recordCount, appendTimeMs };
 }

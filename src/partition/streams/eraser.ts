@@ -31,6 +31,7 @@ import {
   thinBatch,
   visitKeys,
 } from '../../protocol/index.ts';
+import { plainOf } from '../compressed-entries.ts';
 import type { Reads } from '../reads.ts';
 import type { SnapshotOutcome } from '../snapshots/snapshots.ts';
 import { encodeControl, parcelIn } from '../state/control.ts';
@@ -188,8 +189,9 @@ export class Eraser {
     let opaqueBatches = 0;
     let opaqueIndex: LogIndex = 0;
     const keep = (entry: LogEntry): Uint8Array => {
-      const kept = withoutDeleted(entry.payload, map, isStaying);
-      if (kept !== undefined) return kept;
+      const plain = plainOf(entry);
+      const kept = withoutDeleted(plain, map, isStaying);
+      if (kept !== undefined) return kept === plain ? entry.payload : kept;
       // Some entries are read twice.
       if (entry.header.index > opaqueIndex) opaqueBatches += 1;
       opaqueIndex = Math.max(opaqueIndex, entry.header.index);
@@ -225,7 +227,8 @@ export class Eraser {
   ): Promise<{ end: Offset; endIndex: LogIndex }> {
     let [noted, endIndex, isFull] = [0, 0, false];
     while (noted < deletions.length) {
-      const { header, payload } = await this.#entryAt(deletions[noted]!);
+      const entry = await this.#entryAt(deletions[noted]!);
+      const { header, payload } = entry;
       endIndex = header.index;
       // Later deletions of the same streams may have removed some of them.
       const skipTo = (offset: Offset): void => {
@@ -236,7 +239,7 @@ export class Eraser {
         skipTo(record.offset);
         if (record.offset === deletions[noted]) isFull = !map.put(record.key!, endOf(record));
       };
-      if (payload.length > 0) visitKeys(payload, note);
+      if (payload.length > 0) visitKeys(plainOf(entry), note);
       if (isFull) break;
       skipTo(header.baseOffset + header.recordCount);
       await pace(payload.length);

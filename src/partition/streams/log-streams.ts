@@ -12,6 +12,7 @@
 import { isStorageError, type Log, type LogIndex, type Offset, StorageError } from '../../../storage/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import { endOfTick } from '../../base/waits.ts';
+import { plainOf } from '../compressed-entries.ts';
 import { announcesKeyCheck, beginsStreams } from '../state/control.ts';
 import type { PartitionState } from '../state/partition-state.ts';
 import type { PendingEntries, PendingEntry } from '../state/pending-entries.ts';
@@ -200,8 +201,8 @@ export class LogStreams {
 
   /** An entry was appended to the log. */
   appended(entry: Pick<PendingEntry, 'header' | 'payload'>): void {
-    const { header, payload } = entry;
-    if (header.kind === 'batch') this.#index?.append(payload);
+    const { header } = entry;
+    if (header.kind === 'batch') this.#index?.append(plainOf(entry));
     else if (announcesKeyCheck(entry)) this.#keyCheckAtMs = header.appendTimeMs;
     else if (this.#index === undefined && beginsStreams(entry)) {
       this.#begunAt = header.index;

@@ -8,6 +8,7 @@ import {
   type Offset,
 } from '../../../storage/index.ts';
 import { readBatchHeader } from '../../protocol/index.ts';
+import { plainOf } from '../compressed-entries.ts';
 import type { EntryRepair } from '../repair/entry-repair.ts';
 import { type BatchVisitor, IndexFiles, type IndexFilesParts } from './index-files.ts';
 import type { HashSecret } from './key-hash.ts';
@@ -117,9 +118,10 @@ export async function readLog(
         next = (damageAt(log, error.index)?.lastIndex ?? error.index) + 1;
       }
     }
-    for (const { header, payload } of entries) {
+    for (const entry of entries) {
+      const { header, payload } = entry;
       if (header.baseOffset >= to) return;
-      const waits = header.kind === 'batch' && payload.length > 0 ? visit(payload) : undefined;
+      const waits = header.kind === 'batch' && payload.length > 0 ? visit(plainOf(entry)) : undefined;
       if (waits !== undefined) await waits;
       next = header.index + 1;
     }

@@ -1,9 +1,9 @@
 /** Seeded properties of all that parses a client's bytes: valid input survives, and any other is refused cleanly. */
 import { expect, test } from 'vitest';
 import { assignedTopics, encodeAssignment, subscribedTopics } from '../../../src/features/groups/consumer-protocol.ts';
+import { CODECS, decompress } from '../../../src/protocol/decompress.ts';
 import { crc32cPortable as crc32c, decodeRecords, LogError, verifyBatch } from '../../../src/protocol/index.ts';
 import { storedForm } from '../../../src/server/kafka/records/batches.ts';
-import { CODECS, decompress } from '../../../src/server/kafka/records/decompress.ts';
 import { Input, Output } from '../../../src/server/kafka/wire/buffers.ts';
 import { codecOf, type Field } from '../../../src/server/kafka/wire/codec.ts';
 import { Envelope } from '../../../src/server/kafka/wire/envelope.ts';
@@ -103,20 +103,23 @@ test('a Snappy literal whose length is -5 as a signed number is refused, and doe
 });
 
 test('every accepted batch can be read, and damage in transit still fails its checksum', () => {
-  const context = { crc32c, options: { createTopics: false, recordBytesMax: 1_000, batchBytesMax: 4_000 } };
+  const context = {
+    crc32c,
+    options: { createTopics: false, fetchCodecs: [], recordBytesMax: 1_000, batchBytesMax: 4_000 },
+  };
   const records = [
     { key: 'k', value: null, header: 'h' },
     { value: 'abc', timestampMs: 9_000 },
   ];
   forAll((random) => {
-    const stored = unlessRefused(() =>
-      storedForm(batchOf(records, { id: 1, transform: (bytes) => damaged(random, bytes) }), false, context),
+    const stored = unlessRefused(
+      () => storedForm(batchOf(records, { id: 1, transform: (bytes) => damaged(random, bytes) }), false, context).batch,
     );
     const times = stored && decodeRecords(stored).map(({ timestampMs }) => timestampMs);
     if (stored) expect(verifyBatch(stored, crc32c).maxTimestampMs).toBe(Math.max(...times!));
     const flipped = batchOf(records, { id: 1 });
     flipped[16 + random.below(flipped.length - 16)]! ^= 1 << random.below(8);
-    expect(unlessRefused(() => verifyBatch(storedForm(flipped, false, context), crc32c))).toBeUndefined();
+    expect(unlessRefused(() => verifyBatch(storedForm(flipped, false, context).batch, crc32c))).toBeUndefined();
   });
 });
 

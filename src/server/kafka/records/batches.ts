@@ -2,7 +2,25 @@
  * Converts between the batches of Kafka clients and those of the log; record-batch.ts has their layout. The checksum of
  * an uncompressed batch is recomputed only if its records change, so it protects them from producer to consumer.
  */
-import type { LedPartition } from '../../../api/index.ts';
+import type { AppendRequest, LedPartition } from '../../../api/index.ts';
+import {
+  ATTRIBUTES_AT,
+  CONTROL_BIT,
+  COUNT_AT,
+  CRC_AT,
+  LAST_OFFSET_DELTA_AT,
+  LEADER_EPOCH_AT,
+  LENGTH_AT,
+  LENGTH_EXCLUDES,
+  MAGIC_AT,
+  MAX_TIMESTAMP_AT,
+  PRODUCER_EPOCH_AT,
+  PRODUCER_ID_AT,
+  SEQUENCE_AT,
+  TRANSACTIONAL_BIT,
+} from '../../../protocol/batch-layout.ts';
+import { type Arrival, arrivalOf, bufferOf, codecIn } from '../../../protocol/compressed-batch.ts';
+import { CODECS } from '../../../protocol/decompress.ts';
 import {
   BATCH_OVERHEAD_BYTES,
   BATCH_RECORDS_MAX,
@@ -19,26 +37,14 @@ import {
   verifyBatch,
   visitKeys,
 } from '../../../protocol/index.ts';
-import type { KafkaContext } from '../call.ts';
+import type { Call, KafkaContext } from '../call.ts';
 import { Refusal } from '../wire/errors.ts';
-import { decompress } from './decompress.ts';
 import type { Gap } from './gaps.ts';
 
-const LENGTH_AT = 8;
-/** The length counts the bytes from here on. */
-const LEADER_EPOCH_AT = 12;
-const MAGIC_AT = 16;
-const CRC_AT = 17;
-const ATTRIBUTES_AT = 21;
-const LAST_OFFSET_DELTA_AT = 23;
-const MAX_TIMESTAMP_AT = 35;
-const PRODUCER_AT = 43;
-const EPOCH_AT = 51;
-const SEQUENCE_AT = 53;
-const COUNT_AT = 57;
 const INT32_MAX = 0x7fff_ffff;
-const CODEC_BITS = 0x07;
-const TRANSACTIONAL_AND_CONTROL = 0x30;
+const TRANSACTIONAL_AND_CONTROL = TRANSACTIONAL_BIT | CONTROL_BIT;
+/** From this version of Fetch, a consumer can read zstd (KIP-110). */
+const ZSTD_VERSION = 10;
 /** kafka-go rewinds to offset 1 after a batch without records. Its readers stay below this version (KIP-392). */
 const EMPTY_BATCHES_VERSION = 11;
 /** The first half of the id of every Kafka producer. */
@@ -48,10 +54,10 @@ const PRODUCER_PREFIX = Buffer.from('kafka\0\0\0').toString('hex');
 export function producerOf(bytes: Uint8Array): ProducerTuple | undefined {
   const batch = bufferOf(bytes);
   if (batch.length < BATCH_OVERHEAD_BYTES) return undefined;
-  const [epoch, sequence] = [batch.readInt16BE(EPOCH_AT), batch.readInt32BE(SEQUENCE_AT)];
+  const [epoch, sequence] = [batch.readInt16BE(PRODUCER_EPOCH_AT), batch.readInt32BE(SEQUENCE_AT)];
   // Some clients send the id -1 with the sequence 0.
-  if (batch.readInt8(PRODUCER_AT) < 0 || epoch < 0 || sequence < 0) return undefined;
-  return { id: PRODUCER_PREFIX + batch.toString('hex', PRODUCER_AT, EPOCH_AT), epoch, sequence };
+  if (batch.readInt8(PRODUCER_ID_AT) < 0 || epoch < 0 || sequence < 0) return undefined;
+  return { id: PRODUCER_PREFIX + batch.toString('hex', PRODUCER_ID_AT, PRODUCER_EPOCH_AT), epoch, sequence };
 }
 
 /** Returns a valid, uncompressed batch without producer fields. It may change `bytes`. @throws LogError, Refusal */
@@ -59,10 +65,11 @@ export function storedForm(
   bytes: Uint8Array,
   isCompacted: boolean,
   { options, crc32c }: Pick<KafkaContext, 'options' | 'crc32c'>,
-): Uint8Array {
+): Pick<AppendRequest, 'batch' | 'arrival'> {
   const sent = bufferOf(bytes);
   checkHeader(sent);
-  const batch = decompressed(sent, options.batchBytesMax, crc32c);
+  const arrival = codecIn(sent) === 0 ? undefined : expand(sent, options.batchBytesMax, crc32c);
+  const batch = arrival === undefined ? sent : bufferOf(arrival.plain);
   let maxTimestampMs: number;
   try {
     maxTimestampMs = checkRecords(batch, isCompacted, options.recordBytesMax);
@@ -76,12 +83,13 @@ export function storedForm(
   batch.writeInt16BE(0, ATTRIBUTES_AT);
   // Some clients leave this field to the broker.
   batch.writeBigInt64BE(BigInt(maxTimestampMs), MAX_TIMESTAMP_AT);
-  batch.fill(0xff, PRODUCER_AT, COUNT_AT);
+  batch.fill(0xff, PRODUCER_ID_AT, COUNT_AT);
   // A CRC is linear, so the change of the header can be applied to it.
   const crc = crc32cJoin(before ^ crc32c(header), batch.readUInt32BE(CRC_AT), batch.length - BATCH_OVERHEAD_BYTES);
   batch.writeUInt32BE(crc, CRC_AT);
   // The log keeps the batch in memory, and must not keep a larger buffer with it.
-  return batch.length * 2 < batch.buffer.byteLength ? new Uint8Array(batch) : batch;
+  const plain = batch.length * 2 < batch.buffer.byteLength ? new Uint8Array(batch) : batch;
+  return { batch: plain, arrival: arrival && { ...arrival, plain } };
 }
 
 function checkHeader(batch: Buffer): void {
@@ -89,14 +97,17 @@ function checkHeader(batch: Buffer): void {
     const what = 'Records need the format of Kafka 0.11 or later. Set the broker version in the client.';
     throw new Refusal('UNSUPPORTED_FOR_MESSAGE_FORMAT', what);
   }
-  if (batch.length < BATCH_OVERHEAD_BYTES || batch.readInt32BE(LENGTH_AT) !== batch.length - LEADER_EPOCH_AT) {
+  if (batch.length < BATCH_OVERHEAD_BYTES || batch.readInt32BE(LENGTH_AT) !== batch.length - LENGTH_EXCLUDES) {
     throw new LogError('INVALID', 'A request must have exactly one whole batch for each partition.');
   }
   if (batch.readInt16BE(ATTRIBUTES_AT) & TRANSACTIONAL_AND_CONTROL) {
     throw new LogError('INVALID', 'logdrive has no Kafka transactions.');
   }
   // Such a batch could not be deduplicated. The epoch -1 means none.
-  if (batch.readInt8(PRODUCER_AT) >= 0 && (batch.readInt32BE(SEQUENCE_AT) < 0 || batch.readInt16BE(EPOCH_AT) < -1)) {
+  if (
+    batch.readInt8(PRODUCER_ID_AT) >= 0 &&
+    (batch.readInt32BE(SEQUENCE_AT) < 0 || batch.readInt16BE(PRODUCER_EPOCH_AT) < -1)
+  ) {
     throw new LogError('INVALID', 'The sequence number or epoch of the producer is negative. Create a new producer.');
   }
   if (batch.readInt32BE(COUNT_AT) > BATCH_RECORDS_MAX) {
@@ -104,12 +115,13 @@ function checkHeader(batch: Buffer): void {
   }
 }
 
-function decompressed(sent: Buffer, bytesMax: number, crc32c: Crc32c): Buffer {
-  const codec = sent.readInt16BE(ATTRIBUTES_AT) & CODEC_BITS;
-  if (codec === 0) return sent;
-  verifyBatch(sent, crc32c);
-  const records = decompress(codec, sent.subarray(BATCH_OVERHEAD_BYTES), bytesMax);
-  return sealed(Buffer.concat([sent.subarray(0, BATCH_OVERHEAD_BYTES), records]), crc32c);
+function expand(sent: Buffer, bytesMax: number, crc32c: Crc32c): Arrival {
+  try {
+    return arrivalOf(sent, bytesMax, crc32c);
+  } catch (error) {
+    const isUnknownCodec = LogError.is(error) && error.code === 'UNSUPPORTED';
+    throw isUnknownCodec ? new Refusal('UNSUPPORTED_COMPRESSION_TYPE', error.message) : error;
+  }
 }
 
 /** A malformed record would stop every Kafka consumer of the partition. @returns the largest timestamp. */
@@ -151,8 +163,17 @@ function skip(cursor: Cursor, length: number): number {
   return bytes;
 }
 
-function bufferOf(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+/** Returns the codecs that a consumer gets unexpanded, as bits. fetchedForm() edits only plain records. */
+export function codecsFor(
+  { hasStreams, isCompacted }: Pick<LedPartition, 'hasStreams' | 'isCompacted'>,
+  { options, version }: Pick<Call, 'options' | 'version'>,
+): number {
+  if (hasStreams || isCompacted) return 0;
+  let codecs = 0;
+  for (const name of options.fetchCodecs) {
+    if (name !== 'zstd' || version >= ZSTD_VERSION) codecs |= 1 << CODECS[name];
+  }
+  return codecs;
 }
 
 /** Returns a stored batch as Kafka's consumers see it, or undefined if they see no record from `offset` on. */
@@ -230,13 +251,13 @@ function commitMarker(offset: number, lastOffset: number, crc32c: Crc32c): Uint8
   batch.writeBigInt64BE(BigInt(offset));
   batch.writeInt16BE(TRANSACTIONAL_AND_CONTROL, ATTRIBUTES_AT);
   batch.writeInt32BE(Math.min(lastOffset - offset, INT32_MAX), LAST_OFFSET_DELTA_AT);
-  batch.fill(0, PRODUCER_AT, SEQUENCE_AT);
+  batch.fill(0, PRODUCER_ID_AT, SEQUENCE_AT);
   return sealed(batch, crc32c);
 }
 
 /** Sets the length and the checksum of a batch. */
 function sealed(batch: Buffer, crc32c: Crc32c): Buffer {
-  batch.writeInt32BE(batch.length - LEADER_EPOCH_AT, LENGTH_AT);
+  batch.writeInt32BE(batch.length - LENGTH_EXCLUDES, LENGTH_AT);
   batch.writeUInt32BE(crc32c(batch.subarray(ATTRIBUTES_AT)), CRC_AT);
   return batch;
 }

@@ -129,10 +129,11 @@ export class Producers {
       if (records.length > ORDINARY_REQUEST_BYTES_MAX) {
         throw new LogError('TOO_LARGE', `A batch has at most ${call.options.batchBytesMax} bytes.`);
       }
-      const batch = storedForm(records, isCompacted, call);
+      const { batch, arrival } = storedForm(records, isCompacted, call);
       this.#begunBytes += batch.length;
       leaveWindow = call.window.add(sent.key, batch.length);
-      const request = { topic: { id: topicId }, partition: index, batch, producer, shortSequence, redirect: true };
+      const topic = { id: topicId };
+      const request = { topic, partition: index, batch, arrival, producer, shortSequence, redirect: true };
       const { baseOffset = -1, recordCount } = await call.api.append(request);
       pipeline?.succeed(producer!);
       call.metrics.observe('logdrive_append_seconds', (call.env.clock.monotonicMs() - startMs) / 1_000, FACE);

@@ -1,7 +1,7 @@
 /** Random compressed data in each format, with what it decompresses to. */
 import zlib from 'node:zlib';
 import { compress } from 'snappyjs';
-import { CODECS } from '../../../../src/server/kafka/records/decompress.ts';
+import { CODECS } from '../../../../src/protocol/decompress.ts';
 import type { Prng } from '../../../raft/support/prng.ts';
 import { int, sized } from './wire.ts';
 
