@@ -44,6 +44,7 @@ import {
   rowOf,
   rowsOf,
 } from './machine/index.ts';
+import { notFound } from './refusals.ts';
 import type { DescribedGroup, Presence } from './requests.ts';
 import { expectSpace } from './space.ts';
 
@@ -66,9 +67,11 @@ export interface ClassicGroupsParts {
   nowMs(): number;
   /** The expiry of a group that a Kafka client creates. 0: none. */
   classicExpiryMs(): number;
-  /** Both propose synchronously, and resolve when the command is applied. */
+  canDeletePositions(): boolean;
+  /** These three propose synchronously, and resolve when the command is applied. */
   propose(command: CoordinatorCommand): Promise<unknown>;
   save(group: string, rows: readonly PositionSave[]): Promise<unknown>;
+  deletePositions(group: string, rows: readonly PartitionKey[]): Promise<unknown>;
 }
 
 export class ClassicGroups {
@@ -123,6 +126,8 @@ export class ClassicGroups {
         return await this.#leave(group, request, caller);
       case 'commit':
         return await this.#commit(group, request, caller);
+      case 'delete-positions':
+        return { subscribedIds: await this.#deletePositions(group, request) };
       case 'positions':
         return this.#positions(name, caller);
       case 'describe':
@@ -150,7 +155,7 @@ export class ClassicGroups {
     if (members === undefined) return;
     for (const topicId of new Set(rows.map((row) => row.topicId))) {
       if (topics.openedAtMs(topicId) === undefined) continue;
-      if (members.some((member) => member.topics?.includes(topics.nameOf(topicId)) ?? true)) throw inUse(name);
+      if (hasSubscriber(members, topics.nameOf(topicId))) throw inUse(name);
     }
   }
 
@@ -286,10 +291,39 @@ export class ClassicGroups {
     }
     for (const id of topicIds) member?.topicIds.add(id);
     const stored = this.#stored(name);
+    const canDelete = this.#parts.canDeletePositions();
+    const deletions = canDelete ? rows.filter(({ isDeletion }) => isDeletion) : [];
     const saves = rows
-      .filter((row) => !row.onlyReplaces || (stored && rowOf(stored, row)?.position) !== undefined)
+      .filter((row) => !row.isDeletion || (!canDelete && (stored && rowOf(stored, row)?.position) !== undefined))
       .map((row) => ({ ...row, term: 0, grant: 0, ifWas: undefined }));
-    if (saves.length > 0) await this.#withExpiry(name, this.#parts.save(name, saves));
+    // The save comes first, because a group that loses its last position also loses its expiry.
+    await Promise.all([
+      saves.length > 0 && this.#withExpiry(name, this.#parts.save(name, saves)),
+      deletions.length > 0 && this.#parts.deletePositions(name, deletions),
+    ]);
+  }
+
+  /**
+   * The check and the proposal are one synchronous step, so a later subscriber follows the deletion in the log. The
+   * deletion is one command: after a crash it has happened in whole or not at all, and a retry is checked again.
+   * @returns the topics that keep their positions, because they have subscribers.
+   */
+  async #deletePositions(group: ClassicGroup, request: RequestOf<'delete-positions'>): Promise<readonly number[]> {
+    const { group: name, topicIds } = request;
+    const { state, protocolType } = this.#summary(name);
+    if (state === 'Dead') throw notFound(name);
+    if (protocolType !== CONSUMER_PROTOCOL) throw inUse(name);
+    const nativeIds = new Set([...(this.#stored(name)?.consumers.values() ?? [])].flatMap(({ topics }) => topics));
+    const subscribedIds = new Set(
+      topicIds.filter((id) => nativeIds.has(id) || hasSubscriber(group.members, this.#parts.topics.nameOf(id))),
+    );
+    const rows = request.rows.filter(({ topicId }) => !subscribedIds.has(topicId));
+    if (rows.length > 0) {
+      // Otherwise, a member that is still stored could undo the deletion on the next coordinator.
+      if (group.hasPendingRemovals) throw new LogError('NOT_YET', 'Former members of the group are being removed.');
+      await this.#parts.deletePositions(name, rows);
+    }
+    return [...subscribedIds];
   }
 
   #expectMemory(group: ClassicGroup, addedBytes: number): void {
@@ -383,6 +417,11 @@ function dismissReadersOf(deletedIds: readonly number[], group: ClassicGroup): v
     ({ topics, topicIds }) => topics === undefined || deletedIds.some((id) => topicIds.has(id)),
   );
   if (readers.length > 0) group.remove(readers, 'a topic was deleted');
+}
+
+/** A member whose subscription is unknown counts as a subscriber. */
+function hasSubscriber(members: readonly Member[], topic: string): boolean {
+  return members.some(({ topics }) => topics?.includes(topic) ?? true);
 }
 
 /** Tools show the ids of members. While a subscription is unknown, only the user who has joined can use the id. */

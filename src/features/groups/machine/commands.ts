@@ -95,6 +95,7 @@ const COMMAND = union<CoordinatorCommand>((tag) => `command ${tag} of the coordi
   'set-expiry': [8, { group: text, afterMs: u53 }],
   expire: [9, { groups: list(u32, struct({ name: text, usedAtMs: u53 })) }],
   'mark-assigned': [10, { group: text, rows: list(u32, struct(key)) }],
+  'delete-positions': [11, { group: text, rows: list(u32, struct(key)) }],
 });
 
 export function encodeCommand(command: CoordinatorCommand): Uint8Array {

@@ -86,6 +86,8 @@ export class Coordinator implements StateMachine {
         return this.#release(decoded, index);
       case 'save':
         return this.#save(decoded, appendTimeMs);
+      case 'delete-positions':
+        return this.#deletePositions(decoded);
       case 'delete-group':
         return this.#delete(decoded, index);
       case 'forget-topics':
@@ -211,6 +213,16 @@ export class Coordinator implements StateMachine {
       if (!isLate) this.#set(group, { ...row, position: { next, term, note, savedAtMs } });
     }
     this.#used(group, savedAtMs);
+    return DONE;
+  }
+
+  #deletePositions({ group: name, rows: keys }: CommandOf<'delete-positions'>): CoordinatorOutcome {
+    const group = this.#groups.get(name);
+    if (group === undefined) return DONE;
+    const rows = keys.flatMap((key) => rowOf(group, key) ?? []);
+    if (rows.some(({ owner }) => owner !== undefined)) return { kind: 'in-use' };
+    for (const row of rows) this.#set(group, { ...row, position: undefined });
+    this.#deleteIfEmpty(group);
     return DONE;
   }
 

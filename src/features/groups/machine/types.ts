@@ -118,6 +118,8 @@ export type CoordinatorCommand =
       readonly consumer: string;
       readonly rows: readonly PositionSave[];
     }
+  /** Deletes all of these positions, or none if one of the partitions has an owner. */
+  | { readonly kind: 'delete-positions'; readonly group: string; readonly rows: readonly PartitionKey[] }
   | { readonly kind: 'delete-group'; readonly group: string }
   /** Removes the partitions of deleted topics from all groups. */
   | { readonly kind: 'forget-topics'; readonly topicIds: readonly number[] }

@@ -95,6 +95,8 @@ export const METADATA_HANDLERS: Handlers<'Metadata' | 'DescribeCluster'> = check
 });
 
 async function createIfMissing(api: BrokerApi, name: string): Promise<void> {
+  // A lag monitor that finds this topic empty reports no groups instead of an error.
+  if (name === '__consumer_offsets') return;
   if (!hasRight(api, 'manage', name) || (await findTopic(api, { name })) !== undefined) return;
   try {
     await api.run('createTopic', { name });
