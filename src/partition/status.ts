@@ -13,8 +13,9 @@ export interface PartitionStatus extends RaftStatus {
   readonly lastIndex: LogIndex;
   /** There is a leader, and this replica has applied an entry of its term: it knows everything committed before. */
   readonly hasCaughtUp: boolean;
-  /** Plain size of the segments, and their size on disk. */
+  /** Plain size of the segments, the size of a new replica, and the size on disk. */
   readonly bytes: number;
+  readonly unpackedBytes: number;
   readonly diskBytes: number;
   readonly damage: readonly Damage[];
   /** Why this replica cannot vote or acknowledge until it has rejoined; undefined: it can. */
@@ -29,7 +30,7 @@ export function statusOf(parts: {
 }): PartitionStatus {
   const { role, term, leader, commit } = parts.raft;
   const { earliest, tail, appliedIndex } = parts.reads;
-  const { lastIndex, bytes, diskBytes, damage } = parts.log;
+  const { lastIndex, bytes, unpackedBytes, diskBytes, damage } = parts.log;
   const hasCaughtUp = leader !== undefined && parts.log.termAt(appliedIndex) === term;
   const rejoining = parts.rejoining.reason;
   return {
@@ -43,6 +44,7 @@ export function statusOf(parts: {
     lastIndex,
     hasCaughtUp,
     bytes,
+    unpackedBytes,
     diskBytes,
     damage,
     rejoining,

@@ -3,6 +3,7 @@
  * truncation does not remove them from this list, since they stay in the journal too.
  */
 import { entryBytes } from '../log/format.ts';
+import { savedBytesOf } from '../log/plain-size.ts';
 import type { ByteCount, LogEntry, LogIndex } from '../types.ts';
 
 /** A log writes its entries back once it has this many bytes of them. */
@@ -11,6 +12,7 @@ const WRITE_BACK_BYTES: ByteCount = 256 * 1024;
 export class JournaledEntries {
   readonly #entries: LogEntry[] = [];
   #bytes: ByteCount = 0;
+  #savedBytes: ByteCount = 0;
   /** Number of leading entries whose block is flushed. */
   #durable = 0;
   /** Number of leading entries whose write-back was requested. */
@@ -23,6 +25,11 @@ export class JournaledEntries {
 
   get bytes(): ByteCount {
     return this.#bytes;
+  }
+
+  /** See plain-size.ts. */
+  get savedBytes(): ByteCount {
+    return this.#savedBytes;
   }
 
   get lastDurable(): LogEntry | undefined {
@@ -40,6 +47,7 @@ export class JournaledEntries {
   push(entry: LogEntry): void {
     this.#entries.push(entry);
     this.#bytes += entryBytes(entry);
+    this.#savedBytes += savedBytesOf(entry);
   }
 
   /** Notes that the block with `last` is flushed. Returns false if the entry was written back before. */
@@ -64,7 +72,10 @@ export class JournaledEntries {
   writtenUpTo(index: LogIndex): void {
     if (this.#entries.length === 0) return;
     const written = this.#entries.splice(0, index - this.#entries[0]!.header.index + 1);
-    for (const entry of written) this.#bytes -= entryBytes(entry);
+    for (const entry of written) {
+      this.#bytes -= entryBytes(entry);
+      this.#savedBytes -= savedBytesOf(entry);
+    }
     this.#durable = Math.max(0, this.#durable - written.length);
     this.#requested = Math.max(0, this.#requested - written.length);
     if (this.#requested === 0) for (const resolve of this.#requests.splice(0)) resolve(true);

@@ -15,6 +15,7 @@ import { entryBytes } from './format.ts';
 import { encodeFrameHeader, FRAME_HEADER_BYTES, frameSeed } from './frame.ts';
 import { IndexTable } from './index-table.ts';
 import { type LogPoint, pointAfter } from './log-point.ts';
+import { savedBytesOf } from './plain-size.ts';
 import { SEGMENT_HEADER_BYTES } from './segment-header.ts';
 import { TermRuns } from './term-runs.ts';
 
@@ -32,6 +33,7 @@ export interface ActiveStart {
   readonly last: LogPoint;
   readonly dataEnd: ByteCount;
   readonly frames: number;
+  readonly savedBytes: ByteCount;
   readonly isProven: boolean;
   /** The highest commit hint on disk. */
   readonly commitHint: LogIndex;
@@ -52,6 +54,8 @@ export class ActiveSegment {
   readonly segmentId: number;
   readonly before: LogPoint;
   readonly marks: IndexTable;
+  /** Bytes that compression has saved in the flushed entries: see plain-size.ts. */
+  savedBytes: ByteCount;
   readonly #termRuns: TermRuns;
   readonly #diskUuid: string;
   readonly #seed: number;
@@ -69,6 +73,7 @@ export class ActiveSegment {
     this.segmentId = start.segmentId;
     this.before = start.before;
     this.marks = start.marks;
+    this.savedBytes = start.savedBytes;
     this.#termRuns = start.termRuns;
     this.#diskUuid = start.diskUuid;
     this.#seed = frameSeed(start.diskUuid, start.segmentId);
@@ -87,6 +92,7 @@ export class ActiveSegment {
       last: at.before,
       dataEnd: SEGMENT_HEADER_BYTES,
       frames: 0,
+      savedBytes: 0,
       isProven: true,
       commitHint: 0,
       fileBytes: SEGMENT_HEADER_BYTES,
@@ -179,9 +185,9 @@ export class ActiveSegment {
 
   /** The summary of the segment if it were sealed now. */
   summary(): SegmentSummary {
-    const { segmentId, before } = this;
+    const { segmentId, before, savedBytes } = this;
     const termRuns = this.#termRuns.runs();
-    return { segmentId, before, last: this.#last, dataEnd: this.#dataEnd, frames: this.#frames, termRuns };
+    return { segmentId, before, last: this.#last, dataEnd: this.#dataEnd, frames: this.#frames, termRuns, savedBytes };
   }
 
   /**
@@ -243,6 +249,7 @@ export class ActiveSegment {
       this.marks.add(header, position, this.#frames + 1);
       this.#termRuns.add(header.term, header.index);
       this.#last = pointAfter(header);
+      this.savedBytes += savedBytesOf(entry);
       position += entryBytes(entry);
     }
   }

@@ -37,6 +37,8 @@ export interface SegmentSummary {
   readonly frames: number;
   /** Terms of the segment's entries, ascending. */
   readonly termRuns: readonly TermRun[];
+  /** See plain-size.ts. Only the manifest stores it. Absent: 0. */
+  readonly savedBytes?: ByteCount | undefined;
 }
 
 /** These fields identify a segment in one state. */

@@ -22,7 +22,8 @@ import type { ByteCount, EntryId, LogEntry, LogIndex } from '../types.ts';
 import { ActiveSegment } from './active-segment.ts';
 import { entryBytes } from './format.ts';
 import type { LogPoint } from './log-point.ts';
-import type { CutPosition, Segments } from './segments.ts';
+import { savedBytesOf } from './plain-size.ts';
+import type { Cut, Segments } from './segments.ts';
 import type { WriteBacklog } from './write-backlog.ts';
 
 /** Free space, in addition to the waiting bytes, at which a full disk is tried again. */
@@ -52,7 +53,7 @@ export interface GroupCommitEvents {
   /** A lower bound of the commit index. It refers to the accepted entries: see GroupCommit.storableHint. */
   commitHint(): LogIndex;
   /** Finds where the segment ends once the flushed entries after `last` are cut. */
-  locateCut(last: LogPoint): Promise<CutPosition>;
+  locateCut(last: LogPoint): Promise<Cut>;
   /** The log ends at `last` on disk too. Files are shortened or removed after this call. */
   onCut(last: LogPoint): void;
   /** A frame is flushed. `entries` omits those that the journal had made durable. */
@@ -89,6 +90,8 @@ export class GroupCommit implements JournalMember {
   /** Accepted entries that are not flushed, contiguous from #flushed.index + 1. */
   #waiting: LogEntry[] = [];
   #waitingBytes: ByteCount = 0;
+  /** A segment is full by its plain size: see plain-size.ts. */
+  #waitingPlainBytes: ByteCount = 0;
   #backlogBytes: ByteCount = 0;
   #flushed: EntryId;
   #durable: EntryId;
@@ -134,7 +137,7 @@ export class GroupCommit implements JournalMember {
     return this.#durable;
   }
 
-  get journaled(): Pick<JournaledEntries, 'all' | 'bytes' | 'lastDurable' | 'durable'> {
+  get journaled(): Pick<JournaledEntries, 'all' | 'bytes' | 'savedBytes' | 'lastDurable' | 'durable'> {
     return this.#journaled;
   }
 
@@ -164,14 +167,33 @@ export class GroupCommit implements JournalMember {
    * The headers of frames that are not written yet may end the segment earlier.
    */
   get expectedSeal(): LogIndex | undefined {
-    const { active } = this.#segments;
-    let space = this.#options.segmentBytes - active.dataEnd;
-    if (this.#sealing !== undefined || this.#waitingBytes <= space || !this.#events.mayRoll()) return this.#sealing;
+    if (this.#sealing !== undefined) return this.#sealing;
+    const fitting = this.#countFitting();
+    return fitting < this.#waiting.length ? this.#waiting[fitting]!.header.index - 1 : undefined;
+  }
+
+  get #segmentSpace(): ByteCount {
+    const { dataEnd, savedBytes } = this.#segments.active;
+    return this.#options.segmentBytes - dataEnd - savedBytes;
+  }
+
+  /** How many of the waiting entries fit into the active segment. */
+  #countFitting(): number {
+    let space = this.#segmentSpace;
+    if (this.#waitingPlainBytes <= space || !this.#events.mayRoll()) return this.#waiting.length;
+    let count = 0;
     for (const entry of this.#waiting) {
-      space -= entryBytes(entry);
-      if (space < 0) return entry.header.index - 1;
+      space -= entryBytes(entry) + savedBytesOf(entry);
+      if (space < 0) break;
+      count++;
     }
-    return undefined;
+    return count;
+  }
+
+  #countWaiting(entry: LogEntry, sign: 1 | -1): void {
+    const bytes = entryBytes(entry);
+    this.#waitingBytes += sign * bytes;
+    this.#waitingPlainBytes += sign * (bytes + savedBytesOf(entry));
   }
 
   /**
@@ -201,7 +223,7 @@ export class GroupCommit implements JournalMember {
     this.assertOpen();
     for (const entry of entries) {
       this.#waiting.push(entry);
-      this.#waitingBytes += entryBytes(entry);
+      this.#countWaiting(entry, 1);
     }
     this.#tryJournal();
     this.#updateBacklog();
@@ -215,7 +237,7 @@ export class GroupCommit implements JournalMember {
     for (const entry of entries) this.#journaled.push(entry);
     this.#journaled.confirm(last);
     this.#waiting = [...entries];
-    this.#waitingBytes = this.#journaled.bytes;
+    for (const entry of entries) this.#countWaiting(entry, 1);
     this.#durable = { term: last.header.term, index: last.header.index };
     void this.writeBack();
   }
@@ -241,7 +263,7 @@ export class GroupCommit implements JournalMember {
     if (bytes > RECORD_BYTES_MAX || this.#isFlushingDirectly || this.#isFull || this.#isEndDue) return false;
     if (this.#pendingCut !== undefined || this.#steps.length > 0) return false;
     if (!this.#events.mayJournal() || this.#events.hardStatePending() !== undefined) return false;
-    if (this.#segments.active.dataEnd + this.#waitingBytes > this.#options.segmentBytes) return false;
+    if (this.#waitingPlainBytes > this.#segmentSpace) return false;
     let at = this.#journaled.all.length;
     const entries = this.#waiting.slice(at);
     // A new membership may have too few replicas to make up for a damaged journal.
@@ -337,7 +359,7 @@ export class GroupCommit implements JournalMember {
 
   #dropWaiting(above: LogIndex): void {
     while (this.#waiting.length > 0 && this.#waiting.at(-1)!.header.index > above) {
-      this.#waitingBytes -= entryBytes(this.#waiting.pop()!);
+      this.#countWaiting(this.#waiting.pop()!, -1);
     }
     this.#updateBacklog();
   }
@@ -419,11 +441,8 @@ export class GroupCommit implements JournalMember {
     if (pending !== undefined) return this.#waitFor(pending);
     this.#isFlushingDirectly = true;
     const { active } = this.#segments;
-    const segmentSpace = this.#events.mayRoll()
-      ? this.#options.segmentBytes - active.dataEnd
-      : Number.POSITIVE_INFINITY;
-    const firstBytes = entryBytes(this.#waiting[0]!);
-    if (!active.isEmpty && firstBytes > segmentSpace) {
+    const fitting = this.#countFitting();
+    if (!active.isEmpty && fitting === 0) {
       if (this.#journaled.all.length > 0) return this.#writeJournaled();
       this.#sealing = active.last.index;
       try {
@@ -434,10 +453,10 @@ export class GroupCommit implements JournalMember {
       }
       return;
     }
-    const bytesMax = Math.min(this.#frameBytesMax, Math.max(segmentSpace, firstBytes));
     // Stop at the entry for which the next step waits, so that a roll seals the segment where it was requested.
-    const countMax = (this.#steps[0]?.after ?? Number.MAX_SAFE_INTEGER) - this.#flushed.index;
-    const entries = this.#waiting.slice(0, ActiveSegment.frameLength(this.#waiting, { bytesMax, countMax }));
+    const beforeStep = (this.#steps[0]?.after ?? Number.MAX_SAFE_INTEGER) - this.#flushed.index;
+    const limits = { bytesMax: this.#frameBytesMax, countMax: Math.min(beforeStep, Math.max(1, fitting)) };
+    const entries = this.#waiting.slice(0, ActiveSegment.frameLength(this.#waiting, limits));
     this.#cutDuringFlush = undefined;
     this.#isProofDue = false;
     const bytes = await this.#segments.writeFrame(entries, this.storableHint);
@@ -476,7 +495,7 @@ export class GroupCommit implements JournalMember {
     const flushed = this.#waiting.splice(0, kept.length);
     if (flushed.at(-1)?.header.index !== last.index)
       assert.fail(`flushed ${last.index}, waited for ${flushed.at(-1)?.header.index}`);
-    for (const entry of flushed) this.#waitingBytes -= entryBytes(entry);
+    for (const entry of flushed) this.#countWaiting(entry, -1);
     this.#flushed = { term: last.term, index: last.index };
     this.#events.onFrame(Math.max(0, last.index - this.#durable.index), bytes);
     this.#reportDurable(this.#flushed);

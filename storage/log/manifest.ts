@@ -13,6 +13,8 @@
  *     u32   sealed segments, then per segment a summary (footer.ts), oldest first
  *     u64   active segment id
  *     40B   log point before the active segment's first entry
+ *     u64   per sealed segment: bytes saved by compression (plain-size.ts). Left out if all are 0. Releases before
+ *           0.9.0 ignore this list
  *
  * Invariants: each segment's `before` is the `last` of the previous one. Segment ids are distinct and below the next
  * id.
@@ -47,6 +49,8 @@ export function encodeManifest(manifest: Manifest): Uint8Array {
   for (const summary of manifest.sealed) writeSummary(body, summary);
   body.u64(manifest.active.segmentId);
   writePoint(body, manifest.active.before);
+  const savings = manifest.sealed.map(({ savedBytes = 0 }) => savedBytes);
+  if (savings.some((bytes) => bytes > 0)) for (const bytes of savings) body.u64(bytes);
   return encodeTwoCopies(KIND, body.finish());
 }
 
@@ -68,7 +72,9 @@ export function decodeManifest(
     sealed: Array.from({ length: fields.u32() }, () => readSummary(fields)),
     active: { segmentId: fields.u64(), before: readPoint(fields) },
   };
-  return { manifest, isWhole: decoded.isWhole };
+  if (fields.left === 0) return { manifest, isWhole: decoded.isWhole };
+  const sealed = manifest.sealed.map((summary) => ({ ...summary, savedBytes: fields.u64() }));
+  return { manifest: { ...manifest, sealed }, isWhole: decoded.isWhole };
 }
 
 /** Reads and checks the manifest of the log in `directory`. A missing one is CORRUPT: recovery never starts a log again

@@ -1,7 +1,7 @@
 /**
  * One pass over the sealed segments of a log that reads and checks every byte. So damage is found while other replicas
  * can still repair it. The pass only reads. log-reader.ts records the damage that it finds; derived data (header,
- * footer) is written again between flushes.
+ * footer, plain size) is written again between flushes.
  *
  * It runs concurrently with everything else, outside the write queue. It skips segments that are trimmed, cut or
  * compacted meanwhile, and leaves those sealed after its start to the next pass, so that it ends.
@@ -91,7 +91,7 @@ async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSeg
       await rewriteDerived(parts, log, segment, () => writeHeader(context, segment));
     const marks = new IndexTable();
     const note = (header: EntryHeader, position: ByteCount, frame: number): void => marks.add(header, position, frame);
-    const { faults } = await scanProven(paced, context.own, segment, note, CHUNK_BYTES);
+    const { faults, savedBytes } = await scanProven(paced, context.own, segment, note, CHUNK_BYTES);
     if (faults.length > 0) {
       const known = damage.countIn(segment.segmentId);
       await reader.checkSegment(segment);
@@ -110,6 +110,9 @@ async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSeg
       if (footer.isUnreadable) await replaceFile(log, segment, 'rewrite');
       else if (footer.marks === undefined)
         await rewriteDerived(parts, log, segment, () => segments.rewriteFooter(segment, marks.marks));
+    }
+    if (savedBytes !== (segment.savedBytes ?? 0) && !commit.isFull && !commit.hasFailed) {
+      await commit.step(0, () => segments.setSavedBytes(segment, savedBytes));
     }
     return 0;
   } finally {

@@ -28,6 +28,7 @@ import { IndexTable, MARK_EVERY_BYTES, type Mark } from './index-table.ts';
 import type { LogContext } from './log-context.ts';
 import type { LogPoint } from './log-point.ts';
 import { withSegment } from './open-segment.ts';
+import { savedBytesOf } from './plain-size.ts';
 import { SEGMENT_HEADER_BYTES } from './segment-header.ts';
 import { cutFault, type Fault, type ScanResult, scanProven } from './segment-scan.ts';
 import type { CutPosition } from './segments.ts';
@@ -83,6 +84,9 @@ interface Wanted {
   /** Is told where the payload of each entry begins in the file. */
   readonly onEntry?: (entry: LogEntry, payloadPosition: ByteCount) => void;
 }
+
+/** Size of one read of the entries that a cut removes. */
+const CUT_READ_BYTES: ByteCount = 1024 * 1024;
 
 export class SegmentReader {
   readonly #context: LogContext;
@@ -220,6 +224,28 @@ export class SegmentReader {
     });
     const hiding = faults.find(({ after }) => after.index >= last.index);
     return ends[0] ?? { position: cutFault(hiding!, last).end, frame: hiding!.frame };
+  }
+
+  /** The bytes saved by compression that remain after a cut. Only damage makes it read more than the cut removes. */
+  async savedBytesUpTo(segment: StoredSegment, last: LogPoint, { position, frame }: CutPosition): Promise<ByteCount> {
+    const upTo = segment.last.index;
+    let { savedBytes = 0 } = segment;
+    try {
+      for (let least = last.index + 1; least <= upTo && savedBytes > 0; ) {
+        const entries = await this.read(segment, { from: { field: 'index', least }, upTo, bytesMax: CUT_READ_BYTES });
+        for (const entry of entries) savedBytes -= savedBytesOf(entry);
+        least += entries.length;
+      }
+      return Math.max(0, savedBytes);
+    } catch (error) {
+      if (!isStorageError(error, 'CORRUPT')) throw error;
+      return this.countSavedBytes({ ...segment, last, dataEnd: position, frames: frame });
+    }
+  }
+
+  /** Scans a segment for the bytes that compression has saved. */
+  async countSavedBytes(segment: StoredSegment): Promise<ByteCount> {
+    return (await this.#scan(segment, () => undefined)).savedBytes;
   }
 
   /**

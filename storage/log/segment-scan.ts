@@ -24,6 +24,7 @@ import {
 } from './format.ts';
 import { FRAME_HEADER_BYTES, FRAME_MAGIC, type FrameHeader, frameSeed, parseFrameHeader } from './frame.ts';
 import { type LogPoint, pointAfter, samePoint, whyNotAfter } from './log-point.ts';
+import { savedBytesOf } from './plain-size.ts';
 import { type LogIdentity, SEGMENT_HEADER_BYTES } from './segment-header.ts';
 
 export interface ScanTarget {
@@ -89,11 +90,14 @@ export interface ScanResult {
   readonly faults: readonly Fault[];
   /** Bytes from dataEnd to the last nonzero one, which a cut would remove. 0 for an end that was only preallocated. */
   readonly tornBytes: ByteCount;
+  /** Bytes that compression has saved in the intact entries. */
+  readonly savedBytes: ByteCount;
 }
 
 export interface ScannedEntry {
   readonly header: EntryHeader;
   readonly position: ByteCount;
+  readonly savedBytes: ByteCount;
 }
 
 /** An intact frame with its intact entries. */
@@ -152,6 +156,7 @@ class Scan {
   #provenEnd: ByteCount = SEGMENT_HEADER_BYTES;
   #commitHint: LogIndex = 0;
   #isProven = false;
+  #savedBytes: ByteCount = 0;
   /** The last intact frame, before it is yielded. */
   #scanned: ScannedFrame | undefined;
 
@@ -183,6 +188,7 @@ class Scan {
       isProven: this.#isProven,
       faults: this.#faults,
       tornBytes,
+      savedBytes: this.#savedBytes,
     };
   }
 
@@ -231,7 +237,7 @@ class Scan {
     while (position < bodyEnd) {
       const step = await this.#entryAt(position, bodyEnd, point);
       if (step.fault !== undefined) faults.push(step.fault);
-      if (step.header !== undefined) visits.push({ header: step.header, position });
+      if (step.entry !== undefined) visits.push(step.entry);
       position = step.next;
       point = step.point;
     }
@@ -278,7 +284,7 @@ class Scan {
     position: ByteCount,
     bodyEnd: ByteCount,
     point: LogPoint,
-  ): Promise<{ next: ByteCount; point: LogPoint; header?: EntryHeader; fault?: BodyFault }> {
+  ): Promise<{ next: ByteCount; point: LogPoint; entry?: ScannedEntry; fault?: BodyFault }> {
     const window = this.#window;
     if (!window.has(position, ENTRY_PROBE_BYTES)) await window.load(position, ENTRY_PROBE_BYTES);
     const probeEnd = Math.min(window.at(bodyEnd), window.bytes.length);
@@ -297,7 +303,9 @@ class Scan {
     const after = pointAfter(header);
     if (!window.has(position, next - position)) await window.load(position, next - position);
     const payload = window.bytes.subarray(window.at(position) + payloadStart(header), window.at(next));
-    if (isPayloadIntact(header, payload)) return { next, point: after, header };
+    if (isPayloadIntact(header, payload)) {
+      return { next, point: after, entry: { header, position, savedBytes: savedBytesOf({ header, payload }) } };
+    }
     return { next, point: after, fault: { position, end: next, before: point, after } };
   }
 
@@ -334,6 +342,7 @@ class Scan {
     this.#commitHint = Math.max(this.#commitHint, frame.commitHint);
     this.#isProven = frame.entryCount === 0;
     this.#scanned = { frame, entries };
+    for (const { savedBytes } of entries) this.#savedBytes += savedBytes;
   }
 
   #continueAt(position: ByteCount, point: LogPoint, sequence: number): void {

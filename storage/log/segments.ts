@@ -33,6 +33,11 @@ export interface CutPosition {
   readonly frame: number;
 }
 
+export interface Cut extends CutPosition {
+  /** Bytes that compression has saved before this position. */
+  readonly savedBytes: ByteCount;
+}
+
 export interface SealedFile {
   readonly summary: SegmentSummary;
   readonly fileBytes: ByteCount;
@@ -81,13 +86,13 @@ export class Segments {
 
   /** Like all(), but without the term runs, which are expensive to copy: retention calls this every second. */
   infos(): SegmentInfo[] {
-    const { before, last, marks, fileBytes, dataEnd } = this.#active;
+    const { before, last, marks, fileBytes, dataEnd, savedBytes } = this.#active;
     const infos = this.#sealed.map(infoOf);
-    infos.push(infoOf({ before, last, marks, fileBytes, dataEnd, isSealed: false }));
+    infos.push(infoOf({ before, last, marks, fileBytes, dataEnd, savedBytes, isSealed: false }));
     return infos;
   }
 
-  /** Plain size of all files; the active one counts up to its flushed end. */
+  /** Size of all files without packing; the active one counts up to its flushed end. */
   get bytes(): ByteCount {
     return this.#sealed.reduce((sum, segment) => sum + segment.fileBytes, this.#active.dataEnd);
   }
@@ -95,6 +100,22 @@ export class Segments {
   /** Like `bytes`, but packed segments count with the size of their files. */
   get diskBytes(): ByteCount {
     return this.#sealed.reduce((sum, one) => sum + (one.packedBytes ?? one.fileBytes), this.#active.dataEnd);
+  }
+
+  /** See plain-size.ts. */
+  get savedBytes(): ByteCount {
+    return this.#sealed.reduce((sum, { savedBytes = 0 }) => sum + savedBytes, this.#active.savedBytes);
+  }
+
+  /** Corrects the count of a segment after a scan, unless the segment has changed since. */
+  async setSavedBytes(scanned: StoredSegment, savedBytes: ByteCount): Promise<void> {
+    if (sameSummary(this.#active, scanned)) this.#active.savedBytes = savedBytes;
+    const at = this.#sealed.findIndex((segment) => sameSummary(segment, scanned));
+    if (at < 0) return;
+    const sealed = this.#sealed.with(at, { ...this.#sealed[at]!, savedBytes });
+    const { commitHint } = this.#manifest;
+    await this.#storeManifest({ sealed: sealed.map(summaryOf), active: this.#active, commitHint });
+    this.#sealed = sealed;
   }
 
   /** Nothing may write into a packed file. Writers check this within their step, since packing is a step too. */
@@ -178,12 +199,7 @@ export class Segments {
    * point.index. The manifest is durable before anything else is written, so no crash brings the removed entries back.
    * Returns whether a segment was sealed. `onListed` as in trim().
    */
-  async cut(
-    point: LogPoint,
-    cutAt: CutPosition | undefined,
-    commitHint: LogIndex,
-    onListed: () => void,
-  ): Promise<boolean> {
+  async cut(point: LogPoint, cutAt: Cut | undefined, commitHint: LogIndex, onListed: () => void): Promise<boolean> {
     const old = this.#active;
     const next = await this.#createNext(point);
     const all = this.all();
@@ -471,15 +487,16 @@ async function discard({ disk }: LogContext, made: Pick<ActiveSegment, 'path' | 
 }
 
 /** The summary of a segment that is cut after `last`. */
-function endedAt(segment: SegmentSummary, last: LogPoint, cutAt: CutPosition | undefined): SegmentSummary {
+function endedAt(segment: SegmentSummary, last: LogPoint, cutAt: Cut | undefined): SegmentSummary {
   if (cutAt === undefined) assert.fail(`the entry after ${last.index} was not located`);
   const termRuns = segment.termRuns
     .filter((_run, i) => i === 0 || segment.termRuns[i - 1]!.lastIndex < last.index)
     .map((run) => ({ term: run.term, lastIndex: Math.min(run.lastIndex, last.index) }));
-  return { ...summaryOf(segment), last, dataEnd: cutAt.position, frames: cutAt.frame, termRuns };
+  const { position, frame, savedBytes } = cutAt;
+  return { ...summaryOf(segment), last, dataEnd: position, frames: frame, termRuns, savedBytes };
 }
 
 function summaryOf(segment: SegmentSummary): SegmentSummary {
-  const { segmentId, before, last, dataEnd, frames, termRuns } = segment;
-  return { segmentId, before, last, dataEnd, frames, termRuns };
+  const { segmentId, before, last, dataEnd, frames, termRuns, savedBytes } = segment;
+  return { segmentId, before, last, dataEnd, frames, termRuns, savedBytes };
 }

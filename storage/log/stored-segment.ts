@@ -37,7 +37,7 @@ export interface SegmentInfo {
   readonly lastIndex: LogIndex;
   readonly firstOffset: Offset;
   readonly nextOffset: Offset;
-  /** Plain size, which is the same whether or not the segment is packed. */
+  /** Plain size, which is the same whether or not the segment is packed, or its batches are compressed. */
   readonly bytes: ByteCount;
   /** Size of the file if it is packed. */
   readonly packedBytes?: ByteCount | undefined;
@@ -67,13 +67,14 @@ export function infoOf({
   fileBytes,
   packedBytes,
   dataEnd,
+  savedBytes = 0,
 }: Omit<StoredSegment, 'path' | 'segmentId' | 'frames' | 'termRuns'>): SegmentInfo {
   return {
     firstIndex: before.index + 1,
     lastIndex: last.index,
     firstOffset: before.nextOffset,
     nextOffset: last.nextOffset,
-    bytes: isSealed ? fileBytes : dataEnd,
+    bytes: (isSealed ? fileBytes : dataEnd) + savedBytes,
     packedBytes,
     firstAppendTimeMs: marks?.marks[0]?.appendTimeMs ?? before.appendTimeMs,
     lastAppendTimeMs: last.appendTimeMs,

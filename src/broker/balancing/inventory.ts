@@ -135,11 +135,11 @@ export class Inventories {
     for (const partition of host.open()) {
       const { groupId, status, isReadyLeader, membership } = partition;
       if (groupId === CATALOG_GROUP) continue;
-      storedBytes += status.bytes;
+      storedBytes += status.unpackedBytes;
       if (wanted?.has(groupId) === false) continue;
       const ofLeader = isReadyLeader && { isInSync: membership.areVotersUpToDate, stalledMs: stalledMs(groupId) };
       const verified = verify.includes(groupId) && { isIntact: this.#verifier.poll(partition) };
-      logs.push({ groupId, bytes: status.bytes, ...ofLeader, ...verified });
+      logs.push({ groupId, bytes: status.unpackedBytes, ...ofLeader, ...verified });
     }
     const { space, spareBytes, isFull } = host.diskHealth;
     const disk = { storedBytes, spareBytes, diskFreeBytes: space.freeBytes, diskTotalBytes: space.totalBytes, isFull };

@@ -15,11 +15,11 @@ export class LearnerPace {
   /** The accounts hold only for this membership. For a node that returns, what the log gained meanwhile is backlog. */
   readonly membership: Membership;
   readonly #pace: SnapshotPace;
-  readonly #log: Pick<Log, 'bytes'>;
+  readonly #log: Pick<Log, 'unpackedBytes'>;
   /** Maps each learner to the size of the log at the last send, and to the growth that it has not used. */
   readonly #accounts = new Map<string, { readonly logBytes: number; readonly freeBytes: number }>();
 
-  constructor(pace: SnapshotPace, log: Pick<Log, 'bytes'>, membership: Membership) {
+  constructor(pace: SnapshotPace, log: Pick<Log, 'unpackedBytes'>, membership: Membership) {
     this.membership = membership;
     this.#pace = pace;
     this.#log = log;
@@ -27,7 +27,7 @@ export class LearnerPace {
 
   /** Counts `bytes` for a learner as sent. Undefined: they need not wait. */
   reserve(learner: string, bytes: number): Reservation | undefined {
-    const logBytes = this.#log.bytes;
+    const logBytes = this.#log.unpackedBytes;
     const account = this.#accounts.get(learner) ?? { logBytes, freeBytes: 0 };
     const freeBytes = account.freeBytes + Math.max(0, logBytes - account.logBytes);
     this.#accounts.set(learner, { logBytes, freeBytes: Math.min(FREE_BYTES_MAX, Math.max(0, freeBytes - bytes)) });
