@@ -138,7 +138,8 @@ export class CompactionDriver {
       const pace = (bytes: number): Promise<void> => this.#pace(bytes);
       const { maxAgeMs = Number.POSITIVE_INFINITY } = host.catalog.topicOfGroup(groupId)?.retention ?? {};
       const mergedSpanMs = maxAgeMs * LIMIT_SHARE;
-      const outcome = await cleaner.run({ policy, map, mergedSpanMs, nowMs: env.clock.nowMs(), pace });
+      const spareBytes = (): number => host.diskHealth.spareBytes;
+      const outcome = await cleaner.run({ policy, map, mergedSpanMs, spareBytes, nowMs: env.clock.nowMs(), pace });
       const tookMs = env.clock.monotonicMs() - startedMs;
       this.#restsUntilMs.set(partition, env.clock.monotonicMs() + REST_FACTOR * tookMs);
       this.#ended(groupId, outcome, tookMs);

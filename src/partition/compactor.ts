@@ -188,6 +188,7 @@ export class Compactor {
       segments: sealed.filter(({ firstIndex }) => firstIndex <= clean.index),
       segmentBytes: this.#segmentBytes,
       mergedSpanMs: run.mergedSpanMs,
+      spareBytes: run.spareBytes,
       keep: (entry) => this.#keep(entry, pass),
       pace: (bytes) => run.pace(bytes),
     });

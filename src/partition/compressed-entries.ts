@@ -4,8 +4,8 @@
  * that loses records gets a plain payload, which fits because it is smaller than the header says.
  *
  * Crash safety: the leader chooses the form once, before it encodes the entry. From then on, the entry is flushed,
- * journaled, replicated, scrubbed and repaired like any other, under the checksum of its stored bytes. It needs no second
- * write, and applying it reads only its header. Expansions exist only in memory, until a rewrite replaces a
+ * journaled, replicated, scrubbed and repaired like any other, under the checksum of its stored bytes. It needs no
+ * second write, and applying it reads only its header. Expansions exist only in memory, until a rewrite replaces a
  * whole segment atomically.
  */
 import { crc32c, type LogEntry, StorageError } from '../../storage/index.ts';

@@ -23,6 +23,7 @@ import {
   StorageError,
   sameChain,
 } from '../../../storage/index.ts';
+import { hasLostRecords } from '../compressed-entries.ts';
 import type { PartitionDependencies, PartitionEvents } from '../options.ts';
 import type { CleanPointFile } from '../state/clean-point.ts';
 import type { PartitionState } from '../state/partition-state.ts';
@@ -162,8 +163,8 @@ export class EntryRepair {
       });
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
-      // The size of a compacted entry says nothing about the original one.
-      const isOther = error.code === 'OUT_OF_RANGE' && entry.header.compacted === undefined;
+      // An entry has the same size on every replica, compressed or not, until it loses records.
+      const isOther = error.code === 'OUT_OF_RANGE' && !hasLostRecords(entry);
       if (mayCut && !isKnown && isOther) return this.#cut(found);
       this.#report(index, `${where(found)} is damaged and what a peer supplied did not fit`, error);
       return false;

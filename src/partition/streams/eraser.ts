@@ -159,7 +159,7 @@ export class Eraser {
     return { kind: 'done', reclaimedBytes: 0, segmentsRewritten: 0, opaqueBatches: 0, isComplete };
   }
 
-  async #pass({ map, pace, mergedSpanMs }: PassRun): Promise<CompactionOutcome> {
+  async #pass({ map, pace, mergedSpanMs, spareBytes }: PassRun): Promise<CompactionOutcome> {
     const { log, state, reads, streams, cache, segmentBytes, seal } = this.#parts;
     const resets = this.#resets;
     const index = streams.whole;
@@ -198,10 +198,11 @@ export class Eraser {
       return entry.payload;
     };
     const keepOfControl = ({ payload }: LogEntry): Uint8Array => parcelWithoutDeleted(payload, map);
+    const thinning = { log, segmentBytes, mergedSpanMs, spareBytes, keep, keepOfControl, pace };
     const thinned = { reclaimedBytes: 0, segmentsRewritten: 0 };
     // The oldest segment is not merged with newer ones, because it would never become old enough for retention.
     for (const part of [segments.slice(0, 1), segments.slice(1)]) {
-      const done = await thinSegments({ log, segments: part, segmentBytes, mergedSpanMs, keep, keepOfControl, pace });
+      const done = await thinSegments({ ...thinning, segments: part });
       if (done === undefined) return { kind: 'given-up', why: 'the log changed meanwhile' };
       thinned.reclaimedBytes += done.reclaimedBytes;
       thinned.segmentsRewritten += done.segmentsRewritten;
