@@ -34,6 +34,7 @@ export function topicNamedBy(command: CatalogCommand): string | undefined {
       return command.topic;
     case 'delete-topic':
     case 'set-retention':
+    case 'configure-topic':
     case 'set-partitions':
     case 'set-replicas':
     case 'set-mirror':

@@ -4,6 +4,8 @@ import {
   type BalanceStatus,
   type CallerInfo,
   type ClusterInfo,
+  type CompactionChange,
+  type CompactionOptions,
   checkedFields,
   type Demotion,
   type ExportedUser,
@@ -66,6 +68,7 @@ import { type StoredScheduleOptions, storeFieldsOf } from './schedule/stored.ts'
 import { checkSpec } from './spec-options.ts';
 import type { TopicOrName } from './topic-record.ts';
 import {
+  COMPACTION_OPTIONS,
   differencesOf,
   RETENTION_OPTIONS,
   type RetentionSpec,
@@ -410,6 +413,12 @@ export interface Admin {
    */
   setRetention(topic: string, retention: RetentionSpec, options?: AdminCallOptions): Promise<void>;
   /**
+   * Turns compaction on, or changes its settings. Compaction deletes all but the latest record of each key, and cannot
+   * be turned off. Stored records without a key are kept.
+   * @throws LogError INVALID for a topic with queues or streams, UNSUPPORTED while any node is too old.
+   */
+  setCompaction(topic: string, compaction: CompactionChange, options?: AdminCallOptions): Promise<void>;
+  /**
    * Increases the number of replicas per partition. Resolves when the change is committed; describeTopic() shows the
    * progress.
    */
@@ -599,6 +608,8 @@ export type {
   BalanceStatus,
   CallerInfo,
   ClusterInfo,
+  CompactionChange,
+  CompactionOptions,
   Demotion,
   ExportedUser,
   GroupInfo,
@@ -651,7 +662,7 @@ export class ClientAdmin implements Admin {
     checkOptions('A topic', spec, TOPIC_OPTIONS);
     checkName(topicNameProblem(spec.name));
     const created = this.#requests.run('createTopic', checkedFields('createTopic', { ...spec }), options);
-    const topic = await requiringNewFields(['mirror', 'timelines', 'trimDeleted'], created);
+    const topic = await requiringNewFields(['mirror', 'timelines', 'trimDeleted', ...COMPACTION_OPTIONS], created);
     this.#directory.learn(topic);
     return topic;
   }
@@ -839,6 +850,12 @@ export class ClientAdmin implements Admin {
     // Nodes before 0.6.0 refuse the field even if it is false.
     const fields = { topic, ...retention, ...(retention.trimDeleted === false && { trimDeleted: undefined }) };
     await requiringNewFields(['trimDeleted'], this.#run('setRetention', fields, options));
+  }
+
+  async setCompaction(topic: string, compaction: CompactionChange, options?: AdminCallOptions): Promise<void> {
+    // The node refuses null, but would take undefined as no change.
+    await this.#run('configureTopic', { topic, compaction: compaction ?? null }, options);
+    this.#directory.forget(topic);
   }
 
   async setReplicas(topic: string, replicas: number, options?: AdminCallOptions): Promise<void> {

@@ -31,6 +31,8 @@ export type {
   BalanceStatus,
   CallerInfo,
   ClusterInfo,
+  CompactionChange,
+  CompactionOptions,
   DeleteTopicOptions,
   Demotion,
   DescribeGroupOptions,

@@ -1,5 +1,6 @@
 /** The specification of a topic, and how an existing topic differs from it. */
 import {
+  type CompactionOptions,
   type MirrorMark,
   RETENTION_NAMES,
   RETENTION_SETTINGS,
@@ -29,6 +30,8 @@ export const RETENTION_OPTIONS = Object.fromEntries(
   RETENTION_NAMES.map((name) => [name, true]),
 ) as OptionNames<RetentionSpec>;
 
+export const COMPACTION_OPTIONS = ['keepsEmpty', 'minLagMs', 'maxLagMs'] as const;
+
 export interface TopicSpec {
   /** The name: 1 to 200 characters of `A-Z a-z 0-9 . _ -`, without a leading dot. */
   readonly name: string;
@@ -44,7 +47,7 @@ export interface TopicSpec {
    * Keeps only the latest record of each key, so every record needs a key. An empty value is a tombstone that deletes
    * its key. `retention` also applies. Default: off.
    */
-  readonly compaction?: {
+  readonly compaction?: CompactionOptions & {
     /** How long tombstones are kept. Default: 24 hours. */
     readonly tombstoneRetentionMs?: number;
   };
@@ -98,6 +101,10 @@ export function differencesOf(spec: TopicSpec, topic: TopicInfo): readonly Topic
   if (compaction !== undefined) {
     const { tombstoneRetentionMs = TOMBSTONE_RETENTION_MS_DEFAULT } = compaction;
     pairs.push(['compaction.tombstoneRetentionMs', tombstoneRetentionMs, topic.compaction?.tombstoneRetentionMs]);
+    for (const name of COMPACTION_OPTIONS) {
+      const actual = topic.compactionOptions?.[name] ?? (name === 'keepsEmpty' ? false : undefined);
+      pairs.push([`compaction.${name}`, compaction[name] ?? actual, actual]);
+    }
   }
   if (spec.streams !== undefined) pairs.push(['streams', spec.streams, topic.streams === true]);
   return pairs

@@ -24,7 +24,7 @@ import {
   TOMBSTONE_RETENTION_MS_DEFAULT,
 } from './limits.ts';
 import { TIMELINES_MAX, type Timeline } from './timelines.ts';
-import type { Compaction, MirrorMark, Retention } from './topics.ts';
+import type { CompactionChange, CompactionSettings, MirrorMark, Retention, RetentionChange } from './topics.ts';
 import { RETENTION_NAMES, RETENTION_SETTINGS, retentionFrom } from './topics.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -51,7 +51,9 @@ export interface FieldTypes {
   /** The name of a topic; false: none. */
   readonly topicOrNone: string | false;
   readonly retention: Partial<Retention> | undefined;
-  readonly compaction: Compaction | undefined;
+  readonly retentionChange: RetentionChange;
+  readonly compaction: CompactionSettings | undefined;
+  readonly compactionChange: CompactionChange;
   readonly mirror: MirrorMark;
   readonly timelines: readonly Timeline[];
   readonly texts: readonly string[];
@@ -69,6 +71,7 @@ const TEXT_CHARS_MAX = 1_000;
 /** Two numbers for each partition. */
 const CURSOR_CHARS_MAX = 2 * PARTITIONS_PER_TOPIC_MAX * `${NUMBER_MAX}-`.length;
 
+const COMPACTION_TIMES = ['tombstoneRetentionMs', 'minLagMs', 'maxLagMs'] as const;
 const TOPIC_RIGHTS_AND_NAMES = [...TOPIC_RIGHTS, 'names'] as const;
 const RIGHTS = [...TOPIC_RIGHTS_AND_NAMES, 'monitor', 'admin'] as const;
 /** The fields of a JSON Web Key that are kept. */
@@ -117,11 +120,25 @@ export const FIELD_CHECKS: {
       return given[setting] === undefined ? undefined : check(given[setting], `${name}.${setting}`);
     });
   },
+  retentionChange(value, name) {
+    FIELD_CHECKS.retention(anyObjectOf(value, name), name);
+    return value as RetentionChange;
+  },
   compaction(value, name) {
     if (value === null) return undefined;
-    const { tombstoneRetentionMs } = objectOf(value, ['tombstoneRetentionMs'], name);
-    const bound = FIELD_CHECKS.bound(tombstoneRetentionMs, `${name}.tombstoneRetentionMs`);
-    return { tombstoneRetentionMs: bound ?? TOMBSTONE_RETENTION_MS_DEFAULT };
+    const { keepsEmpty = false, ...times } = objectOf(value, [...COMPACTION_TIMES, 'keepsEmpty'], name);
+    const { tombstoneRetentionMs, minLagMs, maxLagMs } = FIELD_CHECKS.compactionChange(times, name);
+    return {
+      tombstoneRetentionMs: tombstoneRetentionMs ?? TOMBSTONE_RETENTION_MS_DEFAULT,
+      ...(FIELD_CHECKS.flag(keepsEmpty, `${name}.keepsEmpty`) && { keepsEmpty: true }),
+      ...(minLagMs && { minLagMs }),
+      ...(maxLagMs && { maxLagMs }),
+    };
+  },
+  compactionChange(value, name) {
+    const given = objectOf(value, COMPACTION_TIMES, name);
+    for (const setting of COMPACTION_TIMES) FIELD_CHECKS.bound(given[setting], `${name}.${setting}`);
+    return given;
   },
   mirror(value, name) {
     const given = objectOf(value, ['source', 'clusterId', 'topicId', 'epoch', 'isPromoted'], name);

@@ -14,6 +14,7 @@ const mirror = { source: 'eu', clusterId: 'a'.repeat(32), topicId: 1, epoch: 1 }
 test.each([
   ['deleteTopic', {}],
   ['setRetention', { maxRecords: 1 }],
+  ['configureTopic', { retention: { maxRecords: 1 } }],
   ['setPartitions', { partitions: 2 }],
   ['enableStreams', {}],
   ['createQueue', { queue: 'other', deadLetters: false }],

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Chunked } from '../../src/base/chunks.ts';
-import { Catalog, type CatalogCommand, commandProblem } from '../../src/machines/catalog/catalog.ts';
+import { Catalog, type CatalogCommand, commandProblem, levelNeededBy } from '../../src/machines/catalog/catalog.ts';
 import { UnsupportedEntry } from '../../src/machines/machine.ts';
 import { TOPICS_MAX } from '../../src/protocol/index.ts';
 import { encodeMachine, restoreMachine } from './support/machine-bytes.ts';
@@ -51,6 +51,58 @@ describe('first offsets', () => {
     { bad: [1, 2 ** 52 + 1] },
   ])('that are no two offsets are refused: $bad', ({ bad }) => {
     expect(applied([BIRTH, topic(bad)])).toEqual(['done', 'invalid']);
+  });
+});
+
+describe('configure-topic', () => {
+  const change = (settings: object) => ({ kind: 'configure-topic', name: 't', ...settings });
+  const queueOn = (topic: string, deadLetters: string | false) => ({
+    kind: 'set-queue',
+    topic,
+    queue: { name: 'q', deadLetters },
+  });
+
+  test('merges settings, counts only real changes of compaction, and survives a snapshot', () => {
+    const catalog = born(
+      { ...create('t'), retention: { maxBytes: 9, maxAgeMs: 8 } },
+      change({ retention: { maxAgeMs: null }, compaction: { maxLagMs: 7, minLagMs: 6 } }),
+      change({ retention: { maxRecords: 5 }, compaction: { tombstoneRetentionMs: 4, maxLagMs: null } }),
+      change({ compaction: { minLagMs: 6 } }),
+    );
+    const copy = new Catalog();
+    restoreMachine(copy, encodeMachine(catalog));
+    expect(encodeMachine(copy)).toEqual(encodeMachine(catalog));
+    const { retention, compaction, compactionEpoch } = copy.topic('t')!;
+    expect(retention).toEqual({ maxBytes: 9, maxRecords: 5 });
+    expect(compaction).toEqual({ tombstoneRetentionMs: 4, keepsEmpty: true, minLagMs: 6 });
+    expect(compactionEpoch).toBe(2);
+  });
+
+  test('never turns the tombstones of an older topic into values', () => {
+    const old = { ...create('t'), compaction: { tombstoneRetentionMs: 1 } };
+    const { compaction } = born(old, change({ compaction: { minLagMs: 2 } })).topic('t')!;
+    expect(compaction).toEqual({ tombstoneRetentionMs: 1, minLagMs: 2 });
+  });
+
+  test.each([
+    { kind: 'begin-streams', name: 't' },
+    { kind: 'use-job-options', name: 't' },
+    queueOn('t', false),
+    queueOn('other', 't'),
+  ])('refuses compaction, and changes nothing else, after %j', (obstacle) => {
+    const catalog = born(create('t'), create('other'), obstacle);
+    const before = catalog.topic('t');
+    expect(applied([change({ compaction: {}, retention: { maxBytes: 1 } })], catalog, 9)).toEqual(['invalid']);
+    expect(catalog.topic('t')).toBe(before);
+  });
+
+  test('the options and the growth of a compacted topic need level 14', () => {
+    const plain = { ...create('t'), compaction: { tombstoneRetentionMs: 1 } };
+    const keeping = { ...plain, compaction: { tombstoneRetentionMs: 1, keepsEmpty: true } };
+    const grow = { kind: 'set-partitions', name: 't', partitions: 2, replicas: 3 } as const;
+    const forced = { ...grow, evenIfCompacted: true } as const;
+    expect([plain, keeping, grow, forced].map(levelNeededBy)).toEqual([0, 14, 1, 14]);
+    expect(applied([grow, forced], born(plain), 9)).toEqual(['invalid', 'done']);
   });
 });
 

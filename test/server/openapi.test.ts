@@ -143,6 +143,7 @@ async function useTopics(call: Call): Promise<void> {
   await call('readRecords', { topic, last: 1 });
   await call('readRecords', { topic, until: `${Date.now() + 500}` });
   await call('setRetention', { topic, maxBytes: null, maxRecords: 1_000 });
+  await call('configureTopic', { topic, retention: { maxAgeMs: null } });
   await call('holdRetention', { topic, holder: 1, leaseMs: 0 });
   await call('trim', { topic, partition: 0, before: 1 });
   await call('takeSnapshot', { topic, partition: 0 });

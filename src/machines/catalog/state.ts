@@ -9,16 +9,10 @@
  */
 
 import type { Chunked } from '../../base/chunks.ts';
-import {
-  type Compaction,
-  FEATURE_LEVEL,
-  type MirrorMark,
-  type Retention,
-  retentionFrom,
-  type Timeline,
-} from '../../protocol/index.ts';
+import { FEATURE_LEVEL, type MirrorMark, type Retention, retentionFrom, type Timeline } from '../../protocol/index.ts';
 import { UnsupportedEntry } from '../machine.ts';
 import { type AccessState, NO_ACCESS, type Revocation, type StoredUser } from './access.ts';
+import { policyOf } from './topic-settings.ts';
 import type {
   BootstrapCall,
   CatalogMember,
@@ -138,10 +132,6 @@ export function raisedBounds(current: Retention, given: Partial<Retention>): Ret
   });
 }
 
-export function policyOf(compaction: Compaction | undefined): Compaction | undefined {
-  return compaction === undefined ? undefined : { tombstoneRetentionMs: compaction.tombstoneRetentionMs };
-}
-
 /**
  * Requires every field, to be listed in a fixed order. JSON keeps the insertion order and omits undefined fields, so a
  * restored replica would otherwise encode a topic differently from one that never stopped.
@@ -166,6 +156,7 @@ function topicInOrder(topic: CatalogTopic): InOrder<CatalogTopic> {
     growthEpoch: topic.growthEpoch,
     multipliedFrom: topic.multipliedFrom,
     hasDeletedQueues: topic.hasDeletedQueues,
+    compactionEpoch: topic.compactionEpoch,
   };
 }
 

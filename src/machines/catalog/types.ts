@@ -1,5 +1,12 @@
 /** The types of the catalog: nodes, topics, replicas and the outcomes of commands. */
-import type { Compaction, Demotion, MirrorMark, QueueSettings, Retention, Timeline } from '../../protocol/index.ts';
+import type {
+  CompactionSettings,
+  Demotion,
+  MirrorMark,
+  QueueSettings,
+  Retention,
+  Timeline,
+} from '../../protocol/index.ts';
 
 export interface CatalogNode {
   readonly id: string;
@@ -95,7 +102,9 @@ export interface CatalogTopic {
   readonly retention: Retention;
   /** The leases that suspend retention, including expired ones. See isRetentionHeld(). */
   readonly holds?: readonly { readonly holder: number; readonly untilMs: number }[] | undefined;
-  readonly compaction: Compaction | undefined;
+  readonly compaction: CompactionSettings | undefined;
+  /** How often `configure-topic` has changed `compaction`. Backups notice by it a change that was undone. */
+  readonly compactionEpoch?: number | undefined;
   /** The records of one key are a stream. */
   readonly streams?: true | undefined;
   /**

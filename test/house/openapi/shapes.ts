@@ -39,7 +39,7 @@ export interface Responses {
 }
 
 export interface Requests extends Omit<FieldTypes, 'compaction' | 'retention'> {
-  compaction: { tombstoneRetentionMs?: number };
+  compaction: { tombstoneRetentionMs?: number; keepsEmpty?: boolean; minLagMs?: number; maxLagMs?: number };
   retention: NonNullable<FieldTypes['retention']>;
   records: AppendRequest;
   jobs: EnqueueRequest;

@@ -293,6 +293,10 @@ export class FakeBroker implements BrokerApi, Operations {
     return this.#note(`replicas ${topic} ${replicas}`);
   }
 
+  async configureTopic(): Promise<never> {
+    throw new LogError('UNSUPPORTED');
+  }
+
   async holdRetention(): Promise<never> {
     throw new LogError('UNSUPPORTED');
   }
