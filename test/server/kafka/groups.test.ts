@@ -12,7 +12,7 @@ import { Command, logdriveOk } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
 import { connectTo, coordinates, joinAlone, scram, startNode } from './support/connect.ts';
 import { batchOf, commit, committed, joinRequest, produce, subscriptionOf } from './support/requests.ts';
-import type { Message } from './support/wire.ts';
+import type { Message, Wire } from './support/wire.ts';
 
 const OUTSIDE = { groupId: 'g' };
 /** The longest name, with characters that URLs, metrics and permissions treat specially. */
@@ -103,6 +103,47 @@ test.each([13, 14])('at level %i, the offset -1 creates no position', async (fea
     expect(await commit(wire, { groupId }, 'orders', -1)).toBe(0);
     expect(await committed(wire, groupId, 'orders')).toMatchObject({ errorCode: 0, committedOffset: -1 });
   }
+});
+
+async function deleteOffset(wire: Wire, name = 'orders'): Promise<number> {
+  const response = await wire.ask('OffsetDelete', { ...OUTSIDE, topics: [{ name, partitions: [{}] }] });
+  return response.errorCode || response.topics[0].partitions[0].errorCode;
+}
+
+test.each(['Kafka', 'logdrive'])('OffsetDelete spares only the topics that a consumer of %s reads', async (kind) => {
+  const { wire, admin, joinNatively } = await begin();
+  await admin.createTopic({ name: 'other' });
+  for (const topic of ['orders', 'other']) await commit(wire, OUTSIDE, topic, 0);
+  await (kind === 'Kafka' ? joinAlone(wire, 'g', 'orders') : joinNatively());
+  expect([await deleteOffset(wire), await deleteOffset(wire, 'other')]).toEqual([CODES.GROUP_SUBSCRIBED_TO_TOPIC, 0]);
+  expect((await admin.describeGroup('g')).partitions).toMatchObject([{ topic: 'orders', next: 0 }]);
+});
+
+test('OffsetDelete waits until the removal of a subscriber is stored', async () => {
+  const { wire, connect } = await begin();
+  const [member, other] = [await joinAlone(wire, 'g', 'orders'), await connect()];
+  await commit(wire, member, 'orders', 1);
+  const joining = other.ask('JoinGroup', joinRequest('g', []));
+  await sleep(100);
+  await wire.ask('JoinGroup', { ...joinRequest('g', ['orders']), ...member });
+  await wire.ask('LeaveGroup', member, 2);
+  expect(await deleteOffset(wire)).toBe(CODES.COORDINATOR_LOAD_IN_PROGRESS);
+  await other.ask('JoinGroup', { ...joinRequest('g', []), memberId: (await joining).memberId });
+  expect(await deleteOffset(wire)).toBe(0);
+});
+
+test('OffsetDelete is refused while a node holds feature level 13', async () => {
+  const { wire, log } = await begin({ featureLevelMax: 13 });
+  await commit(wire, OUTSIDE, 'orders', 1);
+  expect(await deleteOffset(wire)).toBe(CODES.INVALID_REQUEST);
+  expect(log()).toContain('needs feature level 14');
+  expect(await committed(wire, 'g', 'orders')).toMatchObject({ committedOffset: 1 });
+});
+
+test('a lag monitor does not create __consumer_offsets', async () => {
+  const { wire } = await begin({ kafka: { createTopics: true } });
+  const { topics } = await wire.ask('Metadata', { topics: [{ name: '__consumer_offsets' }, { name: '__other' }] });
+  expect(topics).toMatchObject([{ errorCode: CODES.UNKNOWN_TOPIC_OR_PARTITION }, { errorCode: 0 }]);
 });
 
 test.each([

@@ -94,7 +94,6 @@ function rowsOf(member: Message, topicId: string): readonly Row[] {
     ['DescribeConfigs', { resources }, describeTopic, /777000777/],
     ['DescribeLogDirs', { topics: null }, describeTopic, /secret.*(partitionSize|diskBytes)/],
     ['DescribeAcls', {}, run('cluster'), /secret/],
-    ['OffsetDelete', { groupId: 'idle' }, run('cluster'), /secret/],
     ['ListPartitionReassignments', { topics: null }, run('listTopics')],
     [
       'AlterPartitionReassignments',
@@ -121,6 +120,7 @@ function rowsOf(member: Message, topicId: string): readonly Row[] {
     ['JoinGroup', { ...joinRequest('billing', []), ...member }, consume],
     ['LeaveGroup', { ...member, members: [member] }, consume],
     ['JoinGroup', joinRequest('billing', ['other']), consume],
+    ['OffsetDelete', { groupId: 'spare', topics: [{ name, partitions: [{}] }] }, consume],
     ['DeleteGroups', { groupsNames: ['idle'] }, run('deleteGroup', { group: 'twin' })],
     ...changes(true),
     ...changes(false),
@@ -144,7 +144,8 @@ async function begin() {
   const root = await node.connectAs('root', { admin: true });
   await produce(root, 'secret', batchOf([{ key: 'theirs', value: 'v' }]));
   const member = await joinAlone(root, 'billing', 'secret');
-  for (const each of [member, { groupId: 'idle' }, { groupId: 'twin' }]) await commit(root, each, 'secret', 4242);
+  for (const each of [member, { groupId: 'idle' }, { groupId: 'twin' }, { groupId: 'spare' }])
+    await commit(root, each, 'secret', 4242);
   const state = async () =>
     textOf([await admin.run('listTopics', {}), await admin.run('listGroups', {}), await root.ask('ListGroups')]);
   return { ...node, root, state, rows: rowsOf(member, uuidOf(Number(id))) };

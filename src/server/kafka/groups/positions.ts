@@ -1,6 +1,6 @@
 /**
- * OffsetCommit and OffsetFetch. Committed offsets are the saved positions of logdrive's groups. "No offset" resets a
- * consumer, so it is never the answer for a position that could not be looked up.
+ * OffsetCommit, OffsetFetch and OffsetDelete. Committed offsets are the saved positions of logdrive's groups. "No
+ * offset" resets a consumer, so it is never the answer for a position that could not be looked up.
  */
 import type { BrokerApi, ClassicPosition } from '../../../api/index.ts';
 import { groupBy } from '../../../base/group-by.ts';
@@ -8,8 +8,17 @@ import { mapBounded } from '../../../base/map-bounded.ts';
 import { LogError, mayDescribeTopic, POSITION_NOTE_BYTES_MAX, type TopicInfo } from '../../../protocol/index.ts';
 import { type Call, checked, distinct, type Handlers } from '../call.ts';
 import { TIMES } from '../records/list-offsets.ts';
-import { expectRight, expectTopic, findTopic } from '../topics/find-topic.ts';
-import { attempt, type ErrorMapping, failureOf, GROUP_ERRORS, Refusal, type Status, statusOf } from '../wire/errors.ts';
+import { expectRight, expectTopic, findTopic, hasRight } from '../topics/find-topic.ts';
+import {
+  attempt,
+  DONE,
+  type ErrorMapping,
+  failureOf,
+  GROUP_ERRORS,
+  Refusal,
+  type Status,
+  statusOf,
+} from '../wire/errors.ts';
 import type { Requests } from '../wire/messages.ts';
 import { askGroup, memberOf } from './groups.ts';
 
@@ -18,6 +27,8 @@ const GROUP_ERROR_VERSION = 2;
 /** From this version, OffsetFetch takes a list of groups (KIP-709). */
 const MANY_GROUPS_VERSION = 8;
 const FORBIDDEN = statusOf('TOPIC_AUTHORIZATION_FAILED');
+const NO_PARTITION = statusOf('UNKNOWN_TOPIC_OR_PARTITION');
+const SUBSCRIBED = statusOf('GROUP_SUBSCRIBED_TO_TOPIC', 'Stop the consumers of a topic before deleting its offsets.');
 const COMMIT_ERRORS: ErrorMapping = {
   ...GROUP_ERRORS,
   GROUP_IN_USE: 'UNKNOWN_MEMBER_ID',
@@ -26,7 +37,7 @@ const COMMIT_ERRORS: ErrorMapping = {
 
 type CommittedPartition = Requests['OffsetCommit']['topics'][number]['partitions'][number];
 
-export const POSITION_HANDLERS: Handlers<'OffsetCommit' | 'OffsetFetch'> = checked({
+export const POSITION_HANDLERS: Handlers<'OffsetCommit' | 'OffsetFetch' | 'OffsetDelete'> = checked({
   async OffsetCommit(request, call) {
     const { api } = call;
     const rows: ClassicPosition[] = [];
@@ -75,7 +86,34 @@ export const POSITION_HANDLERS: Handlers<'OffsetCommit' | 'OffsetFetch'> = check
     });
     return { topics };
   },
+
+  OffsetDelete: (request, call) => attempt(GROUP_ERRORS, () => deletePositions(request, call)),
 });
+
+async function deletePositions({ groupId: group, topics: wanted }: Requests['OffsetDelete'], call: Call) {
+  const lookups = await mapBounded(
+    groupBy(wanted, ({ name }) => name),
+    async ([name, items]) => {
+      const indexes = new Set(items.flatMap(({ partitions }) => partitions.map((each) => each.partitionIndex)));
+      const mayRead = hasRight(call.api, 'read', name);
+      return { name, indexes: [...indexes], mayRead, topic: mayRead ? await findTopic(call.api, { name }) : undefined };
+    },
+  );
+  const rows = lookups.flatMap(({ topic, indexes }) =>
+    indexes.flatMap((partition) => (topic?.partitions[partition] ? [{ topicId: topic.id, partition }] : [])),
+  );
+  const topicIds = lookups.flatMap(({ topic }) => topic?.id ?? []);
+  const { subscribedIds } = await askGroup(call, { kind: 'delete-positions', group, topicIds, rows });
+  const topics = lookups.map(({ name, indexes, mayRead, topic }) => {
+    const statusAt = (partition: number): Status => {
+      if (!mayRead) return FORBIDDEN;
+      if (topic?.partitions[partition] === undefined) return NO_PARTITION;
+      return subscribedIds.includes(topic.id) ? SUBSCRIBED : DONE;
+    };
+    return { name, partitions: indexes.map((partitionIndex) => ({ partitionIndex, ...statusAt(partitionIndex) })) };
+  });
+  return { topics };
+}
 
 async function positionOf(api: BrokerApi, topic: TopicInfo, committed: CommittedPartition): Promise<ClassicPosition> {
   const { partitionIndex: partition, committedOffset: offset } = committed;

@@ -99,3 +99,17 @@ test.each([
   expect(encodeMachine(copy)).toEqual(stored.at(-1));
   expect([...copy.groups()].map(({ name }) => name)).toEqual(['billing', 'report', 'nightly']);
 });
+
+test('delete-positions keeps its bytes, and deletes nothing beside an owned partition', () => {
+  const deletion = (group: string, ...partitions: number[]) =>
+    encodeCommand({
+      kind: 'delete-positions',
+      group,
+      rows: partitions.map((partition) => ({ topicId: 7, partition })),
+    });
+  expect(hexOf(deletion('g', 3))).toBe('0b000000016700000001000000000000000700000003');
+  const before = COMMANDS.map(encodeCommand);
+  expect(applied([...before, deletion('billing', 0)])).toEqual(applied(before));
+  const withoutReport = applied([...before, encodeCommand({ kind: 'delete-group', group: 'report' })]);
+  expect(applied([...before, deletion('report', 0, 3, 9)])).toEqual(withoutReport);
+});
