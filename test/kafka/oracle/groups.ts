@@ -1,7 +1,7 @@
 /** Random lives of a group with dynamic and static members. Right and wrong requests probe each of its states. */
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { connectTo, coordinates } from '../../server/kafka/support/connect.ts';
-import { joinRequest, subscriptionOf } from '../../server/kafka/support/requests.ts';
+import { commitRequest, joinRequest, subscriptionOf } from '../../server/kafka/support/requests.ts';
 import type { Message, Wire } from '../../server/kafka/support/wire.ts';
 import { eventually } from '../../support/eventually.ts';
 import { type Both, both, type Pair, type Side } from './pair.ts';
@@ -42,12 +42,18 @@ export class GroupComparison {
     await pair.ask('FindCoordinator', { key: this.#name, coordinatorKeys: [this.#name] });
     await pair.ask('DescribeGroups', { groups: [this.#name] });
     await pair.ask('DeleteGroups', { groupsNames: [this.#name] });
+    await this.#deleteOffsets();
     for (let step = 0; step < steps; step++) {
       if (this.#members.length === 0 || pair.random.chance(0.25)) await this.#add(step);
       else await this.#change(pair.random.pick(this.#members), step);
       await this.#probe(true);
     }
     while (this.#members.length > 0) await this.#leave(this.#members[0]!);
+    await this.#deleteOffsets();
+    for (const offset of [7, -1]) {
+      await pair.ask('OffsetCommit', commitRequest({ groupId: this.#name }, this.#topic, offset));
+      await pair.ask('OffsetFetch', { groupId: this.#name, topics: [{ name: this.#topic, partitionIndexes: [0] }] }, 5);
+    }
     await pair.ask('DeleteGroups', { groupsNames: [this.#name] });
     await this.#fetchOffsets();
   }
@@ -170,6 +176,13 @@ export class GroupComparison {
     return { ...this.#claimOf(member, side, shift), protocolType: 'consumer', protocolName, assignments };
   }
 
+  async #deleteOffsets(): Promise<void> {
+    const partitions = [this.#pair.random.below(2), 5].map((partitionIndex) => ({ partitionIndex }));
+    const topics = [this.#topic, 'missing'].map((name) => ({ name, partitions }));
+    await this.#pair.ask('OffsetDelete', { groupId: this.#name, topics });
+    await this.#fetchOffsets();
+  }
+
   #fetchOffsets(): Promise<unknown> {
     const version = this.#pair.version('OffsetFetch');
     const named = [this.#topic, 'missing'].map((name) => ({ name, partitionIndexes: [0, 1, 5] }));
@@ -211,6 +224,7 @@ export class GroupComparison {
         () => commit(false),
         () => commit(random.chance(0.5)),
         () => this.#fetchOffsets(),
+        () => this.#deleteOffsets(),
         () =>
           pair.ask('LeaveGroup', (side: Side) => ({
             ...this.#claimOf(former, side),

@@ -30,6 +30,7 @@ const EXPECTED = {
   SyncGroup: [0, 22, 25, 27],
   Heartbeat: [0, 22, 25, 27],
   OffsetCommit: [0, 3, 12, 22, 25, 27],
+  OffsetDelete: [0, 3, 69, 86],
   DeleteGroups: [0, 68, 69],
 };
 

@@ -93,6 +93,10 @@ function positionProblem({ key, command, old, row }: Change): string | undefined
   if (row?.position === old?.position) return undefined;
   if (command.kind === 'forget-topics' || command.kind === 'delete-group') return undefined;
   if (command.kind === 'expire' && command.groups.some(({ name }) => key.startsWith(`${name} `))) return undefined;
+  if (command.kind === 'delete-positions') {
+    const isNamed = key.startsWith(`${command.group} `) && command.rows.some((one) => isAt(one, key));
+    return isNamed && old?.owner === undefined ? undefined : 'an owned or unnamed position was deleted';
+  }
   const save = command.kind === 'save' ? command.rows.find((one) => isAt(one, key)) : undefined;
   if (command.kind !== 'save' || save === undefined) return 'a position changed without a save';
   const { consumer } = command;

@@ -3,6 +3,7 @@
  * - Each acknowledged or fetched record is at its offset, and a careful producer's records are there once, in order.
  * - A member hears only of a stored generation, and a commit takes effect only in the latest one.
  * - A fetched position is no older than any acknowledged commit, and the group skips no record.
+ * - A position is deleted only while the group has no stored member, and an acknowledged deletion is in the log.
  * - A fault never causes an error after which a client gives up, or moves.
  */
 import { decodeCommand } from '../../../src/features/groups/machine/commands.ts';
@@ -102,6 +103,17 @@ export class KafkaOracle {
       );
   }
 
+  /** @returns the check of an acknowledgment. */
+  beginDeletion(partition: number): () => void {
+    const state = this.#partitions[partition]!;
+    const from = state.saves.length;
+    return () => {
+      const at = state.saves.indexOf(NO_POSITION, from);
+      must(at > 0, `the acknowledged deletion in partition ${partition} is not in the log`);
+      state.acked = Math.max(state.acked, at);
+    };
+  }
+
   #onRecord(partition: number, value: string): void {
     this.#partitions[partition]!.log.push(value);
     const [producer, number] = value.split(' ') as [string, string];
@@ -118,6 +130,10 @@ export class KafkaOracle {
     }
     if (!('group' in command) || command.group !== GROUP) return;
     if (command.kind === 'join') this.#stored.add(`${command.id} ${command.startedAtMs}`);
+    if (command.kind === 'delete-positions') {
+      must((group?.consumers.size ?? 0) === 0, 'a position was deleted although a member could still commit it');
+      for (const { partition } of command.rows) this.#partitions[partition]!.saves.push(NO_POSITION);
+    }
     if (command.kind !== 'save') return;
     for (const { partition, note, next } of command.rows) {
       const [member, generation] = note.split(' ');

@@ -1,8 +1,10 @@
 /** Idempotent producers and a classic group, which speak Kafka's protocol with the production sessions. */
+import { DELETE_POSITIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { fromRange } from '../workloads/ranges.ts';
 import type { Workload } from '../workloads/workload.ts';
+import { deleteOffset } from './delete-offset.ts';
 import { KafkaClient, PARTITIONS, TOPIC } from './kafka-client.ts';
 import { KafkaOracle } from './kafka-oracle.ts';
 import { Member } from './member.ts';
@@ -40,8 +42,13 @@ export const KAFKA: Workload = {
       const isDone = () => (isConsumed ||= isProduced && oracle.isConsumed);
       const members = Array.from({ length: 1 + it.random.below(3) }, (_, at) => {
         const instance = it.random.chance(0.4) ? `static-${at}` : null;
-        return repeat(`kafka-m${at}`, isDone, (client) => new Member(client, oracle, instance).run(isDone));
+        return repeat(`kafka-m${at}`, isDone, async (client) => {
+          await new Member(client, oracle, instance).run(isDone);
+          const hasLevel = context.view().catalog.level >= DELETE_POSITIONS_LEVEL;
+          if (deletesOffsets && hasLevel && !it.world.isHealed) await deleteOffset(client, oracle);
+        });
       });
+      const deletesOffsets = it.random.chance(0.5);
       await Promise.all([Promise.all(producers).then(() => (isProduced = true)), ...members]);
     };
     return { invariants: [oracle.invariant], run };

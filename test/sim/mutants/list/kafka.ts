@@ -57,4 +57,11 @@ export const KAFKA_MUTANTS: readonly Mutant[] = [
     'member.assignment = undefined;',
     '',
   ),
+  mutant(
+    'kafka-deleted-offset-stays',
+    'OffsetDelete is acknowledged, and the position stays.',
+    'src/features/groups/machine/coordinator.ts',
+    '{ ...row, position: undefined }',
+    'row',
+  ),
 ];
