@@ -16,6 +16,7 @@ import {
   joinRequest,
   produce,
   produceRequest,
+  searchRequest,
 } from './support/requests.ts';
 import { type ApiName, Disconnected, type Message } from './support/wire.ts';
 
@@ -86,7 +87,8 @@ function rowsOf(member: Message, topicId: string): readonly Row[] {
     ['ConsumerGroupHeartbeat', member, run('cluster'), /secret/],
     ['Fetch', fetchRequest(name, 0), read],
     ['Fetch', { topics: [{ ...fetchRequest('', 0).topics[0], topicId }] }, read, undefined, 17],
-    ['ListOffsets', { topics: [{ name, partitions: [{ timestamp: -1 }] }] }, read],
+    ...[-1, -2].map((time): Row => ['ListOffsets', searchRequest(name, time), describeTopic, /"offset":\d|diskBytes/]),
+    ...[0, -3].map((time): Row => ['ListOffsets', searchRequest(name, time), read]),
     ['Metadata', { topics: null }, run('listTopics'), /secret/],
     ['Metadata', { topics: [{ name }] }, describeTopic],
     ['Metadata', { topics: [{ name: null, topicId }] }, describeTopic, /secret/],
