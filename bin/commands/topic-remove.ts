@@ -46,14 +46,19 @@ async function showLosses(invocation: Invocation, { admin }: Client, topics: rea
 }
 
 /** @throws UsageError unless the user types the name of the topic. */
-async function confirm({ terminal, process }: Invocation, topic: string, related: string): Promise<void> {
+async function confirm(invocation: Invocation, topic: string, related: string): Promise<void> {
+  const what = `${invocation.terminal.bold(topic)} and all of its records${related && `, together${related}`}`;
+  const answer = await askForName(invocation, `Delete ${what}?`);
+  if (answer !== topic) throw new UsageError(`${topic} was not deleted: the name typed was '${answer}'`);
+}
+
+export async function askForName({ process }: Invocation, question: string): Promise<string> {
   const prompt = createInterface({ input: process.stdin, output: process.stderr });
-  const what = `${terminal.bold(topic)} and all of its records${related && `, together${related}`}`;
   const answer = await new Promise<string>((resolve) => {
     // Ctrl-C and Ctrl-D close the prompt without an answer.
     prompt.once('close', () => resolve(''));
-    prompt.question(`Delete ${what}? Type the name of the topic: `, resolve);
+    prompt.question(`${question} Type the name of the topic: `, resolve);
   });
   prompt.close();
-  if (answer !== topic) throw new UsageError(`${topic} was not deleted: the name typed was '${answer}'`);
+  return answer;
 }

@@ -7,7 +7,15 @@
  * are a list of {key, value | valueBase64} instead. Both forms are accepted.
  */
 import { isUtf8 } from 'node:buffer';
-import { type Fields, integerOf, LogError, type NewRecord, objectOf, type RecordHeader } from '../protocol/index.ts';
+import {
+  FIELD_CHECKS,
+  type Fields,
+  integerOf,
+  LogError,
+  type NewRecord,
+  objectOf,
+  type RecordHeader,
+} from '../protocol/index.ts';
 import { describeSyntaxError } from './json-text.ts';
 
 /** This decoder strips a byte-order mark, which many editors and shells prepend. */
@@ -37,7 +45,7 @@ interface RecordContent {
   readonly headers: readonly RecordHeader[];
 }
 
-const RECORD_FIELDS = ['value', 'valueBase64', 'key', 'keyBase64', 'headers', 'timestamp'];
+const RECORD_FIELDS = ['value', 'valueBase64', 'key', 'keyBase64', 'isNull', 'headers', 'timestamp'];
 /**
  * The position of a record that was read. These fields are accepted and ignored, so that the record can be sent again.
  */
@@ -53,6 +61,7 @@ export function recordOfJson(json: unknown): NewRecord {
     value,
     key: bytesOf(fields, 'key'),
     headers: headersOf(fields.headers),
+    ...(fields.isNull !== undefined && { isNull: FIELD_CHECKS.flag(fields.isNull, 'isNull') }),
     ...(fields.timestamp !== undefined && { timestampMs: integerOf(fields.timestamp, 'timestamp', 0) }),
   };
 }

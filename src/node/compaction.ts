@@ -226,14 +226,14 @@ export class CompactionDriver {
   /** Partitions of compacted topics, and of topics with streams. */
   *#cleaned(): Generator<{ readonly partition: Partition; readonly policy: Policy }> {
     const { host, lagMsMax, eraseMs } = this.#parts;
-    for (const { compaction, streams, partitions } of host.catalog.topics()) {
+    for (const { compaction, compactedSinceMs, streams, partitions } of host.catalog.topics()) {
       if (compaction === undefined && streams !== true) continue;
       for (const { groupId } of partitions) {
         const partition = host.get(groupId);
         if (partition === undefined || this.#isStopped) continue;
         // The topic was just switched to streams. A compactor would remove all but the last record of each.
         if (streams === true && partition.streams === undefined) continue;
-        yield { partition, policy: { tombstoneRetentionMs: 0, lagMsMax, eraseMs, ...compaction } };
+        yield { partition, policy: { tombstoneRetentionMs: 0, lagMsMax, eraseMs, compactedSinceMs, ...compaction } };
       }
     }
   }

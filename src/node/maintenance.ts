@@ -174,7 +174,8 @@ export class Maintenance {
     const { retention, compaction, wasSwitched } = host.catalog.topicOfGroup(partition.groupId) ?? CATALOG;
     const segments = this.#segmentsOf(partition);
     const internal = host.internalTopicOf(partition.groupId);
-    const { sealAfterMs = compaction && compactionLagMsMax, housekeepingBytes } = internal ?? {};
+    const lagMsMax = compaction && Math.min(compactionLagMsMax, compaction.maxLagMs ?? Infinity);
+    const { sealAfterMs = lagMsMax, housekeepingBytes } = internal ?? {};
     // A failed seal or trim needs no handling, since the next round checks again.
     const { reads, hasSpentParcels } = partition;
     const logStart = reads.earliest;

@@ -28,7 +28,15 @@ import {
   type SegmentInfo,
   StorageError,
 } from '../../storage/index.ts';
-import { hasPlainRecords, type KeyedRecord, LogError, thinBatch, visitKeys } from '../protocol/index.ts';
+import { deletesKey } from '../protocol/empty-values.ts';
+import {
+  type CompactionOptions,
+  hasPlainRecords,
+  type KeyedRecord,
+  LogError,
+  thinBatch,
+  visitKeys,
+} from '../protocol/index.ts';
 import { plainOf } from './compressed-entries.ts';
 import type { Reads } from './reads.ts';
 import type { CleanPoint, CleanPointFile } from './state/clean-point.ts';
@@ -37,11 +45,13 @@ import type { PartitionState } from './state/partition-state.ts';
 import type { TailCache } from './state/tail-cache.ts';
 import { type CompactionOutcome, type PassRun, type SealedSegment, thinSegments } from './thinning.ts';
 
-export interface CompactionPolicy {
+export interface CompactionPolicy extends CompactionOptions {
   /** Shortest time that a tombstone stays after its append time. */
   readonly tombstoneRetentionMs: number;
   /** A pass is due when a record has waited this long for one. Absent: the age of records does not matter. */
   readonly lagMsMax?: number;
+  /** See CatalogTopic. */
+  readonly compactedSinceMs?: number | undefined;
 }
 
 export interface CompactionRun extends PassRun {
@@ -132,10 +142,10 @@ export class Compactor {
 
   /**
    * Whether there is enough work for a pass, or work that has waited long enough.
-   * @param isResting The last pass was too recent for another one that only removes tombstones.
+   * @param isResting The last pass was too recent for another one that only tombstones or `maxLagMs` ask for.
    */
   isDue(policy: CompactionPolicy, nowMs: number, isResting = false): boolean {
-    const sealed = this.#sealed();
+    const sealed = this.#oldEnough(policy, nowMs);
     // Retention may have removed every sealed segment, and with them the tombstone that the last pass kept.
     if (sealed.length === 0) return false;
     let bytes = 0;
@@ -145,11 +155,13 @@ export class Compactor {
       if (segment.lastIndex > this.#clean.index) dirtyBytes += segment.bytes;
     }
     if (dirtyBytes > 0 && dirtyBytes >= bytes * DIRTY_SHARE_MIN) return true;
-    if (this.#lagMs(sealed, nowMs) >= (policy.lagMsMax ?? Number.POSITIVE_INFINITY)) return true;
+    const lagMs = this.#lagMs(sealed, nowMs);
+    if (lagMs >= (policy.lagMsMax ?? Number.POSITIVE_INFINITY)) return true;
+    if (!isResting && lagMs >= (policy.maxLagMs ?? Number.POSITIVE_INFINITY)) return true;
     const tombstone = this.#clean.firstTombstone;
     if (isResting || tombstone === undefined || tombstone.offset >= this.#state.compactedByAll) return false;
     const delay = TOMBSTONE_DELAY[this.#log.nextOffset > this.#clean.nextOffset ? 'withNewRecords' : 'idle'];
-    return tombstone.appendTimeMs + delay * policy.tombstoneRetentionMs < nowMs;
+    return hasExpired(tombstone.appendTimeMs, policy, nowMs, delay);
   }
 
   /** The age of the oldest segment with uncompacted records. An idle log has none: it gets only control entries. */
@@ -175,7 +187,7 @@ export class Compactor {
   }
 
   async #pass(run: CompactionRun): Promise<CompactionOutcome> {
-    const sealed = this.#sealed();
+    const sealed = this.#oldEnough(run.policy, run.nowMs);
     const last = sealed.at(-1);
     if (last === undefined) return { kind: 'nothing' };
     const known = this.#clean;
@@ -211,6 +223,16 @@ export class Compactor {
   #sealed(): readonly SegmentInfo[] {
     const { appliedIndex } = this.#reads;
     return this.#log.segments().filter(({ isSealed, lastIndex }) => isSealed && lastIndex <= appliedIndex);
+  }
+
+  /** The sealed segments before the first one that is new and has a record younger than `minLagMs`. */
+  #oldEnough({ minLagMs }: CompactionPolicy, nowMs: number): readonly SegmentInfo[] {
+    const sealed = this.#sealed();
+    if (minLagMs === undefined) return sealed;
+    const young = sealed.findIndex(
+      ({ lastIndex, lastAppendTimeMs }) => lastIndex > this.#clean.index && lastAppendTimeMs + minLagMs > nowMs,
+    );
+    return young < 0 ? sealed : sealed.slice(0, young);
   }
 
   /**
@@ -277,14 +299,24 @@ function noteKeys(entry: LogEntry, map: KeyMap): Offset {
   return last;
 }
 
-function isKept({ key, offset, isTombstone }: KeyedRecord, appendTimeMs: number, pass: Pass): boolean {
-  // A record without a key is never superseded. Compacted topics refuse such records.
+function isKept(record: KeyedRecord, appendTimeMs: number, pass: Pass): boolean {
+  const { key, offset } = record;
+  const { policy, nowMs } = pass.run;
+  // A record without a key is never superseded. It was accepted before compaction was turned on.
   if (key === undefined) return true;
   const latest = pass.run.map.latest(key);
   if (latest !== undefined && latest > offset) return false;
-  if (!isTombstone || offset === pass.lastOffset || pass.opaqueBatches > 0) return true;
-  const isOld = appendTimeMs + pass.run.policy.tombstoneRetentionMs < pass.run.nowMs;
+  if (!deletesKey(record, policy.keepsEmpty) || offset === pass.lastOffset || pass.opaqueBatches > 0) return true;
+  const isOld = hasExpired(appendTimeMs, policy, nowMs);
   if (isOld && offset < pass.compactedByAll) return false;
   pass.firstTombstone ??= { offset, appendTimeMs };
   return true;
+}
+
+/** Whether a tombstone is older than the minimum lag, and than `factor` times its retention. */
+function hasExpired(appendTimeMs: number, policy: CompactionPolicy, nowMs: number, factor = 1): boolean {
+  const { tombstoneRetentionMs, minLagMs = 0, compactedSinceMs = 0 } = policy;
+  // A reader that began before compaction was turned on gets the whole retention to reach the older tombstones.
+  const sinceMs = Math.max(appendTimeMs, compactedSinceMs);
+  return sinceMs + factor * tombstoneRetentionMs < nowMs && appendTimeMs + minLagMs < nowMs;
 }

@@ -10,7 +10,7 @@ import { assert, LogError, shown } from './errors.ts';
 import { RECORD_HEADERS_MAX } from './limits.ts';
 import { memoized } from './memoized.ts';
 import { BATCH_OVERHEAD_BYTES, writeBatchHeader } from './record-batch.ts';
-import type { RecordHeader } from './records.ts';
+import { NOT_NULL, type RecordHeader } from './records.ts';
 import { smallBytes } from './small-bytes.ts';
 import { writeZigzag, zigzagBytes } from './varint.ts';
 
@@ -20,6 +20,8 @@ export interface NewRecord {
   readonly headers?: readonly RecordHeader[];
   /** A safe integer >= 0; the time of adding when absent. */
   readonly timestampMs?: number;
+  /** See DecodedRecord. It counts only for a value without bytes. */
+  readonly isNull?: boolean | undefined;
 }
 
 /** Length, attributes, two deltas, key length, value length and header count, each at its widest. */
@@ -125,12 +127,13 @@ export class RecordBatchBuilder {
 
     const buffer = this.#buffer;
     let at = writeZigzag(buffer, this.#at, length);
-    buffer[at++] = 0;
+    const isNull = value.length === 0 ? record.isNull : undefined;
+    buffer[at++] = isNull === false ? NOT_NULL : 0;
     at = writeZigzag(buffer, at, timestampDelta);
     at = writeZigzag(buffer, at, this.#recordCount);
     at = writeZigzag(buffer, at, keyLength);
     if (key !== undefined) at = writeBytes(buffer, at, key);
-    at = writeZigzag(buffer, at, value.length);
+    at = writeZigzag(buffer, at, isNull === true ? -1 : value.length);
     at = writeBytes(buffer, at, value);
     at = writeHeaders(buffer, at, record, headerKeys);
     // This avoids assert(), whose message would be built for every record.

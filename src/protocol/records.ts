@@ -2,7 +2,7 @@
  * The inside of a record batch, as a consumer reads it. The outside, with header and checksum, is record-batch.ts.
  *
  *     length            zigzag varint   bytes of the record after this field
- *     attributes        i8              0; not looked at
+ *     attributes        i8              0, or NOT_NULL
  *     timestamp delta   zigzag varint   ms, to the batch's base timestamp; may be negative
  *     offset delta      zigzag varint   to the base offset; grows from record to record
  *     key length        zigzag varint   -1: no key
@@ -37,6 +37,17 @@ export interface DecodedRecord {
   readonly key: Bytes | undefined;
   readonly value: Bytes;
   readonly headers: readonly DecodedHeader[];
+  /** Set only for a value without bytes: true for null, and false if the record has the attribute NOT_NULL. */
+  readonly isNull?: boolean | undefined;
+}
+
+/** The attribute of a record whose empty value must not become a tombstone. Kafka's clients ignore attributes. */
+export const NOT_NULL = 1;
+
+/** The field `isNull` of a record. @param valueBytes -1 stands for null. */
+export function nullnessOf(attributes: number, valueBytes: number): boolean | undefined {
+  if (valueBytes < 0) return true;
+  return valueBytes === 0 && attributes === NOT_NULL ? false : undefined;
 }
 
 const HEADER_BYTES_MIN = 2;
@@ -92,7 +103,7 @@ export class RecordDecoder {
     for (let left = this.#left; left > 0; left--) {
       const length = cursor.length();
       const end = cursor.at + length;
-      cursor.skipByte();
+      const attributes = cursor.skipByte();
       const timestampMs = header.baseTimestampMs + cursor.zigzag();
       const offsetDelta = cursor.zigzag();
       if (offsetDelta < nextDelta || offsetDelta > header.lastOffsetDelta || !Number.isSafeInteger(timestampMs)) {
@@ -104,10 +115,12 @@ export class RecordDecoder {
         continue;
       }
       const key = cursor.optionalBytes();
-      const value = cursor.optionalBytes() ?? EMPTY;
+      const stored = cursor.optionalBytes();
       const headers = decodeHeaders(cursor, end);
       if (cursor.at !== end) throw new LogError('INVALID', `A record of ${length} bytes ends at the wrong one.`);
-      records.push({ offset: header.baseOffset + offsetDelta, timestampMs, key, value, headers });
+      const record = { offset: header.baseOffset + offsetDelta, timestampMs, key, value: stored ?? EMPTY, headers };
+      const isNull = nullnessOf(attributes, stored?.length ?? -1);
+      records.push(isNull === undefined ? record : { ...record, isNull });
       if (records.length === max) {
         this.#left = left - 1;
         this.#nextDelta = nextDelta;
@@ -152,9 +165,10 @@ export class Cursor {
     return this.#end - this.at;
   }
 
-  skipByte(): void {
+  /** Returns the skipped byte. */
+  skipByte(): number {
     if (this.at >= this.#end) throw pastEnd();
-    this.at++;
+    return this.#bytes[this.at++]!;
   }
 
   zigzag(): number {

@@ -3,8 +3,8 @@
  * record that stays keeps its bytes, and its offset, which is a delta to the base offset. De-duplication leaves out the
  * first records of a batch that is not stored yet.
  *
- * A tombstone is a record with a key and no value. Kafka's null and an empty value read alike in this log (records.ts),
- * so both are tombstones.
+ * A tombstone is a record with a key and a null or empty value. In a topic with `keepsEmpty`, only null deletes the key
+ * (empty-values.ts).
  */
 import type { Crc32c } from './crc32c.ts';
 import { LogError } from './errors.ts';
@@ -16,7 +16,7 @@ import {
   readBatchHeader,
   writeBatchHeader,
 } from './record-batch.ts';
-import { Cursor, type DecodedHeader, decodeHeaders, type RecordHeader } from './records.ts';
+import { Cursor, type DecodedHeader, decodeHeaders, nullnessOf, type RecordHeader } from './records.ts';
 import { writeZigzag, zigzagBytes } from './varint.ts';
 
 /** A record as compaction sees it. Borrowed: its fields change with the next record. */
@@ -29,6 +29,8 @@ export interface KeyedRecord {
   readonly keyBytes: number;
   readonly timestampMs: number;
   readonly isTombstone: boolean;
+  /** See DecodedRecord. */
+  readonly isNull: boolean | undefined;
   /** The headers, decoded on each access. @throws LogError INVALID */
   readonly headers: readonly DecodedHeader[];
 }
@@ -164,6 +166,7 @@ class WalkedRecord implements KeyedRecord {
   keyStart = 0;
   keyBytes = 0;
   isTombstone = false;
+  isNull: boolean | undefined;
   timestampMs = 0;
   /** The range of the record's bytes in the batch, including its length field. */
   start = 0;
@@ -198,7 +201,7 @@ function walk(batch: Uint8Array, visit: (record: WalkedRecord) => void): BatchHe
     record.start = cursor.at;
     record.end = cursor.length() + cursor.at;
     record.attributesAt = cursor.at;
-    cursor.skipByte();
+    const attributes = cursor.skipByte();
     record.timestampMs = header.baseTimestampMs + cursor.zigzag();
     record.deltaAt = cursor.at;
     const delta = cursor.zigzag();
@@ -215,6 +218,7 @@ function walk(batch: Uint8Array, visit: (record: WalkedRecord) => void): BatchHe
     cursor.at += Math.max(0, record.keyBytes);
     const valueBytes = cursor.zigzag();
     record.isTombstone = record.keyBytes !== -1 && valueBytes <= 0;
+    record.isNull = nullnessOf(attributes, valueBytes);
     if (cursor.at > record.end) throw new LogError('INVALID', 'A record ends before its value begins.');
     record.headersAt = cursor.at + Math.max(0, valueBytes);
     visit(record);

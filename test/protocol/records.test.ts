@@ -83,6 +83,7 @@ describe('decodeRecords', () => {
     expect(decodeRecords(batch)).toEqual([
       {
         offset: 0,
+        isNull: true,
         timestampMs: 1_700_000_000_000,
         key: undefined,
         value: new Uint8Array(0),

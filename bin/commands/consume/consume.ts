@@ -18,7 +18,7 @@ import { parseStartPosition, parseTime } from '../../cli/times.ts';
 import { parseCount, parseReadLevels, parseSessionMs } from '../../cli/values.ts';
 import { printingCursor } from './cursor.ts';
 import { consumeInGroup } from './in-group.ts';
-import { jsonFormat, parseRecordFormat, type RecordFormat, withMarkers } from './record-format.ts';
+import { jsonFormat, parseRecordFormat, type RecordFormat, withEmptyValues, withMarkers } from './record-format.ts';
 import { StallDetector, type StallDetectorEnv, type StallDetectorOptions } from './stall-detector.ts';
 
 /** Timeout for requesting the state of the topic while no records arrive. */
@@ -136,9 +136,12 @@ async function runConsume(invocation: Invocation): Promise<void> {
   const use = async (client: Client): Promise<void> => {
     if (invocation.terminal.isVerbose) await printNodes(invocation, client, isOneServer);
     // Reports a missing topic also if no records are requested.
-    if (plan.countMax === 0) await client.admin.describeTopic(invocation.argument('topic'));
-    else if (plan.group === undefined) await consumeUntilInterrupt(invocation, client, plan, discover);
-    else await runInGroup(invocation, client, plan, plan.group);
+    const needsTopic = plan.countMax === 0 || formatOf(invocation) === jsonFormat;
+    const topic = needsTopic ? await client.admin.describeTopic(invocation.argument('topic')) : undefined;
+    if (plan.countMax === 0) return;
+    const format = topic?.compactionOptions?.keepsEmpty === true ? withEmptyValues(plan.format) : plan.format;
+    if (plan.group === undefined) await consumeUntilInterrupt(invocation, client, { ...plan, format }, discover);
+    else await runInGroup(invocation, client, { ...plan, format }, plan.group);
   };
   await withClient(invocation, use, { discover });
 }

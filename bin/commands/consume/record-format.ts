@@ -33,6 +33,11 @@ export function withMarkers(format: RecordFormat): RecordFormat {
   return (record, write) => format(record.marker === undefined ? record : { ...record, value: NOTHING }, write);
 }
 
+/** For a topic with `keepsEmpty`. Without `isNull: false`, an empty value would delete its key when it is appended. */
+export function withEmptyValues(format: RecordFormat): RecordFormat {
+  return (record, write) => format(record.value?.length === 0 ? { isNull: false, ...record } : record, write);
+}
+
 /** The document has the same fields as in the HTTP API, so that a line can be posted there. */
 function jsonOf(record: ConsumedRecord): Record<string, unknown> {
   const place = {
@@ -42,7 +47,8 @@ function jsonOf(record: ConsumedRecord): Record<string, unknown> {
     timestamp: record.timestamp,
     ...(record.appendTime !== undefined && { appendTime: record.appendTime }),
   };
-  return withContent(place, record);
+  const json = withContent(place, record);
+  return record.isNull === undefined ? json : { ...json, isNull: record.isNull };
 }
 
 function number(of: (record: ConsumedRecord) => number): RecordFormat {

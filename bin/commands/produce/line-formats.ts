@@ -97,7 +97,7 @@ export function jsonFormat({ recordBytesMax, onSeconds, ...common }: JsonOptions
     if (isBlankLine(line)) return undefined;
     if (isFirst) advice = compressionAdvice(line) ?? layoutAdvice(line);
     isFirst = false;
-    const { key, value, headers: own = [], timestampMs } = parseLine(line, advice);
+    const { key, value, headers: own = [], timestampMs, isNull } = parseLine(line, advice);
     if (!hasReported && timestampMs !== undefined && epochMs(timestampMs) !== timestampMs) {
       onSeconds(lineNumber);
       hasReported = true;
@@ -107,6 +107,7 @@ export function jsonFormat({ recordBytesMax, onSeconds, ...common }: JsonOptions
       value,
       headers: [...own, ...headers],
       ...(timestampMs !== undefined && { timestamp: timestampMs }),
+      ...(isNull !== undefined && { isNull }),
       ...others,
     };
   };

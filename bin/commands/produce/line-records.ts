@@ -12,6 +12,7 @@ export interface LineRecord {
   readonly value: Uint8Array;
   readonly headers?: readonly { readonly key: string; readonly value: Uint8Array }[];
   readonly timestamp?: number;
+  readonly isNull?: boolean;
   readonly partition?: number;
 }
 

@@ -92,7 +92,7 @@ export function decodeRecord<V, K>(
   codec: Decoder<V, K>,
   isJob = false,
 ): LogRecord<V, K> | Promise<LogRecord<V, K>> {
-  const { offset, timestampMs: timestamp, headers } = record;
+  const { offset, timestampMs: timestamp, headers, isNull } = record;
   try {
     const key = keyOf(record, codec);
     const marker = markerOf(record);
@@ -102,6 +102,7 @@ export function decodeRecord<V, K>(
         : undefined;
     const whole = { topic, partition, offset, timestamp, appendTime, key, value, headers } as LogRecord<V, K>;
     if (marker !== undefined) return { ...whole, marker };
+    if (isNull !== undefined && !isJob) return { ...whole, isNull };
     if (codec.convertValue === undefined || (record.value.length === 0 && !isJob)) return whole;
     const converted = codec.convertValue(value as V);
     if (!isPromise(converted)) return { ...whole, value: converted as LogRecord<V, K>['value'] };

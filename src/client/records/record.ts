@@ -1,6 +1,14 @@
 /** Records as applications write and read them, and acks. */
 import type { Bytes, DecodedHeader, NewRecord as EncodedRecord, RecordHeader } from '../../protocol/index.ts';
-import { BATCH_BYTES_MAX, encodeRecordBatch, isBytes, LogError, shown, textProblem } from '../../protocol/index.ts';
+import {
+  BATCH_BYTES_MAX,
+  encodeRecordBatch,
+  FIELD_CHECKS,
+  isBytes,
+  LogError,
+  shown,
+  textProblem,
+} from '../../protocol/index.ts';
 import type { SenderHost } from '../producer/partition-sender.ts';
 import { withTrace } from '../trace.ts';
 import type { Encoder } from './codec.ts';
@@ -23,6 +31,8 @@ export interface NewRecord<V, K = Uint8Array> {
   readonly timestamp?: number | undefined;
   /** The partition to append to. Default: by key hash, or round robin without a key. */
   readonly partition?: number | undefined;
+  /** For a value without bytes: true stores null, and false keeps it from deleting its key. */
+  readonly isNull?: boolean | undefined;
 }
 
 /** Received bytes are never shared memory, so their type is accepted by Blob, fetch() and Web Crypto. */
@@ -42,6 +52,8 @@ export interface LogRecord<V, K = Uint8Array> {
   readonly headers: readonly DecodedHeader[];
   /** The kind of a stream's marker, such as `'delete'`. A marker has no value. See the option `markers`. */
   readonly marker?: string;
+  /** True if the value is Kafka's null, which reads as no bytes. */
+  readonly isNull?: boolean;
 }
 
 /** The ack of a record: a majority has flushed it, and its offset never changes. */
@@ -86,6 +98,7 @@ export interface RecordScratch extends CheckedRecord {
   key: Uint8Array | undefined;
   headers: readonly RecordHeader[];
   timestampMs: number;
+  isNull: boolean | undefined;
   checked: Promise<void> | undefined;
   ownHeaders: number;
 }
@@ -96,6 +109,7 @@ export function newScratch(): RecordScratch {
     key: undefined,
     headers: NO_HEADERS,
     timestampMs: 0,
+    isNull: undefined,
     checked: undefined,
     ownHeaders: 0,
   };
@@ -116,7 +130,8 @@ export function encodeInto<V, K>(
   }
   checkFields(record);
   encodeContent(scratch, record, codec);
-  const { headers } = record;
+  const { headers, isNull } = record;
+  scratch.isNull = isNull === undefined ? undefined : FIELD_CHECKS.flag(isNull, 'isNull');
   const own = headers === undefined || headers === null ? NO_HEADERS : encodeHeaders(headers);
   scratch.ownHeaders = own.length;
   scratch.headers = withTrace(own, settings.baggage);
@@ -179,6 +194,7 @@ function checkFields(record: object): void {
       case 'headers':
       case 'timestamp':
       case 'partition':
+      case 'isNull':
       case 'topic':
       case 'offset':
       case 'appendTime':
@@ -207,14 +223,13 @@ function notBytes(part: 'value' | 'key', given: unknown, contentType: string): L
 }
 
 /** A copy that shares no memory with the caller's buffers. slice() would return a view of a Buffer. */
-export function ownedCopy({ value, key, headers, timestampMs, checked, ownHeaders }: RecordScratch): RecordScratch {
+export function ownedCopy(record: RecordScratch): RecordScratch {
+  const { value, key, headers } = record;
   return {
+    ...record,
     value: new Uint8Array(value),
     key: key === undefined ? undefined : new Uint8Array(key),
     headers: headers.map((header) => ({ key: header.key, value: new Uint8Array(header.value) })),
-    timestampMs,
-    checked,
-    ownHeaders,
   };
 }
 

@@ -157,6 +157,7 @@ function topicInOrder(topic: CatalogTopic): InOrder<CatalogTopic> {
     multipliedFrom: topic.multipliedFrom,
     hasDeletedQueues: topic.hasDeletedQueues,
     compactionEpoch: topic.compactionEpoch,
+    compactedSinceMs: topic.compactedSinceMs,
   };
 }
 

@@ -105,6 +105,8 @@ export interface CatalogTopic {
   readonly compaction: CompactionSettings | undefined;
   /** How often `configure-topic` has changed `compaction`. Backups notice by it a change that was undone. */
   readonly compactionEpoch?: number | undefined;
+  /** When compaction was turned on, if that was after the creation. Tombstones age only from then on. */
+  readonly compactedSinceMs?: number | undefined;
   /** The records of one key are a stream. */
   readonly streams?: true | undefined;
   /**

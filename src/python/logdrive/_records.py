@@ -93,6 +93,11 @@ class Record:
         return content.encode() if isinstance(content, str) else content
 
     @property
+    def is_null(self) -> bool:
+        """Whether the value is Kafka's null, which reads as no bytes."""
+        return self._fields.get("isNull") is True
+
+    @property
     def key(self) -> Key | None:
         """The key: a string, or bytes if it is not valid UTF-8."""
         return _get_content(self._fields, "key") if "keyBase64" in self._fields else self._fields["key"]

@@ -45,6 +45,15 @@ const JOB_OPTIONS: OptIn = {
   },
 };
 
+const TOPIC_SETTINGS: OptIn = {
+  parameter: 'settings',
+  description: 'Adds `compactionOptions` and `compactionEpoch`, if they are set.',
+  omit(topic) {
+    const { compactionOptions: _options, compactionEpoch: _epoch, ...rest } = topic as TopicInfo;
+    return rest;
+  },
+};
+
 const RETRY_SETTINGS: OptIn = {
   parameter: 'retrySettings',
   description: 'Adds the settings `retries` and `maxCrashes`.',
@@ -68,7 +77,7 @@ function withoutErrorCodes(job: Pick<ListedJob, 'job' | 'missing'>): object {
   return job.missing === undefined ? job : { ...job, missing: job.missing.map(({ errorCode: _, ...part }) => part) };
 }
 
-const OF_TOPIC = [TRIM_DELETED, JOB_OPTIONS];
+const OF_TOPIC = [TRIM_DELETED, JOB_OPTIONS, TOPIC_SETTINGS];
 
 export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>> = {
   describeTopic: OF_TOPIC,

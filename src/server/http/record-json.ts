@@ -11,6 +11,7 @@ import {
   checkAttributes,
   decodeHeaders,
   LogError,
+  nullnessOf,
   readBatchHeader,
 } from '../../protocol/index.ts';
 
@@ -20,15 +21,20 @@ const [QUOTE, BACKSLASH, SPACE, NOT_ASCII] = [0x22, 0x5c, 0x20, 0x80];
 /** The JSON of each ASCII character. */
 const ESCAPES = Array.from({ length: NOT_ASCII }, (_, code) => JSON.stringify(String.fromCharCode(code)).slice(1, -1));
 
+/** Which values without bytes get the field `isNull`: none, those whose record says it, or all. */
+export type ShownNulls = 'none' | 'stored' | 'all';
+
 /** A page of records: the elements of a JSON array, or NDJSON lines. It must be finished before the next one begins. */
 export class RecordJson {
   readonly #isNdjson: boolean;
+  readonly #nulls: ShownNulls;
   #bytes = SCRATCH;
   #at = 0;
   #count = 0;
   #lastOffset: number | undefined;
 
-  constructor(isNdjson: boolean) {
+  constructor(isNdjson: boolean, nulls: ShownNulls = 'none') {
+    this.#nulls = nulls;
     this.#isNdjson = isNdjson;
   }
 
@@ -75,7 +81,7 @@ export class RecordJson {
     let [shownMs, times] = [Number.NaN, ''];
     for (let left = recordCount, deltaMin = 0; left > 0; left -= 1) {
       const end = cursor.length() + cursor.at;
-      cursor.skipByte();
+      const recordAttributes = cursor.skipByte();
       const timestampMs = baseTimestampMs + cursor.zigzag();
       const delta = cursor.zigzag();
       if (delta < deltaMin || delta > lastOffsetDelta || !Number.isSafeInteger(timestampMs)) {
@@ -90,7 +96,8 @@ export class RecordJson {
       const keyBytes = cursor.optionalLength();
       const keyAt = cursor.at;
       cursor.at += Math.max(0, keyBytes);
-      const valueBytes = Math.max(0, cursor.optionalLength());
+      const valueLength = cursor.optionalLength();
+      const valueBytes = Math.max(0, valueLength);
       const valueAt = cursor.at;
       cursor.at += valueBytes;
       const headers = decodeHeaders(cursor, end);
@@ -104,6 +111,7 @@ export class RecordJson {
       if (keyBytes === -1) this.#addAscii(',"key":null');
       else this.#addField(',"key', batch, keyAt, keyAt + keyBytes);
       this.#addField(',"value', batch, valueAt, valueAt + valueBytes);
+      if (valueBytes === 0) this.#addIsNull(nullnessOf(recordAttributes, valueLength));
       if (headers.length === 0) this.#addAscii(',"headers":{}}');
       else this.addText(`,"headers":${JSON.stringify(jsonOfHeaders(headers))}}`);
       if (this.#isNdjson) this.#addAscii('\n');
@@ -112,6 +120,11 @@ export class RecordJson {
     }
     if (cursor.left !== 0) throw malformed(`has ${cursor.left} bytes after its last record`);
     return undefined;
+  }
+
+  #addIsNull(isNull: boolean | undefined): void {
+    const isShown = this.#nulls === 'all' || (this.#nulls === 'stored' && isNull !== undefined);
+    if (isShown) this.#addAscii(`,"isNull":${isNull === true}`);
   }
 
   /** Adds bytes as text if they are UTF-8, and else as base64. @param name Lacks its closing quote. */

@@ -151,7 +151,8 @@ class TopicEvents extends RecordEvents {
   }
 
   protected override eventOf(record: DecodedRecord, appendTime: number | undefined, { partition }: Followed): string {
-    return `${this.#id()}data: ${JSON.stringify({ partition, ...shownRecord(record, appendTime) })}\n\n`;
+    const shown = { partition, ...shownRecord(record, appendTime), isNull: record.isNull };
+    return `${this.#id()}data: ${JSON.stringify(shown)}\n\n`;
   }
 
   protected override variant(): string {

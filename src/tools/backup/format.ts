@@ -60,6 +60,8 @@ export interface SavedTopic extends TopicSettings, TopicState {
   readonly earliestAtStart?: readonly number[];
   /** The topic has steps, and must not be saved beyond its planned tails, where deletions of steps may follow. */
   readonly endsAtTails?: true;
+  /** Its compaction changed during the backup, so some records were read under other settings. */
+  readonly hasChangedCompaction?: true;
   /** Version 4 only: the topic has later blocks. */
   readonly hasLater?: true;
   /**

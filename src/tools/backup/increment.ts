@@ -2,8 +2,8 @@
  * An increment is a whole backup without the batches that its parent has. It holds retention, exports all state and
  * plans its tails like any other, and then continues the parent's records as a resumed backup continues its own.
  *
- * A topic is saved whole if it is new, if its kind or timeline has changed, or if its log is no longer the one that the
- * parent saved, as after a loss or when a disk was rolled back.
+ * A topic is saved whole if it is new, if its kind, compaction or timeline has changed, or if its log is no longer the
+ * one that the parent saved, as after a loss or when a disk was rolled back.
  */
 import { historyOf, isSameTimeline, LogError, readBatchHeader } from '../../protocol/index.ts';
 import { lineageOf } from '../../protocol/lineage.ts';
@@ -70,8 +70,8 @@ export async function inherit(saving: Saving, parent: Parent, excluded: Readonly
 }
 
 function isSameKind(before: SavedTopic, now: SavedTopic, clusterId: string): boolean {
-  const kindOf = ({ name, streams, streamsFrom, compaction }: SavedTopic): string =>
-    JSON.stringify([name, streams, streamsFrom, compaction?.tombstoneRetentionMs]);
+  const kindOf = ({ name, streams, streamsFrom, compaction, compactionEpoch }: SavedTopic): string =>
+    JSON.stringify([name, streams, streamsFrom, compaction?.tombstoneRetentionMs, compactionEpoch]);
   if (kindOf(before) !== kindOf(now) || now.partitions.length < before.partitions.length) return false;
   return isSameTimeline(historyOf(before, clusterId).at(-1)!, historyOf(now, clusterId).at(-1)!);
 }
@@ -123,7 +123,8 @@ export function expectTombstones({ env, writer }: Saving, topic: number, partiti
   if (parent === undefined || planned.compaction === undefined) return;
   if (!parent.partitions.some((each) => each.topic === topic && each.partition === partition)) return;
   const ageMs = env.clock.nowMs() - parent.takenAtMs;
-  if (ageMs < 0 || ageMs >= planned.compaction.tombstoneRetentionMs / 2) throw new StaleParentError(planned);
+  const isRecent = ageMs >= 0 && ageMs < planned.compaction.tombstoneRetentionMs / 2;
+  if (!isRecent || planned.hasChangedCompaction === true) throw new StaleParentError(planned);
 }
 
 /** Adds what the next increment needs to an end block. */

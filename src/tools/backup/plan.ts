@@ -199,12 +199,14 @@ function revisedTopic(before: SavedTopic, now: SavedTopic | undefined): SavedTop
   // A partition without a leader may not report where its streams begin.
   const streamsFrom = partitions.map((_, at) => Math.max(before.streamsFrom?.[at] ?? 0, now.streamsFrom?.[at] ?? 0));
   const switched = streamsFrom.some((offset) => offset > 0) && { streamsFrom };
-  return { ...before, ...now, ...switched, timelines: now.timelines, partitions };
+  const changed = now.compactionEpoch !== before.compactionEpoch && { hasChangedCompaction: true as const };
+  return { ...before, ...now, ...switched, ...changed, timelines: now.timelines, partitions };
 }
 
-/** Whether the plan of a topic lacks partitions, streams, the offsets where those begin, or a timeline. */
+/** Whether the plan of a topic lacks partitions, streams, the offsets where those begin, a timeline or compaction. */
 export function isOutdated(planned: SavedTopic, now: TopicInfo, clusterId: string): boolean {
   if (now.id !== planned.id) return false;
+  if ((now.compactionEpoch ?? 0) > (planned.compactionEpoch ?? 0)) return true;
   if (now.partitions.length > planned.partitions.length || (now.streams === true && !planned.streams)) return true;
   if (now.partitions.some(({ streamsFrom = 0 }, at) => streamsFrom > (planned.streamsFrom?.[at] ?? 0))) return true;
   return !isSameTimeline(historyOf(planned, clusterId).at(-1)!, historyOf(now, clusterId).at(-1)!);

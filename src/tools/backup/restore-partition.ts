@@ -3,6 +3,7 @@
 import { crc32c } from '../../../storage/index.ts';
 import type { Client } from '../../client/index.ts';
 import { LogError, readBatchHeader, splitBatches, thinBatch, visitKeys } from '../../protocol/index.ts';
+import { expectNoEmptyValue, losesEmptyValues } from '../copy/compaction.ts';
 import { inOrder } from '../copy/concurrently.ts';
 import { CopyWriter } from '../copy/copy-writer.ts';
 import { erasedRecords, fillGaps, tombstones } from '../copy/fill-gaps.ts';
@@ -61,6 +62,7 @@ export async function load(client: Client, topicId: number, restored: RestoredPa
   const { topic, partition, saved, firstOffset, mirrorEpoch, batches } = restored;
   if (firstOffset === saved.tail) return;
   const { offset: tail } = await client.topic(topic.name).tail(partition);
+  const isLossy = topic.compactionOptions && losesEmptyValues(topic, await client.admin.describeTopic(topic.name));
   const asMirror = mirrorEpoch === undefined ? {} : { mirrorEpoch };
   const appender = await client.topic(topic.name).batchAppender(partition, { ...asMirror, topicId });
   const markedJobs = new MarkedJobsCheck(client, topic.name);
@@ -68,6 +70,7 @@ export async function load(client: Client, topicId: number, restored: RestoredPa
   try {
     for await (const batch of batches()) {
       if (nextOffsetOf(batch) <= tail) continue;
+      if (isLossy) expectNoEmptyValue(topic.name, partition, batch);
       await markedJobs.admit([batch]);
       await writer.write(batch);
     }

@@ -2,6 +2,7 @@
 import type { TopicInfo } from '../../client/index.ts';
 import { historyOf } from '../../protocol/index.ts';
 import { backupSourceOf } from '../../protocol/restores.ts';
+import { sendOptions } from '../copy/compaction.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
 import { sendRetention, specOf } from '../copy/topic-settings.ts';
 import { copyCondition, ifCopy } from '../state/index.ts';
@@ -69,7 +70,12 @@ async function createTopic(claiming: Claiming, { name, saved, at }: SelectedTopi
     const copy = epoch !== undefined && { mirror: { ...mark, epoch }, timelines: historyOf(saved, clusterId) };
     return sendRetention(
       spec.retention,
-      (sent) => client.admin.createTopic({ ...spec, ...copy, retention: sent }),
+      (sent) =>
+        sendOptions(
+          { ...spec, ...copy, retention: sent },
+          (each) => client.admin.createTopic(each),
+          (line) => report.warn(line),
+        ),
       ({ message }) => report.warn(`${name}: retention.trimDeleted was not restored. Set it again. ${message}`),
     );
   };

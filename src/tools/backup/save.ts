@@ -304,8 +304,8 @@ async function readCatalog({ lookups, writer }: Saving): Promise<ReadonlyMap<str
 }
 
 /**
- * Whether a topic that was planned without streams may have been read after one was erased. Such a plan takes the gap
- * for a trim, and drops all records before it.
+ * Whether a topic that was planned without streams or compaction may have been read after they removed records. Such a
+ * plan takes the gap for a trim, and drops all records before it.
  */
 function mayHaveMetErasure(
   { plan, check }: BackupWriter,
@@ -314,7 +314,7 @@ function mayHaveMetErasure(
   now: SavedTopic,
 ): boolean {
   const planned = plan.topics[at]!;
-  if (now.streams === planned.streams) return false;
+  if (mayHaveGaps(now) === mayHaveGaps(planned)) return false;
   return saved.some(({ earliest }, partition) => {
     const trimmedBelow = Math.max(planned.partitions[partition]!.earliest, now.partitions[partition]!.earliest);
     return earliest > trimmedBelow || check.progressOf(at, partition)?.isThinned === true;
@@ -384,8 +384,9 @@ async function saveOne(saving: Writing, topic: number, partition: number, wanted
   const tailNow = (): Promise<Tail> => client.topic(name).tail(partition, levelOf(saving));
   await recordTrim(writer, topic, partition, async () => (await tailNow()).earliest);
   const found = await saveCompacted(client, writer, topic, partition, range, async () => (await tailNow()).offset);
-  if (found.hasNewGaps) expectTombstones(saving, topic, partition);
-  if (compaction !== undefined && found.hasNewGaps && env.clock.nowMs() - beganMs > compaction.tombstoneRetentionMs) {
+  const mayLackTombstones = found.hasNewGaps || planned.hasChangedCompaction === true;
+  if (mayLackTombstones) expectTombstones(saving, topic, partition);
+  if (compaction !== undefined && mayLackTombstones && env.clock.nowMs() - beganMs > compaction.tombstoneRetentionMs) {
     report.warn(
       `${name}/${partition}: the backup took longer than the tombstone retention of the topic, so it may contain keys ` +
         'that were deleted in the meantime',

@@ -30,7 +30,7 @@ export type Filler = (next: Pick<DecodedRecord, 'key' | 'timestampMs'>, isLast: 
  * Fills a gap in a compacted topic with tombstones for the key of the next record. That key has no older record, and
  * the next compaction removes the tombstones.
  */
-export const tombstones: Filler = ({ key, timestampMs }) => ({ key, value: NO_BYTES, timestampMs });
+export const tombstones: Filler = ({ key, timestampMs }) => ({ key, value: NO_BYTES, isNull: true, timestampMs });
 
 /**
  * Fills a gap in a topic with streams. The filler records form a stream of their own, which is deleted at the end of

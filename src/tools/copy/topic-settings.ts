@@ -1,5 +1,5 @@
 /** The settings of a topic that carry over to a backup or to a copy in another cluster. */
-import type { RetentionSpec, TopicInfo, TopicSpec } from '../../client/index.ts';
+import type { CompactionOptions, RetentionSpec, TopicInfo, TopicSpec } from '../../client/index.ts';
 import type { LogError } from '../../protocol/index.ts';
 import { isUnknownField } from '../../protocol/refusals.ts';
 import { isRefusal } from './refusal.ts';
@@ -11,6 +11,9 @@ export interface TopicSettings {
   readonly retention: Readonly<Record<string, number | null>>;
   /** Absent if the topic is not compacted. */
   readonly compaction?: { readonly tombstoneRetentionMs: number };
+  /** See TopicInfo. */
+  readonly compactionOptions?: CompactionOptions | undefined;
+  readonly compactionEpoch?: number | undefined;
   /** Set if the records of each key form a stream. */
   readonly streams?: true;
   /** Where the streams of each partition begin, if the topic was switched to them. */
@@ -21,7 +24,8 @@ export interface TopicSettings {
   readonly trimsDeleted?: true;
 }
 
-export function settingsOf({ name, retention, compaction, streams, partitions }: TopicInfo): TopicSettings {
+export function settingsOf(topic: TopicInfo): TopicSettings {
+  const { name, retention, compaction, compactionOptions, compactionEpoch, streams, partitions } = topic;
   const { maxBytes = null, maxAgeMs = null, maxRecords = null, streamIdleMs, settled, trimDeleted } = retention;
   const streamsFrom = partitions.map((partition) => partition.streamsFrom ?? 0);
   return {
@@ -29,7 +33,7 @@ export function settingsOf({ name, retention, compaction, streams, partitions }:
     replicas: partitions[0]?.replicas.length ?? 1,
     // Limits that are not set are null, because JSON has no undefined.
     retention: { maxBytes, maxAgeMs, maxRecords, ...(streamIdleMs !== undefined && { streamIdleMs }) },
-    ...(compaction !== undefined && { compaction }),
+    ...(compaction !== undefined && { compaction, compactionOptions, compactionEpoch }),
     ...(streams === true && { streams }),
     ...(streamsFrom.some((offset) => offset > 0) && { streamsFrom }),
     ...(settled === true && { removesSettled: true as const }),
@@ -45,7 +49,7 @@ export function specOf(topic: TopicSettings, firstOffsets: readonly number[], re
     partitions: firstOffsets.length,
     replicas,
     retention: boundsOf(topic),
-    ...(compaction !== undefined && { compaction }),
+    ...(compaction !== undefined && { compaction: { ...compaction, ...topic.compactionOptions } }),
     ...(streams && { streams: true }),
     ...(streamsFrom !== undefined && { streamsFrom }),
     firstOffsets,

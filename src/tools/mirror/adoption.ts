@@ -12,7 +12,7 @@
  *   5. Move the delayed records into the mirror's state, where they wait for a promotion.
  *   6. Give the topic the history of its source. If it has records above the fork, create it again instead.
  */
-import type { Client, MirrorMark, Timeline, TopicInfo } from '../../client/index.ts';
+import type { Client, MirrorMark, Timeline, TopicInfo, TopicSpec } from '../../client/index.ts';
 import { COPIES_LEVEL } from '../../protocol/feature-level.ts';
 import {
   followsLoss,
@@ -23,6 +23,7 @@ import {
   type OpenTransactions,
 } from '../../protocol/index.ts';
 import { isTooOld } from '../../protocol/refusals.ts';
+import { losesEmptyValues, sendOptions } from '../copy/compaction.ts';
 import { demotionObstacle, setDemotion } from '../copy/demotion.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
@@ -294,7 +295,8 @@ export class Adoption {
     if (fork !== undefined) return { partition, common: Math.min(fork, end), sourceTail, targetTail };
     const key = `${topic.id} ${copy.id} ${partition}`;
     const from = Math.max(earliest, this.#compared.get(key) ?? 0);
-    const common = await firstDifference({ source, target, topic: name, partition }, from, end);
+    const { keepsEmpty } = topic.compactionOptions ?? {};
+    const common = await firstDifference({ source, target, topic: name, partition, keepsEmpty }, from, end);
     this.#compared.set(key, common);
     return { partition, common, sourceTail, targetTail };
   }
@@ -357,17 +359,17 @@ export class Adoption {
     const firstOffsets = partitions.map(({ earliest }) => earliest);
     const spec = specOf(settings, firstOffsets, Math.min(settings.replicas, nodes.length));
     const mirror = this.#markOf(topic);
+    const create = (wanted: TopicSpec): Promise<TopicInfo> =>
+      sendOptions(wanted, (each) => admin.createTopic(each), this.#parts.log);
     try {
       const timelines = this.#historyOf(topic);
-      return await sendRetention(spec.retention, (retention) =>
-        admin.createTopic({ ...spec, retention, mirror, timelines }),
-      );
+      return await sendRetention(spec.retention, (retention) => create({ ...spec, retention, mirror, timelines }));
     } catch (error) {
       await this.#expectNoTimelines(error);
     }
     // A cluster that is too old for copies refuses this, and gets no topic.
     await admin.setMirror(name, mirror).catch(ignoring('TOPIC_NOT_FOUND'));
-    const copy = await admin.createTopic({ ...spec, retention: withoutTrimDeleted(spec.retention) });
+    const copy = await create({ ...spec, retention: withoutTrimDeleted(spec.retention) });
     await admin.setMirror(name, mirror);
     return { ...copy, mirror };
   }
@@ -435,13 +437,16 @@ async function expectKnownStarts(client: Client, topic: TopicInfo, side: 'source
 
 /**
  * Why the topic of the target cannot hold the records of the source, if so.
- * @param isRelated The topics have a timeline in common. The copy then follows added partitions and enabled streams.
+ * @param isRelated The topics have a timeline in common. The copy then follows partitions, streams and compaction.
  */
 function mismatchOf(topic: TopicInfo, copy: TopicInfo, isRelated: boolean): string | undefined {
   const [there, here] = [topic.partitions.length, copy.partitions.length];
-  const canGrow = isRelated && copy.streams !== true && copy.compaction === undefined;
+  const canGrow = isRelated && copy.streams !== true;
   if (here > there || (here < there && !canGrow)) return differs(`it has ${here} partitions, not ${there}`);
-  if (copy.compaction?.tombstoneRetentionMs !== topic.compaction?.tombstoneRetentionMs) {
+  const canFollow = isRelated && topic.compaction !== undefined;
+  const isSame = copy.compaction?.tombstoneRetentionMs === topic.compaction?.tombstoneRetentionMs;
+  // A copy with `keepsEmpty` would take the empty tombstones of a source without it for values.
+  if (!(isSame || canFollow) || losesEmptyValues(copy, topic)) {
     return differs('its compaction is not the same');
   }
   if (copy.streams !== topic.streams && (copy.streams === true || !isRelated)) {

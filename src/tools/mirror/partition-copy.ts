@@ -28,6 +28,7 @@ import type { BatchAppender, BatchReadResult } from '../../client/index.ts';
 import { OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
 import { LogError, readBatchHeader } from '../../protocol/index.ts';
 import { mayHaveMarkers } from '../../protocol/marker-search.ts';
+import { expectNoEmptyValue } from '../copy/compaction.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { hasMarkedJob, MarkedJobsCheck } from '../copy/marked-jobs.ts';
 import { isTrimmed, READ_BYTES } from '../copy/read-batches.ts';
@@ -45,6 +46,8 @@ export interface PartitionCopyParts extends SourceCursorParts {
   /** The fencing token of the lock that this mirror holds. */
   readonly epoch: number;
   readonly isCompacted: boolean;
+  /** The source has `keepsEmpty`, and the copy does not. */
+  readonly losesEmptyValues?: boolean;
   readonly hasStreams: boolean;
   /** The target is below feature level 10, and stores gaps as records. */
   readonly hasFillers: boolean;
@@ -217,6 +220,7 @@ export class PartitionCopy {
     await this.#markedJobs.admit(reserved.filter((bytes) => endOf(bytes) <= end));
     const records = batches.reduce((sum, batch) => sum + readBatchHeader(batch).recordCount, 0);
     if (hasGaps(batches, from, end)) {
+      if (await this.#lacksCompaction()) return 'behind';
       this.#noteGap(read.tail);
       await this.#markUnchecked(tail);
     }
@@ -258,6 +262,15 @@ export class PartitionCopy {
     return streams === true || isStreamsFromFinal === false ? streamsFrom : Number.POSITIVE_INFINITY;
   }
 
+  /** Whether compaction was turned on in the source. The copy must follow first, so that it checks its keys. */
+  async #lacksCompaction(): Promise<boolean> {
+    const { source, topic, isCompacted, hasStreams } = this.#parts;
+    if (isCompacted || hasStreams) return false;
+    const { id, compaction } = await new Lookups(source).run('describeTopic', { topic });
+    this.#parts.expectSource(id);
+    return compaction !== undefined;
+  }
+
   #deletionLimit({ batches }: BatchReadResult, deletionsTo: number): number {
     if (deletionsTo === Number.POSITIVE_INFINITY) return deletionsTo;
     const held = batches.find(({ bytes }) => endOf(bytes) > deletionsTo && deletesStream(bytes));
@@ -286,6 +299,8 @@ export class PartitionCopy {
   }
 
   async #append(batches: readonly Uint8Array[], end: number): Promise<void> {
+    const { topic, partition, losesEmptyValues } = this.#parts;
+    for (const batch of losesEmptyValues === true ? batches : []) expectNoEmptyValue(topic, partition, batch);
     const writer = this.#writer!;
     for (const batch of batches) await writer.write(batch);
     await writer.skipTo(end);

@@ -18,9 +18,11 @@ export interface Pair {
   readonly target: Client;
   readonly topic: string;
   readonly partition: number;
+  /** Whether the copy has `keepsEmpty`. */
+  readonly keepsEmpty?: boolean | undefined;
 }
 
-type Compared = Pick<DecodedRecord, 'offset' | 'key' | 'value' | 'timestampMs' | 'headers'>;
+type Compared = Pick<DecodedRecord, 'offset' | 'key' | 'value' | 'timestampMs' | 'headers' | 'isNull'>;
 
 /** Copies without a history have filler records with this prefix in their keys, where their source has gaps. */
 export const FILLER_PREFIX = 'erased-';
@@ -62,7 +64,7 @@ function isFiller({ key, value }: Compared): boolean {
   return value.length === 0 && key !== undefined && Buffer.from(key).toString().startsWith(FILLER_PREFIX);
 }
 
-function isEqual(a: Compared, b: Compared): boolean {
+function isEqual(a: Compared, b: Compared, { keepsEmpty }: Pair): boolean {
   const isSame = (x: Uint8Array | undefined, y: Uint8Array | undefined): boolean =>
     x === undefined || y === undefined ? x === y : Buffer.compare(x, y) === 0;
   return (
@@ -70,6 +72,7 @@ function isEqual(a: Compared, b: Compared): boolean {
     a.timestampMs === b.timestampMs &&
     isSame(a.key, b.key) &&
     isSame(a.value, b.value) &&
+    (keepsEmpty !== true || (a.isNull === true) === (b.isNull === true)) &&
     a.headers.length === b.headers.length &&
     a.headers.every(({ key, value }, at) => key === b.headers[at]!.key && isSame(value, b.headers[at]!.value))
   );
@@ -83,7 +86,7 @@ export async function differsAt(pair: Pair, offset: number): Promise<boolean> {
       return record?.offset === offset && !isFiller(record) ? record : undefined;
     }),
   );
-  return copy !== undefined && original !== undefined && !isEqual(copy, original);
+  return copy !== undefined && original !== undefined && !isEqual(copy, original, pair);
 }
 
 /**
@@ -103,7 +106,7 @@ export async function firstDifference(pair: Pair, from: number, to: number): Pro
   };
   for (;;) {
     const [own, original] = await Promise.all(sides.map(nextOf));
-    if (own === undefined || original === undefined || !isEqual(own, original)) {
+    if (own === undefined || original === undefined || !isEqual(own, original, pair)) {
       return Math.min(own?.offset ?? to, original?.offset ?? to);
     }
   }
@@ -149,10 +152,10 @@ interface LiveKeys {
 async function liveKeys(pair: Pair, from: number, keysMax: number): Promise<LiveKeys> {
   const live = new Map<string, number>();
   let rest: number | undefined;
-  for await (const { key, value, offset } of recordsOf(pair.target, pair, from)) {
+  for await (const { key, value, offset, isNull } of recordsOf(pair.target, pair, from)) {
     if (key === undefined) continue;
     const hash = hashOf(key);
-    if (value.length === 0) live.delete(hash);
+    if (pair.keepsEmpty === true ? isNull === true : value.length === 0) live.delete(hash);
     else if (live.has(hash) || (rest === undefined && live.size < keysMax)) live.set(hash, offset);
     else rest ??= offset;
   }

@@ -3,7 +3,8 @@
 import type { BatchAppender, PartitionInfo, TopicInfo } from '../../client/index.ts';
 import { isCovered, LogError } from '../../protocol/index.ts';
 import { lineageOf } from '../../protocol/lineage.ts';
-import { isTooOld } from '../../protocol/refusals.ts';
+import { isTooOld, isUnknownField } from '../../protocol/refusals.ts';
+import { losesEmptyValues } from '../copy/compaction.ts';
 import { CopyWriter } from '../copy/copy-writer.ts';
 import { emptyAs, erasedAs } from '../copy/fill-gaps.ts';
 import { Lookups } from '../copy/lookups.ts';
@@ -22,7 +23,9 @@ import type { Report } from './state.ts';
 import type { Intervals, MirrorEnv } from './timing.ts';
 import { TopicRounds } from './topic-rounds.ts';
 import {
+  compactionOf,
   hasFinalStreamsFrom,
+  hasSameCompaction,
   hasSameRetention,
   isCopy,
   isSameSource,
@@ -54,9 +57,11 @@ export interface ActiveCopy {
   readonly known: Report | undefined;
   /** Set while the target refuses `retention.trimDeleted`: when it is asked again, on the monotonic clock. */
   trimRetryAtMs?: number | undefined;
+  /** The same for a change of compaction. */
+  compactionRetryAtMs?: number | undefined;
 }
 
-const TRIM_RETRY_MS = 60_000;
+const SETTING_RETRY_MS = 60_000;
 
 export class TopicCopy {
   readonly name: string;
@@ -74,6 +79,7 @@ export class TopicCopy {
   #pollAtMs = 0;
   /** The retention that this session has asked the target for. */
   #sentRetention: string | undefined;
+  #sentCompaction: string | undefined;
   #hasLoggedTrimRefusal = false;
 
   constructor(parts: TopicCopyParts, name: string) {
@@ -174,9 +180,13 @@ export class TopicCopy {
     this.#active ??= await this.#adopt(topic);
     const active = this.#active;
     if (this.#parts.env.clock.monotonicMs() >= (active.trimRetryAtMs ?? 0)) active.trimRetryAtMs = undefined;
+    if (this.#parts.env.clock.monotonicMs() >= (active.compactionRetryAtMs ?? 0))
+      active.compactionRetryAtMs = undefined;
     // An outdated retention could make the topic delete records after its promotion.
-    const settings = hasSameRetention(topic, active) ? topic : await this.#confirmSource();
+    const isSame = hasSameRetention(topic, active) && hasSameCompaction(topic, active);
+    const settings = isSame ? topic : await this.#confirmSource();
     if (settings !== undefined) await this.#followSettings(active, settings);
+    if (settings !== undefined) await this.#followCompaction(active, settings);
     if (active !== this.#active) return;
     // Records before the start of the streams must not close or delete one, so the copy switches at the same offsets.
     const isSwitching = topic.streams === true && active.info.streams !== true;
@@ -267,6 +277,8 @@ export class TopicCopy {
       epoch: mark.epoch,
       lineage: lineageOf(original, partition, mark.clusterId),
       isCompacted: info.compaction !== undefined,
+      keepsEmpty: info.compactionOptions?.keepsEmpty,
+      losesEmptyValues: losesEmptyValues(original, info),
       hasStreams: info.streams === true,
       state,
       slots,
@@ -311,8 +323,10 @@ export class TopicCopy {
     const condition = copyCondition(copy, mark.epoch);
     if (isGrown) {
       await this.#removeConcurrency(condition);
-      const grown = { topic: name, partitions: topic.partitions.length };
-      await ifCopy(condition, (fields) => admin.run('setPartitions', { ...grown, ...fields }));
+      const grown = { topic: name, partitions: topic.partitions.length, evenIfCompacted: copy.compaction && true };
+      await ifCopy(condition, (fields) => admin.run('setPartitions', { ...grown, ...fields })).catch((error) => {
+        throw copy.compaction !== undefined && lacksLevel(error) ? needsUpgrade(name, 'has more partitions') : error;
+      });
     }
     if (isChanged) {
       this.#sentRetention = retention;
@@ -327,9 +341,33 @@ export class TopicCopy {
     else active.info = { ...(await new Lookups(target).run('describeTopic', { topic: name })), mirror: copy.mirror };
   }
 
+  /** The change is one idempotent entry. If the mirror is killed before it, the next one finds the same difference. */
+  async #followCompaction(active: ActiveCopy, topic: TopicInfo): Promise<void> {
+    const { env, target, mark, log } = this.#parts;
+    const { name, info: copy } = active;
+    const compaction = compactionOf(topic);
+    const [sent, wanted] = [this.#sentCompaction, JSON.stringify(compaction)];
+    if (compaction !== undefined && (sent ?? wanted) !== wanted) {
+      // As for retention, only a new session fences a late repetition of the earlier request.
+      throw new LogError('PRODUCER_FENCED', `The compaction of topic "${name}" has changed again.`);
+    }
+    if (hasSameCompaction(topic, active)) return;
+    this.#sentCompaction = wanted;
+    try {
+      await target.admin.run('configureTopic', { topic: name, compaction, ifCopy: copyCondition(copy, mark.epoch) });
+      // The partitions are opened again, as those of a compacted topic.
+      this.drop();
+    } catch (error) {
+      if (!lacksLevel(error)) throw error;
+      if (copy.compaction === undefined) throw needsUpgrade(name, 'is compacted');
+      active.compactionRetryAtMs = env.clock.monotonicMs() + SETTING_RETRY_MS;
+      if (sent === undefined) log(`the copy of topic "${name}" keeps its compaction settings until feature level 14`);
+    }
+  }
+
   #postponeTrimDeleted(active: ActiveCopy, { message }: LogError): void {
     const { env, log } = this.#parts;
-    active.trimRetryAtMs = env.clock.monotonicMs() + TRIM_RETRY_MS;
+    active.trimRetryAtMs = env.clock.monotonicMs() + SETTING_RETRY_MS;
     if (!this.#hasLoggedTrimRefusal) log(`topic "${this.name}" is copied without retention.trimDeleted. ${message}`);
     this.#hasLoggedTrimRefusal = true;
   }
@@ -366,6 +404,14 @@ export class TopicCopy {
       log(`topic "${this.name}" has grown, so the copy's old queue "${name}" is paused and loses its concurrency`);
     }
   }
+}
+
+function lacksLevel(error: unknown): boolean {
+  return LogError.is(error) && (isTooOld(error) || isUnknownField(error, 'evenIfCompacted'));
+}
+
+function needsUpgrade(name: string, change: string): Undecided {
+  return new Undecided(`Topic "${name}" ${change} now. Its copy continues once the target has feature level 14.`);
 }
 
 /** A topic that was trimmed before a failback is copied all the same, because its source may soon trim as far. */

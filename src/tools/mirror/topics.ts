@@ -1,5 +1,5 @@
 /** What the mirror and its commands ask a cluster about its topics. */
-import type { Client, MirrorMark, RetentionSpec, TopicInfo } from '../../client/index.ts';
+import type { Client, CompactionChange, MirrorMark, RetentionSpec, TopicInfo } from '../../client/index.ts';
 import { historyOf, isCovered, LogError } from '../../protocol/index.ts';
 import { hasRestoreMark } from '../../protocol/restores.ts';
 import { concurrently } from '../copy/concurrently.ts';
@@ -52,6 +52,21 @@ export function hasSameRetention(
 ): boolean {
   const wanted = copy.trimRetryAtMs === undefined ? retentionOf(source) : withoutTrimDeleted(retentionOf(source));
   return JSON.stringify(wanted) === JSON.stringify(retentionOf(copy.info));
+}
+
+/** The change that gives a copy the compaction of this topic. */
+export function compactionOf({ compaction, compactionOptions = {} }: TopicInfo): CompactionChange | undefined {
+  const { minLagMs = null, maxLagMs = null } = compactionOptions;
+  return compaction && { tombstoneRetentionMs: compaction.tombstoneRetentionMs, minLagMs, maxLagMs };
+}
+
+/** Whether a copy has the compaction of its source, as far as its cluster accepts it. */
+export function hasSameCompaction(
+  source: TopicInfo,
+  copy: { readonly info: TopicInfo; readonly compactionRetryAtMs?: number | undefined },
+): boolean {
+  if (source.compaction === undefined || copy.compactionRetryAtMs !== undefined) return true;
+  return JSON.stringify(compactionOf(source)) === JSON.stringify(compactionOf(copy.info));
 }
 
 export async function clusterIdOf({ admin }: Client, side: 'source' | 'target'): Promise<string> {

@@ -76,6 +76,8 @@ interface RecordHeader extends Value {
 }
 
 interface Content extends Value {
+  /** Whether a value without bytes is null. False keeps it from deleting its key. */
+  isNull?: boolean;
   key?: string | null;
   /** Replaces `key` for bytes that are not UTF-8. */
   keyBase64?: string;

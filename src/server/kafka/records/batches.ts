@@ -21,6 +21,7 @@ import {
 } from '../../../protocol/batch-layout.ts';
 import { type Arrival, arrivalOf, bufferOf, codecIn } from '../../../protocol/compressed-batch.ts';
 import { CODECS } from '../../../protocol/decompress.ts';
+import { withNullTombstones } from '../../../protocol/empty-values.ts';
 import {
   BATCH_OVERHEAD_BYTES,
   BATCH_RECORDS_MAX,
@@ -202,19 +203,6 @@ function hasRecordFrom(offset: number, batch: Uint8Array): boolean {
     last = record.offset;
   });
   return last >= offset;
-}
-
-/** logdrive's clients delete a key with an empty value, but Kafka's consumers recognize only null as a tombstone. */
-function withNullTombstones(batch: Uint8Array, crc32c: Crc32c): Uint8Array {
-  let copy: Buffer | undefined;
-  visitKeys(batch, ({ isTombstone, keyStart, keyBytes }) => {
-    const lengthAt = keyStart + keyBytes;
-    // As varints, the lengths 0 and -1 differ only in their lowest bit.
-    if (!isTombstone || batch[lengthAt]! & 1) return;
-    copy ??= Buffer.from(batch);
-    copy[lengthAt]! |= 1;
-  });
-  return copy === undefined ? batch : sealed(copy, crc32c);
 }
 
 /** Hides the markers of streams, as logdrive's clients do for a reader of a whole partition. It may leave no bytes. */

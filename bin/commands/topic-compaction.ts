@@ -1,0 +1,112 @@
+/** The compaction of a topic in `logdrive topic create | info | set`. */
+import { UsageError } from '../../src/base/usage-error.ts';
+import type { Client, CompactionChange, TopicInfo, TopicSpec } from '../../src/client/index.ts';
+import { checkedFields } from '../../src/protocol/index.ts';
+import { ifSet, reportChanges, type Settings } from '../cli/changes.ts';
+import type { Flags, Invocation } from '../cli/command.ts';
+import { formatDuration } from '../cli/render.ts';
+import { parseDurationMs } from '../cli/values.ts';
+import { askForName } from './topic-remove.ts';
+
+export const COMPACTION_FLAGS: Flags = {
+  compact: { kind: 'switch', description: 'Keep only the latest record of each key. Every new record needs a key.' },
+  'tombstone-retention': {
+    kind: 'text',
+    description: 'With compaction: how long tombstones (records that delete their key) are kept. Default: 24h.',
+    placeholder: 'DURATION',
+  },
+  'min-compaction-lag': {
+    kind: 'text',
+    description: 'With compaction: keep every record at least this long, or `none`.',
+    placeholder: 'DURATION',
+  },
+  'max-compaction-lag': {
+    kind: 'text',
+    description: 'With compaction: start a pass when a record has waited this long, or `none`.',
+    placeholder: 'DURATION',
+  },
+};
+
+/** Returns undefined if no flag concerns compaction. */
+export function compactionChangeOf(invocation: Invocation): CompactionChange | undefined {
+  const durationOf = (flag: string): number | undefined => {
+    const text = invocation.text(flag);
+    return text === undefined ? undefined : parseDurationMs(`--${flag}`, text);
+  };
+  const lagOf = (flag: string): number | null | undefined =>
+    invocation.text(flag) === 'none' ? null : durationOf(flag);
+  const change = {
+    tombstoneRetentionMs: durationOf('tombstone-retention'),
+    minLagMs: lagOf('min-compaction-lag'),
+    maxLagMs: lagOf('max-compaction-lag'),
+  };
+  return invocation.isOn('compact') || Object.values(change).some((value) => value !== undefined) ? change : undefined;
+}
+
+export function compactionSpecOf(invocation: Invocation): TopicSpec['compaction'] {
+  const change = compactionChangeOf(invocation);
+  const keepsEmpty = invocation.isOn('keep-empty');
+  if (change === undefined && !keepsEmpty) return undefined;
+  expectCompactFlag(invocation);
+  const given = Object.entries(change!).filter(([, value]) => typeof value === 'number');
+  return { ...Object.fromEntries(given), ...(keepsEmpty && { keepsEmpty }) };
+}
+
+function expectCompactFlag(invocation: Invocation): void {
+  if (invocation.isOn('compact')) return;
+  const flag = [...Object.keys(COMPACTION_FLAGS), 'keep-empty'].find((name) => invocation.given()[name]);
+  throw new UsageError(`--${flag} requires --compact`);
+}
+
+/** Runs before any setting is changed. @throws UsageError unless the user agrees to lose the topic's history. */
+export async function confirmCompaction(
+  invocation: Invocation,
+  topic: TopicInfo,
+  compaction: CompactionChange,
+): Promise<void> {
+  const { name } = topic;
+  if (invocation.isOn('streams')) throw new UsageError('a topic has streams or compaction, not both');
+  checkedFields('configureTopic', { topic: name, compaction });
+  if (topic.compaction !== undefined) return;
+  expectCompactFlag(invocation);
+  if (invocation.isOn('yes')) return;
+  if (invocation.process.stdin.isTTY !== true) {
+    throw new UsageError(`standard input is not a terminal: compacting ${name} requires --yes`);
+  }
+  const question = `Delete all but the latest record of each key in ${invocation.terminal.bold(name)}, from now on?`;
+  const answer = await askForName(invocation, `${question} This cannot be turned off.`);
+  if (answer !== name) throw new UsageError(`${name} was not changed: the name typed was '${answer}'`);
+}
+
+export async function changeCompaction(
+  { terminal }: Invocation,
+  { admin }: Client,
+  before: TopicInfo,
+  change: CompactionChange,
+): Promise<void> {
+  const { name } = before;
+  await admin.setCompaction(name, change);
+  reportChanges(terminal, `topic ${name}`, settingsOf(before), settingsOf(await admin.describeTopic(name)));
+}
+
+function settingsOf({ compaction, compactionOptions }: TopicInfo): Settings {
+  return {
+    compact: compaction && 'on',
+    'tombstone-retention': ifSet(compaction?.tombstoneRetentionMs, formatDuration),
+    'min-compaction-lag': ifSet(compactionOptions?.minLagMs, formatDuration),
+    'max-compaction-lag': ifSet(compactionOptions?.maxLagMs, formatDuration),
+  };
+}
+
+/** A part of the first line of `topic info`. */
+export function describeCompaction({ compaction, compactionOptions = {} }: TopicInfo): string {
+  if (compaction === undefined) return '';
+  const { minLagMs, maxLagMs, keepsEmpty } = compactionOptions;
+  const parts = [
+    `tombstones: ${formatDuration(compaction.tombstoneRetentionMs)}`,
+    minLagMs === undefined ? [] : `minimum lag: ${formatDuration(minLagMs)}`,
+    maxLagMs === undefined ? [] : `maximum lag: ${formatDuration(maxLagMs)}`,
+    keepsEmpty === true ? 'keeps empty values' : [],
+  ];
+  return `, compacted (${parts.flat().join(', ')})`;
+}
