@@ -27,7 +27,7 @@ const RETRY_MS = 50;
 /** Time limit of a request to a leader, in addition to any time that it may long-poll. */
 export const REQUEST_MS = 10_000;
 /** How long a request waits for a leader. The caller then gets the reason, and still has time to retry. */
-const LEADER_WAIT_MS = 3_000;
+export const LEADER_WAIT_MS = 3_000;
 /** How long a request for a partial answer waits for a leader. */
 const PARTIAL_LEADER_WAIT_MS = 500;
 /** Time limit of a partial answer. A busy leader may need seconds, and clients wait for ten. */
@@ -112,7 +112,7 @@ export class LeaderRequests<Calls extends AnyCalls> {
       } catch (error) {
         if (!LogError.is(error) || (error.outcome !== 'none' && !isRepeatable)) throw error;
         if (error.outcome !== 'none') unknown = error;
-        if (error.code !== 'NOT_LEADER' && error.code !== 'CONNECTION' && error.code !== 'NO_LEADER') {
+        if (!isLeaderLost(error)) {
           throw unknown === undefined ? error : asUnknown(error);
         }
         refusedBy = error.code === 'NOT_LEADER' ? leader : undefined;
@@ -120,6 +120,12 @@ export class LeaderRequests<Calls extends AnyCalls> {
       }
     }
   }
+}
+
+/** Whether a request has failed because its leader has changed, or cannot be reached. */
+export function isLeaderLost(error: unknown): error is LogError & { code: 'NOT_LEADER' | 'NO_LEADER' | 'CONNECTION' } {
+  if (!LogError.is(error)) return false;
+  return error.code === 'NOT_LEADER' || error.code === 'NO_LEADER' || error.code === 'CONNECTION';
 }
 
 /** Gives a refusal the outcome 'unknown', because an earlier attempt of the same request may have had an effect. */

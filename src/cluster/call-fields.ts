@@ -59,7 +59,8 @@ export interface NodeAddress {
 /** A node that the sender reaches, and the receiver does not. */
 export interface RelayedNode {
   readonly id: string;
-  readonly kafkaAddress: string;
+  /** Always present below feature level 14. */
+  readonly kafkaAddress?: string | undefined;
   readonly leads: readonly CallTypes['leadership'][];
 }
 
@@ -140,7 +141,7 @@ export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
   entryId: having<EntryId>({ index: isCount, term: isCount }),
   address: having<NodeAddress>({ id: isText, peerAddress: isText }),
   leadership: isLeadership,
-  relayedNode: having<RelayedNode>({ id: isText, kafkaAddress: isText, leads: listOf(isLeadership) }),
+  relayedNode: having<RelayedNode>({ id: isText, kafkaAddress: optional(isText), leads: listOf(isLeadership) }),
   groupStatus: having<CallTypes['groupStatus']>({
     groupId: isCount,
     earliest: isCount,

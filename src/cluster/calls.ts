@@ -25,6 +25,7 @@ const ROWS = {
       catalogIndex: 'count?',
       partitions: 'count?',
       hasStreams: 'flag?',
+      shortSequence: 'text?', // from feature level 14
       jobOrigin: 'text?', // see JobAppend; below feature level 12 only for names that an older leader handles too
     },
     answer: {

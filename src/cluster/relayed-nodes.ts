@@ -2,6 +2,7 @@
  * What peers report about the nodes to which this one has no link. A Kafka client may keep asking one node for the
  * leaders, so a single broken link would otherwise hide a healthy node from it. Each status exchange renews this.
  */
+import { SHARED_PORT_LEVEL } from '../protocol/feature-level.ts';
 import type { RelayedNode } from './call-fields.ts';
 import type { Leaders } from './leaders.ts';
 import type { Peers } from './peers.ts';
@@ -34,11 +35,12 @@ export class RelayedNodes {
     return ids.length === 0 ? undefined : ids;
   }
 
-  /** The answer to a peer's question. */
-  describe(unlinked: readonly string[]): readonly RelayedNode[] {
-    return this.#peers.list.flatMap(({ id, isUp, kafkaAddress }) =>
-      isUp && kafkaAddress && unlinked.includes(id) ? [{ id, kafkaAddress, leads: this.#leaders.ledBy(id) }] : [],
-    );
+  /** The answer to a peer's question. A node of 0.8.0 refuses an answer without a Kafka address. */
+  describe(unlinked: readonly string[], level: number): readonly RelayedNode[] {
+    return this.#peers.list
+      .filter(({ id, isUp }) => isUp && unlinked.includes(id))
+      .filter(({ kafkaAddress }) => kafkaAddress !== undefined || level >= SHARED_PORT_LEVEL)
+      .map(({ id, kafkaAddress }) => ({ id, kafkaAddress, leads: this.#leaders.ledBy(id) }));
   }
 
   learn(peer: string, nodes: readonly RelayedNode[] = []): void {

@@ -133,6 +133,13 @@ export class Routes {
     return this.#leaders.get(groupId)?.leader;
   }
 
+  /** Whether this node reaches the leader of a partition, or enough of its replicas to elect one. */
+  mayReachLeader({ groupId, replicas }: CatalogPartition): boolean {
+    const isReached = (node: string): boolean => node === this.#nodeId || this.#peers.isUp(node);
+    const leader = this.leader(groupId);
+    return (leader !== undefined && isReached(leader)) || 2 * replicas.filter(isReached).length > replicas.length;
+  }
+
   /** A node with a replica: the leader if it is known and up, else any that is up. */
   replica({ groupId, replicas }: CatalogPartition, except: ReadonlySet<string> = new Set()): string | undefined {
     const mayServe = (node: string): boolean => this.#peers.isUp(node) && !except.has(node);

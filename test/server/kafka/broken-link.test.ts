@@ -1,5 +1,6 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
+import { ORDINARY_PORT } from '../../../src/server/kafka/ports.ts';
 import { clusterOf } from '../../../src/server/kafka/topics/metadata.ts';
 import { SimCluster } from '../../broker/support/sim-cluster.ts';
 
@@ -14,7 +15,7 @@ test('a node reports the leaders that only its peer reaches, until they die', as
     const topics = await Promise.all(['orders', 'single'].map((name) => api.locateTopic({ name })));
     const coordinators = await Promise.all([...'abcdefgh'].map((group) => api.coordinatorOf(group)));
     const leaders = topics.flatMap(({ partitions }) => partitions.map(({ leader }) => leader));
-    return { brokers: [...clusterOf(api).byNode.keys()], leaders, coordinators };
+    return { brokers: [...clusterOf(api, ORDINARY_PORT).byNode.keys()], leaders, coordinators };
   };
   await cluster.wait(viewOf('n3'));
   cluster.disconnect('n1', 'n2');

@@ -1,6 +1,7 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import type { Call } from '../../../src/server/kafka/call.ts';
+import { ORDINARY_PORT } from '../../../src/server/kafka/ports.ts';
 import { METADATA_HANDLERS } from '../../../src/server/kafka/topics/metadata.ts';
 import { FaultyDisk } from '../../broker/support/faulty-disk.ts';
 import { SimCluster } from '../../broker/support/sim-cluster.ts';
@@ -18,7 +19,10 @@ test('every node reports a follower with a full disk as out of sync, until it ha
   const expectInSync = async (expected: readonly number[]) => {
     await cluster.time.advance(10_000);
     for (const api of cluster.running()) {
-      const { topics }: Message = await METADATA_HANDLERS.Metadata({ topics: null } as Message, { api } as Call);
+      const { topics }: Message = await METADATA_HANDLERS.Metadata(
+        { topics: null } as Message,
+        { api, port: ORDINARY_PORT } as Call,
+      );
       expect(topics[0].partitions[0].isrNodes.toSorted()).toEqual(expected);
     }
   };

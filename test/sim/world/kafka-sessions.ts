@@ -1,6 +1,7 @@
 /** Runs the production session of Kafka's protocol on a simulated connection. */
 import type { BrokerApi } from '../../../src/api/index.ts';
 import type { KafkaContext } from '../../../src/server/kafka/call.ts';
+import { ORDINARY_PORT } from '../../../src/server/kafka/ports.ts';
 import { AppendWindow } from '../../../src/server/kafka/records/append-window.ts';
 import { KafkaSession } from '../../../src/server/kafka/session.ts';
 import { Warnings } from '../../../src/server/kafka/warnings.ts';
@@ -27,7 +28,7 @@ export function serveKafka(
     window: new AppendWindow(WINDOW_BYTES),
     budget: new RequestBudget(env.timers),
   };
-  const session = new KafkaSession({ env, metrics, crc32c, options: OPTIONS, ...shared }, api, {
+  const session = new KafkaSession({ env, metrics, crc32c, options: OPTIONS, ...shared }, ORDINARY_PORT, api, {
     client: { ...api.caller, isForwarded: false },
     send: (chunks) => socket.send(chunks),
     queuedBytes: () => socket.queuedBytes,

@@ -1,4 +1,4 @@
-/** The members of classic consumer groups. Only the node that coordinates a group serves it. */
+/** The members of classic consumer groups. */
 import { type ClassicAnswer, ClassicRefusal, type ClassicRequest, type MemberName } from '../../../api/index.ts';
 import { mapBounded } from '../../../base/map-bounded.ts';
 import { LogError, SESSION_MS_MAX, SESSION_MS_MIN } from '../../../protocol/index.ts';
@@ -32,11 +32,11 @@ const REFUSALS: Readonly<Record<ClassicRefusal['reason'], KafkaError>> = {
 };
 
 export async function askGroup<Request extends ClassicRequest>(
-  { api, signal }: Call,
+  { api, signal, port }: Call,
   request: Request,
 ): Promise<ClassicAnswer<Request>> {
   try {
-    return await api.classic(request, signal);
+    return await api.classic(request, signal, port.servedBy);
   } catch (error) {
     throw error instanceof ClassicRefusal ? new Refusal(REFUSALS[error.reason]) : error;
   }
@@ -59,8 +59,8 @@ export const GROUP_HANDLERS: Handlers<
   | 'DeleteGroups'
   | 'ConsumerGroupHeartbeat'
 > = checked({
-  async FindCoordinator({ key: only, keyType, coordinatorKeys }, { api, version }) {
-    const { byNode } = clusterOf(api);
+  async FindCoordinator({ key: only, keyType, coordinatorKeys }, { api, version, port }) {
+    const { byNode } = clusterOf(api, port);
     const coordinators = await mapBounded(
       version >= MANY_COORDINATORS_VERSION ? coordinatorKeys : [only],
       async (key) => {
@@ -69,9 +69,9 @@ export const GROUP_HANDLERS: Handlers<
             throw new Refusal(NO_TRANSACTIONS.error!, NO_TRANSACTIONS.errorMessage!);
           if (keyType !== KEY_TYPES.group) throw new Refusal('INVALID_REQUEST', 'logdrive has no share groups.');
           const node = await api.coordinatorOf(key);
-          if (!byNode.has(node)) throw new LogError('NO_LEADER', `Node ${node} is down, or has no kafka.listen.`);
-          const { nodeId, host, port } = byNode.get(node)!;
-          return { nodeId, host, port };
+          const broker = byNode.get(node) ?? port.brokerFor(undefined);
+          if (broker === undefined) throw new LogError('NO_LEADER', `Node ${node} is down, or has no kafka.listen.`);
+          return { nodeId: broker.nodeId, host: broker.host, port: broker.port };
         });
         return { key, nodeId: -1, port: -1, ...result };
       },
@@ -131,11 +131,11 @@ export const GROUP_HANDLERS: Handlers<
     return { groups };
   },
 
-  /** A client asks every node. */
-  ListGroups: ({ statesFilter, typesFilter }, { api }) =>
+  /** A client asks every broker. */
+  ListGroups: ({ statesFilter, typesFilter }, { api, port }) =>
     attempt({ ...GROUP_ERRORS, retriable: 'COORDINATOR_LOAD_IN_PROGRESS' }, async () => {
       const [hasState, hasType] = [filterOf(statesFilter), filterOf(typesFilter)];
-      const groups = (await api.coordinatedGroups())
+      const groups = (await api.coordinatedGroups(port.servedBy))
         .filter(({ state }) => hasState(state) && hasType('classic'))
         .map(({ group, state, protocolType }) => ({
           groupId: group,

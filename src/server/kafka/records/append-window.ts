@@ -6,6 +6,9 @@
 import { usedFraction } from '../../../base/shares.ts';
 import { NODE_INFLIGHT_BYTES_MAX } from '../../../protocol/index.ts';
 
+/** A peer refuses more than 1,024 appends at once. Half of them are left to the other protocols. */
+const FORWARDED_BATCHES_MAX = 512;
+
 export class AppendWindow {
   readonly #bytesMax: number;
   readonly #bytesOf = new Map<string, number>();
@@ -33,6 +36,11 @@ export class AppendWindow {
       this.#count(partition, -bytes);
       this.wake();
     };
+  }
+
+  /** Adds an append that may be forwarded. It has a minimum size, so that the window also limits their number. */
+  addForwarded(partition: string, bytes: number): () => void {
+    return this.add(partition, Math.max(bytes, Math.ceil(this.#bytesMax / FORWARDED_BATCHES_MAX)));
   }
 
   wake(): void {

@@ -2,7 +2,7 @@
  * Produce and InitProducerId. The batches of a connection reach their partitions in order, and each append waits for a
  * majority, whatever `acks` says. docs/feature-internals.md explains why an acknowledged batch is always stored.
  */
-import type { AppendRequest, LedPartition, QuotaRate } from '../../../api/index.ts';
+import { type AppendRequest, LEADER_WAIT_MS, type LedPartition, type QuotaRate } from '../../../api/index.ts';
 import { LogError, type ProducerTuple, TOPIC_NAME_BYTES_MAX } from '../../../protocol/index.ts';
 import { type Call, checked, type Handlers, throttle } from '../call.ts';
 import { ORDINARY_REQUEST_BYTES_MAX, REQUEST_BYTES_MAX } from '../wire/buffers.ts';
@@ -16,6 +16,7 @@ import {
   type Status,
 } from '../wire/errors.ts';
 import type { Requests, Responses } from '../wire/messages.ts';
+import { AppendLanes } from './append-lanes.ts';
 import { producerOf, storedForm } from './batches.ts';
 
 export const APPEND_RATES: readonly QuotaRate[] = ['requestsPerSecond', 'appendBytesPerSecond'];
@@ -51,6 +52,7 @@ interface SentBatch {
   readonly index: number;
   readonly records: Uint8Array;
   readonly acks: number;
+  mayRetry(): boolean;
 }
 
 export const PRODUCER_HANDLERS: Handlers<'InitProducerId'> = checked({
@@ -65,6 +67,7 @@ export const PRODUCER_HANDLERS: Handlers<'InitProducerId'> = checked({
 /** The appends of one connection. */
 export class Producers {
   readonly #pipelines = new Map<string, Pipeline>();
+  readonly #lanes = new AppendLanes();
   #inFlight = 0;
   #awaitsWindow = false;
   /** The uncompressed size of the appends that the present request has begun. */
@@ -76,11 +79,14 @@ export class Producers {
 
   /** Resolves when all appends of the request have begun. @throws LogError if it is abandoned before that. */
   async begin(
-    { acks, topicData }: Requests['Produce'],
+    { acks, timeoutMs, topicData }: Requests['Produce'],
     call: Call,
     isAbandoned: () => boolean,
   ): Promise<{ readonly response: Promise<Responses['Produce']> }> {
-    const { api, window } = call;
+    const { api, window, port, env } = call;
+    // The client should get an error before its own timeout, which would close the connection.
+    const retryByMs = env.clock.monotonicMs() + Math.min(LEADER_WAIT_MS, timeoutMs / 2);
+    const mayRetry = (): boolean => !isAbandoned() && env.clock.monotonicMs() < retryByMs;
     this.#begunBytes = 0;
     await throttle(call, APPEND_RATES);
     const topics: { readonly name: string; readonly appends: Promise<PartitionResponse>[] }[] = [];
@@ -93,12 +99,13 @@ export class Producers {
         // that has expanded to more than an uncompressed request can hold.
         if (this.#begunBytes > REQUEST_BYTES_MAX) await throttle(call, APPEND_RATES);
         // Appends that waited for the catalog or for a leader could overtake each other, so that is settled here.
-        const [target] = await Promise.allSettled([api.ledPartition({ name }, index, 'append')]);
+        const [target] = await Promise.allSettled([api.ledPartition({ name }, index, 'append', port.servedBy)]);
         const sent = {
           key: `${index} ${name.slice(0, TOPIC_NAME_BYTES_MAX + 1)}`,
           index,
           records: records ?? new Uint8Array(0),
           acks,
+          mayRetry,
         };
         this.#awaitsWindow = true;
         while (!isAbandoned() && (this.#isFull(call) || !window.hasRoom(sent.key))) await window.changed();
@@ -125,16 +132,21 @@ export class Producers {
     try {
       if (Math.abs(sent.acks) > 1) throw new Refusal('INVALID_REQUIRED_ACKS', 'acks must be 0, 1 or all.');
       if (target.status === 'rejected') throw target.reason;
-      const { topicId, isCompacted, log } = target.value;
+      const { topicId, isCompacted, log, leader } = target.value;
       if (records.length > ORDINARY_REQUEST_BYTES_MAX) {
         throw new LogError('TOO_LARGE', `A batch has at most ${call.options.batchBytesMax} bytes.`);
       }
       const { batch, arrival } = storedForm(records, isCompacted, call);
       this.#begunBytes += batch.length;
-      leaveWindow = call.window.add(sent.key, batch.length);
+      const redirect = call.port.servedBy === 'leader';
+      leaveWindow = redirect
+        ? call.window.add(sent.key, batch.length)
+        : call.window.addForwarded(sent.key, batch.length);
       const topic = { id: topicId };
-      const request = { topic, partition: index, batch, arrival, producer, shortSequence, redirect: true };
-      const { baseOffset = -1, recordCount } = await call.api.append(request);
+      const request = { topic, partition: index, batch, arrival, producer, shortSequence, redirect };
+      const { baseOffset = -1, recordCount } = await (redirect
+        ? call.api.append(request)
+        : this.#lanes.append(sent.key, leader, { request, call, mayRetry: sent.mayRetry }));
       pipeline?.succeed(producer!);
       call.metrics.observe('logdrive_append_seconds', (call.env.clock.monotonicMs() - startMs) / 1_000, FACE);
       call.metrics.add('logdrive_append_records_total', recordCount, FACE);

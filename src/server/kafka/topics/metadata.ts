@@ -4,13 +4,13 @@
  */
 import type { BrokerApi } from '../../../api/index.ts';
 import { mapBounded } from '../../../base/map-bounded.ts';
-import { parseAddress } from '../../../config/config.ts';
 import { type ClusterInfo, LogError, type MemberInfo, type TopicInfo } from '../../../protocol/index.ts';
 import { isClosedForRestore } from '../../../protocol/restores.ts';
 import { checked, distinct, type Handlers } from '../call.ts';
+import type { KafkaBroker, KafkaPort } from '../ports.ts';
 import { NO_UUID } from '../wire/codec.ts';
 import { attempt, type ErrorMapping, statusOf, TOPIC_ERRORS } from '../wire/errors.ts';
-import { brokerIdOf, topicIdOf, uuidOf } from '../wire/ids.ts';
+import { topicIdOf, uuidOf } from '../wire/ids.ts';
 import { expectTopic, findTopic, hasRight, validName } from './find-topic.ts';
 
 export const CUT_OFF = 'This node does not reach a majority, so the client has to use another one.';
@@ -21,17 +21,10 @@ const METADATA_ERRORS: ErrorMapping = { ...TOPIC_ERRORS, retriable: 'LEADER_NOT_
 const NO_LEADER = statusOf('LEADER_NOT_AVAILABLE');
 const BROKER_ENDPOINTS = 1;
 
-interface KafkaBroker {
-  readonly nodeId: number;
-  readonly host: string;
-  readonly port: number;
-  readonly rack: string | null;
-}
-
 interface KafkaCluster {
   readonly clusterId: string;
   readonly controllerId: number;
-  /** The nodes that are up and have the listener, by name. */
+  /** The broker of each node that is up and has one, by the name of the node. */
   readonly byNode: ReadonlyMap<string, KafkaBroker>;
 }
 
@@ -45,51 +38,52 @@ export function isCutOff({ catalogLeader, nodes }: ClusterInfo): boolean {
 }
 
 /** @throws LogError on a node that is cut off. A client would forget the other nodes, so it must ask one of them. */
-export function clusterOf(api: BrokerApi): KafkaCluster {
+export function clusterOf(api: BrokerApi, port: KafkaPort): KafkaCluster {
   const cluster = api.cluster();
   if (isCutOff(cluster)) throw new LogError('NO_LEADER', CUT_OFF);
   const { clusterId = '', catalogLeader, nodes } = cluster;
   const byNode = new Map<string, KafkaBroker>();
   const relayed = api.relayedNodes();
-  for (const { id, isUp, kafkaAddress, zone = null } of nodes) {
-    const address = isUp ? kafkaAddress : relayed.find((node) => node.id === id)?.kafkaAddress;
-    if (address !== undefined) byNode.set(id, { nodeId: brokerIdOf(id), ...parseAddress(address), rack: zone });
+  for (const node of nodes) {
+    const live = node.isUp ? node : relayed.find(({ id }) => id === node.id);
+    const broker = live && port.brokerFor({ id: node.id, kafkaAddress: live.kafkaAddress, zone: node.zone });
+    if (broker !== undefined) byNode.set(node.id, broker);
   }
   // Any node can change topics. Admin clients hang unless the controller is among the brokers.
-  const controllerId = byNode.get(catalogLeader ?? '')?.nodeId ?? brokerIdOf(api.nodeId);
+  const controllerId = byNode.get(catalogLeader ?? '')?.nodeId ?? port.brokerIdOf(api.nodeId);
   return { clusterId, controllerId, byNode };
 }
 
 export const METADATA_HANDLERS: Handlers<'Metadata' | 'DescribeCluster'> = checked({
-  async Metadata({ topics: wanted, allowAutoTopicCreation }, { api, version, options }) {
-    const { byNode, ...ids } = clusterOf(api);
+  async Metadata({ topics: wanted, allowAutoTopicCreation }, { api, version, options, port }) {
+    const { byNode, ...ids } = clusterOf(api, port);
     const fullNodes = api.fullNodes();
-    const brokers = [...byNode.values()];
+    const brokers = [...new Set(byNode.values())];
     if (wanted === null || (version < NULL_TOPICS_VERSION && wanted.length === 0)) {
       const { topics: listed } = await api.run('listTopics', {});
       // That list lacks the leaders to which this node has no link.
       const topics =
         api.relayedNodes().length === 0 ? listed : await mapBounded(listed, ({ id }) => findTopic(api, { id }));
-      return { ...ids, brokers, topics: topics.map((topic) => metadataOf(topic, byNode, fullNodes)) };
+      return { ...ids, brokers, topics: topics.map((topic) => metadataOf(topic, byNode, fullNodes, port)) };
     }
     const unique = distinct(wanted, ({ name, topicId }) => name || topicId);
     const topics = await mapBounded(unique, async ({ name, topicId }) => {
       const result = await attempt(METADATA_ERRORS, async () => {
         const ref = !name && topicId !== NO_UUID ? { id: topicIdOf(topicId) } : { name: validName(name ?? '') };
         if (name && allowAutoTopicCreation && options.createTopics) await createIfMissing(api, name);
-        return metadataOf(await expectTopic(api, ref), byNode, fullNodes);
+        return metadataOf(await expectTopic(api, ref), byNode, fullNodes, port);
       });
       return { name, topicId, ...result };
     });
     return { ...ids, brokers, topics };
   },
 
-  DescribeCluster({ endpointType }, { api }) {
+  DescribeCluster({ endpointType }, { api, port }) {
     if (endpointType !== BROKER_ENDPOINTS) return statusOf('INVALID_REQUEST', 'logdrive has no controller endpoints.');
-    const { byNode, ...ids } = clusterOf(api);
+    const { byNode, ...ids } = clusterOf(api, port);
     return {
       ...ids,
-      brokers: Array.from(byNode.values(), ({ nodeId, ...address }) => ({ ...address, brokerId: nodeId })),
+      brokers: Array.from(new Set(byNode.values()), ({ nodeId, ...address }) => ({ ...address, brokerId: nodeId })),
     };
   },
 });
@@ -105,19 +99,23 @@ async function createIfMissing(api: BrokerApi, name: string): Promise<void> {
   }
 }
 
-function metadataOf(topic: TopicInfo, byNode: KafkaCluster['byNode'], fullNodes: readonly string[]) {
+/** The shared broker is listed once for each replica, so that tools count the replicas correctly. */
+function metadataOf(topic: TopicInfo, byNode: KafkaCluster['byNode'], fullNodes: readonly string[], port: KafkaPort) {
+  const { brokerIdOf } = port;
+  const standIn = port.brokerFor(undefined);
+  const brokerOf = (node: string): KafkaBroker | undefined => byNode.get(node) ?? standIn;
   const identity = { name: topic.name, topicId: uuidOf(topic.id) };
   if (isClosedForRestore(topic)) return { ...identity, ...NO_LEADER };
   const partitions = topic.partitions.map(({ partition, leader = '', replicas }) => ({
-    ...(!byNode.has(leader) && NO_LEADER),
+    ...(brokerOf(leader) === undefined && NO_LEADER),
     partitionIndex: partition,
-    leaderId: byNode.get(leader)?.nodeId ?? -1,
+    leaderId: brokerOf(leader)?.nodeId ?? -1,
     replicaNodes: replicas.map(brokerIdOf),
     // A follower with a full disk takes no records. A leader is in sync by definition.
     isrNodes: replicas
       .filter((node) => byNode.has(node) && (node === leader || !fullNodes.includes(node)))
       .map(brokerIdOf),
-    offlineReplicas: replicas.filter((node) => !byNode.has(node)).map(brokerIdOf),
+    offlineReplicas: replicas.filter((node) => brokerOf(node) === undefined).map(brokerIdOf),
   }));
   return { ...identity, partitions };
 }

@@ -1,5 +1,4 @@
 /** Creates, grows, trims and deletes topics, with the same operations and permissions as the other interfaces. */
-import type { BrokerApi } from '../../../api/index.ts';
 import { onLogError } from '../../../base/background.ts';
 import { mapBounded } from '../../../base/map-bounded.ts';
 import { LogError, PARTITIONS_PER_TOPIC_MAX } from '../../../protocol/index.ts';
@@ -7,7 +6,7 @@ import { type Call, checked, type Handlers, throttle } from '../call.ts';
 import { TIMES } from '../records/list-offsets.ts';
 import { NO_UUID } from '../wire/codec.ts';
 import { attempt, RECORD_ERRORS, Refusal, TOPIC_ERRORS } from '../wire/errors.ts';
-import { brokerIdOf, topicIdOf, uuidOf } from '../wire/ids.ts';
+import { topicIdOf, uuidOf } from '../wire/ids.ts';
 import type { Requests } from '../wire/messages.ts';
 import { configsOf, ignoredIn, isOnlyCompacted, policiesOf } from './configs.ts';
 import { expectRight, expectTopic, findTopic, validName } from './find-topic.ts';
@@ -56,10 +55,10 @@ export const TOPIC_HANDLERS: Handlers<
     return { results };
   },
 
-  async DeleteRecords(request, { api }) {
+  async DeleteRecords(request, call) {
     const topics = await mapBounded(request.topics, async ({ name, partitions: wanted }) => {
       const partitions = await mapBounded(wanted, async ({ partitionIndex, offset }) => {
-        const result = await attempt(RECORD_ERRORS, () => trim(api, name, partitionIndex, offset));
+        const result = await attempt(RECORD_ERRORS, () => trim(call, name, partitionIndex, offset));
         return { partitionIndex, lowWatermark: -1, ...result };
       });
       return { name, partitions };
@@ -69,7 +68,8 @@ export const TOPIC_HANDLERS: Handlers<
 
   /** Every replica is shown with the size of the leader's. One whose size is unknown is left out. */
   async DescribeLogDirs({ topics: named }, call) {
-    const { api } = call;
+    const { api, port } = call;
+    const isThisBroker = (node: string): boolean => port.brokerIdOf(node) === port.brokerIdOf(api.nodeId);
     const wanted = named && new Map(named.map(({ topic, partitions }) => [topic, partitions]));
     const topics = [];
     for (const { name } of (await api.run('listTopics', {})).topics) {
@@ -77,7 +77,7 @@ export const TOPIC_HANDLERS: Handlers<
       await throttle(call, ['requestsPerSecond']);
       const { partitions: all = [] } = await attempt(TOPIC_ERRORS, () => api.run('describeTopic', { topic: name }));
       const partitions = all
-        .filter(({ replicas, diskBytes }) => replicas.includes(api.nodeId) && diskBytes !== undefined)
+        .filter(({ replicas, diskBytes }) => replicas.some(isThisBroker) && diskBytes !== undefined)
         .filter(({ partition }) => wanted?.get(name)?.includes(partition) ?? true)
         .map(({ partition, diskBytes }) => ({ partitionIndex: partition, partitionSize: diskBytes }));
       if (partitions.length > 0) topics.push({ name, partitions });
@@ -129,7 +129,7 @@ function checkAssignments(topic: string, assignments: readonly { brokerIds: read
   const known = call.api
     .cluster()
     .nodes.filter(isMember)
-    .map(({ id }) => brokerIdOf(id));
+    .map(({ id }) => call.port.brokerIdOf(id));
   const unknown = assignments.flatMap(({ brokerIds }) => brokerIds).find((id) => !known.includes(id));
   if (unknown !== undefined) throw new Refusal('INVALID_REPLICA_ASSIGNMENT', `There is no broker ${unknown}.`);
   warnOfIgnored(topic, ['the placement of replicas'], call);
@@ -146,9 +146,9 @@ function expectPartitions(count: number, min: number): void {
   throw new Refusal('INVALID_PARTITIONS', what);
 }
 
-async function trim(api: BrokerApi, name: string, partition: number, offset: number) {
+async function trim({ api, port }: Call, name: string, partition: number, offset: number) {
   const topic = await expectTopic(api, { name });
-  await api.ledPartition({ id: topic.id }, partition, 'read');
+  await api.ledPartition({ id: topic.id }, partition, 'read', port.servedBy);
   const { earliest, tail } = await api.tail({ id: topic.id }, partition);
   if (isOnlyCompacted(topic)) throw new Refusal('POLICY_VIOLATION', `Topic "${name}" has cleanup.policy=compact.`);
   const before = offset === TIMES.latest ? tail : offset;
