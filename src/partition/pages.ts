@@ -7,6 +7,9 @@ import { codecIn } from '../protocol/compressed-batch.ts';
 import { hasLostRecords, isCompressed, plainOf } from './compressed-entries.ts';
 import type { TailCache } from './state/tail-cache.ts';
 
+/** Codec 0 needs no bit in `codecs`. That bit makes the limit of a page count all batches with their plain size. */
+export const PLAIN_LIMIT = 1;
+
 export interface Page {
   readonly kind: 'batches';
   /**
@@ -20,6 +23,8 @@ export interface Page {
   readonly nextOffset: Offset;
   /** Compaction may have removed records between the requested offset and nextOffset. */
   readonly isCompacted: boolean;
+  /** By how much the batches are smaller than their plain forms. Absent: 0. */
+  readonly savedBytes?: number | undefined;
 }
 
 export class Pages {
@@ -34,7 +39,7 @@ export class Pages {
 
   /** Estimates how many stored bytes fill a page, so that a read from disk asks for no more than it can return. */
   storedBytesFor(bytesMax: number, codecs: number): number {
-    return accepts(codecs, this.#codec) ? bytesMax : Math.ceil(bytesMax / this.#ratio);
+    return countsAsStored(codecs, this.#codec) ? bytesMax : Math.ceil(bytesMax / this.#ratio);
   }
 
   /**
@@ -48,13 +53,14 @@ export class Pages {
     let nextOffset: Offset | undefined;
     let isCompacted = false;
     let bytes = 0;
+    let savedBytes: number | undefined;
     for (const entry of entries) {
       const { header, payload } = entry;
       if (header.kind !== 'batch') continue;
       this.#codec = isCompressed(entry) ? codecIn(payload) : 0;
       this.#ratio = this.#codec === 0 ? 1 : header.payloadBytes / payload.length;
       const isAccepted = accepts(codecs, this.#codec);
-      bytes += isAccepted ? payload.length : header.payloadBytes;
+      bytes += countsAsStored(codecs, this.#codec) ? payload.length : header.payloadBytes;
       if (bytes > bytesMax && batches.length > 0) break;
       if (payload.length > 0) {
         try {
@@ -65,10 +71,12 @@ export class Pages {
         }
         appendTimes.push(header.appendTimeMs);
       }
+      if (isAccepted && this.#codec !== 0) savedBytes = (savedBytes ?? 0) + header.payloadBytes - payload.length;
       isCompacted ||= hasLostRecords(entry);
       nextOffset = header.baseOffset + header.recordCount;
     }
-    return nextOffset === undefined ? undefined : { kind: 'batches', batches, appendTimes, nextOffset, isCompacted };
+    if (nextOffset === undefined) return undefined;
+    return { kind: 'batches', batches, appendTimes, nextOffset, isCompacted, savedBytes };
   }
 
   /** An entry that has lost records is not compressed, so the cache never brings erased records back. */
@@ -82,6 +90,10 @@ export class Pages {
     expansions.add(this.#cache, read, batch.buffer.byteLength);
     return batch;
   }
+}
+
+function countsAsStored(codecs: number, codec: number): boolean {
+  return codec === 0 || (accepts(codecs, codec) && (codecs & PLAIN_LIMIT) === 0);
 }
 
 function accepts(codecs: number, codec: number): boolean {
