@@ -1,4 +1,4 @@
-/** A tool that deletes an offset of the group, which may have members. */
+/** A tool that deletes an offset of the group, which may have members, and reads the offset back. */
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { GROUP, type KafkaClient, PARTITIONS, TOPIC } from './kafka-client.ts';
 import type { KafkaOracle } from './kafka-oracle.ts';
@@ -18,4 +18,8 @@ export async function deleteOffset(client: KafkaClient, oracle: KafkaOracle): Pr
   if (errorCode !== CODES.NONE) return;
   check();
   client.it.count('Kafka offset deleted');
+  const checkRead = oracle.beginPositionRead(partitionIndex);
+  const wanted = [{ name: TOPIC, partitionIndexes: [partitionIndex] }];
+  const fetched = await client.ask(coordinator, 'OffsetFetch', { groupId: GROUP, topics: wanted });
+  if (fetched?.errorCode === CODES.NONE) checkRead(fetched.topics[0].partitions[0].metadata);
 }

@@ -45,7 +45,7 @@ export const KAFKA: Workload = {
         return repeat(`kafka-m${at}`, isDone, async (client) => {
           await new Member(client, oracle, instance).run(isDone);
           const hasLevel = context.view().catalog.level >= DELETE_POSITIONS_LEVEL;
-          if (deletesOffsets && hasLevel && !it.world.isHealed) await deleteOffset(client, oracle);
+          if (deletesOffsets && hasLevel && (!it.world.isHealed || isDone())) await deleteOffset(client, oracle);
         });
       });
       const deletesOffsets = it.random.chance(0.5);
