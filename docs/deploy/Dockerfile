@@ -24,7 +24,7 @@ RUN ln -s /opt/logdrive/bin/launch.cjs /usr/local/bin/logdrive \
 USER 1000:1000
 ENV LOGDRIVE_DATA_DIR=/data
 VOLUME /data
-EXPOSE 4437 4438 9092
+EXPOSE 4437 4438 9092 19092
 STOPSIGNAL SIGTERM
 # A node that opens many logs is no failure.
 HEALTHCHECK --interval=10s --timeout=10s --start-period=10m CMD ["logdrive", "check", "health"]

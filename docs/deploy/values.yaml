@@ -80,6 +80,13 @@ kafka:
   externalDomain: ''
   # Annotations of those Services.
   serviceAnnotations: {}
+  # The shared port, 19092, behind one Service. It does not need `kafka.enabled`.
+  shared:
+    enabled: false
+    # For clients outside Kubernetes. Needs `tls`. The Service becomes a LoadBalancer, and the nodes advertise this name.
+    externalHost: ''
+    # Annotations of that Service.
+    serviceAnnotations: {}
 
 # Needs the Prometheus operator.
 monitoring:

@@ -15,7 +15,7 @@ import { blocksOf, valuesOfManual } from './support/manual.ts';
 
 /** Keys that follow from other values, or would make the pods contradict their manifest. */
 const SET_BY_CHART =
-  /^(nodeId|nodeIdRenew|zone|machine|dataDir|storage|(kafka\.)?(listen|advertise)|peerListen|peers|(tls|auth)\..*)$/;
+  /^(nodeId|nodeIdRenew|zone|machine|dataDir|storage|(kafka\.(shared)?)?(listen|advertise)|peerListen|peers|(tls|auth)\..*)$/i;
 
 test('the chart has the version of the package', () => {
   expect(parse(readFileSync(`${CHART}/Chart.yaml`, 'utf8'))).toMatchObject({ version: VERSION, appVersion: VERSION });
@@ -73,6 +73,8 @@ describe('Helm', { tags: 'slow' }, () => {
     ['kafka.externalDomain=log.example.com', 'set kafka.enabled=true'],
     ['kafka.enabled=true,kafka.externalDomain=log.example.com', 'would let everyone'],
     ['kafka.enabled=true,kafka.serviceAnnotations.a=b', 'set kafka.externalDomain'],
+    ['kafka.shared.externalHost=kafka.example.com', 'set kafka.shared.enabled=true'],
+    ['kafka.shared.enabled=true,kafka.shared.externalHost=kafka.example.com', 'would let everyone'],
     ['backup.enabled=true', 'need backup.repository'],
     ['backup.enabled=true,backup.repository=s3://b/p/', 'set backup.credentialsSecret'],
     ['backup.repository=s3://b/p/', 'no backup would run'],
@@ -114,6 +116,26 @@ describe('Helm', { tags: 'slow' }, () => {
           spec: { type: 'LoadBalancer', selector: { 'statefulset.kubernetes.io/pod-name': `jobs-${at}` } },
         })),
       );
+    },
+  );
+
+  test.for([
+    ['', 'jobs-kafka.shop.svc', 'ClusterIP'],
+    ['kafka.example.com', 'kafka.example.com', 'LoadBalancer'],
+  ])(
+    'with the shared Kafka host "%s", one Service has a certified name',
+    async ([externalHost, host, type], context) => {
+      const kube = await Kube.offline(context);
+      const kafka = { shared: { enabled: true, externalHost } };
+      const values = JSON.stringify({ tls: { enabled: true, certManager: true }, kafka });
+      const manifests = await kube.ok('helm', ['template', 'jobs', CHART, '-n', 'shop', '--values', '-'], values);
+      const variables = manifests.matchAll(/name: (LOGDRIVE_(?:KAFKA|TLS)\w+), value: '?([^' ]+)/g);
+      const { config } = loadConfig({ env: Object.fromEntries(Array.from(variables, (match) => match.slice(1))) });
+      expect(config.kafka).toMatchObject({ sharedListen: '0.0.0.0:19092', sharedAdvertise: `${host}:19092` });
+      expect(manifests).toContain(`    - ${host}\n`);
+      expect(objectsIn(manifests).filter(({ metadata }) => metadata.name.endsWith('-kafka'))).toMatchObject([
+        { metadata: { name: 'jobs-kafka' }, spec: { type, selector: { app: 'jobs' }, ports: [{ port: 19092 }] } },
+      ]);
     },
   );
 

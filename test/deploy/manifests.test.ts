@@ -11,6 +11,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { describe, expect, type TestContext, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
+import { loadConfig } from '../../src/config/config.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { expectAccepted } from '../support/tools.ts';
@@ -166,4 +167,14 @@ describe.each(['base', 'secure'])('the objects for Kubernetes: %s', (name) => {
       join(folder, 'objects.ts'),
     ]);
   });
+});
+
+test('one node in Compose advertises an address to containers, and one to their host', { tags: 'slow' }, (context) => {
+  const file = `${DEPLOY}/compose.kafka-single.yaml`;
+  const { environment, ports } = parse(readFileSync(file, 'utf8')).services.logdrive;
+  const { kafka } = loadConfig({ env: environment }).config;
+  expect(kafka.advertise).toBe(kafka.listen!.replace('0.0.0.0', 'logdrive'));
+  expect(ports).toContain(kafka.sharedListen!.replace('0.0.0.0', kafka.sharedAdvertise!));
+  expectAccepted(context, join(BIN, 'dclint'), ['--max-warnings', '0', file]);
+  expectAccepted(context, 'docker-compose', ['-f', file, 'config', '--quiet']);
 });

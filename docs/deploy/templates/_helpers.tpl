@@ -69,3 +69,8 @@ securityContext:
 - { name: {{ $name }}, value: {{ quote $value }} }
 {{- end }}
 {{- end }}
+
+{{/* The host that the shared Kafka port advertises. */}}
+{{- define "logdrive.sharedKafkaHost" -}}
+{{ .Values.kafka.shared.externalHost | default (printf "%s-kafka.%s.svc" (include "logdrive.name" .) .Release.Namespace) }}
+{{- end }}

@@ -47,5 +47,8 @@ spec:
     {{- with (.Values.kafka).externalDomain }}
     - '*.{{ . }}'
     {{- end }}
+    {{- if ((.Values.kafka).shared).enabled }}
+    - {{ include "logdrive.sharedKafkaHost" . }}
+    {{- end }}
   issuerRef: { name: {{ $name }} }
 {{- end }}

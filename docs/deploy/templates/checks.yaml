@@ -42,6 +42,13 @@
   {{- else if (.kafka).serviceAnnotations }}
     {{- fail "kafka.serviceAnnotations are for the external Services: set kafka.externalDomain." }}
   {{- end }}
+  {{- $shared := (.kafka).shared | default dict }}
+  {{- if and (or $shared.externalHost $shared.serviceAnnotations) (not $shared.enabled) }}
+    {{- fail "kafka.shared has values, but no node would listen: set kafka.shared.enabled=true." }}
+  {{- end }}
+  {{- if and $shared.externalHost (or (not .tls.enabled) (hasKey .settings "LOGDRIVE_INSECURE")) }}
+    {{- fail "kafka.shared.externalHost would let everyone read and write: set tls.enabled=true, and remove settings.LOGDRIVE_INSECURE." }}
+  {{- end }}
   {{- if and .monitoring.enabled .tls.enabled }}
     {{- $_ := required "With TLS, Prometheus needs a token: set monitoring.tokenSecret." .monitoring.tokenSecret }}
   {{- end }}

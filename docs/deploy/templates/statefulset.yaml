@@ -76,11 +76,18 @@ spec:
             - { name: LOGDRIVE_KAFKA__LISTEN, value: '0.0.0.0:9092' }
             - { name: LOGDRIVE_KAFKA__ADVERTISE, value: '$(LOGDRIVE_NODE_ID).{{ .Values.kafka.externalDomain | default (printf "%s.$(POD_NAMESPACE).svc" $name) }}:9092' }
             {{- end }}
+            {{- if ((.Values.kafka).shared).enabled }}
+            - { name: LOGDRIVE_KAFKA__SHARED_LISTEN, value: '0.0.0.0:19092' }
+            - { name: LOGDRIVE_KAFKA__SHARED_ADVERTISE, value: '{{ include "logdrive.sharedKafkaHost" . }}:19092' }
+            {{- end }}
           ports:
             - { name: clients, containerPort: 4437 }
             - { name: peers, containerPort: 4438 }
             {{- if (.Values.kafka).enabled }}
             - { name: kafka, containerPort: 9092 }
+            {{- end }}
+            {{- if ((.Values.kafka).shared).enabled }}
+            - { name: kafka-shared, containerPort: 19092 }
             {{- end }}
           startupProbe:
             httpGet: { path: /startupz, port: clients{{ $scheme }} }
