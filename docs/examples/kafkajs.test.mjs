@@ -11,7 +11,7 @@ async function placeOrder(producer, order) {
 
 test('billing gets each order', async (t) => {
   const broker = await testBroker({ kafka: true });
-  const kafka = new Kafka({ brokers: broker.kafkaAddress.split(',') });
+  const kafka = new Kafka({ brokers: broker.kafkaSharedAddress.split(',') });
   const producer = kafka.producer();
   // disconnect() waits for the running fetch, which takes 5 s by default.
   const consumer = kafka.consumer({ groupId: 'billing', maxWaitTimeInMs: 100 });

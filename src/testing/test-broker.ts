@@ -38,7 +38,7 @@ export interface TestBrokerOptions {
   readonly nodes?: 1 | 3;
   /** If true, each node also listens on a free port of 127.0.0.1, for code that connects by itself; see `url`. */
   readonly listen?: boolean;
-  /** If true, each node listens for Kafka clients on a free port, and creates their topics; see `kafkaAddress`. */
+  /** If true, each node listens for Kafka clients on free ports, and creates their topics; see `kafkaAddress`. */
   readonly kafka?: boolean;
 }
 
@@ -48,6 +48,8 @@ export interface TestBroker extends AsyncDisposable {
   readonly url: string | undefined;
   /** The bootstrap servers for Kafka clients, separated by commas. Undefined without `kafka`. */
   readonly kafkaAddress: string | undefined;
+  /** The bootstrap servers of the shared port, where the cluster is one broker. KafkaJS should use these. */
+  readonly kafkaSharedAddress: string | undefined;
   /**
    * Creates a client, which stop() closes. It has all permissions, or with `auth` those of its token.
    * @throws LogError CLOSED
@@ -129,6 +131,10 @@ class Cluster implements TestBroker {
 
   get url(): string | undefined {
     return this.#isListening ? this.#nodes.map(({ url }) => url).join(',') : undefined;
+  }
+
+  get kafkaSharedAddress(): string | undefined {
+    return this.#nodes.flatMap(({ kafkaSharedAddress }) => kafkaSharedAddress ?? []).join(',') || undefined;
   }
 
   get kafkaAddress(): string | undefined {

@@ -37,6 +37,7 @@ export class TestNode {
   /** The ports are chosen at the first start and kept, because clients know the addresses. */
   #port = 0;
   #kafkaAddress = '127.0.0.1:0';
+  #kafkaSharedAddress = '127.0.0.1:0';
 
   constructor(parts: TestNodeParts) {
     this.id = parts.id;
@@ -58,6 +59,10 @@ export class TestNode {
     return this.#parts.hasKafka ? this.#kafkaAddress : undefined;
   }
 
+  get kafkaSharedAddress(): string | undefined {
+    return this.#parts.hasKafka ? this.#kafkaSharedAddress : undefined;
+  }
+
   async start(): Promise<void> {
     const { id, ids, time, network, logger, isListening, hasKafka } = this.#parts;
     const config: Config = {
@@ -65,7 +70,14 @@ export class TestNode {
       nodeId: id,
       peers: ids.length === 1 ? {} : Object.fromEntries(ids.map((each) => [each, `${each}.invalid:4438`])),
       listen: `127.0.0.1:${this.#port}`,
-      ...(hasKafka && { kafka: { ...CONFIG.kafka, listen: this.#kafkaAddress, createTopics: true } }),
+      ...(hasKafka && {
+        kafka: {
+          ...CONFIG.kafka,
+          listen: this.#kafkaAddress,
+          sharedListen: this.#kafkaSharedAddress,
+          createTopics: true,
+        },
+      }),
       // With jsdom, the code under test connects as a page.
       ...(typeof document === 'object' &&
         document.URL?.startsWith('http') && { http: { ...CONFIG.http, origins: [new URL(document.URL).origin] } }),
@@ -77,6 +89,7 @@ export class TestNode {
     await server.start();
     if (isListening) this.#port = Number(new URL(server.clientUrl as string).port);
     this.#kafkaAddress = server.kafkaAddress ?? this.#kafkaAddress;
+    this.#kafkaSharedAddress = server.kafkaSharedAddress ?? this.#kafkaSharedAddress;
     for (const other of ids) if (other !== id) this.#link(other, server);
   }
 

@@ -4,7 +4,8 @@ import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, onTestFinished, test } from 'vitest';
+import { connectTo } from '../server/kafka/support/connect.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
@@ -197,4 +198,20 @@ test('--http-origins admits the listed pages, and the log names a refused one', 
     (await fetch(`http://127.0.0.1:${port}/v1/topics`, { headers: { origin } })).status;
   expect([await statusFor('http://localhost:5173'), await statusFor('http://localhost:5174')]).toEqual([200, 403]);
   await eventually(() => command.stderr.includes('http://localhost:5174'), { what: 'the warning' });
+});
+
+test('--kafka prints a shared port, and takes another one if the usual port is in use', async () => {
+  const port = await basePort();
+  const usual = port + 2 + 10_000;
+  // If another program has the port, it is in use too.
+  const occupant = createServer().listen(usual, '127.0.0.1');
+  await once(occupant, 'listening').catch((error) => expect(error.code).toBe('EADDRINUSE'));
+  onTestFinished(() => void occupant.close());
+  const ports = ['--port', String(port), '--kafka-port', String(port + 2)];
+  const banner = await untilReady(dev(['--nodes', '1', '--data-dir', await dataDir(), ...ports]));
+  expect(banner).toContain(`Kafka clients: 127.0.0.1:${port + 2}\n`);
+  const shared = Number(/shared port.*:(\d+)\n/.exec(banner)![1]);
+  expect(shared).not.toBe(usual);
+  const wire = await connectTo(`127.0.0.1:${shared}`);
+  expect((await wire.ask('Metadata')).brokers).toMatchObject([{ nodeId: 0, port: shared }]);
 });

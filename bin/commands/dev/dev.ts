@@ -19,12 +19,15 @@ import { CLIENT_PORT, parseCount, shellWord } from '../../cli/values.ts';
 import { spawnNode } from './node-process.ts';
 import { whyNotReady } from './readiness.ts';
 import type { Security } from './security.ts';
+import { freeAddresses } from './shared-ports.ts';
 import { Supervisor } from './supervisor.ts';
 
 const NODES_MAX = 9;
 /** Distance between the ports of two nodes. */
 const PORT_STEP = 10;
 const KAFKA_PORT = 9092;
+/** Distance from a node's Kafka port to its shared Kafka port. */
+const SHARED_PORT_STEP = 10_000;
 /** Value of shutdown.deadlineMs for the nodes. */
 const DRAIN_MS = 10_000;
 /** The supervisor waits longer than DRAIN_MS, so that a node can exit by itself. */
@@ -75,11 +78,13 @@ interface DevNode {
   readonly id: string;
   readonly clientPort: number;
   readonly peerPort: number;
-  readonly kafkaAddress: string | undefined;
+  readonly kafkaPort: number | undefined;
 }
 
 interface DevCluster {
   readonly nodes: readonly DevNode[];
+  /** The shared Kafka port of each node. Empty without --kafka. */
+  readonly sharedAddresses: readonly string[];
   readonly dir: string;
   /** Undefined if clients need neither a certificate nor a token. */
   readonly security: Security | undefined;
@@ -104,7 +109,11 @@ async function runDev(invocation: Invocation): Promise<void> {
   try {
     const clusterDir = join(root, `${nodes.length}-nodes`);
     const security = invocation.isOn('secure') ? await securityOf(clusterDir, nodes) : undefined;
-    await runCluster(terminal, { nodes, dir: clusterDir, security, origins }, logLevel);
+    const sharedAddresses = await freeAddresses(
+      nodes.flatMap((node) => node.kafkaPort ?? []).map((port) => port + SHARED_PORT_STEP),
+      nodes.flatMap(({ clientPort, peerPort }) => [clientPort, peerPort]),
+    );
+    await runCluster(terminal, { nodes, sharedAddresses, dir: clusterDir, security, origins }, logLevel);
   } finally {
     await lock.release();
     if (dataDir === undefined) await rm(root, { recursive: true, force: true });
@@ -148,7 +157,7 @@ function planNodes(count: number, port: number, kafkaPort: number | undefined): 
     id: `n${at + 1}`,
     clientPort: port + PORT_STEP * at,
     peerPort: port + PORT_STEP * at + 1,
-    kafkaAddress: kafkaPort === undefined ? undefined : `127.0.0.1:${kafkaPort + at}`,
+    kafkaPort: kafkaPort === undefined ? undefined : kafkaPort + at,
   }));
   if (port === 0 || nodes.at(-1)!.peerPort > 65_535)
     throw new UsageError(`--port ${port} leaves too few ports for ${count} nodes`);
@@ -203,7 +212,9 @@ async function runCluster(terminal: Terminal, cluster: DevCluster, logLevel: str
   if (end.kind === 'failed' || signals > 1) throw new ExitError(EXIT_OTHER);
 }
 
-function serveFlags(node: DevNode, { nodes, dir, security, origins }: DevCluster, logLevel: string): string[] {
+function serveFlags(node: DevNode, cluster: DevCluster, logLevel: string): string[] {
+  const { nodes, dir, security, origins } = cluster;
+  const sharedAddress = cluster.sharedAddresses[nodes.indexOf(node)];
   const peers = nodes.map((peer) => `${peer.id}=127.0.0.1:${peer.peerPort}`).join(',');
   return [
     ...['--node-id', node.id],
@@ -213,7 +224,8 @@ function serveFlags(node: DevNode, { nodes, dir, security, origins }: DevCluster
     ...['--peers', peers],
     '--bootstrap',
     ...(security === undefined ? [] : ['--tls-dir', security.tlsDirOf(node.id)]),
-    ...(node.kafkaAddress === undefined ? [] : ['--kafka-listen', node.kafkaAddress, '--kafka-create-topics']),
+    ...(node.kafkaPort === undefined ? [] : ['--kafka-listen', `127.0.0.1:${node.kafkaPort}`, '--kafka-create-topics']),
+    ...(sharedAddress === undefined ? [] : ['--kafka-shared-listen', sharedAddress]),
     ...(origins === undefined ? [] : ['--http-origins', origins]),
     ...['--log-level', logLevel],
     ...['--log-pretty', 'yes'],
@@ -243,13 +255,19 @@ function securityHint(security: Security | undefined): string[] {
   return ['Clients need the CA certificate and a token. In their terminal:', '', `  export ${variables}`, ''];
 }
 
-function kafkaHint(nodes: readonly DevNode[], security: Security | undefined): string[] {
-  const addresses = nodes.flatMap(({ kafkaAddress }) => kafkaAddress ?? []).join(',');
+function kafkaHint({ nodes, sharedAddresses, security }: DevCluster): string[] {
+  if (sharedAddresses.length === 0) return [];
+  const addresses = nodes.map(({ kafkaPort }) => `127.0.0.1:${kafkaPort}`).join(',');
   const login = security === undefined ? '' : ' (SASL_SSL, user admin, with the token as the password)';
-  return addresses === '' ? [] : [`Bootstrap servers for Kafka clients: ${addresses}${login}`, ''];
+  return [
+    `Bootstrap servers for Kafka clients: ${addresses}${login}`,
+    `The shared port, which KafkaJS should use: ${sharedAddresses.join(',')}`,
+    '',
+  ];
 }
 
-function banner({ nodes, dir, security }: DevCluster, pidOf: (id: string) => number | undefined): string {
+function banner(cluster: DevCluster, pidOf: (id: string) => number | undefined): string {
+  const { nodes, dir, security } = cluster;
   const program = programName();
   const [ws, http] = security === undefined ? ['ws', 'http'] : ['wss', 'https'];
   // Without a scheme, clients on the same machine use no TLS.
@@ -265,7 +283,7 @@ function banner({ nodes, dir, security }: DevCluster, pidOf: (id: string) => num
     '',
     `Look at the cluster in a browser: ${http}://127.0.0.1:${nodes[0]!.clientPort}/console/`,
     '',
-    ...kafkaHint(nodes, security),
+    ...kafkaHint(cluster),
     ...securityHint(security),
     'In another terminal, append lines that you type (end with Ctrl-D), and read them:',
     '',
