@@ -2,10 +2,10 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import type { Properties } from '../../../bench/kafka/apache-kafka.ts';
 import { runProgram } from '../../processes/support/command-line.ts';
 import { ListenerCluster } from '../support/listener-cluster.ts';
 
+const SHARED_PORT = 19092;
 const SECTIONS = readFileSync('docs/kafka-programs.md', 'utf8').split(/^## /m);
 
 export class Guide {
@@ -13,17 +13,19 @@ export class Guide {
   readonly #section: string;
   readonly #tokens = new Map<string, string>();
 
-  private constructor(cluster: ListenerCluster, heading: string) {
+  private constructor(cluster: ListenerCluster, section: string) {
     this.cluster = cluster;
-    this.#section = SECTIONS.find((section) => section.startsWith(`${heading}\n`))!;
+    this.#section = section;
     this.#tokens.set('admin', cluster.adminToken);
   }
 
   /** Starts three secured nodes for the rest of the test, and runs the section's `logdrive` commands on them. */
   static async follow(heading: string, flags: readonly string[] = []): Promise<Guide> {
-    const cluster = await ListenerCluster.start({ nodes: 3, isSecure: true, flags });
+    const section = SECTIONS.find((each) => each.startsWith(`${heading}\n`))!;
+    const port = section.includes(`:${SHARED_PORT}`) && { shared: {} };
+    const cluster = await ListenerCluster.start({ nodes: 3, isSecure: true, flags, ...port });
     onTestFinished(() => cluster[Symbol.asyncDispose]());
-    const guide = new Guide(cluster, heading);
+    const guide = new Guide(cluster, section);
     const script = guide.block('sh').replaceAll('\\\n', '').replaceAll("'", '');
     for (const [, command] of script.matchAll(/^logdrive (.*)/gm)) await guide.#run(command!.split(/ +/));
     return guide;
@@ -42,7 +44,10 @@ export class Guide {
 
   /** Writes a file in which the nodes and other places of the guide are those of the test. @returns its path. */
   write(name: string, text: string, places: Readonly<Record<string, string>> = {}): string {
-    const nodes = this.cluster.bootstrap.split(',').map((address, at) => [`10.0.0.${at + 1}:9092`, address] as const);
+    const port = text.includes(`:${SHARED_PORT}`) ? SHARED_PORT : 9092;
+    const nodes = this.cluster.bootstrap
+      .split(',')
+      .map((address, at) => [`10.0.0.${at + 1}:${port}`, address] as const);
     let local = text;
     for (const [documented, actual] of [...nodes, ...Object.entries(places)]) {
       expect(local).toContain(documented);
@@ -51,17 +56,6 @@ export class Guide {
     const path = join(this.cluster.dir, name);
     writeFileSync(path, local);
     return path;
-  }
-
-  /** The settings with which a driver logs in as the administrator. */
-  get adminLogin(): Properties {
-    return {
-      'security.protocol': 'SASL_SSL',
-      'ssl.ca.location': this.cluster.certificates!.caFile,
-      'sasl.mechanism': 'PLAIN',
-      'sasl.username': 'admin',
-      'sasl.password': this.cluster.adminToken,
-    };
   }
 
   async #run(words: readonly string[]): Promise<void> {

@@ -68,7 +68,7 @@ test.skipIf(!HAS_CLIENTS)("MirrorMaker 2 copies a topic and a group's position t
     return partitions.filter(({ next = 0 }) => next > 500).length === PARTITIONS.length;
   });
   const consumer = driverOf('confluent-kafka', cluster)('consume', topic, {
-    ...guide.adminLogin,
+    ...guide.cluster.adminLogin,
     'group.id': 'billing',
   });
   await produce(100);

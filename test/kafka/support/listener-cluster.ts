@@ -1,18 +1,23 @@
 /** Real logdrive nodes with the Kafka listener, which keep their ports when they restart. */
 import { randomBytes } from 'node:crypto';
+import type { Properties } from '../../../bench/kafka/apache-kafka.ts';
 import { type Client, connect, utf8 } from '../../../src/client/index.ts';
-import { TestCluster } from '../../processes/support/test-cluster.ts';
+import { TestCluster, type TestClusterOptions } from '../../processes/support/test-cluster.ts';
 import type { TestNode } from '../../processes/support/test-node.ts';
 import { type TestCertificates, testCertificates } from '../../support/certificates.ts';
 import { eventually } from '../../support/eventually.ts';
 import { freePorts } from '../../support/free-ports.ts';
+import { Released, type Version } from '../../support/released.ts';
 import { WAIT_MS } from './program.ts';
 
-export interface ListenerClusterOptions {
+export interface ListenerClusterOptions extends Pick<TestClusterOptions, 'flags' | 'env' | 'route'> {
   readonly nodes: number;
   /** With TLS, and without anonymous clients. */
   readonly isSecure?: boolean;
-  readonly flags?: readonly string[];
+  /** The nodes have the shared port instead of the ordinary one. */
+  readonly shared?: { readonly advertise?: string };
+  /** The nodes run this version, without a Kafka listener, until upgrade(). */
+  readonly release?: Version;
 }
 
 export interface StoredRecord {
@@ -27,6 +32,7 @@ export class ListenerCluster implements AsyncDisposable {
   readonly kafkaPorts: readonly number[];
   readonly certificates: TestCertificates | undefined;
   readonly #cluster: TestCluster;
+  #shared: ListenerClusterOptions['shared'];
   #client: Client | undefined;
 
   private constructor(cluster: TestCluster, kafkaPorts: readonly number[], certificates?: TestCertificates) {
@@ -35,13 +41,16 @@ export class ListenerCluster implements AsyncDisposable {
     this.certificates = certificates;
   }
 
-  static async start({ nodes, isSecure = false, flags = [] }: ListenerClusterOptions): Promise<ListenerCluster> {
-    const processes = await TestCluster.create({ nodes, flags, start: false });
+  static async start(options: ListenerClusterOptions): Promise<ListenerCluster> {
+    const { nodes, isSecure = false, shared, release, ...rest } = options;
+    const processes = await TestCluster.create({ ...rest, nodes, start: false });
     const hosts = Object.fromEntries(processes.nodes.map(({ id, host }) => [id, host]));
     const certificates = isSecure ? await testCertificates(hosts) : undefined;
     const cluster = new ListenerCluster(processes, await freePorts(nodes), certificates);
+    cluster.#shared = shared;
     try {
-      await Promise.all(cluster.nodes.map((node) => cluster.startNode(node)));
+      const released = release && (await Released.build(release));
+      await Promise.all(cluster.nodes.map((node) => cluster.startNode(node, released)));
       const login = certificates && { ca: certificates.ca, auth: { token: cluster.adminToken } };
       cluster.#client = await eventually(() => connect(cluster.urls, login), { what: 'a login', timeoutMs: WAIT_MS });
       return cluster;
@@ -74,11 +83,40 @@ export class ListenerCluster implements AsyncDisposable {
     return this.kafkaPorts.map((port) => `127.0.0.1:${port}`).join(',');
   }
 
-  async startNode(node: TestNode): Promise<void> {
-    const flags = ['--kafka-listen', `127.0.0.1:${this.kafkaPorts[this.nodes.indexOf(node)]}`];
+  /** The settings with which a driver logs in as the administrator. */
+  get adminLogin(): Properties {
+    if (this.certificates === undefined) return {};
+    return {
+      'security.protocol': 'SASL_SSL',
+      'ssl.ca.location': this.certificates.caFile,
+      'sasl.mechanism': 'PLAIN',
+      'sasl.username': 'admin',
+      'sasl.password': this.adminToken,
+    };
+  }
+
+  async startNode(node: TestNode, released?: Released): Promise<void> {
+    const flags = released ? [] : this.#listenerFlags(node);
     if (this.certificates) flags.push('--tls-dir', this.certificates.dirOf(node.id), '--auth-anonymous', 'no');
-    node.start({ flags, env: this.certificates ? { LOGDRIVE_FIRST_TOKEN: this.adminToken } : {} });
+    const env = this.certificates ? { LOGDRIVE_FIRST_TOKEN: this.adminToken } : {};
+    node.start({ flags, env, ...(released && { executable: released.executable }) });
     await node.reportsReady(WAIT_MS);
+  }
+
+  #listenerFlags(node: TestNode): string[] {
+    const address = `127.0.0.1:${this.kafkaPorts[this.nodes.indexOf(node)]}`;
+    if (this.#shared === undefined) return ['--kafka-listen', address];
+    return ['--kafka-shared-listen', address, '--kafka-shared-advertise', this.#shared.advertise ?? address];
+  }
+
+  /** Restarts each node with this build, and raises the feature level. */
+  async upgrade(): Promise<void> {
+    for (const node of this.nodes) {
+      await node.drain(WAIT_MS);
+      await this.startNode(node);
+    }
+    const raise = (): Promise<boolean> => this.client.admin.upgradeCluster().then(() => true);
+    await eventually(raise, { what: 'the newest feature level', timeoutMs: WAIT_MS });
   }
 
   /** Sends SIGKILL to the leader of partition 0. */

@@ -19,6 +19,8 @@ export interface TestClusterOptions {
   readonly isNear?: boolean;
   /** Nodes that first run a released version, such as `{ n3: '0.3.0' }`. Starting one again upgrades it. */
   readonly released?: Readonly<Record<string, Version>>;
+  /** Returns the port through which the first of two nodes reaches the peer port of the second. */
+  readonly route?: (ends: readonly [string, string], peerPort: number) => Promise<number>;
 }
 
 /** Flags for tests that need a chosen node to stay the leader: a stall of three seconds starts no election. */
@@ -47,7 +49,14 @@ export class TestCluster implements AsyncDisposable {
     const dir = await mkdtemp(join(tmpdir(), 'logdrive-test-'));
     const ports = await freePorts(2 * count);
     const ids = Array.from({ length: count }, (_, at) => `n${at + 1}`);
-    const peers = count === 1 ? '' : ids.map((id, at) => `${id}=127.0.0.1:${ports[count + at]}`).join(',');
+    const peersOf = async (own: string): Promise<string> => {
+      const entries = ids.map(async (id, at) => {
+        const port = ports[count + at]!;
+        return `${id}=127.0.0.1:${options.route && id !== own ? await options.route([own, id], port) : port}`;
+      });
+      return count === 1 ? '' : (await Promise.all(entries)).join(',');
+    };
+    const peers = await Promise.all(ids.map(peersOf));
     const nodes = ids.map(
       (id, at) =>
         new Node({
@@ -55,7 +64,7 @@ export class TestCluster implements AsyncDisposable {
           dataDir: join(dir, id),
           clientPort: ports[at]!,
           peerPort: ports[count + at]!,
-          peers,
+          peers: peers[at]!,
           flags,
           env,
         }),
