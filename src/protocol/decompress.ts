@@ -1,10 +1,14 @@
 /**
  * Decompresses the records of a batch. Whatever the bytes claim, the output stays within its limit, and the time is
- * linear in input and output. The JavaScript libraries for Snappy and LZ4 promise neither. The checksums of the formats
- * are skipped, because the batch has one.
+ * linear in input and output. The JavaScript libraries for Snappy and LZ4 promise neither.
+ *
+ * These decoders accept more than the decoders of consumers may, such as trailing bytes or a wrong checksum of an LZ4
+ * frame. They report such data as unusual, so that it is never passed on.
  */
 import zlib from 'node:zlib';
 import { LogError } from './errors.ts';
+import { xxhash32 } from './xxhash32.ts';
+import { zstdFrameOf } from './zstd-frame.ts';
 
 export const CODECS = { gzip: 1, snappy: 2, lz4: 3, zstd: 4 } as const;
 export type CodecName = keyof typeof CODECS;
@@ -13,7 +17,7 @@ export type CodecName = keyof typeof CODECS;
 const SNAPPY_MAGIC = Buffer.from('\x82SNAPPY\0', 'latin1');
 const SNAPPY_HEADER_BYTES = 16;
 const LZ4_MAGIC = 0x184d2204;
-const LZ4_FLAGS = { dictionary: 0x01, contentSize: 0x08, blockChecksums: 0x10 } as const;
+const LZ4_FLAGS = { dictionary: 0x01, contentChecksum: 0x04, contentSize: 0x08, blockChecksums: 0x10 } as const;
 const LZ4_UNCOMPRESSED = 0x8000_0000;
 /** Below this length, a loop copies faster than a native call. */
 const NATIVE_COPY_BYTES = 64;
@@ -24,11 +28,27 @@ const STEP_BYTES = 8;
 /** The output of Snappy and LZ4. It grows to the largest batch. */
 let scratch = Buffer.alloc(0);
 
-/** Independent blocks of 64 KiB without checksums, as Java and librdkafka write them. */
-const LZ4_USUAL_HEADER = Buffer.from('04224d18604082', 'hex');
-const LZ4_BLOCK_BYTES = 64 * 1024;
+/** Version 1 with independent blocks, the only frames that Java reads. */
+const LZ4_USUAL_FLAGS = { mask: 0xe3, value: 0x60 } as const;
 const SNAPPY_USUAL_VERSIONS = 0x1_0000_0001n;
-const ZSTD_MAGIC = 0xfd2fb528;
+/** The default limit of streaming decoders. */
+const ZSTD_WINDOW_BYTES_MAX = 2 ** 27;
+const GZIP_HEADER_BYTES = 10;
+/** So many bytes of a usual DEFLATE stream yield some output. */
+const GZIP_PROBE_BYTES = 512;
+
+/** Returns no bytes if the data is malformed, or if its output exceeds the limit. */
+type ZstdDecoder = (bytes: Uint8Array, bytesMax: number) => Uint8Array;
+let providedZstd: ZstdDecoder | undefined;
+
+export function hasZstd(): boolean {
+  return (zstdDecompressSync ?? providedZstd) !== undefined;
+}
+
+/** Sets the decoder for a runtime without zstd. It is not imported here, because it would enlarge the client. */
+export function provideZstd(decoder: ZstdDecoder): void {
+  providedZstd = decoder;
+}
 
 /**
  * The result is valid only until the next call.
@@ -37,36 +57,43 @@ const ZSTD_MAGIC = 0xfd2fb528;
  */
 export function decompress(codec: number, bytes: Buffer, bytesMax: number, onUnusual?: () => void): Uint8Array {
   switch (codec) {
-    case CODECS.gzip: {
-      const plain = withZlib(zlib.gunzipSync, bytes, bytesMax, onUnusual);
-      // Each member ends with its size, and some decoders stop after the first.
-      if (plain.length === 0 || bytes.readUInt32LE(bytes.length - 4) !== plain.length) onUnusual?.();
-      return plain;
-    }
+    case CODECS.gzip:
+      return readGzip(bytes, bytesMax, onUnusual);
     case CODECS.snappy:
       return readSnappy(new Expansion(bytes, bytesMax, onUnusual));
     case CODECS.lz4:
       return readLz4(new Expansion(bytes, bytesMax, onUnusual));
     case CODECS.zstd:
-      if (!isOneZstdFrame(bytes)) onUnusual?.();
-      if (zstdDecompressSync !== undefined) return withZlib(zstdDecompressSync, bytes, bytesMax);
-      throw new LogError('UNSUPPORTED', 'zstd needs a node that runs on Node.js 22.15 or later.');
+      return readZstd(bytes, bytesMax, onUnusual);
     default:
       throw new LogError('UNSUPPORTED', `There is no compression codec ${codec}.`);
   }
 }
 
-/** Walks the headers of the frame and its blocks, because Node.js ignores what follows a frame. */
-function isOneZstdFrame(bytes: Buffer): boolean {
-  if (bytes.length < 5 || bytes.readUInt32LE() !== ZSTD_MAGIC || bytes[4]! & 3) return false;
-  const flags = bytes[4]!;
-  const isSingleSegment = (flags >> 5) & 1;
-  for (let at = 6 - isSingleSegment + [isSingleSegment, 2, 4, 8][flags >> 6]!; at + 3 <= bytes.length; ) {
-    const block = bytes.readUIntLE(at, 3);
-    at += 3 + ((block & 6) === 2 ? 1 : block >> 3);
-    if (block & 1) return at + (flags & 4) === bytes.length;
-  }
-  return false;
+function readGzip(bytes: Buffer, bytesMax: number, onUnusual?: () => void): Uint8Array {
+  const plain = withZlib(zlib.gunzipSync, bytes, bytesMax, onUnusual);
+  if (onUnusual !== undefined && !isOneGzipMember(bytes, plain.length)) onUnusual();
+  return plain;
+}
+
+/** Some decoders stop after the first member. If the last member has all output, and the first has some, it is one. */
+function isOneGzipMember(bytes: Buffer, plainBytes: number): boolean {
+  const hasOptionalFields = bytes[3] !== 0;
+  if (hasOptionalFields || bytes.readUInt32LE(bytes.length - 4) !== plainBytes) return false;
+  const start = bytes.subarray(GZIP_HEADER_BYTES, GZIP_PROBE_BYTES);
+  return zlib.inflateRawSync(start, { finishFlush: zlib.constants.Z_SYNC_FLUSH }).length > 0;
+}
+
+function readZstd(bytes: Buffer, bytesMax: number, onUnusual?: () => void): Uint8Array {
+  const frame = zstdFrameOf(bytes);
+  if (frame === undefined || (frame.windowBytes ?? 0) > ZSTD_WINDOW_BYTES_MAX) onUnusual?.();
+  if (zstdDecompressSync !== undefined) return withZlib(zstdDecompressSync, bytes, bytesMax);
+  if (providedZstd === undefined) throw new LogError('UNSUPPORTED', 'zstd needs Node.js 22.15, or WebAssembly.');
+  const plain = providedZstd(bytes, bytesMax);
+  if (plain.length === 0) throw (frame?.outputBytesMax ?? 0) > bytesMax ? tooLarge(bytesMax) : malformed();
+  // Unlike a streaming decoder, this one does not notice a copy that reaches beyond the window.
+  if (plain.length > (frame?.windowBytes ?? bytesMax)) onUnusual?.();
+  return plain;
 }
 
 function withZlib(inflate: typeof zlib.gunzipSync, bytes: Buffer, bytesMax: number, onRest?: () => void): Uint8Array {
@@ -187,9 +214,10 @@ class Expansion {
 
 function readSnappy(data: Expansion): Uint8Array {
   const { input } = data;
-  if (input.subarray(0, SNAPPY_MAGIC.length).equals(SNAPPY_MAGIC)) data.skip(SNAPPY_HEADER_BYTES);
-  else readSnappyBlock(data, input.length);
-  if (data.filled === 0 && input.length > 15 && input.readBigUInt64BE(8) !== SNAPPY_USUAL_VERSIONS) data.onUnusual?.();
+  if (input.subarray(0, SNAPPY_MAGIC.length).equals(SNAPPY_MAGIC)) {
+    data.skip(SNAPPY_HEADER_BYTES);
+    if (input.readBigUInt64BE(SNAPPY_MAGIC.length) !== SNAPPY_USUAL_VERSIONS) data.onUnusual?.();
+  } else readSnappyBlock(data, input.length);
   while (data.at < input.length) {
     const size = input.readUInt32BE(data.skip(4));
     readSnappyBlock(data, data.at + size);
@@ -214,23 +242,37 @@ function readSnappyBlock(data: Expansion, end: number): void {
     else data.copy(data.littleEndian(kind === 2 ? 2 : 4), 1 + rest);
   }
   if (data.at !== end || data.filled !== outputEnd) throw malformed();
+  if (data.filled === data.blockStart) data.onUnusual?.();
 }
 
 function readLz4(data: Expansion): Uint8Array {
-  const [magic, flags] = [data.littleEndian(4), data.byte()];
+  const { input, onUnusual } = data;
+  const [magic, flags, sizeCode] = [data.littleEndian(4), data.byte(), data.byte()];
   if (magic !== LZ4_MAGIC || flags & LZ4_FLAGS.dictionary) throw malformed();
-  data.skip(flags & LZ4_FLAGS.contentSize ? 10 : 2);
+  const contentBytes = flags & LZ4_FLAGS.contentSize ? Number(input.readBigUInt64LE(data.skip(8))) : undefined;
+  const headerChecksum = (xxhash32(input.subarray(4, data.at)) >>> 8) & 0xff;
+  if (data.byte() !== headerChecksum || (flags & LZ4_USUAL_FLAGS.mask) !== LZ4_USUAL_FLAGS.value) onUnusual?.();
+  // The valid codes are 0x40 for 64 KiB to 0x70 for 4 MiB.
+  const blockBytesMax = (sizeCode & 0xcf) === 0x40 ? 256 << (sizeCode >> 3) : 0;
   for (let size = data.littleEndian(4); size !== 0; size = data.littleEndian(4)) {
+    const start = data.at;
     data.blockStart = data.filled;
     if (size >= LZ4_UNCOMPRESSED) data.literal(size - LZ4_UNCOMPRESSED);
-    else readLz4Block(data, data.at + size);
-    if (flags & LZ4_FLAGS.blockChecksums) data.skip(4);
+    else readLz4Block(data, start + size);
     const bytes = data.filled - data.blockStart;
-    if (bytes === 0 || Math.max(bytes, size % LZ4_UNCOMPRESSED) > LZ4_BLOCK_BYTES) data.onUnusual?.();
+    if (bytes === 0 || Math.max(bytes, data.at - start) > blockBytesMax) onUnusual?.();
+    if (flags & LZ4_FLAGS.blockChecksums) readLz4Checksum(data, input.subarray(start, data.at));
   }
-  const { input } = data;
-  if (data.at !== input.length || !input.subarray(0, 7).equals(LZ4_USUAL_HEADER)) data.onUnusual?.();
+  const checksumBytes = flags & LZ4_FLAGS.contentChecksum ? 4 : 0;
+  if (data.at + checksumBytes !== input.length || (contentBytes ?? data.filled) !== data.filled) onUnusual?.();
+  else if (checksumBytes > 0) readLz4Checksum(data, data.output);
   return data.output;
+}
+
+/** The batch has a checksum of its own, so this one matters only to other decoders. */
+function readLz4Checksum(data: Expansion, covered: Uint8Array): void {
+  const checksum = data.littleEndian(4);
+  if (data.onUnusual !== undefined && checksum !== xxhash32(covered)) data.onUnusual();
 }
 
 /** Each token has the length of a literal, and that of the copy which follows it except at the end of the block. */
@@ -242,7 +284,10 @@ function readLz4Block(data: Expansion, end: number): void {
     const token = data.byte();
     literals = readLz4Length(data, token >> 4);
     data.literal(literals);
-    if (data.at >= end) break;
+    if (data.at >= end) {
+      if (token & 15) data.onUnusual?.();
+      break;
+    }
     const distance = data.littleEndian(2);
     [literals, copied] = [0, 4 + readLz4Length(data, token & 15)];
     data.copy(distance, copied);

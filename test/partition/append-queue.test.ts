@@ -1,6 +1,8 @@
 import { afterEach, describe, expect, test } from 'vitest';
+import { arrivalOf } from '../../src/protocol/compressed-batch.ts';
 import { crc32cPortable, readBatchHeader, verifyBatch } from '../../src/protocol/index.ts';
 import type { ProducerTuple } from '../../storage/index.ts';
+import { compressedBatch, VALUES } from '../support/compressed-batches.ts';
 import { batchOf, entries } from './support/entries.ts';
 import { Replica, type ReplicaOptions } from './support/replica.ts';
 
@@ -271,6 +273,15 @@ describe('duplicates', () => {
       isDuplicate: true,
     });
     expect(await replica.wait(replica.append(['g'], tuple(6)))).toMatchObject({ baseOffset: 7, isDuplicate: false });
+  });
+
+  test('of part of a compressed batch store the remaining records plain', async () => {
+    const replica = await leader(ALONE);
+    await replica.wait(replica.append(VALUES.slice(0, 2), tuple(0)));
+    const { plain, compressed } = arrivalOf(compressedBatch('gzip'), 1 << 20, crc32cPortable);
+    await replica.wait(replica.partition.append(plain, readBatchHeader(plain), tuple(0), {}, compressed));
+    const page = await replica.wait(replica.partition.reads.read(2, 1));
+    expect(page).toMatchObject({ kind: 'batches', nextOffset: VALUES.length });
   });
 
   test('of part of a batch wait for the commit of that part, and are not acknowledged if it is lost', async () => {

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { EntryRepair, type EntryRepairParts } from '../../src/partition/repair/entry-repair.ts';
 import type { LostEntry } from '../../src/partition/repair/lost-entries.ts';
 import { type Damage, type EntryId, type LogEntry, type RewritePlan, StorageError } from '../../storage/index.ts';
+import { compressedBatch } from '../support/compressed-batches.ts';
 import { entries } from './support/entries.ts';
 
 const FOUR = entries({}, {}, {}, {});
@@ -292,6 +293,15 @@ describe('repair', () => {
       const again = made.entryRepair.repair(2);
       await made.supply(committed[1]);
       expect([await again, made.cuts, made.damage]).toEqual([true, [], []]);
+    });
+
+    test('truncates where a compressed entry does not fit', async () => {
+      const made = guessing();
+      made.failRepair = new StorageError('OUT_OF_RANGE', 'too short');
+      const repaired = made.entryRepair.repair(2);
+      const header = { ...committed[1]!.header, compacted: { payloadBytes: 1, payloadChecksum: 1 } };
+      await made.supply({ ...committed[1]!, header, payload: compressedBatch('gzip') });
+      expect([await repaired, made.cuts]).toEqual([true, [2]]);
     });
 
     test('does not mistake the size of a compacted entry for a conflict', async () => {
