@@ -15,7 +15,7 @@ import { blocksOf, valuesOfManual } from './support/manual.ts';
 
 /** Keys that follow from other values, or would make the pods contradict their manifest. */
 const SET_BY_CHART =
-  /^(nodeId|nodeIdRenew|zone|machine|dataDir|storage|(kafka\.(shared)?)?(listen|advertise)|peerListen|peers|(tls|auth)\..*)$/i;
+  /^(nodeId(Renew)?|zone|machine|dataDir|storage|(kafka\.(shared)?|peer)?(listen|advertise)|peers|(tls|auth)\..*)$/i;
 
 test('the chart has the version of the package', () => {
   expect(parse(readFileSync(`${CHART}/Chart.yaml`, 'utf8'))).toMatchObject({ version: VERSION, appVersion: VERSION });

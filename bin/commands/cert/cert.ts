@@ -37,6 +37,10 @@ export const certCreate: Command = {
     ['$0 cert create n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3', 'create a CA and certificates for three nodes'],
     ['$0 cert create n4=n4.example,10.0.0.4', 'add a node with a host name and an IP address'],
     ['$0 cert create n1=10.0.0.1,n1.kafka.example', 'also name the host of kafka.advertise, which Kafka clients check'],
+    [
+      '$0 cert create n1=10.0.0.1,kafka.example n2=10.0.0.2,kafka.example',
+      'each names the host of kafka.sharedAdvertise',
+    ],
   ],
   run: async (invocation) => {
     const dir = invocation.text('out')!;

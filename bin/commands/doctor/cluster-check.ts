@@ -7,7 +7,7 @@ import { ADMIN_NAME } from '../../../storage/index.ts';
 import type { Invocation } from '../../cli/command.ts';
 import { withClient } from '../../cli/open-client.ts';
 import { type Finding, ok, warning } from './finding.ts';
-import { checkKafka } from './kafka-check.ts';
+import { checkKafka, checkSharedPort } from './kafka-check.ts';
 
 const CHECK = 'protected topics';
 
@@ -21,8 +21,9 @@ export async function checkCluster(invocation: Invocation, dataDir: string): Pro
   const findings: Finding[] = [];
   try {
     await withClient({ ...invocation, text }, async (client) => {
-      // This check needs no permission, so it comes first.
-      findings.push(...(await checkKafka((await client.admin.run('cluster', {})).nodes)));
+      // These checks need no permission, so they come first.
+      const { nodes, featureLevel } = await client.admin.run('cluster', {});
+      findings.push(...(await checkKafka(nodes)), ...(await checkSharedPort(nodes, featureLevel)));
       findings.push(await checkProtection(client));
     });
   } catch (error) {

@@ -1,7 +1,7 @@
 /** The Kafka port of a node with certificates, and the mechanisms that send a token. */
 // @module-tag slow
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { checkKafka } from '../../../bin/commands/doctor/kafka-check.ts';
+import { checkKafka, checkSharedPort } from '../../../bin/commands/doctor/kafka-check.ts';
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { type TestCertificates, testCertificates } from '../../support/certificates.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -85,4 +85,8 @@ test('doctor names each node that Kafka clients cannot use', async () => {
     ]);
   expect(await found([nodes[0]!, { ...nodes[0]!, id: 'n5' }])).toContain(`n1 advertises ${addresses[0]}, as n5 does`);
   expect(await found(nodes.slice(3))).toEqual([]);
+  const shared = nodes.map(({ kafkaAddress, ...node }) => ({ ...node, kafkaSharedAddress: kafkaAddress }));
+  expect((await checkSharedPort(shared, 14)).map((finding) => finding.found)).toEqual(await found(nodes));
+  expect(JSON.stringify(await checkSharedPort(shared, 13))).toContain('cluster upgrade');
+  expect(await checkSharedPort(nodes, 14)).toEqual([]);
 });
