@@ -4,6 +4,7 @@
 x-settings: &settings
   LOGDRIVE_KAFKA__LISTEN: 0.0.0.0:9092
   LOGDRIVE_KAFKA__CREATE_TOPICS: 'true'
+  LOGDRIVE_KAFKA__RETENTION_MS: '604800000'
 name: logdrive
 services:
   n1:

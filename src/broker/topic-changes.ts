@@ -11,6 +11,7 @@ import type { AnswerOf, CallOf } from '../cluster/index.ts';
 import type { Catalog, CatalogCommand, CatalogTopic } from '../machines/index.ts';
 import type { Partition } from '../partition/index.ts';
 import { LogError, relatedTopicsOf } from '../protocol/index.ts';
+import { settingsVersionOf } from '../protocol/settings-version.ts';
 
 export interface CatalogHooks {
   /** The current version of the state that a command of this feature relies on. Undefined for other commands. */
@@ -78,7 +79,7 @@ export class TopicChanges {
     { command, topicId, ifVersion }: CallOf<'catalog'>,
     append: () => Promise<AnswerOf<'catalog'>>,
   ): Promise<AnswerOf<'catalog'>> {
-    const { host, features } = this.#parts;
+    const { host } = this.#parts;
     const change = async (): Promise<AnswerOf<'catalog'>> => {
       const index = log.reads.appliedIndex;
       // Only a deposed leader has not applied the entry that created the topic.
@@ -86,7 +87,7 @@ export class TopicChanges {
       const topic = host.catalog.topic(name);
       if (topicId !== undefined && topic?.id !== topicId) return { outcome: 'not-found', index };
       if (ifVersion === undefined) return await append();
-      const isSame = topic !== undefined && features().some((one) => one.versionFor?.(command, topic) === ifVersion);
+      const isSame = topic !== undefined && this.#hasVersion(topic, command, ifVersion);
       return isSame ? await append() : { outcome: 'changed', index };
     };
     const family = familyOf(name);
@@ -95,5 +96,10 @@ export class TopicChanges {
     });
     this.#last.set(family, changed);
     return changed;
+  }
+
+  #hasVersion(topic: CatalogTopic, command: CatalogCommand, version: string): boolean {
+    if (command.kind === 'configure-topic') return settingsVersionOf(topic) === version;
+    return this.#parts.features().some((one) => one.versionFor?.(command, topic) === version);
   }
 }

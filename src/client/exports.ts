@@ -52,6 +52,7 @@ export type {
   JobInfo,
   JobPageOptions,
   JobState,
+  KafkaDeclarations,
   LaterInfo,
   ListedStream,
   ListJobsOptions,

@@ -24,8 +24,15 @@ import {
   TOMBSTONE_RETENTION_MS_DEFAULT,
 } from './limits.ts';
 import { TIMELINES_MAX, type Timeline } from './timelines.ts';
-import type { CompactionChange, CompactionSettings, MirrorMark, Retention, RetentionChange } from './topics.ts';
-import { RETENTION_NAMES, RETENTION_SETTINGS, retentionFrom } from './topics.ts';
+import type {
+  CompactionChange,
+  CompactionSettings,
+  KafkaDeclarations,
+  MirrorMark,
+  Retention,
+  RetentionChange,
+} from './topics.ts';
+import { fitsDeclarations, RETENTION_NAMES, RETENTION_SETTINGS, retentionFrom } from './topics.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -54,6 +61,7 @@ export interface FieldTypes {
   readonly retentionChange: RetentionChange;
   readonly compaction: CompactionSettings | undefined;
   readonly compactionChange: CompactionChange;
+  readonly declarations: KafkaDeclarations;
   readonly mirror: MirrorMark;
   readonly timelines: readonly Timeline[];
   readonly texts: readonly string[];
@@ -139,6 +147,13 @@ export const FIELD_CHECKS: {
     const given = objectOf(value, COMPACTION_TIMES, name);
     for (const setting of COMPACTION_TIMES) FIELD_CHECKS.bound(given[setting], `${name}.${setting}`);
     return given;
+  },
+  declarations(value, name) {
+    const { settings, replicationFactor = 2 } = objectOf(value, ['settings', 'replicationFactor'], name);
+    const texts = anyObjectOf(settings, `${name}.settings`);
+    const areTexts = Object.values(texts).every((text) => typeof text === 'string');
+    if (areTexts && fitsDeclarations(texts) && replicationFactor === 2) return value as KafkaDeclarations;
+    throw new LogError('INVALID', `${name} must have at most 4 KiB of strings, and no replicationFactor but 2`);
   },
   mirror(value, name) {
     const given = objectOf(value, ['source', 'clusterId', 'topicId', 'epoch', 'isPromoted'], name);

@@ -25,7 +25,7 @@ describe('the configuration', () => {
     const numbers = CONFIG_KEYS.filter(({ type }) => type === 'integer').map(({ key }) => key);
     expect(
       numbers.filter(
-        (key) => !/(Ms|Level|Bytes|BytesPerSecond)(Min|Max)?$|Percent$|(connections|topics)Max$/.test(key),
+        (key) => !/(Ms|Level|Bytes|BytesPerSecond)(Min|Max)?$|Percent$|partitions$|(connections|topics)Max$/.test(key),
       ),
     ).toEqual([]);
   });

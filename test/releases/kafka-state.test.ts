@@ -6,6 +6,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import * as today from '../../src/index.ts';
 import { connectTo, coordinates, joinAlone } from '../server/kafka/support/connect.ts';
 import { batchOf, commit, committed, fetchFrom, produce } from '../server/kafka/support/requests.ts';
+import { TopicAdmin } from '../server/kafka/support/topic-admin.ts';
 import type { Wire } from '../server/kafka/support/wire.ts';
 import { hasReleased, Released } from '../support/released.ts';
 
@@ -67,6 +68,31 @@ describe.runIf(hasReleased)('from 0.8.0 to today and back', () => {
       });
     }
     expect((await run('today', (wire) => fetchFrom(wire, 'orders'))).values).toEqual(['0', '1', '2']);
+  });
+
+  test('requests about settings get the same responses, and store what 0.8.0 reads', async () => {
+    const run = newNode();
+    const manage = (name: string) => async (wire: Wire) => {
+      const topic = new TopicAdmin(wire, name);
+      const compacted = { 'cleanup.policy': 'compact', 'delete.retention.ms': '9', 'min.compaction.lag.ms': '5' };
+      const steps = [
+        async () => (await topic.create({ ...compacted, 'min.foo': 'x' })).errorCode,
+        () => topic.alter({ 'retention.ms': '7' }),
+        () => topic.alter({ 'segment.ms': '7' }),
+        () => topic.alter({ 'delete.retention.ms': '7' }),
+        () => topic.alter({ 'retention.ms': '7', 'cleanup.policy': 'delete, compact' }),
+        async () => topic.replace(await topic.all()),
+        () => topic.replace({ 'retention.bytes': '1000' }),
+        () => topic.grow(2),
+        () => new TopicAdmin(wire, 'orders').alter({ 'cleanup.policy': 'compact' }),
+      ];
+      const seen = [];
+      for (const step of steps) seen.push({ code: await step(), own: await topic.own(), all: await topic.all() });
+      return seen;
+    };
+    const expected = await run('0.8.0', manage('old'));
+    expect(await run('today', manage('new'))).toEqual(expected);
+    expect(await run('0.8.0', (wire) => new TopicAdmin(wire, 'new').own())).toEqual(expected.at(-1)!.own);
   });
 
   test.for([

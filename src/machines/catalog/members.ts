@@ -13,6 +13,7 @@
  */
 
 import { BALANCING_LEVEL } from '../../protocol/feature-level.ts';
+import { withoutContradicted } from './declarations.ts';
 import { type Applying, replicasWanted, withoutTarget } from './moves.ts';
 import type {
   CatalogMember,
@@ -258,7 +259,9 @@ function setReplicas(
   const fewest = mayReduce ? 1 : Math.max(...topic.partitions.map((placed) => replicasAfterMove(placed).length));
   const most = catalog.members.filter(({ state }) => state === 'member').length;
   if (replicas < fewest || replicas > most) return 'invalid';
-  catalog.topics = catalog.topics.map((other) => (other === topic ? { ...topic, replicas } : other));
+  catalog.topics = catalog.topics.map((other) =>
+    other === topic ? withoutContradicted(topic, { ...topic, replicas }) : other,
+  );
   replan(catalog);
   return 'done';
 }

@@ -158,6 +158,7 @@ function topicInOrder(topic: CatalogTopic): InOrder<CatalogTopic> {
     hasDeletedQueues: topic.hasDeletedQueues,
     compactionEpoch: topic.compactionEpoch,
     compactedSinceMs: topic.compactedSinceMs,
+    kafka: topic.kafka,
   };
 }
 

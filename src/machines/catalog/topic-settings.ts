@@ -11,10 +11,12 @@ import {
   type CompactionChange,
   type CompactionOptions,
   type CompactionSettings,
+  type KafkaDeclarations,
   type RetentionChange,
   retentionFrom,
   TOMBSTONE_RETENTION_MS_DEFAULT,
 } from '../../protocol/index.ts';
+import { declarationsOf, withoutContradicted } from './declarations.ts';
 import type { CatalogTopic } from './types.ts';
 
 /** The feature level of the command `configure-topic`, of compaction's options, and of growing a compacted topic. */
@@ -26,6 +28,8 @@ export interface ConfigureCommand {
   readonly retention?: RetentionChange | undefined;
   /** Turns compaction on if it is off, even if it names no setting. */
   readonly compaction?: CompactionChange | undefined;
+  /** Replaces the declarations. */
+  readonly kafka?: KafkaDeclarations | undefined;
 }
 
 /** What keeps a topic from being compacted. Each of these needs all records of a key. */
@@ -44,11 +48,12 @@ export function obstacleToCompaction(
 }
 
 /** The caller has checked that nothing is an obstacle. */
-export function configured(topic: CatalogTopic, { retention = {}, compaction }: ConfigureCommand): CatalogTopic {
-  return {
+export function configured(topic: CatalogTopic, { retention = {}, compaction, kafka }: ConfigureCommand): CatalogTopic {
+  const changed = {
     ...(compaction === undefined ? topic : withCompaction(topic, compaction)),
     retention: retentionFrom((name) => merged(topic.retention[name], retention[name])),
   };
+  return kafka === undefined ? withoutContradicted(topic, changed) : { ...changed, kafka: declarationsOf(kafka) };
 }
 
 function withCompaction(topic: CatalogTopic, change: CompactionChange): CatalogTopic {

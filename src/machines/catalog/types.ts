@@ -2,6 +2,7 @@
 import type {
   CompactionSettings,
   Demotion,
+  KafkaDeclarations,
   MirrorMark,
   QueueSettings,
   Retention,
@@ -107,6 +108,7 @@ export interface CatalogTopic {
   readonly compactionEpoch?: number | undefined;
   /** When compaction was turned on, if that was after the creation. Tombstones age only from then on. */
   readonly compactedSinceMs?: number | undefined;
+  readonly kafka?: KafkaDeclarations | undefined;
   /** The records of one key are a stream. */
   readonly streams?: true | undefined;
   /**

@@ -47,10 +47,11 @@ const JOB_OPTIONS: OptIn = {
 
 const TOPIC_SETTINGS: OptIn = {
   parameter: 'settings',
-  description: 'Adds `compactionOptions` and `compactionEpoch`, if they are set.',
+  description: 'Adds `compactionOptions`, `compactionEpoch`, `kafka` and `targetReplicas`, if they are set.',
   omit(topic) {
     const { compactionOptions: _options, compactionEpoch: _epoch, ...rest } = topic as TopicInfo;
-    return rest;
+    const { kafka: _kafka, targetReplicas: _target, ...released } = rest;
+    return released;
   },
 };
 

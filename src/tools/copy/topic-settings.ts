@@ -14,6 +14,7 @@ export interface TopicSettings {
   /** See TopicInfo. */
   readonly compactionOptions?: CompactionOptions | undefined;
   readonly compactionEpoch?: number | undefined;
+  readonly kafka?: TopicInfo['kafka'];
   /** Set if the records of each key form a stream. */
   readonly streams?: true;
   /** Where the streams of each partition begin, if the topic was switched to them. */
@@ -34,6 +35,7 @@ export function settingsOf(topic: TopicInfo): TopicSettings {
     // Limits that are not set are null, because JSON has no undefined.
     retention: { maxBytes, maxAgeMs, maxRecords, ...(streamIdleMs !== undefined && { streamIdleMs }) },
     ...(compaction !== undefined && { compaction, compactionOptions, compactionEpoch }),
+    ...(topic.kafka && { kafka: topic.kafka }),
     ...(streams === true && { streams }),
     ...(streamsFrom.some((offset) => offset > 0) && { streamsFrom }),
     ...(settled === true && { removesSettled: true as const }),

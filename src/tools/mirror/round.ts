@@ -56,6 +56,7 @@ import type { ActiveCopy, TopicCopyParts } from './topic-copy.ts';
 import {
   currentTopicsOf,
   hasSameCompaction,
+  hasSameDeclarations,
   hasSameRetention,
   isCopy,
   isSameSource,
@@ -325,7 +326,8 @@ export class Round {
       visit.ownTails = found.map((tail) => (LogError.is(tail) ? -1 : tail.offset));
       if (visit.tails.size < found.length) continue;
       // The polls apply changes of the settings, and may have missed one so far.
-      const hasSameSettings = hasSameRetention(now, visit.copy) && hasSameCompaction(now, visit.copy);
+      const hasSameSettings =
+        hasSameRetention(now, visit.copy) && hasSameCompaction(now, visit.copy) && hasSameDeclarations(now, visit.copy);
       const isWhole = gap === undefined && hasSameSettings && now.streams === info.streams;
       const start = { startedAtMs: this.#startedAtMs, request: this.#request, hasAllQueues, isComplete: isWhole };
       const offsets = (found as Tail[]).map(({ offset }) => offset);

@@ -6,6 +6,7 @@ import { lineageOf } from '../../protocol/lineage.ts';
 import { isTooOld, isUnknownField } from '../../protocol/refusals.ts';
 import { losesEmptyValues } from '../copy/compaction.ts';
 import { CopyWriter } from '../copy/copy-writer.ts';
+import { sendDeclarations, WITHOUT_DECLARATIONS } from '../copy/declarations.ts';
 import { emptyAs, erasedAs } from '../copy/fill-gaps.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
@@ -26,6 +27,7 @@ import {
   compactionOf,
   hasFinalStreamsFrom,
   hasSameCompaction,
+  hasSameDeclarations,
   hasSameRetention,
   isCopy,
   isSameSource,
@@ -59,6 +61,8 @@ export interface ActiveCopy {
   trimRetryAtMs?: number | undefined;
   /** The same for a change of compaction. */
   compactionRetryAtMs?: number | undefined;
+  /** The same for the declarations of Kafka's clients. */
+  declarationsRetryAtMs?: number | undefined;
 }
 
 const SETTING_RETRY_MS = 60_000;
@@ -81,6 +85,7 @@ export class TopicCopy {
   #sentRetention: string | undefined;
   #sentCompaction: string | undefined;
   #hasLoggedTrimRefusal = false;
+  #hasLoggedDeclarations = false;
 
   constructor(parts: TopicCopyParts, name: string) {
     this.name = name;
@@ -179,14 +184,16 @@ export class TopicCopy {
     if (this.#active !== undefined) await this.#startOverIfNeeded(topic, this.#active);
     this.#active ??= await this.#adopt(topic);
     const active = this.#active;
-    if (this.#parts.env.clock.monotonicMs() >= (active.trimRetryAtMs ?? 0)) active.trimRetryAtMs = undefined;
-    if (this.#parts.env.clock.monotonicMs() >= (active.compactionRetryAtMs ?? 0))
-      active.compactionRetryAtMs = undefined;
+    for (const retry of ['trimRetryAtMs', 'compactionRetryAtMs', 'declarationsRetryAtMs'] as const) {
+      if (this.#parts.env.clock.monotonicMs() >= (active[retry] ?? 0)) active[retry] = undefined;
+    }
     // An outdated retention could make the topic delete records after its promotion.
-    const isSame = hasSameRetention(topic, active) && hasSameCompaction(topic, active);
+    const isSame =
+      hasSameRetention(topic, active) && hasSameCompaction(topic, active) && hasSameDeclarations(topic, active);
     const settings = isSame ? topic : await this.#confirmSource();
     if (settings !== undefined) await this.#followSettings(active, settings);
     if (settings !== undefined) await this.#followCompaction(active, settings);
+    if (settings !== undefined) await this.#followDeclarations(active, settings);
     if (active !== this.#active) return;
     // Records before the start of the streams must not close or delete one, so the copy switches at the same offsets.
     const isSwitching = topic.streams === true && active.info.streams !== true;
@@ -363,6 +370,19 @@ export class TopicCopy {
       active.compactionRetryAtMs = env.clock.monotonicMs() + SETTING_RETRY_MS;
       if (sent === undefined) log(`the copy of topic "${name}" keeps its compaction settings until feature level 14`);
     }
+  }
+
+  async #followDeclarations(active: ActiveCopy, topic: TopicInfo): Promise<void> {
+    const { env, target, mark, log } = this.#parts;
+    const { name, info: copy } = active;
+    if (hasSameDeclarations(topic, active) || !hasSameRetention(topic, active) || active !== this.#active) return;
+    if (await sendDeclarations(target, copy, copyCondition(copy, mark.epoch), topic.kafka)) {
+      active.info = { ...(await new Lookups(target).run('describeTopic', { topic: name })), mirror: copy.mirror };
+      return;
+    }
+    active.declarationsRetryAtMs = env.clock.monotonicMs() + SETTING_RETRY_MS;
+    if (!this.#hasLoggedDeclarations) log(`topic "${name}": ${WITHOUT_DECLARATIONS}`);
+    this.#hasLoggedDeclarations = true;
   }
 
   #postponeTrimDeleted(active: ActiveCopy, { message }: LogError): void {

@@ -69,6 +69,14 @@ export function hasSameCompaction(
   return JSON.stringify(compactionOf(source)) === JSON.stringify(compactionOf(copy.info));
 }
 
+/** Whether a copy has the declarations of its source, as far as its cluster accepts them. */
+export function hasSameDeclarations(
+  source: TopicInfo,
+  copy: { readonly info: TopicInfo; readonly declarationsRetryAtMs?: number | undefined },
+): boolean {
+  return copy.declarationsRetryAtMs !== undefined || JSON.stringify(source.kafka) === JSON.stringify(copy.info.kafka);
+}
+
 export async function clusterIdOf({ admin }: Client, side: 'source' | 'target'): Promise<string> {
   const { clusterId } = await admin.cluster();
   if (clusterId !== undefined) return clusterId;

@@ -9,13 +9,11 @@ import { Program } from '../support/program.ts';
 
 const TOOLS = {
   acls: 'org.apache.kafka.tools.AclCommand',
-  configs: 'kafka.admin.ConfigCommand',
   'console-consumer': 'org.apache.kafka.tools.consumer.ConsoleConsumer',
   'console-producer': 'org.apache.kafka.tools.ConsoleProducer',
   'consumer-groups': 'org.apache.kafka.tools.consumer.group.ConsumerGroupCommand',
   'delete-records': 'org.apache.kafka.tools.DeleteRecordsCommand',
   'get-offsets': 'org.apache.kafka.tools.GetOffsetShell',
-  topics: 'org.apache.kafka.tools.TopicCommand',
 };
 
 describe.skipIf(!HAS_KAFKA)("Kafka's tools", () => {
@@ -30,17 +28,6 @@ describe.skipIf(!HAS_KAFKA)("Kafka's tools", () => {
     new Program(tool, kafkaCommand(TOOLS[tool], '--bootstrap-server', cluster.bootstrap, ...flags.split(' ')));
   const run = async (tool: keyof typeof TOOLS, flags: string): Promise<string> =>
     (await start(tool, flags).finish()).join('\n');
-
-  test('create, change, describe and delete a topic', async () => {
-    await run('topics', '--create --if-not-exists --topic prices --partitions 2 --replication-factor 3');
-    await run('topics', '--alter --topic prices --partitions 4');
-    await run('configs', '--alter --topic prices --add-config retention.ms=60000');
-    expect(await run('topics', '--describe --topic prices')).toMatch(
-      /PartitionCount: 4\s+ReplicationFactor: 3\s+Configs: .*retention\.ms=60000/,
-    );
-    await run('topics', '--delete --topic prices');
-    await expect(cluster.client.admin.describeTopic('prices')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' });
-  });
 
   test('produce, consume, manage a group and delete records', async () => {
     await cluster.client.admin.ensureTopic({ name: 'orders' });
@@ -60,9 +47,9 @@ describe.skipIf(!HAS_KAFKA)("Kafka's tools", () => {
     expect(await run('get-offsets', '--topic orders --time earliest')).toBe('orders:0:2');
   });
 
-  test('name an API that logdrive lacks', async () => {
+  test('name the command that replaces ACLs', async () => {
     const acls = start('acls', '--list');
     await acls.failure();
-    expect(acls.lines.join('\n')).toContain('does not support DESCRIBE_ACLS');
+    expect(acls.lines.join('\n')).toContain('logdrive user');
   });
 });

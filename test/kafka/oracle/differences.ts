@@ -11,13 +11,6 @@ interface Difference {
   readonly allowedIn?: readonly [file: string, code: string];
 }
 
-export const SETTINGS: readonly string[] = [
-  'cleanup.policy',
-  'retention.ms',
-  'retention.bytes',
-  'delete.retention.ms',
-  'message.timestamp.type',
-];
 /** A limit of a fetch into which a few batches fit. */
 export const TIGHT_BYTES = 300;
 
@@ -40,13 +33,11 @@ export const DIFFERENCES: readonly Difference[] = [
   { quote: 'It returns only whole batches', allowedIn: ['pair.ts', 'function wholeBatchesIn('] },
   { quote: "may stop a little below the client's limits", masks: { Fetch: keepFirstBatchesIfTight } },
   { quote: 'The default retention is unlimited', allowedIn: ['oracle.test.ts', 'log.retention.ms'] },
+  { quote: 'Compaction cannot be turned off', allowedIn: ['settings.ts', 'staysCompacted'] },
+  { quote: 'checks only the types of values, and keeps their spelling', allowedIn: ['settings.ts', 'const VALUES'] },
+  { quote: 'The default of `max.message.bytes` is', allowedIn: ['oracle.test.ts', 'message.max.bytes'] },
   {
-    quote: 'a compacted topic cannot get more partitions',
-    allowedIn: ['records.ts', "random.pick([plain, zipped, 'missing']), count"],
-  },
-  { quote: "Kafka's other topic settings", allowedIn: ['records.ts', 'configurationKeys: SETTINGS'] },
-  {
-    quote: 'Settings have no types or synonyms, and a dry run does not return them',
+    quote: "Settings have no synonyms, a node's defaults count as built in, and a dry run does not return settings",
     masks: {
       CreateTopics: ({ topics }, { validateOnly }) => {
         for (const topic of topics) topic.configs = validateOnly ? [] : settingsIn(topic);
@@ -77,6 +68,8 @@ function keepFirstBatchesIfTight({ responses }: Message, { maxBytes, topics }: M
   }
 }
 
-function settingsIn({ configs }: Message): string[] {
-  return (configs ?? []).flatMap(({ name, value }: Message) => (SETTINGS.includes(name) ? `${name}=${value}` : []));
+function settingsIn({ configs }: Message): object[] {
+  return (configs ?? []).map(({ name, value, configType, configSource }: Message) => {
+    return { name, value, configType, isOwn: configSource === 1 };
+  });
 }

@@ -8,6 +8,7 @@ import { type ApacheKafka, HAS_KAFKA, startKafka } from '../../support/apache-ka
 import { GroupComparison } from './groups.ts';
 import { Pair, SEEN } from './pair.ts';
 import { compareRecords } from './records.ts';
+import { compareSettings } from './settings.ts';
 import { compareBacklogs, compareGaps, compareLargeRequest, compareSearches } from './sizes.ts';
 
 const SEEDS = Array.from({ length: amount(8, 60) }, (_, at) => firstSeed() + at);
@@ -41,7 +42,13 @@ describe.runIf(HAS_KAFKA)('beside Apache Kafka', () => {
 
   beforeAll(async () => {
     kafka = await startKafka({
-      properties: { 'log.retention.ms': '-1', 'offsets.topic.num.partitions': '1', 'log.cleaner.backoff.ms': '500' },
+      properties: {
+        'log.retention.ms': '-1',
+        'message.max.bytes': '1048576',
+        'log.segment.delete.delay.ms': '60000',
+        'offsets.topic.num.partitions': '1',
+        'log.cleaner.backoff.ms': '500',
+      },
     });
     broker = await createBroker(NODE);
     await broker.ready();
@@ -52,6 +59,8 @@ describe.runIf(HAS_KAFKA)('beside Apache Kafka', () => {
   });
 
   test.each(SEEDS)('topics and records, seed %i', async (seed) => compareRecords(await open(seed), `t${seed}`, 200));
+
+  test.each(SEEDS)('settings, seed %i', async (seed) => compareSettings(await open(seed), `s${seed}`, 10));
 
   test.each(SEEDS)('a group, seed %i', async (seed) => {
     const name = `${GROUP_NAMES[seed % GROUP_NAMES.length]}${seed}`;

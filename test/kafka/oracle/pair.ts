@@ -25,6 +25,7 @@ const FIRST_VERSIONS: Partial<Record<ApiName, number>> = {
   DeleteTopics: 1,
   DescribeConfigs: 1,
   DescribeLogDirs: 1,
+  DescribeAcls: 1,
 };
 
 /** Each compared API with each of its error codes. */

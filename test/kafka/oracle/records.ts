@@ -1,7 +1,7 @@
 /** Random requests about topics, their settings and their records. Many of them are wrong on purpose. */
 import { gzipSync } from 'node:zlib';
 import { batchOf, produceRequest } from '../../server/kafka/support/requests.ts';
-import { SETTINGS, TIGHT_BYTES } from './differences.ts';
+import { TIGHT_BYTES } from './differences.ts';
 import { both, type Pair, type Side } from './pair.ts';
 
 const TOPIC = 2;
@@ -140,7 +140,9 @@ export async function compareRecords(pair: Pair, prefix: string, steps: number):
       if (!name.endsWith('missing')) await create(name);
     },
     () => {
-      const topics = [{ name: random.pick([plain, zipped, 'missing']), count: 1 + random.below(4), assignments: null }];
+      const topics = [
+        { name: random.pick([plain, compacted, 'missing']), count: 1 + random.below(4), assignments: null },
+      ];
       return change('CreatePartitions', { topics, validateOnly: random.chance(0.3), timeoutMs: 600_000 });
     },
     () => {
@@ -167,7 +169,9 @@ export async function compareRecords(pair: Pair, prefix: string, steps: number):
     () => pair.ask('Metadata', { topics: [anyTopic(), random.pick([plain, 'a b'])].map((name) => ({ name })) }),
     () => pair.ask('DescribeCluster', {}),
     () => {
-      const resources = [{ resourceType: TOPIC, resourceName: anyTopic(), configurationKeys: SETTINGS }];
+      const resources = [
+        { resourceType: TOPIC, resourceName: anyTopic(), configurationKeys: ['retention.ms', 'retention.bytes'] },
+      ];
       return pair.ask('DescribeConfigs', { resources });
     },
   ];

@@ -9,13 +9,14 @@ export function kafkaCommand(main: string, ...args: readonly string[]): string[]
   return ['java', ...SMALL_JVM, '-cp', KAFKA_CLASS_PATH, main, ...args];
 }
 
-/** Runs a source file, which is compiled into `dir` once. */
-export function javaCommand(source: string, dir: string): string[] {
+/** Runs a source file, which is compiled into `dir` once. @param jars A folder with further jars. */
+export function javaCommand(source: string, dir: string, jars?: string): string[] {
+  const classPath = [dir, KAFKA_CLASS_PATH, ...(jars === undefined ? [] : [join(jars, '*')])].join(delimiter);
   const main = basename(source, '.java');
   if (!existsSync(join(dir, `${main}.class`))) {
     const jvm = SMALL_JVM.map((option) => `-J${option}`);
-    execFileSync('javac', [...jvm, '-proc:none', '-cp', KAFKA_CLASS_PATH, '-d', dir, source]);
+    execFileSync('javac', [...jvm, '-proc:none', '-cp', classPath, '-d', dir, source]);
   }
   // The codecs and RocksDB unpack native libraries, which a killed JVM leaves behind.
-  return ['java', ...SMALL_JVM, `-Djava.io.tmpdir=${dir}`, '-cp', [dir, KAFKA_CLASS_PATH].join(delimiter), main];
+  return ['java', ...SMALL_JVM, `-Djava.io.tmpdir=${dir}`, '-cp', classPath, main];
 }

@@ -18,6 +18,7 @@ import {
   produceRequest,
   searchRequest,
 } from './support/requests.ts';
+import { resourcesOf } from './support/topic-admin.ts';
 import { type ApiName, Disconnected, type Message } from './support/wire.ts';
 
 const ALL = ['*'];
@@ -72,6 +73,11 @@ function rowsOf(member: Message, topicId: string): readonly Row[] {
   const changes = (validateOnly: boolean): Row[] => [
     ['AlterConfigs', { resources, validateOnly }, retain],
     ['IncrementalAlterConfigs', { resources, validateOnly }, retain],
+    [
+      'IncrementalAlterConfigs',
+      { resources: resourcesOf('orders', { 'cleanup.policy': 'compact' }), validateOnly },
+      run('configureTopic', { topic: 'orders' }),
+    ],
     ['CreatePartitions', { topics: [{ name: 'orders', count: 2 }], validateOnly }, retain],
     [
       'CreateTopics',

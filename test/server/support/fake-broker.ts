@@ -120,6 +120,7 @@ export class FakeBroker implements BrokerApi, Operations {
   readonly ledPartition: () => never = onlyForKafka;
   readonly coordinatorOf: () => never = onlyForKafka;
   readonly relayedNodes: () => never = onlyForKafka;
+  readonly hasLevel: () => never = onlyForKafka;
   readonly fullNodes: () => never = onlyForKafka;
   readonly classic: () => never = onlyForKafka;
   readonly coordinatedGroups: () => never = onlyForKafka;

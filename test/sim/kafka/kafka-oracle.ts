@@ -144,6 +144,6 @@ export class KafkaOracle {
   }
 }
 
-function must(isTrue: boolean, otherwise: string): void {
+export function must(isTrue: boolean, otherwise: string): void {
   if (!isTrue) throw new Violation(`Kafka: ${otherwise}`);
 }

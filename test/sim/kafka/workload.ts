@@ -9,6 +9,7 @@ import { KafkaClient, PARTITIONS, TOPIC } from './kafka-client.ts';
 import { KafkaOracle } from './kafka-oracle.ts';
 import { Member } from './member.ts';
 import { produceCarelessly, produceInOrder } from './producers.ts';
+import { SettingChanges } from './settings.ts';
 
 const EXPIRY_MS_MAX = 3_650 * 24 * 3_600_000;
 
@@ -18,6 +19,7 @@ export const KAFKA: Workload = {
   options: (random) => ({ kafkaGroupExpiryMs: fromRange(random, 0, EXPIRY_MS_MAX) }),
   create(context) {
     const oracle = new KafkaOracle(context);
+    const settings = new SettingChanges();
     /** Runs one program after the other in a process of its own. */
     const repeat = async (name: string, isDone: () => boolean, run: (client: KafkaClient) => Promise<void>) => {
       const it = context.newClient(name);
@@ -45,10 +47,12 @@ export const KAFKA: Workload = {
         return repeat(`kafka-m${at}`, isDone, async (client) => {
           await new Member(client, oracle, instance).run(isDone);
           const hasLevel = context.view().catalog.level >= DELETE_POSITIONS_LEVEL;
-          if (deletesOffsets && hasLevel && (!it.world.isHealed || isDone())) await deleteOffset(client, oracle);
+          if (!runsTools || !hasLevel || (it.world.isHealed && !isDone())) return;
+          await deleteOffset(client, oracle);
+          await settings.run(client);
         });
       });
-      const deletesOffsets = it.random.chance(0.5);
+      const runsTools = it.random.chance(0.5);
       await Promise.all([Promise.all(producers).then(() => (isProduced = true)), ...members]);
     };
     return { invariants: [oracle.invariant], run };

@@ -11,7 +11,13 @@ import { crc32c } from '../../../storage/index.ts';
 
 /** Small enough for the fifth batch of a producer to wait. */
 const WINDOW_BYTES = 600;
-const OPTIONS = { createTopics: false, fetchCodecs: [], recordBytesMax: 8 * 1024, batchBytesMax: 16 * 1024 };
+const OPTIONS = {
+  createTopics: false,
+  partitions: 1,
+  fetchCodecs: [],
+  recordBytesMax: 8 * 1024,
+  batchBytesMax: 16 * 1024,
+};
 
 /** @param sessions Has the session until its connection closes. */
 export function serveKafka(

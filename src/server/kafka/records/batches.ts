@@ -66,14 +66,17 @@ export function storedForm(
   bytes: Uint8Array,
   isCompacted: boolean,
   { options, crc32c }: Pick<KafkaContext, 'options' | 'crc32c'>,
+  messageBytesMax: number = options.recordBytesMax,
 ): Pick<AppendRequest, 'batch' | 'arrival'> {
   const sent = bufferOf(bytes);
   checkHeader(sent);
   const arrival = codecIn(sent) === 0 ? undefined : expand(sent, options.batchBytesMax, crc32c);
   const batch = arrival === undefined ? sent : bufferOf(arrival.plain);
+  // As in Kafka, a batch that fits max.message.bytes as it was sent may have records of any size.
+  const recordBytesMax = sent.length <= messageBytesMax ? Number.POSITIVE_INFINITY : options.recordBytesMax;
   let maxTimestampMs: number;
   try {
-    maxTimestampMs = checkRecords(batch, isCompacted, options.recordBytesMax);
+    maxTimestampMs = checkRecords(batch, isCompacted, recordBytesMax);
   } catch (error) {
     // Damage in transit gets an error of its own, after which the client sends the batch again.
     verifyBatch(batch, crc32c);
@@ -145,7 +148,8 @@ function checkRecords(batch: Buffer, isCompacted: boolean, recordBytesMax: numbe
       throw new LogError('INVALID', `Record ${index} of the batch is malformed.`);
     }
     if (bytes > recordBytesMax) {
-      throw new LogError('TOO_LARGE', `A record has more than ${recordBytesMax} bytes (limits.recordBytesMax).`);
+      const what = `A record has more than ${recordBytesMax} bytes (limits.recordBytesMax)`;
+      throw new LogError('TOO_LARGE', `${what}, and its batch exceeds the topic's max.message.bytes. Raise either.`);
     }
     if (isCompacted && valueLength === 0) {
       const what = 'An empty value would delete its key from this compacted topic';

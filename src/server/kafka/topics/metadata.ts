@@ -4,14 +4,16 @@
  */
 import type { BrokerApi } from '../../../api/index.ts';
 import { mapBounded } from '../../../base/map-bounded.ts';
-import { type ClusterInfo, LogError, type MemberInfo, type TopicInfo } from '../../../protocol/index.ts';
+import { type ClusterInfo, LogError, type TopicInfo } from '../../../protocol/index.ts';
 import { isClosedForRestore } from '../../../protocol/restores.ts';
 import { checked, distinct, type Handlers } from '../call.ts';
 import type { KafkaBroker, KafkaPort } from '../ports.ts';
 import { NO_UUID } from '../wire/codec.ts';
-import { attempt, type ErrorMapping, statusOf, TOPIC_ERRORS } from '../wire/errors.ts';
+import { attempt, type ErrorMapping, Refusal, statusOf, TOPIC_ERRORS } from '../wire/errors.ts';
 import { topicIdOf, uuidOf } from '../wire/ids.ts';
-import { expectTopic, findTopic, hasRight, validName } from './find-topic.ts';
+import { findOrCreate } from './create-topic.ts';
+import { expectTopic, findTopic, validName } from './find-topic.ts';
+import { isMember, shownReplicas } from './replication-factor.ts';
 
 export const CUT_OFF = 'This node does not reach a majority, so the client has to use another one.';
 
@@ -26,10 +28,6 @@ interface KafkaCluster {
   readonly controllerId: number;
   /** The broker of each node that is up and has one, by the name of the node. */
   readonly byNode: ReadonlyMap<string, KafkaBroker>;
-}
-
-export function isMember({ state }: MemberInfo): boolean {
-  return state === 'member' || state === 'drained';
 }
 
 export function isCutOff({ catalogLeader, nodes }: ClusterInfo): boolean {
@@ -55,7 +53,8 @@ export function clusterOf(api: BrokerApi, port: KafkaPort): KafkaCluster {
 }
 
 export const METADATA_HANDLERS: Handlers<'Metadata' | 'DescribeCluster'> = checked({
-  async Metadata({ topics: wanted, allowAutoTopicCreation }, { api, version, options, port }) {
+  async Metadata({ topics: wanted, allowAutoTopicCreation }, call) {
+    const { api, version, port } = call;
     const { byNode, ...ids } = clusterOf(api, port);
     const fullNodes = api.fullNodes();
     const brokers = [...new Set(byNode.values())];
@@ -70,8 +69,9 @@ export const METADATA_HANDLERS: Handlers<'Metadata' | 'DescribeCluster'> = check
     const topics = await mapBounded(unique, async ({ name, topicId }) => {
       const result = await attempt(METADATA_ERRORS, async () => {
         const ref = !name && topicId !== NO_UUID ? { id: topicIdOf(topicId) } : { name: validName(name ?? '') };
-        if (name && allowAutoTopicCreation && options.createTopics) await createIfMissing(api, name);
-        return metadataOf(await expectTopic(api, ref), byNode, fullNodes, port);
+        const topic = await (name && allowAutoTopicCreation ? findOrCreate(name, call) : expectTopic(api, ref));
+        if (topic === undefined) throw new Refusal('UNKNOWN_TOPIC_OR_PARTITION');
+        return metadataOf(topic, byNode, fullNodes, port);
       });
       return { name, topicId, ...result };
     });
@@ -88,17 +88,6 @@ export const METADATA_HANDLERS: Handlers<'Metadata' | 'DescribeCluster'> = check
   },
 });
 
-async function createIfMissing(api: BrokerApi, name: string): Promise<void> {
-  // A lag monitor that finds this topic empty reports no groups instead of an error.
-  if (name === '__consumer_offsets') return;
-  if (!hasRight(api, 'manage', name) || (await findTopic(api, { name })) !== undefined) return;
-  try {
-    await api.run('createTopic', { name });
-  } catch (error) {
-    if (!LogError.is(error) || error.code !== 'TOPIC_EXISTS') throw error;
-  }
-}
-
 /** The shared broker is listed once for each replica, so that tools count the replicas correctly. */
 function metadataOf(topic: TopicInfo, byNode: KafkaCluster['byNode'], fullNodes: readonly string[], port: KafkaPort) {
   const { brokerIdOf } = port;
@@ -106,16 +95,18 @@ function metadataOf(topic: TopicInfo, byNode: KafkaCluster['byNode'], fullNodes:
   const brokerOf = (node: string): KafkaBroker | undefined => byNode.get(node) ?? standIn;
   const identity = { name: topic.name, topicId: uuidOf(topic.id) };
   if (isClosedForRestore(topic)) return { ...identity, ...NO_LEADER };
-  const partitions = topic.partitions.map(({ partition, leader = '', replicas }) => ({
-    ...(brokerOf(leader) === undefined && NO_LEADER),
-    partitionIndex: partition,
-    leaderId: brokerOf(leader)?.nodeId ?? -1,
-    replicaNodes: replicas.map(brokerIdOf),
+  const partitions = topic.partitions.map(({ partition, leader = '' }) => {
     // A follower with a full disk takes no records. A leader is in sync by definition.
-    isrNodes: replicas
-      .filter((node) => byNode.has(node) && (node === leader || !fullNodes.includes(node)))
-      .map(brokerIdOf),
-    offlineReplicas: replicas.filter((node) => brokerOf(node) === undefined).map(brokerIdOf),
-  }));
+    const isInSync = (node: string): boolean => byNode.has(node) && (node === leader || !fullNodes.includes(node));
+    const replicas = shownReplicas(topic, partition, isInSync);
+    return {
+      ...(brokerOf(leader) === undefined && NO_LEADER),
+      partitionIndex: partition,
+      leaderId: brokerOf(leader)?.nodeId ?? -1,
+      replicaNodes: replicas.map(brokerIdOf),
+      isrNodes: replicas.filter(isInSync).map(brokerIdOf),
+      offlineReplicas: replicas.filter((node) => brokerOf(node) === undefined).map(brokerIdOf),
+    };
+  });
   return { ...identity, partitions };
 }

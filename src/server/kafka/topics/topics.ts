@@ -1,26 +1,23 @@
 /** Creates, grows, trims and deletes topics, with the same operations and permissions as the other interfaces. */
-import { onLogError } from '../../../base/background.ts';
 import { mapBounded } from '../../../base/map-bounded.ts';
-import { LogError, PARTITIONS_PER_TOPIC_MAX } from '../../../protocol/index.ts';
+import { DECLARATIONS_LEVEL } from '../../../protocol/feature-level.ts';
+import { LogError } from '../../../protocol/index.ts';
+import { cleanupPolicyOf } from '../../../protocol/kafka-settings.ts';
 import { type Call, checked, type Handlers, throttle } from '../call.ts';
 import { TIMES } from '../records/list-offsets.ts';
 import { NO_UUID } from '../wire/codec.ts';
 import { attempt, RECORD_ERRORS, Refusal, TOPIC_ERRORS } from '../wire/errors.ts';
 import { topicIdOf, uuidOf } from '../wire/ids.ts';
-import type { Requests } from '../wire/messages.ts';
-import { configsOf, ignoredIn, isOnlyCompacted, policiesOf } from './configs.ts';
-import { expectRight, expectTopic, findTopic, validName } from './find-topic.ts';
-import { isMember } from './metadata.ts';
-
-/** The number of partitions or replicas that asks for the default. */
-const DEFAULT = -1;
+import { checkAssignments, createTopic, expectPartitions } from './create-topic.ts';
+import { expectRight, expectTopic } from './find-topic.ts';
+import { needsUpgrade } from './settings.ts';
 
 export const TOPIC_HANDLERS: Handlers<
   'CreateTopics' | 'DeleteTopics' | 'CreatePartitions' | 'DeleteRecords' | 'DescribeLogDirs'
 > = checked({
   async CreateTopics({ topics: wanted, validateOnly }, call) {
     const topics = await mapBounded(wanted, async (topic) => {
-      return { name: topic.name, ...(await attempt(TOPIC_ERRORS, () => create(topic, validateOnly, call))) };
+      return { name: topic.name, ...(await attempt(TOPIC_ERRORS, () => createTopic(topic, validateOnly, call))) };
     });
     return { topics };
   },
@@ -45,9 +42,11 @@ export const TOPIC_HANDLERS: Handlers<
         const { partitions, compaction, streams } = await expectTopic(api, { name });
         expectPartitions(count, partitions.length + 1);
         checkAssignments(name, assignments ?? [], call);
-        if (!validateOnly) return await api.run('setPartitions', { topic: name, partitions: count });
+        const evenIfCompacted = api.hasLevel(DECLARATIONS_LEVEL);
+        if (compaction && !evenIfCompacted) throw new LogError('INVALID', needsUpgrade('Growing a compacted topic'));
+        if (!validateOnly) return await api.run('setPartitions', { topic: name, partitions: count, evenIfCompacted });
         expectRight(api, 'manage', name);
-        if (compaction || streams) throw new LogError('INVALID', 'A topic with compaction or streams cannot grow.');
+        if (streams) throw new LogError('INVALID', 'A topic with streams cannot grow.');
         return undefined;
       });
       return { name, ...result };
@@ -86,71 +85,13 @@ export const TOPIC_HANDLERS: Handlers<
   },
 });
 
-async function create(
-  { name, numPartitions, replicationFactor, assignments, configs }: Requests['CreateTopics']['topics'][number],
-  isDryRun: boolean,
-  call: Call,
-) {
-  const { api } = call;
-  // Without a catalog leader, this lookup fails at once, while the creation waits for the election.
-  const lookup = findTopic(api, { name: validName(name) });
-  const existing = await (isDryRun ? lookup : lookup.catch(onLogError(() => undefined)));
-  // Frameworks create their topics at each start, and need this error even without the permission to create them.
-  if (existing !== undefined) throw new LogError('TOPIC_EXISTS', `Topic '${name}' already exists.`);
-  checkAssignments(name, assignments, call);
-  const partitions = assignments.length || (numPartitions === DEFAULT ? 1 : numPartitions);
-  const wanted = assignments[0]?.brokerIds.length ?? replicationFactor;
-  const policies = policiesOf(configs);
-  const nodes = api.cluster().nodes.filter(isMember).length;
-  // Two replicas survive a failure in Kafka, but a Raft group needs three for that.
-  const replicas = wanted === 2 && nodes >= 3 ? 3 : wanted;
-  if (replicas !== DEFAULT && (replicas < 1 || replicas > nodes)) {
-    throw new Refusal('INVALID_REPLICATION_FACTOR', `A partition has 1 to ${nodes} replicas in this cluster.`);
-  }
-  expectPartitions(partitions, 1);
-  if (isDryRun) {
-    expectRight(api, 'manage', name);
-    return { numPartitions: partitions, replicationFactor: replicas };
-  }
-  const topic = await api.run('createTopic', {
-    name,
-    partitions,
-    ...(replicas !== DEFAULT && { replicas }),
-    ...policies,
-  });
-  warnOfIgnored(name, ignoredIn(configs), call);
-  const counts = { numPartitions: partitions, replicationFactor: topic.partitions[0]!.replicas.length };
-  return { topicId: uuidOf(topic.id), ...counts, configs: configsOf(topic) };
-}
-
-/** Only the size of an assignment counts, because logdrive places the replicas. */
-function checkAssignments(topic: string, assignments: readonly { brokerIds: readonly number[] }[], call: Call): void {
-  if (assignments.length === 0) return;
-  const known = call.api
-    .cluster()
-    .nodes.filter(isMember)
-    .map(({ id }) => call.port.brokerIdOf(id));
-  const unknown = assignments.flatMap(({ brokerIds }) => brokerIds).find((id) => !known.includes(id));
-  if (unknown !== undefined) throw new Refusal('INVALID_REPLICA_ASSIGNMENT', `There is no broker ${unknown}.`);
-  warnOfIgnored(topic, ['the placement of replicas'], call);
-}
-
-function warnOfIgnored(topic: string, settings: readonly string[], { api, warnings }: Call): void {
-  if (settings.length === 0) return;
-  warnings.warn(api.caller, `Topic "${topic}": ${settings.join(', ')}.`, 'settings of a Kafka client were ignored');
-}
-
-function expectPartitions(count: number, min: number): void {
-  if (count >= min && count <= PARTITIONS_PER_TOPIC_MAX) return;
-  const what = `The new number of partitions must be from ${min} to ${PARTITIONS_PER_TOPIC_MAX}, not ${count}.`;
-  throw new Refusal('INVALID_PARTITIONS', what);
-}
-
 async function trim({ api, port }: Call, name: string, partition: number, offset: number) {
   const topic = await expectTopic(api, { name });
   await api.ledPartition({ id: topic.id }, partition, 'read', port.servedBy);
   const { earliest, tail } = await api.tail({ id: topic.id }, partition);
-  if (isOnlyCompacted(topic)) throw new Refusal('POLICY_VIOLATION', `Topic "${name}" has cleanup.policy=compact.`);
+  if (!cleanupPolicyOf(topic).includes('delete')) {
+    throw new Refusal('POLICY_VIOLATION', `Topic "${name}" has cleanup.policy=compact.`);
+  }
   const before = offset === TIMES.latest ? tail : offset;
   if (before < 0 || before > tail) throw new LogError('OUT_OF_RANGE');
   await api.run('trim', { topic: name, topicId: topic.id, partition, before });

@@ -58,6 +58,13 @@ export const KAFKA_MUTANTS: readonly Mutant[] = [
     '',
   ),
   mutant(
+    'kafka-settings-overwrite-each-other',
+    'A change of settings is stored although another change came after its read.',
+    'src/broker/topic-changes.ts',
+    'settingsVersionOf(topic) === version',
+    'true',
+  ),
+  mutant(
     'kafka-deleted-offset-stays',
     'OffsetDelete is acknowledged, and the position stays.',
     'src/features/groups/machine/coordinator.ts',

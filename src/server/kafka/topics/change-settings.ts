@@ -1,0 +1,151 @@
+/**
+ * Changes the settings of a topic. The effect of one setting depends on others, as `retention.ms` does on
+ * `cleanup.policy`. So a change is stored only if the settings from which it was computed are still current, and is
+ * computed again otherwise. Concurrent changes of different names therefore all survive.
+ */
+import type { BrokerApi } from '../../../api/index.ts';
+import { DECLARATIONS_LEVEL } from '../../../protocol/feature-level.ts';
+import { type FieldsOf, fitsDeclarations, LogError, shown, type TopicInfo } from '../../../protocol/index.ts';
+import { BASIC_SETTINGS, LIST, SETTINGS } from '../../../protocol/kafka-settings.ts';
+import { settingsVersionOf } from '../../../protocol/settings-version.ts';
+import { type Call, distinct } from '../call.ts';
+import { expectRight, expectTopic } from './find-topic.ts';
+import {
+  checkSetting,
+  inheritedRetentionMs,
+  invalidConfig,
+  needsUpgrade,
+  ownSettingsOf,
+  policiesOf,
+  type Settings,
+  warnOfUnmet,
+} from './settings.ts';
+
+const OPERATIONS = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
+/** Each failed attempt means that another change of the topic has succeeded. */
+const ATTEMPTS_MAX = 100;
+
+export interface SettingChange {
+  readonly name: string;
+  /** Null stands for the default. */
+  readonly value: string | null;
+  readonly configOperation?: number;
+}
+
+export interface ChangeMode {
+  /** The settings that the request does not name return to their defaults. */
+  readonly replaces: boolean;
+  readonly isDryRun: boolean;
+}
+
+type Configuration = Pick<FieldsOf<'configureTopic'>, 'retention' | 'compaction' | 'kafka'>;
+
+export async function changeSettings(
+  name: string,
+  changes: readonly SettingChange[],
+  mode: ChangeMode,
+  call: Call,
+): Promise<undefined> {
+  const { api, options } = call;
+  const topic = await expectTopic(api, { name });
+  if (mode.isDryRun) expectRight(api, 'manage', name);
+  if (!api.hasLevel(DECLARATIONS_LEVEL)) return await changeRetention(topic, changes, mode, call);
+  const plan = (current: TopicInfo): Configuration => {
+    // Compaction cannot be turned off, and 0.8.0 accepted a replacement that does not name it.
+    const isKept = (setting: string) => !mode.replaces || (setting === 'cleanup.policy' && !!current.compaction);
+    return configurationOf(current, changed(ownSettingsOf(current, options), isKept, changes), call);
+  };
+  if (mode.isDryRun) return void plan(topic);
+  const { kafka } = await configure(api, topic, plan);
+  warnOfUnmet(topic, new Map(Object.entries(kafka!.settings)), call);
+}
+
+/** @returns the configuration that was stored. */
+export async function configure(
+  api: BrokerApi,
+  { id }: TopicInfo,
+  plan: (current: TopicInfo) => Configuration,
+): Promise<Configuration> {
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    const topic = await api.locateTopic({ id });
+    const configuration = plan(topic);
+    try {
+      await api.run('configureTopic', { topic: topic.name, ...configuration, ifVersion: settingsVersionOf(topic) });
+      return configuration;
+    } catch (error) {
+      if (!LogError.is(error) || error.code !== 'VERSION_CONFLICT') throw error;
+    }
+  }
+  throw new LogError('OVERLOADED', 'Other clients keep changing the settings of this topic. Try again.');
+}
+
+function configurationOf(topic: TopicInfo, own: Settings, { options }: Call): Configuration {
+  const { retention, compaction } = policiesOf(own, inheritedRetentionMs(topic, options));
+  if (topic.compaction !== undefined && compaction === undefined) {
+    throw invalidConfig('Compaction cannot be turned off. Keep compact in cleanup.policy, or use a new topic.');
+  }
+  return {
+    retention: {
+      maxAgeMs: retention?.maxAgeMs ?? null,
+      maxBytes: retention?.maxBytes ?? null,
+      ...(retention === undefined && { maxRecords: null }),
+    },
+    ...(compaction && {
+      compaction: { ...compaction, minLagMs: compaction.minLagMs ?? null, maxLagMs: compaction.maxLagMs ?? null },
+    }),
+    kafka: { ...topic.kafka, settings: Object.fromEntries(own) },
+  };
+}
+
+function changed(own: Settings, isKept: (name: string) => boolean, changes: readonly SettingChange[]): Settings {
+  const settings = new Map([...own].filter(([name]) => isKept(name)));
+  for (const change of distinct(changes, ({ name }) => name)) {
+    const { name } = change;
+    const text = textAfter(change, own.get(name));
+    // A creation accepts more than a change. What it has stored can be set again, and removed.
+    if (!own.has(name) || (text !== null && text !== own.get(name))) checkSetting(name, text);
+    if (text === null) settings.delete(name);
+    else settings.set(name, text);
+  }
+  if (!fitsDeclarations(Object.fromEntries(settings))) throw invalidConfig('A topic has at most 4 KiB of settings.');
+  return settings;
+}
+
+function textAfter({ name, value, configOperation = OPERATIONS.set }: SettingChange, before?: string): string | null {
+  if (configOperation === OPERATIONS.set) return value;
+  if (configOperation === OPERATIONS.delete) return null;
+  const row = SETTINGS.get(name);
+  if (row?.type.code !== LIST.code) throw invalidConfig(`${shown(name)} is not a list. Set it as a whole.`);
+  const [present, given] = [itemsOf(before ?? row.default!), itemsOf(value ?? '')];
+  if (configOperation === OPERATIONS.append) return [...new Set([...present, ...given])].join(',');
+  if (configOperation === OPERATIONS.subtract) return present.filter((item) => !given.includes(item)).join(',');
+  throw invalidConfig(`There is no operation ${configOperation} on settings.`);
+}
+
+function itemsOf(list: string): readonly string[] {
+  return list.split(',').flatMap((item) => item.trim() || []);
+}
+
+/** Below DECLARATIONS_LEVEL, only retention can change. */
+async function changeRetention(
+  topic: TopicInfo,
+  changes: readonly SettingChange[],
+  mode: ChangeMode,
+  { api, options }: Call,
+): Promise<undefined> {
+  const isLimit = (name: string) => SETTINGS.get(name)?.effect === 'delete';
+  const own = changed(ownSettingsOf(topic, options), (name) => !mode.replaces || !isLimit(name), changes);
+  const { retention, compaction } = policiesOf(own, inheritedRetentionMs(topic, options));
+  const newer = changes.find(({ name }) => !BASIC_SETTINGS.includes(name));
+  if (newer !== undefined) throw invalidConfig(needsUpgrade(newer.name));
+  if (compaction?.tombstoneRetentionMs !== topic.compaction?.tombstoneRetentionMs) {
+    throw invalidConfig(needsUpgrade('A change of compaction or delete.retention.ms'));
+  }
+  if (retention === undefined && changes.some(({ name }) => isLimit(name) && (own.get(name) ?? '-1') !== '-1')) {
+    throw invalidConfig(needsUpgrade('Retention has no effect with cleanup.policy=compact, and storing it'));
+  }
+  if (mode.isDryRun) return;
+  const { maxAgeMs, maxBytes } = retention ?? {};
+  const maxRecords = retention && topic.retention.maxRecords;
+  await api.run('setRetention', { ...topic.retention, topic: topic.name, maxAgeMs, maxBytes, maxRecords });
+}

@@ -1,0 +1,26 @@
+/**
+ * Carries the declarations of Kafka's clients to a copy, after its policies. A tool that is killed in between sends
+ * them when it resumes. A late repetition has no effect, because the request names the settings that it replaces.
+ */
+import type { Client, TopicInfo } from '../../client/index.ts';
+import { DECLARATIONS_LEVEL } from '../../protocol/feature-level.ts';
+import type { KafkaDeclarations } from '../../protocol/index.ts';
+import { settingsVersionOf } from '../../protocol/settings-version.ts';
+import { ignoring } from './refusal.ts';
+
+export const WITHOUT_DECLARATIONS: string = `the settings of Kafka's clients need feature level ${DECLARATIONS_LEVEL} in the target`;
+
+/** @returns false if the target has a lower feature level, which this never raises. */
+export async function sendDeclarations(
+  { admin }: Client,
+  copy: TopicInfo,
+  ifCopy: string,
+  kafka: KafkaDeclarations = { settings: {} },
+): Promise<boolean> {
+  const { featureLevel = 0 } = await admin.cluster();
+  if (featureLevel < DECLARATIONS_LEVEL) return false;
+  const fields = { topic: copy.name, kafka, ifCopy, ifVersion: settingsVersionOf(copy) };
+  // The client's own repetition conflicts too. A mirror compares the declarations again at its next poll.
+  await admin.run('configureTopic', fields).catch(ignoring('VERSION_CONFLICT'));
+  return true;
+}

@@ -1,0 +1,136 @@
+/** The settings of topics, where logdrive differs from Kafka or meets its own API. */
+// @module-tag slow
+import { expect, test } from 'vitest';
+import type { BrokerConfig } from '../../../src/index.ts';
+import { CODES } from '../../../src/server/kafka/wire/errors.ts';
+import { startNode } from './support/connect.ts';
+import { type Texts, TopicAdmin } from './support/topic-admin.ts';
+
+const COMPACT = { 'cleanup.policy': 'compact' };
+const WEEK_MS = 604_800_000;
+
+async function withTopic(settings: Texts, config?: BrokerConfig) {
+  const node = await startNode(config);
+  const { admin } = node.client;
+  const topic = new TopicAdmin(await node.connect());
+  const created = await topic.create(settings);
+  return { ...node, admin, topic, created, described: () => admin.describeTopic('t') };
+}
+
+test('retention beside compact is stored, and counts only while the policy also has delete', async () => {
+  const { topic, described } = await withTopic({ ...COMPACT, 'retention.ms': '5' });
+  expect((await described()).retention.maxAgeMs).toBeUndefined();
+  await topic.alter({ 'cleanup.policy': 'delete, compact' });
+  expect(await described()).toMatchObject({ retention: { maxAgeMs: 5 }, compactionOptions: { keepsEmpty: true } });
+  await topic.alter({ 'cleanup.policy': 'delete' }, { operation: 3 });
+  expect((await described()).retention.maxAgeMs).toBeUndefined();
+  expect(await topic.own()).toEqual({ ...COMPACT, 'retention.ms': '5' });
+});
+
+test('compaction begins with the stored lags, changes and grows, but never ends', async () => {
+  const { topic, described } = await withTopic({ 'min.compaction.lag.ms': '7', 'max.compaction.lag.ms': '9' });
+  await topic.alter(COMPACT, { validateOnly: true });
+  expect((await described()).compaction).toBeUndefined();
+  await topic.alter(COMPACT);
+  expect((await described()).compactionOptions).toEqual({ keepsEmpty: true, minLagMs: 7, maxLagMs: 9 });
+  for (const policy of ['delete', null]) {
+    expect(await topic.alter({ 'cleanup.policy': policy })).toBe(CODES.INVALID_CONFIG);
+  }
+  await topic.replace({ 'delete.retention.ms': '3' });
+  await topic.grow(2);
+  expect(await described()).toMatchObject({ compaction: { tombstoneRetentionMs: 3 }, partitions: [{}, {}] });
+  expect((await described()).compactionOptions).toEqual({ keepsEmpty: true });
+});
+
+test('a topic with a queue refuses compaction, and the rest of that change', async () => {
+  const { topic, admin } = await withTopic({});
+  await admin.run('createQueue', { topic: 't', queue: 'q' });
+  expect(await topic.alter({ ...COMPACT, 'segment.ms': '1' })).toBe(CODES.INVALID_CONFIG);
+  expect(await topic.own()).toEqual({});
+});
+
+test('concurrent changes all survive, and have their combined effect', async () => {
+  const { topic, connect, described } = await withTopic({});
+  const changes: Texts[] = [COMPACT, { 'retention.ms': '5' }, { 'segment.ms': '6' }, { 'min.compaction.lag.ms': '7' }];
+  const wires = await Promise.all(changes.map(() => connect()));
+  await Promise.all(changes.map((change, at) => new TopicAdmin(wires[at]!).alter(change)));
+  expect(await topic.own()).toEqual(Object.assign({}, ...changes));
+  const { retention, compactionOptions } = await described();
+  expect([retention.maxAgeMs, compactionOptions?.minLagMs]).toEqual([undefined, 7]);
+});
+
+test('the largest int64 means forever', async () => {
+  const most = '9223372036854775807';
+  const times = { 'retention.ms': most, 'delete.retention.ms': most, 'min.compaction.lag.ms': most };
+  const { described } = await withTopic({ 'cleanup.policy': 'compact,delete', ...times });
+  const { retention, compaction, compactionOptions } = await described();
+  expect(compaction).toEqual({ tombstoneRetentionMs: Number.MAX_SAFE_INTEGER });
+  expect([retention.maxAgeMs, compactionOptions?.minLagMs]).toEqual([undefined, Number.MAX_SAFE_INTEGER]);
+});
+
+test("a change keeps logdrive's other limits", async () => {
+  const { admin, topic, described } = await withTopic({});
+  await admin.setRetention('t', { maxRecords: 9, maxAgeMs: 8 });
+  await topic.alter({ 'retention.bytes': '1000' });
+  expect((await described()).retention).toMatchObject({ maxRecords: 9, maxAgeMs: 8, maxBytes: 1_000 });
+});
+
+test("logdrive's own API removes only the declarations that it contradicts", async () => {
+  const kept = { 'retention.bytes': '-1', 'segment.ms': '1' };
+  const lost = { 'cleanup.policy': 'delete', 'retention.ms': '5', 'min.compaction.lag.ms': '7' };
+  const { admin, topic } = await withTopic({ ...kept, ...lost });
+  await admin.setRetention('t', { maxAgeMs: 6 });
+  expect(await topic.own()).toEqual({ ...kept, ...lost, 'retention.ms': '6' });
+  await admin.setCompaction('t', {});
+  expect(await topic.own()).toEqual({ ...kept, 'retention.ms': '6', 'cleanup.policy': 'compact,delete' });
+  await topic.alter(COMPACT);
+  await admin.setRetention('t', { maxRecords: 9 });
+  expect(await topic.own()).toEqual({ 'segment.ms': '1', 'cleanup.policy': 'compact,delete' });
+});
+
+test('a creation stores mistakes with a warning, and a change refuses new ones', async () => {
+  const odd = { 'segment.ms': 'soon', 'min.foo': '1', 'min.insync.replicas': '2', 'max.message.bytes': '9000000' };
+  const { topic, log } = await withTopic(odd);
+  expect(await topic.own()).toEqual(odd);
+  expect(log()).toMatch(/segment\.ms.*min\.foo.*replicas counts as 1, max.message.bytes counts as 4194304/);
+  expect(await topic.replace(await topic.all())).toBe(0);
+  for (const wrong of [{ 'segment.ms': 'later' }, { 'min.bar': '1' }, { 'compression.type': 'x'.repeat(4_096) }]) {
+    expect(await topic.alter(wrong)).toBe(CODES.INVALID_CONFIG);
+  }
+  expect(await topic.alter({ 'min.foo': null })).toBe(0);
+});
+
+test('a creation with over 4 KiB of settings keeps its retention', async () => {
+  const { topic, log } = await withTopic({ 'retention.ms': '5', 'compression.type': 'x'.repeat(4_096) });
+  expect(await topic.own()).toEqual({ 'retention.ms': '5' });
+  expect(log()).toContain('exceed 4 KiB');
+});
+
+test('LogAppendTime is refused by name', async () => {
+  const { created } = await withTopic({ 'message.timestamp.type': 'LogAppendTime' });
+  expect([created.errorCode, created.errorMessage]).toEqual([40, expect.stringContaining('LogAppendTime')]);
+});
+
+test("the node's defaults apply to the topics of Kafka's clients, and are not their own settings", async () => {
+  const kafka = { retentionMs: WEEK_MS, partitions: 2, createTopics: true };
+  const { topic, admin, connect } = await withTopic({}, { kafka });
+  const wire = await connect();
+  const ageOf = async (name: string) => (await admin.describeTopic(name)).retention.maxAgeMs;
+  for (const each of [topic, new TopicAdmin(wire, 'automatic')]) {
+    expect(await each.partitions()).toHaveLength(2);
+    expect([await each.own(), (await each.all())['retention.ms']]).toEqual([{}, `${WEEK_MS}`]);
+  }
+  await topic.alter({ 'retention.ms': '-1' });
+  expect(await ageOf('t')).toBeUndefined();
+  await topic.replace({});
+  await new TopicAdmin(wire, 'orders').replace({ 'segment.ms': '1' });
+  await new TopicAdmin(wire, 'table').create(COMPACT);
+  const ages = await Promise.all(['t', 'automatic', 'orders', 'table'].map(ageOf));
+  expect(ages).toEqual([WEEK_MS, WEEK_MS, undefined, undefined]);
+});
+
+test('the log names the setting that creates topics at their first use', async () => {
+  const { connect, log } = await startNode();
+  await new TopicAdmin(await connect()).partitions();
+  expect(log()).toContain('set kafka.createTopics');
+});
