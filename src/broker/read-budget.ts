@@ -220,6 +220,16 @@ export class ReadMemory {
     }
   }
 
+  /** Adds cached records to the page that is being collected. False if they would have to wait, or be shortened. */
+  tryCollect(page: Page): boolean {
+    if (this.#collectedBytes + bytesOf(page) > UNCOUNTED_BYTES) {
+      if (this.#budget.isShort || (this.#reserved === undefined && !this.#budget.hasRoom(this.#outlet))) return false;
+      if (this.#reserved === undefined) this.#reserve(this.#pageBytes);
+    }
+    this.onRead(page);
+    return true;
+  }
+
   /** A read has ended. Unless more reads are collected, the page needs only the room of its records. */
   onRead(page: Page): void {
     if (this.#isCollecting) {

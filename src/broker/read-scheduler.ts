@@ -56,8 +56,13 @@ export class ReadScheduler {
    * @param client Identifies the client for the round robin. Undefined makes this read a client of its own.
    */
   async run<T>(client: unknown, work: () => T): Promise<Awaited<T>> {
-    if (this.#waiting.size > 0 || !this.#hasTime()) await this.#wait(client ?? {});
+    if (!this.mayRunNow()) await this.#wait(client ?? {});
     return await work();
+  }
+
+  /** Whether a read may begin at once. The slice is charged for it. */
+  mayRunNow(): boolean {
+    return this.#waiting.size === 0 && this.#hasTime();
   }
 
   /** Like run(), for a reader that has read its stream up to a recent tail. These reads begin in order of arrival. */

@@ -591,6 +591,31 @@ export class Reads {
     return row === undefined || row.last < offset ? this.tail : Math.max(offset, row.first);
   }
 
+  /** Like read(), if the records are in the tail cache and none was removed. */
+  readCached(offset: Offset, bytesMax: number, codecs = 0): Page | undefined {
+    const page = this.#has(offset) ? this.#cachedPage(offset, bytesMax, codecs) : undefined;
+    return page?.isCompacted ? undefined : page;
+  }
+
+  /** Counts the stored bytes from an offset on, until they are `enough`. Infinity if they are not in the tail cache. */
+  bytesFrom(offset: Offset, enough: number): number {
+    if (offset === this.tail && !this.#isClosed) return 0;
+    const { cache } = this.#parts;
+    const first = this.#has(offset) ? cache.indexOfOffset(offset) : undefined;
+    if (first === undefined) return Number.POSITIVE_INFINITY;
+    let bytes = 0;
+    for (let index = first; index <= this.appliedIndex && bytes < enough; index++) {
+      const entry = cache.get(index);
+      // An entry without records still moves its reader.
+      if (entry?.header.kind === 'batch') bytes += Math.max(1, entry.payload.length);
+    }
+    return bytes;
+  }
+
+  #has(offset: Offset): boolean {
+    return !this.#isClosed && offset >= this.earliest && offset < this.tail;
+  }
+
   async #readAt(offset: Offset, bytesMax: number, codecs = 0): Promise<ReadOutcome> {
     const page = this.#cachedPage(offset, bytesMax, codecs);
     return page ?? this.#fromDisk(() => this.#readFromDisk(offset, bytesMax, codecs));

@@ -117,6 +117,8 @@ export class FakeBroker implements BrokerApi, Operations {
   readonly rights: BrokerApi['rights'] = ALL_RIGHTS;
   readonly locateTopic: () => never = onlyForKafka;
   readonly offsets: () => never = onlyForKafka;
+  readonly readablePartition: () => never = onlyForKafka;
+  readonly readableTopic: () => never = onlyForKafka;
   readonly ledPartition: () => never = onlyForKafka;
   readonly coordinatorOf: () => never = onlyForKafka;
   readonly relayedNodes: () => never = onlyForKafka;

@@ -3,6 +3,7 @@ import type { BrokerApi } from '../../../src/api/index.ts';
 import type { KafkaContext } from '../../../src/server/kafka/call.ts';
 import { ORDINARY_PORT } from '../../../src/server/kafka/ports.ts';
 import { AppendWindow } from '../../../src/server/kafka/records/append-window.ts';
+import { FetchSessionLimit } from '../../../src/server/kafka/records/fetch-session.ts';
 import { KafkaSession } from '../../../src/server/kafka/session.ts';
 import { Warnings } from '../../../src/server/kafka/warnings.ts';
 import { RequestBudget } from '../../../src/server/kafka/wire/request-budget.ts';
@@ -32,6 +33,7 @@ export function serveKafka(
   const shared = {
     warnings: new Warnings(env),
     window: new AppendWindow(WINDOW_BYTES),
+    fetchLimit: new FetchSessionLimit(metrics),
     budget: new RequestBudget(env.timers),
   };
   const session = new KafkaSession({ env, metrics, crc32c, options: OPTIONS, ...shared }, ORDINARY_PORT, api, {

@@ -9,7 +9,6 @@ import {
   COUNT_AT,
   CRC_AT,
   LAST_OFFSET_DELTA_AT,
-  LEADER_EPOCH_AT,
   LENGTH_AT,
   LENGTH_EXCLUDES,
   MAGIC_AT,
@@ -213,11 +212,6 @@ function hasRecordFrom(offset: number, batch: Uint8Array): boolean {
 function withoutMarkers(batch: Uint8Array, crc32c: Crc32c): Uint8Array {
   if (!bufferOf(batch).includes(MARKER_HEADER)) return batch;
   return thinBatch(batch, (record) => !record.isTombstone || markerIn(record.headers) === undefined, crc32c);
-}
-
-/** Replaces the Raft term, which clients would compare across a restore. The checksum does not cover it. */
-export function withoutEpoch(batch: Uint8Array): readonly Uint8Array[] {
-  return [Buffer.from(batch.subarray(0, MAGIC_AT)).fill(0xff, LEADER_EPOCH_AT), batch.subarray(MAGIC_AT)];
 }
 
 /** A batch that moves a consumer from the start of a gap to its end, and shows it no record. */

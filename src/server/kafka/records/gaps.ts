@@ -3,9 +3,7 @@
  * markers. A filler moves most clients past a gap. KafkaJS ignores fillers and Sarama may advance by one offset only,
  * so a connection remembers the last gap of each partition, and a fetch from within that gap reads from its end.
  */
-import type { LedPartition } from '../../../api/index.ts';
-
-export type PartitionLog = NonNullable<LedPartition['log']>;
+import type { PartitionLog } from '../../../api/index.ts';
 
 export interface Gap {
   readonly start: number;

@@ -37,15 +37,16 @@ export const OFFSET_HANDLERS: Handlers<'ListOffsets'> = checked({
 
 async function offsetAt(query: Query, call: Call): Promise<Partial<Match> | undefined> {
   const { name, partition, timeMs, deadlineMs } = query;
-  const isEnd = timeMs === TIMES.latest || timeMs === TIMES.earliest || timeMs === TIMES.earliestLocal;
-  const led = await call.api.ledPartition({ name }, partition, isEnd ? 'describe' : 'read');
-  if (isEnd) {
-    // The offsets are linearizable, because a consumer that resets to a stale tail would get old records.
-    const { earliest, tail } = await call.api.offsets({ id: led.topicId }, partition);
-    return { offset: timeMs === TIMES.latest ? tail : earliest };
-  }
-  const { tail, term } = await call.api.tail({ id: led.topicId }, partition);
-  if (timeMs < TIMES.earliestLocal) return undefined;
-  const search = new TimeSearch({ ...led, partition, tail, term, deadlineMs }, call);
+  const { api } = call;
+  const { servedBy } = call.port;
+  const isSearch = timeMs >= 0 || timeMs === TIMES.maxTimestamp;
+  const source = isSearch ? await api.readablePartition({ name }, partition, servedBy) : undefined;
+  const { topicId } = source ?? (await api.ledPartition({ name }, partition, 'describe', servedBy));
+  // The tail is linearizable, because a consumer that resets to a stale one would get old records.
+  const { earliest, tail, term } = await api.offsets({ id: topicId }, partition, servedBy);
+  if (timeMs === TIMES.latest) return { offset: tail };
+  if (timeMs === TIMES.earliest || timeMs === TIMES.earliestLocal) return { offset: earliest };
+  if (source === undefined) return undefined;
+  const search = new TimeSearch({ ...source, partition, earliest, tail, term, deadlineMs }, call);
   return await (timeMs === TIMES.maxTimestamp ? search.largest() : search.firstFrom(timeMs));
 }

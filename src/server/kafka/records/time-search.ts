@@ -3,14 +3,13 @@
  * fails with a retriable error. Searches build the partition's TimeIndex as far as they need it, so a retry
  * continues where its predecessor has stopped.
  */
-import type { LedPartition, ReadResult } from '../../../api/index.ts';
+import type { PartitionLog, ReadablePartition, ReadResult } from '../../../api/index.ts';
 import { decodeRecords, LogError, readBatchHeader } from '../../../protocol/index.ts';
 import { type Call, throttle } from '../call.ts';
 import { bytesIn } from '../wire/buffers.ts';
 import { Refusal } from '../wire/errors.ts';
 import { fetchedForm } from './batches.ts';
-import { READ_RATES } from './fetch.ts';
-import type { PartitionLog } from './gaps.ts';
+import { READ_RATES } from './fetch-pass.ts';
 import { TimeIndex, type TimeRange } from './time-index.ts';
 
 const PAGE_BYTES = 1024 * 1024;
@@ -27,9 +26,10 @@ export interface Match {
   readonly timestamp: number;
 }
 
-export interface SearchScope extends LedPartition {
+export interface SearchScope extends ReadablePartition {
   readonly partition: number;
-  /** The partition's tail and term when the search began. */
+  /** The partition's offsets and term when the search began. */
+  readonly earliest: number;
   readonly tail: number;
   readonly term: number | undefined;
   /** When the search stops building the index, on the monotonic clock. */
@@ -45,7 +45,7 @@ export class TimeSearch {
   constructor(scope: SearchScope, call: Call) {
     this.#scope = scope;
     this.#call = call;
-    this.#log = scope.log!;
+    this.#log = scope.log;
     this.#index = INDEXES.get(this.#log) ?? new TimeIndex();
     INDEXES.set(this.#log, this.#index);
   }
@@ -74,6 +74,11 @@ export class TimeSearch {
     }
   }
 
+  /** A follower may not have applied the last trim yet. */
+  get #earliest(): number {
+    return Math.max(this.#scope.earliest, this.#log.earliest);
+  }
+
   get #isIndexed(): boolean {
     return this.#index.end >= this.#scope.tail;
   }
@@ -81,7 +86,7 @@ export class TimeSearch {
   /** Adds one page to the index, even after the deadline, so that every request makes progress. */
   async #extendIndex(): Promise<void> {
     const { env, api, warnings } = this.#call;
-    this.#index.trim(this.#log.earliest);
+    this.#index.trim(this.#earliest);
     if (this.#isIndexed) return;
     const start = this.#index.end;
     const { batches, nextOffset: end } = await this.#read(start);
@@ -95,7 +100,7 @@ export class TimeSearch {
   /** Returns the first match in the range. If there is none, it lowers the range's bound below `timeMs`. */
   async #scan(range: TimeRange, timeMs: number): Promise<Match | undefined> {
     let boundMs = NO_TIMESTAMP;
-    for (let from = Math.max(range.start, this.#log.earliest); from < range.end; ) {
+    for (let from = Math.max(range.start, this.#earliest); from < range.end; ) {
       const { batches, nextOffset } = await this.#read(from);
       for (const stored of batches) {
         const { baseOffset, maxTimestampMs } = readBatchHeader(stored);
@@ -122,8 +127,9 @@ export class TimeSearch {
     const { topicId, partition, term } = this.#scope;
     await (throttle(this.#call, READ_RATES) ?? this.#call.pace());
     const position = { topic: { id: topicId }, partition, start: { kind: 'offset', offset } } as const;
+    const isRemote = this.#scope.isRemote || offset >= this.#log.tail;
     try {
-      const page = await api.read({ ...position, bytesMax: PAGE_BYTES, waitMs: 0, memory, level: 'any' });
+      const page = await api.read({ ...position, bytesMax: PAGE_BYTES, waitMs: 0, memory, level: 'any', isRemote });
       memory.release();
       if (page.term === term && page.nextOffset > offset && !signal.aborted) return page;
     } catch (error) {

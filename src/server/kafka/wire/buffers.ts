@@ -7,6 +7,8 @@ export const REQUEST_BYTES_MAX: number = 100 * 1024 * 1024;
 export const ORDINARY_REQUEST_BYTES_MAX: number = 16 * 1024 * 1024;
 /** The most list items in one request. An item may take one byte there, and a kilobyte while it is handled. */
 const ITEMS_MAX = 50_000;
+/** Limits the unused memory at the end of a response. */
+const CHUNK_BYTES_MAX = 256 * 1024;
 
 export class Input {
   readonly #bytes: Buffer;
@@ -27,6 +29,19 @@ export class Input {
 
   int(size: number): number {
     return this.#bytes.readIntBE(this.#skip(size), size);
+  }
+
+  /** Like int(4), without the repeated checks of Buffer. */
+  int32(): number {
+    const bytes = this.#bytes;
+    const at = this.#skip(4);
+    return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!;
+  }
+
+  /** Clients send the largest int64 for "unlimited", so values beyond the safe integers are clamped. */
+  int64(): number {
+    const value = this.int32() * 2 ** 32 + (this.int32() >>> 0);
+    return Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
   }
 
   varint(): number {
@@ -66,7 +81,7 @@ export class Input {
   }
 }
 
-/** Collects chunks, so that record batches are not copied. */
+/** Collects chunks, so that large record batches are not copied. */
 export class Output {
   readonly #chunks: Uint8Array[] = [];
   #buffer = Buffer.allocUnsafe(256);
@@ -76,6 +91,27 @@ export class Output {
   int(value: number, size: number): void {
     const at = this.#reserve(size);
     this.#buffer.writeIntBE(value, at, size);
+  }
+
+  /** Writes the lower 32 bits of the value. */
+  int32(value: number): void {
+    this.#reserve(4);
+    this.rewrite(value, 4);
+  }
+
+  int64(value: number): void {
+    this.int32(Math.floor(value / 2 ** 32));
+    this.int32(value);
+  }
+
+  /** Replaces an int32 within the last write. The int32 begins `back` bytes before the end of that write. */
+  rewrite(value: number, back: number): void {
+    const buffer = this.#buffer;
+    const at = this.#at - back;
+    buffer[at] = value >> 24;
+    buffer[at + 1] = value >> 16;
+    buffer[at + 2] = value >> 8;
+    buffer[at + 3] = value;
   }
 
   varint(value: number): void {
@@ -103,7 +139,7 @@ export class Output {
   #reserve(size: number): number {
     if (this.#at + size > this.#buffer.length) {
       this.end();
-      this.#buffer = Buffer.allocUnsafe(Math.max(size, 2 * this.#buffer.length));
+      this.#buffer = Buffer.allocUnsafe(Math.max(size, Math.min(2 * this.#buffer.length, CHUNK_BYTES_MAX)));
       [this.#start, this.#at] = [0, 0];
     }
     this.#at += size;

@@ -7,6 +7,7 @@
  */
 import { LogError } from '../../../protocol/index.ts';
 import { bytesIn, type Input, type Output } from './buffers.ts';
+import { FetchedPartition, readWantedPartition, writeFetchedPartition } from './fetch-codec.ts';
 
 export type Field = readonly [
   name: string,
@@ -60,8 +61,10 @@ function structOf(fields: readonly Field[], version: number, isFlexible: boolean
     const codec = version < first || version > last ? undefined : isList ? listOf(item, isFlexible) : item;
     return { name, codec, empty, fallback: given === undefined ? empty : given, isNullable: version >= nullableFrom };
   });
+  const isWantedPartition = fields.some(([name]) => name === 'partitionMaxBytes');
   return {
     read(input) {
+      if (isWantedPartition) return readWantedPartition(input, version);
       const struct: Record<string, unknown> = {};
       for (const { name, codec, empty, fallback, isNullable } of parts) {
         struct[name] = codec === undefined ? fallback : (codec.read(input) ?? (isNullable ? null : empty));
@@ -70,6 +73,7 @@ function structOf(fields: readonly Field[], version: number, isFlexible: boolean
       return struct;
     },
     write(output, struct) {
+      if (struct instanceof FetchedPartition) return writeFetchedPartition(output, struct, version);
       for (const { name, codec, empty, fallback, isNullable } of parts) {
         const value = struct[name] === undefined ? fallback : struct[name];
         codec?.write(output, value ?? (isNullable ? null : empty));
@@ -111,17 +115,7 @@ const FIXED: Readonly<Record<string, Codec>> = {
   int8: intOf(1),
   int16: intOf(2),
   int32: intOf(4),
-  int64: {
-    // Clients send the largest int64 for "unlimited", so values beyond the safe integers are clamped.
-    read(input) {
-      const value = input.int(4) * 2 ** 32 + (input.int(4) >>> 0);
-      return Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
-    },
-    write(output, value: number) {
-      output.int(Math.floor(value / 2 ** 32), 4);
-      output.int(value | 0, 4);
-    },
-  },
+  int64: { read: (input) => input.int64(), write: (output, value) => output.int64(value) },
   bool: { read: (input) => input.int(1) !== 0, write: (output, value) => output.int(Number(value), 1) },
   uuid: {
     read: (input) => input.slice(16).toString('hex'),

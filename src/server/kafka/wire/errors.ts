@@ -1,5 +1,6 @@
 /** Kafka's error codes, and which of them a LogError becomes. Clients decide by the code whether they retry. */
 import { type ErrorCode, LogError } from '../../../protocol/index.ts';
+import { FetchedPartition } from './fetch-codec.ts';
 
 export const CODES = {
   UNKNOWN_SERVER_ERROR: -1,
@@ -47,6 +48,7 @@ export const CODES = {
   NON_EMPTY_GROUP: 68,
   GROUP_ID_NOT_FOUND: 69,
   FETCH_SESSION_ID_NOT_FOUND: 70,
+  INVALID_FETCH_SESSION_EPOCH: 71,
   UNSUPPORTED_COMPRESSION_TYPE: 76,
   GROUP_MAX_SIZE_REACHED: 81,
   FENCED_INSTANCE_ID: 82,
@@ -54,6 +56,7 @@ export const CODES = {
   GROUP_SUBSCRIBED_TO_TOPIC: 86,
   INVALID_RECORD: 87,
   UNKNOWN_TOPIC_ID: 100,
+  FETCH_SESSION_TOPIC_ID_ERROR: 106,
 } as const;
 
 export type KafkaError = keyof typeof CODES;
@@ -127,6 +130,7 @@ export const ROUTINE_ERRORS: ReadonlySet<KafkaError> = new Set([
   'OFFSET_OUT_OF_RANGE',
   'UNKNOWN_TOPIC_OR_PARTITION',
   'UNKNOWN_TOPIC_ID',
+  'FETCH_SESSION_ID_NOT_FOUND',
   'LEADER_NOT_AVAILABLE',
   'NOT_LEADER_OR_FOLLOWER',
   'COORDINATOR_LOAD_IN_PROGRESS',
@@ -167,6 +171,8 @@ export async function attempt<T extends object>(
 
 /** Finds the first failure of a response, or of its topics, partitions and groups. */
 export function failureIn(response: object): Required<Status> | undefined {
+  // A response may have thousands of these.
+  if (response instanceof FetchedPartition) return undefined;
   if ('error' in response) return response as Required<Status>;
   for (const items of Object.values(response)) {
     if (!Array.isArray(items) || typeof items[0] !== 'object' || items[0] instanceof Uint8Array) continue;

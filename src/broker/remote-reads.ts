@@ -1,0 +1,107 @@
+/**
+ * The reads and polls that Kafka's shared port sends to other nodes. They go to replicas that receive new records. A
+ * peer refuses more than 1,024 reads at once, so they wait here instead.
+ */
+import { onLogError } from '../base/background.ts';
+import { Fifo } from '../base/fifo.ts';
+import type { CallOf } from '../cluster/index.ts';
+import type { NodeContext, Route } from '../node/index.ts';
+import type { Caller, ReadRequest, ReadResult } from './api.ts';
+import { RemoteLog } from './remote-log.ts';
+
+const READS_PER_PEER = 64;
+const POLLS_PER_PEER = 512;
+const POLL_MS = 2_000;
+/** The time of a poll while other polls wait for their turn. */
+const SHORT_POLL_MS = 250;
+
+export type ForwardedRead = ReadRequest & Pick<CallOf<'read'>, 'unlessStranded' | 'isPoll'>;
+type Forward = (route: Route, request: ForwardedRead, caller?: Caller) => Promise<ReadResult>;
+
+export class RemoteReads {
+  readonly #context: NodeContext;
+  readonly #forward: Forward;
+  /** The open views, by the id of their Raft group. */
+  readonly #logs = new Map<number, RemoteLog>();
+  readonly #reads = new CallLimit(READS_PER_PEER);
+  readonly #polls = new CallLimit(POLLS_PER_PEER);
+
+  constructor(context: NodeContext, forward: Forward) {
+    this.#context = context;
+    this.#forward = forward;
+  }
+
+  /** @throws LogError NO_LEADER if no other replica can be reached. */
+  logOf(route: Route): RemoteLog {
+    this.#peerOf(route);
+    const log = this.#logs.get(route.partition.groupId) ?? this.#open(route);
+    log.markUsed();
+    return log;
+  }
+
+  /** The partition is read on this node again. */
+  forget(groupId: number): void {
+    this.#logs.get(groupId)?.close();
+  }
+
+  async read(route: Route, request: ReadRequest, caller: Caller): Promise<ReadResult> {
+    // During an election all replicas are stranded, and their records are still good.
+    const fromAny = onLogError((error) => {
+      if (error.code !== 'NO_LEADER') throw error;
+      return this.#forward(route, request, caller);
+    });
+    const result = await this.#reads.run(this.#peerOf(route), () =>
+      this.#forward(route, { ...request, unlessStranded: true }, caller).catch(fromAny),
+    );
+    this.#logs.get(route.partition.groupId)?.learn(result);
+    return result;
+  }
+
+  #open({ topic: { id }, partition: { groupId, partition } }: Route): RemoteLog {
+    const { env, routes } = this.#context;
+    const log = new RemoteLog(env, () => this.#logs.delete(groupId));
+    this.#logs.set(groupId, log);
+    void log.follow(async (offset) => {
+      const route = routes.partition({ id }, partition);
+      const start = offset === undefined ? ({ kind: 'latest' } as const) : ({ kind: 'offset', offset } as const);
+      const request = { topic: { id }, partition, start, bytesMax: 1, level: 'any', isRemote: true } as const;
+      return await this.#polls.run(this.#peerOf(route), (isCrowded) => {
+        const waitMs = isCrowded ? SHORT_POLL_MS : POLL_MS;
+        return this.#forward(route, { ...request, waitMs, isPoll: true, unlessStranded: true });
+      });
+    });
+    return log;
+  }
+
+  /** The node that is asked first. */
+  #peerOf(route: Route): string {
+    const { routes } = this.#context;
+    const peer = routes.followerInZone(route.partition) ?? routes.replica(route.partition);
+    if (peer === undefined) throw routes.withoutReplica(route);
+    return peer;
+  }
+}
+
+/** Limits the calls in flight to each peer. Further calls begin in order of arrival. */
+class CallLimit {
+  readonly #callsMax: number;
+  readonly #peers = new Map<string, { calls: number; readonly waiting: Fifo<() => void> }>();
+
+  constructor(callsMax: number) {
+    this.#callsMax = callsMax;
+  }
+
+  async run<T>(peer: string, call: (isCrowded: boolean) => Promise<T>): Promise<T> {
+    const state = this.#peers.get(peer) ?? { calls: 0, waiting: new Fifo<() => void>() };
+    this.#peers.set(peer, state);
+    state.calls += 1;
+    const isCrowded = state.calls > this.#callsMax;
+    if (isCrowded) await new Promise<void>((resolve) => state.waiting.push(resolve));
+    try {
+      return await call(isCrowded);
+    } finally {
+      state.calls -= 1;
+      state.waiting.shift()?.();
+    }
+  }
+}
