@@ -24,8 +24,8 @@ export interface BenchClusterOptions {
   readonly ports?: readonly number[];
   /** The ports of relays to `ports`, which clients and other nodes use. The bench's own requests bypass them. */
   readonly relayPorts?: readonly number[];
-  /** The port of each node's Kafka listener. Default: no listener. */
-  readonly kafkaPorts?: readonly number[];
+  /** Further flags of the node with this index. */
+  readonly flagsOf?: (at: number) => readonly string[];
   /** Added to the environment of the nodes. */
   readonly env?: Readonly<Record<string, string>>;
 }
@@ -58,7 +58,7 @@ export class BenchCluster {
     const dir = join(context.dir, name);
     const certificates = isSecure ? await createCertificates(join(dir, 'tls')) : undefined;
     const ids = Array.from({ length: count }, (_, at) => `n${at + 1}`);
-    const { relayPorts, kafkaPorts, env } = options;
+    const { relayPorts, flagsOf, env } = options;
     const addressOf = (at: number): string => `127.0.0.1:${(relayPorts ?? ports)[at]}`;
     const peers = count === 1 ? '' : ids.map((id, at) => `${id}=${addressOf(count + at)}`).join(',');
     const nodes = ids.map(
@@ -73,7 +73,7 @@ export class BenchCluster {
             ...flags,
             ...(certificates?.flags ?? []),
             ...(relayPorts ? ['--advertise', addressOf(at)] : []),
-            ...(kafkaPorts ? ['--kafka-listen', `127.0.0.1:${kafkaPorts[at]}`] : []),
+            ...(flagsOf?.(at) ?? []),
           ],
           env,
           profileDir: context.profileDir === undefined ? undefined : join(context.profileDir, name),

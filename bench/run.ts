@@ -54,7 +54,7 @@ const COMMON_FLAGS = {
 } as const;
 
 const MANUAL_OPTIONS: OptionSpecs = {
-  minutes: { default: 60, least: 0.1, description: 'time for the whole run' },
+  minutes: { default: 80, least: 0.1, description: 'time for the whole run' },
 };
 
 const MANUAL_TEXTS: Readonly<Record<string, TextSpec>> = {

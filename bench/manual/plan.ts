@@ -1,6 +1,6 @@
 /**
  * The measurements of README.md and docs/performance.md, those of the README first, and the table rows that they fill.
- * Sizes are chosen so that the plan takes about 50 minutes on two cores.
+ * Sizes are chosen so that the plan takes about 65 minutes on two cores.
  */
 import type { RatioName } from '../peers/peer.ts';
 
@@ -122,6 +122,19 @@ function kafkaLoad(label: string, work: string): Comparison {
   return { label, work, nodes, other, isInReadme: false };
 }
 
+function jsonLoad(how: string): Comparison[] {
+  return [
+    kafkaLoad(`Producing keyed JSON with ${how}`, `produce JSON with ${how}`),
+    kafkaLoad('The same, bytes stored per replica', `stored JSON with ${how}`),
+    kafkaLoad('The same, bytes sent to a consumer', `sent JSON with ${how}`),
+  ];
+}
+
+function portsRow(batch: number): Row {
+  const figure = `CPU time in batches of ${batch}`;
+  return [`${figure}: shared port; ordinary port`, `${figure}: shared port`, `${figure}: logdrive`];
+}
+
 function readersBeside(system: string, other: string): Comparison[] {
   const sides = { nodes: 1, other, isInReadme: false };
   return [
@@ -144,7 +157,7 @@ export const PLAN: readonly Step[] = [
     ...own(
       'kafka',
       270,
-      `kafka ${WINDOWS}`,
+      `kafka --loads small ${WINDOWS}`,
       kafkaRow('Start to the first consumed record', 'start to the first consumed record'),
       kafkaRow('Resident memory of all nodes after that record', 'memory after the first record'),
       kafkaRow('The same after the load', 'memory after the load'),
@@ -175,6 +188,16 @@ export const PLAN: readonly Step[] = [
   inReadme(peer('bullmq', 'bulk', 80)),
   inReadme(peer('bullmq', 'named', 85)),
   inReadme(peer('bullmq', 'arrivals', 100)),
+  {
+    ...own('kafka', 600, `kafka --loads lz4,zstd,java,idle --warmups 3 ${WINDOWS}`),
+    comparisons: [
+      ...jsonLoad('lz4'),
+      ...jsonLoad('zstd'),
+      ...jsonLoad("Java's defaults"),
+      kafkaLoad('Bytes sent to a consumer of 250 partitions, of which one is active', 'sent with idle partitions'),
+    ],
+  },
+  own('kafka', 220, `kafka --loads shared-batches,shared-singles --warmups 1 ${WINDOWS}`, portsRow(500), portsRow(1)),
   peer('kafka', 'batches', 145, '--client platformatic --warm-ups 5'),
   peer('bullmq-always', 'arrivals', 95),
   peer('redis', 'append', 75),

@@ -1,106 +1,101 @@
 /**
- * Compares logdrive's Kafka listener with Kafka under the same librdkafka program. Each system has three nodes. They
- * start one after the other, and then take turns, so that a slow phase of the machine affects both.
+ * Compares logdrive's Kafka listener with Kafka under the same programs. Each system has three nodes. They start one
+ * after the other, and then take turns, so that a slow phase of the machine affects both.
  */
+import { writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { freePorts } from '../../src/tools/crash-lab/free-ports.ts';
-import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
-import { formatKafkaNodes, KAFKA_JVM } from '../kafka/apache-kafka.ts';
-import { compileLoad, missingLibrdkafka, repeatFor, type Transfer } from '../kafka/librdkafka-load.ts';
+import { durabilityOf } from '../bench-cluster.ts';
+import { eventLines } from '../kafka/events.ts';
+import { javaLoad } from '../kafka/java-load.ts';
+import { compileLoad, type LibrdkafkaLoad, missingLibrdkafka } from '../kafka/librdkafka-load.ts';
+import { LOADS, memory, type Sample } from '../kafka/loads.ts';
+import { FETCH_CODECS, NODES, type System, startKafka, startLogdrive } from '../kafka/systems.ts';
 import { PEER_TEXTS } from '../peers/index.ts';
-import { IN_SYNC_MIN, kafka as kafkaPeer } from '../peers/kafka.ts';
+import { kafka as kafkaPeer } from '../peers/kafka.ts';
 import { PeersDir } from '../peers/peers-dir.ts';
 import { ratioOf } from '../peers/ratios.ts';
-import { startServers } from '../peers/servers.ts';
-import { listens } from '../process-group.ts';
-import type { ProcessSample } from '../process-use.ts';
-import { type FigureSpec, figureOf } from '../result.ts';
-import { type BenchContext, defineScenario, type Scenario } from '../scenario.ts';
+import { type Figure, figureOf, type Ratio } from '../result.ts';
+import { defineScenario, type Scenario } from '../scenario.ts';
 import { turns } from '../turns.ts';
 
-const NODES = 3;
-const READY_MS_MAX = 300_000;
 /** Kafka removes the files of a deleted topic after a second. */
 const DELETION_MS = 1_500;
-const MiB = 2 ** 20;
+const LOAD_NAMES = Object.keys(LOADS).join(',');
 
-/** The targets are for the ratio logdrive / Kafka. */
-const FIGURES = {
-  produce: { name: 'produce 100 B', unit: 'records/s', better: 'higher', target: 0.9 },
-  consume: { name: 'consume 100 B', unit: 'records/s', better: 'higher', target: 0.9 },
-  start: { name: 'start to the first consumed record', unit: 'ms', better: 'lower', target: 0.33 },
-  idle: { name: 'memory after the first record', unit: 'MiB', better: 'lower', target: 0.33 },
-  loaded: { name: 'memory after the load', unit: 'MiB', better: 'lower', target: 0.33 },
-} as const satisfies Record<string, FigureSpec>;
-type FigureName = keyof typeof FIGURES;
-
-interface System {
-  /** Names the figures of the system, so it has no version. */
-  readonly name: string;
-  readonly startedAtMs: number;
-  readonly ports: readonly number[];
-  readonly nodes: readonly { sample(): Promise<ProcessSample> }[];
+interface Side {
+  readonly system: System;
+  /** The figures of each counted round. */
+  readonly rounds: Sample[][];
 }
 
-interface Side extends System {
-  readonly samples: Record<FigureName, number[]>;
+interface Comparison {
+  readonly peer: string;
+  readonly client: string;
+  /** The ratios divide the first side by the second. */
+  readonly sides: readonly Side[];
 }
 
 export const kafka: Scenario = defineScenario({
   name: 'kafka',
-  description: "librdkafka on logdrive's Kafka listener and on Kafka: rates, start and memory.",
+  description: "Kafka's clients on logdrive and on Kafka: rates, bytes, start and memory.",
   options: {
     seconds: { default: 5, least: 0.1, description: 'minimum duration of producing, and of consuming, per round' },
-    warmups: { default: 5, least: 0, description: 'rounds that are not counted' },
+    warmups: { default: 5, least: 0, description: 'rounds of each load that are not counted' },
     repeats: { default: 5, least: 1, description: 'rounds that are counted' },
   },
-  texts: { 'peers-dir': PEER_TEXTS['peers-dir'] },
+  texts: {
+    'peers-dir': PEER_TEXTS['peers-dir'],
+    loads: { default: LOAD_NAMES, description: 'the loads to run, separated by commas', check: checkLoads },
+  },
   async run(context, { seconds, warmups, repeats }, texts) {
+    const names = texts.loads!.split(',');
+    const needsKafka = names.some((name) => !LOADS[name]!.comparesPorts);
     const tools = new PeersDir(resolve(texts['peers-dir']!));
     const durability = durabilityOf(NODES, context.machine.fileSystem);
-    const missing = [...missingLibrdkafka(), ...(await kafkaPeer.missing(tools))];
+    const missing = [...missingLibrdkafka(), ...(needsKafka ? await kafkaPeer.missing(tools) : [])];
     if (missing.length > 0) return { durability, figures: [], notes: [`Skipped; missing: ${missing.join('; ')}.`] };
 
-    const load = await compileLoad(context);
-    const firstRecord = async (system: System): Promise<Side> => {
-      const { records } = await load.produce(system.ports, 'first', 0);
-      await load.consume(system.ports, 'first', records);
-      const start = [performance.now() - system.startedAtMs];
-      return { ...system, samples: { start, idle: [await memoryOf(system)], produce: [], consume: [], loaded: [] } };
-    };
-    const ours = await firstRecord(await startLogdrive(context));
-    const theirs = await firstRecord(await startKafka(context, tools));
-    for (const { side, repeat, isCounted } of turns([theirs, ours], repeats, warmups)) {
-      const topic = `round-${repeat + 1}`;
-      const produced = await load.produce(side.ports, topic, seconds);
-      // Each pass has a new consumer, because a seek would wait for the fetch that is pending at the tail.
-      const consumed = await repeatFor(isCounted ? seconds : 0, () =>
-        load.consume(side.ports, topic, produced.records),
-      );
-      context.log(`${topic}, ${side.name}: produced ${rateOf(produced)} and consumed ${rateOf(consumed)} records/s`);
-      const memory = await memoryOf(side);
-      // Otherwise the kernel would write Kafka's records to the disk during a later round.
-      await load.deleteTopic(side.ports, topic);
-      await delay(DELETION_MS);
-      if (!isCounted) continue;
-      side.samples.produce.push(rateOf(produced));
-      side.samples.consume.push(rateOf(consumed));
-      side.samples.loaded.push(memory);
+    const eventsPath = join(context.dir, 'events.tsv');
+    await writeFile(eventsPath, eventLines());
+    const librdkafka = await compileLoad(context, eventsPath);
+    const clients = { librdkafka, java: javaLoad(context, tools, eventsPath) };
+    const peer = `Kafka ${tools.jarVersion('kafka_2.13')}, R${NODES}, acks=all, not flushed`;
+    const [ordinary, shared] = await startLogdrive(context);
+    const started = [await firstRecord(librdkafka, ordinary)];
+    const comparisons: Comparison[] = [];
+    if (needsKafka) {
+      started.push(await firstRecord(librdkafka, await startKafka(context, tools)));
+      comparisons.push({ peer, client: librdkafka.label, sides: started });
     }
 
-    const specs = Object.entries(FIGURES) as [FigureName, FigureSpec][];
-    const peer = `Kafka ${tools.jarVersion('kafka_2.13')}, R${NODES}, acks=all, not flushed`;
+    for (const name of names) {
+      const { client, partitions, comparesPorts, run } = LOADS[name]!;
+      const systems = comparesPorts ? [shared, ordinary] : started.map(({ system }) => system);
+      const sides = systems.map((system): Side => ({ system, rounds: [] }));
+      for (const { side, repeat, isCounted } of turns(sides, repeats, warmups)) {
+        const { system } = side;
+        const target = { ports: system.ports, topic: `${name}-${repeat + 1}-${sides.indexOf(side)}` };
+        const beganAtMs = Date.now();
+        await librdkafka.createTopic(target, partitions);
+        const samples = await run({ ...clients, ...target, system, beganAtMs, seconds, isCounted });
+        const values = samples.map(([{ unit }, value]) => `${value.toFixed(1)} ${unit}`);
+        context.log(`${name}, round ${repeat + 1}, ${system.name}: ${values.join(', ')}`);
+        // Otherwise the kernel would write Kafka's records to the disk during a later round.
+        await librdkafka.deleteTopic(target);
+        await delay(DELETION_MS);
+        if (isCounted) side.rounds.push(samples);
+      }
+      comparisons.push({ peer: comparesPorts ? 'the ordinary port' : peer, client: clients[client].label, sides });
+    }
+
     return {
       durability,
-      figures: specs.flatMap(([key, { name, unit, better }]) =>
-        [ours, theirs].map((side) => figureOf({ name: `${name}: ${side.name}`, unit, better }, side.samples[key])),
-      ),
-      ratios: specs.map(([key, spec]) =>
-        ratioOf({ peer, client: load.label, spec, logdrive: ours.samples[key], theirs: theirs.samples[key] }),
-      ),
+      figures: comparisons.flatMap(figuresOf),
+      ratios: comparisons.flatMap(ratiosOf),
       notes: [
-        'Each round has a new topic of three partitions, an idempotent producer without compression, and one consumer.',
+        'Each round has a new topic, an idempotent producer, and one consumer. Stored bytes are those of one replica.',
+        `logdrive has kafka.fetchCodecs=${FETCH_CODECS}.`,
         "The start is measured once. It includes the client's own waits, but not the formatting of Kafka's directories.",
         'Memory is the resident memory of three nodes. Kafka has the JVM options of its start script: a heap of 1 GiB.',
       ],
@@ -108,32 +103,33 @@ export const kafka: Scenario = defineScenario({
   },
 });
 
-async function startLogdrive(context: BenchContext): Promise<System> {
-  const ports = await freePorts(NODES);
-  const startedAtMs = performance.now();
-  const { nodes } = await BenchCluster.start(context, { nodes: NODES, kafkaPorts: ports });
-  return { name: 'logdrive', startedAtMs, ports, nodes };
+function checkLoads(text: string): void {
+  if (!text.split(',').every((name) => name in LOADS)) throw new Error(`--loads takes some of ${LOAD_NAMES}`);
 }
 
-async function startKafka(context: BenchContext, tools: PeersDir): Promise<System> {
-  const { processes: nodes, ports } = await formatKafkaNodes(context.cleanup, {
-    dir: context.dir,
-    nodes: NODES,
-    classPath: join(tools.jarsDir, '*'),
-    jvm: KAFKA_JVM,
-    properties: { 'min.insync.replicas': IN_SYNC_MIN },
-  });
-  const startedAtMs = performance.now();
-  await startServers(context, nodes, { isReady: (at) => () => listens(ports[at]!), timeoutMs: READY_MS_MAX });
-  return { name: 'Kafka', startedAtMs, ports, nodes };
+async function firstRecord(load: LibrdkafkaLoad, system: System): Promise<Side> {
+  const target = { ports: system.ports, topic: 'first' };
+  await load.createTopic(target, NODES);
+  await load.consume(target, (await load.produce(target, 0, 'bytes')).records);
+  const start: Sample = [
+    { name: 'start to the first consumed record', unit: 'ms', better: 'lower', target: 0.33 },
+    performance.now() - system.startedAtMs,
+  ];
+  return { system, rounds: [[start, await memory('memory after the first record', system)]] };
 }
 
-function rateOf({ records, seconds }: Transfer): number {
-  return Math.round(records / seconds);
+function figuresOf({ sides }: Comparison): Figure[] {
+  return sides[0]!.rounds[0]!.flatMap(([{ name, unit, better }], at) =>
+    sides.map((side) => figureOf({ name: `${name}: ${side.system.name}`, unit, better }, valuesOf(side, at))),
+  );
 }
 
-/** The resident memory of all nodes, in MiB. */
-async function memoryOf({ nodes }: System): Promise<number> {
-  const samples = await Promise.all(nodes.map((node) => node.sample()));
-  return samples.reduce((sum, { rssBytes }) => sum + rssBytes, 0) / MiB;
+function ratiosOf({ peer, client, sides: [ours, theirs] }: Comparison): Ratio[] {
+  return ours!.rounds[0]!.map(([spec], at) =>
+    ratioOf({ peer, client, spec, logdrive: valuesOf(ours!, at), theirs: valuesOf(theirs!, at) }),
+  );
+}
+
+function valuesOf({ rounds }: Side, figure: number): number[] {
+  return rounds.map((samples) => samples[figure]![1]);
 }

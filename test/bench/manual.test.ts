@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { repeatFor } from '../../bench/kafka/librdkafka-load.ts';
+import { repeatFor } from '../../bench/kafka/transfer.ts';
 import { type Machine, repositoryRoot } from '../../bench/machine.ts';
 import { loadMeasured, measurePlan } from '../../bench/manual/measure.ts';
 import { type Measured, missingFigures, renderPage, renderReadme } from '../../bench/manual/page.ts';
@@ -180,9 +180,9 @@ test('a window of counted jobs lasts its time, also if the application becomes f
 });
 
 test('a topic is read at least once, and again until the window is full', async () => {
-  const read = async () => ({ records: 100, seconds: 2 });
-  expect(await repeatFor(0, read)).toEqual({ records: 100, seconds: 2 });
-  expect(await repeatFor(5, read)).toEqual({ records: 300, seconds: 6 });
+  const read = async () => ({ records: 100, seconds: 2, bytes: 7 });
+  expect(await repeatFor(0, read)).toEqual({ records: 100, seconds: 2, bytes: 7 });
+  expect(await repeatFor(5, read)).toEqual({ records: 300, seconds: 6, bytes: 21 });
 });
 
 describe('a run of the plan', () => {
