@@ -87,7 +87,7 @@ export class GuardedReader implements Reader {
     const following = this.#reader.follow((result, bytes) => {
       const mustWait = !this.#context.lag.isCurrent || quota?.waitMs('readBytesPerSecond') !== undefined;
       if (mustWait || !this.#mayShare() || !take(result, bytes)) return false;
-      quota?.useAnyway('readBytesPerSecond', bytes);
+      quota?.useAnyway('readBytesPerSecond', bytes + (result.savedBytes ?? 0));
       return true;
     });
     return following?.then(this.#closeWhenRefused());

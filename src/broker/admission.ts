@@ -41,6 +41,14 @@ export class Admission {
 
   /** Counts the bytes until release(). @throws LogError OVERLOADED */
   admit(caller: Pick<Caller, 'inflightBytes'>, bytes: number, topicId?: number): void {
+    this.expectRoom(caller, bytes, topicId);
+    caller.inflightBytes += bytes;
+    this.#inflightBytes += bytes;
+    this.#bytesOf.set(topicId, (this.#bytesOf.get(topicId) ?? 0) + bytes);
+  }
+
+  /** @throws LogError OVERLOADED if admit() would. */
+  expectRoom(caller: Pick<Caller, 'inflightBytes'>, bytes: number, topicId?: number): void {
     const own = (this.#bytesOf.get(topicId) ?? 0) + bytes;
     const isConnectionFull = caller.inflightBytes + bytes > CONNECTION_INFLIGHT_BYTES_MAX;
     if (isConnectionFull || usedFraction(own, this.#inflightBytes + bytes, NODE_INFLIGHT_BYTES_MAX) > 1) {
@@ -48,9 +56,6 @@ export class Admission {
       const whose = isConnectionFull ? 'a connection' : 'a node';
       throw overloaded(`at most ${limitBytes} bytes of appends of ${whose} wait at a time`, { limitBytes });
     }
-    caller.inflightBytes += bytes;
-    this.#inflightBytes += bytes;
-    this.#bytesOf.set(topicId, own);
   }
 
   release(caller: Pick<Caller, 'inflightBytes'>, bytes: number, topicId?: number): void {

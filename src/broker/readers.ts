@@ -43,6 +43,7 @@ export interface LocalReads {
 
 /** Reads this node's replica. */
 export class LocalReader implements Reader, Follower {
+  readonly codecs: number;
   readonly #fetch: LocalReads;
   #source: ReadSource;
   #position: number;
@@ -82,7 +83,9 @@ export class LocalReader implements Reader, Follower {
     stream: string | undefined,
     isContinued: boolean = false,
     memory?: ReadMemory,
+    codecs = 0,
   ) {
+    this.codecs = codecs;
     this.#isContinued = isContinued;
     this.#caller = caller;
     this.#memory = memory;
@@ -149,7 +152,7 @@ export class LocalReader implements Reader, Follower {
         if (source.partition !== this.#source.partition) return this.#moveTo(source).then(read);
         this.#source = source;
         tailBefore = this.tail;
-        const view = { isContinued: this.#isContinued, memory: this.#memory };
+        const view = { isContinued: this.#isContinued, memory: this.#memory, codecs: this.codecs };
         return this.#fetch.readHere(this.#caller, this.#source, this.#position, bytesMax, 'any', this.#stream, view);
       };
       const { scheduler } = this.#fetch;
@@ -198,7 +201,7 @@ export class LocalReader implements Reader, Follower {
     this.#isAtTail = false;
   }
 
-  async peek(): Promise<ReadResult | undefined> {
+  async peek(codecs: number): Promise<ReadResult | undefined> {
     const { reads } = this.partition;
     const [position, stream] = [this.#position, this.#stream];
     try {
@@ -207,7 +210,10 @@ export class LocalReader implements Reader, Follower {
       if (!(stream === undefined ? reads.isInMemory(position) : reads.isStreamInMemory(this.#name, position))) {
         return undefined;
       }
-      return await this.#fetch.peekHere(source, position, SHARED_BYTES_MAX, 'any', stream, { isContinued: true });
+      return await this.#fetch.peekHere(source, position, SHARED_BYTES_MAX, 'any', stream, {
+        isContinued: true,
+        codecs,
+      });
     } catch {
       // next() repeats the read, and reports the error to each reader.
       return undefined;

@@ -28,6 +28,8 @@ export interface Follower {
   readonly partition: Replica;
   readonly stream: string | undefined;
   readonly position: number;
+  /** See StreamView. */
+  readonly codecs: number;
   /** Calls `wake` once there may be a record from the position on, with its offset if that is known. */
   watch(wake: (offset?: number) => void): FeedWaiter | undefined;
   /** The follower is being queued. @param offset See watch(). */
@@ -36,7 +38,7 @@ export interface Follower {
    * Reads from the position on, without moving it or counting the read. Undefined if only next() can read there, which
    * includes every failure of the read.
    */
-  peek(): Promise<ReadResult | undefined>;
+  peek(codecs: number): Promise<ReadResult | undefined>;
   /** @returns false if the follower has left instead of taking the result. */
   offer(result: ReadResult, bytes: number): boolean;
   leave(): void;
@@ -123,7 +125,8 @@ export class TailDelivery {
 
   /** Offers the read in the tick in which it ends: later, its records could be trimmed or erased. */
   async #deliver(run: readonly Follower[]): Promise<void> {
-    const result = await run[0]!.peek();
+    const sharedCodecs = run.reduce((shared, { codecs }) => shared & codecs, run[0]!.codecs);
+    const result = await run[0]!.peek(sharedCodecs);
     const bytes = result?.batches.reduce((sum, { byteLength }) => sum + byteLength, 0) ?? 0;
     if (result === undefined || bytes === 0 || bytes > SHARED_BYTES_MAX || result.nextOffset < result.tail) {
       for (const follower of run) follower.leave();

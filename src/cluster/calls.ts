@@ -60,6 +60,7 @@ const ROWS = {
     },
     answer: {
       appendTimes: 'count[]?', // not from 0.1.0
+      savedBytes: 'count?', // see ReadResult
       topicId: 'count',
       fromOffset: 'count',
       nextOffset: 'count',

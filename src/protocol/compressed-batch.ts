@@ -2,10 +2,13 @@
  * The plain and the compressed form of a batch. Their headers are equal except for length, checksum and codec, so each
  * header follows from the other. This file needs Node.js, so index.ts leaves it out.
  */
-import { ATTRIBUTES_AT, COMPRESSION_MASK, CRC_AT, LENGTH_AT, LENGTH_EXCLUDES } from './batch-layout.ts';
+import { codecIn, setCodec, withRecords } from './batch-codec.ts';
+import { ATTRIBUTES_AT, CRC_AT } from './batch-layout.ts';
 import { type Crc32c, crc32cJoin } from './crc32c.ts';
 import { decompress } from './decompress.ts';
 import { BATCH_OVERHEAD_BYTES, verifyBatch } from './record-batch.ts';
+
+export { codecIn, withRecords };
 
 /** A batch that arrived compressed. The node may still change the header of `plain`. */
 export interface Arrival {
@@ -15,13 +18,6 @@ export interface Arrival {
   readonly recordsCrc: number;
   /** The decoder of every consumer can read `compressed`, and finds the same records. */
   readonly isUsual: boolean;
-}
-
-const CODEC_AT = ATTRIBUTES_AT + 1;
-
-/** Returns 0 for a plain batch, and for no bytes. */
-export function codecIn(batch: Uint8Array): number {
-  return (batch[CODEC_AT] ?? 0) & COMPRESSION_MASK;
 }
 
 /** Verifies and expands the batch of a producer. @throws LogError CRC, or as decompress() */
@@ -40,19 +36,11 @@ export function expanded(compressed: Uint8Array, bytesMax: number, crc32c: Crc32
   return withRecords(compressed, 0, decompress(codecIn(compressed), body, bytesMax, onUnusual), crc32c);
 }
 
-/** Returns a batch with the header of `other`, and with `records`, which are encoded with `codec`. */
-export function withRecords(other: Uint8Array, codec: number, records: Uint8Array, crc32c: Crc32c): Buffer {
-  const batch = Buffer.concat([other.subarray(0, BATCH_OVERHEAD_BYTES), records]);
-  describe(batch, codec);
-  batch.writeUInt32BE(crc32c(batch.subarray(ATTRIBUTES_AT)), CRC_AT);
-  return batch;
-}
-
 /** Copies `compressed` with the header of its plain form. The producer's checksum is adjusted, and never recomputed. */
 export function withHeaderOf(plain: Uint8Array, compressed: Uint8Array, crc32c: Crc32c): Uint8Array {
   const batch = bufferOf(new Uint8Array(compressed));
   batch.set(plain.subarray(0, BATCH_OVERHEAD_BYTES));
-  describe(batch, codecIn(compressed));
+  setCodec(batch, codecIn(compressed));
   batch.writeUInt32BE(joinedWithHeader(batch, recordsCrcOf(compressed, crc32c), crc32c), CRC_AT);
   return batch;
 }
@@ -65,12 +53,6 @@ export function recordsCrcOf(batch: Uint8Array, crc32c: Crc32c): number {
 function joinedWithHeader(batch: Uint8Array, crc: number, crc32c: Crc32c): number {
   const headerCrc = crc32c(batch.subarray(ATTRIBUTES_AT, BATCH_OVERHEAD_BYTES));
   return crc32cJoin(headerCrc, crc, batch.length - BATCH_OVERHEAD_BYTES);
-}
-
-/** Sets the codec and the length of a batch. */
-function describe(batch: Buffer, codec: number): void {
-  batch[CODEC_AT] = (batch[CODEC_AT]! & ~COMPRESSION_MASK) | codec;
-  batch.writeInt32BE(batch.length - LENGTH_EXCLUDES, LENGTH_AT);
 }
 
 export function bufferOf(bytes: Uint8Array): Buffer {

@@ -46,8 +46,8 @@ const PRODUCER: Part<ProducerTuple> = {
 
 const append: ByHand<AppendMessage> = {
   members: ['requestId', 'topic', 'partition', 'producer', 'redirect', 'timeoutMs'],
-  hasOthers: ({ ifVersion, isAnywhere, mirrorEpoch, job, isJobList, isMerged }) =>
-    (ifVersion ?? isAnywhere ?? mirrorEpoch ?? job ?? isJobList ?? isMerged) !== undefined,
+  hasOthers: ({ ifVersion, isAnywhere, mirrorEpoch, job, isJobList, isMerged, plainBytes }) =>
+    (ifVersion ?? isAnywhere ?? mirrorEpoch ?? job ?? isJobList ?? isMerged ?? plainBytes) !== undefined,
   write(writer, { requestId, topic, partition, producer, redirect, timeoutMs }) {
     const { name, id } = checkedTopic(topic);
     if (requestId !== 0) writer.tag(0x08).uint64(requestId);

@@ -70,6 +70,7 @@ export const MESSAGES = {
       // enqueues each record as a job; see "Jobs" in protocol.md. A node below feature level 12 would ignore it
       isJobList: [12, 'flag?', 'job_list'],
       isMerged: [13, 'flag?', 'merged'], // each job of the list is stored as if it had been enqueued alone
+      plainBytes: [14, 'u32?'], // set for a compressed batch: its size before compression; from feature level 14
     },
   },
   // A majority of the replicas has flushed the batch. Its records have the offsets baseOffset to
@@ -114,10 +115,11 @@ export const MESSAGES = {
       token: [7, 'ReadToken?'], // read token, allowed only with the level atLeast
       stream: [8, 'text?'], // if set, only records with this key are returned
       seen: [9, 'SeenLog?'], // the log in which the client reached the start offset
+      codecs: [10, 'u32?'], // bit n is set if the client can expand batches with codec n
     },
   },
-  // Payload: whole record batches as stored, in order. The first may begin below fromOffset; the client skips the
-  // records below it.
+  // Payload: whole record batches, in order. The first may begin below fromOffset; the client skips the records below
+  // it.
   data: {
     frame: { number: 7, sender: 'server', channel: 'subscription', payload: 'required' },
     fields: {

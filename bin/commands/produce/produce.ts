@@ -8,7 +8,7 @@
 import { fstatSync } from 'node:fs';
 import { countOf, formatBytes, groupDigits } from '../../../src/base/format.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
-import type { Ack, Client, LogError, Producer, TopicInfo } from '../../../src/client/index.ts';
+import type { Ack, Client, LogError, Producer, ProducerOptions, TopicInfo } from '../../../src/client/index.ts';
 import { RECORD_BYTES_MAX } from '../../../src/protocol/index.ts';
 import { CLIENT_FLAGS, type Command, type Invocation } from '../../cli/command.ts';
 import type { CommandProcess } from '../../cli/command-process.ts';
@@ -54,6 +54,11 @@ export const produce: Command = {
     json: { kind: 'switch', description: 'Each line is a JSON record as printed by consume --json.' },
     whole: { kind: 'switch', description: 'Append all of stdin as one record.' },
     create: { kind: 'switch', description: 'Create the topic if it does not exist.' },
+    compression: {
+      kind: 'text',
+      description: 'Compress the batches with gzip or zstd. Default: none.',
+      placeholder: 'CODEC',
+    },
     ...JOB_FLAGS,
   },
   examples: [
@@ -65,8 +70,14 @@ export const produce: Command = {
     // The flags are parsed before connecting, because an invalid flag must fail at once.
     const plan = planOf(invocation);
     const job = jobPlanOf(invocation);
+    const compression = compressionOf(invocation);
+    if (job !== undefined && compression !== 'none') {
+      throw new UsageError('--compression cannot be combined with the flags of a job');
+    }
     await withClient(invocation, (client) =>
-      job === undefined ? runProduce(invocation, client, plan) : enqueueInput(invocation, client, plan.format, job),
+      job === undefined
+        ? runProduce(invocation, client, plan, compression)
+        : enqueueInput(invocation, client, plan.format, job),
     );
   },
 };
@@ -89,6 +100,14 @@ interface Summary {
 interface Plan {
   readonly format: LineFormat;
   readonly partition: number | undefined;
+}
+
+type Codec = NonNullable<ProducerOptions['compression']>;
+
+function compressionOf(invocation: Invocation): Codec {
+  const name = invocation.text('compression') ?? 'none';
+  if (name === 'none' || name === 'gzip' || name === 'zstd') return name;
+  throw new UsageError(`--compression must be none, gzip or zstd, not '${name}'`);
 }
 
 function planOf(invocation: Invocation): Plan {
@@ -127,11 +146,11 @@ function planOf(invocation: Invocation): Plan {
   return { format, partition };
 }
 
-async function runProduce(invocation: Invocation, client: Client, plan: Plan): Promise<void> {
+async function runProduce(invocation: Invocation, client: Client, plan: Plan, compression: Codec): Promise<void> {
   const { process } = invocation;
   const begunMs = performance.now();
   const topic = await openTopic(client, invocation.argument('topic'), invocation.isOn('create'));
-  const producer = client.topic(topic.name).producer({ maxBatchRecords: BATCH_RECORDS });
+  const producer = client.topic(topic.name).producer({ maxBatchRecords: BATCH_RECORDS, compression });
   const records = new FailFastProducer(producer, topic.streams === true, {
     onRejected: (record, line, error) => lines.rejectSent(record, line, error),
     onFailure: (error) => process.stdin.destroy(error as Error),

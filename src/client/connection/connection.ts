@@ -130,7 +130,7 @@ export class Connection {
   #progress = 0;
   #nextRequestId = 1;
   #nextChannel = 1;
-  /** Payload bytes of #appends. */
+  /** Plain bytes of #appends. */
   #inflightBytes = 0;
   /** Runs while the node throttles appends, because this client is above its quota. */
   #appendPause: TimerHandle | undefined;
@@ -281,7 +281,7 @@ export class Connection {
   ): void {
     assert(this.#isUsable(), 'appends need a usable connection');
     const { topic, partition, producer, timeoutMs, redirect, ifVersion, isAnywhere, mirrorEpoch, job, later } = message;
-    const { isJobList, isMerged } = message;
+    const { isJobList, isMerged, plainBytes } = message;
     const { featureLevel } = this.welcome;
     let missing: string | undefined;
     if (later !== undefined && featureLevel < LATER_LEVEL) missing = 'delayed records';
@@ -294,8 +294,9 @@ export class Connection {
     }
     const requestId = this.#nextRequestId++;
     this.#begin();
-    this.#appends.set(requestId, { bytes: batch.length, handler });
-    this.#inflightBytes += batch.length;
+    const bytes = plainBytes ?? batch.length;
+    this.#appends.set(requestId, { bytes, handler });
+    this.#inflightBytes += bytes;
     this.#send(
       0,
       later === undefined
@@ -313,6 +314,7 @@ export class Connection {
             job,
             isJobList,
             isMerged,
+            plainBytes,
           }
         : { kind: 'appendLater', requestId, topic, partition, producer, timeoutMs, ...later },
       [batch],

@@ -6,6 +6,7 @@ import type { SecureContext } from 'node:tls';
 import type { TimerHandle } from '../../base/env.ts';
 import { longTimers } from '../../base/long-timers.ts';
 import { type Crc32c, crc32cPortable } from '../../protocol/index.ts';
+import { nodeCompression } from './compression-node.ts';
 import type { Platform } from './platform.ts';
 import { sha256 } from './sha256.ts';
 import { openNodeSocket } from './socket-node.ts';
@@ -44,6 +45,8 @@ function every(periodMs: number, fn: () => void): TimerHandle {
   return { cancel: () => clearInterval(timer) };
 }
 
+const crc32c = fastestCrc32c();
+
 /** The platform of Node.js. */
 export const nodePlatform: Platform = {
   // Date stays replaceable: it only sets timestamps.
@@ -61,7 +64,8 @@ export const nodePlatform: Platform = {
     next: () => randomBytes(6).readUIntBE(0, 6) / 2 ** 48,
     bytes: (count: number) => new Uint8Array(randomBytes(count)),
   },
-  crc32c: fastestCrc32c(),
+  crc32c,
+  compression: nodeCompression(crc32c),
   sha256,
   trust: trustedCas,
   openSocket: (url, trust, turn = 0) =>

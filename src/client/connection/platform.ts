@@ -36,6 +36,8 @@ export interface Platform {
   readonly asyncContext?: { run<T>(value: object, fn: () => T): T; getStore(): object | undefined };
   readonly random: Random;
   readonly crc32c: Crc32c;
+  /** Absent in browsers, which send and receive plain batches. */
+  readonly compression?: Compression | undefined;
   /**
    * Computes a SHA-256 hash.
    * @throws LogError UNSUPPORTED if the runtime cannot, as on pages that were not loaded securely.
@@ -64,4 +66,17 @@ export interface Platform {
   readonly omitsStacks?: true;
   /** Writes a line where the developer sees it. */
   warn(line: string): void;
+}
+
+/** Returns the compressed form of a batch, or undefined if the batch is better sent plain. */
+export type Compress = (batch: Uint8Array) => Uint8Array | undefined;
+
+/** The compression codecs of a runtime. */
+export interface Compression {
+  readonly gzip: Compress;
+  readonly zstd: Compress | undefined;
+  /** Bit n is set if expand() knows codec n. */
+  readonly codecs: number;
+  /** Expands a batch that has one of `codecs`, and returns others as they are. @throws LogError INVALID */
+  expand(batch: Uint8Array): Uint8Array;
 }

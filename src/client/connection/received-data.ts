@@ -12,7 +12,7 @@ import {
 } from '../../protocol/index.ts';
 
 export interface ReceivedBatch {
-  /** One whole record batch, with a verified checksum. */
+  /** One whole plain record batch, with a verified checksum. */
   readonly bytes: Bytes;
   /** First offset that is new to the consumer; the batch may begin below it. */
   readonly fromOffset: number;
@@ -33,6 +33,7 @@ export function checkData(
   payload: Uint8Array,
   position: number,
   crc32c: Crc32c,
+  expand?: (batch: Uint8Array) => Uint8Array,
 ): ReceivedBatch[] {
   if (message.fromOffset !== position) {
     throw discontinuity(`records from offset ${message.fromOffset} came where ${position} was next`, position);
@@ -40,8 +41,8 @@ export function checkData(
   const mayHaveHoles = message.compacted || message.filtered;
   const received: ReceivedBatch[] = [];
   let expected = position;
-  for (const bytes of splitBatches(payload)) {
-    const { baseOffset, lastOffsetDelta, leaderEpoch: term } = verifyBatch(bytes, crc32c);
+  for (const sent of splitBatches(payload)) {
+    const { baseOffset, lastOffsetDelta, leaderEpoch: term } = verifyBatch(sent, crc32c);
     const nextOffset = baseOffset + lastOffsetDelta + 1;
     const isFirst = received.length === 0;
     const continues = isFirst ? baseOffset <= expected : baseOffset === expected;
@@ -52,7 +53,8 @@ export function checkData(
       );
     }
     const appendTime = message.appendTimes?.[received.length];
-    received.push({ bytes: bytes as Bytes, fromOffset: Math.max(expected, baseOffset), nextOffset, term, appendTime });
+    const bytes = (expand?.(sent) ?? sent) as Bytes;
+    received.push({ bytes, fromOffset: Math.max(expected, baseOffset), nextOffset, term, appendTime });
     expected = nextOffset;
   }
   if (mayHaveHoles ? message.nextOffset < expected : message.nextOffset !== expected) {

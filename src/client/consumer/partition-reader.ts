@@ -10,7 +10,7 @@
  * pass it, and the tail includes the client's own appends.
  *
  * Credit limits its memory: the bytes that the node may still send and the buffered bytes together never exceed the
- * window, except by one batch.
+ * window, except by one batch. Compressed batches are expanded on arrival, and both sides count their plain size.
  */
 
 import type { TimerHandle } from '../../base/env.ts';
@@ -532,6 +532,7 @@ export class PartitionReader {
         partition: this.#ref.partition,
         start: end ?? (this.#received === undefined ? this.#start : { kind: 'offset', offset: this.#received }),
         creditBytes: this.#grantedBytes,
+        codecs: this.#host.platform.compression?.codecs,
         stream: this.#options.stream,
         ...(mustCatchUp ? { level: 'linearizable' as const } : this.#options.wanted),
         seen: end === undefined ? this.#seen : undefined,
@@ -655,14 +656,14 @@ export class PartitionReader {
 
   #onData(message: DataMessage, payload: Uint8Array): void {
     const position = this.#received;
-    this.#grantedBytes -= payload.length;
     if (position === undefined) {
       this.#onFault(new LogError('INVALID', 'The node sent records before their position.'));
       return;
     }
     let batches: ReceivedBatch[];
     try {
-      batches = checkData(message, payload, position, this.#host.platform.crc32c);
+      const { crc32c, compression } = this.#host.platform;
+      batches = checkData(message, payload, position, crc32c, compression?.expand);
       const { end } = this.#options;
       // A tail is known before the first records.
       if (end !== undefined && end !== 'tail') this.#endOffset ??= endOffsetIn(batches, end, this.#connection?.nodeId);
@@ -672,6 +673,7 @@ export class PartitionReader {
     }
     const arrivedMs = this.#host.platform.clock.monotonicMs();
     for (const batch of batches) {
+      this.#grantedBytes -= batch.bytes.length;
       if (this.#sinceMs !== undefined && (batch.appendTime ?? this.#sinceMs) < this.#sinceMs) {
         this.#startOffset = batch.nextOffset;
         this.#delivered = batch.nextOffset;

@@ -22,6 +22,7 @@
  *   restored: after a pause, and after a lost connection.
  */
 import type { TimerHandle } from '../../base/env.ts';
+import { COMPRESSION_LEVEL } from '../../protocol/feature-level.ts';
 import { type AckMessage, assert, type LogError, withoutFirst } from '../../protocol/index.ts';
 import { needsOtherNode } from '../../protocol/refusals.ts';
 import { type Backoff, operationBackoff } from '../connection/backoff.ts';
@@ -306,6 +307,8 @@ export class PartitionSender {
   #send(connection: Connection, pending: Pending): void {
     const producer = this.#queue.begin(pending);
     const { attempt, batch, skipped } = pending;
+    const plain = skipped === 0 ? batch.bytes : withoutFirst(batch.bytes, skipped, this.#host.platform.crc32c);
+    const compressed = connection.welcome.featureLevel >= COMPRESSION_LEVEL ? batch.compress?.(plain) : undefined;
     connection.append(
       {
         topic: { id: this.#ref.topicId },
@@ -318,10 +321,11 @@ export class PartitionSender {
         job: batch.job,
         isJobList: batch.isJobList,
         isMerged: batch.isMerged,
+        plainBytes: compressed && plain.length,
         redirect: false,
         timeoutMs: Math.max(1, Math.round((this.#dueMs(pending) - this.#nowMs()) * ATTEMPT_SHARE)),
       },
-      skipped === 0 ? batch.bytes : withoutFirst(batch.bytes, skipped, this.#host.platform.crc32c),
+      compressed ?? plain,
       {
         onAck: (ack) => {
           if (pending.attempt === attempt) this.#onAck(pending, wholeAck(ack, skipped));

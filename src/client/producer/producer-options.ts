@@ -7,7 +7,7 @@ import {
   textProblem,
 } from '../../protocol/index.ts';
 import { checkOptions, integer, number, type OptionNames } from '../connection/options.ts';
-import type { Platform } from '../connection/platform.ts';
+import type { Compress, Compression, Platform } from '../connection/platform.ts';
 
 export interface ProducerOptions {
   /**
@@ -37,6 +37,8 @@ export interface ProducerOptions {
    * so later ones can be stored without them. Not with `id`. Default: false.
    */
   readonly autoResume?: boolean;
+  /** Compresses batches from 1 KiB on. Not in browsers, and `'zstd'` needs Node.js 22.15. Default: `'none'`. */
+  readonly compression?: 'none' | 'gzip' | 'zstd';
 }
 
 export const PRODUCER_DEFAULTS: Required<Omit<ProducerOptions, 'id' | 'epoch'>> = {
@@ -48,6 +50,7 @@ export const PRODUCER_DEFAULTS: Required<Omit<ProducerOptions, 'id' | 'epoch'>> 
   maxBufferedBytes: 32 * 1024 * 1024,
   onFull: 'wait',
   autoResume: false,
+  compression: 'none',
 };
 
 const PRODUCER_OPTIONS: OptionNames<ProducerOptions> = {
@@ -60,6 +63,7 @@ const PRODUCER_OPTIONS: OptionNames<ProducerOptions> = {
   maxBufferedBytes: true,
   onFull: true,
   autoResume: true,
+  compression: true,
 };
 
 export interface ProducerSettings {
@@ -72,6 +76,7 @@ export interface ProducerSettings {
   readonly maxBufferedBytes: number;
   readonly onFull: 'wait' | 'reject';
   readonly autoResume: boolean;
+  readonly compress: Compress | undefined;
 }
 
 /** The limit is below 2^32, so that the producer can increment the epoch. */
@@ -82,7 +87,7 @@ const LINGER_MS_MAX = 60_000;
 const BATCH_BYTES_MIN = 1024;
 const BUFFERED_BYTES_MAX = 1024 * 1024 * 1024;
 
-export function producerSettings(options: ProducerOptions): ProducerSettings {
+export function producerSettings(options: ProducerOptions, codecs?: Compression): ProducerSettings {
   checkOptions('producer()', options, PRODUCER_OPTIONS);
   const { id, epoch } = options;
   if ((id === undefined) !== (epoch === undefined)) {
@@ -118,7 +123,15 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
     ),
     onFull,
     autoResume,
+    compress: compressorOf(options.compression ?? PRODUCER_DEFAULTS.compression, codecs),
   };
+}
+
+function compressorOf(name: unknown, codecs: Compression | undefined): Compress | undefined {
+  if (name === 'none') return undefined;
+  if (name !== 'gzip' && name !== 'zstd') throw new LogError('INVALID', "compression is 'none', 'gzip' or 'zstd'.");
+  if (codecs?.[name] !== undefined) return codecs[name];
+  throw new LogError('UNSUPPORTED', `This runtime lacks the compression '${name}'. Use '${codecs ? 'gzip' : 'none'}'.`);
 }
 
 /** The id in the protocol, in hex: 16 random bytes, or the first 16 of the SHA-256 of the given name. */

@@ -6,6 +6,7 @@
  * unsent one. A batch keeps its epoch and sequence number while it may be in the log.
  */
 import type { AckMessage, JobOptions, LogError, ProducerTuple } from '../../protocol/index.ts';
+import type { Compress } from '../connection/platform.ts';
 
 /** When records are to be appended: after a delay, or at a time, in ms since the epoch. */
 export interface When {
@@ -19,6 +20,8 @@ export interface When {
 export interface SealedBatch {
   readonly bytes: Uint8Array;
   readonly recordCount: number;
+  /** Applies to each attempt whose node accepts compressed batches. */
+  readonly compress?: Compress | undefined;
   /** The version that the stream of the records must have. */
   readonly ifVersion?: number | 'new' | undefined;
   /** The records keep their partition, also if their streams belong to another one. */

@@ -160,7 +160,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     this.#host = host;
     this.#topicName = topicName;
     this.#codec = codec;
-    this.#settings = producerSettings(options);
+    this.#settings = producerSettings(options, host.platform.compression);
     host.onProducerOpened(this);
   }
 
@@ -661,6 +661,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     const sealed: SealedBatch = {
       bytes,
       recordCount: open.recordCount,
+      compress: this.#settings.compress,
       onAck: (ack) => {
         pacer.acked(clock.monotonicMs() - sealedMs);
         state.bytes -= bytes.length;

@@ -545,9 +545,9 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     this.#appendsInflight++;
     const face = FACES[this.#options.face];
     const startedMs = this.#env.clock.monotonicMs();
-    const batch = ownBytes(payload);
-    const batchBytes = batch.byteLength;
-    this.broker.append(requestOf(message, batch, this.#isLowPriority)).then(
+    const request = requestOf(message, ownBytes(payload), this.#isLowPriority);
+    const batchBytes = request.plainBytes ?? request.batch.byteLength;
+    this.broker.append(request).then(
       (result) => {
         this.#appendsInflight--;
         const { topicId, baseOffset, recordCount, term, appendTimeMs, isDuplicate: duplicate, partly, dueMs } = result;
@@ -634,7 +634,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   #onSubscribe(channel: number, message: SubscribeMessage): void {
     if (this.#subscriptions.has(channel))
       throw new LogError('INVALID', `channel ${channel} has a subscription already`);
-    const { topic, partition, start, level, token, stream, seen } = message;
+    const { topic, partition, start, level, token, stream, seen, codecs } = message;
     const isOfStream = stream !== undefined;
     const count = isOfStream ? this.#streamReaders : this.#subscriptions.size - this.#streamReaders;
     const max = isOfStream ? STREAM_READERS_PER_CONNECTION_MAX : SUBSCRIPTIONS_PER_CONNECTION_MAX;
@@ -654,7 +654,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     const subscription = new Subscription(this, channel, message.creditBytes, isOfStream);
     this.#subscriptions.set(channel, subscription);
     if (isOfStream) this.#streamReaders++;
-    void subscription.run({ topic, partition, start, level, token, stream, seen });
+    void subscription.run({ topic, partition, start, level, token, stream, seen, codecs });
   }
 
   #closeIfAnswered(): void {
@@ -734,7 +734,7 @@ function requestOf(
   if (message.kind === 'appendLater') {
     return { topic, partition, batch, producer, isLowPriority, timeoutMs, redirect: false, later: message };
   }
-  const { ifVersion, isAnywhere, mirrorEpoch, redirect, job, isJobList, isMerged } = message;
+  const { ifVersion, isAnywhere, mirrorEpoch, redirect, job, isJobList, isMerged, plainBytes } = message;
   return {
     topic,
     partition,
@@ -749,5 +749,6 @@ function requestOf(
     job,
     isJobList,
     isMerged,
+    plainBytes,
   };
 }

@@ -211,7 +211,8 @@ export class Subscription {
 
   /** Sends a shared result, unless the client is slow, or the loop would have read less or sent a POSITION. */
   readonly #take = (result: ReadResult, bytes: number): boolean => {
-    const hasCredit = result.batches.length === 1 ? this.#credit > 0 : this.#credit >= bytes;
+    const plainBytes = bytes + (result.savedBytes ?? 0);
+    const hasCredit = result.batches.length === 1 ? this.#credit > 0 : this.#credit >= plainBytes;
     if (!hasCredit || !this.#host.canShare() || this.#isOutdated(result)) return false;
     const fromOffset = this.isOfStream ? this.#sentPosition : result.fromOffset;
     let frames = SHARED_FRAMES.get(result);
@@ -224,7 +225,7 @@ export class Subscription {
       frame = { fromOffset, chunks: joinSmallChunks(this.#encodeData(result, fromOffset, result)) };
       frames.set(this.#channel, frame);
     }
-    this.#credit -= bytes;
+    this.#credit -= plainBytes;
     this.#host.onRead(bytes);
     this.#host.sendFrame(this.#channel, frame.chunks);
     this.#sentTail = result.tail;
@@ -270,6 +271,7 @@ export class Subscription {
   #sendData(result: ReadResult): void {
     // A reader of a stream skips what other streams have before its next record.
     let next = this.isOfStream ? this.#sentPosition : result.fromOffset;
+    this.#credit -= result.savedBytes ?? 0;
     for (const part of partsOf(result)) {
       this.#credit -= part.bytes;
       this.#host.onRead(part.bytes);

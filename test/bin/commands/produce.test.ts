@@ -172,3 +172,19 @@ test.each([
   expect([code, stderr]).toEqual([2, expect.stringContaining('line 2 is not a valid record: it has no key')]);
   expect(await recordsOf(topic)).toBe('1\n3\n');
 });
+
+test('--compression stores fewer bytes, and `topic info` shows both sizes', async () => {
+  const topic = await newTopic();
+  const stdin = Array.from({ length: 2_000 }, (_, at) => `order ${at} was paid by card, and is on its way\n`).join('');
+  await logdriveOk(['produce', topic, '--compression', 'gzip', ...server], { stdin });
+  expect(await recordsOf(topic)).toBe(stdin);
+  const info = await logdriveOk(['topic', 'info', topic, '--output', 'json', ...server]);
+  const [{ storedBytes, diskBytes }] = JSON.parse(info.stdout.toString()).partitions;
+  expect(storedBytes).toBeGreaterThan(stdin.length);
+  expect(diskBytes).toBeLessThan(stdin.length / 3);
+});
+
+test.each(['lz4', 'gzip --name a'])('--compression %s is refused', async (words) => {
+  const finished = await logdrive(['produce', 'any', '--compression', ...words.split(' '), ...server], { stdin: 'a' });
+  expect([finished.code, finished.stderr]).toEqual([2, expect.stringContaining('--compression')]);
+});

@@ -1,6 +1,7 @@
 /** A client that is connected to a fake cluster, in simulated time. */
 import { type Client, connectWith } from '../../../src/client/client.ts';
 import type { ConnectOptions } from '../../../src/client/connection/options.ts';
+import type { Platform } from '../../../src/client/connection/platform.ts';
 import { crc32cPortable, encodeRecordBatch, LogError } from '../../../src/protocol/index.ts';
 import { FakeCluster } from './fake-cluster.ts';
 import type { FakePartition, FakeTopic } from './fake-partition.ts';
@@ -18,18 +19,19 @@ export interface SceneOptions extends ConnectOptions {
   readonly nodes?: readonly string[];
   readonly partitions?: number;
   readonly seed?: number;
+  readonly platform?: Partial<Platform>;
   readonly servers?: readonly string[];
   readonly arrange?: (cluster: FakeCluster) => void;
 }
 
 export async function scene(options: SceneOptions = {}): Promise<Scene> {
-  const { nodes, partitions = 1, seed, servers, arrange, ...connectOptions } = options;
+  const { nodes, partitions = 1, seed, servers, arrange, platform, ...connectOptions } = options;
   const world = new World(seed);
   const cluster = new FakeCluster(world, nodes);
   const topic = cluster.createTopic('orders', partitions);
   arrange?.(cluster);
   const client = await world.run(
-    connectWith(world.platform, servers ?? cluster.nodes.map(({ url }) => url), connectOptions),
+    connectWith({ ...world.platform, ...platform }, servers ?? cluster.nodes.map(({ url }) => url), connectOptions),
   );
   return { world, cluster, client, topic, partition: topic.partitions[0]! };
 }
