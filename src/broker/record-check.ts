@@ -7,6 +7,7 @@
 import type { Route } from '../node/index.ts';
 import { crc32c, misplacedIn } from '../partition/index.ts';
 import { checkCopiedBatch } from '../protocol/copied-batch.ts';
+import { withNullTombstones } from '../protocol/empty-values.ts';
 import {
   type BatchHeader,
   checkProducedBatch,
@@ -15,6 +16,7 @@ import {
   type NewRecord,
   visitKeys,
 } from '../protocol/index.ts';
+import type { AppendRequest, Caller } from './api.ts';
 import { expectWriter } from './mirrored-topic.ts';
 
 export interface BatchLimits {
@@ -34,16 +36,46 @@ export function checkRecordSize({ key, value, headers = [] }: NewRecord, recordB
   });
 }
 
+interface BatchOrigin {
+  /** The epoch of the mirror that writes. Undefined: the writer is not a mirror. */
+  readonly mirrorEpoch?: number | undefined;
+  /** A cluster has accepted the batch earlier, perhaps before compaction was turned on. */
+  readonly wasAdmitted?: boolean;
+}
+
 /**
  * Checks a batch that is appended now. The caller has checked that the topic accepts its writer.
- * @param mirrorEpoch The epoch of the mirror that writes. Undefined: the writer is not a mirror.
  * @throws LogError TOO_LARGE, CRC, INVALID
  */
-export function checkBatch(route: Route, batch: Uint8Array, limits: BatchLimits, mirrorEpoch?: number): BatchHeader {
-  if (mirrorEpoch !== undefined) return checkCopiedBatch(batch, limits, crc32c);
+export function checkBatch(
+  route: Route,
+  batch: Uint8Array,
+  limits: BatchLimits,
+  origin: BatchOrigin = {},
+): BatchHeader {
+  if (origin.mirrorEpoch !== undefined) return checkCopiedBatch(batch, limits, crc32c);
   const header = checkProducedBatch(batch, limits, crc32c);
-  if (route.topic.compaction !== undefined) expectKeys(route, batch);
+  const { compaction } = route.topic;
+  if (compaction === undefined) return header;
+  // Only a topic with `keepsEmpty` can have been without compaction.
+  if (compaction.keepsEmpty !== true || origin.wasAdmitted !== true) expectKeys(route, batch);
+  if (compaction.keepsEmpty !== true) expectNoKeptValue(route, batch);
   return header;
+}
+
+/** Returns the form in which a checked batch is stored. Copies and the batches of Kafka's clients stay unchanged. */
+export function storedBatchOf({ topic }: Route, { batch, mirrorEpoch }: AppendRequest, caller: Caller): Uint8Array {
+  const isNative = mirrorEpoch === undefined && caller.protocol !== 'kafka';
+  return isNative && topic.compaction?.keepsEmpty === true ? withNullTombstones(batch, crc32c) : batch;
+}
+
+/** Refuses an empty value that must not delete its key, for a topic in which it would. */
+function expectNoKeptValue({ topic: { name } }: Route, batch: Uint8Array): void {
+  visitKeys(batch, ({ isNull }) => {
+    if (isNull !== false) return;
+    const what = `In topic "${name}", an empty value deletes its key, so isNull cannot be false.`;
+    throw new LogError('INVALID', `${what} Use a topic with compaction.keepsEmpty.`, { details: { topic: name } });
+  });
 }
 
 /**

@@ -126,7 +126,7 @@ const ROWS = {
     isRepeatable: true,
   },
   // A leader tells a follower that its log ends before an entry that it acknowledged.
-  'lost-acks': { fields: { groupId: 'count', term: 'count' }, answer: {}, isRepeatable: true },
+  'lost-acks': { fields: { groupId: 'count', term: 'count', hasCompacted: 'flag?' }, answer: {}, isRepeatable: true },
   // Sends the bootstrap entry, entry 1 of the catalog, to a founding member that lacks it.
   birth: { fields: { birth: 'birth', bornAtMs: 'count', initialLevel: 'count?' }, answer: {}, isRepeatable: true },
   // Asks for consent to create a cluster of these nodes. A peer refuses with INVALID.

@@ -18,9 +18,8 @@ import {
   KeyMap,
   type Partition,
 } from '../partition/index.ts';
-import { LogError } from '../protocol/index.ts';
+import { type CompactionSettings, LogError } from '../protocol/index.ts';
 import type { NodeContext } from './context.ts';
-import type { Host } from './host.ts';
 import {
   type BrokerDependencies,
   type BrokerOptions,
@@ -28,6 +27,7 @@ import {
   type CompactionPeriods,
   ERASE_MS,
 } from './options.ts';
+import type { ReadLevels } from './read-levels.ts';
 import { LIMIT_SHARE } from './retention.ts';
 
 export interface CompactionDriverParts extends Pick<NodeContext, 'nodeId' | 'env' | 'metrics' | 'peers' | 'host'> {
@@ -38,6 +38,8 @@ export interface CompactionDriverParts extends Pick<NodeContext, 'nodeId' | 'env
   readonly lagMsMax: number;
   readonly eraseMs: number;
   readonly gossip: Gossip;
+  readonly lag: Pick<NodeContext['lag'], 'isCurrent'>;
+  readonly levels: Pick<ReadLevels, 'catchUpWithCatalog'>;
   readonly periods: CompactionPeriods;
 }
 
@@ -72,12 +74,16 @@ export class CompactionDriver {
     this.#parts = parts;
   }
 
-  static of(options: BrokerOptions, dependencies: BrokerDependencies, host: Host, gossip: Gossip): CompactionDriver {
+  static of(
+    options: BrokerOptions,
+    dependencies: BrokerDependencies,
+    node: Pick<CompactionDriverParts, 'host' | 'gossip' | 'lag' | 'levels'>,
+  ): CompactionDriver {
     const { nodeId, compactionBytesPerSecond: bytesPerSecond, compactionMapBytes: mapBytes } = options;
     const { compactionPeriods: periods = PERIODS, eraseMs = ERASE_MS } = options;
     const { compactionLagMsMax: lagMsMax = COMPACTION_LAG_MS_MAX } = options;
     const { env, metrics, peers } = dependencies;
-    const parts = { nodeId, env, metrics, peers, host, gossip, bytesPerSecond, mapBytes, lagMsMax, eraseMs, periods };
+    const parts = { nodeId, env, metrics, peers, ...node, bytesPerSecond, mapBytes, lagMsMax, eraseMs, periods };
     return new CompactionDriver({ ...parts, spareMemoryBytes: options.spareMemoryBytes });
   }
 
@@ -112,11 +118,12 @@ export class CompactionDriver {
       // The order is round robin, because a busy partition may be due again after each pass.
       const cleaned = [...this.#cleaned()];
       const next = cleaned.findIndex(({ partition }) => partition.groupId === this.#lastGroup) + 1;
-      for (const { partition, policy } of [...cleaned.slice(next), ...cleaned.slice(0, next)]) {
+      for (const { partition, policy, compaction } of [...cleaned.slice(next), ...cleaned.slice(0, next)]) {
         const { groupId, cleaner } = partition;
         if ((this.#waits.get(groupId) ?? 0) > nowMs) continue;
         const isResting = (this.#restsUntilMs.get(partition) ?? 0) > nowMs;
         if (!(await cleaner.isDue(policy, env.clock.nowMs(), isResting))) continue;
+        if (!(await this.#isConfirmed(groupId, compaction))) continue;
         this.#lastGroup = groupId;
         await this.#compact(partition, policy);
         // Other partitions may be due as well: the next tick checks again.
@@ -126,6 +133,24 @@ export class CompactionDriver {
     } finally {
       this.#isRunning = false;
     }
+  }
+
+  /**
+   * Whether a pass may use these settings. A catalog that lags may show a time that has been extended since. A minimum
+   * lag promises to keep records, so it is confirmed as retention is. Other topics need no majority.
+   */
+  async #isConfirmed(groupId: number, compaction: CompactionSettings | undefined): Promise<boolean> {
+    const { env, host, lag, levels, periods } = this.#parts;
+    if (compaction === undefined) return true;
+    try {
+      if (compaction.minLagMs !== undefined) await levels.catchUpWithCatalog();
+    } catch (error) {
+      if (!LogError.is(error)) throw error;
+      env.logger.debug({ group: groupId, err: error }, 'compaction waits for the catalog');
+      this.#waits.set(groupId, env.clock.monotonicMs() + periods.retryMs);
+      return false;
+    }
+    return lag.isCurrent && host.catalog.topicOfGroup(groupId)?.compaction === compaction;
   }
 
   async #compact(partition: Partition, policy: Policy): Promise<void> {
@@ -224,7 +249,11 @@ export class CompactionDriver {
   }
 
   /** Partitions of compacted topics, and of topics with streams. */
-  *#cleaned(): Generator<{ readonly partition: Partition; readonly policy: Policy }> {
+  *#cleaned(): Generator<{
+    readonly partition: Partition;
+    readonly policy: Policy;
+    readonly compaction: CompactionSettings | undefined;
+  }> {
     const { host, lagMsMax, eraseMs } = this.#parts;
     for (const { compaction, compactedSinceMs, streams, partitions } of host.catalog.topics()) {
       if (compaction === undefined && streams !== true) continue;
@@ -233,7 +262,11 @@ export class CompactionDriver {
         if (partition === undefined || this.#isStopped) continue;
         // The topic was just switched to streams. A compactor would remove all but the last record of each.
         if (streams === true && partition.streams === undefined) continue;
-        yield { partition, policy: { tombstoneRetentionMs: 0, lagMsMax, eraseMs, compactedSinceMs, ...compaction } };
+        yield {
+          partition,
+          compaction,
+          policy: { tombstoneRetentionMs: 0, lagMsMax, eraseMs, compactedSinceMs, ...compaction },
+        };
       }
     }
   }

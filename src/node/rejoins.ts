@@ -112,7 +112,9 @@ export class Rejoins {
         lost.delete(peer);
         continue;
       }
-      const call = { groupId, term: partition.term };
+      // The catalog on the old disk may be from before compaction was turned on, and this node's may lag as well.
+      const hasCompacted = partition.cleaner === partition.compactor && partition.compactor.compactedByAll > 0;
+      const call = { groupId, term: partition.term, ...(hasCompacted && { hasCompacted }) };
       ask(peers, peer, 'lost-acks', call, { timeoutMs: CALL_TIMEOUT_MS }).catch((error: unknown) => {
         if (!LogError.is(error)) throw error;
         env.logger.debug(
@@ -138,7 +140,7 @@ export class Rejoins {
   }
 
   /** A leader on another node reports that this node lost entries that it had acknowledged. */
-  #onLostAcks(from: string, { groupId, term }: CallOf<'lost-acks'>): void {
+  #onLostAcks(from: string, { groupId, term, hasCompacted }: CallOf<'lost-acks'>): void {
     const { host } = this.#parts;
     const partition = host.get(groupId);
     // Only the leader of the current term can know. A report of an older term has been dealt with since.
@@ -146,7 +148,8 @@ export class Rejoins {
     const reason = `the disk lost entries this replica had acked to ${from}`;
     // An old copy of a compacted log may hold records that were deleted since. If the others have forgotten the
     // deletion, what they send would never remove them.
-    if (host.catalog.topicOfGroup(groupId)?.compaction === undefined) partition.rejoining.start(reason);
-    else partition.rejoining.discardLog(reason);
+    const isCompacted = hasCompacted === true || host.catalog.topicOfGroup(groupId)?.compaction !== undefined;
+    if (isCompacted) partition.rejoining.discardLog(reason);
+    else partition.rejoining.start(reason);
   }
 }

@@ -130,14 +130,15 @@ test('until it has rejoined, its acknowledgements do not count, and it does not 
   await cluster.ready();
 });
 
-test('an old copy of a compacted log brings no deleted key back', async () => {
+test.each(['at creation', 'later'])('an old copy of a log compacted %s brings no deleted key back', async (when) => {
   const compactionPeriods = { lookMs: 100, retryMs: 500, reportMs: 200 };
   const cluster = new SimCluster(THREE, { segmentBytes: 8_192, compactionPeriods });
   endLater(cluster);
   await cluster.startAll();
   await cluster.ready();
   const retention = { maxBytes: undefined, maxAgeMs: undefined, maxRecords: undefined };
-  const topic = { name: 't', partitions: 1, replicas: 3, retention, compaction: { tombstoneRetentionMs: 100 } };
+  const compaction = { tombstoneRetentionMs: 100 };
+  const topic = { name: 't', partitions: 1, replicas: 3, retention, ...(when !== 'later' && { compaction }) };
   await cluster.wait(cluster.broker('n1').run('createTopic', topic));
   await put(cluster, 'deleted', 'x'.repeat(2_000));
   await renew(cluster);
@@ -145,6 +146,7 @@ test('an old copy of a compacted log brings no deleted key back', async () => {
   const old = await copyOf(cluster.node('n2').disk);
   await cluster.start('n2');
   await cluster.ready();
+  if (when === 'later') await cluster.wait(cluster.broker('n1').run('configureTopic', { topic: 't', compaction }));
   await put(cluster, 'deleted', '');
   for (let rounds = 0; rounds < 40 && (await keysOn(cluster, 'n1')).has('deleted'); rounds += 1) await renew(cluster);
   expect((await keysOn(cluster, 'n1')).has('deleted')).toBe(false);

@@ -1,7 +1,8 @@
 /** The order in which a node compacts its partitions, their pauses, and the size of their key table. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { CompactionDriver, type CompactionDriverParts } from '../../src/node/compaction.ts';
 import type { KeyMap } from '../../src/partition/index.ts';
+import { LogError } from '../../src/protocol/index.ts';
 import { type LogLine, SimTime, simEnv } from '../broker/support/sim-env.ts';
 
 test('a partition that is always due does not keep the others waiting', async () => {
@@ -22,6 +23,7 @@ test('a partition that is always due does not keep the others waiting', async ()
     env: simEnv(time, 1, [], { isOver: false, skewMs: 0 }),
     metrics: { add: () => undefined },
     host: { catalog: { topics: () => [topic], topicOfGroup: () => topic }, get: partitionOf },
+    lag: { isCurrent: true },
     mapBytes: 1_536,
     periods: { lookMs: 100, retryMs: 100, reportMs: 100 },
   } as unknown as CompactionDriverParts);
@@ -41,6 +43,7 @@ async function drive(time: SimTime, cleaner: object, forMs: number, parts: Parti
     env: simEnv(time, 1, lines, { isOver: false, skewMs: 0 }),
     metrics: { add: () => undefined },
     host: { catalog: { topics: () => [topic], topicOfGroup: () => topic }, get: () => partition },
+    lag: { isCurrent: true },
     bytesPerSecond: 1_000,
     periods: { lookMs: 10, retryMs: 100, reportMs: 100 },
     ...parts,
@@ -54,6 +57,19 @@ async function drive(time: SimTime, cleaner: object, forMs: number, parts: Parti
 
 const DONE = { kind: 'done', reclaimedBytes: 0, segmentsRewritten: 0, opaqueBatches: 0, isComplete: true };
 const MIB = 1024 * 1024;
+
+test.each([
+  ['is known to lag', {}, false],
+  ['cannot confirm a minimum lag', { minLagMs: 1 }, true],
+])('no pass starts while the catalog %s', async (_, compaction, isCurrent) => {
+  const run = vi.fn(async () => DONE);
+  const partition = { groupId: 1, cleaner: { isDue: () => true, run } };
+  const topic = { compaction, partitions: [partition] };
+  const host = { catalog: { topics: () => [topic], topicOfGroup: () => topic }, get: () => partition };
+  const levels = { catchUpWithCatalog: () => Promise.reject(new LogError('NO_LEADER')) };
+  await drive(new SimTime(), {}, 50, { host: host as never, levels, lag: { isCurrent }, mapBytes: 1_536 });
+  expect(run).not.toHaveBeenCalled();
+});
 
 test('a partition rests ten times as long as its last pass took', async () => {
   const time = new SimTime();

@@ -178,7 +178,7 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     const imported = later.map((given) => checkedImport(given, partition));
     if (imported.length > 0) expectWriter(route.topic, mirrorEpoch);
     for (const { batch } of imported) {
-      checkBatch(route, batch, { batchBytesMax: BATCH_BYTES_MAX });
+      checkBatch(route, batch, { batchBytesMax: BATCH_BYTES_MAX }, { wasAdmitted: true });
       decodeRecords(batch);
     }
     const timeline = timelineOf(route.topic);

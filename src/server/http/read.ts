@@ -101,7 +101,7 @@ export function appendedBefore(timeMs: number, result: ReadResult): ReadResult {
 
 interface PageCursors {
   readonly from?: CursorParts | undefined;
-  /** Only a request with `from` gets the field, because generated clients of 0.5.0 refuse unknown ones. */
+  /** Only a request with `from` gets `cursor` and `isNull`, because generated clients of 0.5.0 refuse them. */
   readonly isInBody?: boolean;
 }
 
@@ -112,7 +112,8 @@ export function answerOf(
   isNdjson: boolean,
   { from, isInBody }: PageCursors = {},
 ): ReadAnswer {
-  const page = new RecordJson(isNdjson);
+  const nulls = result.keepsEmpty === true ? 'all' : 'stored';
+  const page = new RecordJson(isNdjson, isNdjson || isInBody ? nulls : 'none');
   if (!isNdjson) page.addText('{"records":[');
   const { nextOffset, token } = addRecords(page, result, partition, limit);
   const { compacted, earliest, tail, level, node, appliedOffset, term } = result;

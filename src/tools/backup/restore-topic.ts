@@ -1,9 +1,10 @@
 /** Gives a restore a topic to fill: a new one, or the one that an interrupted run has left. */
 import type { TopicInfo } from '../../client/index.ts';
-import { historyOf } from '../../protocol/index.ts';
+import { historyOf, type LogError } from '../../protocol/index.ts';
+import { isTooOld } from '../../protocol/refusals.ts';
 import { backupSourceOf } from '../../protocol/restores.ts';
 import { sendOptions } from '../copy/compaction.ts';
-import { ignoring, isRefusal } from '../copy/refusal.ts';
+import { isRefusal } from '../copy/refusal.ts';
 import { sendRetention, specOf } from '../copy/topic-settings.ts';
 import { copyCondition, ifCopy } from '../state/index.ts';
 import { findTopic, isResumable, removeReplaceable } from './existing-topics.ts';
@@ -79,5 +80,10 @@ async function createTopic(claiming: Claiming, { name, saved, at }: SelectedTopi
       ({ message }) => report.warn(`${name}: retention.trimDeleted was not restored. Set it again. ${message}`),
     );
   };
-  return (await create(1).catch(ignoring('UNSUPPORTED'))) ?? (await create(undefined));
+  return await create(1).catch((error: unknown) => {
+    if (!isRefusal(error, 'UNSUPPORTED')) throw error;
+    // If the missing node returned now, an ordinary topic would get `keepsEmpty`, and turn empty values into null.
+    if (saved.compactionOptions !== undefined && !isTooOld(error as LogError)) throw error;
+    return create(undefined);
+  });
 }

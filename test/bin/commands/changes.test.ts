@@ -55,6 +55,29 @@ test('topic set changes nothing if one of its changes is impossible', async () =
   }
 });
 
+test('topic set asks before it turns compaction on, and JSON lines keep null and empty apart', async () => {
+  await ok('produce table --create --json', '{"key":"a","value":""}\n{"key":"b","value":"","isNull":true}\n');
+  expect((await run('topic set table --min-compaction-lag 1h')).stderr).toContain('requires --compact');
+  expect((await run('topic set table --compact --partitions 2')).stderr).toContain('requires --yes');
+  const answer = async (name: string): Promise<Finished> => {
+    const command = new Command(['topic', 'set', 'table', '--compact', '-s', node.httpUrl!]);
+    Object.assign(command.process.stdin, { isTTY: true });
+    await eventually(() => command.stderr.includes('Type the name'), { what: 'the prompt' });
+    command.process.stdin.end(`${name}\n`);
+    return await command.finished();
+  };
+  expect(await answer('y')).toMatchObject({ code: 2 });
+  expect(JSON.parse(await ok('topic info table --output json'))).toMatchObject({ compaction: null, partitions: [{}] });
+  expect(await answer('table')).toMatchObject({ code: 0 });
+  expect(await ok('topic set table --min-compaction-lag 1h')).toContain('min-compaction-lag none -> 1h');
+  expect(await ok('topic info table')).toContain('minimum lag: 1h, keeps empty values');
+
+  await ok('topic create twin --compact --keep-empty');
+  const linesOf = async (topic: string) => `${(await run(`consume ${topic} --json --offset 0 --count 2`)).stdout}`;
+  await ok('produce twin --json', await linesOf('table'));
+  expect((await linesOf('twin')).match(/"isNull":\w+/g)).toEqual(['"isNull":false', '"isNull":true']);
+});
+
 test('topic rm shows unread records and unfinished jobs, and --yes asks the node nothing', async () => {
   await ok('produce c --create', '1\n2\n3\n');
   await ok('queue create c work');

@@ -135,6 +135,16 @@ test('a compacted topic refuses an empty value, and takes null', async () => {
   expect(log().match(/An empty value/g)).toHaveLength(1);
 });
 
+test('a topic with keepsEmpty stores empty values of Kafka, and tombstones of logdrive as null', async () => {
+  const { wire, client } = await begin();
+  await client.admin.createTopic({ name: 'table', compaction: { keepsEmpty: true } });
+  const batch = batchOf(['', null].map((value) => ({ key: 'k', value })));
+  expect(await produce(wire, 'table', batch)).toMatchObject({ errorCode: 0 });
+  await client.topic('table').append({ key: Buffer.from('k'), value: Buffer.alloc(0) });
+  const { records } = await client.topic('table').read();
+  expect(records.map(({ isNull }) => isNull)).toEqual([undefined, true, true]);
+});
+
 test.each([
   ['a transactional batch', () => batchOf(['a'], { attributes: 0x10 }), CODES.INVALID_RECORD],
   ['an unknown codec', () => batchOf(['a'], { attributes: 7 }), CODES.UNSUPPORTED_COMPRESSION_TYPE],

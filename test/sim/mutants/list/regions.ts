@@ -98,6 +98,27 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     regions: ['compaction', 'mirror-outage'],
   },
   {
+    id: 'empty-value-expires',
+    mistake: 'Compaction removes an empty value as a tombstone, although the topic keeps empty values.',
+    edits: [{ file: 'src/partition/compactor.ts', from: 'policy.keepsEmpty', to: 'false' }],
+    regions: ['changed-compaction'],
+    alone: ['changed-compaction'],
+  },
+  {
+    id: 'restore-forgets-empty-values',
+    mistake: 'A restore creates a compacted topic without its options.',
+    edits: [{ file: 'src/tools/copy/topic-settings.ts', from: ', ...topic.compactionOptions', to: '' }],
+    regions: ['restore', 'changed-compaction'],
+    alone: ['changed-compaction'],
+  },
+  {
+    id: 'compaction-change-not-copied',
+    mistake: 'A mirror does not follow a change of compaction.',
+    edits: [{ file: 'src/tools/mirror/topics.ts', from: 'copy.compactionRetryAtMs !== undefined', to: 'true' }],
+    regions: ['promote', 'changed-compaction'],
+    alone: ['changed-compaction'],
+  },
+  {
     id: 'steps-deleted-early',
     mistake: 'A mirror copies the deletion of steps before the completion of their job.',
     edits: [{ file: 'src/tools/mirror/topic-copy.ts', from: 'followed.releasedDeletions = 0', to: 'void 0' }],

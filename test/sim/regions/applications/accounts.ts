@@ -1,40 +1,44 @@
 /** A compacted topic whose tombstones are soon removed. A key that was deleted before the fork must not return. */
+import type { NewRecord } from '../../../../src/client/index.ts';
 import { utf8 } from '../../../../src/client/records/codec.ts';
 import type { SimClient } from '../../clients/client-world.ts';
 import { listOf, none } from '../../queues/settling.ts';
 import type { TopicRules } from '../lineage.ts';
-import { type Application, type ApplicationContext, type Fork, repeat } from './application.ts';
+import { type Application, type ApplicationContext, type Fork, type NewClient, repeat } from './application.ts';
 
-const TOPIC = 'accounts';
-const TOMBSTONE_RETENTION_MS = 1_000;
+export const TOMBSTONE_RETENTION_MS = 1_000;
 /** The number of keys in use at a time. */
 const KEYS = 6;
 /** Fills a segment several times per second. */
 const PADDING = '.'.repeat(700);
 
 export class Accounts implements Application {
-  readonly topics: readonly TopicRules[] = [{ name: TOPIC, isCompacted: true }];
+  readonly topics: readonly TopicRules[];
+  readonly #topic: string;
   readonly #context: ApplicationContext;
   /** The keys whose tombstones were missed, with a warning, during a backup or after a mirror's recovery point. */
   readonly #excused = new Set<string | undefined>();
   #oldest = 0;
   #made = 0;
 
-  constructor(context: ApplicationContext) {
+  constructor(context: ApplicationContext, topic = 'accounts') {
+    this.topics = [{ name: topic, isCompacted: true }];
+    this.#topic = topic;
     this.#context = context;
   }
 
   async setUp({ sdk }: SimClient): Promise<void> {
-    await sdk.admin.ensureTopic({ name: TOPIC, compaction: { tombstoneRetentionMs: TOMBSTONE_RETENTION_MS } });
+    await sdk.admin.ensureTopic({ name: this.#topic, compaction: { tombstoneRetentionMs: TOMBSTONE_RETENTION_MS } });
   }
 
-  work(it: SimClient): Promise<void> {
+  /** @param tombstone Returns the content of a record that deletes its key. */
+  work(it: SimClient, _?: NewClient, tombstone = (): NewRecord<string, string> => ({ value: '' })): Promise<void> {
     const { random, sdk } = it;
     return repeat(it, 100, () => {
       const record = random.chance(0.15)
-        ? { key: `account ${this.#oldest++}`, value: '' }
+        ? { key: `account ${this.#oldest++}`, ...tombstone() }
         : { key: `account ${this.#oldest + random.below(KEYS)}`, value: `${this.#made++}${PADDING}` };
-      return sdk.topic(TOPIC, utf8).append(record).catch(none);
+      return sdk.topic(this.#topic, utf8).append(record).catch(none);
     });
   }
 
@@ -42,14 +46,14 @@ export class Accounts implements Application {
     if (!warnings.some((line) => /tombstone retention|may have missed tombstones/.test(line))) return;
     const mayBeMissed = (atMs: number): boolean =>
       atMs >= recoveryMs || chain.some(({ takenAtMs, endedAtMs }) => takenAtMs! <= atMs && atMs <= endedAtMs!);
-    for (const { key, value, atMs, isAbsent } of this.#context.lineage.recordsOf(TOPIC))
+    for (const { key, value, atMs, isAbsent } of this.#context.lineage.recordsOf(this.#topic))
       if (value === '' && isAbsent === true && mayBeMissed(atMs)) this.#excused.add(key);
   }
 
   async check({ sdk }: SimClient): Promise<void> {
     const { world, lineage } = this.#context;
-    const read = await listOf(sdk.topic(TOPIC, utf8).subscribe({ to: 'tail', level: 'linearizable' }));
-    const expected = new Map(lineage.recordsOf(TOPIC).map(({ key, value }) => [key, value]));
+    const read = await listOf(sdk.topic(this.#topic, utf8).subscribe({ to: 'tail', level: 'linearizable' }));
+    const expected = new Map(lineage.recordsOf(this.#topic).map(({ key, value }) => [key, value]));
     for (const [key, value] of new Map(read.map((record) => [record.key, record.value]))) {
       if (value !== '' && expected.get(key) === '' && !this.#excused.has(key))
         world.anomalies.add('deleted-key', `${key} was deleted, and is in the copy`);

@@ -7,6 +7,7 @@ import { Digests } from './digests.ts';
 import { Feeds } from './feeds.ts';
 import { Mails } from './mails.ts';
 import { namedJobs } from './named-jobs.ts';
+import { Profiles } from './profiles.ts';
 import { Refunds } from './refunds.ts';
 import { Reminders } from './reminders.ts';
 import { Reports } from './reports.ts';
@@ -28,4 +29,5 @@ export const APPLICATIONS: Readonly<Record<string, (context: ApplicationContext)
   cursors: (context) => new Feeds(context),
   'job-options': (context) => new Campaigns(context),
   'stored-schedules': (context) => new Digests(context),
+  'changed-compaction': (context) => new Profiles(context),
 };

@@ -1,0 +1,83 @@
+/** Compaction that is turned on later, its lags, and empty values. */
+// @module-tag slow
+import { expect, test } from 'vitest';
+import { utf8 } from '../../src/client/index.ts';
+import { testBroker } from '../../src/testing/index.ts';
+import { foundClustersAt } from '../support/initial-level.ts';
+import { compactFor, HOUR_MS, put, rowsOf } from '../support/tables.ts';
+
+test('stored empty values and records without a key stay, and old tombstones get their whole retention', async () => {
+  await using broker = await testBroker();
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'table' });
+  await put(client, '=a', '=b', 'blank=1', 'blank=', 'gone=1', 'gone=null', 'later=1');
+  await broker.advance(10 * HOUR_MS);
+  await client.admin.setCompaction('table', { tombstoneRetentionMs: 2 * HOUR_MS });
+  await put(client, 'later=', 'marked=empty');
+  await expect(put(client, '=c')).rejects.toMatchObject({ code: 'INVALID' });
+  await compactFor(broker, HOUR_MS);
+  expect(await rowsOf(client)).toEqual(['=a', '=b', 'blank=', 'gone=null', 'later=null', 'marked=']);
+  await compactFor(broker, 8 * HOUR_MS);
+  expect(await rowsOf(client)).toEqual(['=a', '=b', 'blank=', 'marked=']);
+});
+
+test('delayed and prepared records that were accepted earlier arrive, also without a key', async () => {
+  await using broker = await testBroker();
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'table' });
+  const records = [{ value: 'a' }, { key: 'gone', value: '' }, { key: 'blank', value: '', isNull: false }];
+  await client.topic('table', utf8).appendLater(records, { afterMs: 10_000 });
+  const prepared = { outbox: 'shop', records: records.map((record) => ({ topic: 'table', ...record })) };
+  const { id } = await client.admin.run('prepare', prepared);
+  await client.admin.setCompaction('table', {});
+  await client.admin.decidePrepared('shop', id, 'commit');
+  await broker.advance(20_000);
+  expect((await rowsOf(client)).toSorted()).toEqual(['=a', '=a', 'blank=', 'blank=', 'gone=null', 'gone=null']);
+});
+
+test('the minimum lag keeps young records, and the maximum lag starts a pass', async () => {
+  await using broker = await testBroker();
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'table', compaction: { minLagMs: 2 * HOUR_MS } });
+  await put(client, 'k=1', 'k=2');
+  await compactFor(broker, HOUR_MS);
+  expect(await rowsOf(client)).toEqual(['k=1', 'k=2']);
+  await compactFor(broker, 4 * HOUR_MS);
+  expect(await rowsOf(client)).toEqual(['k=2']);
+  await client.admin.setCompaction('table', { minLagMs: null, maxLagMs: 60_000 });
+  await broker.advance(300_000);
+  await put(client, 'k=3');
+  for (let minute = 0; minute < 3; minute++) await broker.advance(60_000);
+  expect(await rowsOf(client)).toEqual(['k=3']);
+});
+
+test('a topic without keepsEmpty works as before, and refusals do not raise the level', async () => {
+  foundClustersAt(13);
+  await using broker = await testBroker();
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'table', compaction: {} });
+  await put(client, 'k=');
+  await expect(put(client, 'k=empty')).rejects.toThrow('keepsEmpty');
+  expect(await rowsOf(client)).toEqual(['k=']);
+  await client.admin.createTopic({ name: 'chats', streams: true });
+  await expect(client.admin.setCompaction('chats', {})).rejects.toThrow('it has streams');
+  expect(await client.admin.cluster()).toMatchObject({ featureLevel: 13 });
+});
+
+test('null and empty survive a copy through NDJSON', async () => {
+  await using broker = await testBroker({ listen: true });
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'table' });
+  await put(client, 'blank=', 'gone=null');
+  await client.admin.setCompaction('table', {});
+  const url = `http://${new URL(broker.url!).host}/v1/topics/table`;
+  const type = 'application/x-ndjson';
+  const body = await (await fetch(`${url}/records?offset=0`, { headers: { accept: type } })).text();
+  const posted = await fetch(`${url}/records`, { method: 'POST', headers: { 'content-type': type }, body });
+  expect(posted.ok, await posted.text()).toBe(true);
+  expect(await rowsOf(client)).toEqual(['blank=', 'gone=null', 'blank=', 'gone=null']);
+  // Generated clients of 0.5.0 fail on new fields.
+  const textOf = async (path: string): Promise<string> => await (await fetch(url + path)).text();
+  expect((await textOf('/records?offset=0')) + (await textOf(''))).not.toMatch(/isNull|compaction[OE]/);
+  expect(await textOf('?settings=true')).toContain('"keepsEmpty":true');
+});

@@ -1,0 +1,130 @@
+/** Mirrors and backups of a topic whose compaction changes, or that keeps empty values. */
+// @module-tag slow
+import { expect, test, vi } from 'vitest';
+import { Broker } from '../../../src/api/index.ts';
+import { utf8 } from '../../../src/client/index.ts';
+import { compactFor, HOUR_MS, put, rowsOf } from '../../support/tables.ts';
+import { Scene } from '../backup/support/scene.ts';
+import { LATEST, Site } from '../backup/support/site.ts';
+import { copy, intercepted, Mirror, Region, withoutRecords } from '../mirror/support.ts';
+
+const COMPACTION = { tombstoneRetentionMs: HOUR_MS };
+
+async function regionAtLevel13(): Promise<Region> {
+  const { start } = Broker;
+  using spy = vi.spyOn(Broker, 'start');
+  spy.mockImplementation((options, ...rest) => start({ ...options, initialLevel: 13, featureLevelMax: 13 }, ...rest));
+  return await Region.start();
+}
+
+test('a copy follows compaction and growth, and a failback follows a change after the promotion', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'table' });
+  await put(eu.client, '=a', 'blank=', 'gone=1');
+  {
+    await using mirror = new Mirror(eu, us);
+    await mirror.round('table');
+    await eu.admin.setCompaction('table', COMPACTION);
+    await mirror.round('table');
+    await eu.admin.setCompaction('table', { minLagMs: 5 });
+    await eu.admin.run('setPartitions', { topic: 'table', partitions: 2, evenIfCompacted: true });
+    await put(eu.client, 'gone=');
+    await mirror.round('table');
+  }
+  await us.promote();
+  const settings = { compaction: COMPACTION, compactionOptions: { keepsEmpty: true, minLagMs: 5 } };
+  expect(await us.admin.describeTopic('table')).toMatchObject({ ...settings, partitions: [{}, {}] });
+  await compactFor(us.broker, 8 * HOUR_MS);
+  expect(await rowsOf(us.client)).toEqual(['=a', 'blank=']);
+  await us.admin.setCompaction('table', { tombstoneRetentionMs: 7 });
+  await copy(us, eu, ['table']);
+  expect((await eu.admin.describeTopic('table')).compaction).toEqual({ tombstoneRetentionMs: 7 });
+});
+
+test('a mirror whose polls are outdated notices the missed deletion of an empty value', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'table' });
+  await put(eu.client, 'blank=');
+  let [isBlocked, reads] = [false, 0];
+  await using mirror = new Mirror(eu, us, {
+    source: (client) =>
+      intercepted(withoutRecords('table', () => isBlocked)(client), async (method, _, call) => {
+        const result = await call();
+        if (method === 'readBatches') reads += 1;
+        return method === 'describeTopic' && reads < 2 ? { ...(result as object), compaction: undefined } : result;
+      }),
+  });
+  await mirror.round('table');
+  [isBlocked, reads] = [true, 0];
+  await eu.admin.setCompaction('table', COMPACTION);
+  await put(eu.client, 'blank=');
+  await compactFor(eu.broker, 8 * HOUR_MS);
+  expect(await rowsOf(eu.client)).toEqual([]);
+  isBlocked = false;
+  await mirror.logged('has keys that the source has deleted');
+});
+
+test('an older target gets the topic, until an empty value would delete its key there', async () => {
+  await using eu = await Region.start();
+  await using us = await regionAtLevel13();
+  await using scene = await Scene.start();
+  await eu.admin.createTopic({ name: 'table', compaction: { keepsEmpty: true, minLagMs: 5 } });
+  await eu.admin.createTopic({ name: 'plain' });
+  await put(eu.client, 'k=1', 'gone=');
+  await scene.save('without', { client: eu.client, topics: ['table'] });
+  {
+    await using mirror = new Mirror(eu, us);
+    await mirror.round('table', 'plain');
+    await put(eu.client, 'k=empty');
+    await mirror.logged('offset 2 of table/0 has an empty value');
+    expect(await rowsOf(us.client)).toEqual(['k=1', 'gone=null']);
+    await eu.admin.setCompaction('plain', {});
+    await mirror.logged('"plain" is compacted now');
+  }
+  await scene.save('with', { client: eu.client, topics: ['table'] });
+  await us.admin.deleteTopic('table');
+  await scene.restore('without', { client: us.client });
+  expect(await rowsOf(us.client)).toEqual(['k=1', 'gone=null']);
+  await us.admin.deleteTopic('table');
+  await expect(scene.restore('with', { client: us.client })).rejects.toThrow('has an empty value');
+});
+
+test('a backup during which compaction is turned on keeps the records before a gap', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await source.admin.createTopic({ name: 'table' });
+  await put(source, '=a', 'blank=', 'k=1');
+  await source.topic('table', utf8).appendLater({ value: 'delayed' }, { afterMs: 5 * HOUR_MS });
+  const change = async (): Promise<void> => {
+    await source.admin.setCompaction('table', COMPACTION);
+    await put(source, 'k=2');
+    await compactFor(scene.eu, HOUR_MS);
+  };
+  let changed: Promise<void> | undefined;
+  const client = intercepted(scene.eu.client(), async (method, _, call) => {
+    if (method === 'readBatches') changed ??= change();
+    await changed;
+    return await call();
+  });
+  await scene.save('backup', { client });
+  await scene.restore();
+  await compactFor(scene.us, 8 * HOUR_MS);
+  expect(await rowsOf(target)).toEqual(['=a', 'blank=', 'k=2', '=delayed']);
+});
+
+test('an increment brings no key back that was forgotten under a change that has been undone', async () => {
+  await using site = await Site.start();
+  const { source, eu } = site.scene;
+  await source.admin.createTopic({ name: 'table', compaction: {} });
+  await put(source, 'gone=old', 'k=kept');
+  await site.save();
+  await source.admin.setCompaction('table', { tombstoneRetentionMs: 1_000 });
+  await put(source, 'gone=');
+  await compactFor(eu, HOUR_MS);
+  expect(await rowsOf(source)).toEqual(['k=kept']);
+  await source.admin.setCompaction('table', { tombstoneRetentionMs: null });
+  await site.save();
+  expect(await site.restored(LATEST, 'table')).not.toContain('old');
+});
