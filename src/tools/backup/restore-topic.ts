@@ -4,6 +4,7 @@ import { historyOf, type LogError } from '../../protocol/index.ts';
 import { isTooOld } from '../../protocol/refusals.ts';
 import { backupSourceOf } from '../../protocol/restores.ts';
 import { sendOptions } from '../copy/compaction.ts';
+import { sendDeclarations, WITHOUT_DECLARATIONS } from '../copy/declarations.ts';
 import { isRefusal } from '../copy/refusal.ts';
 import { sendRetention, specOf } from '../copy/topic-settings.ts';
 import { copyCondition, ifCopy } from '../state/index.ts';
@@ -22,6 +23,18 @@ const REPLACEMENTS_MAX = 10;
 
 /** @returns a closed copy, or an ordinary topic below feature level 10. */
 export async function claimTopic(claiming: Claiming, topic: SelectedTopic): Promise<TopicInfo> {
+  const copy = await createOrResume(claiming, topic);
+  const { kafka, retention } = topic.saved;
+  if (kafka === undefined) return copy;
+  const settings = { ...kafka.settings };
+  // The restore may have raised the size limit.
+  if ((copy.retention.maxBytes ?? null) !== retention.maxBytes) delete settings['retention.bytes'];
+  const isSent = await sendDeclarations(claiming.client, copy, copyCondition(copy), { ...kafka, settings });
+  if (!isSent) claiming.report.warn(`${copy.name}: ${WITHOUT_DECLARATIONS}. Set them again after the upgrade`);
+  return copy;
+}
+
+async function createOrResume(claiming: Claiming, topic: SelectedTopic): Promise<TopicInfo> {
   const { client, file } = claiming;
   const { plan } = file.backup;
   const replacing: Claiming = topic.isImplied ? { ...claiming, replaces: 'bare' } : claiming;

@@ -2,8 +2,10 @@
  * Produce and InitProducerId. The batches of a connection reach their partitions in order, and each append waits for a
  * majority, whatever `acks` says. docs/feature-internals.md explains why an acknowledged batch is always stored.
  */
+
 import { type AppendRequest, LEADER_WAIT_MS, type LedPartition, type QuotaRate } from '../../../api/index.ts';
 import { LogError, type ProducerTuple, TOPIC_NAME_BYTES_MAX } from '../../../protocol/index.ts';
+import { numberIn } from '../../../protocol/kafka-settings.ts';
 import { type Call, checked, type Handlers, throttle } from '../call.ts';
 import { ORDINARY_REQUEST_BYTES_MAX, REQUEST_BYTES_MAX } from '../wire/buffers.ts';
 import {
@@ -136,7 +138,8 @@ export class Producers {
       if (records.length > ORDINARY_REQUEST_BYTES_MAX) {
         throw new LogError('TOO_LARGE', `A batch has at most ${call.options.batchBytesMax} bytes.`);
       }
-      const { batch, arrival } = storedForm(records, isCompacted, call);
+      const messageBytesMax = numberIn('max.message.bytes', target.value.declared?.['max.message.bytes']);
+      const { batch, arrival } = storedForm(records, isCompacted, call, messageBytesMax);
       this.#begunBytes += batch.length;
       const redirect = call.port.servedBy === 'leader';
       leaveWindow = redirect
