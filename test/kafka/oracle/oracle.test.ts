@@ -8,6 +8,7 @@ import { type ApacheKafka, HAS_KAFKA, startKafka } from '../../support/apache-ka
 import { GroupComparison } from './groups.ts';
 import { Pair, SEEN } from './pair.ts';
 import { compareRecords } from './records.ts';
+import { compareSessions } from './sessions.ts';
 import { compareSettings } from './settings.ts';
 import { compareBacklogs, compareGaps, compareLargeRequest, compareSearches } from './sizes.ts';
 
@@ -25,7 +26,7 @@ const GROUP_NAMES = [
 const NODE = { nodeId: 'n1', storage: 'memory', listen: false, kafka: { listen: '127.0.0.1:0' } } as const;
 const EXPECTED = {
   Produce: [0, 2, 3, 10, 21, 45, 47, 87],
-  Fetch: [0, 1, 3, 100],
+  Fetch: [0, 1, 3, 70, 71, 100, 106],
   CreateTopics: [0, 36],
   JoinGroup: [0, 23, 24, 25, 26],
   SyncGroup: [0, 22, 25, 27],
@@ -61,6 +62,8 @@ describe.runIf(HAS_KAFKA)('beside Apache Kafka', () => {
   test.each(SEEDS)('topics and records, seed %i', async (seed) => compareRecords(await open(seed), `t${seed}`, 200));
 
   test.each(SEEDS)('settings, seed %i', async (seed) => compareSettings(await open(seed), `s${seed}`, 10));
+
+  test.each(SEEDS)('fetch sessions, seed %i', async (seed) => compareSessions(await open(seed), `f${seed}`, 200));
 
   test.each(SEEDS)('a group, seed %i', async (seed) => {
     const name = `${GROUP_NAMES[seed % GROUP_NAMES.length]}${seed}`;

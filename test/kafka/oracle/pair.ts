@@ -97,6 +97,8 @@ export class Pair {
 
   /** The order of topics, partitions and members has no meaning. */
   #comparable(value: Message, key = ''): Message {
+    if (key === 'sessionId') return value !== 0;
+    if (key === 'responses' && value[0]?.partitions) return this.#comparable(partitionsIn(value));
     if (key === 'records') return wholeBatchesIn(value).map(comparableBatch);
     if (value instanceof Uint8Array) return Buffer.from(value).toString('hex');
     if (typeof value !== 'object' || value === null) return this.aliases.get(value) ?? value;
@@ -110,6 +112,11 @@ export class Pair {
     );
     return Object.fromEntries(names.map((name) => [name, this.#comparable(value[name], name)]));
   }
+}
+
+/** Kafka may name a topic several times in the response to a Fetch. */
+function partitionsIn(topics: readonly Message[]): Message[] {
+  return topics.flatMap(({ topic, partitions }) => partitions.map((partition: Message) => ({ topic, partition })));
 }
 
 /** Kafka may cut off the last batch of a partition. */

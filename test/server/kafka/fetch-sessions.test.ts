@@ -1,10 +1,12 @@
 /** What a connection keeps between its fetches, and how long a fetch waits. */
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
+import { gzipSync } from 'node:zlib';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Reads } from '../../../src/partition/reads.ts';
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
-import { startNode } from './support/connect.ts';
+import { SharedCluster } from './shared-port/cluster.ts';
+import { connectTo, startNode } from './support/connect.ts';
 import { Consumer } from './support/consumer.ts';
 import { batchOf, fetchRequest, produce } from './support/requests.ts';
 import type { Wire } from './support/wire.ts';
@@ -78,6 +80,30 @@ test('a session reports a deleted topic, and follows a new topic of that name', 
   expect(await consumer.poll()).toEqual({ 0: [] });
   await append(0, 'new');
   expect(await timed(consumer.poll(LONG))).toEqual([{ 0: ['new'] }, 0]);
+});
+
+test('a session reports that the leader has moved, and continues when it returns', async () => {
+  const cluster = await SharedCluster.start(3, { kafka: { listen: '127.0.0.1:0' } });
+  const leader = await cluster.leaderOf('orders');
+  const wire = await connectTo(cluster.servers.get(leader)!.kafkaAddress!);
+  const consumer = new Consumer(wire, 'orders', 1);
+  await consumer.poll();
+  const polled = timed(consumer.poll(LONG));
+  await cluster.client.admin.transferLeader('orders', 0, cluster.othersOf(leader)[0]!);
+  expect(await polled).toEqual([{ 0: CODES.NOT_LEADER_OR_FOLLOWER }, 0]);
+  await cluster.client.admin.transferLeader('orders', 0, leader);
+  await produce(wire, 'orders', batchOf(['a']));
+  expect(await consumer.poll(LONG)).toEqual({ 0: ['a'] });
+});
+
+test('cached compressed batches count against a quota with their plain size', async () => {
+  const { writer, connectAs } = await withSession(1);
+  const batch = batchOf([[...Array(20_000).keys()].join()], { attributes: 1, transform: gzipSync });
+  await produce(writer, 'wide', batch);
+  const wire = await connectAs('bob', { read: ['wide'], quota: { readBytesPerSecond: batch.length + 1_000 } });
+  const { responses, throttleTimeMs } = await wire.ask('Fetch', fetchRequest('wide', 0));
+  expect(responses[0].partitions[0].records).toHaveLength(batch.length);
+  expect(throttleTimeMs).toBeGreaterThan(0);
 });
 
 test('small responses starve no partition of a session', async () => {

@@ -110,7 +110,8 @@ export class FetchSession {
     for (const wanted of topics) if (wanted.partitions.length > 0) this.#add(wanted);
     if (isFull) this.#dropOutdated(before);
     else if (forgottenTopicsData.length > 0) this.#forget(forgottenTopicsData);
-    if (this.reads.length === 0) this.id = 0;
+    // As in Kafka, a request that forgets all partitions ends the session.
+    if (!isFull && this.reads.length === 0) return this.begin({ ...request, sessionEpoch: -1 }, version, user);
     if (this.#tryCount()) return DONE;
     // Without room, a full request is still served, and nothing is kept afterward.
     this.#release();
@@ -121,7 +122,7 @@ export class FetchSession {
 
   end(): void {
     this.onChange = undefined;
-    if (this.#counted === 0) this.clear();
+    if (this.#counted < this.reads.length) this.clear();
   }
 
   clear(): void {

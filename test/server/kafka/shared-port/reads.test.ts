@@ -156,3 +156,15 @@ test('remote partitions are read concurrently, and stay compressed', async () =>
   expect(responses[0].partitions).toHaveLength(30);
   for (const { records } of responses[0].partitions) expect(records).toHaveLength(batch.length);
 });
+
+test('the reads of many connections take turns at a peer', async () => {
+  const { cluster, node, leader } = await reading(5);
+  const wires = Array.from({ length: 100 }, () => cluster.connect(node));
+  await sleep(100);
+  const forwarded = spyOnForwarded();
+  cluster.network.stalledUntilMs.set(`${leader}>${node}`, Date.now() + 200);
+  const fetched = Promise.all(wires.map((wire) => fetchFrom(wire, 'orders')));
+  await sleep(100);
+  expect(forwarded).toHaveBeenCalledTimes(64);
+  for (const { values } of await fetched) expect(values).toEqual(['a']);
+});
