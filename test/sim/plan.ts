@@ -18,6 +18,7 @@ import { JOURNAL_FAULTS } from './faults/journal-faults.ts';
 import { LASTING_FAULTS } from './faults/lasting-faults.ts';
 import { SLOW_DISKS, SlowDisks } from './faults/slow-disks.ts';
 import { COORDINATED, type CoordinatedKind } from './groups/kinds.ts';
+import { ERASING } from './invariants/erased-bytes-vanish.ts';
 import { JOURNAL_KINDS, planJournal } from './journal-plan.ts';
 import { LEVEL_KINDS, type LevelPlan, planLevels } from './levels/plan.ts';
 import {
@@ -44,9 +45,6 @@ export interface PlanOptions {
 }
 
 const SCRUB = { scrub: { periodMs: 200, bytesPerSecond: 1024 * 1024 } };
-
-/** Deleted streams leave the disks within a run. */
-const ERASING = { eraseMs: 400, compactionPeriods: { lookMs: 100, retryMs: 200, reportMs: 200 } };
 
 /** All kinds that a seed may switch on and `without` may leave out. */
 export const KINDS: readonly string[] = [

@@ -39,6 +39,7 @@ import { erasedBytesVanish } from './invariants/erased-bytes-vanish.ts';
 import { LoggedRecords } from './invariants/logged-records.ts';
 import { recoveryIsFaithful } from './invariants/recovery-is-faithful.ts';
 import { type GroupView, View, Violation } from './invariants/view.ts';
+import { COMPRESSED_TOPIC } from './kafka/compressed-topic.ts';
 import { foundCluster } from './levels/founding.ts';
 import { Upgrade } from './levels/upgrade.ts';
 import { dropsTombstones } from './node-features.ts';
@@ -190,7 +191,8 @@ class Simulation {
         recoveryIsFaithful((node) => this.#cluster.node(node).faults),
         erasedBytesVanish({
           logged: this.#logged,
-          hasStreams: (group) => this.#partitionOf(CHATS_TOPIC, group) !== undefined,
+          hasStreams: (group) =>
+            [CHATS_TOPIC, COMPRESSED_TOPIC].some((topic) => this.#partitionOf(topic, group) !== undefined),
           node: (id) => this.#cluster.node(id),
           count: (effect) => this.#count(effect),
         }),

@@ -12,6 +12,9 @@ export interface ErasingParts {
   count(effect: string): void;
 }
 
+/** With these options, deleted streams leave the disks within a run. */
+export const ERASING = { eraseMs: 400, compactionPeriods: { lookMs: 100, retryMs: 200, reportMs: 200 } };
+
 /** The search covers this many of the latest batches, which are the likeliest to be left in the journal. */
 const SEARCHED_MAX = 30;
 

@@ -1,4 +1,5 @@
 /** The records of all batches that replicas have appended, with their streams, also after a log was cut or trimmed. */
+import { plainOf } from '../../../src/partition/compressed-entries.ts';
 import { MARKS, type Mark } from '../../../src/partition/streams/index-range.ts';
 import { decodeRecords, firstLeftBy, markerOf, type RecordHeader } from '../../../src/protocol/index.ts';
 import type { GroupView, Invariant } from './view.ts';
@@ -28,7 +29,9 @@ export class LoggedRecords {
       for (const { header, payload } of entries) {
         const key = header.index * TERMS + header.term;
         // A gap in a copy is a batch entry without a payload.
-        if (header.kind === 'batch' && payload.length > 0 && !known.has(key)) known.set(key, recordsOf(payload));
+        if (header.kind === 'batch' && payload.length > 0 && !known.has(key)) {
+          known.set(key, recordsOf(plainOf({ header, payload })));
+        }
       }
     },
   };

@@ -34,7 +34,9 @@ export async function produceInOrder(client: KafkaClient, oracle: KafkaOracle, i
       const sequence = (first + made) % SEQUENCES;
       const values = Array.from({ length: 1 + random.below(3) }, () => `${id} ${made++}`);
       const codec = random.chance(0.2) && { attributes: 2, transform: compress<Buffer> };
-      window.push({ values, bytes: batchOf(values, { id, sequence, ...codec }), isAcked: false });
+      // With this header, a batch of several records is worth keeping compressed.
+      const records = codec ? values.map((value) => ({ value, header: '.'.repeat(400) })) : values;
+      window.push({ values, bytes: batchOf(records, { id, sequence, ...codec }), isAcked: false });
     }
     // A client with stale metadata asks a node that may become the leader between two batches.
     leader ??= random.chance(0.3) ? random.pick([...world.cluster.nodes.keys()]) : await client.leaderOf(partition);

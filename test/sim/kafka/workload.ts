@@ -2,8 +2,10 @@
 import { DELETE_POSITIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
+import { ERASING } from '../invariants/erased-bytes-vanish.ts';
 import { fromRange } from '../workloads/ranges.ts';
 import type { Workload } from '../workloads/workload.ts';
+import { CompressedTopic } from './compressed-topic.ts';
 import { deleteOffset } from './delete-offset.ts';
 import { KafkaClient, PARTITIONS, TOPIC } from './kafka-client.ts';
 import { KafkaOracle } from './kafka-oracle.ts';
@@ -16,10 +18,11 @@ const EXPIRY_MS_MAX = 3_650 * 24 * 3_600_000;
 export const KAFKA: Workload = {
   name: 'kafka',
   chance: 0.06,
-  options: (random) => ({ kafkaGroupExpiryMs: fromRange(random, 0, EXPIRY_MS_MAX) }),
+  options: (random) => ({ ...ERASING, kafkaGroupExpiryMs: fromRange(random, 0, EXPIRY_MS_MAX) }),
   create(context) {
     const oracle = new KafkaOracle(context);
     const settings = new SettingChanges();
+    const compressed = new CompressedTopic();
     /** Runs one program after the other in a process of its own. */
     const repeat = async (name: string, isDone: () => boolean, run: (client: KafkaClient) => Promise<void>) => {
       const it = context.newClient(name);
@@ -53,8 +56,9 @@ export const KAFKA: Workload = {
         });
       });
       const runsTools = it.random.chance(0.5);
-      await Promise.all([Promise.all(producers).then(() => (isProduced = true)), ...members]);
+      const produced = Promise.all(producers).then(() => (isProduced = true));
+      await Promise.all([produced, ...members, compressed.run(context, it)]);
     };
-    return { invariants: [oracle.invariant], run };
+    return { invariants: [oracle.invariant, compressed.invariant], run };
   },
 };

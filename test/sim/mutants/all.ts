@@ -4,6 +4,7 @@ import { BALANCING_MUTANTS, TESTED_BALANCING_MUTANTS } from './list/balancing.ts
 import { BROKER_MUTANTS } from './list/broker.ts';
 import { CATALOG_MUTANTS, TESTED_CATALOG_MUTANTS } from './list/catalog.ts';
 import { COMPACTION_MUTANTS } from './list/compaction.ts';
+import { COMPRESSION_MUTANTS } from './list/compression.ts';
 import { CONTROL_MUTANTS } from './list/controls.ts';
 import { CURSOR_MUTANTS, TESTED_CURSOR_MUTANTS } from './list/cursors.ts';
 import { DELIVERY_MUTANTS } from './list/delivery.ts';
@@ -84,6 +85,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DIVERGENCE_MUTANTS,
   ...GROUP_MUTANTS,
   ...KAFKA_MUTANTS,
+  ...COMPRESSION_MUTANTS,
   ...QUEUE_MUTANTS,
   ...STREAM_MUTANTS,
   ...DELIVERY_MUTANTS,

@@ -2,6 +2,7 @@
  * Reports replicas that restart after they received compacted entries and before they caught up. Such a replica has
  * lost its read barrier (docs/known-limits.md, "Compaction"). The barrier is not consulted, so its defects show.
  */
+import { hasLostRecords } from '../../../src/partition/compressed-entries.ts';
 import type { Note } from '../../../src/tools/crash-lab/history/index.ts';
 import type { Invariant } from '../invariants/view.ts';
 
@@ -23,8 +24,7 @@ export function interruptedCatchUps(report: (group: number, interruption: Interr
     },
     appended({ id }, { node }, entries) {
       const target = furthest.get(id);
-      if (target !== undefined && entries.some(({ header }) => header.compacted !== undefined))
-        targets.set(`${node}/${id}`, target);
+      if (target !== undefined && entries.some(hasLostRecords)) targets.set(`${node}/${id}`, target);
     },
     stepped({ id }, { node, commit }) {
       const target = targets.get(`${node}/${id}`);

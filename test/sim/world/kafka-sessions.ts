@@ -15,7 +15,7 @@ const WINDOW_BYTES = 600;
 const OPTIONS = {
   createTopics: false,
   partitions: 1,
-  fetchCodecs: [],
+  fetchCodecs: ['snappy'] as const,
   recordBytesMax: 8 * 1024,
   batchBytesMax: 16 * 1024,
 };

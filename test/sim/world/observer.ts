@@ -506,8 +506,8 @@ function wrapRequests(): void {
     Partition.prototype,
     'append',
     (append) =>
-      function (this: Partition, batch, header, producer, demands) {
-        const answer = append.call(this, batch, header, producer, demands);
+      function (this: Partition, batch, header, producer, demands, ...rest) {
+        const answer = append.call(this, batch, header, producer, demands, ...rest);
         const mine = watch;
         if (mine === undefined) return answer;
         const request = { producer, recordCount: header.recordCount, isFence: demands?.isFence === true };

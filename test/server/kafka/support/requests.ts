@@ -1,5 +1,8 @@
 /** Batches as Kafka's clients write them, and the requests that many tests send. */
+import { codecIn } from '../../../../src/protocol/batch-codec.ts';
+import { arrivalOf } from '../../../../src/protocol/compressed-batch.ts';
 import {
+  BATCH_BYTES_MAX,
   BATCH_OVERHEAD_BYTES,
   crc32cPortable,
   decodeRecords,
@@ -69,7 +72,9 @@ export function consumed(bytes: Uint8Array, offset = 0): { offsets: number[]; va
   if (bytes.length === BATCH_OVERHEAD_BYTES) {
     return { offsets: [], values: [], next: Number(Buffer.from(bytes).readBigInt64BE()) + 1 };
   }
-  const batches = splitBatches(bytes);
+  const batches = splitBatches(bytes).map((batch) =>
+    codecIn(batch) === 0 ? batch : arrivalOf(batch, BATCH_BYTES_MAX, crc32cPortable).plain,
+  );
   const records = batches.flatMap((batch) =>
     readBatchHeader(batch).attributes & CONTROL ? [] : decodeRecords(batch, offset),
   );

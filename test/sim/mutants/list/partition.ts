@@ -101,8 +101,8 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: READS,
-        from: 'batchesOf(entries.filter(({ header }) => header.index <= this.appliedIndex))',
-        to: 'batchesOf(entries)',
+        from: 'entries.filter(({ header }) => header.index <= this.appliedIndex)',
+        to: 'entries',
       },
     ],
   },
