@@ -47,6 +47,7 @@ export const LISTED: Readonly<Record<string, readonly string[]>> = {
   sockets: ['test/bullmq/oracle/gate.'],
   bullmq: ['test/bullmq/'],
   'kafka-programs': ['test/kafka/programs/'],
+  'kafka-shared': ['test/kafka/shared-port/'],
   kafka: ['test/kafka/'],
   runtimes: ['test/processes/other-runtimes.', 'test/processes/package.', 'test/processes/scripts.'],
   console: ['test/e2e/console.long.', 'test/e2e/console-', 'test/e2e/secure-page.', 'test/e2e/slow-link.long.'],

@@ -1,6 +1,6 @@
 /** The driver of KafkaJS: see ../drivers.ts. */
 const { readFileSync } = require('node:fs');
-const { CompressionTypes, Kafka, logLevel } = require('kafkajs');
+const { CompressionTypes, Kafka, logLevel, Partitioners } = require('kafkajs');
 const { brokers, command, endOfInput, printRecord, run, sendInput, settings, topic } = require('./command-line.cjs');
 
 const login = settings['sasl.mechanism'] && {
@@ -18,7 +18,7 @@ const kafka = new Kafka({ brokers, logLevel: logLevel.WARN, connectionTimeout: 6
 async function produce() {
   const transactionalId = settings['transactional.id'];
   // If a send() spans partitions, its retry omits those that have moved to a broker that has already responded.
-  const createPartitioner = () => () => 0;
+  const createPartitioner = settings.partitioner ? Partitioners.DefaultPartitioner : () => () => 0;
   const idempotence = settings['enable.idempotence'] === 'true' && { idempotent: true, createPartitioner, retry };
   const producer = kafka.producer({ transactionalId, ...idempotence });
   await producer.connect();
@@ -29,7 +29,8 @@ async function produce() {
 }
 
 async function consume() {
-  const consumer = kafka.consumer({ groupId: settings['group.id'], maxWaitTimeInMs: 500 });
+  const sessionTimeout = Number(settings['session.timeout.ms'] ?? 30_000);
+  const consumer = kafka.consumer({ groupId: settings['group.id'], sessionTimeout, maxWaitTimeInMs: 500 });
   await consumer.connect();
   await consumer.subscribe({ topic, fromBeginning: true });
   await consumer.run({ eachMessage: async ({ partition, message }) => printRecord(partition, message) });

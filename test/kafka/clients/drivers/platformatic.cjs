@@ -2,7 +2,8 @@
 const { Admin, Consumer, Producer, stringSerializers } = require('@platformatic/kafka');
 const { brokers, command, endOfInput, printRecord, run, sendInput, settings, topic } = require('./command-line.cjs');
 
-const options = { clientId: 'driver', bootstrapBrokers: brokers };
+const retries = settings.retries && { retries: Number(settings.retries) };
+const options = { ...retries, clientId: 'driver', bootstrapBrokers: brokers };
 
 async function produce() {
   const { 'compression.type': compression = 'none', 'transactional.id': transactionalId } = settings;
@@ -11,14 +12,15 @@ async function produce() {
   const producer = new Producer({ ...options, idempotent, compression, transactionalId, serializers });
   if (transactionalId) await producer.beginTransaction();
   // A request is retried whole, so it fails forever once its partitions have different leaders.
-  const place = { topic, partition: 0 };
+  const place = settings.partitioner ? { topic } : { topic, partition: 0 };
   await sendInput((messages) => producer.send({ messages: messages.map((message) => ({ ...place, ...message })) }));
   await producer.close();
 }
 
 async function consume() {
   const { 'group.id': groupId, 'group.protocol': groupProtocol = 'classic' } = settings;
-  const consumer = new Consumer({ ...options, groupId, groupProtocol, maxWaitTime: 500, autocommit: false });
+  const autocommit = Number(settings['auto.commit.interval.ms']) || false;
+  const consumer = new Consumer({ ...options, groupId, groupProtocol, maxWaitTime: 500, autocommit });
   const stream = await consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest' });
   const latest = new Map();
   stream.on('data', (message) => {
