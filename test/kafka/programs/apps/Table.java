@@ -13,7 +13,8 @@ public class Table {
     var text = Serdes.String();
     var builder = new StreamsBuilder();
     builder.stream("notes", Consumed.with(text, text))
-        .toTable(Materialized.<String, String>as(Stores.inMemoryKeyValueStore("notes")).withCachingDisabled());
+        .toTable(Materialized.<String, String>as(Stores.inMemoryKeyValueStore("notes"))
+            .withKeySerde(text).withValueSerde(text).withCachingDisabled());
 
     try (var streams = new KafkaStreams(builder.build(), settings)) {
       streams.setStateListener((state, before) -> {
