@@ -23,7 +23,7 @@ export class KafkaClient {
   }
 
   /** Returns undefined if the connection fails, or is closed because the response is late. */
-  async ask(node: string, name: ApiName, body: object, waitMs = 0): Promise<Message> {
+  async ask(node: string, name: ApiName, body: object | ((version: number) => object), waitMs = 0): Promise<Message> {
     const { random, process, world } = this.it;
     const wire = this.wireTo(node);
     const [first, last] = VERSIONS[name] ?? [apiOf(name).first, apiOf(name).last];
@@ -31,7 +31,8 @@ export class KafkaClient {
     const timer = process.env.timers.after(timeoutMs, wire.close);
     this.it.countOperation();
     try {
-      return await wire.ask(name, body, first + random.below(last - first + 1));
+      const version = first + random.below(last - first + 1);
+      return await wire.ask(name, typeof body === 'function' ? body(version) : body, version);
     } catch (error) {
       if (!(error instanceof Disconnected)) throw error;
       return undefined;

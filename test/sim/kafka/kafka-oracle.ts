@@ -1,6 +1,7 @@
 /**
  * Compares what Kafka clients are told with the committed logs of their topic and of the coordinator:
  * - Each acknowledged or fetched record is at its offset, and a careful producer's records are there once, in order.
+ * - A fetch session returns nothing only to a consumer at the tail that it has reported.
  * - A member hears only of a stored generation, and a commit takes effect only in the latest one.
  * - A fetched position is no older than any acknowledged commit, and the group skips no record.
  * - A position is deleted only while the group has no stored member, and an acknowledged deletion is in the log.
@@ -76,6 +77,10 @@ export class KafkaOracle {
     this.onSeen(partition, offset, values);
     must(offset <= state.consumed, `the group skipped from ${state.consumed} to ${offset}`);
     state.consumed = Math.max(state.consumed, offset + values.length);
+  }
+
+  onEmptyFetch(offset: number, reportedTail: number | undefined): void {
+    must(offset === reportedTail, `a fetch session has no news for offset ${offset}, and its tail is ${reportedTail}`);
   }
 
   onJoined(member: string, generation: number): void {

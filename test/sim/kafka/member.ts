@@ -1,7 +1,8 @@
 /** A member of a classic group. It reads its partitions, commits, stalls now and then, and leaves or just vanishes. */
 import { SESSION_MS_MAX, SESSION_MS_MIN } from '../../../src/protocol/index.ts';
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
-import { commitRequest, consumed, fetchRequest, joinRequest } from '../../server/kafka/support/requests.ts';
+import { commitRequest, consumed, joinRequest } from '../../server/kafka/support/requests.ts';
+import { SESSIONS_VERSION, SessionClient } from '../../server/kafka/support/session-client.ts';
 import type { ApiName, Message } from '../../server/kafka/support/wire.ts';
 import { fromRange } from '../workloads/ranges.ts';
 import { GROUP, type KafkaClient, PARTITIONS, TOPIC } from './kafka-client.ts';
@@ -16,6 +17,8 @@ export class Member {
   readonly #oracle: KafkaOracle;
   readonly #claim: Message;
   readonly #leaders = new Map<number, string | undefined>();
+  /** The fetch session with each node, and the high watermarks that the node has reported. */
+  readonly #sessions = new Map<string, { readonly session: SessionClient; readonly tails: Map<number, number> }>();
   #coordinator: string | undefined;
   /** The next offset of each assigned partition, once it is known. Undefined while the member has to join. */
   #owned: Map<number, number | undefined> | undefined;
@@ -74,10 +77,8 @@ export class Member {
     const offset = owned && (owned.get(partition) ?? (await this.#position(partition)));
     if (offset === undefined) return;
     const leader = this.#leaders.get(partition) ?? (await client.leaderOf(partition));
-    const limits = { maxWaitMs: client.it.random.pick([0, 100]), maxBytes: client.it.random.pick([1, 2_000, 1 << 30]) };
-    const response =
-      leader && (await client.ask(leader, 'Fetch', { ...fetchRequest(TOPIC, offset, partition), ...limits }));
-    const { errorCode = CODES.REQUEST_TIMED_OUT, records } = response?.responses[0].partitions[0] ?? {};
+    const fetched = leader === undefined ? undefined : await this.#fetch(leader, partition, offset);
+    const { errorCode = CODES.REQUEST_TIMED_OUT, records } = fetched ?? {};
     oracle.expectRetriable('Fetch', errorCode);
     this.#leaders.set(partition, errorCode === CODES.NONE ? leader : undefined);
     if (errorCode !== CODES.NONE) return;
@@ -88,6 +89,30 @@ export class Member {
     if (next === oracle.positionOf(partition) || (await this.#ask('OffsetCommit', request)) === undefined) return;
     oracle.onCommitted(partition, request.topics[0].partitions[0].committedMetadata);
     client.it.count('Kafka offset committed');
+  }
+
+  /** Also asks for the node's other partitions, but drops their records, as a paused consumer does. */
+  async #fetch(node: string, partition: number, offset: number): Promise<Message> {
+    const { it } = this.#client;
+    const { session, tails } = this.#sessions.get(node) ?? { session: new SessionClient(TOPIC), tails: new Map() };
+    this.#sessions.set(node, { session, tails });
+    const offsets = new Map([[partition, offset]]);
+    for (const [other, next] of this.#owned ?? []) {
+      if (next !== undefined && this.#leaders.get(other) === node) offsets.set(other, next);
+    }
+    const limits = { maxWaitMs: it.random.pick([0, 100]), maxBytes: it.random.pick([1, 2_000, 1 << 30]) };
+    const response = await this.#client.ask(node, 'Fetch', (version: number) => {
+      if (version < SESSIONS_VERSION) session.onResponse(undefined);
+      return { ...session.request(offsets), ...limits };
+    });
+    session.onResponse(response);
+    if (response === undefined || response.errorCode === CODES.FETCH_SESSION_ID_NOT_FOUND) return undefined;
+    this.#oracle.expectRetriable('Fetch', response.errorCode);
+    const named: Message[] = response.responses[0]?.partitions ?? [];
+    for (const { partitionIndex, highWatermark } of named) tails.set(partitionIndex, highWatermark);
+    if (named.length === 0) this.#oracle.onEmptyFetch(offset, tails.get(partition));
+    const unchanged = { errorCode: CODES.NONE, records: new Uint8Array(0) };
+    return named.find(({ partitionIndex }) => partitionIndex === partition) ?? unchanged;
   }
 
   #commitOf(claim: Message, partition: number, next: number): Message {

@@ -37,6 +37,13 @@ export const KAFKA_MUTANTS: readonly Mutant[] = [
     "'may-begin' : 'may-begin'",
   ),
   mutant(
+    'kafka-session-omits-unread-records',
+    'A fetch session omits a partition whose tail has not moved, although it has unread records.',
+    'src/server/kafka/records/fetch-pass.ts',
+    'records.length === 0 && told?.highWatermark',
+    'told?.highWatermark',
+  ),
+  mutant(
     'kafka-generation-is-sent-early',
     'Members hear of a generation before it is stored.',
     GROUP,
