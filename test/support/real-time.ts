@@ -29,6 +29,7 @@ const REAL_TIME: readonly string[] = [
   'test/releases/kafka.test.ts',
   'test/releases/killed-nodes.test.ts',
   'test/releases/merged-calls.test.ts',
+  'test/releases/compression.test.ts',
   'test/releases/programs.test.ts',
   'test/releases/shared-groups.test.ts',
   'test/releases/types.test.ts',

@@ -38,7 +38,7 @@ export async function journaledEntries(dataDir: string, log: number): Promise<Jo
   return items;
 }
 
-/** Plain size of the segments without the zeros that are allocated in advance, plus the journaled payloads. */
+/** Unpacked size of the segments without the zeros that are allocated in advance, plus the journaled payloads. */
 export async function writtenBytes(dataDir: string, log: number): Promise<number> {
   const listed = await listedSegments(dataDir, log);
   let sum = 0;
@@ -46,7 +46,7 @@ export async function writtenBytes(dataDir: string, log: number): Promise<number
     const sealed = listed.find(({ path, isSealed }) => isSealed && path === file);
     sum += sealed?.fileBytes ?? (await readFile(file)).findLastIndex((byte) => byte !== 0) + 1;
   }
-  for (const { header } of await journaledEntries(dataDir, log)) sum += header.payloadBytes;
+  for (const { header } of await journaledEntries(dataDir, log)) sum += (header.compacted ?? header).payloadBytes;
   return sum;
 }
 

@@ -60,7 +60,8 @@ export class Load {
     );
     this.#clients.push(one!, two!, batching!, subscriber!, tailClient!);
     const posters = Array.from({ length: POSTERS }, (_, at) => this.#post(`f${at + 1}`));
-    this.#writers = [this.#produce('p1', one!), this.#produce('p2', two!), this.#append('b1', batching!), ...posters];
+    const producers = [this.#produce('p1', one!, 'none'), this.#produce('p2', two!, 'gzip')];
+    this.#writers = [...producers, this.#append('b1', batching!), ...posters];
     this.#readers = [this.#subscribe(subscriber!), this.#read(), this.#requestTail(tailClient!)];
     // stopWriting() and stopReading() throw the errors; until then they must not end the process.
     for (const work of [...this.#writers, ...this.#readers]) work.catch(() => undefined);
@@ -140,10 +141,10 @@ export class Load {
   }
 
   /** Uses one producer until its first failure, then a new one. */
-  async #produce(name: string, client: Client): Promise<void> {
+  async #produce(name: string, client: Client, compression: 'none' | 'gzip'): Promise<void> {
     for (let run = 0; this.#isWriting; run++) {
       const id = `${name}.${run}`;
-      const producer = client.topic(this.#options.topic).producer();
+      const producer = client.topic(this.#options.topic).producer({ compression });
       const inFlight = new Set<Promise<void>>();
       let isFailed = false;
       for (let order = 0; this.#isWriting && !isFailed; order++) {

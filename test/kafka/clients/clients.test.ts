@@ -1,13 +1,17 @@
 /** What every client must be able to do, and what it is told about the features that logdrive lacks. */
-import zlib from 'node:zlib';
+import { hash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { utf8 } from '../../../src/client/index.ts';
+import { codecIn } from '../../../src/protocol/batch-codec.ts';
+import { connectTo } from '../../server/kafka/support/connect.ts';
+import { fetchFrom } from '../../server/kafka/support/requests.ts';
 import { CLIENTS, type ClientName, driverOf, HAS_CLIENTS, IDEMPOTENT, nameOf, printed } from './drivers.ts';
 import { bytesSentOn, type MeteredNode, startMeteredNode } from './metered-node.ts';
 
-/** The nodes run on the Node.js of the test, which has zstd from 22.15. */
-const CODECS = ['none', 'gzip', 'snappy', 'lz4', ...('zstdDecompressSync' in zlib ? ['zstd'] : [])];
-const LINES = Array.from({ length: 200 }, (_, at) => `key${at} ${`välue${at}`.repeat(200)}`);
+/** In the order of their numbers. */
+const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];
+/** The hash keeps the compression ratio in the range in which a node stores a batch compressed. */
+const LINES = Array.from({ length: 200 }, (_, at) => `key${at} ${`välue${hash('sha512', `${at}`)}`.repeat(10)}`);
 
 /** What a client reports for a transactional id. Some replace the node's message by their own for its code. */
 const NO_TRANSACTIONS: readonly (readonly [ClientName, RegExp])[] = [
@@ -37,7 +41,7 @@ describe.skipIf(!HAS_CLIENTS)('one node', () => {
   afterAll(() => node?.[Symbol.asyncDispose]());
 
   describe.for(CLIENTS)('%s', (client) => {
-    test.for(client === 'KafkaJS' ? ['none', 'gzip'] : CODECS)('produces with the codec %s', async (codec) => {
+    test.for(client === 'KafkaJS' ? ['none', 'gzip'] : CODECS)('writes and reads the codec %s', async (codec) => {
       const topic = nameOf(client, codec);
       await node.cluster.client.admin.ensureTopic({ name: topic });
       const bytesBefore = bytesSentOn(node.sockets);
@@ -48,6 +52,13 @@ describe.skipIf(!HAS_CLIENTS)('one node', () => {
       // A client silently sends plain batches if it takes the broker to be too old for a codec.
       const wasCompressed = bytesSentOn(node.sockets) - bytesBefore < LINES.join().length / 2;
       expect(wasCompressed).toBe(codec !== 'none');
+
+      using wire = await connectTo(node.cluster.bootstrap);
+      expect(CODECS[codecIn((await fetchFrom(wire, topic)).records)]).toBe(codec);
+      const consumer = driverOf(client, node)('consume', topic, { 'group.id': topic });
+      await consumer.until('all records', () => consumer.events('record').length >= LINES.length);
+      await consumer.finish();
+      expect(consumer.events('record')).toEqual((await node.cluster.read(topic)).map(printed));
     });
 
     test("reads logdrive's records in a group, and resumes at its positions", async () => {

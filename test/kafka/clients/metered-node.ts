@@ -14,7 +14,8 @@ export async function startMeteredNode(options: { readonly isSecure?: boolean } 
   const relay = createServer({ noDelay: true }).listen(0, '127.0.0.1');
   await once(relay, 'listening');
   const bootstrap = `127.0.0.1:${(relay.address() as AddressInfo).port}`;
-  const cluster = await ListenerCluster.start({ ...options, nodes: 1, flags: ['--kafka-advertise', bootstrap] });
+  const flags = ['--kafka-advertise', bootstrap, '--kafka-fetch-codecs', 'gzip,snappy,lz4,zstd'];
+  const cluster = await ListenerCluster.start({ ...options, nodes: 1, flags });
   const sockets: Socket[] = [];
   relay.on('connection', (client) => {
     sockets.push(client);
