@@ -19,9 +19,6 @@ import {
 import { declarationsOf, withoutContradicted } from './declarations.ts';
 import type { CatalogTopic } from './types.ts';
 
-/** The feature level of the command `configure-topic`, of compaction's options, and of growing a compacted topic. */
-export const CONFIGURE_LEVEL = 14;
-
 export interface ConfigureCommand {
   readonly kind: 'configure-topic';
   readonly name: string;

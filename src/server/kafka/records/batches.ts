@@ -63,7 +63,7 @@ export function producerOf(bytes: Uint8Array): ProducerTuple | undefined {
 /** Returns a valid, uncompressed batch without producer fields. It may change `bytes`. @throws LogError, Refusal */
 export function storedForm(
   bytes: Uint8Array,
-  isCompacted: boolean,
+  deletesByEmptyValue: boolean,
   { options, crc32c }: Pick<KafkaContext, 'options' | 'crc32c'>,
   messageBytesMax: number = options.recordBytesMax,
 ): Pick<AppendRequest, 'batch' | 'arrival'> {
@@ -75,7 +75,7 @@ export function storedForm(
   const recordBytesMax = sent.length <= messageBytesMax ? Number.POSITIVE_INFINITY : options.recordBytesMax;
   let maxTimestampMs: number;
   try {
-    maxTimestampMs = checkRecords(batch, isCompacted, recordBytesMax);
+    maxTimestampMs = checkRecords(batch, deletesByEmptyValue, recordBytesMax);
   } catch (error) {
     // Damage in transit gets an error of its own, after which the client sends the batch again.
     verifyBatch(batch, crc32c);
@@ -128,7 +128,7 @@ function expand(sent: Buffer, bytesMax: number, crc32c: Crc32c): Arrival {
 }
 
 /** A malformed record would stop every Kafka consumer of the partition. @returns the largest timestamp. */
-function checkRecords(batch: Buffer, isCompacted: boolean, recordBytesMax: number): number {
+function checkRecords(batch: Buffer, deletesByEmptyValue: boolean, recordBytesMax: number): number {
   const { recordCount, baseTimestampMs } = readBatchHeader(batch);
   const cursor = new Cursor(batch, BATCH_OVERHEAD_BYTES, batch.length);
   let maxTimestampMs = Number.MIN_SAFE_INTEGER;
@@ -150,7 +150,7 @@ function checkRecords(batch: Buffer, isCompacted: boolean, recordBytesMax: numbe
       const what = `A record has more than ${recordBytesMax} bytes (limits.recordBytesMax)`;
       throw new LogError('TOO_LARGE', `${what}, and its batch exceeds the topic's max.message.bytes. Raise either.`);
     }
-    if (isCompacted && valueLength === 0) {
+    if (deletesByEmptyValue && valueLength === 0) {
       const what = 'An empty value would delete its key from this compacted topic';
       throw new LogError('INVALID', `${what}. Send at least one byte, or null to delete the key.`);
     }
@@ -169,10 +169,10 @@ function skip(cursor: Cursor, length: number): number {
 
 /** Returns the codecs that a consumer gets unexpanded, as bits. fetchedForm() edits only plain records. */
 export function codecsFor(
-  { hasStreams, isCompacted }: Pick<LedPartition, 'hasStreams' | 'isCompacted'>,
+  { hasStreams, deletesByEmptyValue }: Pick<LedPartition, 'hasStreams' | 'deletesByEmptyValue'>,
   { options, version }: Pick<Call, 'options' | 'version'>,
 ): number {
-  if (hasStreams || isCompacted) return 0;
+  if (hasStreams || deletesByEmptyValue) return 0;
   let codecs = 0;
   for (const name of options.fetchCodecs) {
     if (name !== 'zstd' || version >= ZSTD_VERSION) codecs |= 1 << CODECS[name];
@@ -184,13 +184,13 @@ export function codecsFor(
 export function fetchedForm(
   stored: Uint8Array,
   offset: number,
-  { hasStreams, isCompacted }: Pick<LedPartition, 'hasStreams' | 'isCompacted'>,
+  { hasStreams, deletesByEmptyValue }: Pick<LedPartition, 'hasStreams' | 'deletesByEmptyValue'>,
   crc32c: Crc32c,
 ): Uint8Array | undefined {
   try {
     const batch = hasStreams ? withoutMarkers(stored, crc32c) : stored;
     if (batch.length === 0 || !hasRecordFrom(offset, batch)) return undefined;
-    return isCompacted ? withNullTombstones(batch, crc32c) : batch;
+    return deletesByEmptyValue ? withNullTombstones(batch, crc32c) : batch;
   } catch (error) {
     // A malformed batch must not fail the intact batches of its page. The consumer reports it.
     if (LogError.is(error) && error.code === 'INVALID') return stored;

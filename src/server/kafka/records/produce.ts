@@ -134,12 +134,12 @@ export class Producers {
     try {
       if (Math.abs(sent.acks) > 1) throw new Refusal('INVALID_REQUIRED_ACKS', 'acks must be 0, 1 or all.');
       if (target.status === 'rejected') throw target.reason;
-      const { topicId, isCompacted, log, leader } = target.value;
+      const { topicId, deletesByEmptyValue, log, leader } = target.value;
       if (records.length > ORDINARY_REQUEST_BYTES_MAX) {
         throw new LogError('TOO_LARGE', `A batch has at most ${call.options.batchBytesMax} bytes.`);
       }
       const messageBytesMax = numberIn('max.message.bytes', target.value.declared?.['max.message.bytes']);
-      const { batch, arrival } = storedForm(records, isCompacted, call, messageBytesMax);
+      const { batch, arrival } = storedForm(records, deletesByEmptyValue, call, messageBytesMax);
       this.#begunBytes += batch.length;
       const redirect = call.port.servedBy === 'leader';
       leaveWindow = redirect

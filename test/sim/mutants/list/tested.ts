@@ -229,7 +229,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     id: 'quiet-topic-never-compacted',
     mistake: 'A deleted value stays in the active segment of a quiet topic, where no pass reaches it.',
     test: 'test/node/compaction-lag.test.ts',
-    edits: [{ file: 'src/node/maintenance.ts', from: '&& compactionLagMsMax,', to: '&& Infinity,' }],
+    edits: [{ file: 'src/node/maintenance.ts', from: 'min(compactionLagMsMax,', to: 'min(Infinity,' }],
   },
   {
     id: 'clean-point-outlives-repair',
