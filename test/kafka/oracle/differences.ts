@@ -25,7 +25,6 @@ export const DIFFERENCES: readonly Difference[] = [
   { quote: 'The response to a retry has no append time', fields: ['logAppendTimeMs'] },
   { quote: "decompressed on arrival, and stored without their producer's id", allowedIn: ['pair.ts', 'gunzipSync('] },
   { quote: 'count uncompressed bytes', allowedIn: ['records.ts', 'topic === zipped ?'] },
-  { quote: 'A compacted topic refuses an empty value', allowedIn: ['records.ts', "'v'.repeat(1 +"] },
   { quote: 'A retry whose original was already trimmed', allowedIn: ['records.ts', '!trimmed.has(name)'] },
   { quote: 'The largest timestamp is never that of a trimmed', allowedIn: ['records.ts', 'trimmed.has(name) ? -1'] },
   { quote: 'Timestamps may lie more than an hour ahead', allowedIn: ['sizes.ts', 'AHEAD_MS'] },

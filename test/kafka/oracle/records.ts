@@ -42,7 +42,7 @@ export async function compareRecords(pair: Pair, prefix: string, steps: number):
   const recordsOf = (hasKeys = true) =>
     Array.from({ length: 1 + random.below(3) }, () => ({
       key: hasKeys ? `k${random.below(2 ** 30)}` : undefined,
-      value: random.chance(0.1) ? null : 'v'.repeat(1 + random.below(60)),
+      value: random.chance(0.1) ? null : 'v'.repeat(random.below(60)),
       timestampMs: 1_000 + random.below(100),
       ...(random.chance(0.3) && { header: 'x' }),
     }));
