@@ -18,6 +18,7 @@ services:
       LOGDRIVE_KAFKA__SHARED_LISTEN: 0.0.0.0:19092
       LOGDRIVE_KAFKA__SHARED_ADVERTISE: 127.0.0.1:9092
       LOGDRIVE_KAFKA__CREATE_TOPICS: 'true'
+      LOGDRIVE_KAFKA__RETENTION_MS: '604800000'
     ports: ['127.0.0.1:4437:4437', '127.0.0.1:9092:19092']
     restart: unless-stopped
     init: true # Node.js ignores signals while it starts as the first process
