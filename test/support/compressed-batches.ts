@@ -5,7 +5,7 @@ import { CODECS, type CodecName } from '../../src/protocol/decompress.ts';
 import { BATCH_OVERHEAD_BYTES } from '../../src/protocol/index.ts';
 import { type BatchOptions, batchOf } from '../server/kafka/support/requests.ts';
 
-export const RECORDS = Array.from({ length: 12 }, (_, at) => ({
+export const RECORDS: { key: string; value: string; timestampMs: number }[] = Array.from({ length: 12 }, (_, at) => ({
   key: `user${at % 3}`,
   value: `${at} ${'a view of the page '.repeat(10)}`,
   timestampMs: 1_000 + at,
