@@ -5,6 +5,7 @@ import { MALFORMED_JSON } from '../groups/malformed-json.ts';
 import { KAFKA } from '../kafka/workload.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
+import { PLAIN_SIZES } from './plain-sizes.ts';
 import { SHARED_NAMES } from './shared-names.ts';
 import type { Workload } from './workload.ts';
 
@@ -18,4 +19,5 @@ export const WORKLOADS: readonly Workload[] = [
   SHARED_NAMES,
   MALFORMED_JSON,
   KAFKA,
+  PLAIN_SIZES,
 ];

@@ -10,6 +10,18 @@ const SMALL = 'storage/disk/small-file.ts';
 
 export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
+    id: 'retention-counts-compressed-bytes',
+    mistake: 'Retention by bytes counts a compressed batch as it is stored.',
+    alone: ['plain-sizes'],
+    edits: [{ file: 'storage/log/stored-segment.ts', from: ' + savedBytes,', to: ',' }],
+  },
+  {
+    id: 'restart-forgets-plain-sizes',
+    mistake: 'The manifest does not store what compression has saved.',
+    alone: ['plain-sizes'],
+    edits: [{ file: 'storage/log/manifest.ts', from: 'savings.some((bytes) => bytes > 0)', to: 'false' }],
+  },
+  {
     id: 'deletion-not-resumed',
     mistake: 'The files that a crash has left during their background deletion stay forever.',
     alone: ['crash-in-deletion'],
