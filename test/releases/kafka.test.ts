@@ -3,6 +3,7 @@ import { Kafka, logLevel, type SASLOptions } from 'kafkajs';
 import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
 import { TestCluster } from '../processes/support/test-cluster.ts';
+import { connectTo } from '../server/kafka/support/connect.ts';
 import { testCertificates } from '../support/certificates.ts';
 import { logdrive } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
@@ -37,6 +38,40 @@ test.runIf(hasReleased)('a rolling upgrade from 0.7.0 ends with the listener on'
   await Promise.all([producer.disconnect(), consumer.disconnect()]);
   expect([...values]).toEqual(['before n2', 'before n3', 'after']);
 });
+
+test.runIf(hasReleased)(
+  'after a rolling upgrade from 0.8.0, the shared port opens with `cluster upgrade`',
+  async () => {
+    await using cluster = await TestCluster.create({ released: { n1: '0.8.0', n2: '0.8.0', n3: '0.8.0' } });
+    await using client = await connect(cluster.nodes.map(({ address }) => address));
+    const brokers = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
+    await client.admin.createTopic({ name: 'orders', partitions: 3 });
+    for (const value of ['read', 'unread']) await client.topic('orders', utf8).append({ value, partition: 0 });
+    await client.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 1 }]);
+    for (const [at, node] of cluster.nodes.entries()) {
+      await node.drain();
+      node.start({ flags: ['--kafka-shared-listen', brokers[at]!] });
+      await node.ready();
+      await expect(connectTo(brokers[at]!).then((wire) => wire.ask('ApiVersions'))).rejects.toThrow();
+    }
+    expect(await client.admin.run('cluster', {})).toMatchObject({ featureLevel: 13 });
+    await eventually(() => client.admin.run('upgradeCluster', { level: 14 }), { what: 'the upgrade' });
+    const kafka = new Kafka({ brokers: brokers.slice(0, 1), ...QUIET });
+    const producer = kafka.producer({ idempotent: true });
+    const consumer = kafka.consumer({ groupId: 'billing', maxWaitTimeInMs: 100 });
+    const values = new Set<string>();
+    await Promise.all([producer.connect(), consumer.connect()]);
+    await producer.send({
+      topic: 'orders',
+      messages: [0, 1, 2].map((partition) => ({ partition, value: `new ${partition}` })),
+    });
+    await consumer.subscribe({ topic: 'orders', fromBeginning: true });
+    await consumer.run({ eachMessage: async ({ message }) => void values.add(`${message.value}`) });
+    await eventually(() => values.size >= 4, { what: 'the records of all partitions' });
+    await Promise.all([producer.disconnect(), consumer.disconnect()]);
+    expect([...values].sort()).toEqual(['new 0', 'new 1', 'new 2', 'unread']);
+  },
+);
 
 test.runIf(hasReleased).each([
   ['0.2.0', 'plain'],

@@ -173,6 +173,7 @@ class Simulation {
       random,
       run: workload.create({
         random,
+        stream: (name) => namedStream(options.seed, name),
         logged: this.#logged,
         options: plan.cluster.broker,
         kinds: plan.kinds,

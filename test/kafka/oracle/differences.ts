@@ -17,6 +17,7 @@ export const TIGHT_BYTES = 300;
 export const DIFFERENCES: readonly Difference[] = [
   { quote: 'Error texts differ', fields: ['errorMessage', 'recordErrors'] },
   { quote: 'the fields beside an error code', allowedIn: ['pair.ts', 'BESIDE_ERROR'] },
+  { quote: 'Broker 0 stands for every node', allowedIn: ['pair.ts', 'BROKER_IDS'] },
   { quote: 'the order of lists', allowedIn: ['pair.ts', '.sort('] },
   { quote: 'a request with two mistakes may get the other error', allowedIn: ['records.ts', 'WRONG.includes('] },
   { quote: 'some old versions of requests that Kafka 4 refuses', allowedIn: ['pair.ts', 'FIRST_VERSIONS'] },

@@ -1,10 +1,11 @@
 /** The same seeded requests go to Apache Kafka and to logdrive, in random versions, and must get the same responses. */
 // @module-tag slow
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { type Broker, createBroker } from '../../../src/index.ts';
 import { Prng } from '../../raft/support/prng.ts';
 import { amount, firstSeed } from '../../support/amount.ts';
 import { type ApacheKafka, HAS_KAFKA, startKafka } from '../../support/apache-kafka.ts';
+import { freePorts } from '../../support/free-ports.ts';
 import { GroupComparison } from './groups.ts';
 import { Pair, SEEN } from './pair.ts';
 import { compareRecords } from './records.ts';
@@ -23,7 +24,12 @@ const GROUP_NAMES = [
   '$Default',
   'n'.repeat(240),
 ];
-const NODE = { nodeId: 'n1', storage: 'memory', listen: false, kafka: { listen: '127.0.0.1:0' } } as const;
+const NODE = {
+  nodeId: 'n1',
+  storage: 'memory',
+  listen: false,
+  kafka: { listen: '127.0.0.1:0', sharedListen: '127.0.0.1:0' },
+} as const;
 const EXPECTED = {
   Produce: [0, 2, 3, 10, 21, 45, 47, 87],
   Fetch: [0, 1, 3, 70, 71, 100, 106],
@@ -39,7 +45,12 @@ const EXPECTED = {
 describe.runIf(HAS_KAFKA)('beside Apache Kafka', () => {
   let kafka: ApacheKafka;
   let broker: Broker;
-  const open = (seed: number, node = broker) => Pair.open([kafka.brokers[0]!, node.kafkaAddress!], new Prng(seed));
+  /** Even seeds use the shared port. */
+  const open = async (seed: number, node = broker) => {
+    const isShared = seed % 2 === 0;
+    const address = isShared ? node.kafkaSharedAddress : node.kafkaAddress;
+    return Object.assign(await Pair.open([kafka.brokers[0]!, address!], new Prng(seed)), { isShared });
+  };
 
   beforeAll(async () => {
     kafka = await startKafka({
@@ -68,6 +79,20 @@ describe.runIf(HAS_KAFKA)('beside Apache Kafka', () => {
   test.each(SEEDS)('a group, seed %i', async (seed) => {
     const name = `${GROUP_NAMES[seed % GROUP_NAMES.length]}${seed}`;
     await new GroupComparison(await open(-seed), name, `g${seed}`).run(20);
+  });
+
+  test('groups on a node that relays their requests', async () => {
+    const peers = Object.fromEntries((await freePorts(3)).map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]));
+    const start = ([nodeId, peerListen]: [string, string]) =>
+      createBroker({ ...NODE, nodeId, peerListen, peers, bootstrap: true });
+    const nodes = await Promise.all(Object.entries(peers).map(start));
+    for (const node of nodes) onTestFinished(() => node.stop());
+    await Promise.all(nodes.map((node) => node.ready()));
+    // A drained node coordinates no group.
+    await nodes[0]!.client().admin.run('drainNode', { node: 'n1' });
+    for (const seed of SEEDS.slice(0, 2)) {
+      await new GroupComparison(await open(2 * seed, nodes[0]), `relayed${seed}`, `r${seed}`).run(20);
+    }
   });
 
   test.each([

@@ -17,6 +17,7 @@ const IDENTITIES = ['host', 'port', 'clusterId', 'topicId', 'producerId'];
 const UNCOMPARED = new Set([...IDENTITIES, ...DIFFERENCES.flatMap(({ fields = [] }) => fields)]);
 /** The fields that say which item has failed. Clients ignore the others beside an error code. */
 const BESIDE_ERROR = new Set(['errorCode', 'name', 'index', 'partitionIndex', 'groupId', 'resourceName']);
+const BROKER_IDS = new Set(['nodeId', 'brokerId', 'controllerId', 'leaderId', 'replicaNodes', 'isrNodes']);
 /** Kafka 4 refuses the older versions of these APIs. */
 const FIRST_VERSIONS: Partial<Record<ApiName, number>> = {
   Produce: 3,
@@ -44,6 +45,8 @@ export class Pair {
   readonly wires: Both<Wire>;
   /** The names under which random ids are compared. */
   readonly aliases: Map<string, string> = new Map();
+  /** logdrive's side is the shared port, whose broker 0 stands for Kafka's broker 1. */
+  isShared = false;
   readonly #history: string[] = [];
 
   static async open(addresses: Both<string>, random: Prng): Promise<Pair> {
@@ -99,6 +102,7 @@ export class Pair {
   #comparable(value: Message, key = ''): Message {
     if (key === 'sessionId') return value !== 0;
     if (key === 'responses' && value[0]?.partitions) return this.#comparable(partitionsIn(value));
+    if (this.isShared && BROKER_IDS.has(key)) return [value].flat().map((id) => id || 1);
     if (key === 'records') return wholeBatchesIn(value).map(comparableBatch);
     if (value instanceof Uint8Array) return Buffer.from(value).toString('hex');
     if (typeof value !== 'object' || value === null) return this.aliases.get(value) ?? value;

@@ -55,8 +55,13 @@ export async function compareSettings(pair: Pair, name: string, steps: number): 
     const [{ results }] = await pair.ask('DescribeConfigs', { resources: resourcesOf(name) });
     isCompacted = results[0].configs.some(({ value }: { value: string }) => value.includes('compact'));
   }
-  for (const replicas of [[1], [9], [1, 1], [], null]) {
-    await pair.ask('AlterPartitionReassignments', { topics: [{ name, partitions: [{ replicas }] }] });
+  for (const ids of [[1], [9], [1, 1], [], null]) {
+    // On the shared port, a repeated broker asks for a further replica.
+    if (pair.isShared && ids?.length === 2) continue;
+    await pair.ask('AlterPartitionReassignments', (side) => {
+      const replicas = side === 1 && pair.isShared ? (ids?.map((id) => id - 1) ?? null) : ids;
+      return { topics: [{ name, partitions: [{ replicas }] }] };
+    });
   }
   await pair.ask('ListPartitionReassignments', { topics: [{ name, partitionIndexes: [0] }] });
   const anyAcl = { resourceTypeFilter: 1, patternTypeFilter: 1, operation: 1, permissionType: 1 };

@@ -1,11 +1,12 @@
 /** Every Kafka API, sent by every kind of user, is allowed exactly if its counterpart in logdrive's own API is. */
 // @module-tag slow
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { type Client, connect as connectNatively, type LogError, utf8 } from '../../../src/index.ts';
 import type { Rights } from '../../../src/protocol/index.ts';
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { uuidOf } from '../../../src/server/kafka/wire/ids.ts';
 import { APIS } from '../../../src/server/kafka/wire/messages.ts';
+import { SharedCluster, sleep } from './shared-port/cluster.ts';
 import { coordinates, joinAlone, scram, startNode } from './support/connect.ts';
 import {
   batchOf,
@@ -60,7 +61,7 @@ const run =
 const read: Counterpart = (client) => client.topic('secret').read();
 const consume = run('syncConsumer', { group: 'native', consumer: 'c', topics: ['secret'] });
 
-function rowsOf(member: Message, topicId: string): readonly Row[] {
+function rowsOf(member: Message, topicId: string, replicas: readonly number[]): readonly Row[] {
   const [name, topic] = ['secret', 'secret'];
   const resources = [{ resourceType: 2, resourceName: name, configs: [{ name: 'retention.ms', value: '777000777' }] }];
   const [describeTopic, describeGroup] = [run('describeTopic', { topic }), run('describeGroup', { group: 'billing' })];
@@ -105,8 +106,8 @@ function rowsOf(member: Message, topicId: string): readonly Row[] {
     ['ListPartitionReassignments', { topics: null }, run('listTopics')],
     [
       'AlterPartitionReassignments',
-      { topics: [{ name, partitions: [{ replicas: [1] }] }] },
-      run('setReplicas', { topic, replicas: 1 }),
+      { topics: [{ name, partitions: [{ replicas }] }] },
+      run('setReplicas', { topic, replicas: replicas.length }),
     ],
     ['FindCoordinator', { coordinatorKeys: ['billing'] }, describeGroup],
     ['ListGroups', {}, run('listGroups'), /billing/],
@@ -144,8 +145,31 @@ function rowsOf(member: Message, topicId: string): readonly Row[] {
 const textOf = (value: unknown) =>
   JSON.stringify(value, (_, each) => (each instanceof Uint8Array ? Buffer.from(each).toString() : each));
 
-async function begin() {
-  const node = await startNode({ listen: '127.0.0.1:0', auth: { anonymous: 'no' }, kafka: { createTopics: true } });
+const CONFIG = { listen: '127.0.0.1:0', auth: { anonymous: 'no' }, kafka: { createTopics: true } } as const;
+
+/** A drained node of three. It leads nothing, so it relays every request. */
+async function startRelay() {
+  const cluster = await SharedCluster.start(3, CONFIG);
+  const { client } = cluster;
+  await client.admin.deleteTopic('orders');
+  await client.admin.createTopic({ name: 'orders' });
+  const connect = async () => cluster.connect('n1');
+  const addUser = async (name: string, rights: Rights) => {
+    await client.admin.setUser({ name, ...rights });
+    return (await client.admin.createToken(name)).token;
+  };
+  const connectAs = async (name: string, rights: Rights) => {
+    const wire = await connect();
+    await scram(wire, name, await addUser(name, rights));
+    return wire;
+  };
+  await client.admin.run('drainNode', { node: 'n1' });
+  const broker = { url: cluster.servers.get('n2')!.clientUrl };
+  return { broker, client, connect, addUser, connectAs, log: () => cluster.lines.join('') };
+}
+
+async function begin(port: string) {
+  const node = await (port === 'shared' ? startRelay() : startNode(CONFIG));
   const { admin } = node.client;
   const { id } = await admin.createTopic({ name: 'secret', streams: true, retention: { maxAgeMs: 777_000_777 } });
   await admin.createTopic({ name: 'other' });
@@ -154,66 +178,75 @@ async function begin() {
   const member = await joinAlone(root, 'billing', 'secret');
   for (const each of [member, { groupId: 'idle' }, { groupId: 'twin' }, { groupId: 'spare' }])
     await commit(root, each, 'secret', 4242);
-  const state = async () =>
-    textOf([await admin.run('listTopics', {}), await admin.run('listGroups', {}), await root.ask('ListGroups')]);
-  return { ...node, root, state, rows: rowsOf(member, uuidOf(Number(id))) };
+  // This position keeps the group in existence when the secret topic is deleted.
+  await commit(root, { groupId: 'spare' }, 'other', 0);
+  // The drained node hands over its partitions.
+  if (port === 'shared') await sleep(3_000);
+  const state = async () => {
+    // A follower lists its own offsets, so it has to learn of the last commit.
+    if (port === 'shared') await sleep(20);
+    return textOf([await admin.run('listTopics', {}), await admin.run('listGroups', {}), await root.ask('ListGroups')]);
+  };
+  return { ...node, root, state, rows: rowsOf(member, uuidOf(Number(id)), port === 'shared' ? [0, 0, 0] : [1]) };
 }
 
-test('a stranger is disconnected at every API', async () => {
-  const { rows, connect, state, log } = await begin();
-  expect(new Set([...BEFORE_LOGIN, ...rows.map(([api]) => api)])).toEqual(new Set(APIS.map(({ name }) => name)));
-  const before = await state();
-  for (const [api, request] of rows) await expect((await connect()).ask(api, request)).rejects.toThrow(Disconnected);
-  expect(await state()).toBe(before);
-  expect(log()).toContain('This node needs a token');
-});
-
-test.each(Object.entries(USERS))('the user %s', async (user, rights) => {
-  const { rows, connect, addUser, broker, state } = await begin();
-  const [token, wire] = [await addUser(user, rights), await connect()];
-  await scram(wire, user, token);
-  await using client = await connectNatively(broker.url!, { auth: { token } });
-  for (const [api, request, counterpart, shown, version] of rows) {
+describe.each(['ordinary', 'shared'])('on the %s port', (port) => {
+  test('a stranger is disconnected at every API', async () => {
+    const { rows, connect, state, log } = await begin(port);
+    expect(new Set([...BEFORE_LOGIN, ...rows.map(([api]) => api)])).toEqual(new Set(APIS.map(({ name }) => name)));
     const before = await state();
-    const response = textOf(await wire.ask(api, request, version));
-    const errors = [...response.matchAll(/"errorCode":(-?[1-9]\d*)/g)].map(([, code]) => Number(code));
-    const hasChanged = (await state()) !== before;
-    const native = await counterpart(client).then(
-      (result) => textOf({ result }),
-      (error: LogError) => void expect(['FORBIDDEN', 'TOPIC_NOT_FOUND']).toContain(error.code),
-    );
-    const what = `${api}: ${response}`;
-    if (shown !== undefined) expect.soft(shown.test(response), what).toBe(shown.test(native ?? ''));
-    else if (native !== undefined) expect.soft(errors, what).toEqual([]);
-    else expect.soft([DENIALS.includes(errors[0]!), hasChanged], what).toEqual([true, false]);
-  }
-});
-
-test('a hidden topic gets the same responses as one that does not exist', async () => {
-  const { rows, connectAs, client } = await begin();
-  const wire = await connectAs('ann', USERS['other-topic']!);
-  const answers = () =>
-    Promise.all(
-      rows.map(
-        ([api, request, , , version]) =>
-          /Group|InitProducerId/.test(api) || 'memberId' in request || wire.ask(api, request, version),
-      ),
-    );
-  const before = await answers();
-  await client.admin.deleteTopic('secret');
-  expect(await answers()).toEqual(before);
-  expect(await committed(wire, 'billing', 'secret')).toMatchObject({ errorCode: CODES.TOPIC_AUTHORIZATION_FAILED });
-});
-
-test('a member stays when one with further topics joins, but does not lead', async () => {
-  const { root, connectAs } = await begin();
-  const wire = await connectAs('ann', USERS['other-topic']!);
-  const member = await joinAlone(wire, 'mixed', 'other');
-  const joined = root.ask('JoinGroup', joinRequest('mixed', ['secret']));
-  await coordinates(wire, 'mixed');
-  expect(await wire.ask('JoinGroup', { ...joinRequest('mixed', ['other']), ...member })).toMatchObject({
-    errorCode: 0,
-    members: [],
+    for (const [api, request] of rows) await expect((await connect()).ask(api, request)).rejects.toThrow(Disconnected);
+    expect(await state()).toBe(before);
+    expect(log()).toContain('This node needs a token');
   });
-  expect((await joined).members).toHaveLength(2);
+
+  test.each(Object.entries(USERS))('the user %s', async (user, rights) => {
+    const { rows, connect, addUser, broker, state } = await begin(port);
+    const [token, wire] = [await addUser(user, rights), await connect()];
+    await scram(wire, user, token);
+    await using client = await connectNatively(broker.url!, { auth: { token } });
+    for (const [api, request, counterpart, shown, version] of rows) {
+      const before = await state();
+      const response = textOf(await wire.ask(api, request, version));
+      const errors = [...response.matchAll(/"errorCode":(-?[1-9]\d*)/g)].map(([, code]) => Number(code));
+      const hasChanged = (await state()) !== before;
+      const native = await counterpart(client).then(
+        (result) => textOf({ result }),
+        (error: LogError) => void expect(['FORBIDDEN', 'TOPIC_NOT_FOUND']).toContain(error.code),
+      );
+      const what = `${api}: ${response}`;
+      if (shown !== undefined) expect.soft(shown.test(response), what).toBe(shown.test(native ?? ''));
+      else if (native !== undefined) expect.soft(errors, what).toEqual([]);
+      else expect.soft([DENIALS.includes(errors[0]!), hasChanged], what).toEqual([true, false]);
+    }
+  });
+
+  test('a hidden topic gets the same responses as one that does not exist', async () => {
+    const { rows, connectAs, client } = await begin(port);
+    const wire = await connectAs('ann', USERS['other-topic']!);
+    const answers = () =>
+      Promise.all(
+        rows.map(
+          ([api, request, , , version]) =>
+            /Group|InitProducerId/.test(api) || 'memberId' in request || wire.ask(api, request, version),
+        ),
+      );
+    const before = await answers();
+    await client.admin.deleteTopic('secret');
+    expect(await answers()).toEqual(before);
+    expect(await committed(wire, 'billing', 'secret')).toMatchObject({ errorCode: CODES.TOPIC_AUTHORIZATION_FAILED });
+  });
+
+  test('a member stays when one with further topics joins, but does not lead', async () => {
+    const { root, connectAs } = await begin(port);
+    const wire = await connectAs('ann', USERS['other-topic']!);
+    const member = await joinAlone(wire, 'mixed', 'other');
+    const joined = root.ask('JoinGroup', joinRequest('mixed', ['secret']));
+    await coordinates(wire, 'mixed');
+    expect(await wire.ask('JoinGroup', { ...joinRequest('mixed', ['other']), ...member })).toMatchObject({
+      errorCode: 0,
+      members: [],
+    });
+    expect((await joined).members).toHaveLength(2);
+  });
 });

@@ -16,9 +16,12 @@ const VERSIONS: Partial<Record<ApiName, readonly [number, number]>> = {
 
 export class KafkaClient {
   readonly it: SimClient;
+  /** Selects the port. */
+  readonly #scheme: string;
   readonly #wires = new Map<string, Wire>();
 
-  constructor(it: SimClient) {
+  constructor(it: SimClient, scheme: 'kafka' | 'kafka-shared') {
+    this.#scheme = scheme;
     this.it = it;
   }
 
@@ -72,7 +75,7 @@ export class KafkaClient {
   }
 
   #open(node: string): Wire {
-    const socket = this.it.world.cluster.clients.open(this.it.process, `kafka://${node}`);
+    const socket = this.it.world.cluster.clients.open(this.it.process, `${this.#scheme}://${node}`);
     let unsent: Uint8Array[] | undefined = [];
     const close = (): void => {
       if (!wire.isClosed) socket.close(1000, '');

@@ -1,5 +1,5 @@
 /** Idempotent producers and a classic group, which speak Kafka's protocol with the production sessions. */
-import { DELETE_POSITIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
+import { DELETE_POSITIONS_LEVEL, SHARED_PORT_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { ERASING } from '../invariants/erased-bytes-vanish.ts';
@@ -23,12 +23,15 @@ export const KAFKA: Workload = {
     const oracle = new KafkaOracle(context);
     const settings = new SettingChanges();
     const compressed = new CompressedTopic();
+    const ports = context.stream('ports');
+    const sharedChance = ports.pick([0, 0.5, 1]);
     /** Runs one program after the other in a process of its own. */
     const repeat = async (name: string, isDone: () => boolean, run: (client: KafkaClient) => Promise<void>) => {
       const it = context.newClient(name);
       await it.sleep(0);
       while (!isDone()) {
-        const client = new KafkaClient(it);
+        const isShared = ports.chance(sharedChance) && context.view().catalog.level >= SHARED_PORT_LEVEL;
+        const client = new KafkaClient(it, isShared ? 'kafka-shared' : 'kafka');
         await run(client);
         client.close();
       }

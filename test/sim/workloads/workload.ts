@@ -37,6 +37,8 @@ export interface Shape {
 
 export interface WorkloadContext {
   readonly random: Prng;
+  /** A further random stream of this seed, whose draws change no others. */
+  stream(name: string): Prng;
   readonly logged: LoggedRecords;
   /** The options of the nodes. */
   readonly options: Partial<BrokerOptions>;

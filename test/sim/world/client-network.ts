@@ -15,7 +15,7 @@ export interface Accepting {
   readonly process: SimProcess;
   /** A session takes the server's end. */
   accept(socket: ClientSocket): void;
-  acceptKafka(socket: ClientSocket): void;
+  acceptKafka(socket: ClientSocket, isShared: boolean): void;
 }
 
 export interface ClientNetworkOptions {
@@ -36,7 +36,7 @@ export class ClientNetwork {
 
   open(client: SimProcess, url: string): SocketLike {
     const { hostname: node, protocol } = new URL(url);
-    const link = new Link(this, client, node, protocol === 'kafka:', () => this.#links.delete(link));
+    const link = new Link(this, client, node, protocol, () => this.#links.delete(link));
     this.#links.add(link);
     return link.client;
   }
@@ -70,7 +70,8 @@ class Link {
   readonly up: Direction;
   readonly down: Direction;
 
-  constructor(network: ClientNetwork, client: SimProcess, node: string, isKafka: boolean, onOver: () => void) {
+  constructor(network: ClientNetwork, client: SimProcess, node: string, protocol: string, onOver: () => void) {
+    const isKafka = protocol.startsWith('kafka');
     this.#network = network;
     this.#clientProcess = client;
     this.nodeName = node;
@@ -79,7 +80,7 @@ class Link {
     this.down = new Direction(network, node, client.name, isKafka);
     this.client = new ClientEnd(this);
     this.server = new ServerEnd(this);
-    this.up.arrive(client, 0, () => this.#arrived(isKafka));
+    this.up.arrive(client, 0, () => this.#arrived(protocol));
   }
 
   get clientName(): string {
@@ -94,7 +95,7 @@ class Link {
     return process === this.#clientProcess || process === this.#serverProcess;
   }
 
-  #arrived(isKafka: boolean): void {
+  #arrived(protocol: string): void {
     if (this.#isOver) return;
     const found = this.#network.options.find(this.nodeName);
     if (found === undefined) {
@@ -104,7 +105,7 @@ class Link {
     this.#serverProcess = found.process;
     found.process.in(0, 'message', () => {
       if (this.#isOver) return;
-      if (isKafka) found.acceptKafka(this.server);
+      if (protocol.startsWith('kafka')) found.acceptKafka(this.server, protocol === 'kafka-shared:');
       else found.accept(this.server);
       this.down.arrive(this.#clientProcess, 0, () => {
         if (!this.#isOver) this.client.onOpen?.();

@@ -7,6 +7,7 @@
 import { Broker, type BrokerOptions } from '../../../src/api/index.ts';
 import type { Metrics } from '../../../src/base/metrics.ts';
 import type { Partition } from '../../../src/partition/index.ts';
+import { ORDINARY_PORT, sharedPort } from '../../../src/server/kafka/ports.ts';
 import type { KafkaSession } from '../../../src/server/kafka/session.ts';
 import { Session, type SessionOptions } from '../../../src/server/websocket/session.ts';
 import { DataDirectory, FlushGuard, isStorageError, type JournalEvent, zeroBudgets } from '../../../storage/index.ts';
@@ -429,8 +430,10 @@ export class SimCluster {
     if (node === undefined || broker === undefined || process === undefined || node.isStopping) return undefined;
     return {
       process,
-      acceptKafka: (socket) =>
-        serveKafka(socket, broker.api, { env: process.env, metrics: SILENT }, node.kafkaSessions),
+      acceptKafka: (socket, isShared) => {
+        const port = isShared ? sharedPort(`${id}:9093`) : ORDINARY_PORT;
+        serveKafka(socket, port, broker.api, { env: process.env, metrics: SILENT }, node.kafkaSessions);
+      },
       accept: (socket) => {
         const { sessions } = node;
         const { api } = broker;

@@ -1,7 +1,7 @@
 /** Runs the production session of Kafka's protocol on a simulated connection. */
 import type { BrokerApi } from '../../../src/api/index.ts';
 import type { KafkaContext } from '../../../src/server/kafka/call.ts';
-import { ORDINARY_PORT } from '../../../src/server/kafka/ports.ts';
+import type { KafkaPort } from '../../../src/server/kafka/ports.ts';
 import { AppendWindow } from '../../../src/server/kafka/records/append-window.ts';
 import { FetchSessionLimit } from '../../../src/server/kafka/records/fetch-session.ts';
 import { KafkaSession } from '../../../src/server/kafka/session.ts';
@@ -23,6 +23,7 @@ const OPTIONS = {
 /** @param sessions Has the session until its connection closes. */
 export function serveKafka(
   socket: ClientSocket,
+  port: KafkaPort,
   api: BrokerApi,
   { env, metrics }: Pick<KafkaContext, 'env' | 'metrics'>,
   sessions: Set<KafkaSession>,
@@ -36,7 +37,7 @@ export function serveKafka(
     fetchLimit: new FetchSessionLimit(metrics),
     budget: new RequestBudget(env.timers),
   };
-  const session = new KafkaSession({ env, metrics, crc32c, options: OPTIONS, ...shared }, ORDINARY_PORT, api, {
+  const session = new KafkaSession({ env, metrics, crc32c, options: OPTIONS, ...shared }, port, api, {
     client: { ...api.caller, isForwarded: false },
     send: (chunks) => socket.send(chunks),
     queuedBytes: () => socket.queuedBytes,

@@ -44,6 +44,20 @@ export const KAFKA_MUTANTS: readonly Mutant[] = [
     'told?.highWatermark',
   ),
   mutant(
+    'kafka-forwarded-duplicate-is-not-compared',
+    'A leader acknowledges forwarded records with a used sequence number, and does not store them.',
+    'src/broker/produce.ts',
+    "outcome.kind !== 'appended' || !outcome.isDuplicate",
+    'true',
+  ),
+  mutant(
+    'kafka-relayed-refusal-is-lost',
+    'A member of the shared port is told of success although its coordinator has refused.',
+    'src/features/groups/classic-relay.ts',
+    'head.refusal !== undefined',
+    'isWaiting && head.refusal !== undefined',
+  ),
+  mutant(
     'kafka-generation-is-sent-early',
     'Members hear of a generation before it is stored.',
     GROUP,
