@@ -104,6 +104,8 @@ export interface SendOptions {
   readonly timeoutMs: number;
   /** Sends the call like the entries of this group, so that a small call does not overtake a large one. */
   readonly groupId?: number | undefined;
+  /** Calls with this option arrive in order, because they all use the bulk connection. */
+  readonly isOrdered?: boolean | undefined;
 }
 
 export interface CallOptions extends SendOptions {
@@ -117,9 +119,10 @@ export async function sendCall<Of extends Call>(
   to: string,
   call: Of,
   request: RequestType<Of>,
-  { timeoutMs, groupId, bytes }: CallOptions,
+  { timeoutMs, groupId, isOrdered, bytes }: CallOptions,
 ): Promise<Decoded<AnswerType<Of>>> {
-  return readAnswer(await peers.call(to, call.method, encodeCall(request, bytes), { timeoutMs, groupId }), call);
+  const options = { timeoutMs, groupId, isOrdered };
+  return readAnswer(await peers.call(to, call.method, encodeCall(request, bytes), options), call);
 }
 
 /** @throws LogError INTERNAL with the outcome 'unknown': the peer may have carried out the request. */

@@ -237,7 +237,7 @@ export class SimPeers implements Peers {
     to: string,
     method: PeerMethod,
     body: readonly Uint8Array[],
-    { timeoutMs }: { timeoutMs: number },
+    { timeoutMs, isOrdered }: { timeoutMs: number; isOrdered?: boolean | undefined },
   ): Promise<Uint8Array> {
     const linkId = this.#links.get(to);
     if (linkId === undefined || this.#isDead) {
@@ -254,7 +254,7 @@ export class SimPeers implements Peers {
       };
       const timer = this.#network.time.add(timeoutMs, undefined, () => call.reject(new LogError('TIMEOUT')));
       this.#pending.add(call);
-      this.#network.carry(this.#self, to, laneFor(bytes.length), linkId, (peers) => {
+      this.#network.carry(this.#self, to, isOrdered === true ? 'bulk' : laneFor(bytes.length), linkId, (peers) => {
         const answer = (length: number, finish: () => void): void =>
           peers.#network.carry(to, this.#self, laneFor(length), linkId, () => settle(finish));
         peers.handler.onCall(this.#self, method, bytes).then(

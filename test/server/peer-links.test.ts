@@ -162,6 +162,20 @@ describe('questions', () => {
     expect(arrived).toEqual([4, 4_000_000, 3]);
   });
 
+  test('that are ordered stay in order when a bulk load begins between them', async () => {
+    const [first, second] = await pair();
+    const arrived: number[] = [];
+    second.handler.answer = async (_, body) => {
+      arrived.push(body.length);
+      return [];
+    };
+    const append = (groupId: number, bytes: number): Promise<Uint8Array> =>
+      first.links.call('n2', 'append', [Buffer.alloc(bytes)], { timeoutMs: 5_000, groupId, isOrdered: true });
+    const ahead = Array.from({ length: 20 }, () => append(2, 200_000));
+    await Promise.all([...ahead, append(1, 1), append(2, 300_000), append(1, 2)]);
+    expect(arrived.filter((bytes) => bytes < 200_000)).toEqual([1, 2]);
+  });
+
   test('of any size return their responses to the right callers', async () => {
     const [first, second] = await pair();
     second.handler.answer = async (method, body) => [Buffer.from(method), body];

@@ -131,10 +131,13 @@ export class PeerLink {
     return this.#sockets[channel].queuedBytes;
   }
 
-  call(method: PeerMethod, body: readonly Uint8Array[], { timeoutMs, groupId }: SendOptions): Promise<Uint8Array> {
+  call(method: PeerMethod, body: readonly Uint8Array[], options: SendOptions): Promise<Uint8Array> {
+    const { timeoutMs, groupId, isOrdered } = options;
     const bytes = byteLength(body);
-    const channel =
+    // The fast lane also sees ordered calls, because they can be a bulk load.
+    const fastest =
       groupId === undefined ? channelFor(bytes) : this.#fastLane.laneFor(groupId, bytes, this.queuedBytes('control'));
+    const channel = isOrdered === true ? 'bulk' : fastest;
     if (bytes + 6 > PEER_FRAME_BYTES_MAX) {
       return Promise.reject(new LogError('TOO_LARGE', `a ${method} request of ${bytes} bytes is larger than a frame`));
     }
