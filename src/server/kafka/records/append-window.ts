@@ -12,6 +12,8 @@ const FORWARDED_BATCHES_MAX = 512;
 export class AppendWindow {
   readonly #bytesMax: number;
   readonly #bytesOf = new Map<string, number>();
+  /** The bytes that a partition's leader would hold if every node forwarded as much as this node. */
+  readonly #clusterBytesOf = new Map<string, number>();
   readonly #waiting: (() => void)[] = [];
   #bytes = 0;
 
@@ -21,6 +23,7 @@ export class AppendWindow {
   }
 
   hasRoom(partition: string): boolean {
+    if ((this.#clusterBytesOf.get(partition) ?? 0) >= this.#bytesMax) return false;
     return usedFraction(this.#bytesOf.get(partition) ?? 0, this.#bytes, this.#bytesMax) < 1;
   }
 
@@ -39,8 +42,13 @@ export class AppendWindow {
   }
 
   /** Adds an append that may be forwarded. It has a minimum size, so that the window also limits their number. */
-  addForwarded(partition: string, bytes: number): () => void {
-    return this.add(partition, Math.max(bytes, Math.ceil(this.#bytesMax / FORWARDED_BATCHES_MAX)));
+  addForwarded(partition: string, bytes: number, nodeCount: number): () => void {
+    const end = this.add(partition, Math.max(bytes, Math.ceil(this.#bytesMax / FORWARDED_BATCHES_MAX)));
+    addTo(this.#clusterBytesOf, partition, bytes * nodeCount);
+    return () => {
+      addTo(this.#clusterBytesOf, partition, -bytes * nodeCount);
+      end();
+    };
   }
 
   wake(): void {
@@ -48,9 +56,13 @@ export class AppendWindow {
   }
 
   #count(partition: string, bytes: number): void {
-    const own = (this.#bytesOf.get(partition) ?? 0) + bytes;
     this.#bytes += bytes;
-    if (own === 0) this.#bytesOf.delete(partition);
-    else this.#bytesOf.set(partition, own);
+    addTo(this.#bytesOf, partition, bytes);
   }
+}
+
+function addTo(sums: Map<string, number>, partition: string, bytes: number): void {
+  const sum = (sums.get(partition) ?? 0) + bytes;
+  if (sum === 0) sums.delete(partition);
+  else sums.set(partition, sum);
 }

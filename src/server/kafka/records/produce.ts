@@ -134,7 +134,7 @@ export class Producers {
     try {
       if (Math.abs(sent.acks) > 1) throw new Refusal('INVALID_REQUIRED_ACKS', 'acks must be 0, 1 or all.');
       if (target.status === 'rejected') throw target.reason;
-      const { topicId, deletesByEmptyValue, log, leader } = target.value;
+      const { topicId, deletesByEmptyValue, log, leader, nodeCount } = target.value;
       if (records.length > ORDINARY_REQUEST_BYTES_MAX) {
         throw new LogError('TOO_LARGE', `A batch has at most ${call.options.batchBytesMax} bytes.`);
       }
@@ -144,7 +144,7 @@ export class Producers {
       const redirect = call.port.servedBy === 'leader';
       leaveWindow = redirect
         ? call.window.add(sent.key, batch.length)
-        : call.window.addForwarded(sent.key, batch.length);
+        : call.window.addForwarded(sent.key, batch.length, nodeCount);
       const topic = { id: topicId };
       const request = { topic, partition: index, batch, arrival, producer, shortSequence, redirect };
       const { baseOffset = -1, recordCount } = await (redirect
