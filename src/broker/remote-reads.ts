@@ -1,7 +1,4 @@
-/**
- * The reads and polls that Kafka's shared port sends to other nodes. They go to replicas that receive new records. A
- * peer refuses more than 1,024 reads at once, so they wait here instead.
- */
+/** The reads and polls that Kafka's shared port sends to other nodes. They go to replicas that receive new records. */
 import { onLogError } from '../base/background.ts';
 import { Fifo } from '../base/fifo.ts';
 import type { CallOf } from '../cluster/index.ts';
@@ -9,11 +6,9 @@ import type { NodeContext, Route } from '../node/index.ts';
 import type { Caller, ReadRequest, ReadResult } from './api.ts';
 import { RemoteLog } from './remote-log.ts';
 
+/** A peer queues at most 64 MiB of answers, and a usual page has up to 1 MiB. */
 const READS_PER_PEER = 64;
-const POLLS_PER_PEER = 512;
 const POLL_MS = 2_000;
-/** The time of a poll while other polls wait for their turn. */
-const SHORT_POLL_MS = 250;
 
 export type ForwardedRead = ReadRequest & Pick<CallOf<'read'>, 'unlessStranded' | 'isPoll'>;
 type Forward = (route: Route, request: ForwardedRead, caller?: Caller) => Promise<ReadResult>;
@@ -23,8 +18,8 @@ export class RemoteReads {
   readonly #forward: Forward;
   /** The open views, by the id of their Raft group. */
   readonly #logs = new Map<number, RemoteLog>();
-  readonly #reads = new CallLimit(READS_PER_PEER);
-  readonly #polls = new CallLimit(POLLS_PER_PEER);
+  /** The reads that are in flight or wait for their turn, by peer. */
+  readonly #reads = new Map<string, { count: number; readonly waiting: Fifo<() => void> }>();
 
   constructor(context: NodeContext, forward: Forward) {
     this.#context = context;
@@ -50,7 +45,7 @@ export class RemoteReads {
       if (error.code !== 'NO_LEADER') throw error;
       return this.#forward(route, request, caller);
     });
-    const result = await this.#reads.run(this.#peerOf(route), () =>
+    const result = await this.#inTurn(this.#peerOf(route), () =>
       this.#forward(route, { ...request, unlessStranded: true }, caller).catch(fromAny),
     );
     this.#logs.get(route.partition.groupId)?.learn(result);
@@ -65,10 +60,7 @@ export class RemoteReads {
       const route = routes.partition({ id }, partition);
       const start = offset === undefined ? ({ kind: 'latest' } as const) : ({ kind: 'offset', offset } as const);
       const request = { topic: { id }, partition, start, bytesMax: 1, level: 'any', isRemote: true } as const;
-      return await this.#polls.run(this.#peerOf(route), (isCrowded) => {
-        const waitMs = isCrowded ? SHORT_POLL_MS : POLL_MS;
-        return this.#forward(route, { ...request, waitMs, isPoll: true, unlessStranded: true });
-      });
+      return await this.#forward(route, { ...request, waitMs: POLL_MS, isPoll: true, unlessStranded: true });
     });
     return log;
   }
@@ -80,28 +72,18 @@ export class RemoteReads {
     if (peer === undefined) throw routes.withoutReplica(route);
     return peer;
   }
-}
 
-/** Limits the calls in flight to each peer. Further calls begin in order of arrival. */
-class CallLimit {
-  readonly #callsMax: number;
-  readonly #peers = new Map<string, { calls: number; readonly waiting: Fifo<() => void> }>();
-
-  constructor(callsMax: number) {
-    this.#callsMax = callsMax;
-  }
-
-  async run<T>(peer: string, call: (isCrowded: boolean) => Promise<T>): Promise<T> {
-    const state = this.#peers.get(peer) ?? { calls: 0, waiting: new Fifo<() => void>() };
-    this.#peers.set(peer, state);
-    state.calls += 1;
-    const isCrowded = state.calls > this.#callsMax;
-    if (isCrowded) await new Promise<void>((resolve) => state.waiting.push(resolve));
+  /** Limits the reads in flight to each peer. Further reads begin in order of arrival. */
+  async #inTurn(peer: string, read: () => Promise<ReadResult>): Promise<ReadResult> {
+    const reads = this.#reads.get(peer) ?? { count: 0, waiting: new Fifo<() => void>() };
+    this.#reads.set(peer, reads);
+    reads.count += 1;
+    if (reads.count > READS_PER_PEER) await new Promise<void>((resolve) => reads.waiting.push(resolve));
     try {
-      return await call(isCrowded);
+      return await read();
     } finally {
-      state.calls -= 1;
-      state.waiting.shift()?.();
+      reads.count -= 1;
+      reads.waiting.shift()?.();
     }
   }
 }
