@@ -55,6 +55,7 @@ const ROWS = {
       isSource: 'flag?',
       codecs: 'count?', // ignored before 0.9.0
       seenTerm: 'count?', // the term of a cursor of this log; ignored before 0.6.0
+      isKafka: 'flag?', // load shedding treats the read like that of a Kafka client; sent from feature level 14
       isPoll: 'flag?', // the answer has only the offsets; sent from feature level 14
       unlessStranded: 'flag?', // a replica that receives no new records refuses, because the caller has another one
     },

@@ -113,6 +113,17 @@ test('small responses starve no partition of a session', async () => {
   expect(Math.min(...consumer.offsets.values())).toBeGreaterThan(3);
 });
 
+test("a batch above its partition's limit waits for at most one response, however busy the others are", async () => {
+  const { consumer, writer, append } = await withSession(12);
+  const large = batchOf(['a', 'b'].map((letter) => letter.repeat(600_000)));
+  for (let left = 3; left > 0; left--) await produce(writer, 'wide', large, 11);
+  for (let left = 6; left > 0; left--) {
+    for (let partition = 0; partition < 11; partition++) await append(partition, 'v');
+    await consumer.poll();
+  }
+  expect([...consumer.offsets.values()]).toEqual(Array(12).fill(6));
+});
+
 test.each([
   ['enough bytes have arrived in all partitions', { minBytes: 3_500 }, 4, 3],
   ['its time has passed', { minBytes: 100_000, maxWaitMs: 2_500 }, 3, 2],

@@ -25,6 +25,7 @@ import type { FetchedTopic, PartitionRead } from './fetch-session.ts';
 export const READ_RATES: readonly QuotaRate[] = ['requestsPerSecond', 'readBytesPerSecond'];
 
 const ERRORS_BY_ID: ErrorMapping = { ...RECORD_ERRORS, TOPIC_NOT_FOUND: 'UNKNOWN_TOPIC_ID' };
+const NO_LEADER = 'NOT_LEADER_OR_FOLLOWER';
 const FACE = { face: 'kafka' };
 const REMOTE_READS_MAX = 16;
 /** A read returns a whole batch however little it asks for, and producers fill batches up to this size. */
@@ -46,7 +47,7 @@ interface Position {
 export class FetchPass {
   /** The responses with records, with an error, or with other offsets than the client was last told. */
   readonly results: Map<PartitionRead, PartitionResponse> = new Map();
-  /** A partition has records, a new gap, or an error. */
+  /** A partition has records, a new gap, or an error that the client can act on. */
   mustRespond = false;
   readonly #call: Call;
   readonly #bytesMax: number;
@@ -225,6 +226,7 @@ export class FetchPass {
   ): void {
     const { gaps, version, crc32c } = this.#call;
     const { partition, offset, told } = read;
+    read.skips = nextOffset === offset && offset < tail ? read.skips + 1 : 0;
     if (records.length === 0 && nextOffset > offset) {
       const gap = { start: offset, end: nextOffset };
       gaps.remember(log, gap);
@@ -235,10 +237,13 @@ export class FetchPass {
   }
 
   #fail(read: PartitionRead, error: unknown): void {
+    const { api, port } = this.#call;
     const failure = failureOf(error, 'id' in read.topic.ref ? ERRORS_BY_ID : RECORD_ERRORS);
     this.results.set(read, { partitionIndex: read.partition, highWatermark: -1, ...failure });
     this.#done.add(read);
-    this.mustRespond = true;
+    // A client of the shared port has no other broker to turn to, and would repeat its fetch without a pause.
+    const mayWait = port.servedBy === 'any' && failure.error === NO_LEADER && !port.closesAfter(NO_LEADER, api);
+    this.mustRespond ||= !mayWait;
   }
 }
 

@@ -37,6 +37,8 @@ export interface PartitionRead {
   bytesMax: number;
   /** The session's generation when a request last named the partition, or 0 once the partition is forgotten. */
   generation: number;
+  /** How many responses in a row had no room for the partition's records. */
+  skips: number;
   /** The last response for the partition, without its records. Undefined after an error. */
   told: FetchedPartition | undefined;
   /** While this is set, the log is open and has no record from `offset` on. */
@@ -156,7 +158,7 @@ export class FetchSession {
     for (const { partition, fetchOffset, partitionMaxBytes } of partitions) {
       let read = topic.reads.get(partition);
       if (read === undefined) {
-        read = { topic, partition, offset: 0, bytesMax: 0, generation: 0, told: undefined, watch: undefined };
+        read = { topic, partition, offset: 0, bytesMax: 0, generation: 0, skips: 0, told: undefined, watch: undefined };
         topic.reads.set(partition, read);
       }
       if (read.generation !== this.#generation) this.reads.push(read);

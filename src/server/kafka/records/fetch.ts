@@ -43,7 +43,7 @@ async function readWhenDue(request: Requests['Fetch'], call: Call): Promise<Resu
   const bytesMin = Math.max(1, Math.min(minBytes, bytesMax));
   const deadlineMs = env.clock.monotonicMs() + (minBytes > 0 ? Math.min(maxWaitMs, WAIT_MS_MAX) : 0);
   // A client rotates its partitions only in full requests, and only for responses as large as it has asked for.
-  const mustShuffle = sessionEpoch > 0 || maxBytes > READ_BYTES_MAX;
+  const mustReorder = sessionEpoch > 0 || maxBytes > READ_BYTES_MAX;
   let missingBytes = bytesMin;
   let wake: (() => void) | undefined;
   const watch = (given: () => void): undefined => {
@@ -66,7 +66,7 @@ async function readWhenDue(request: Requests['Fetch'], call: Call): Promise<Resu
     const readyBytes = isLast ? bytesMin : await pass.measure(reads, bytesMin);
     if (readyBytes < bytesMin) missingBytes -= readyBytes;
     else {
-      await pass.read(mustShuffle ? shuffled(reads, env.random) : reads);
+      await pass.read(mustReorder ? inFairOrder(reads, env.random) : reads);
       if (isLast || pass.mustRespond) return pass.results;
     }
     if (missingBytes <= 0) continue;
@@ -75,13 +75,14 @@ async function readWhenDue(request: Requests['Fetch'], call: Call): Promise<Resu
   }
 }
 
-function shuffled<T>(items: readonly T[], random: Random): readonly T[] {
-  const result = [...items];
+/** The partitions that were skipped most often come first, because a batch above the limits fits only there. */
+function inFairOrder(reads: readonly PartitionRead[], random: Random): readonly PartitionRead[] {
+  const result = [...reads];
   for (let at = result.length - 1; at > 0; at--) {
     const other = Math.floor(random.next() * (at + 1));
     [result[at], result[other]] = [result[other]!, result[at]!];
   }
-  return result;
+  return result.sort((a, b) => b.skips - a.skips);
 }
 
 /** Groups the responses by topic, and notes what they tell the client. */

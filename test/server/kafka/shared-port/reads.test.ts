@@ -3,6 +3,8 @@
 import { gzipSync } from 'node:zlib';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Fetch } from '../../../../src/broker/fetch.ts';
+import { Shedding } from '../../../../src/broker/shedding.ts';
+import { Reads } from '../../../../src/partition/reads.ts';
 import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
 import { Consumer } from '../support/consumer.ts';
 import { batchOf, fetchFrom, fetchRequest, produce, searchRequest } from '../support/requests.ts';
@@ -87,6 +89,19 @@ describe.each([
   });
 });
 
+test.each([3, 5] as const)('a session on one of %i nodes follows a topic that is created again', async (nodes) => {
+  const { cluster, node, consumer, append, next } = await reading(nodes);
+  await cluster.client.admin.deleteTopic('orders');
+  await sleep(100);
+  expect(await next(1_000)).toBe(CODES.UNKNOWN_TOPIC_OR_PARTITION);
+  await cluster.client.admin.createTopic({ name: 'orders' });
+  await sleep(1_000);
+  expect(await next(200)).toBe(CODES.OFFSET_OUT_OF_RANGE);
+  consumer.offsets.set(0, 0);
+  await append('new', 1_000, node);
+  expect(await next(200)).toEqual(['new']);
+});
+
 test('a follower reads its own replica, and asks the leader for an offset that it lacks', async () => {
   const forwarded = spyOnForwarded();
   const { cluster, leader, node, consumer, append, next } = await reading(3);
@@ -114,14 +129,39 @@ test('a follower with a full disk reads elsewhere, until it has space again', as
   expect(forwarded.mock.calls.filter(([call]) => !call.isPoll)).toEqual([]);
 });
 
-test('a partition without a reachable replica gets a retriable error', async () => {
+test('a partition without a reachable replica gets a retriable error, and causes no busy loop', async () => {
   const cluster = await SharedCluster.start(3);
   await cluster.client.admin.createTopic({ name: 'single', replicas: 1 });
   const leader = await cluster.leaderOf('single');
-  const fetched = fetchFrom(cluster.connect(cluster.othersOf(leader)[0]!), 'single', 0, LONG);
+  const node = cluster.othersOf(leader)[0]!;
+  const fetched = fetchFrom(cluster.connect(node), 'single', 0, LONG);
   await sleep(1_000);
   await cluster.kill(leader);
   expect(await fetched).toMatchObject({ errorCode: CODES.NOT_LEADER_OR_FOLLOWER });
+  await sleep(5_000);
+  const startMs = Date.now();
+  const { errorCode } = await fetchFrom(cluster.connect(node), 'single', 0, { maxWaitMs: 1_000 });
+  expect([errorCode, Math.floor((Date.now() - startMs) / 1_000)]).toEqual([CODES.NOT_LEADER_OR_FOLLOWER, 1]);
+});
+
+test('a peer with slow ticks sheds no read of a Kafka client', async () => {
+  const { wire } = await reading(5);
+  const { tick } = Shedding.prototype;
+  const spies = [
+    vi.spyOn(Reads.prototype, 'isInMemory').mockReturnValue(false),
+    vi.spyOn(Shedding.prototype, 'skip').mockReturnValue(),
+    vi.spyOn(Shedding.prototype, 'tick').mockReturnValue(),
+  ] as const;
+  onTestFinished(() => {
+    for (const spy of spies) spy.mockRestore();
+  });
+  const nodes = () => [...new Set(spies[2].mock.contexts as Shedding[])];
+  for (let left = 8; left > 0; left--) {
+    await sleep(500);
+    for (const shedding of nodes()) tick.call(shedding);
+  }
+  expect(nodes().filter(({ isShedding }) => isShedding)).toHaveLength(5);
+  expect(await fetchFrom(wire, 'orders')).toMatchObject({ errorCode: 0, values: ['a'] });
 });
 
 test.each(['its readers leave', 'its topic is deleted'])('one poll serves all readers, until %s', async (end) => {
