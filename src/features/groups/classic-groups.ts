@@ -67,7 +67,6 @@ export interface ClassicGroupsParts {
   nowMs(): number;
   /** The expiry of a group that a Kafka client creates. 0: none. */
   classicExpiryMs(): number;
-  canDeletePositions(): boolean;
   /** These three propose synchronously, and resolve when the command is applied. */
   propose(command: CoordinatorCommand): Promise<unknown>;
   save(group: string, rows: readonly PositionSave[]): Promise<unknown>;
@@ -291,16 +290,10 @@ export class ClassicGroups {
     }
     for (const id of topicIds) member?.topicIds.add(id);
     const stored = this.#stored(name);
-    const canDelete = this.#parts.canDeletePositions();
-    const deletions = canDelete ? rows.filter(({ isDeletion }) => isDeletion) : [];
     const saves = rows
-      .filter((row) => !row.isDeletion || (!canDelete && (stored && rowOf(stored, row)?.position) !== undefined))
+      .filter((row) => !row.onlyReplaces || (stored && rowOf(stored, row)?.position) !== undefined)
       .map((row) => ({ ...row, term: 0, grant: 0, ifWas: undefined }));
-    // The save comes first, because a group that loses its last position also loses its expiry.
-    await Promise.all([
-      saves.length > 0 && this.#withExpiry(name, this.#parts.save(name, saves)),
-      deletions.length > 0 && this.#parts.deletePositions(name, deletions),
-    ]);
+    if (saves.length > 0) await this.#withExpiry(name, this.#parts.save(name, saves));
   }
 
   /**

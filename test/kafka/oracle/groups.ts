@@ -50,10 +50,7 @@ export class GroupComparison {
     }
     while (this.#members.length > 0) await this.#leave(this.#members[0]!);
     await this.#deleteOffsets();
-    for (const offset of [7, -1]) {
-      await pair.ask('OffsetCommit', commitRequest({ groupId: this.#name }, this.#topic, offset));
-      await pair.ask('OffsetFetch', { groupId: this.#name, topics: [{ name: this.#topic, partitionIndexes: [0] }] }, 5);
-    }
+    await pair.ask('OffsetCommit', commitRequest({ groupId: this.#name }, this.#topic, 7));
     await pair.ask('DeleteGroups', { groupsNames: [this.#name] });
     await this.#fetchOffsets();
   }

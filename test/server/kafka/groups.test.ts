@@ -78,15 +78,12 @@ test.each([0, 80, 160])(
   },
 );
 
-test.each([
-  [13, 3],
-  [14, -1],
-])('at level %i, the offset -2 means the start, and -1 reads back as %i', async (featureLevelMax, readBack) => {
-  const { wire, admin } = await begin({ featureLevelMax });
+test('the offsets -2 and -1 mean the start and the end', async () => {
+  const { wire, admin } = await begin();
   await admin.trim('orders', 1);
   for (const [offset, committedOffset] of [
     [-2, 1],
-    [-1, readBack],
+    [-1, 3],
   ] as const) {
     await commit(wire, OUTSIDE, 'orders', offset);
     expect(await committed(wire, 'g', 'orders')).toMatchObject({ committedOffset });
@@ -94,8 +91,8 @@ test.each([
   expect(await commit(wire, OUTSIDE, 'orders', -1_001)).toBe(CODES.INVALID_REQUEST);
 });
 
-test.each([13, 14])('at level %i, the offset -1 creates no position', async (featureLevelMax) => {
-  const { wire, admin } = await begin({ featureLevelMax });
+test('the offset -1 leaves a partition without a position if it has none', async () => {
+  const { wire, admin } = await begin();
   await admin.createTopic({ name: 'other' });
   await commit(wire, OUTSIDE, 'other', 0);
   for (const groupId of ['g', 'new']) {

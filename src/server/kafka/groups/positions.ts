@@ -127,7 +127,7 @@ async function positionOf(api: BrokerApi, topic: TopicInfo, committed: Committed
   const { earliest, tail } = await api.tail({ id: topic.id }, partition);
   if (offset === TIMES.earliest) return { ...position, next: earliest };
   // -1 is also what OffsetFetch reports for a missing position, so a program that copies offsets commits it.
-  return { ...position, next: tail, isDeletion: true };
+  return { ...position, next: tail, onlyReplaces: true };
 }
 
 async function allPositions(group: string, call: Call) {

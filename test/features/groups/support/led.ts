@@ -98,7 +98,6 @@ export class Led {
       env,
       metrics,
       topics: this.topics,
-      canDeletePositions: () => true,
       classicExpiryMs: () => 0,
       removalClock: new RemovalClock(env.clock),
       machine,
