@@ -10,6 +10,7 @@ import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { Command, logdriveOk } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
 import { connectTo, coordinates, joinAlone, scram, startNode } from './support/connect.ts';
 import { batchOf, commit, committed, joinRequest, produce, subscriptionOf } from './support/requests.ts';
 import type { Message, Wire } from './support/wire.ts';
@@ -135,6 +136,18 @@ test('OffsetDelete is refused while a node holds feature level 13', async () => 
   expect(await deleteOffset(wire)).toBe(CODES.INVALID_REQUEST);
   expect(log()).toContain('needs feature level 14');
   expect(await committed(wire, 'g', 'orders')).toMatchObject({ committedOffset: 1 });
+});
+
+test('OffsetDelete raises the feature level only for a user who may read the topic', async () => {
+  foundClustersAt(13);
+  const { client, connectAs } = await startNode({ auth: { anonymous: 'no' } });
+  const reader = await connectAs('reader', { names: ['g'], read: ['orders'] });
+  await coordinates(reader, 'g');
+  await commit(reader, OUTSIDE, 'orders', 0);
+  expect(await deleteOffset(await connectAs('other', { names: ['g'] }))).toBe(CODES.TOPIC_AUTHORIZATION_FAILED);
+  expect((await client.admin.cluster()).featureLevel).toBe(13);
+  expect(await deleteOffset(reader)).toBe(0);
+  expect((await client.admin.cluster()).featureLevel).toBe(14);
 });
 
 test('a lag monitor does not create __consumer_offsets', async () => {
