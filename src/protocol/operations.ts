@@ -221,6 +221,7 @@ export const TOPIC_OPERATIONS = {
       retention: 'retentionChange?',
       compaction: 'compactionChange?',
       kafka: 'declarations?',
+      validateOnly: 'flag?',
       ifVersion: 'text?',
       ifCopy: 'text?',
     },

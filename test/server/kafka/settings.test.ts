@@ -45,6 +45,7 @@ test('compaction begins with the stored lags, changes and grows, but never ends'
 test('a topic with a queue refuses compaction, and the rest of that change', async () => {
   const { topic, admin } = await withTopic({});
   await admin.run('createQueue', { topic: 't', queue: 'q' });
+  expect(await topic.alter(COMPACT, { validateOnly: true })).toBe(CODES.INVALID_CONFIG);
   expect(await topic.alter({ ...COMPACT, 'segment.ms': '1' })).toBe(CODES.INVALID_CONFIG);
   expect(await topic.own()).toEqual({});
 });

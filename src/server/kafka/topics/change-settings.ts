@@ -55,7 +55,7 @@ export async function changeSettings(
     const isKept = (setting: string) => !mode.replaces || (setting === 'cleanup.policy' && !!current.compaction);
     return configurationOf(current, changed(ownSettingsOf(current, options), isKept, changes), call);
   };
-  if (mode.isDryRun) return void plan(topic);
+  if (mode.isDryRun) return void (await api.run('configureTopic', { topic: name, ...plan(topic), validateOnly: true }));
   const { kafka } = await configure(api, topic, plan);
   warnOfUnmet(topic, new Map(Object.entries(kafka!.settings)), call);
 }
