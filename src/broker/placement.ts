@@ -132,7 +132,13 @@ export class Placement {
     const { partitions, replicas } = command;
     const isPossible = partitions <= PARTITIONS_PER_TOPIC_MAX && replicas >= 1 && replicas <= candidates.length;
     if (!isPossible) return command;
-    const nodes = chooseReplicas(candidates, partitions - present, replicas);
+    const fit = candidates.filter(({ reluctance }) => reluctance === 0).map(({ id }) => id);
+    const nodes = chooseReplicas(candidates, partitions - present, replicas).map((chosen, at) => {
+      // A request can order the chosen nodes. The first node is the preferred leader, so it must be fit to lead.
+      const order = command.nodes?.[at] ?? [];
+      const isUsable = fit.includes(order[0] ?? '') && order.every((id) => chosen.includes(id));
+      return isUsable ? [...new Set([...order, ...chosen])] : chosen;
+    });
     for (const chosen of nodes) {
       for (const id of chosen) {
         const load = loadOf(id);

@@ -250,7 +250,7 @@ export const TOPIC_OPERATIONS = {
     status: 200,
     effect: 'idempotent',
     permission: 'manage',
-    fields: { topic: 'text', partitions: 'count', ifCopy: 'text?', evenIfCompacted: 'flag?' },
+    fields: { topic: 'text', partitions: 'count', ifCopy: 'text?', evenIfCompacted: 'flag?', replicaOrders: 'texts?' },
     result: 'done',
     level: 1,
   },

@@ -66,6 +66,31 @@ test('the factor 2 shows the leader, and any replica that is down', async () => 
   }
 });
 
+test.each([2, 3])('added partitions list %i replicas in the requested order, and the first leads', async (factor) => {
+  const { cluster, topic, factors } = await withTopic(3, { replicationFactor: factor });
+  const assignment = ['321', '312', '132', '213'].map((ids) => Array.from(ids.slice(0, factor), Number));
+  expect(await topic.grow(5, assignment)).toBe(0);
+  await cluster.time.advance(1_000);
+  const expected = assignment.map((ids) => ({ leaderId: ids[0], replicaNodes: ids }));
+  expect((await topic.partitions()).slice(1)).toMatchObject(expected);
+  expect([await topic.grow(6, [[]]), await topic.grow(7, [[1, 1, 1, 1]])]).toEqual([0, 0]);
+  expect(await factors()).toEqual([factor, 3]);
+});
+
+test('an assignment does not choose the nodes of added partitions', async () => {
+  const { topic } = await withTopic(3, { replicationFactor: 1 });
+  await topic.grow(3, [[1], [1]]);
+  expect((await topic.partitions()).flatMap(({ replicaNodes }) => replicaNodes).toSorted()).toEqual([1, 2, 3]);
+});
+
+test('an assignment does not make a stopped node the preferred leader', async () => {
+  const { cluster, topic } = await withTopic(3, { replicationFactor: 3 });
+  await cluster.stop('n3');
+  await cluster.time.advance(10_000);
+  await topic.grow(2, [[3, 2, 1]]);
+  expect((await topic.partitions())[1].replicaNodes[0]).not.toBe(3);
+});
+
 test('any other reassignment is refused, and changes nothing', async () => {
   const { topic, factors, reassigned } = await withTopic(4, { numPartitions: 2, replicationFactor: 2 });
   const present = (await topic.partitions()).map(({ replicaNodes }) => replicaNodes);

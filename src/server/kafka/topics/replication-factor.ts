@@ -1,6 +1,6 @@
 /**
  * Two replicas survive a failure in Kafka, but a Raft group needs three for that. So a topic with the factor 2 gets
- * three replicas, of which Kafka's clients see two. logdrive places the replicas: only an assignment's size counts.
+ * three replicas, of which Kafka's clients see two. logdrive chooses the nodes, whatever an assignment names.
  */
 import type { BrokerApi } from '../../../api/index.ts';
 import type { MemberInfo, TopicInfo } from '../../../protocol/index.ts';

@@ -10,6 +10,7 @@ import { attempt, RECORD_ERRORS, Refusal, TOPIC_ERRORS } from '../wire/errors.ts
 import { topicIdOf, uuidOf } from '../wire/ids.ts';
 import { checkAssignments, createTopic, expectPartitions } from './create-topic.ts';
 import { expectRight, expectTopic } from './find-topic.ts';
+import { isMember } from './replication-factor.ts';
 import { needsUpgrade } from './settings.ts';
 
 export const TOPIC_HANDLERS: Handlers<
@@ -44,7 +45,9 @@ export const TOPIC_HANDLERS: Handlers<
         checkAssignments(name, assignments ?? [], call);
         const evenIfCompacted = api.hasLevel(DECLARATIONS_LEVEL);
         if (compaction && !evenIfCompacted) throw new LogError('INVALID', needsUpgrade('Growing a compacted topic'));
-        if (!validateOnly) return await api.run('setPartitions', { topic: name, partitions: count, evenIfCompacted });
+        const replicaOrders = replicaOrdersOf(assignments?.slice(0, count - partitions.length) ?? [], call);
+        const fields = { topic: name, partitions: count, evenIfCompacted, replicaOrders };
+        if (!validateOnly) return await api.run('setPartitions', fields);
         expectRight(api, 'manage', name);
         if (streams) throw new LogError('INVALID', 'A topic with streams cannot grow.');
         return undefined;
@@ -84,6 +87,18 @@ export const TOPIC_HANDLERS: Handlers<
     return { results: [{ logDir: 'logdrive', topics }] };
   },
 });
+
+/** topicctl waits until each added partition lists its replicas in the order of the assignment. */
+function replicaOrdersOf(
+  assignments: readonly { brokerIds: readonly number[] }[],
+  { api, port }: Call,
+): readonly string[] | undefined {
+  const isGiven = assignments.length > 0 && assignments.every(({ brokerIds }) => brokerIds.length > 0);
+  if (!isGiven || port.servedBy === 'any' || !api.hasLevel(DECLARATIONS_LEVEL)) return undefined;
+  const members = api.cluster().nodes.filter(isMember);
+  const nodes = new Map(members.map(({ id }) => [port.brokerIdOf(id), id]));
+  return assignments.map(({ brokerIds }) => Array.from(new Set(brokerIds), (id) => nodes.get(id)).join(','));
+}
 
 async function trim({ api, port }: Call, name: string, partition: number, offset: number) {
   const topic = await expectTopic(api, { name });

@@ -60,8 +60,9 @@ export class TopicAdmin {
     return (await this.#wire.ask('Metadata', { topics: [{ name: this.#name }] })).topics[0].partitions;
   }
 
-  async grow(count: number): Promise<number> {
-    const topics = [{ name: this.#name, count, assignments: null }];
+  async grow(count: number, assignment?: readonly (readonly number[])[]): Promise<number> {
+    const assignments = assignment?.map((brokerIds) => ({ brokerIds })) ?? null;
+    const topics = [{ name: this.#name, count, assignments }];
     return (await this.#wire.ask('CreatePartitions', { topics })).results[0].errorCode;
   }
 
