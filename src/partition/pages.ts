@@ -61,8 +61,8 @@ export class Pages {
       this.#ratio = this.#codec === 0 ? 1 : header.payloadBytes / payload.length;
       const isAccepted = accepts(codecs, this.#codec);
       bytes += countsAsStored(codecs, this.#codec) ? payload.length : header.payloadBytes;
-      if (bytes > bytesMax && batches.length > 0) break;
       if (payload.length > 0) {
+        if (bytes > bytesMax && batches.length > 0) break;
         try {
           batches.push(isAccepted ? payload : this.#expanded(entry));
         } catch (error) {

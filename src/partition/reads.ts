@@ -273,8 +273,8 @@ export class Reads {
     let stepBytes = HOLE_BYTES;
     // Skips a hole that compaction left, so that the caller need not read each of its empty entries.
     while (outcome.kind === 'batches' && outcome.batches.length === 0 && outcome.nextOffset < this.tail) {
-      const next = await this.#readAt(outcome.nextOffset, stepBytes, codecs);
-      if (next.kind === 'batches') outcome = { ...limitedTo(bytesMax, next), isCompacted: true };
+      const next = await this.#readAt(outcome.nextOffset, bytesMax, codecs, stepBytes);
+      if (next.kind === 'batches') outcome = { ...next, isCompacted: true };
       // The damage may lie behind the records that the caller wants.
       else if (next.kind === 'damaged' && stepBytes > bytesMax) stepBytes = bytesMax;
       else return next.kind === 'at-tail' ? outcome : next;
@@ -616,17 +616,18 @@ export class Reads {
     return !this.#isClosed && offset >= this.earliest && offset < this.tail;
   }
 
-  async #readAt(offset: Offset, bytesMax: number, codecs = 0): Promise<ReadOutcome> {
-    const page = this.#cachedPage(offset, bytesMax, codecs);
-    return page ?? this.#fromDisk(() => this.#readFromDisk(offset, bytesMax, codecs));
+  /** @param scanBytes How much of the log is searched for the page. */
+  async #readAt(offset: Offset, bytesMax: number, codecs = 0, scanBytes = bytesMax): Promise<ReadOutcome> {
+    const page = this.#cachedPage(offset, bytesMax, codecs, scanBytes);
+    return page ?? this.#fromDisk(() => this.#readFromDisk(offset, bytesMax, codecs, scanBytes));
   }
 
-  #cachedPage(offset: Offset, bytesMax: number, codecs: number): Page | undefined {
+  #cachedPage(offset: Offset, bytesMax: number, codecs: number, scanBytes = bytesMax): Page | undefined {
     const { cache } = this.#parts;
     const index = cache.indexOfOffset(offset);
     if (index === undefined) return undefined;
     try {
-      return this.#pages.of(cache.slice(index, this.appliedIndex, bytesMax) ?? [], bytesMax, codecs);
+      return this.#pages.of(cache.slice(index, this.appliedIndex, scanBytes) ?? [], bytesMax, codecs);
     } catch (error) {
       // The copy on disk may be intact. Otherwise, reading that copy reports the damage.
       if (isStorageError(error, 'CORRUPT')) return undefined;
@@ -717,10 +718,10 @@ export class Reads {
     return { kind: 'offset', offset: high };
   }
 
-  async #readFromDisk(offset: Offset, bytesMax: number, codecs: number): Promise<ReadOutcome> {
+  async #readFromDisk(offset: Offset, bytesMax: number, codecs: number, scanBytes: number): Promise<ReadOutcome> {
     const { log } = this.#parts;
     try {
-      const entries = await log.readFrom(offset, this.#pages.storedBytesFor(bytesMax, codecs));
+      const entries = await log.readFrom(offset, this.#pages.storedBytesFor(scanBytes, codecs));
       // The log may hold later entries that are not committed.
       const applied = entries.filter(({ header }) => header.index <= this.appliedIndex);
       return this.#pages.of(applied, bytesMax, codecs) ?? { kind: 'at-tail' };
@@ -799,18 +800,6 @@ async function firstRecord(
 
 function isSameKey(key: Uint8Array | undefined, name: Uint8Array): boolean {
   return key !== undefined && key.length === name.length && key.every((byte, at) => byte === name[at]);
-}
-
-/** Shortens a page to `bytesMax`, but keeps its first batch. */
-function limitedTo(bytesMax: number, page: Page): Page {
-  let bytes = 0;
-  for (const [at, batch] of page.batches.entries()) {
-    bytes += batch.length;
-    if (at === 0 || bytes <= bytesMax) continue;
-    const nextOffset = readBatchHeader(batch).baseOffset;
-    return { ...page, batches: page.batches.slice(0, at), appendTimes: page.appendTimes.slice(0, at), nextOffset };
-  }
-  return page;
 }
 
 /** Whether a record with this mark has an index entry, and so belongs to its stream. */

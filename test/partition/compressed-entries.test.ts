@@ -1,6 +1,7 @@
 /** Reads and rewrites of a log whose batches are stored compressed. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { isCompressed, isWorthKeeping, plainOf } from '../../src/partition/compressed-entries.ts';
+import { PLAIN_LIMIT } from '../../src/partition/pages.ts';
 import { Reads } from '../../src/partition/reads.ts';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';
 import { CacheBudget, TailCache } from '../../src/partition/state/tail-cache.ts';
@@ -60,6 +61,15 @@ test.each([
   expect(await batchesAt(0, 3 * BATCH_BYTES, 1 << CODECS.gzip)).toEqual(BATCHES.slice(0, 3));
   const compressed = await batchesAt(0, MiB, 1 << CODECS.snappy);
   expect(Buffer.concat(compressed)).toEqual(Buffer.concat(STORED.map(({ payload }) => payload)));
+});
+
+test.each(['disk', 'memory'])('a page from %s behind a hole counts only its own plain bytes', async (where) => {
+  const stored = STORED.map((entry, at) => (at < 3 ? compactEntry(entry, new Uint8Array(0)) : entry));
+  const { reads } = await logOf(stored, where === 'disk' ? [] : stored);
+  expect(await reads.read(0, 1, (1 << CODECS.snappy) | PLAIN_LIMIT)).toMatchObject({
+    nextOffset: 4 * RECORDS.length,
+    savedBytes: BATCH_BYTES - STORED[3]!.payload.length,
+  });
 });
 
 test('a reader of plain batches reads little more from disk than it gets', async () => {

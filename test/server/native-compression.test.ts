@@ -1,10 +1,12 @@
 /** Compressed batches over logdrive's own protocol. Every limit counts their plain size. */
 import zlib from 'node:zlib';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Admission } from '../../src/broker/admission.ts';
+import { Shedding } from '../../src/broker/shedding.ts';
 import { nodeCompression } from '../../src/client/connection/compression-node.ts';
 import { type Client, connect } from '../../src/client/index.ts';
 import { codecIn, withRecords } from '../../src/protocol/batch-codec.ts';
-import { BATCH_BYTES_MAX, CONNECTION_INFLIGHT_BYTES_MAX, splitBatches } from '../../src/protocol/index.ts';
+import { BATCH_BYTES_MAX, CONNECTION_INFLIGHT_BYTES_MAX, LogError, splitBatches } from '../../src/protocol/index.ts';
 import type { NodeServer } from '../../src/server/index.ts';
 import { crc32c } from '../../storage/index.ts';
 import { bytesOf } from '../support/storage-fixture.ts';
@@ -19,8 +21,11 @@ const MIB = 1024 * 1024;
 const compression = nodeCompression(crc32c);
 const CODECS = (['gzip', 'zstd'] as const).filter((name) => compression[name] !== undefined);
 
-/** 10,000 characters that shrink to about a tenth. */
-const textOf = (seed: number): string => Buffer.from(bytesOf(seed, 750)).toString('base64').repeat(10);
+/** 10,000 characters that shrink by about `ratio`. */
+const textOf = (seed: number, ratio = 10): string =>
+  Buffer.from(bytesOf(seed, 7_500 / ratio))
+    .toString('base64')
+    .repeat(ratio);
 const PLAIN = batchOf(textOf(0));
 const COMPRESSED = compression.gzip(PLAIN)!;
 
@@ -65,6 +70,24 @@ test.each(CODECS)('%s batches stay compressed up to the subscriber, whose buffer
   expect(records.map(({ value }) => Buffer.from(value).toString())).toEqual(values);
   expect(await sentBytes(node)).toBeLessThan(150_000);
   expect(records[0]).toStrictEqual((await topic.read({ from: 'earliest' })).records[0]);
+});
+
+test('a subscriber with a small buffer reads the compressed batches behind a hole of compaction', async () => {
+  const client = await clientWithTopic(await openNode());
+  const topic = client.topic('orders');
+  for (let at = 0; at < 700; at++) await topic.append({ key: Buffer.of(0), value: Buffer.of(1) });
+  const producer = topic.producer({ compression: 'gzip' });
+  for (let at = 0; at < 60; at++) await producer.send({ value: Buffer.from(textOf(at, 2)) });
+  await topic.append({ key: Buffer.of(0), value: Buffer.of(2) });
+  await client.admin.snapshot('orders', 0);
+  await client.admin.setCompaction('orders', {});
+  await sleep(10_000);
+  const [offsets, stop] = [[] as number[], new AbortController()];
+  void sleep(5_000).then(() => stop.abort());
+  for await (const { offset } of topic.subscribe({ from: 'earliest', maxBufferedBytes: 65_536, signal: stop.signal })) {
+    if (offsets.push(offset) === 61) break;
+  }
+  expect(offsets).toEqual(Array.from({ length: 61 }, (_, at) => 700 + at));
 });
 
 test('retention by bytes keeps the same records with and without compression', async () => {
@@ -154,6 +177,20 @@ describe('an append', () => {
     await admin.setUser({ name: 'shop', append: ['orders'], quota: { appendBytesPerSecond: 1_000 } });
     session.send(append(9, { plainBytes: PLAIN.length }), 0, [COMPRESSED]);
     await session.got('ack');
+    expect(await refusalOf(session, UNREADABLE, PLAIN.length)).toBe('OVERLOADED');
+  });
+
+  test.each([
+    ['sheds appends', () => vi.spyOn(Shedding.prototype, 'expect')],
+    ['has no room for it', () => vi.spyOn(Admission.prototype, 'expectRoom')],
+  ])('is not expanded by a node that %s', async (_, spyOnCheck) => {
+    const node = await openNode();
+    await clientWithTopic(node);
+    const session = await sessionOn(node);
+    const check = spyOnCheck().mockImplementation(() => {
+      throw new LogError('OVERLOADED');
+    });
+    onTestFinished(() => check.mockRestore());
     expect(await refusalOf(session, UNREADABLE, PLAIN.length)).toBe('OVERLOADED');
   });
 
