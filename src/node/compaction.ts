@@ -197,7 +197,9 @@ export class CompactionDriver {
       return;
     }
     this.#waits.set(groupId, env.clock.monotonicMs() + this.#parts.periods.retryMs);
-    env.logger.info({ group: groupId, ...outcome }, 'compaction was interrupted; retrying later');
+    // Only an operator can end a wait for space.
+    const level = outcome.kind === 'given-up' && outcome.needsSpace ? 'warn' : 'info';
+    env.logger[level]({ group: groupId, ...outcome }, 'compaction was interrupted; retrying later');
   }
 
   /** Waits for the time that these bytes take at the allowed rate, at least until the end of this event-loop tick. */

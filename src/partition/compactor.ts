@@ -181,7 +181,7 @@ export class Compactor {
     } catch (error) {
       // Damage is repaired elsewhere, disk space returns, a trim or a close is no failure: a later pass succeeds.
       if (error instanceof StorageError && error.code !== 'FLUSH_FAILED')
-        return { kind: 'given-up', why: error.message };
+        return { kind: 'given-up', why: error.message, needsSpace: error.code === 'FULL' };
       throw error;
     }
   }

@@ -28,7 +28,7 @@ export type CompactionOutcome =
     }
   | { readonly kind: 'nothing' }
   /** The log changed, or cannot be read or written at the moment: a later pass starts again. */
-  | { readonly kind: 'given-up'; readonly why: string };
+  | { readonly kind: 'given-up'; readonly why: string; readonly needsSpace?: boolean };
 
 export interface SealedSegment {
   readonly firstIndex: LogIndex;

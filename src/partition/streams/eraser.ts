@@ -145,7 +145,8 @@ export class Eraser {
       return await this.#pass(run);
     } catch (error) {
       whenReadable(error);
-      return { kind: 'given-up', why: (error as Error).message };
+      const { message, code } = error as StorageError;
+      return { kind: 'given-up', why: message, needsSpace: code === 'FULL' };
     }
   }
 

@@ -59,6 +59,14 @@ describe("Kafka's consumers", () => {
     expect((await fetched(wire, 9)).map(codecIn)).toEqual([1, 2, 3, 0]);
   });
 
+  test('use their quota for plain bytes', async () => {
+    const { connectAs } = await filledNode(ALL_CODECS);
+    const wire = await connectAs('bob', { read: ['orders'], quota: { readBytesPerSecond: 3_000 } });
+    const { responses, throttleTimeMs } = await wire.ask('Fetch', fetchRequest('orders', 0), 12);
+    expect(responses[0].partitions[0].records.length).toBeLessThan(2_000);
+    expect(throttleTimeMs).toBeGreaterThan(1_000);
+  });
+
   test('get only gzip by default, so that KafkaJS needs no plug-in', async () => {
     const { wire, broker } = await filledNode();
     expect((await fetched(wire)).map(codecIn)).toEqual([1, 0, 0, 0]);
@@ -134,7 +142,7 @@ describe('the records of compressed batches reach', () => {
   });
 
   test('streams that are added later, and erasing once there is space', async () => {
-    const { client } = await filledNode({ streams: { eraseMs: 60_000 } });
+    const { client, log } = await filledNode({ streams: { eraseMs: 60_000 } });
     const streamOf = (name: string) => client.topic('orders', utf8).stream(name);
     expect(await valuesIn(client)).toEqual(ALL_VALUES);
     await client.admin.enableStreams('orders');
@@ -146,6 +154,7 @@ describe('the records of compressed batches reach', () => {
     await streamOf('user1').delete();
     await new Promise((resolve) => setTimeout(resolve, 60_000));
     expect(await streamOf('user1').info()).toMatchObject({ erased: false });
+    expect(log()).toContain('free some space');
     spare.mockRestore();
     await eventually(async () => (await streamOf('user1').info()).erased, { what: 'the erasure', timeoutMs: 90_000 });
     expect(await valuesIn(client)).toEqual(ALL_VALUES.filter((_, at) => at % 3 !== 1));
