@@ -8,7 +8,7 @@
 import zlib from 'node:zlib';
 import { LogError } from './errors.ts';
 import { xxhash32 } from './xxhash32.ts';
-import { zstdFrameOf } from './zstd-frame.ts';
+import { BLOCK_BYTES_MAX, withWindow, zstdFrameOf } from './zstd-frame.ts';
 
 export const CODECS = { gzip: 1, snappy: 2, lz4: 3, zstd: 4 } as const;
 export type CodecName = keyof typeof CODECS;
@@ -85,15 +85,30 @@ function isOneGzipMember(bytes: Buffer, plainBytes: number): boolean {
 }
 
 function readZstd(bytes: Buffer, bytesMax: number, onUnusual?: () => void): Uint8Array {
-  const frame = zstdFrameOf(bytes);
-  if (frame === undefined || (frame.windowBytes ?? 0) > ZSTD_WINDOW_BYTES_MAX) onUnusual?.();
+  const plain = decodeZstd(bytes, bytesMax);
+  if (onUnusual !== undefined && !isUsualZstd(bytes, plain)) onUnusual();
+  return plain;
+}
+
+function decodeZstd(bytes: Buffer, bytesMax: number): Uint8Array {
   if (zstdDecompressSync !== undefined) return withZlib(zstdDecompressSync, bytes, bytesMax);
   if (providedZstd === undefined) throw new LogError('UNSUPPORTED', 'zstd needs Node.js 22.15, or WebAssembly.');
   const plain = providedZstd(bytes, bytesMax);
-  if (plain.length === 0) throw (frame?.outputBytesMax ?? 0) > bytesMax ? tooLarge(bytesMax) : malformed();
-  // Unlike a streaming decoder, this one does not notice a copy that reaches beyond the window.
-  if (plain.length > (frame?.windowBytes ?? bytesMax)) onUnusual?.();
-  return plain;
+  if (plain.length > 0) return plain;
+  throw (zstdFrameOf(bytes)?.outputBytesMax ?? 0) > bytesMax ? tooLarge(bytesMax) : malformed();
+}
+
+/** Node.js decodes a stream, and the provided decoder a whole frame. Each overlooks faults that the other refuses. */
+function isUsualZstd(bytes: Buffer, plain: Uint8Array): boolean {
+  const frame = zstdFrameOf(bytes);
+  if (frame === undefined) return false;
+  const { contentBytes = plain.length, windowBytes = plain.length } = frame;
+  if (contentBytes !== plain.length || windowBytes > ZSTD_WINDOW_BYTES_MAX) return false;
+  // The provided decoder checks neither the window nor the size of a block's output.
+  if (zstdDecompressSync === undefined) return plain.length <= Math.min(windowBytes, BLOCK_BYTES_MAX);
+  if (plain.length <= windowBytes) return true;
+  // In a stream, a copy from beyond the window can yield other bytes instead of an error.
+  return Buffer.compare(plain, decodeZstd(withWindow(bytes, plain.length), plain.length)) === 0;
 }
 
 function withZlib(inflate: typeof zlib.gunzipSync, bytes: Buffer, bytesMax: number, onRest?: () => void): Uint8Array {

@@ -1,11 +1,12 @@
 /** Which compressed data may be passed on to the decoders of consumers. */
-import { gzipSync } from 'node:zlib';
+import zlib, { gzipSync } from 'node:zlib';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { CodecName } from '../../src/protocol/decompress.ts';
 import { xxhash32 } from '../../src/protocol/xxhash32.ts';
 import { int, sized } from '../server/kafka/support/wire.ts';
 import { CODEC_NAMES, FRAMES, PLAIN } from '../support/compressed-batches.ts';
 
+const native = await import('../../src/protocol/decompress.ts');
 // The bundled decoder of zstd is tested on every version of Node.js.
 vi.resetModules();
 vi.doMock('node:zlib', async (original) => {
@@ -63,6 +64,27 @@ describe('the bundled decoder of zstd', () => {
   });
 });
 
+describe.runIf('zstdDecompressSync' in zlib)('the zstd decoder of Node.js', () => {
+  /** Four blocks that each repeat another byte 1,000 times. */
+  const RUNS = '421f0001421f0002421f0003421f0004';
+
+  test.each([
+    ['its size in two bytes', `4058a00e${RUNS}010000`, true],
+    ['its size in eight bytes', `c058a00f000000000000${RUNS}010000`, true],
+    ['more output than its window', `0000${RUNS}010000`, true],
+    ['a wrong size before an empty last block', `805800000100${RUNS}010000`, false],
+    ['an empty compressed block', `0058${RUNS}050000`, false],
+    ['a copy from beyond its window', `0000${RUNS}450000000154000b00af0d`, false],
+  ])('finds a frame with %s usual only if the bundled decoder agrees', async (_, hex, expected) => {
+    const [frame, onUnusual] = [Buffer.from(`28b52ffd${hex}`, 'hex'), vi.fn()];
+    const plain = native.decompress(CODECS.zstd, frame, 1 << 20, onUnusual);
+    const agrees = await loadZstd()
+      .then(() => Buffer.compare(plain, decompress(CODECS.zstd, frame, 1 << 20)) === 0)
+      .catch(() => false);
+    expect({ agrees, isUsual: onUnusual.mock.calls.length === 0 }).toEqual({ agrees: expected, isUsual: expected });
+  });
+});
+
 test.each(CODEC_NAMES)('a frame of %s is usual, and needs room for its whole output', async (codec) => {
   expect(await isUsual(codec, FRAMES[codec])).toBe(true);
   expect(PLAIN.equals(decompress(CODECS[codec], FRAMES[codec], PLAIN.length))).toBe(true);
@@ -102,6 +124,7 @@ test.each<[CodecName, string, Buffer]>([
   ['zstd', 'a second frame', joined(FRAMES.zstd, EMPTY_ZSTD)],
   ['zstd', 'a window of 256 MiB', withByte(FRAMES.zstd, 5, 0x90)],
   ['zstd', 'a window that this decoder does not check', zstdRuns('00')],
+  ['zstd', 'a block that expands beyond 128 KiB', Buffer.from('28b52ffd0058421f00074d0000000154000234ffff04', 'hex')],
 ])('%s with %s is expanded, and unusual', async (codec, _, bytes) => {
   expect(await isUsual(codec, bytes)).toBe(false);
 });

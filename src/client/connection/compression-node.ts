@@ -16,8 +16,11 @@ interface Zlib {
 const GZIP = 1;
 const ZSTD = 4;
 const ZSTD_LEVEL_PARAMETER = 100;
+const ZSTD_WINDOW_LOG_PARAMETER = 101;
 /** The fastest level, because compression blocks the application's event loop. */
 const LEVEL = 1;
+/** The window covers the largest batch, because a node decodes a batch twice if it exceeds its window. */
+const ZSTD_PARAMETERS = { [ZSTD_LEVEL_PARAMETER]: LEVEL, [ZSTD_WINDOW_LOG_PARAMETER]: 22 };
 /** A node would rarely store a smaller batch compressed. */
 const BATCH_BYTES_MIN = 1024;
 
@@ -34,7 +37,7 @@ export function nodeCompression(crc32c: Crc32c, coders: Zlib = zlib): Compressio
   };
   return {
     gzip: compressor(GZIP, gzipSync, { level: LEVEL }),
-    zstd: zstdCompressSync && compressor(ZSTD, zstdCompressSync, { params: { [ZSTD_LEVEL_PARAMETER]: LEVEL } }),
+    zstd: zstdCompressSync && compressor(ZSTD, zstdCompressSync, { params: ZSTD_PARAMETERS }),
     codecs: (1 << GZIP) | (zstdDecompressSync === undefined ? 0 : 1 << ZSTD),
     expand(batch) {
       const decode = decoders[codecIn(batch)];
