@@ -1,11 +1,12 @@
 /** Deleted streams on real disks, while nodes are killed, and in a backup. */
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { type Client, connect, utf8 } from '../../src/client/index.ts';
 import { IS_LONG } from '../support/amount.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
+import { bytesOf } from '../support/storage-fixture.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
 const FLAGS = [
@@ -18,8 +19,10 @@ const FLAGS = [
 const SLOW = ['--compaction-io-bytes-per-second', '1MiB'];
 const SECRET = 'the secret of ann';
 const ROUNDS = 50;
+/** How gzip data of the fastest level begins. */
+const GZIP_HEADER = Buffer.from('1f8b08000000000004', 'hex');
 
-async function filesWith(text: string, directory: string): Promise<string[]> {
+async function filesWith(text: string | Buffer, directory: string): Promise<string[]> {
   const found: string[] = [];
   for (const entry of await readdir(directory, { withFileTypes: true, recursive: true })) {
     const path = join(entry.parentPath, entry.name);
@@ -83,9 +86,45 @@ async function bytesLeave(): Promise<void> {
   }
 }
 
+/** Every batch has records of both streams, so erasing must replace all compressed data. */
+async function compressedBytesLeave(): Promise<void> {
+  await using cluster = await TestCluster.create({ nodes: 3, flags: [...FLAGS, ...SLOW] });
+  await using client = await connect(cluster.servers);
+  await client.admin.ensureTopic({ name: 'chats' });
+  const producer = client.topic('chats', utf8).producer({ compression: 'gzip', lingerMs: 60_000 });
+  const values = Array.from({ length: ROUNDS }, (_, round) => Buffer.from(bytesOf(round, 10_000)).toString('hex'));
+  for (const value of values) {
+    const sent = [producer.send({ key: 'ann', value: SECRET }), producer.send({ key: 'bob', value })];
+    await Promise.all([...sent, producer.flush()]);
+  }
+
+  const rejoining = cluster.node('n3');
+  await rejoining.drain();
+  await rm(rejoining.path('logs', '0000000001', 'manifest'));
+  rejoining.start();
+  await eventually(() => rejoining.log.includes('a replica has rejoined'), { what: 'the replica to rejoin' });
+  await client.admin.enableStreams('chats');
+  const compressed = await filesWith(GZIP_HEADER, rejoining.path('logs', '0000000001'));
+  expect(compressed.length).toBeGreaterThan(5);
+
+  await client.topic('chats', utf8).stream('ann').delete();
+  const hasBegun = async (): Promise<boolean> =>
+    (await filesWith(GZIP_HEADER, rejoining.path('logs', '0000000001'))).length < compressed.length;
+  await eventually(hasBegun, { what: 'the first rewritten segment' });
+  await Promise.all(cluster.nodes.map((node) => node.kill()));
+  await cluster.start();
+  await erased(client);
+  for (const { address, dataDir } of cluster.nodes) {
+    for (const bytes of [GZIP_HEADER, SECRET]) expect(await filesWith(bytes, dataDir)).toEqual([]);
+    await using reader = await connect(address, { discover: false });
+    expect(await valuesOf(reader, 'bob')).toEqual(values);
+  }
+}
+
 // test/broker/erasing.test.ts has simulated disks.
 if (IS_LONG) {
   test('the bytes of a deleted stream leave all disks, although all nodes are killed meanwhile', bytesLeave);
+  test('compressed batches are erased on all nodes, after a rejoin and although all are killed', compressedBytesLeave);
 }
 
 test('a backup has the streams as they are: open, closed, trimmed, deleted and erased', async () => {

@@ -31,10 +31,17 @@ test.runIf(hasReleased)('batches stay compressed only after the upgrade of the w
       return (await produce(wire, 'orders', compressedBatch('zstd', { id }))).errorCode === 0;
     };
     await eventually(isProduced, { what: "the Kafka producer's batch" });
-    await using forwarded = await connect(n2.address, { discover: false });
-    const value = VALUES.join();
-    await forwarded.topic('orders', utf8).producer({ compression: 'gzip' }).send({ value });
-    expected.push(...VALUES, value);
+    expected.push(...VALUES);
+    for (const { address } of [n2, n3]) {
+      await using forwarded = await connect(address, { discover: false });
+      const [topic, value] = [forwarded.topic('orders', utf8), VALUES.join()];
+      await topic.producer({ compression: 'gzip' }).send({ value });
+      for await (const record of topic.subscribe({ from: { offset: expected.length } })) {
+        expect(record.value).toBe(value);
+        break;
+      }
+      expected.push(value);
+    }
     await using reader = await released.connect(n3.address, { discover: false });
     const values: string[] = [];
     for await (const record of reader.topic('orders', released.utf8).subscribe()) {
@@ -57,5 +64,5 @@ test.runIf(hasReleased)('batches stay compressed only after the upgrade of the w
       if ('header' in item && item.header.kind === 'batch') isCompressed.push(item.header.compacted !== undefined);
     }
   }
-  expect(isCompressed).toEqual([false, false, true, true]);
+  expect(isCompressed).toEqual([false, false, false, true, true, true]);
 });
