@@ -42,6 +42,22 @@ test('a copy follows compaction and growth, and a failback follows a change afte
   expect((await eu.admin.describeTopic('table')).compaction).toEqual({ tombstoneRetentionMs: 7 });
 });
 
+test('a failback follows compaction although the copy still has its old queue', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'table' });
+  await eu.admin.ensureQueue({ topic: 'table', name: 'work' });
+  await copy(eu, us, ['table']);
+  await us.promote();
+  await us.admin.deleteQueue('table', 'work');
+  await us.admin.setCompaction('table', COMPACTION);
+  await put(us.client, 'k=1');
+  await copy(us, eu, ['table']);
+  await eu.promote(['table']);
+  expect((await eu.admin.describeTopic('table')).compaction).toEqual(COMPACTION);
+  expect(await rowsOf(eu.client)).toEqual(['k=1']);
+});
+
 test('a mirror whose polls are outdated notices the missed deletion of an empty value', async () => {
   await using eu = await Region.start();
   await using us = await Region.start();
