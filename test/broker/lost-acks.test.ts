@@ -3,7 +3,8 @@
  * detects that the follower's log has shrunk, and the follower does not vote until it has rejoined.
  */
 // @module-tag slow
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
+import { Catalog } from '../../src/machines/index.ts';
 import { crc32cPortable, decodeRecords, encodeRecordBatch } from '../../src/protocol/index.ts';
 import { type Disk, MemoryDisk } from '../../storage/index.ts';
 import { crashAll, endLater } from './support/endings.ts';
@@ -132,7 +133,11 @@ test('until it has rejoined, its acknowledgements do not count, and it does not 
 
 test.each(['at creation', 'later'])('an old copy of a log compacted %s brings no deleted key back', async (when) => {
   const compactionPeriods = { lookMs: 100, retryMs: 500, reportMs: 200 };
-  const cluster = new SimCluster(THREE, { segmentBytes: 8_192, compactionPeriods });
+  const cluster = new SimCluster(THREE, {
+    segmentBytes: 8_192,
+    compactionPeriods,
+    ...(when === 'later' && { packAfterMs: 0 }),
+  });
   endLater(cluster);
   await cluster.startAll();
   await cluster.ready();
@@ -146,15 +151,29 @@ test.each(['at creation', 'later'])('an old copy of a log compacted %s brings no
   const old = await copyOf(cluster.node('n2').disk);
   await cluster.start('n2');
   await cluster.ready();
-  if (when === 'later') await cluster.wait(cluster.broker('n1').run('configureTopic', { topic: 't', compaction }));
+  if (when === 'later') {
+    await cluster.until(() => said(cluster, 'n1', 'packed a segment'), 'the key is in a packed segment');
+    await cluster.wait(cluster.broker('n1').run('configureTopic', { topic: 't', compaction }));
+  }
   await put(cluster, 'deleted', '');
   for (let rounds = 0; rounds < 40 && (await keysOn(cluster, 'n1')).has('deleted'); rounds += 1) await renew(cluster);
   expect((await keysOn(cluster, 'n1')).has('deleted')).toBe(false);
 
   await cluster.crash('n2');
   cluster.node('n2').disk = old;
-  await cluster.start('n2');
+  {
+    // The partition notices its loss while the catalog of the old disk still shows no compaction.
+    const { topicOfGroup } = Catalog.prototype;
+    using spy = vi.spyOn(Catalog.prototype, 'topicOfGroup');
+    spy.mockImplementation(function (this: Catalog, groupId) {
+      const found = topicOfGroup.call(this, groupId);
+      return found && when === 'later' ? { ...found, compaction: undefined } : found;
+    });
+    await cluster.start('n2');
+    await cluster.time.advance(3_000);
+  }
   await cluster.until(() => said(cluster, 'n2', 'a replica has rejoined'), 'n2 has rejoined');
+  await cluster.ready();
   await renew(cluster);
   expect(await keysOn(cluster, 'n2')).toEqual(await keysOn(cluster, 'n1'));
 });
