@@ -1,7 +1,7 @@
 /** Compaction that is turned on later, its lags, and empty values. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { utf8 } from '../../src/client/index.ts';
+import { connect, utf8 } from '../../src/client/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import { foundClustersAt } from '../support/initial-level.ts';
 import { compactFor, HOUR_MS, put, rowsOf } from '../support/tables.ts';
@@ -19,6 +19,24 @@ test('stored empty values and records without a key stay, and old tombstones get
   expect(await rowsOf(client)).toEqual(['=a', '=b', 'blank=', 'gone=null', 'later=null', 'marked=']);
   await compactFor(broker, 8 * HOUR_MS);
   expect(await rowsOf(client)).toEqual(['=a', '=b', 'blank=', 'marked=']);
+});
+
+test('compressed batches lose their old records, and a compressed append deletes its key', async () => {
+  await using broker = await testBroker({ listen: true });
+  await using client = await connect(broker.url!);
+  await client.admin.createTopic({ name: 'table' });
+  const long = Array.from({ length: 2_000 }, (_, at) => `row ${at}`).join();
+  const send = async (values: Readonly<Record<string, string>>): Promise<void> => {
+    await using producer = client.topic('table', utf8).producer({ compression: 'gzip', lingerMs: 50 });
+    await Promise.all(Object.entries(values).map(([key, value]) => producer.send({ key, value })));
+  };
+  await send({ blank: '', gone: '1', kept: '1', last: long });
+  const { partitions } = await client.admin.describeTopic('table');
+  expect(partitions[0]!.diskBytes).toBeLessThan(long.length);
+  await client.admin.setCompaction('table', { tombstoneRetentionMs: HOUR_MS });
+  await send({ gone: '', last: long });
+  await compactFor(broker, 8 * HOUR_MS);
+  expect(await rowsOf(broker.client())).toEqual(['blank=', 'kept=1']);
 });
 
 test('delayed and prepared records that were accepted earlier arrive, also without a key', async () => {
@@ -69,10 +87,15 @@ test('null and empty survive a copy through NDJSON', async () => {
   const client = broker.client();
   await client.admin.createTopic({ name: 'table' });
   await put(client, 'blank=', 'gone=null');
-  await client.admin.setCompaction('table', {});
   const url = `http://${new URL(broker.url!).host}/v1/topics/table`;
   const type = 'application/x-ndjson';
-  const body = await (await fetch(`${url}/records?offset=0`, { headers: { accept: type } })).text();
+  const linesOf = async (query: string): Promise<string> =>
+    await (await fetch(`${url}/records?${query}`, { headers: { accept: type } })).text();
+  // Older nodes refuse a line with the field.
+  expect(await linesOf('offset=0')).not.toContain('isNull');
+  expect(await linesOf('offset=0&nulls=true')).toContain('"isNull":true');
+  await client.admin.setCompaction('table', {});
+  const body = await linesOf('offset=0');
   const posted = await fetch(`${url}/records`, { method: 'POST', headers: { 'content-type': type }, body });
   expect(posted.ok, await posted.text()).toBe(true);
   expect(await rowsOf(client)).toEqual(['blank=', 'gone=null', 'blank=', 'gone=null']);

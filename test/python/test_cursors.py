@@ -66,3 +66,13 @@ def test_a_group_saves_the_term_of_its_position_and_checks_it(client):
     client.request("PUT", f"/v1/groups/{topic}/positions", {"positions": [foreign]})
     with fails_with("STALE_TOKEN"), client.subscribe(topic, group=topic) as subscription:
         next(iter(subscription))
+
+
+@pytest.mark.parametrize("kind", ["bounded", "following"])
+def test_a_deletion_is_null_with_and_without_a_cursor(client, kind):
+    topic = create_topic(client, compaction={"keepsEmpty": True})
+    client.append_batch(topic, ["a", b""], key="k")
+    records = READS[kind](client, topic)
+    value, deletion = next(records), next(records)
+    assert (value.is_null, deletion.is_null) == (False, True)
+    assert next(READS[kind](client, topic, from_=value.cursor)).is_null

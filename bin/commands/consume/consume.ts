@@ -18,7 +18,7 @@ import { parseStartPosition, parseTime } from '../../cli/times.ts';
 import { parseCount, parseReadLevels, parseSessionMs } from '../../cli/values.ts';
 import { printingCursor } from './cursor.ts';
 import { consumeInGroup } from './in-group.ts';
-import { jsonFormat, parseRecordFormat, type RecordFormat, withEmptyValues, withMarkers } from './record-format.ts';
+import { jsonFormat, jsonFormatWithNulls, parseRecordFormat, type RecordFormat, withMarkers } from './record-format.ts';
 import { StallDetector, type StallDetectorEnv, type StallDetectorOptions } from './stall-detector.ts';
 
 /** Timeout for requesting the state of the topic while no records arrive. */
@@ -60,6 +60,7 @@ export const consume: Command = {
       defaultText: 'raw',
     },
     json: { kind: 'switch', description: 'Print one JSON document per line; same as --output json or ndjson.' },
+    nulls: { kind: 'switch', description: "With --json: add isNull, which tells Kafka's null from an empty value." },
     raw: {
       kind: 'switch',
       description: 'Write records unescaped even to a terminal, which will interpret their control characters.',
@@ -139,7 +140,8 @@ async function runConsume(invocation: Invocation): Promise<void> {
     const needsTopic = plan.countMax === 0 || formatOf(invocation) === jsonFormat;
     const topic = needsTopic ? await client.admin.describeTopic(invocation.argument('topic')) : undefined;
     if (plan.countMax === 0) return;
-    const format = topic?.compactionOptions?.keepsEmpty === true ? withEmptyValues(plan.format) : plan.format;
+    // Without `isNull: false`, an empty value of such a topic would delete its key when the line is appended.
+    const format = topic?.compactionOptions?.keepsEmpty === true ? withMarkers(jsonFormatWithNulls) : plan.format;
     if (plan.group === undefined) await consumeUntilInterrupt(invocation, client, { ...plan, format }, discover);
     else await runInGroup(invocation, client, { ...plan, format }, plan.group);
   };
@@ -198,7 +200,9 @@ function formatOf(invocation: Invocation): RecordFormat {
   const wantsJson = invocation.isOn('json') || invocation.output !== 'table';
   if (wantsJson && invocation.given().format !== undefined)
     throw new UsageError('--format cannot be combined with JSON output');
-  return wantsJson ? jsonFormat : parseRecordFormat(invocation.text('format')!);
+  if (wantsJson) return invocation.isOn('nulls') ? jsonFormatWithNulls : jsonFormat;
+  if (invocation.isOn('nulls')) throw new UsageError('--nulls requires --json');
+  return parseRecordFormat(invocation.text('format')!);
 }
 
 /** Prints the node that serves the records, or every node that the client connects to. */

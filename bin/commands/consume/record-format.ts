@@ -28,14 +28,15 @@ export const rawFormat: RecordFormat = (record, write) => {
 
 export const jsonFormat: RecordFormat = (record, write) => write(Buffer.from(`${JSON.stringify(jsonOf(record))}\n`));
 
+/** Adds `isNull` to each value without bytes. Nodes and commands before 0.9.0 refuse such a line. */
+export const jsonFormatWithNulls: RecordFormat = (record, write) => {
+  const isNull = record.value.length === 0 ? record.isNull === true : undefined;
+  write(Buffer.from(`${JSON.stringify({ ...jsonOf(record), isNull })}\n`));
+};
+
 /** Writes a marker as it is stored: with an empty value, and its kind in a header. */
 export function withMarkers(format: RecordFormat): RecordFormat {
   return (record, write) => format(record.marker === undefined ? record : { ...record, value: NOTHING }, write);
-}
-
-/** For a topic with `keepsEmpty`. Without `isNull: false`, an empty value would delete its key when it is appended. */
-export function withEmptyValues(format: RecordFormat): RecordFormat {
-  return (record, write) => format(record.value?.length === 0 ? { isNull: false, ...record } : record, write);
 }
 
 /** The document has the same fields as in the HTTP API, so that a line can be posted there. */
@@ -47,8 +48,7 @@ function jsonOf(record: ConsumedRecord): Record<string, unknown> {
     timestamp: record.timestamp,
     ...(record.appendTime !== undefined && { appendTime: record.appendTime }),
   };
-  const json = withContent(place, record);
-  return record.isNull === undefined ? json : { ...json, isNull: record.isNull };
+  return withContent(place, record);
 }
 
 function number(of: (record: ConsumedRecord) => number): RecordFormat {

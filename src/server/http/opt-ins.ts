@@ -4,6 +4,7 @@
  */
 import {
   type Assignment,
+  type Fields,
   type JobDetails,
   type JobList,
   type JobStatus,
@@ -15,7 +16,6 @@ import {
   type QueueSettings,
   type TopicInfo,
 } from '../../protocol/index.ts';
-import type { HttpRequest } from './exchange.ts';
 
 export interface OptIn {
   /** The name of a query parameter. */
@@ -177,7 +177,7 @@ export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>>
 };
 
 /** @throws LogError INVALID */
-export function isOptedIn({ query }: HttpRequest, parameter: string): boolean {
+export function isOptedIn({ query }: { readonly query: Fields }, parameter: string): boolean {
   const value = query[parameter] ?? 'false';
   if (value !== 'true' && value !== 'false') throw new LogError('INVALID', `${parameter} must be true or false.`);
   return value === 'true';

@@ -24,6 +24,7 @@ import {
   withResumeCursor,
 } from '../../protocol/index.ts';
 import { cursorAfter, cursorOf } from './cursors.ts';
+import { isOptedIn } from './opt-ins.ts';
 import { RecordJson } from './record-json.ts';
 import { levelOf, numberOf, STARTS, startOf, timeParameter } from './values.ts';
 
@@ -51,13 +52,14 @@ export async function readRecords(
 ): Promise<ReadAnswer> {
   checkNames(
     query,
-    ['partition', 'from', ...STARTS, 'until', 'limit', 'maxBytes', 'waitMs', 'level', 'token'],
+    ['partition', 'from', ...STARTS, 'until', 'limit', 'maxBytes', 'waitMs', 'level', 'token', 'nulls'],
     'parameter',
   );
   const limit = Math.min(numberOf(query.limit, 'limit', READ_RECORDS_DEFAULT), READ_RECORDS_MAX);
   if (limit === 0) throw new LogError('INVALID', 'limit must be at least 1');
   const from = cursorOf(query, STARTS);
   const partition = numberOf(query.partition, 'partition', defaultPartition(from));
+  const wantsNulls = isOptedIn({ query }, 'nulls');
   const untilMs = untilOf(query);
   const leftMs = Math.max(0, untilMs - env.clock.nowMs());
   const reading = broker.read({
@@ -74,9 +76,9 @@ export async function readRecords(
   });
   const result = await reading.catch((error) => Promise.reject(withResumeCursor(error, from)));
   onRead(result);
-  const cursors = { from, isInBody: query.from !== undefined };
+  const options = { from, isInBody: query.from !== undefined, wantsNulls };
   return turns.run(undefined, () =>
-    answerOf(appendedBefore(untilMs, result), partition, limit, form.isNdjson, cursors),
+    answerOf(appendedBefore(untilMs, result), partition, limit, form.isNdjson, options),
   );
 }
 
@@ -99,10 +101,11 @@ export function appendedBefore(timeMs: number, result: ReadResult): ReadResult {
   return { ...result, batches: batches.slice(0, end), nextOffset: Math.max(fromOffset, baseOffset) };
 }
 
-interface PageCursors {
+interface PageOptions {
   readonly from?: CursorParts | undefined;
-  /** Only a request with `from` gets `cursor` and `isNull`, because generated clients of 0.5.0 refuse them. */
+  /** Only a request with `from` gets `cursor`, because generated clients of 0.5.0 refuse unknown fields. */
   readonly isInBody?: boolean;
+  readonly wantsNulls?: boolean;
 }
 
 export function answerOf(
@@ -110,10 +113,12 @@ export function answerOf(
   partition: number,
   limit: number,
   isNdjson: boolean,
-  { from, isInBody }: PageCursors = {},
+  { from, isInBody, wantsNulls }: PageOptions = {},
 ): ReadAnswer {
   const nulls = result.keepsEmpty === true ? 'all' : 'stored';
-  const page = new RecordJson(isNdjson, isNdjson || isInBody ? nulls : 'none');
+  // NDJSON is posted as it is, also to older nodes, which refuse `isNull`. Generated clients of 0.5.0 refuse it too.
+  const showsNulls = wantsNulls || (isNdjson ? result.keepsEmpty : isInBody);
+  const page = new RecordJson(isNdjson, showsNulls ? nulls : 'none');
   if (!isNdjson) page.addText('{"records":[');
   const { nextOffset, token } = addRecords(page, result, partition, limit);
   const { compacted, earliest, tail, level, node, appliedOffset, term } = result;

@@ -195,6 +195,7 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
         query('token', TEXT, 'The token of an append or a read that this read must see.'),
         ...PAGING,
         FROM,
+        query('nulls', FLAG, 'Adds `isNull`, which tells null from an empty value.'),
       ],
       responses: { 200: json(responses.page) },
     },
