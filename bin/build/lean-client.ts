@@ -19,6 +19,10 @@ export const leanClient: Plugin = {
     onLoad({ filter: /protobufjs[/\\]src[/\\](reader|writer)\.js$/, namespace: 'file' }, async ({ path }) => ({
       contents: (await readFile(path, 'utf8')).replaceAll(PACKED_METHODS, ''),
     }));
+    // wire.ts extends the plain reader and writer, so their subclasses for Buffer are configured and never used.
+    onLoad({ filter: /protobufjs[/\\]src[/\\](reader|writer)_buffer\.js$/, namespace: 'file' }, () => ({
+      contents: 'exports._configure = () => {};',
+    }));
     onLoad({ filter: /protocol[/\\]operations\.ts$/, namespace: 'file' }, async ({ path }) => ({
       contents: (await readFile(path, 'utf8')).replaceAll(SERVER_COLUMNS, ''),
       loader: 'ts',

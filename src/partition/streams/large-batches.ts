@@ -16,9 +16,9 @@ import {
   correctBatchHeader,
   hasPlainRecords,
   LogError,
-  partsOf,
   readBatchHeader,
 } from '../../protocol/index.ts';
+import { partsOf } from '../../protocol/thin-batch.ts';
 import type { BatchRange } from '../state/read-cache.ts';
 
 /** A batch from disk. It has no bytes if all its records were erased. */

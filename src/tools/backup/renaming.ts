@@ -15,8 +15,8 @@ import {
   relatedTopicsOf,
   splitBatches,
   topicNameProblem,
-  withHeaders,
 } from '../../protocol/index.ts';
+import { withHeaders } from '../../protocol/thin-batch.ts';
 import type { NewNames } from '../state/index.ts';
 import type { BackupSummary } from './summary.ts';
 
