@@ -1,19 +1,25 @@
 /** Which compressed data may be passed on to the decoders of consumers. */
+
 import zlib, { gzipSync } from 'node:zlib';
+import { buildSync } from 'esbuild';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { CodecName } from '../../src/protocol/decompress.ts';
+import * as native from '../../src/protocol/decompress.ts';
 import { xxhash32 } from '../../src/protocol/xxhash32.ts';
 import { int, sized } from '../server/kafka/support/wire.ts';
 import { CODEC_NAMES, FRAMES, PLAIN } from '../support/compressed-batches.ts';
 
-const native = await import('../../src/protocol/decompress.ts');
-// The bundled decoder of zstd is tested on every version of Node.js.
-vi.resetModules();
-vi.doMock('node:zlib', async (original) => {
-  return { default: { ...(await original<{ default: object }>()).default, zstdDecompressSync: undefined } };
-});
-const { CODECS, decompress, hasZstd } = await import('../../src/protocol/decompress.ts');
-const { loadZstd } = await import('../../src/server/zstd-decoder.ts');
+const { CODECS, decompress, hasZstd, loadZstd } = withoutNativeZstd();
+
+/** A private copy of the decoders, as on Node.js 20. Mocking a module would affect the worker's other test files. */
+function withoutNativeZstd(): typeof native & { loadZstd(): Promise<void> } {
+  const contents = "export * from './src/protocol/decompress.ts'; export * from './src/server/zstd-decoder.ts';";
+  const stdin = { contents, resolveDir: process.cwd() };
+  const { outputFiles } = buildSync({ stdin, bundle: true, platform: 'node', write: false });
+  const module = { exports: undefined as never };
+  new Function('module', 'require', outputFiles[0]!.text)(module, () => ({ ...zlib, zstdDecompressSync: undefined }));
+  return module.exports;
+}
 
 const joined = (...parts: Uint8Array[]) => Buffer.concat(parts);
 const littleEndian = (value: number) => int(value | 0).reverse();
@@ -64,7 +70,8 @@ describe('the bundled decoder of zstd', () => {
   });
 });
 
-describe.runIf('zstdDecompressSync' in zlib)('the zstd decoder of Node.js', () => {
+// The slow tests run on a version of Node.js that has this decoder.
+describe.runIf('zstdDecompressSync' in zlib)('the zstd decoder of Node.js', { tags: 'slow' }, () => {
   /** Four blocks that each repeat another byte 1,000 times. */
   const RUNS = '421f0001421f0002421f0003421f0004';
 

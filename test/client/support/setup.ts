@@ -31,7 +31,11 @@ export async function scene(options: SceneOptions = {}): Promise<Scene> {
   const topic = cluster.createTopic('orders', partitions);
   arrange?.(cluster);
   const client = await world.run(
-    connectWith({ ...world.platform, ...platform }, servers ?? cluster.nodes.map(({ url }) => url), connectOptions),
+    connectWith(
+      Object.assign(world.platform, platform),
+      servers ?? cluster.nodes.map(({ url }) => url),
+      connectOptions,
+    ),
   );
   return { world, cluster, client, topic, partition: topic.partitions[0]! };
 }
