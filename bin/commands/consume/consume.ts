@@ -5,10 +5,11 @@
  * If --server names a single node, only that node is used, so that its replica can be inspected.
  */
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import type { Client, ReadLevel, Subscription } from '../../../src/client/index.ts';
 import { itemsOf } from '../../../src/config/text.ts';
-import { cursorIn, SESSION_MS_DEFAULT } from '../../../src/protocol/index.ts';
+import { cursorIn, LogError, SESSION_MS_DEFAULT } from '../../../src/protocol/index.ts';
 import { beingRestored, isClosedForRestore } from '../../../src/protocol/restores.ts';
 import { CLIENT_FLAGS, type Command, type Invocation } from '../../cli/command.ts';
 import { ExitError } from '../../cli/exit.ts';
@@ -18,11 +19,12 @@ import { parseStartPosition, parseTime } from '../../cli/times.ts';
 import { parseCount, parseReadLevels, parseSessionMs } from '../../cli/values.ts';
 import { printingCursor } from './cursor.ts';
 import { consumeInGroup } from './in-group.ts';
-import { jsonFormat, jsonFormatWithNulls, parseRecordFormat, type RecordFormat, withMarkers } from './record-format.ts';
+import { jsonFormat, jsonFormatOf, parseRecordFormat, type RecordFormat, withMarkers } from './record-format.ts';
 import { StallDetector, type StallDetectorEnv, type StallDetectorOptions } from './stall-detector.ts';
 
 /** Timeout for requesting the state of the topic while no records arrive. */
 const PROBLEM_TIMEOUT_MS = 2_000;
+const DESCRIBE_RETRY_MS = 250;
 
 export const consume: Command = {
   flags: {
@@ -137,13 +139,9 @@ async function runConsume(invocation: Invocation): Promise<void> {
   const use = async (client: Client): Promise<void> => {
     if (invocation.terminal.isVerbose) await printNodes(invocation, client, isOneServer);
     // Reports a missing topic also if no records are requested.
-    const needsTopic = plan.countMax === 0 || formatOf(invocation) === jsonFormat;
-    const topic = needsTopic ? await client.admin.describeTopic(invocation.argument('topic')) : undefined;
-    if (plan.countMax === 0) return;
-    // Without `isNull: false`, an empty value of such a topic would delete its key when the line is appended.
-    const format = topic?.compactionOptions?.keepsEmpty === true ? withMarkers(jsonFormatWithNulls) : plan.format;
-    if (plan.group === undefined) await consumeUntilInterrupt(invocation, client, { ...plan, format }, discover);
-    else await runInGroup(invocation, client, { ...plan, format }, plan.group);
+    if (plan.countMax === 0) await client.admin.describeTopic(invocation.argument('topic'));
+    else if (plan.group === undefined) await consumeUntilInterrupt(invocation, client, plan, discover);
+    else await runInGroup(invocation, client, plan, plan.group);
   };
   await withClient(invocation, use, { discover });
 }
@@ -200,9 +198,29 @@ function formatOf(invocation: Invocation): RecordFormat {
   const wantsJson = invocation.isOn('json') || invocation.output !== 'table';
   if (wantsJson && invocation.given().format !== undefined)
     throw new UsageError('--format cannot be combined with JSON output');
-  if (wantsJson) return invocation.isOn('nulls') ? jsonFormatWithNulls : jsonFormat;
+  if (wantsJson) return jsonFormat;
   if (invocation.isOn('nulls')) throw new UsageError('--nulls requires --json');
   return parseRecordFormat(invocation.text('format')!);
+}
+
+/** JSON depends on the topic's compaction. Like a subscription, the request for it is retried without limit. */
+async function formatForTopic(
+  invocation: Invocation,
+  { admin }: Client,
+  plan: Plan,
+  signal?: AbortSignal,
+): Promise<RecordFormat> {
+  if (formatOf(invocation) !== jsonFormat) return plan.format;
+  for (;;) {
+    try {
+      const topic = await admin.describeTopic(invocation.argument('topic'), signal && { signal });
+      return withMarkers(jsonFormatOf(topic, invocation.isOn('nulls')));
+    } catch (error) {
+      signal?.throwIfAborted();
+      if (!LogError.is(error) || !error.retriable) throw error;
+    }
+    await sleep(DESCRIBE_RETRY_MS);
+  }
 }
 
 /** Prints the node that serves the records, or every node that the client connects to. */
@@ -270,11 +288,12 @@ async function runInGroup(
   const write = (bytes: Uint8Array): void => terminal.out.write(bytes);
   const stalls = newStallDetector(invocation, plan, true, { limitMs: undefined, onFailure: () => undefined });
   try {
+    const format = await formatForTopic(invocation, client, plan);
     await consumeInGroup(client, invocation, {
       topic: invocation.argument('topic'),
       options: { ...group, from: plan.from, markers: plan.markers },
       countMax: plan.countMax ?? Number.POSITIVE_INFINITY,
-      write: (record) => plan.format(record, write),
+      write: (record) => format(record, write),
       stalls,
     });
   } finally {
@@ -298,11 +317,11 @@ async function consumeUntilInterrupt(
     ...(level !== undefined && { level }),
     ...(tokens !== undefined && { tokens }),
   });
-  /** The reason if the subscription was ended early. */
-  let end: Error | undefined;
+  /** Aborted, with the reason, if the subscription was ended early. */
+  const end = new AbortController();
   // Closing the subscription ends the loop in writeRecords() without an error.
   const endWith = (error: Error): void => {
-    end = error;
+    end.abort(error);
     void subscription.close();
   };
   const offSignals = onStopPrinting(process, (exitCode) => endWith(new ExitError(exitCode)));
@@ -313,8 +332,12 @@ async function consumeUntilInterrupt(
   });
   try {
     const cursor = (): string | undefined => subscription.cursor ?? plan.cursor;
-    if (plan.cursor === undefined) await writeRecords(invocation, subscription, plan, stalls);
-    else await printingCursor(invocation, cursor, () => writeSingly(invocation, subscription, plan, stalls));
+    const writeWith = async (writer: typeof writeRecords): Promise<void> => {
+      const format = await formatForTopic(invocation, client, plan, end.signal);
+      await writer(invocation, subscription, { ...plan, format }, stalls);
+    };
+    if (plan.cursor === undefined) await writeWith(writeRecords);
+    else await printingCursor(invocation, cursor, () => writeWith(writeSingly));
   } finally {
     offSignals();
     stalls.stop();
@@ -322,7 +345,7 @@ async function consumeUntilInterrupt(
     // Records that were received before a failure are printed before the error.
     await invocation.terminal.out.flushed();
   }
-  if (end !== undefined) throw end;
+  end.signal.throwIfAborted();
 }
 
 /** Takes records one by one, so that the cursor is exact after --count. */

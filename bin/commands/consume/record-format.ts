@@ -8,7 +8,7 @@
 
 import { withContent } from '../../../src/base/json.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
-import type { LogRecord } from '../../../src/client/index.ts';
+import type { LogRecord, TopicInfo } from '../../../src/client/index.ts';
 import { unescapeBytes } from '../../cli/values.ts';
 
 export type ConsumedRecord = LogRecord<Uint8Array>;
@@ -28,11 +28,19 @@ export const rawFormat: RecordFormat = (record, write) => {
 
 export const jsonFormat: RecordFormat = (record, write) => write(Buffer.from(`${JSON.stringify(jsonOf(record))}\n`));
 
-/** Adds `isNull` to each value without bytes. Nodes and commands before 0.9.0 refuse such a line. */
-export const jsonFormatWithNulls: RecordFormat = (record, write) => {
-  const isNull = record.value.length === 0 ? record.isNull === true : undefined;
-  write(Buffer.from(`${JSON.stringify({ ...jsonOf(record), isNull })}\n`));
-};
+/**
+ * Adds `isNull` on request, because nodes and commands before 0.9.0 refuse that field. A topic with `keepsEmpty` always
+ * gets it: without `isNull: false`, an empty value would delete its key when the line is appended.
+ */
+export function jsonFormatOf({ compaction, compactionOptions }: TopicInfo, wantsNulls: boolean): RecordFormat {
+  const keepsEmpty = compactionOptions?.keepsEmpty === true;
+  if (!keepsEmpty && !wantsNulls) return jsonFormat;
+  const deletesByEmptyValue = compaction !== undefined && !keepsEmpty;
+  return (record, write) => {
+    const isNull = record.value.length === 0 ? deletesByEmptyValue || record.isNull === true : undefined;
+    write(Buffer.from(`${JSON.stringify({ ...jsonOf(record), isNull })}\n`));
+  };
+}
 
 /** Writes a marker as it is stored: with an empty value, and its kind in a header. */
 export function withMarkers(format: RecordFormat): RecordFormat {

@@ -4,8 +4,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { connect, utf8 } from '../../../src/client/index.ts';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { ClientAdmin } from '../../../src/client/admin.ts';
+import { connect, LogError, utf8 } from '../../../src/client/index.ts';
 import { closeAll } from '../../server/support/closing.ts';
 import { call, metricOf, node, openCluster, openNode, startNode } from '../../server/support/real-node.ts';
 import { Command, type Finished, logdrive } from '../../support/command.ts';
@@ -79,6 +80,39 @@ test('topic set asks before it turns compaction on, and JSON lines keep null and
   const linesOf = async (topic: string) => `${(await run(`consume ${topic} --json --offset 0 --count 2`)).stdout}`;
   await ok('produce twin --json', await linesOf('table'));
   expect((await linesOf('twin')).match(/"isNull":\w+/g)).toEqual(['"isNull":false', '"isNull":true']);
+});
+
+test.for([
+  ['uncompacted', '', false],
+  ['compacted', ' --compact', true],
+] as const)('a JSON copy with --nulls keeps the meaning of an empty value: %s', async ([name, flags, isNull]) => {
+  await ok(`topic create ${name}${flags}`);
+  await ok(`topic create ${name}-copy --compact --keep-empty`);
+  // The first value is stored like the empty string of a Kafka client.
+  await ok(`produce ${name} --json`, '{"key":"a","value":""}\n{"key":"b","value":"","isNull":true}\n');
+  await ok(`produce ${name}-copy --json`, (await run(`consume ${name} -e --json --nulls`)).stdout);
+  const copied = await ok(`consume ${name}-copy -e --json`);
+  expect(copied.match(/"isNull":\w+/g)).toEqual([`"isNull":${isNull}`, '"isNull":true']);
+});
+
+test('consume --json retries a description that times out, until it is interrupted', async () => {
+  await ok('produce slow --create', 'first\n');
+  const describe = vi.spyOn(ClientAdmin.prototype, 'describeTopic');
+  onTestFinished(() => describe.mockRestore());
+  for (const start of ['--offset 0', '--group patient']) {
+    describe.mockRejectedValueOnce(new LogError('TIMEOUT'));
+    expect(await ok(`consume slow --json --count 1 ${start}`)).toContain('"value":"first"');
+  }
+  expect(await run('consume absent --json')).toMatchObject({ code: 7 });
+
+  describe.mockRejectedValue(new LogError('TIMEOUT'));
+  const command = new Command(['consume', 'slow', '--json', '--from', 'earliest', '-s', node.httpUrl!]);
+  await eventually(() => command.stderr.includes('retrying'), { what: 'the report of the problem' });
+  command.process.kill('SIGINT');
+  const { code, stderr } = await command.finished();
+  expect(code).toBe(130);
+  describe.mockRestore();
+  expect(await ok(`consume slow --json -e --from ${/cursor: (\S+)/.exec(stderr)![1]}`)).toContain('"value":"first"');
 });
 
 test('topic rm shows unread records and unfinished jobs, and --yes asks the node nothing', async () => {
