@@ -82,6 +82,23 @@ test('a topic without keepsEmpty works as before, and refusals do not raise the 
   expect(await client.admin.cluster()).toMatchObject({ featureLevel: 13 });
 });
 
+test.for([
+  ['an uncompacted', {}, 'k='],
+  ['a compacted', { compaction: {} }, 'k=null'],
+] as const)('NDJSON with nulls=true keeps the meaning of an empty value of %s topic', async ([, settings, row]) => {
+  await using broker = await testBroker({ listen: true });
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'source', ...settings });
+  await client.admin.createTopic({ name: 'table', compaction: { keepsEmpty: true } });
+  await client.topic('source', utf8).append({ key: 'k', value: '' });
+  const url = `http://${new URL(broker.url!).host}/v1/topics`;
+  const type = 'application/x-ndjson';
+  const body = await (await fetch(`${url}/source/records?offset=0&nulls=true`, { headers: { accept: type } })).text();
+  const posted = await fetch(`${url}/table/records`, { method: 'POST', headers: { 'content-type': type }, body });
+  expect(posted.ok, await posted.text()).toBe(true);
+  expect(await rowsOf(client)).toEqual([row]);
+});
+
 test('null and empty survive a copy through NDJSON', async () => {
   await using broker = await testBroker({ listen: true });
   const client = broker.client();

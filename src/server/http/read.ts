@@ -76,7 +76,8 @@ export async function readRecords(
   });
   const result = await reading.catch((error) => Promise.reject(withResumeCursor(error, from)));
   onRead(result);
-  const options = { from, isInBody: query.from !== undefined, wantsNulls };
+  const marksEmpty = wantsNulls && form.isNdjson && !(await broker.locateTopic({ name: topic })).compaction;
+  const options = { from, isInBody: query.from !== undefined, wantsNulls, marksEmpty };
   return turns.run(undefined, () =>
     answerOf(appendedBefore(untilMs, result), partition, limit, form.isNdjson, options),
   );
@@ -106,6 +107,8 @@ interface PageOptions {
   /** Only a request with `from` gets `cursor`, because generated clients of 0.5.0 refuse unknown fields. */
   readonly isInBody?: boolean;
   readonly wantsNulls?: boolean;
+  /** The empty values of an uncompacted topic get `isNull: false`, so that they delete no key in a compacted copy. */
+  readonly marksEmpty?: boolean;
 }
 
 export function answerOf(
@@ -113,9 +116,9 @@ export function answerOf(
   partition: number,
   limit: number,
   isNdjson: boolean,
-  { from, isInBody, wantsNulls }: PageOptions = {},
+  { from, isInBody, wantsNulls, marksEmpty }: PageOptions = {},
 ): ReadAnswer {
-  const nulls = result.keepsEmpty === true ? 'all' : 'stored';
+  const nulls = result.keepsEmpty || marksEmpty ? 'all' : 'stored';
   // NDJSON is posted as it is, also to older nodes, which refuse `isNull`. Generated clients of 0.5.0 refuse it too.
   const showsNulls = wantsNulls || (isNdjson ? result.keepsEmpty : isInBody);
   const page = new RecordJson(isNdjson, showsNulls ? nulls : 'none');
