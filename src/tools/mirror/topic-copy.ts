@@ -12,7 +12,7 @@ import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
 import { ownerOfSteps } from '../copy/steps.ts';
 import { sendRetention } from '../copy/topic-settings.ts';
-import { copyCondition, deleteQueue, ifCopy } from '../state/index.ts';
+import { copyCondition, ifCopy } from '../state/index.ts';
 import { Adoption, type AdoptionParts, Undecided } from './adoption.ts';
 import { FillingWriter, type Writer } from './filling-writer.ts';
 import { FollowedPartition } from './followed-partition.ts';
@@ -359,11 +359,9 @@ export class TopicCopy {
       throw new LogError('PRODUCER_FENCED', `The compaction of topic "${name}" has changed again.`);
     }
     if (hasSameCompaction(topic, active)) return;
-    const condition = copyCondition(copy, mark.epoch);
-    if (copy.compaction === undefined) await this.#deleteOldQueues(condition);
     this.#sentCompaction = wanted;
     try {
-      await target.admin.run('configureTopic', { topic: name, compaction, ifCopy: condition });
+      await target.admin.run('configureTopic', { topic: name, compaction, ifCopy: copyCondition(copy, mark.epoch) });
       // The partitions are opened again, as those of a compacted topic.
       this.drop();
     } catch (error) {
@@ -371,16 +369,6 @@ export class TopicCopy {
       if (copy.compaction === undefined) throw needsUpgrade(name, 'is compacted');
       active.compactionRetryAtMs = env.clock.monotonicMs() + SETTING_RETRY_MS;
       if (sent === undefined) log(`the copy of topic "${name}" keeps its compaction settings until feature level 14`);
-    }
-  }
-
-  /** The queues that a copy had before a failback would prevent its compaction. A compacted source has no queues. */
-  async #deleteOldQueues(condition: string): Promise<void> {
-    const { target, log } = this.#parts;
-    const { queues } = await new Lookups(target).run('listQueues', { topic: this.name });
-    for (const { name } of queues) {
-      await deleteQueue(target, this.name, name, condition);
-      log(`topic "${this.name}" is compacted now, so the copy's old queue "${name}" was deleted`);
     }
   }
 

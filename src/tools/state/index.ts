@@ -42,7 +42,7 @@ export type { ItemId, StateItem } from './items.ts';
 export { DELAYED, delayedItem, delayedKeysOf, discardDelayed, dueMsOf, isImportable } from './later.ts';
 export { hasParcels, isParcel } from './parcels.ts';
 export { readJobs, readLetterTopics } from './queue-export.ts';
-export { deleteQueue, refusesHistory } from './queue-import.ts';
+export { refusesHistory } from './queue-import.ts';
 export {
   deadLetterTopicsOf,
   hasDrops,

@@ -6,7 +6,7 @@ import { utf8 } from '../../../src/client/index.ts';
 import { compactFor, HOUR_MS, put, rowsOf } from '../../support/tables.ts';
 import { Scene } from '../backup/support/scene.ts';
 import { LATEST, Site } from '../backup/support/site.ts';
-import { copy, intercepted, Mirror, Region, withoutRecords } from '../mirror/support.ts';
+import { copy, intercepted, Mirror, Region, until, withoutRecords } from '../mirror/support.ts';
 
 const COMPACTION = { tombstoneRetentionMs: HOUR_MS };
 
@@ -42,7 +42,7 @@ test('a copy follows compaction and growth, and a failback follows a change afte
   expect((await eu.admin.describeTopic('table')).compaction).toEqual({ tombstoneRetentionMs: 7 });
 });
 
-test('a failback follows compaction although the copy still has its old queue', async () => {
+test('a failback follows compaction once the operator has deleted the old queue', async () => {
   await using eu = await Region.start();
   await using us = await Region.start();
   await eu.admin.createTopic({ name: 'table' });
@@ -52,7 +52,12 @@ test('a failback follows compaction although the copy still has its old queue', 
   await us.admin.deleteQueue('table', 'work');
   await us.admin.setCompaction('table', COMPACTION);
   await put(us.client, 'k=1');
-  await copy(us, eu, ['table']);
+  {
+    await using mirror = new Mirror(us, eu);
+    await until('the refusal', () => mirror.log.includes('Delete the queues first'));
+    await eu.admin.deleteQueue('table', 'work');
+    await mirror.round('table');
+  }
   await eu.promote(['table']);
   expect((await eu.admin.describeTopic('table')).compaction).toEqual(COMPACTION);
   expect(await rowsOf(eu.client)).toEqual(['k=1']);
