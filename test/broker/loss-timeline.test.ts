@@ -101,7 +101,7 @@ test('a node that was killed before it stored the commit of level 13 starts a ti
   const cluster = await withRecords({ initialLevel: 12 });
   await cluster.stop('n1');
   await start(cluster, 'n1');
-  const upgrade = cluster.broker('n2').run('upgradeCluster', {});
+  const upgrade = cluster.broker('n2').run('upgradeCluster', { level: 13 });
   const catalog = (await segmentsOf(cluster, 'n1', '/data/logs/0000000000')).at(-1)!;
   // n1 gets the entry, but never learns that it is committed.
   const hasEntry = async (): Promise<boolean> =>
