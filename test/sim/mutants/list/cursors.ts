@@ -36,7 +36,7 @@ export const CURSOR_MUTANTS: readonly Mutant[] = [
   {
     id: 'cursor-not-forwarded',
     mistake: 'A node without a replica forwards the offset of a cursor, but not its term.',
-    edits: [{ file: FETCH, from: 'seenTerm: this.#checkLineage(route, request)', to: 'seenTerm: undefined' }],
+    edits: [{ file: FETCH, from: 'codecs, seenTerm, isKafka', to: 'codecs, isKafka' }],
     losses: [],
   },
   {
