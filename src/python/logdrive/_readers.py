@@ -170,7 +170,8 @@ class _Position:
         plain = route(*self._segments, **by_offset, **query, waitMs=wait_ms)
         # A page has `isNull` only with `from` or `nulls`. Nodes before 0.9.0 refuse `nulls`.
         if nulls and self._cursor is None and not self._is_checked:
-            return Request("GET", f"{plain}&nulls=true", wait_ms=wait_ms, fallback_path=plain)
+            path = route(*self._segments, **by_offset, **query, nulls="true", waitMs=wait_ms)
+            return Request("GET", path, wait_ms=wait_ms, fallback_path=plain)
         if self._cursor is None:
             return Request("GET", plain, wait_ms=wait_ms)
         path = route(*self._segments, **{"from": self._cursor}, **query, waitMs=wait_ms)
