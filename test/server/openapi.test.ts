@@ -50,13 +50,24 @@ test('a node serves the document without checking a token', async () => {
   expect(await response.text()).toBe(DOCUMENT_TEXT);
 });
 
+/** Listing these would break the callers of generated Java clients (test/releases/openapi.test.ts). */
+const UNLISTED: Record<string, string[]> = {
+  describeTopic: ['settings'],
+  listTopics: ['settings'],
+  promoteTopic: ['settings'],
+  readRecords: ['nulls'],
+};
+
 test('the document has exactly the query parameters that a node lists when it refuses an unknown one', async () => {
   const { httpUrl } = await openNode();
-  for (const { method, path, parameters = [] } of ENDPOINTS.filter(({ path }) => path.startsWith('/v1/'))) {
+  for (const { operationId, method, path, parameters = [] } of ENDPOINTS.filter(({ path }) =>
+    path.startsWith('/v1/'),
+  )) {
     const { detail } = await (await fetch(`${httpUrl}${path.replace(/{\w+}/g, '0')}?unknown=1`, { method })).json();
     expect(detail).toContain('unknown parameter');
     const known = /known are (.*)/.exec(detail)?.[1]?.split(', ') ?? [];
-    expect(parameters.flatMap((one) => (one.in === 'query' ? one.name : [])).sort(), path).toEqual(known.sort());
+    const listed = parameters.flatMap((one) => (one.in === 'query' ? one.name : []));
+    expect([...listed, ...(UNLISTED[operationId] ?? [])].sort(), path).toEqual(known.sort());
   }
 });
 

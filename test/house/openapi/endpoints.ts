@@ -134,7 +134,9 @@ function operationOf(name: protocol.OperationName, tag: string, { requests, resu
       parameters.push({ name: field, in: 'query', required: !type.endsWith('?'), schema });
     else properties[field] = type.endsWith('?') ? optional(schema) : schema;
   }
-  for (const optIn of OPT_INS[name] ?? []) parameters.push(query(optIn.parameter, FLAG, optIn.description));
+  // Generated Java clients take parameters by position, so released operations cannot list a later one.
+  const optIns = (OPT_INS[name] ?? []).filter(({ parameter }) => parameter !== 'settings');
+  for (const optIn of optIns) parameters.push(query(optIn.parameter, FLAG, optIn.description));
   const required = Object.keys(properties).filter((field) => !fields[field]!.endsWith('?'));
   const body = { type: 'object', ...(required.length > 0 && { required }), properties, additionalProperties: false };
   return {
@@ -195,7 +197,6 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
         query('token', TEXT, 'The token of an append or a read that this read must see.'),
         ...PAGING,
         FROM,
-        query('nulls', FLAG, 'Adds `isNull`, which tells null from an empty value.'),
       ],
       responses: { 200: json(responses.page) },
     },
