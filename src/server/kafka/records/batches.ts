@@ -43,7 +43,7 @@ import type { Gap } from './gaps.ts';
 
 const INT32_MAX = 0x7fff_ffff;
 const TRANSACTIONAL_AND_CONTROL = TRANSACTIONAL_BIT | CONTROL_BIT;
-/** From this version of Fetch, a consumer can read zstd (KIP-110). */
+/** The first version of Fetch whose consumers can read zstd (KIP-110). */
 const ZSTD_VERSION = 10;
 /** kafka-go rewinds to offset 1 after a batch without records. Its readers stay below this version (KIP-392). */
 const EMPTY_BATCHES_VERSION = 11;

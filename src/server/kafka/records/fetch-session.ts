@@ -15,7 +15,7 @@ import type { FetchedPartition } from '../wire/fetch-codec.ts';
 import { topicIdOf } from '../wire/ids.ts';
 import type { Requests } from '../wire/messages.ts';
 
-/** From this version, Fetch names topics by their ids (KIP-516). */
+/** The first version of Fetch that names topics by their ids (KIP-516). */
 const TOPIC_IDS_VERSION = 13;
 const INT32_MAX = 0x7fff_ffff;
 /** A kept partition takes about half a kilobyte. */

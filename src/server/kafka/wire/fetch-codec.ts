@@ -8,7 +8,7 @@ const LEADER_EPOCH_VERSION = 9;
 const PREFERRED_REPLICA_VERSION = 11;
 /** The first version with tagged fields and the last fetched epoch (KIP-595). */
 const FLEXIBLE_VERSION = 12;
-/** For a smaller batch, a chunk of its own costs more than a copy. */
+/** The size below which a batch is copied, because a chunk of its own costs more. */
 const LINKED_BYTES_MIN = 2 * 1024;
 
 /** The response for a partition without an error. */
