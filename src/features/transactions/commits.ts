@@ -1,0 +1,104 @@
+/**
+ * The commits that the leader of a home is running. A commit has five steps:
+ *
+ *   1. End: the home stores the commit with a lane and a serial. Its batches and positions no longer change.
+ *   2. Hold: the group's coordinator checks the consumer, and stores its verdict under that lane and serial.
+ *   3. Publish: each target gets its batches from the producer of the lane, with the serial as its epoch.
+ *   4. Settle: the coordinator saves the positions. Until then, it hands their partitions to nobody.
+ *   5. Finish: the home frees the lane and the parcels.
+ *
+ * After any failure, this leader or the next one repeats steps 2 to 5. The coordinator repeats its verdict, and the
+ * targets find duplicates. Both ignore an earlier serial, so a delayed request does no harm.
+ */
+import { Backoff } from '../../base/backoff.ts';
+import { groupBy } from '../../base/group-by.ts';
+import { sleep } from '../../base/sleep.ts';
+import type { Context } from '../../broker/feature.ts';
+import type { Claim, CommitId, HoldVerdict } from '../../machines/index.ts';
+import type { Home } from './home.ts';
+import { type Commit, LANES } from './machine/index.ts';
+import { Publisher } from './publisher.ts';
+
+export interface Held {
+  readonly verdict: HoldVerdict;
+  /** The saved position of the first claimed partition. */
+  readonly next?: number | undefined;
+}
+
+/** The coordinators of groups. */
+export interface Positions {
+  hold(id: CommitId, claim: Claim): Promise<Held>;
+  settle(id: CommitId, group: string): Promise<unknown>;
+}
+
+/** What a step waits for: the Raft group of a target, the coordinator of the consumer group, or the home. */
+export type Party = number | 'coordinator' | 'home';
+
+export interface RunningCommit {
+  readonly commit: Commit;
+  /** The monotonic time at which this leader began to run the commit. */
+  readonly startedMs: number;
+  /** The last error of each step that is being retried. */
+  readonly failures: Map<Party, unknown>;
+}
+
+export class Commits {
+  /** The commits that have not reached step 5. */
+  readonly running: Set<RunningCommit> = new Set();
+  readonly #context: Context;
+  readonly #positions: Positions;
+  readonly #home: Home;
+  readonly #publisher: Publisher;
+
+  constructor(context: Context, positions: Positions, home: Home) {
+    this.#context = context;
+    this.#positions = positions;
+    this.#home = home;
+    this.#publisher = new Publisher(context, home);
+    for (const commit of home.machine.commits.values()) void this.complete(commit);
+  }
+
+  /** Runs steps 2 to 5. @returns undefined if the next leader has to. */
+  async complete(commit: Commit): Promise<Held | undefined> {
+    const { lane, serial, claim, parts } = commit;
+    const home = this.#home;
+    const id = { lane: home.partition * LANES + lane, serial };
+    const hasGroup = claim.group !== '';
+    const run: RunningCommit = { commit, startedMs: this.#context.env.clock.monotonicMs(), failures: new Map() };
+    this.running.add(run);
+    const held: Held | undefined = hasGroup
+      ? await this.#insist(run, 'coordinator', () => this.#positions.hold(id, claim))
+      : { verdict: 'held' };
+    if (held?.verdict === 'held') {
+      const targets = [...groupBy(parts, ({ target }) => target)];
+      await Promise.all(
+        targets.map(([target, own]) => this.#insist(run, target, () => this.#publisher.publish(commit, own))),
+      );
+      if (hasGroup) await this.#insist(run, 'coordinator', () => this.#positions.settle(id, claim.group));
+    }
+    this.running.delete(run);
+    if (held === undefined || home.isEnded) return undefined;
+    for (const { index } of parts) home.uncache(index);
+    // The client need not wait, because its next command follows this one in the log.
+    void this.#insist(run, 'home', () => home.propose({ kind: 'finish', lane, serial, verdict: held.verdict }));
+    return held;
+  }
+
+  /** Repeats a step until it succeeds. Once the leadership has ended, it begins none. */
+  async #insist<T>({ failures }: RunningCommit, party: Party, step: () => Promise<T>): Promise<T | undefined> {
+    const { timers, logger } = this.#context.env;
+    const backoff = new Backoff(10, 1_000);
+    for (let attempt = 1; !this.#home.isEnded; attempt += 1) {
+      try {
+        const result = await step();
+        failures.delete(party);
+        return result;
+      } catch (err) {
+        failures.set(party, err);
+        if (attempt % 60 === 10) logger.warn({ err }, 'a commit is stalled; retrying');
+        await sleep(timers, backoff.next());
+      }
+    }
+    return undefined;
+  }
+}
