@@ -98,9 +98,12 @@ export type { Cursor, SavedPosition, StartAt } from './connection/start-at.ts';
 export type {
   BatchHandler,
   BatchOptions,
+  ExactlyOnceBatch,
+  ExactlyOnceHandler,
   GroupSubscribeOptions,
   GroupSubscription,
   OnUndecodable,
+  OutputRecord,
   Position,
   RunningBatch,
   RunOptions,

@@ -27,6 +27,8 @@ export interface BatchSize {
 export class PendingRecords<V, K> implements Taken {
   readonly reader: PartitionReader;
   readonly generation: number;
+  /** Limits the batches further, while their output is too large for one commit. */
+  recordsMax: number = Number.POSITIVE_INFINITY;
   readonly #decoding: Decoding<V, K>;
   /** Without a size, each stored batch is a batch. */
   readonly #size: BatchSize | undefined;
@@ -85,7 +87,8 @@ export class PendingRecords<V, K> implements Taken {
    */
   peek(): RecordBatch<V, K> | Promise<RecordBatch<V, K>> {
     const { topic, codec } = this.#decoding;
-    const sources = this.#records.slice(this.#at, this.#at + (this.#size?.maxRecords ?? this.#count));
+    const count = Math.min(this.#size?.maxRecords ?? this.#count, this.recordsMax);
+    const sources = this.#records.slice(this.#at, this.#at + count);
     let index = 0;
     const records = sources.map((source) => {
       while (source.offset >= this.#batches[index]!.nextOffset) index++;

@@ -1,0 +1,112 @@
+/**
+ * Serves run() with `exactlyOnce`: calls the handler, and commits its output together with the batch's position.
+ *
+ * The cluster accepts a commit only under the partition's present grant, and only if the position has not passed the
+ * start of the batch. The consumer refuses seek() and save(), so under one grant the position never moves back. Of all
+ * commits that cover a record, at most one is therefore accepted, however they are repeated or delayed.
+ *
+ * The reader passes a delivered record only after the cluster has reported a position beyond it. The automatic saves
+ * therefore add only the start of a partition, and offsets that no handler gets.
+ */
+import { sleep } from '../../base/sleep.ts';
+import { LogError } from '../../protocol/index.ts';
+import { isTooOld } from '../../protocol/refusals.ts';
+import { Backoff, retryDelayMs } from '../connection/backoff.ts';
+import { asLogError } from '../connection/requests.ts';
+import { BatchOutput } from './batch-output.ts';
+import type { OwnedPartition } from './owned-partition.ts';
+import type { PendingRecords } from './pending-records.ts';
+import type { ExactlyOnceHandler, RunningBatch } from './subscription.ts';
+import type { SubscriptionHost } from './topic-subscription.ts';
+
+export interface BatchCommitterParts {
+  readonly host: SubscriptionHost;
+  readonly group: string;
+  readonly consumer: string;
+  /** Called when the partition belongs to another consumer. */
+  onFenced(owned: OwnedPartition): void;
+  /** Called when the cluster can commit no batch at all. */
+  onFailure(error: LogError): void;
+}
+
+/** Halved batches double again when their output is below this share of the output that was too large. */
+const REGROWTH_SHARE = 1 / 3;
+
+export class BatchCommitter<V, K> {
+  readonly #parts: BatchCommitterParts;
+  /** The size of the last output that was too large. */
+  #refusedBytes = 0;
+
+  constructor(parts: BatchCommitterParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * @returns the offset up to which the batch is committed. The handler gets the rest again.
+   * @throws the error of the handler, or the refusal of its output.
+   */
+  async handle(
+    handler: ExactlyOnceHandler<V, K>,
+    batch: RunningBatch<V, K>,
+    owned: OwnedPartition,
+    pending: PendingRecords<V, K>,
+  ): Promise<number> {
+    const { offset, nextOffset, records } = batch;
+    const { saved = 0 } = owned;
+    // An earlier attempt, whose response was lost, has committed these records.
+    if (saved > offset) return Math.min(saved, nextOffset);
+    // The handler may change the list.
+    const count = records.length;
+    const output = new BatchOutput(this.#parts.host);
+    try {
+      await handler({ ...batch, append: (record) => output.append(record) });
+    } finally {
+      output.close();
+    }
+    try {
+      owned.saved = await this.#commit(batch, owned, output);
+      if (output.bytes < this.#refusedBytes * REGROWTH_SHARE) pending.recordsMax *= 2;
+      return Math.min(owned.saved, nextOffset);
+    } catch (caught) {
+      const error = asLogError(caught);
+      if (error.code === 'CONSUMER_FENCED') this.#parts.onFenced(owned);
+      else if (isTooOld(error)) this.#parts.onFailure(unsupported(error));
+      else if (error.code === 'TOO_LARGE' && count > 1) {
+        this.#refusedBytes = output.bytes;
+        pending.recordsMax = Math.ceil(count / 2);
+      } else throw error;
+      return offset;
+    }
+  }
+
+  /** Like reading, this waits out an outage, which must not count as an attempt. @returns the group's position. */
+  async #commit(batch: RunningBatch<V, K>, owned: OwnedPartition, output: BatchOutput): Promise<number> {
+    const { host, group, consumer } = this.#parts;
+    const { platform, settings, requests, hub } = host;
+    const { topic, partition, offset: from, nextOffset: next, signal } = batch;
+    const input = { topic, partition, grant: owned.grant, from, next, term: owned.reader.termBefore(next) };
+    const fields = { group, consumer, ...input, ...(await output.encode()) };
+    const backoff = new Backoff(platform.random, settings.backoff);
+    const sinceMs = platform.clock.monotonicMs();
+    for (;;) {
+      if (signal.aborted) throw signal.reason;
+      try {
+        await requests.run('commitBatch', fields, { signal });
+        return next;
+      } catch (caught) {
+        const error = asLogError(caught);
+        if (error.code === 'POSITION_MOVED') return error.details.offset!;
+        // The first commit raises the feature level, for which every node must be reachable.
+        const isTemporary = error.retriable || (error.code === 'UNSUPPORTED' && !isTooOld(error));
+        if (!isTemporary || !settings.retries) throw error;
+        hub.emit({ kind: 'unsaved', group, topic, waitedMs: platform.clock.monotonicMs() - sinceMs, error });
+        await sleep(platform.timers, retryDelayMs(backoff, error, settings), signal);
+      }
+    }
+  }
+}
+
+function unsupported(cause: LogError): LogError {
+  const what = `exactlyOnce needs logdrive 0.9.0 or later on every node. ${cause.message}`;
+  return new LogError('UNSUPPORTED', what, { details: cause.details, outcome: cause.outcome, cause });
+}
