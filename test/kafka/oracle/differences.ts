@@ -1,4 +1,4 @@
-/** All that the comparison lets logdrive do differently from Kafka. Each entry quotes docs/kafka.md. */
+/** All that the comparison lets logdrive do differently from Kafka. Each entry quotes the manual. */
 import type { ApiName, Message } from '../../server/kafka/support/wire.ts';
 
 interface Difference {
@@ -21,7 +21,7 @@ export const DIFFERENCES: readonly Difference[] = [
   { quote: 'the order of lists', allowedIn: ['pair.ts', '.sort('] },
   { quote: 'a request with two mistakes may get the other error', allowedIn: ['records.ts', 'WRONG.includes('] },
   { quote: 'some old versions of requests that Kafka 4 refuses', allowedIn: ['pair.ts', 'FIRST_VERSIONS'] },
-  { quote: 'leader epochs | They are always -1', fields: ['leaderEpoch'] },
+  { quote: 'leader epochs are always -1', fields: ['leaderEpoch'] },
   { quote: 'Consumers with `read_committed` work', fields: ['abortedTransactions'] },
   { quote: 'The response to a retry has no append time', fields: ['logAppendTimeMs'] },
   { quote: "decompressed on arrival, and stored without their producer's id", allowedIn: ['pair.ts', 'gunzipSync('] },
