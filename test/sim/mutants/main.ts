@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { MUTANTS, TESTED_MUTANTS } from './all.ts';
 import type { Mutant } from './mutant.ts';
-import { parseResults, RESULTS_FILE, type Row, renderResults, summaryOf, tallyText } from './results.ts';
+import { lastSeedOf, parseResults, RESULTS_FILE, type Row, renderResults, summaryOf, tallyText } from './results.ts';
 import { createFolder, simulateMutant } from './simulate-mutant.ts';
 import { sliceOfDay } from './slice.ts';
 import { testMutant } from './test-mutant.ts';
@@ -91,8 +91,9 @@ function isWanted(id: string): boolean {
 
 async function rowOf(mutant: Mutant): Promise<Row> {
   // The recorded seed still draws the kinds that the mutant needs, even if its history has changed.
-  const known = values.slice !== undefined && values.seed === undefined ? findingOf(mutant.id) : undefined;
-  const firstSeed = known?.seed || limits.firstSeed;
+  const usesRecord = values.slice !== undefined && values.seed === undefined;
+  const known = usesRecord ? rows.find(({ id }) => id === mutant.id) : undefined;
+  const firstSeed = (known && lastSeedOf(known)) || limits.firstSeed;
   const verdict = await simulateMutant(root, folder, mutant, { ...limits, firstSeed }, (seed, failure) => {
     process.stderr.write(`seed ${seed} also fails without ${mutant.id}: ${failure}\n`);
   });

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { ROOT } from '../../house/sources.ts';
 import { hasReleased } from '../../support/released.ts';
 import { MUTANTS, TESTED_MUTANTS } from './all.ts';
-import { parseResults, RESULTS_FILE, type Row, renderResults, summaryOf, tallyText, UNVERIFIED } from './results.ts';
+import { asUnverified, parseResults, RESULTS_FILE, type Row, renderResults, summaryOf, tallyText } from './results.ts';
 
 const rows: Row[] = [
   ...MUTANTS.map(({ id }, at) => ({
@@ -21,7 +21,7 @@ const rows: Row[] = [
 function withKnownCommits(recorded: Row[]): Row[] {
   if (!hasReleased) return recorded;
   const history = `\n${execFileSync('git', ['rev-list', 'HEAD'], { encoding: 'utf8', maxBuffer: 2 ** 28 })}`;
-  return recorded.map((row) => (history.includes(`\n${row.at.replace('+', '')}`) ? row : { ...row, at: UNVERIFIED }));
+  return recorded.map((row) => (history.includes(`\n${row.at.replace('+', '')}`) ? row : asUnverified(row)));
 }
 
 describe('the results', () => {
@@ -36,6 +36,12 @@ describe('the results', () => {
     const page = renderResults(rows.slice(1));
     expect(page).toContain(`${MUTANTS[0]!.mistake} | **not run** | - | - |`);
     expect(page).toContain(`${MUTANTS[3]!.mistake} | **not found** in 4 seeds | - | a1b2c3d |`);
+  });
+
+  test('count a run at an unknown commit as not run, and keep the seed that found the mutant', () => {
+    const unverified = parseResults(renderResults(rows.slice(2, 4).map(asUnverified)));
+    expect(tallyText(MUTANTS.slice(2, 4), unverified)).toBe('2 mutants: 0 found, 0 not found, 2 not run');
+    expect(unverified.map(({ seed }) => seed)).toEqual([3, 0]);
   });
 
   test.each([

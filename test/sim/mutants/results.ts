@@ -4,8 +4,8 @@ import type { Mutant } from './mutant.ts';
 
 export const RESULTS_FILE = 'test/sim/mutants/results.md';
 
-/** Stands for a commit that the history lacks. */
-export const UNVERIFIED = '*unverified*';
+/** Stands for a commit that the history lacks. Such a row counts as not run, and keeps its seed as a hint. */
+const UNVERIFIED = '*unverified*';
 
 export interface Row {
   readonly id: string;
@@ -17,9 +17,18 @@ export interface Row {
   readonly at: string;
 }
 
-/** How many of the mutants were found, were run in vain, and were never run. */
+/** The seed that has once found a mutant, or 0. */
+export function lastSeedOf({ foundBy, seed, at }: Row): number {
+  return foundBy !== undefined || at === UNVERIFIED ? seed : 0;
+}
+
+export function asUnverified(row: Row): Row {
+  return { id: row.id, foundBy: undefined, seed: lastSeedOf(row), at: UNVERIFIED };
+}
+
+/** How many of the mutants were found, were run in vain, and have no run at a known commit. */
 export function tallyText(mutants: readonly Mutant[], rows: readonly Row[]): string {
-  const run = rows.filter(({ id }) => mutants.some((mutant) => mutant.id === id));
+  const run = rows.filter(({ id, at }) => at !== UNVERIFIED && mutants.some((mutant) => mutant.id === id));
   const found = run.filter(({ foundBy }) => foundBy !== undefined).length;
   const [total, missed] = [mutants.length, run.length - found];
   return `${total} mutants: ${found} found, ${missed} not found, ${total - run.length} not run`;
@@ -39,10 +48,11 @@ A mutant is a deliberate bug in the production code. It is *found* if a seed or 
 it ([how it works](../../../docs/simulation.md#mutants)). \`npm run mutants -- --record\` writes this page.
 
 Each row is evidence only for its commit, because later code may give the seed another history. A \`+\` marks a checkout
-with uncommitted changes. ${rows.filter(({ at }) => at === UNVERIFIED).length} rows are ${UNVERIFIED}: they ran on code that the history lacks, so nobody can check
-them, and they only suggest where to look. Some searches began at a
-chosen seed or tried only the seeds of one workload, so a seed's number does not say how long the search took.
-*Not run* means that no run is recorded. To try a row's seed on the code in your checkout:
+with uncommitted changes. Some searches began at a chosen seed or tried only the seeds of one workload, so a seed's
+number does not say how long the search took.
+
+*Not run* means that no run is recorded at a commit of this history. If such a row has a seed, that seed comes from
+an *unverified* run on other code, and only suggests where to look. To try a row's seed on the code in your checkout:
 
 \`\`\`sh
 npm run mutants -- --only MUTANT --seed SEED --seeds 1
@@ -70,7 +80,8 @@ function rowText({ id, mistake }: Mutant, row: Row | undefined): string {
   return `| \`${id}\` | ${mistake} | ${cells} |`;
 }
 
-function resultText({ foundBy, seed }: Row): string {
+function resultText({ foundBy, seed, at }: Row): string {
+  if (at === UNVERIFIED) return `**not run** | ${seed === 0 ? '-' : seed}`;
   if (foundBy !== undefined) return `${foundBy} | ${seed === 0 ? '-' : seed}`;
   return `**not found**${seed === 0 ? '' : ` in ${seed} ${seed === 1 ? 'seed' : 'seeds'}`} | -`;
 }
@@ -85,7 +96,7 @@ export function parseResults(text: string): Row[] {
     if (at === '-') continue;
     const missed = /^\*\*not found\*\*(?: in (\d+) seeds?)?$/.exec(found);
     if (missed !== null) rows.push({ id, foundBy: undefined, seed: Number(missed[1] ?? 0), at });
-    else rows.push({ id, foundBy: found, seed: seed === '-' ? 0 : Number(seed), at });
+    else rows.push({ id, foundBy: at === UNVERIFIED ? undefined : found, seed: seed === '-' ? 0 : Number(seed), at });
   }
   return rows;
 }
