@@ -48,7 +48,10 @@ describe('docs/deploy/alerts.yaml', () => {
   });
 
   test('is listed in docs/metrics.md', () => {
-    const rows = ALERTS.map(({ alert, annotations }) => `| \`${alert}\` | ${Object.values(annotations).join(' | ')} |`);
+    const rows = ALERTS.map(({ alert, annotations: { summary, description, runbook } }) => {
+      expect(runbook, `the runbook of ${alert}`).toEqual(expect.stringMatching(/^docs\/.+\.md#/));
+      return `| [\`${alert}\`](${runbook.replace('docs/', '')}) | ${summary} | ${description} |`;
+    });
     const text = ['| Alert | What is wrong | What to do |', '| --- | --- | --- |', ...rows].join('\n');
     expectPart({ document: 'docs/metrics.md', name: 'alerts', writer: 'docs/deploy/alerts.yaml' }, text);
   });

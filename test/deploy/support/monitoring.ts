@@ -6,7 +6,7 @@ export interface Alert {
   readonly alert: string;
   readonly expr: string;
   readonly for?: string;
-  readonly annotations: { readonly summary: string; readonly description: string };
+  readonly annotations: { readonly summary: string; readonly description: string; readonly runbook: string };
 }
 
 export interface Panel {
