@@ -1,4 +1,4 @@
-/** All that logdrive may do differently from Redis. Each entry quotes its row of the manual's page on BullMQ. */
+/** All that logdrive may do differently from Redis. Each entry quotes the manual's page on BullMQ. */
 import type { JobsOptions } from 'bullmq';
 import { type Call, show } from './calls.ts';
 import type { SeenJob, View } from './driver.ts';
@@ -14,7 +14,7 @@ export interface Step extends Both<View> {
 }
 
 interface Difference {
-  /** Words of the row's first cell, and words of the whole row. */
+  /** Words of the title of a table row or list item, and words of its whole text. */
   readonly row: readonly [area: string, words: string];
   /** Matches an UNSUPPORTED error. Redis does not get that call, so it must have changed nothing. */
   readonly refusal?: RegExp;
@@ -154,11 +154,11 @@ export const DIFFERENCES: readonly Difference[] = [
     },
   },
   {
-    row: ['Schedulers', '`drain()` keeps its next run'],
+    row: ['Schedulers', "`drain()` keeps a scheduler's next run"],
     divergesAt: ({ method, before }) => method === 'drain' && before.jobs.waiting.some((job) => job.repeatJobKey),
   },
   {
-    row: ['Schedulers', 'An unchanged upsert keeps its run'],
+    row: ['Schedulers', 'An unchanged upsert keeps the next run'],
     divergesAt: ({ method, calls }) => {
       if (method !== 'upsertJobScheduler') return false;
       const upserts = calls.filter((call) => call[1] === method).map((call) => show(call).replace('null', '{}'));

@@ -7,9 +7,10 @@ import { compareSeed, GATE_SEEDS } from './sequences.ts';
 import { startSides } from './sides.ts';
 
 test('each known difference has its row in the manual', () => {
-  const lines = readFileSync('docs/bullmq.md', 'utf8').split('\n');
+  const lines = readFileSync('docs/bullmq.md', 'utf8').replaceAll(/\n +/g, ' ').split('\n');
+  const titleOf = (line: string): string => line.split(/\||\*\*/)[1] ?? '';
   const missing = DIFFERENCES.map(({ row }) => row).filter(
-    ([area, words]) => !lines.some((line) => line.split('|')[1]?.includes(area) && line.includes(words)),
+    ([area, words]) => !lines.some((line) => titleOf(line).includes(area) && line.includes(words)),
   );
   expect(missing).toEqual([]);
 });
