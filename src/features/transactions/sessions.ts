@@ -1,16 +1,18 @@
-/** What the leader of a home knows about Kafka's open transactions beyond its log: their timeouts and connections. */
+/** What the leader of a home knows about Kafka's open transactions beyond its log: ages, timeouts and offsets. */
 import { Background } from '../../base/background.ts';
 import type { Context } from '../../broker/feature.ts';
 import { RunningTime } from '../../broker/running-time.ts';
+import { LogError } from '../../protocol/index.ts';
 import type { Home } from './home.ts';
-import type { Command, Session } from './machine/index.ts';
+import type { Command, Session, Writer } from './machine/index.ts';
 
 interface Opening {
   readonly opened: number;
-  readonly connection?: number;
   readonly atMs: number;
   /** The running time from which the timeout counts. */
   runningMs: number;
+  /** The tail of each target at the transaction's first batch for it. */
+  readonly tails: Map<number, Promise<number>>;
 }
 
 export class Sessions {
@@ -18,7 +20,7 @@ export class Sessions {
   readonly #home: Home;
   readonly #time: RunningTime;
   readonly #expiring: Background;
-  /** When and on which connection each open transaction began. A new leader restarts the timeouts. */
+  /** The open transactions, by transactional id. A new leader restarts their ages and timeouts. */
   readonly #openings = new Map<string, Opening>();
 
   constructor(context: Context, home: Home) {
@@ -26,9 +28,7 @@ export class Sessions {
     this.#home = home;
     this.#time = new RunningTime(context.env.clock);
     this.#expiring = new Background(context.env.logger, 'expiring a transaction failed; retrying');
-    const atMs = context.env.clock.monotonicMs();
-    for (const { id, opened } of home.machine.open)
-      this.#openings.set(id, { opened, atMs, runningMs: this.#time.nowMs });
+    for (const session of home.machine.open) this.onOpened(session);
   }
 
   tick(): void {
@@ -45,18 +45,60 @@ export class Sessions {
       this.#expiring.run(async () => void (await Promise.all(due.map((each) => this.#home.propose(each)))));
   }
 
-  /** @param connection The monotonic time at which the client connected to this node. */
-  onOpened(id: string, connection: number): void {
+  /** Returns the session of a writer that has an open transaction. */
+  openOf({ id, producerId, epoch }: Writer): Session | undefined {
     const session = this.#home.machine.sessions.get(id);
-    if (session === undefined || this.#openings.get(id)?.opened === session.opened) return;
-    const atMs = this.#context.env.clock.monotonicMs();
-    this.#openings.set(id, { opened: session.opened, connection, atMs, runningMs: this.#time.nowMs });
+    return session?.phase === 'open' && session.producerId === producerId && session.epoch === epoch
+      ? session
+      : undefined;
   }
 
-  /** EndTxn names no transaction. On another connection that is older than the open one, it may mean an earlier one. */
-  mayEnd({ id, opened }: Session, connection: number): boolean {
-    const opening = this.#openings.get(id);
-    return opening?.opened === opened && (connection === opening.connection || connection >= opening.atMs);
+  /** @returns the identity of the transaction, unless another request has opened it. */
+  onOpened(writer: Writer): number | undefined {
+    const opened = this.openOf(writer)?.opened;
+    if (opened === undefined || this.#openingOf(writer) !== undefined) return undefined;
+    const atMs = this.#context.env.clock.monotonicMs();
+    this.#openings.set(writer.id, { opened, atMs, runningMs: this.#time.nowMs, tails: new Map() });
+    return opened;
+  }
+
+  /** The open transaction of the writer has at least this age. */
+  ageMsOf(writer: Writer): number {
+    const nowMs = this.#context.env.clock.monotonicMs();
+    return nowMs - (this.#openingOf(writer)?.atMs ?? nowMs);
+  }
+
+  /**
+   * Returns the lowest offset that the open transaction can get in a target. The tail is linearizable, because a
+   * follower or a deposed leader may lack the writer's previous transaction.
+   */
+  async tailOf(writer: Writer, target: number): Promise<number | undefined> {
+    const opening = this.#openingOf(writer);
+    if (opening === undefined) return undefined;
+    const { tails } = opening;
+    if (!tails.has(target)) tails.set(target, this.#readTail(target));
+    try {
+      const tail = await tails.get(target);
+      // After the commit, the tail may include the transaction itself.
+      return this.#openingOf(writer) === opening ? tail : undefined;
+    } catch (error) {
+      tails.delete(target);
+      throw error;
+    }
+  }
+
+  async #readTail(target: number): Promise<number> {
+    const { host, fetch } = this.#context;
+    const topic = host.catalog.topicOfGroup(target);
+    if (topic === undefined) throw new LogError('NOT_YET', "The transaction's coordinator does not know the topic.");
+    const { partition } = host.catalog.partitionOf(target)!;
+    const caller = { name: 'transactions', address: '', protocol: 'in-process', inflightBytes: 0 } as const;
+    return (await fetch.tail({ id: topic.id }, partition, caller)).tail;
+  }
+
+  #openingOf(writer: Writer): Opening | undefined {
+    const opening = this.#openings.get(writer.id);
+    return opening?.opened === this.openOf(writer)?.opened ? opening : undefined;
   }
 
   /** A transaction must not time out while the cluster makes its commit wait. */

@@ -35,36 +35,14 @@ const COMMIT_ERRORS: ErrorMapping = {
   TOO_LARGE: 'INVALID_COMMIT_OFFSET_SIZE',
 };
 
-type CommittedPartition = Requests['OffsetCommit']['topics'][number]['partitions'][number];
+type CommittedPartition = Requests['TxnOffsetCommit']['topics'][number]['partitions'][number];
 
 export const POSITION_HANDLERS: Handlers<'OffsetCommit' | 'OffsetFetch' | 'OffsetDelete'> = checked({
   async OffsetCommit(request, call) {
-    const { api } = call;
-    const rows: ClassicPosition[] = [];
-    const failures = new Map<CommittedPartition, Status>();
-    for (const { name, partitions } of request.topics) {
-      let topic: Promise<TopicInfo> | undefined;
-      for (const partition of partitions) {
-        await call.pace();
-        try {
-          topic ??= expectTopic(api, { name });
-          rows.push(await positionOf(api, await topic, partition));
-        } catch (error) {
-          failures.set(partition, failureOf(error, COMMIT_ERRORS));
-        }
-      }
-    }
     const claim = { ...memberOf(request), generation: request.generationIdOrMemberEpoch };
-    const topicIds = [...new Set(rows.map(({ topicId }) => topicId))];
-    const status = await attempt(COMMIT_ERRORS, () => askGroup(call, { kind: 'commit', ...claim, topicIds, rows }));
-    const topics = request.topics.map(({ name, partitions }) => ({
-      name,
-      partitions: partitions.map((each) => ({
-        partitionIndex: each.partitionIndex,
-        ...(failures.get(each) ?? status),
-      })),
-    }));
-    return { topics };
+    return await commitOffsets(request.topics, call, (positions) =>
+      askGroup(call, { kind: 'commit', ...claim, ...positions }),
+    );
   },
 
   async OffsetFetch(request, call) {
@@ -89,6 +67,39 @@ export const POSITION_HANDLERS: Handlers<'OffsetCommit' | 'OffsetFetch' | 'Offse
 
   OffsetDelete: (request, call) => attempt(GROUP_ERRORS, () => deletePositions(request, call)),
 });
+
+/** Hands the valid offsets to `save`. @returns the status of each partition. */
+export async function commitOffsets(
+  wanted: Requests['TxnOffsetCommit']['topics'],
+  call: Call,
+  save: (positions: { topicIds: readonly number[]; rows: readonly ClassicPosition[] }) => Promise<Status | undefined>,
+): Promise<{ topics: { name: string; partitions: (Status & { partitionIndex: number })[] }[] }> {
+  const { api } = call;
+  const rows: ClassicPosition[] = [];
+  const failures = new Map<CommittedPartition, Status>();
+  for (const { name, partitions } of wanted) {
+    let topic: Promise<TopicInfo> | undefined;
+    for (const partition of partitions) {
+      await call.pace();
+      try {
+        topic ??= expectTopic(api, { name });
+        rows.push(await positionOf(api, await topic, partition));
+      } catch (error) {
+        failures.set(partition, failureOf(error, COMMIT_ERRORS));
+      }
+    }
+  }
+  const topicIds = [...new Set(rows.map(({ topicId }) => topicId))];
+  const status = await attempt(COMMIT_ERRORS, () => save({ topicIds, rows }));
+  const topics = wanted.map(({ name, partitions }) => ({
+    name,
+    partitions: partitions.map((each) => ({
+      partitionIndex: each.partitionIndex,
+      ...(failures.get(each) ?? status),
+    })),
+  }));
+  return { topics };
+}
 
 async function deletePositions({ groupId: group, topics: wanted }: Requests['OffsetDelete'], call: Call) {
   const lookups = await mapBounded(

@@ -1,0 +1,78 @@
+/** InitProducerId, and the other requests of transactional producers except Produce. */
+import { LogError } from '../../../protocol/index.ts';
+import { checked, type Handlers } from '../call.ts';
+import { askGroup, memberOf } from '../groups/groups.ts';
+import { commitOffsets } from '../groups/positions.ts';
+import { attempt, Refusal } from '../wire/errors.ts';
+import { askHome } from './connection.ts';
+import { TRANSACTION_ERRORS, writerOf } from './refusals.ts';
+
+/** Flink asks for an hour by default. */
+const TIMEOUT_MS_MAX = 3_600_000;
+const OLD_CONNECTION =
+  'EndTxn came on a connection that is older than its transaction, so the client has to repeat it.';
+
+export const TRANSACTION_HANDLERS: Handlers<
+  'InitProducerId' | 'AddPartitionsToTxn' | 'AddOffsetsToTxn' | 'TxnOffsetCommit' | 'EndTxn'
+> = checked({
+  /** The id is random, and has 53 bits. Without a transactional id, nothing is stored. */
+  async InitProducerId(request, call) {
+    const { transactionalId, transactionTimeoutMs: timeoutMs } = request;
+    const freshId = Number(Buffer.from(call.env.random.bytes(8)).readBigUInt64BE() >> 11n);
+    if (transactionalId === null) return { producerId: freshId, producerEpoch: 0 };
+    const result = await attempt(TRANSACTION_ERRORS, async () => {
+      const writer = writerOf({ ...request, transactionalId }, call.options);
+      if (timeoutMs < 1 || timeoutMs > TIMEOUT_MS_MAX) {
+        throw new Refusal('INVALID_TRANSACTION_TIMEOUT', `transaction.timeout.ms must be from 1 to ${TIMEOUT_MS_MAX}.`);
+      }
+      const { producerId, epoch } = await askHome(call, { kind: 'init', ...writer, timeoutMs, freshId });
+      return { producerId, producerEpoch: epoch };
+    });
+    return { producerEpoch: -1, ...result };
+  },
+
+  /** The home learns the partitions from their batches, so this only opens the transaction. */
+  async AddPartitionsToTxn(request, call) {
+    const producer = {
+      transactionalId: request.v3AndBelowTransactionalId,
+      producerId: request.v3AndBelowProducerId,
+      producerEpoch: request.v3AndBelowProducerEpoch,
+    };
+    const status = await attempt(TRANSACTION_ERRORS, () =>
+      call.transactions.open(writerOf(producer, call.options), call),
+    );
+    const partitionErrorCode = status.errorCode;
+    const resultsByTopicV3AndBelow = request.v3AndBelowTopics.map(({ name, partitions }) => ({
+      name,
+      resultsByPartition: partitions.map((partitionIndex) => ({ partitionIndex, partitionErrorCode })),
+    }));
+    return { ...status, resultsByTopicV3AndBelow };
+  },
+
+  AddOffsetsToTxn: (request, call) =>
+    attempt(TRANSACTION_ERRORS, async (): Promise<undefined> => {
+      await call.transactions.open(writerOf(request, call.options), call);
+      // The one broker of the shared port never leaves the metadata.
+      if (call.port.servedBy === 'leader') call.transactions.awaitEnd();
+    }),
+
+  /** The member is checked now, so that the client gets the usual error, and again at the commit. */
+  TxnOffsetCommit: (request, call) =>
+    commitOffsets(request.topics, call, async (positions) => {
+      const writer = writerOf(request, call.options);
+      const member = { ...memberOf(request), generation: request.generationId };
+      const claim = await askGroup(call, { kind: 'claim', ...member, ...positions });
+      return await attempt(TRANSACTION_ERRORS, async (): Promise<undefined> => {
+        await askHome(call, { kind: 'claim', ...writer, claim });
+      });
+    }),
+
+  async EndTxn(request, call) {
+    call.transactions.stopWaiting();
+    const { isAccepted, ...status } = await attempt(TRANSACTION_ERRORS, async () => ({
+      isAccepted: await call.transactions.end(writerOf(request, call.options), request.committed, call),
+    }));
+    if (isAccepted === false) throw new LogError('INVALID', OLD_CONNECTION);
+    return status;
+  },
+});
