@@ -27,8 +27,6 @@ if (process.pid === 1) {
 process.env.UV_THREADPOOL_SIZE ??= '12';
 if (process.argv[2] === 'serve') {
   v8.setFlagsFromString('--heap-growing-percent=200');
-  // Otherwise the V8 of Node.js 24 marks the heap after a fixed amount of buffers, whatever the heap limit is.
-  if (process.versions.v8.startsWith('13.6.')) v8.setFlagsFromString('--external-memory-accounted-in-global-limit');
 } else if (process.argv[2] === 'mirror' && process.argv[3]?.startsWith('-') === true) {
   v8.setFlagsFromString('--heap-growing-percent=400');
 }
