@@ -3,7 +3,9 @@
  * redriven jobs. A partition knows a producer by its id alone, so a client that appended under such an id would turn
  * the cluster's next records into duplicates. The ids are therefore reserved, and no secret.
  */
+
 import { createHash } from 'node:crypto';
+import { laneOf } from '../partition/index.ts';
 import type { ProducerTuple } from '../protocol/index.ts';
 
 /** Matches two small 64-bit numbers, the first not 0. A random id matches with a probability of 2^-56. */
@@ -19,6 +21,11 @@ export function clusterProducerId(groupId: number, queueId = 0): string {
 
 export function isClusterProducer(producer: ProducerTuple | undefined): boolean {
   return producer !== undefined && producer.id[0] === '0' && RESERVED.test(producer.id);
+}
+
+/** Whether the producer publishes committed transactions. Such a producer is also one of the cluster's. */
+export function isLaneProducer(producer: ProducerTuple | undefined): boolean {
+  return producer !== undefined && laneOf(producer.id) !== undefined;
 }
 
 /** Returns the producer with an id that is unique to the scope. */

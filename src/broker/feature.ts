@@ -16,6 +16,7 @@ import type { Produce } from './produce.ts';
 import type { RemovalClock } from './removal-clock.ts';
 import type { Shedding } from './shedding.ts';
 import type { CatalogHooks } from './topic-changes.ts';
+import type { TopicUsages } from './topic-usage.ts';
 import type { Topics } from './topics.ts';
 
 /** The dependencies of every feature. A part that needs few of them takes `Pick<Context, ...>`. */
@@ -30,6 +31,7 @@ export interface Context extends NodeContext {
   readonly admission: Admission;
   readonly shedding: Shedding;
   readonly removalClock: RemovalClock;
+  readonly usages: TopicUsages;
 }
 
 export interface Feature extends CatalogHooks {

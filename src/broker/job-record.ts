@@ -1,15 +1,21 @@
-/** Turns a record and its options into the record of a job, for enqueue() and for outboxes. */
+/** Turns a record and its options into the record of a job, for enqueue(), outboxes and transactions. */
+import { parseJson } from '../base/json.ts';
 import type { CatalogTopic } from '../machines/index.ts';
 import { crc32c } from '../partition/index.ts';
 import { NAMES_LEVEL } from '../protocol/feature-level.ts';
 import {
+  checkedJobOptions,
+  type DecodedRecord,
+  ENQUEUE_HEADER,
   expectNoMarker,
   isNameKey,
   isReleasedForm,
+  JOB_OPTION_NAMES,
   type JobOptions,
   jobHeaderOf,
   LogError,
   type NewRecord,
+  objectOf,
   optionsHeaderOf,
   producerHeaders,
 } from '../protocol/index.ts';
@@ -95,4 +101,19 @@ export function jobRecord(topic: CatalogTopic, job: NewJob, origin: JobOrigin, n
   // The stream index finds the jobs of a name by this mark.
   const marks = isKey ? [jobHeaderOf({ isNamed: true, dueMs: 0 })] : [];
   return { ...record, key, headers: [...headers, ...marks, optionsHeaderOf(stored, topic.name, record.value, crc32c)] };
+}
+
+/** Separates a record from the options in its last header. @throws LogError INVALID */
+export function listedJob(record: DecodedRecord, nowMs: number): NewJob {
+  const last = record.headers.at(-1);
+  if (last?.key !== ENQUEUE_HEADER) {
+    throw new LogError('INVALID', `The last header of each job in a list is ${ENQUEUE_HEADER}.`);
+  }
+  const given = objectOf(
+    parseJson(last.value, `the header ${ENQUEUE_HEADER}`),
+    JOB_OPTION_NAMES,
+    `the header ${ENQUEUE_HEADER}`,
+  );
+  const options = checkedJobOptions({ key: record.key, ...given }, nowMs);
+  return { record: { ...record, headers: record.headers.slice(0, -1) }, options };
 }

@@ -8,7 +8,7 @@ export { DiskHealth } from './disk-health.ts';
 export { EntryRequests } from './entry-requests.ts';
 export { Host } from './host.ts';
 export { IdleCommits } from './idle-commits.ts';
-export type { InternalLog, InternalTopic, StreamLog, TopicLog, TopicMachine } from './internal-topics.ts';
+export type { InternalLog, InternalTopic, ParcelLog, StreamLog, TopicLog, TopicMachine } from './internal-topics.ts';
 export { reportJournalEvent } from './journal-events.ts';
 export { LeadershipTransfer } from './leadership-transfer.ts';
 export { Maintenance } from './maintenance.ts';

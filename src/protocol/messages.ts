@@ -192,9 +192,9 @@ export const MESSAGES = {
       failure: [1, 'failure'],
     },
   },
-  // Exactly one field of body is set.
+  // Exactly one field of body is set. Only the operation commitBatch may have a payload.
   request: {
-    frame: { number: 16, sender: 'client', channel: 'connection', payload: 'none' },
+    frame: { number: 16, sender: 'client', channel: 'connection', payload: 'optional' },
     fields: {
       requestId: [1, 'u64'], // as in APPEND
       body: ['RequestBody'],

@@ -14,6 +14,7 @@ import {
   SCHEDULE_OPERATIONS,
   STREAM_OPERATIONS,
   TOPIC_OPERATIONS,
+  TRANSACTION_OPERATIONS,
 } from '../../src/protocol/index.ts';
 import { expectPart } from '../support/document-part.ts';
 
@@ -39,6 +40,7 @@ test.each([
   ['streams', STREAM_OPERATIONS],
   ['later', LATER_OPERATIONS],
   ['outboxes', OUTBOX_OPERATIONS],
+  ['transactions', TRANSACTION_OPERATIONS],
   ['schedules', SCHEDULE_OPERATIONS],
   ['access', ACCESS_OPERATIONS],
 ])('docs/http.md lists the operations on %s', (name, operations) => {

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/byte-fields.ts';
+import { laneProducer } from '../../src/partition/state/lane-producers.ts';
 import { PRODUCER_EXPIRY_MS, ProducerTable } from '../../src/partition/state/producer-table.ts';
 import type { EntryHeader } from '../../storage/index.ts';
 import { atOnce } from './support/state-bytes.ts';
@@ -230,4 +231,23 @@ describe('a fence', () => {
     expect(table.check({ id: A, epoch: 1, sequence: 0 }, 1)).toMatchObject({ kind: 'known', found: { baseOffset: 5 } });
     expect(mayFence(table, 0, 5)).toBe(false);
   });
+});
+
+test('the latest producer of a lane never expires, and its predecessor expires a week after it was replaced', () => {
+  const first = { ...laneProducer(7, 1, 2 ** 32 - 1), sequence: 0 };
+  const second = { ...laneProducer(7, 1, 2 ** 32), sequence: 0 };
+  const after = (weeks: number) => ({ sequence: 0, appendTimeMs: weeks * PRODUCER_EXPIRY_MS });
+  expect(applied(first, after(9)).check(first, 1).kind).toBe('known');
+
+  const frozen = applied(first, { ...second, ...after(9) }, after(10)).freeze();
+  const writer = new ByteWriter();
+  atOnce(frozen.encode(writer));
+  const bytes = writer.finish();
+  expect(bytes).toHaveLength(frozen.bytes);
+  const table = new ProducerTable();
+  table.adopt(atOnce(ProducerTable.decode(new ByteReader(bytes))));
+  const kinds = () => [first, second].map((producer) => table.check(producer, 1).kind);
+  expect(kinds()).toEqual(['known', 'known']);
+  table.applied(headers(after(11))[0]!);
+  expect(kinds()).toEqual(['new', 'known']);
 });

@@ -222,7 +222,11 @@ async function useQueues(call: Call): Promise<void> {
 async function useGroups(call: Call): Promise<void> {
   const [group, consumer] = ['billing', 'c1'];
   await call('savePositions', { group, positions: [{ topic, partition: 0, next: 1, note: 'first', ifWas: null }] });
-  expect((await call('syncConsumer', { group, consumer, topics: [topic], waitMs: 10_000 })).partitions).toHaveLength(3);
+  const { partitions } = await call('syncConsumer', { group, consumer, topics: [topic], waitMs: 10_000 });
+  expect(partitions).toHaveLength(3);
+  await call('createTopic', { name: 'receipts' });
+  const batch = { topic, partition: 0, grant: partitions[0].grant, from: 1, next: 2 };
+  await call('commitBatch', { group, consumer, ...batch, records: [{ topic: 'receipts', value: 'paid' }] });
   await call('setGroup', { group, expiresAfterMs: null });
   for (const owner of ['first', 'second']) await call('acquireLock', { lock: 'report', owner });
   await call('describeGroup', { group });

@@ -114,6 +114,7 @@ const FIELDS = {
 /** Where those would change what the other operations need, or wait. */
 const OTHERS: { readonly [Name in OperationName]?: object } = {
   createTopic: { name: 'orders.new', partitions: 1_000_000 },
+  commitBatch: { grant: 1, from: 1, next: 1 },
   dropJobs: { job: FIELDS.job },
   deleteTopic: { topic: 'orders.none' },
   deleteTopicWithRelated: { topic: 'orders.none' },

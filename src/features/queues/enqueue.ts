@@ -6,24 +6,27 @@
  * the released form then make the whole append conditional. After a refusal, the client sends each job on its own.
  */
 
-import { parseJson } from '../../base/json.ts';
 import type { AppendRequest, AppendResult } from '../../broker/api.ts';
-import { allowForms, confirmForms, formOf, type JobForm, jobRecord, type NewJob } from '../../broker/job-record.ts';
+import {
+  allowForms,
+  confirmForms,
+  formOf,
+  type JobForm,
+  jobRecord,
+  listedJob,
+  type NewJob,
+} from '../../broker/job-record.ts';
 import { checkBatch } from '../../broker/record-check.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import {
   checkedJobOptions,
-  type DecodedRecord,
   decodeRecords,
-  ENQUEUE_HEADER,
   encodeRecordBatch,
   forJobAt,
   hasPlainRecords,
-  JOB_OPTION_NAMES,
   JOBS_PER_LIST_MAX,
   LogError,
-  objectOf,
   offsetAt,
 } from '../../protocol/index.ts';
 import type { QueueContext } from './context.ts';
@@ -114,20 +117,6 @@ function jobsIn(request: AppendRequest, nowMs: number): readonly NewJob[] {
     if (request.isJobList === true) return forJobAt(at, () => listedJob(record, nowMs));
     return { record, options: checkedJobOptions({ key: record.key, ...request.job }, nowMs) };
   });
-}
-
-function listedJob(record: DecodedRecord, nowMs: number): NewJob {
-  const last = record.headers.at(-1);
-  if (last?.key !== ENQUEUE_HEADER) {
-    throw new LogError('INVALID', `The last header of each job in a list is ${ENQUEUE_HEADER}.`);
-  }
-  const given = objectOf(
-    parseJson(last.value, `the header ${ENQUEUE_HEADER}`),
-    JOB_OPTION_NAMES,
-    `the header ${ENQUEUE_HEADER}`,
-  );
-  const options = checkedJobOptions({ key: record.key, ...given }, nowMs);
-  return { record: { ...record, headers: record.headers.slice(0, -1) }, options };
 }
 
 function forJob<T>({ isJobList }: AppendRequest, index: number, check: () => T): T {

@@ -23,6 +23,8 @@ export interface Held {
   readonly verdict: HoldVerdict;
   /** The saved position of the first claimed partition. */
   readonly next?: number | undefined;
+  /** The lane has run a later commit, so this one has finished, and its verdict is no longer known. */
+  readonly isSuperseded?: true;
 }
 
 /** The coordinators of groups. */
@@ -58,7 +60,7 @@ export class Commits {
     for (const commit of home.machine.commits.values()) void this.complete(commit);
   }
 
-  /** Runs steps 2 to 5. @returns undefined if the next leader has to. */
+  /** Runs steps 2 to 5. @returns undefined if this leader cannot tell the result. */
   async complete(commit: Commit): Promise<Held | undefined> {
     const { lane, serial, claim, parts } = commit;
     const home = this.#home;
@@ -72,7 +74,9 @@ export class Commits {
     if (held?.verdict === 'held') {
       const targets = [...groupBy(parts, ({ target }) => target)];
       await Promise.all(
-        targets.map(([target, own]) => this.#insist(run, target, () => this.#publisher.publish(commit, own))),
+        targets.map(([target, own]) =>
+          this.#insist(run, target, () => this.#publisher.publish(commit, own, run.failures.has(target))),
+        ),
       );
       if (hasGroup) await this.#insist(run, 'coordinator', () => this.#positions.settle(id, claim.group));
     }
@@ -81,7 +85,7 @@ export class Commits {
     for (const { index } of parts) home.uncache(index);
     // The client need not wait, because its next command follows this one in the log.
     void this.#insist(run, 'home', () => home.propose({ kind: 'finish', lane, serial, verdict: held.verdict }));
-    return held;
+    return held.isSuperseded ? undefined : held;
   }
 
   /** Repeats a step until it succeeds. Once the leadership has ended, it begins none. */

@@ -1,11 +1,21 @@
 /** One partition of `.transactions`, as its leader sees it during one term: the state, the log and the parcels. */
+
 import { expectAppended } from '../../broker/leader-requests.ts';
 import { unreadable } from '../../broker/stored-records.ts';
 import { type CatalogPartition, encode } from '../../machines/index.ts';
-import type { StreamLog } from '../../node/index.ts';
-import { COMMAND, type Command, type Outcome, type Part, type TransactionMachine } from './machine/index.ts';
+import type { ParcelLog } from '../../node/index.ts';
+import { Allowance } from './allowance.ts';
+import {
+  COMMAND,
+  type Command,
+  type Content,
+  type Outcome,
+  type Part,
+  type TransactionMachine,
+} from './machine/index.ts';
 
 const CACHE_BYTES_MAX = 4 * 1024 * 1024;
+const READS_MAX = 4;
 
 export class Home {
   readonly groupId: number;
@@ -13,22 +23,36 @@ export class Home {
   readonly machine: TransactionMachine;
   /** The leadership has ended, so no further step may begin. */
   isEnded = false;
-  readonly #log: StreamLog;
+  /** The commits of logdrive consumers that are proposed and not applied yet. */
+  readonly beginning: Set<Content> = new Set();
+  readonly #log: ParcelLog;
   /** The latest parcels, by index. */
   readonly #cache = new Map<number, readonly Uint8Array[]>();
   #cacheBytes = 0;
+  /** The parcels that are being read, by index. All targets of a logdrive consumer's commit share one parcel. */
+  readonly #reading = new Map<number, Promise<readonly Uint8Array[]>>();
+  readonly #reads = new Allowance(READS_MAX);
 
-  constructor(placed: Pick<CatalogPartition, 'groupId' | 'partition'>, machine: TransactionMachine, log: StreamLog) {
+  constructor(placed: Pick<CatalogPartition, 'groupId' | 'partition'>, machine: TransactionMachine, log: ParcelLog) {
     this.groupId = placed.groupId;
     this.partition = placed.partition;
     this.machine = machine;
     this.#log = log;
   }
 
+  /** The size of the log that the oldest unfinished transaction keeps from being removed. */
+  get keptBytes(): number {
+    const { keepIndex } = this.machine;
+    return keepIndex === undefined ? 0 : this.#log.bytesFrom(keepIndex);
+  }
+
   async propose(command: Command, batches: readonly Uint8Array[] = []): Promise<Outcome> {
     const bytes = encode(COMMAND, command);
     const proposed = batches.length === 0 ? this.#log.propose(bytes) : this.#log.proposeParcel(bytes, batches);
-    const outcome = expectAppended(await proposed).result as Outcome;
+    if (command.kind === 'whole') this.beginning.add(command);
+    const appended = await proposed;
+    if (command.kind === 'whole') this.beginning.delete(command);
+    const outcome = expectAppended(appended).result as Outcome;
     const index = (outcome.part ?? outcome.commit?.parts[0])?.index;
     if (batches.length > 0 && index !== undefined && outcome.isRepeat !== true) {
       this.#cache.set(index, batches);
@@ -45,8 +69,17 @@ export class Home {
 
   /** Returns a copy, because the target writes into it. */
   async read({ index, at }: Part): Promise<Uint8Array> {
-    const batches = this.#cache.get(index) ?? (await this.#log.parcelAt(index));
-    if ('kind' in batches) throw unreadable(index, batches.kind);
+    const batches = this.#cache.get(index) ?? (await (this.#reading.get(index) ?? this.#load(index)));
     return new Uint8Array(batches[at]!);
+  }
+
+  #load(index: number): Promise<readonly Uint8Array[]> {
+    const loaded = this.#reads.spend(1, async () => {
+      const batches = await this.#log.parcelAt(index).finally(() => this.#reading.delete(index));
+      if ('kind' in batches) throw unreadable(index, batches.kind);
+      return batches;
+    });
+    this.#reading.set(index, loaded);
+    return loaded;
   }
 }

@@ -1,45 +1,79 @@
-/** Step 3 of a commit: appends its batches to a target. A batch always has the same producer, epoch and sequence. */
-import { clusterProducerId } from '../../broker/cluster-producers.ts';
+/**
+ * Step 3 of a commit: appends its batches to a target. A batch always has the same producer, epoch and sequence, so
+ * the target stores it once, however many leaders send it.
+ */
+import type { Caller } from '../../broker/api.ts';
 import type { Context } from '../../broker/feature.ts';
+import { laneProducer } from '../../partition/index.ts';
 import { LogError } from '../../protocol/index.ts';
+import { Allowance } from './allowance.ts';
 import type { Home } from './home.ts';
-import { type Commit, LANES, type Part } from './machine/index.ts';
+import type { Commit, Part } from './machine/index.ts';
 
-/** What one target gets at once. */
+/** How many bytes one target gets at once, unless a single batch has more. */
 const WINDOW_BYTES = 512 * 1024;
-const EPOCHS = 2 ** 32;
+/** The bytes that a home has in flight. Retries have their own limit, so that stalled targets delay no others. */
+const FIRST_TRIES_BYTES_MAX = 8 * 1024 * 1024;
+const RETRIES_BYTES_MAX = 2 * 1024 * 1024;
+const APPEND_MS = 5_000;
 
 export class Publisher {
   readonly #context: Context;
   readonly #home: Home;
+  readonly #firstTries = new Allowance(FIRST_TRIES_BYTES_MAX);
+  readonly #retries = new Allowance(RETRIES_BYTES_MAX);
 
   constructor(context: Context, home: Home) {
     this.#context = context;
     this.#home = home;
   }
 
-  /** @param parts Those of one target. The ones that have arrived are removed. */
-  async publish({ lane, serial }: Commit, parts: Part[]): Promise<void> {
-    const { host, produce } = this.#context;
-    const id = clusterProducerId(this.#home.groupId, Math.floor(serial / EPOCHS) * LANES + lane);
-    const caller = { name: 'transactions', address: '', protocol: 'in-process' as const, inflightBytes: 0 };
-    while (parts.length > 0 && !host.catalog.isDeleted(parts[0]!.target)) {
-      const { target } = parts[0]!;
-      const topic = host.catalog.topicOfGroup(target);
-      if (topic === undefined || this.#home.isEnded) throw new LogError('NOT_YET');
-      const { partition } = host.catalog.partitionOf(target)!;
-      const request = { topic: { id: topic.id }, partition, redirect: false, isAnywhere: true, timeoutMs: 5_000 };
-      let count = 0;
-      for (let bytes = 0; count < parts.length && bytes < WINDOW_BYTES; count += 1) bytes += parts[count]!.bytes;
-      const batches = await Promise.all(parts.slice(0, count).map((part) => this.#home.read(part)));
-      const appends = batches.map((batch, at) => {
-        const producer = { id, epoch: serial % EPOCHS, sequence: parts[at]!.before };
-        return produce.append({ ...request, batch, producer }, caller);
-      });
-      const results = await Promise.allSettled(appends);
-      if (results[0]!.status === 'rejected') throw results[0]!.reason;
-      const failed = results.findIndex(({ status }) => status === 'rejected');
-      parts.splice(0, failed < 0 ? count : failed);
+  /** @param parts The parts for one target. Those that have arrived are removed. */
+  async publish(commit: Commit, parts: Part[], isRetry: boolean): Promise<void> {
+    let allowance = isRetry ? this.#retries : this.#firstTries;
+    while (parts.length > 0 && !this.#context.host.catalog.isDeleted(parts[0]!.target)) {
+      let [count, bytes] = [0, 0];
+      for (; count < parts.length && bytes < WINDOW_BYTES; count += 1) bytes += parts[count]!.bytes;
+      const window = parts.slice(0, count);
+      parts.splice(0, await allowance.spend(bytes, () => this.#send(commit, window)));
+      allowance = this.#firstTries;
+    }
+  }
+
+  /** @returns how many leading parts have arrived. @throws if the first part has not. */
+  async #send(commit: Commit, window: readonly Part[]): Promise<number> {
+    if (this.#home.isEnded) throw new LogError('NOT_LEADER');
+    const batches = await Promise.all(window.map((part) => this.#home.read(part)));
+    // The protocol decides whether an empty value is a tombstone.
+    const protocol = commit.id === '' ? 'in-process' : 'kafka';
+    const caller: Caller = { name: 'transactions', address: '', protocol, inflightBytes: 0 };
+    const results = await Promise.allSettled(
+      window.map((part, at) => this.#append(commit, part, batches[at]!, caller)),
+    );
+    if (results[0]!.status === 'rejected') throw results[0]!.reason;
+    const failed = results.findIndex(({ status }) => status === 'rejected');
+    return failed < 0 ? window.length : failed;
+  }
+
+  async #append({ lane, serial }: Commit, part: Part, batch: Uint8Array, caller: Caller): Promise<void> {
+    const { host, produce, usages } = this.#context;
+    const topic = host.catalog.topicOfGroup(part.target);
+    if (topic === undefined) throw new LogError('NOT_YET', 'The catalog of this node lacks the topic.');
+    const request = {
+      topic: { id: topic.id },
+      partition: host.catalog.partitionOf(part.target)!.partition,
+      batch,
+      producer: { sequence: part.before, ...laneProducer(this.#home.groupId, lane, serial) },
+      redirect: false,
+      isAnywhere: true,
+      timeoutMs: APPEND_MS,
+    };
+    try {
+      const result = await produce.append(request, caller);
+      if (!result.isDuplicate) usages.onAppended(topic.id, part.count, batch.length);
+    } catch (error) {
+      // The lane has run a later commit, so another leader has finished this one.
+      if (!LogError.is(error) || error.code !== 'PRODUCER_FENCED') throw error;
     }
   }
 }

@@ -3,9 +3,14 @@
  * deleted and set again, but each time it leaves a hole at its front. The search for the oldest row would then pass up
  * to a hundred thousand holes for every applied entry. So the order is a linked list.
  *
+ * The latest row of each lane of transactions is outside that order, so it never expires and is never evicted: a
+ * commit can stall for any time, and the next leader of its home then publishes all its batches again.
+ *
  * Rows are never changed, only replaced.
  */
+
 import { type BatchWindow, batchesIn } from './batch-window.ts';
+import { laneOf } from './lane-producers.ts';
 
 /** The state of one producer after one entry. */
 export interface ProducerRow {
@@ -27,6 +32,7 @@ interface Link {
 
 export class ProducerRows {
   readonly #links = new Map<string, Link>();
+  #lanes: Map<string, ProducerRow> | undefined;
   #oldest: Link | undefined;
   #newest: Link | undefined;
   /** The number of batches in all rows, from which the size of a snapshot follows. */
@@ -36,6 +42,7 @@ export class ProducerRows {
     return this.#batches;
   }
 
+  /** The number of rows that can be evicted. */
   get size(): number {
     return this.#links.size;
   }
@@ -46,11 +53,29 @@ export class ProducerRows {
   }
 
   get(id: string): ProducerRow | undefined {
-    return this.#links.get(id)?.row;
+    const ofLane = this.#lanes?.get(laneOf(id) ?? '');
+    return ofLane?.id === id ? ofLane : this.#links.get(id)?.row;
   }
 
   /** Replaces the row with the same id, and makes it the newest. */
   put(row: ProducerRow): void {
+    const lane = laneOf(row.id);
+    if (lane === undefined || row.id < (this.#lanes?.get(lane)?.id ?? '')) this.#putInOrder(row);
+    else this.#putOfLane(lane, row);
+  }
+
+  #putOfLane(lane: string, row: ProducerRow): void {
+    this.#lanes ??= new Map();
+    const before = this.#lanes.get(lane);
+    this.#lanes.set(lane, row);
+    this.#batches += batchesIn(row.batches);
+    if (before === undefined) return;
+    this.#batches -= batchesIn(before.batches);
+    // The commits of the earlier era have finished. Its row only has to outlast their delayed requests.
+    if (before.id !== row.id) this.#putInOrder({ ...before, lastAppendTimeMs: row.lastAppendTimeMs });
+  }
+
+  #putInOrder(row: ProducerRow): void {
     let link = this.#links.get(row.id);
     if (link === undefined) {
       link = { row, older: undefined, newer: undefined };
@@ -75,7 +100,7 @@ export class ProducerRows {
     this.#unlink(link);
   }
 
-  /** The current rows, oldest first. */
+  /** The current rows: those of lanes, and then the others, oldest first. */
   list(): ProducerRow[] {
     const rows = new Array<ProducerRow>(this.size);
     let at = 0;
@@ -83,7 +108,7 @@ export class ProducerRows {
       rows[at] = link.row;
       at += 1;
     }
-    return rows;
+    return this.#lanes === undefined ? rows : [...this.#lanes.values()].concat(rows);
   }
 
   #unlink(link: Link): void {

@@ -23,12 +23,13 @@ export async function answerRequest(
   request: RequestBody,
   signal: AbortSignal,
   memory?: ReadMemory,
+  payload?: Uint8Array,
 ): Promise<Answer> {
   switch (request.kind) {
     case 'operation': {
       const { name, isLegacy } = request;
       const fields = name === 'upgradeCluster' ? { ...RELEASED_UPGRADE, ...request.fields } : request.fields;
-      const result = await broker.run(name, fields, signal);
+      const result = await broker.run(name, fields, signal, payload);
       // Version 0.1.0 has messages for results of these kinds only.
       const legacy = isLegacy && isOperation(name) ? (OPERATIONS[name].result as LegacyResult) : undefined;
       return { body: { kind: 'result', result, legacy }, payload: NOTHING };

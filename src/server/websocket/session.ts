@@ -444,7 +444,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
         this.#onAppend(message, payload);
         break;
       case 'request':
-        this.#onRequest(message);
+        this.#onRequest(message, payload);
         break;
       case 'subscribe':
         this.#onSubscribe(channel, message);
@@ -592,7 +592,9 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     this.send(0, { kind: 'nack', requestId, failure: failureOf(error) });
   }
 
-  #onRequest({ requestId, body }: RequestMessage): void {
+  #onRequest({ requestId, body }: RequestMessage, payload: Uint8Array): void {
+    if (payload.length > 0 && (body.kind !== 'operation' || body.name !== 'commitBatch'))
+      throw new LogError('INVALID', `${payload.length} bytes follow a request that has no payload`);
     const release = this.#pools.admit(body);
     if (typeof release !== 'function') {
       const failure = failureOf(release);
@@ -605,13 +607,13 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       ? this.#env.timers.after(UNREADY_WAIT_MS, () => request.abort(unready()))
       : undefined;
     const memory = body.kind === 'read' ? this.broker.readMemory(this, body.bytesMax) : undefined;
-    answerRequest(this.broker, body, request.signal, memory)
+    answerRequest(this.broker, body, request.signal, memory, payload)
       .then((answer) => {
         const bytes = answer.payload.reduce((sum, batch) => sum + batch.byteLength, 0);
         if (bytes > 0) this.onRead(bytes);
         const hasRecords = answer.body.kind === 'read' || answer.body.kind === 'taken';
         const requestRate = body.kind === 'operation' ? requestRateOf(body.name, body.fields) : 'requestsPerSecond';
-        const rate = hasRecords ? 'readBytesPerSecond' : requestRate;
+        const rate = hasRecords ? 'readBytesPerSecond' : payload.length > 0 ? 'appendBytesPerSecond' : requestRate;
         const isRenewal = body.kind === 'operation' && UNTHROTTLED.has(body.name);
         const throttleMs = isRenewal ? undefined : this.broker.throttleMs(rate);
         this.send(0, { kind: 'response', requestId, body: answer.body, throttleMs }, answer.payload);

@@ -40,6 +40,7 @@ const TABLES = {
   streams: protocol.STREAM_OPERATIONS,
   later: protocol.LATER_OPERATIONS,
   outboxes: protocol.OUTBOX_OPERATIONS,
+  transactions: protocol.TRANSACTION_OPERATIONS,
   schedules: protocol.SCHEDULE_OPERATIONS,
   access: protocol.ACCESS_OPERATIONS,
 };
@@ -120,6 +121,7 @@ function operationOf(name: protocol.OperationName, tag: string, { requests, resu
   // The table has general types for these fields, and their operations check the rest.
   const narrowed: Record<string, Schema> = {
     'prepare.records': requests.preparedRecords,
+    'commitBatch.records': requests.preparedRecords,
     'decide.verdict': choice(...protocol.VERDICTS),
     'createQueue.from': choice('earliest', 'latest'),
     'listJobs.state': choice(...protocol.JOB_STATES, 'finished', 'completed'),
@@ -128,6 +130,8 @@ function operationOf(name: protocol.OperationName, tag: string, { requests, resu
   const parameters: Parameter[] = [];
   const properties: Record<string, Schema> = {};
   for (const [field, type] of Object.entries(fields)) {
+    // This field describes the payload of a WebSocket request.
+    if (name === 'commitBatch' && field === 'outputs') continue;
     const schema = narrowed[`${name}.${field}`] ?? types[type.replace('?', '')]!;
     if (http.split('/').includes(`:${field}`)) parameters.push(path(field, schema));
     else if (http.startsWith('GET '))

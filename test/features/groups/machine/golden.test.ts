@@ -66,6 +66,20 @@ const OF_EXPIRY: readonly CoordinatorCommand[] = [
   },
 ];
 
+const claim = {
+  group: 'report',
+  consumer: '',
+  member: 'm',
+  generation: 2,
+  rows: [{ topicId: 7, partition: 0, next: 12, term: 4, note: 'é', grant: 0, from: 0 }],
+};
+const OF_TRANSACTIONS: readonly CoordinatorCommand[] = [
+  { kind: 'hold', lane: 1_024, serial: 2 ** 40, verdict: 'held', claim },
+  { kind: 'settle', group: 'report', lane: 1_024, serial: 2 ** 40 },
+  { kind: 'hold', lane: 0, serial: 1, verdict: 'stale', claim },
+  { kind: 'hold', lane: 1, serial: 1, verdict: 'held', claim },
+];
+
 function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }
@@ -81,6 +95,7 @@ function applied(commands: readonly Uint8Array[]): Uint8Array {
 test.each([
   { version: 1, commands: COMMANDS },
   { version: 2, commands: [...COMMANDS, ...OF_EXPIRY] },
+  { version: 3, commands: [...COMMANDS, ...OF_TRANSACTIONS] },
 ])('commands and states of version $version have the bytes that they always had', ({ version, commands }) => {
   const written = commands.map(encodeCommand);
   const lines = [

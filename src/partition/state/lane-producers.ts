@@ -1,0 +1,28 @@
+/**
+ * The producers under which transactions are published. Their ids are among those that the cluster reserves:
+ *
+ *     16 hex digits: the Raft group of the home    000000f    3 digits: the lane    6 digits: the era
+ *
+ * The era is the part of a commit's serial that does not fit into the epoch. It changes about every 50 days.
+ */
+const LANE_ID = /^0{8}(?!0{8})[0-9a-f]{8}0{6}f/;
+const ERA_DIGITS = 6;
+const EPOCHS = 2 ** 32;
+
+export function laneProducer(
+  home: number,
+  lane: number,
+  serial: number,
+): { readonly id: string; readonly epoch: number } {
+  const id = `${hex(home, 16)}000000f${hex(lane, 3)}${hex(Math.floor(serial / EPOCHS), ERA_DIGITS)}`;
+  return { id, epoch: serial % EPOCHS };
+}
+
+/** Returns what the ids of a lane have in common, or undefined for any other producer. */
+export function laneOf(id: string): string | undefined {
+  return id[0] === '0' && LANE_ID.test(id) ? id.slice(0, -ERA_DIGITS) : undefined;
+}
+
+function hex(number: number, digits: number): string {
+  return number.toString(16).padStart(digits, '0');
+}
