@@ -1,6 +1,6 @@
 /** One partition of `.transactions`, as its leader sees it during one term: the state, the log and the parcels. */
 
-import { expectAppended } from '../../broker/leader-requests.ts';
+import { expectAppended, expectLeading } from '../../broker/leader-requests.ts';
 import { unreadable } from '../../broker/stored-records.ts';
 import { type CatalogPartition, encode } from '../../machines/index.ts';
 import type { ParcelLog } from '../../node/index.ts';
@@ -13,6 +13,7 @@ import {
   type Part,
   type TransactionMachine,
 } from './machine/index.ts';
+import type { Predictions } from './predictions.ts';
 
 const CACHE_BYTES_MAX = 4 * 1024 * 1024;
 const READS_MAX = 4;
@@ -21,6 +22,7 @@ export class Home {
   readonly groupId: number;
   readonly partition: number;
   readonly machine: TransactionMachine;
+  readonly predictions: Predictions;
   /** The leadership has ended, so no further step may begin. */
   isEnded = false;
   /** The commits of logdrive consumers that are proposed and not applied yet. */
@@ -33,10 +35,16 @@ export class Home {
   readonly #reading = new Map<number, Promise<readonly Uint8Array[]>>();
   readonly #reads = new Allowance(READS_MAX);
 
-  constructor(placed: Pick<CatalogPartition, 'groupId' | 'partition'>, machine: TransactionMachine, log: ParcelLog) {
+  constructor(
+    placed: Pick<CatalogPartition, 'groupId' | 'partition'>,
+    machine: TransactionMachine,
+    log: ParcelLog,
+    predictions: Predictions,
+  ) {
     this.groupId = placed.groupId;
     this.partition = placed.partition;
     this.machine = machine;
+    this.predictions = predictions;
     this.#log = log;
   }
 
@@ -60,6 +68,11 @@ export class Home {
       while (this.#cacheBytes > CACHE_BYTES_MAX) this.uncache(this.#cache.keys().next().value!);
     }
     return outcome;
+  }
+
+  /** @throws LogError NOT_LEADER */
+  expectLeading(): Promise<void> {
+    return expectLeading(this.#log);
   }
 
   uncache(index: number): void {

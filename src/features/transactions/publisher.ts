@@ -9,6 +9,7 @@ import { LogError } from '../../protocol/index.ts';
 import { Allowance } from './allowance.ts';
 import type { Home } from './home.ts';
 import type { Commit, Part } from './machine/index.ts';
+import { publishedFormOf } from './staged-form.ts';
 
 /** How many bytes one target gets at once, unless a single batch has more. */
 const WINDOW_BYTES = 512 * 1024;
@@ -62,7 +63,7 @@ export class Publisher {
     const request = {
       topic: { id: topic.id },
       partition: host.catalog.partitionOf(part.target)!.partition,
-      batch,
+      ...publishedFormOf(batch),
       producer: { sequence: part.before, ...laneProducer(this.#home.groupId, lane, serial) },
       redirect: false,
       isAnywhere: true,
@@ -70,7 +71,8 @@ export class Publisher {
     };
     try {
       const result = await produce.append(request, caller);
-      if (!result.isDuplicate) usages.onAppended(topic.id, part.count, batch.length);
+      if (!result.isDuplicate) usages.onAppended(topic.id, part.count, part.bytes);
+      this.#home.predictions.check(part, result);
     } catch (error) {
       // The lane has run a later commit, so another leader has finished this one.
       if (!LogError.is(error) || error.code !== 'PRODUCER_FENCED') throw error;

@@ -65,7 +65,7 @@ const run =
 const read: Counterpart = (client) => client.topic('secret').read();
 const consume = run('syncConsumer', { group: 'native', consumer: 'c', topics: ['secret'] });
 
-/** A transactional id needs the permission that a lock of that name needs. */
+/** A transactional id needs the permission that a group of that name needs. */
 function transactionRowsOf(producer: ProducerFields, member: Message): readonly Row[] {
   const { transactionalId } = producer;
   const useId = run('removeConsumer', { group: transactionalId, consumer: 'c' });

@@ -30,7 +30,7 @@ const REFUSALS: Readonly<Record<TransactionRefusal['reason'], readonly [KafkaErr
   // Clients abort after this error, and continue.
   refused: ['UNKNOWN_PRODUCER_ID', 'The group has rebalanced before the commit. Abort the transaction.'],
   sequence: ['OUT_OF_ORDER_SEQUENCE_NUMBER'],
-  'too-large': ['POLICY_VIOLATION', 'The transaction is too large, or too many transactional ids are in use.'],
+  'too-large': ['POLICY_VIOLATION', 'The transaction has too many records or offsets. Commit more often.'],
   'two-groups': ['INVALID_REQUEST', 'A transaction can have the offsets of only one group.'],
 };
 
