@@ -6,6 +6,7 @@ import type { Commits } from '../../../src/features/transactions/commits.ts';
 import { Home } from '../../../src/features/transactions/home.ts';
 import { HOME_BYTES_MAX, Limits, SESSIONS_MAX } from '../../../src/features/transactions/limits.ts';
 import { COMMAND, type Command, TransactionMachine } from '../../../src/features/transactions/machine/index.ts';
+import { Predictions } from '../../../src/features/transactions/predictions.ts';
 import { Publisher } from '../../../src/features/transactions/publisher.ts';
 import { encode, NO_CLAIM } from '../../../src/machines/index.ts';
 import type { ParcelLog } from '../../../src/node/index.ts';
@@ -40,7 +41,7 @@ function led() {
     },
     produce: { append: () => new Promise(() => ++counts.appends) },
   } as unknown as Context;
-  const home = new Home({ groupId: 9, partition: 0 }, machine, log);
+  const home = new Home({ groupId: 9, partition: 0 }, machine, log, new Predictions(context));
   const limits = new Limits(context, home, { running: new Set() } as Commits);
   const apply = (command: Command) => applied(encode(COMMAND, command));
   return { time, machine, counts, limits, apply, publisher: new Publisher(context, home) };

@@ -62,6 +62,8 @@ export const TRANSACTION_HANDLERS: Handlers<
       const writer = writerOf(request, call.options);
       const member = { ...memberOf(request), generation: request.generationId };
       const claim = await askGroup(call, { kind: 'claim', ...member, ...positions });
+      // A client that has closed this connection may have begun its next transaction on another one.
+      if (call.signal.aborted) throw new LogError('DRAINING');
       return await attempt(TRANSACTION_ERRORS, async (): Promise<undefined> => {
         await askHome(call, { kind: 'claim', ...writer, claim });
       });

@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
 import { SharedCluster, sleep } from '../shared-port/cluster.ts';
-import { fetchFrom } from '../support/requests.ts';
+import { commitRequest, committed, fetchFrom } from '../support/requests.ts';
 import { Transactional } from '../support/transactional.ts';
 import { Disconnected } from '../support/wire.ts';
 import { begin, CONFIG, PORTS } from './scene.ts';
@@ -73,4 +73,19 @@ test('an EndTxn that a node finds on a new but closed connection ends nothing', 
   await expect(ended).rejects.toThrow(Disconnected);
   await sleep(1_000);
   expect([await producer.end(false), await stored()]).toEqual([0, []]);
+});
+
+test('offsets that a node finds on a closed connection enter no transaction', async () => {
+  const { producer, connect, wire } = await begin('shared');
+  await producer.sendOffset({ groupId: 'billing' }, 'input', 1);
+  const late = await connect();
+  const sent = late.ask('TxnOffsetCommit', {
+    ...producer.fields,
+    ...commitRequest({ groupId: 'billing' }, 'input', 9),
+  });
+  late.close();
+  await expect(sent).rejects.toThrow(Disconnected);
+  await sleep(1_000);
+  expect(await producer.end(true)).toBe(0);
+  expect(await committed(wire, 'billing', 'input')).toMatchObject({ committedOffset: 1 });
 });
