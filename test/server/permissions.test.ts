@@ -246,7 +246,7 @@ const OVER_HTTP: Readonly<Record<Exclude<keyof typeof RECORD_PERMISSIONS, 'tail'
 };
 
 function expectAnswer(permission: Permission, user: string, code: string, fields: OperationRow['fields']): void {
-  const namesTopics = fields.topics !== undefined || fields.positions !== undefined;
+  const namesTopics = (fields.topic ?? fields.topics ?? fields.positions) !== undefined;
   // Locks, for example, have no topics; the consumer that is removed reads one.
   const needsNamesOnly = permission === 'use' && !namesTopics && fields.consumer === undefined;
   const isOnStream = fields.stream !== undefined && ON_STREAMS.includes(permission);

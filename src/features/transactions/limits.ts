@@ -50,6 +50,9 @@ export class Limits {
   refusalOf(request: Command): Refusal | undefined {
     const { sessions } = this.#home.machine;
     const session = 'id' in request ? sessions.get(request.id) : undefined;
+    // The sender's catalog is stale. The topic may have been recreated, and a repeat will then find it.
+    if (request.kind === 'whole' && request.parts.some(({ target }) => this.#context.host.catalog.isDeleted(target)))
+      return 'busy';
     if (request.kind === 'whole' || (request.kind === 'open' && session?.phase !== 'open'))
       return this.#home.keptBytes > HOME_BYTES_MAX ? 'busy' : undefined;
     if (session === undefined)

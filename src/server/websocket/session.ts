@@ -613,9 +613,10 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
         if (bytes > 0) this.onRead(bytes);
         const hasRecords = answer.body.kind === 'read' || answer.body.kind === 'taken';
         const requestRate = body.kind === 'operation' ? requestRateOf(body.name, body.fields) : 'requestsPerSecond';
-        const rate = hasRecords ? 'readBytesPerSecond' : payload.length > 0 ? 'appendBytesPerSecond' : requestRate;
+        const rate = hasRecords ? 'readBytesPerSecond' : requestRate;
         const isRenewal = body.kind === 'operation' && UNTHROTTLED.has(body.name);
-        const throttleMs = isRenewal ? undefined : this.broker.throttleMs(rate);
+        const appendMs = payload.length > 0 ? this.broker.throttleMs('appendBytesPerSecond') : undefined;
+        const throttleMs = isRenewal ? undefined : (appendMs ?? this.broker.throttleMs(rate));
         this.send(0, { kind: 'response', requestId, body: answer.body, throttleMs }, answer.payload);
         memory?.sending(bytes, this.sentMark());
       })

@@ -99,7 +99,7 @@ test('refuses output before anything is stored, and names the record', async () 
   await cluster.wait(admin.run('setUser', { user: 'root', admin: true }));
   await cluster.wait(admin.run('setUser', { user: 'app', ...rights }));
   const { token } = await cluster.wait(admin.run('createToken', { user: 'app' }));
-  const user = await admin.login({ token, isForwarded: false, address: '', protocol: 'in-process' });
+  const user = await admin.login({ token, isForwarded: false, address: '', protocol: 'http' });
   const { commit, position } = await joined(cluster, user);
   const proposed = vi.spyOn(Home.prototype, 'propose');
   const good = { key, value };
@@ -118,7 +118,7 @@ test('refuses output before anything is stored, and names the record', async () 
     ['TOO_LARGE', 'other', good, { value: Buffer.alloc(1_001) }],
   ];
   for (const [code, topic, ...records] of cases) {
-    const refusal = await failure(commit(0, { out: [good], [topic]: records }));
+    const refusal = await commit(0, { out: [good], [topic]: records }).catch((error: unknown) => error);
     expect(refusal).toMatchObject({ code, outcome: 'none', details: { topic, records: `${records.length}` } });
   }
   const tooMuch = await failure(commit(0, { out: Array(6).fill({ value: Buffer.alloc(900) }) }));

@@ -14,6 +14,7 @@ import { SimTime, simEnv } from '../../broker/support/sim-env.ts';
 import { encodeMachine, restoreMachine } from '../../machines/support/machine-bytes.ts';
 
 const MIB = 1024 * 1024;
+const DELETED = 4;
 const WRITER = { id: 'a', producerId: 7, epoch: 0 };
 const HEAD = { target: 5, count: 2, bytes: 90, sequence: 0 };
 const ROW = { topicId: 1, partition: 2, next: 9, term: 3, note: 'é', grant: 4, from: 6 };
@@ -37,7 +38,11 @@ function led() {
     env: simEnv(time, 1, [], { isOver: false, skewMs: 0 }),
     removalClock: { isExpired: () => false },
     host: {
-      catalog: { isDeleted: () => false, topicOfGroup: () => ({ id: 1 }), partitionOf: () => ({ partition: 0 }) },
+      catalog: {
+        isDeleted: (target: number) => target === DELETED,
+        topicOfGroup: () => ({ id: 1 }),
+        partitionOf: () => ({ partition: 0 }),
+      },
     },
     produce: { append: () => new Promise(() => ++counts.appends) },
   } as unknown as Context;
@@ -55,6 +60,10 @@ test('a home above its byte limit begins nothing, and lets open transactions end
   expect(refusals(OPEN, STAGE, END)).toEqual([undefined, undefined, undefined]);
   apply({ ...END, isCommit: false });
   expect(refusals(WHOLE)).toEqual([undefined]);
+});
+
+test('a batch for a deleted target is not committed without its output', () => {
+  expect(led().limits.refusalOf({ ...WHOLE, parts: [HEAD, { ...HEAD, target: DELETED }] })).toBe('busy');
 });
 
 test('the positions of a transaction are limited together', () => {
