@@ -206,6 +206,21 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
     await lock.release();
   });
 
+  test('copies a topic exactly once, through a failed batch and a lost connection', async () => {
+    for (const name of ['drafts', 'copies']) await client.admin.createTopic({ name });
+    const values = Array.from({ length: 200 }, (_, at) => `draft ${at}`);
+    await client.topic('drafts', utf8).appendBatch(values.map((value) => ({ value })));
+    const page = await open(friend);
+    await eventually(async () => (await stateOf(page)).isCaughtUp, { what: 'the page to catch up' });
+    const copies = client.topic('copies', utf8);
+    const copied = page.evaluate('globalThis.copy("drafts", "copies")');
+    await eventually(async () => (await copies.tail()).offset > 0, { what: 'the first commit' });
+    relay.cut();
+    await copied;
+    expect((await copies.read()).records.map(({ value }) => value)).toEqual(values);
+    await page.close();
+  });
+
   test('works with a content security policy that forbids eval', async () => {
     const page = await open(friend);
     await eventually(async () => (await stateOf(page)).isCaughtUp, { what: 'the page to catch up' });

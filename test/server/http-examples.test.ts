@@ -1,4 +1,4 @@
-/** The shell scripts of docs/http.md, against a node on a real port. */
+/** The shell scripts of the manual for HTTP, against a node on a real port. */
 // @module-tag slow
 import { execFile, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -13,8 +13,8 @@ beforeEach(() => startNode());
 afterEach(closeAll);
 
 /** Runs the first script of a section. @returns its output. */
-async function runExample(heading: string): Promise<string> {
-  const [, section] = readFileSync('docs/http.md', 'utf8').split(`## ${heading}\n`);
+async function runExample(heading: string, page = 'docs/http.md'): Promise<string> {
+  const [, section] = readFileSync(page, 'utf8').split(`## ${heading}\n`);
   const [, script] = /```sh\n(.*?)```/s.exec(section!)!;
   const own = script!.replaceAll('localhost:4437', new URL(node.httpUrl!).host);
   return (await promisify(execFile)('sh', ['-euc', own])).stdout;
@@ -35,4 +35,13 @@ test.skipIf(!hasTools)('the worker example takes a job and settles it', async ()
   expect(await runExample('Work queues')).toContain('"value": "hello"');
   const { partitions } = (await call('GET /v1/topics/orders/queues/invoices')).json;
   expect(partitions).toMatchObject(Array(3).fill({ held: 0, lag: 0 }));
+});
+
+test.skipIf(!hasTools)('the exactly-once example appends nothing when it runs again', async () => {
+  for (const name of ['orders', 'invoices']) await call('POST /v1/topics', { name });
+  await call('POST /v1/topics/orders/records', { records: [{ value: 'a' }, { value: 'b' }] });
+  expect(await runExample('HTTP', 'docs/exactly-once.md')).not.toContain('"code"');
+  expect(await runExample('HTTP', 'docs/exactly-once.md')).toMatch(/POSITION_MOVED.*"offset":2/);
+  const { records } = (await call('GET /v1/topics/invoices/records?offset=0')).json;
+  expect(records).toMatchObject([{ value: '99' }, { value: '12' }]);
 });

@@ -13,7 +13,13 @@
 
 import type { TimerHandle } from '../../base/env.ts';
 import { SmallMap } from '../../base/small-map.ts';
-import { LATER_LEVEL, NAMES_LEVEL, OPTIONS_LEVEL, PACING_LEVEL } from '../../protocol/feature-level.ts';
+import {
+  LATER_LEVEL,
+  NAMES_LEVEL,
+  OPTIONS_LEVEL,
+  PACING_LEVEL,
+  TRANSACTIONS_LEVEL,
+} from '../../protocol/feature-level.ts';
 import {
   type AckMessage,
   type AppendMessage,
@@ -216,10 +222,19 @@ export class Connection {
    * @param urgency 'background': no caller waits, so the heartbeat interval is that of an idle connection.
    * @throws LogError
    */
-  request(body: RequestBody, urgency: 'awaited' | 'background' = 'awaited'): Promise<Answer> {
+  request(
+    body: RequestBody,
+    urgency: 'awaited' | 'background' = 'awaited',
+    payload?: readonly Uint8Array[],
+  ): Promise<Answer> {
     return new Promise((resolve, reject) => {
       if (!this.#isUsable()) {
         reject(this.#lost('is not connected', 'none'));
+        return;
+      }
+      // An older node would close the connection.
+      if (payload !== undefined && this.welcome.featureLevel < TRANSACTIONS_LEVEL) {
+        reject(tooOldError(this.welcome, 'transactions'));
         return;
       }
       const requestId = this.#nextRequestId++;
@@ -229,7 +244,7 @@ export class Connection {
       try {
         // A node of version 0.1.0 knows no operations by name. It has messages for those of that version.
         const isLegacy = body.kind === 'operation' && this.welcome.featureLevel === 0;
-        this.#send(0, { kind: 'request', requestId, body: isLegacy ? { ...body, isLegacy } : body });
+        this.#send(0, { kind: 'request', requestId, body: isLegacy ? { ...body, isLegacy } : body }, payload);
       } catch (error) {
         this.#takeRequest(requestId);
         const { code, message, details } = error as LogError;

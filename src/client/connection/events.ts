@@ -28,7 +28,10 @@ export type ClientEvent =
       readonly waitedMs: number;
       readonly error: LogError;
     }
-  /** A consumer in a group cannot save its positions at the moment. It keeps reading, and the next save covers them. */
+  /**
+   * A consumer in a group cannot save its positions at the moment. It keeps reading, and the next save covers them.
+   * With `exactlyOnce`, the partition waits for its commit.
+   */
   | {
       readonly kind: 'unsaved';
       readonly group: string;

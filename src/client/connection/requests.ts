@@ -39,6 +39,8 @@ export interface RequestOptions {
   readonly urgency?: 'awaited' | 'background';
   /** To this caller the request is idempotent, whatever the table of operations says. */
   readonly isRepeatable?: boolean;
+  /** The record batches of `commitBatch`. */
+  readonly payload?: readonly Uint8Array[];
 }
 
 export class Requests {
@@ -147,7 +149,7 @@ export class Requests {
         // On a slow link, a page takes longer than the client's time limit.
         if (isRead && options.timeoutMs === undefined) operation.beginAttempt(connection);
         const rest = lastError === undefined ? body : withoutWait(body, this.#platform.clock.monotonicMs() - beganMs);
-        return await operation.race(connection.request(rest, options.urgency));
+        return await operation.race(connection.request(rest, options.urgency, options.payload));
       } catch (caught) {
         const error = asLogError(caught);
         operation.endAttempt();

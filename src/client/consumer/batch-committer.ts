@@ -74,7 +74,7 @@ export class BatchCommitter<V, K> {
       else if (error.code === 'TOO_LARGE' && count > 1) {
         this.#refusedBytes = output.bytes;
         pending.recordsMax = Math.ceil(count / 2);
-      } else throw error;
+      } else throw output.explained(error);
       return offset;
     }
   }
@@ -85,13 +85,14 @@ export class BatchCommitter<V, K> {
     const { platform, settings, requests, hub } = host;
     const { topic, partition, offset: from, nextOffset: next, signal } = batch;
     const input = { topic, partition, grant: owned.grant, from, next, term: owned.reader.termBefore(next) };
-    const fields = { group, consumer, ...input, ...(await output.encode()) };
+    const { outputs, payload } = await output.build();
+    const fields = { group, consumer, ...input, outputs };
     const backoff = new Backoff(platform.random, settings.backoff);
     const sinceMs = platform.clock.monotonicMs();
     for (;;) {
       if (signal.aborted) throw signal.reason;
       try {
-        await requests.run('commitBatch', fields, { signal });
+        await requests.run('commitBatch', fields, { signal, payload });
         return next;
       } catch (caught) {
         const error = asLogError(caught);

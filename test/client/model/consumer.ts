@@ -1,9 +1,12 @@
 /** A process of an application with a consumer in the group. */
 import {
   type Client,
+  type ExactlyOnceBatch,
   type GroupSubscribeOptions,
   type GroupSubscription,
   LogError,
+  type RunningBatch,
+  utf8,
 } from '../../../src/client/index.ts';
 import { GROUP, type GroupModel, type Owner, type Ownership } from './group-model.ts';
 import {
@@ -25,6 +28,9 @@ import { sleep, someOf, type World } from './world.ts';
 export const SAVING = ['automatic', 'positions', 'handled', 'never'] as const;
 export type Saving = (typeof SAVING)[number];
 
+/** The topic to which consumers with `exactlyOnce` append one record for each call of their handler. */
+export const OUTPUT = 'output';
+
 const STOPS = ['drain', 'drain client', 'signal', 'break', 'time limit', 'close', 'crash'] as const;
 export const EXPIRES_MS: number = 1_000 * 86_400_000;
 /** Shorter than some work. */
@@ -36,6 +42,8 @@ export interface ConsumerPlan {
   readonly instance: string | undefined;
   /** The last consumer passes every obstacle, and saves every batch. */
   readonly isLast: boolean;
+  /** Whether it sets `exactlyOnce` if it uses run(). */
+  readonly mayCommit: boolean;
 }
 
 export class Consumer implements Owner {
@@ -59,6 +67,9 @@ export class Consumer implements Owner {
   readonly #pauses = new Pauses();
   /** A subscription to another topic, which shares the member. */
   #other: GroupSubscription<Uint8Array> | undefined;
+  readonly #isExactlyOnce: boolean;
+  /** The numbers of the calls of its handler that have returned while it owned their partition. */
+  readonly #returned = new Set<string>();
   #mustBreak = false;
   /** Whether one handler may end while another one calls save(). */
   #isConcurrent: boolean;
@@ -90,6 +101,7 @@ export class Consumer implements Owner {
     });
     this.isAbrupt = this.#options.revokeMs === HURRIED_MS;
     this.#isConcurrent = way === 'two loops';
+    this.#isExactlyOnce = way === 'run' && plan.mayCommit;
     this.rules = { ...this.#options, name, isOrdered: way !== 'two loops' };
     world.note(`${name} starts: ${way}, ${saving}, ${JSON.stringify(this.#options)}`);
     this.#subscription = drawTopic(world, this.#client).subscribe(this.#options);
@@ -117,6 +129,17 @@ export class Consumer implements Owner {
     await this.#leaveOther();
     const kept = [...this.#group.owners.values()].filter(({ owner }) => owner === this);
     check(kept.length === 0, () => `${name} has ended, but not all of its signals have aborted`);
+    if (this.#isExactlyOnce) await this.#checkOutput();
+  }
+
+  async #checkOutput(): Promise<void> {
+    const { broker, check } = this.#world;
+    const { name } = this.plan;
+    const due = new Set(this.#returned);
+    for await (const { key, value } of broker.client().topic(OUTPUT, utf8).subscribe({ to: 'tail' })) {
+      if (key === name) check(due.delete(value), () => `call ${value} of ${name} has surplus output`);
+    }
+    check(due.size === 0 || this.isAbrupt, () => `the calls ${[...due]} of ${name} lack their output`);
   }
 
   async #runBatches(): Promise<void> {
@@ -125,7 +148,7 @@ export class Consumer implements Owner {
     const options = drawn('run', { ...drawSize(this.#world), ...someOf(this.#world, { concurrency: 2 }) });
     const running = new Set<number>();
     this.#isConcurrent = options.concurrency !== undefined;
-    await this.#subscription.run(async (batch) => {
+    const handler = async (batch: RunningBatch<unknown, string>): Promise<void> => {
       const { partition } = batch;
       checkBatch(this.#world, batch, options.maxRecords ?? 1_000);
       const isFree = !running.has(partition) && running.size < (options.concurrency ?? 1);
@@ -137,7 +160,16 @@ export class Consumer implements Owner {
       } finally {
         running.delete(partition);
       }
-    }, options);
+    };
+    if (!this.#isExactlyOnce) return await this.#subscription.run(handler, options);
+    let calls = 0;
+    const appending = async (batch: ExactlyOnceBatch<unknown, string>): Promise<void> => {
+      const value = `${++calls}`;
+      batch.append({ topic: OUTPUT, key: name, value });
+      await handler(batch);
+      if (!batch.signal.aborted) this.#returned.add(value);
+    };
+    await this.#subscription.run(appending, drawn('run', { ...options, exactlyOnce: true as const }));
   }
 
   /** Handles some records of a batch, may save that progress, and throws. */
@@ -261,7 +293,7 @@ export class Consumer implements Owner {
   seek(): void {
     const { random, topic, note } = this.#world;
     const partition = random.pick([...this.#subscription.position.keys()]);
-    if (partition === undefined) return;
+    if (partition === undefined || this.#isExactlyOnce) return;
     const start = topic.drawStart(partition);
     note(`${this.plan.name} seeks ${JSON.stringify(start)} in ${partition}`);
     try {

@@ -3,7 +3,7 @@
 import { type Admin, LogError } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { Prng } from '../../../src/tools/crash-lab/prng.ts';
-import { Consumer, SAVING, type Saving } from './consumer.ts';
+import { Consumer, OUTPUT, SAVING, type Saving } from './consumer.ts';
 import { GROUP, GroupModel } from './group-model.ts';
 import { LoneReader } from './lone-reader.ts';
 import { TOPIC, TopicModel } from './topic-model.ts';
@@ -29,6 +29,7 @@ export async function runSeed(seed: number, drawn: World['drawn']): Promise<stri
   note(`a ${topic.kind} topic of ${topic.partitions.length}${topic.hasRetention ? ' with retention' : ''}`);
   try {
     await topic.create();
+    await broker.client().admin.createTopic({ name: OUTPUT, retention: {} });
     for (let count = random.below(8); count > 0; count--) await topic.append();
     await new Scenario(world, broker).run();
   } catch (error) {
@@ -108,7 +109,9 @@ class Scenario {
   #start(saving: Saving, isLast: boolean): Consumer {
     const used = [...this.#consumers].map(({ plan }) => plan.instance);
     const instance = this.#hasInstances ? ['a', 'b', 'c'].find((name) => !used.includes(name)) : undefined;
-    const consumer = new Consumer(this.#world, this.#group, { name: `c${++this.#started}`, saving, instance, isLast });
+    const name = `c${++this.#started}`;
+    const mayCommit = saving === 'automatic' && this.#started % 2 === 1;
+    const consumer = new Consumer(this.#world, this.#group, { name, saving, instance, isLast, mayCommit });
     this.#consumers.add(consumer);
     void consumer.ended
       .catch((error) => this.#world.check(false, () => error.stack))

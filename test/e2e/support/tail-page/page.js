@@ -20,6 +20,16 @@ globalThis.consume = async (name, sessionMs) => {
   for await (const { value } of subscription) state.handled.push(value);
 };
 
+/** Copies the records of a topic to another topic exactly once, and resolves when it has caught up. */
+globalThis.copy = async (from, to) => {
+  const subscription = globalThis.client.topic(from, utf8).subscribe({ group: from });
+  const handler = ({ records, append, offset, attempt }) => {
+    for (const { value } of records) append({ topic: to, value });
+    if (offset === 0 && attempt === 1) throw new Error('The first attempt fails.');
+  };
+  await Promise.race([subscription.run(handler, { exactlyOnce: true, maxRecords: 2 }), subscription.caughtUp()]);
+};
+
 /** Works on the queue of a topic with the same name, and leaves the values in state.handled. */
 globalThis.work = (name) => {
   const handler = async ({ value }) => {
