@@ -9,6 +9,7 @@
 Its manual is docs/other-languages.md.
 """
 
+from ._batch_runner import Batch
 from ._client import Client, Later, Stream
 from ._control import WorkerControl
 from ._errors import LogError
@@ -23,6 +24,7 @@ from ._work_queue import Queue
 
 __all__ = [
     "Ack",
+    "Batch",
     "Client",
     "Enqueued",
     "Job",

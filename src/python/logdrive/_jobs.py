@@ -179,13 +179,13 @@ async def call_handler(handler: Handler, job: Job, wait_for: _WaitFor) -> tuple[
         return None, error
 
 
-def _is_deferred(value: object) -> bool:
+def is_deferred(value: object) -> bool:
     return type(value) not in _PLAIN and (isinstance(value, _DEFERRED) or inspect.isawaitable(value))
 
 
 async def _resolve(job: Job, value: object, wait_for: _WaitFor, depth: int) -> object:
     """Replace deferred work with its result, also inside collections."""
-    if _is_deferred(value):
+    if is_deferred(value):
         result = await wait_for(job, value)
         # Awaiting the model of some ORMs returns that model.
         return result if result is value else await _resolve(job, result, wait_for, _NESTING_MAX)
@@ -193,7 +193,7 @@ async def _resolve(job: Job, value: object, wait_for: _WaitFor, depth: int) -> o
         return value
     if isinstance(value, dict):
         # The keys are futures in the usual argument of `as_completed()`.
-        for key in filter(_is_deferred, list(value)):
+        for key in filter(is_deferred, list(value)):
             await _resolve(job, key, wait_for, 0)
         return {key: await _resolve(job, item, wait_for, depth - 1) for key, item in list(value.items())}
     return [item if type(item) in _PLAIN else await _resolve(job, item, wait_for, depth - 1) for item in list(value)]

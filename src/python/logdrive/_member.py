@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from ._batches import Batches, BatchSize, Page
-from ._errors import LogError, is_unknown_field, milliseconds
+from ._errors import LogError, is_unknown_field, milliseconds, needing_route
 from ._readers import POLL_MS, FollowingPager, Limits, Start, try_to_pass_over
 from ._records import Json, Record
 from ._runtime import Mailbox, Task
@@ -51,6 +51,8 @@ class _Claim:
     #: The caller's loop is handling a record of this partition.
     is_busy: bool = False
     is_revoked: bool = False
+    #: The commit of a batch was refused or given up, so the batch does not count as handled.
+    is_abandoned: bool = False
     #: A term, and positions whose preceding record has it. A saved term lets the next consumer detect a fork.
     known_term: tuple[int, range] = (0, range(0))
 
@@ -95,7 +97,7 @@ class Member:
         if start not in ("earliest", "latest"):
             raise LogError("INVALID", f'start must be "earliest" or "latest", not {start!r}.')
         self._transport = transport
-        self._runtime = transport.runtime
+        self.runtime = transport.runtime
         self._limits = limits
         self._topic = topic
         self._group = group
@@ -113,12 +115,12 @@ class Member:
         #: Makes "not revoked, so now busy" atomic, so a partition is never released while its record is handled.
         self._lock = threading.Lock()
         #: Pages and failures for the caller's loop. None only wakes it.
-        self._inbox: Mailbox[_Page | Exception | None] = self._runtime.mailbox()
+        self._inbox: Mailbox[_Page | Exception | None] = self.runtime.mailbox()
         #: The page that is being delivered.
         self._page: _Page | None = None
         #: None in a loop over records.
         self._batches: Batches[_Claim] | None = None
-        self._page_permits: Mailbox[None] = self._runtime.mailbox()
+        self._page_permits: Mailbox[None] = self.runtime.mailbox()
         for _ in range(_PAGES_AHEAD):
             self._page_permits.put(None)
         self._session_end = 0.0
@@ -133,7 +135,7 @@ class Member:
             raise LogError("CLOSED", "A subscription can be iterated only once. Subscribe again.")
         self._batches = None if size is None else Batches(size)
         self._pid = os.getpid()
-        self._membership = self._runtime.spawn("logdrive-group", self._keep_membership())
+        self._membership = self.runtime.spawn("logdrive-group", self._keep_membership())
 
     async def next_items(self) -> Iterator[Record | list[Record]] | None:
         """Wait for more records, or for a batch if the member has joined with a size. Return None at the end."""
@@ -151,7 +153,7 @@ class Member:
                 self._page = None
             elif time.monotonic() > self._session_end:
                 self._limits.check_timeout()
-                await self._runtime.sleep(_SHORT_WAIT_MS / 1000)
+                await self.runtime.sleep(_SHORT_WAIT_MS / 1000)
             elif self._screen is None or self._screen.accepts(page.records[0]):
                 return self._deliver(page) if self._batches is None else self._deliver_batch(page)
             elif await try_to_pass_over(self._transport, self._screen, page.records[0], self._limits):
@@ -161,6 +163,41 @@ class Member:
             else:
                 self._limits.check_timeout()
         return None
+
+    async def commit(self, start: int, end: int, output: list[Json]) -> int | None:
+        """Append the output for these offsets of the current batch, and save the position, all or nothing.
+
+        Return the group's position. Return None if the partition is lost, or if the loop must end during an outage.
+        """
+        assert self._page is not None
+        claim = self._page.claim
+        body = {"consumer": self._name, **self._update(claim, end), "from": start, "records": output}
+        request = Request("POST", route("groups", self._group, "commits"), body, idempotent=True)
+        position = await self._send_commit(request, end)
+        if position is None:
+            claim.is_abandoned = True
+            claim.revoke()
+        else:
+            claim.position = claim.saved = claim.sent = position
+        return position
+
+    async def _send_commit(self, request: Request, end: int) -> int | None:
+        while True:
+            try:
+                with needing_route("run a handler with exactly_once"):
+                    await self._transport.send(request)
+                return end
+            except LogError as error:
+                if error.code == "POSITION_MOVED":
+                    return int(error.details["offset"])
+                if error.code == "CONSUMER_FENCED":
+                    return None
+                if not error.retriable:
+                    raise
+                if self._is_ending():
+                    logger.warning("Left a commit to the next consumer of group %s: %s", self._group, error)
+                    return None
+                await self._transport.pause_after(error, request)
 
     def drain(self) -> None:
         self._is_draining = True
@@ -249,7 +286,8 @@ class Member:
             claim.is_busy = True
             claim.position = batch[0].offset
         yield batch
-        claim.position = next_offset
+        if not claim.is_abandoned:
+            claim.position = next_offset
         claim.is_busy = False
 
     async def _fetch(self, claim: _Claim, topic_id: int, start: Start) -> None:
@@ -352,14 +390,14 @@ class Member:
         self._claims |= added
         for (topic_id, _, _), claim in added.items():
             start = self._start if claim.position is None else claim.position
-            claim.fetcher = self._runtime.spawn("logdrive-fetch", self._fetch(claim, topic_id, start))
+            claim.fetcher = self.runtime.spawn("logdrive-fetch", self._fetch(claim, topic_id, start))
         for key, row in owned.items():
             if row["isLeaving"]:
                 self._claims[key].revoke()
 
     def _claim(self, row: Json) -> _Claim:
         saved = None if row["position"] is None else row["position"]["next"]
-        claim = _Claim(row["partition"], row["grant"], self._runtime.mailbox(), position=saved, saved=saved, sent=saved)
+        claim = _Claim(row["partition"], row["grant"], self.runtime.mailbox(), position=saved, saved=saved, sent=saved)
         if saved and (term := row["position"].get("term")):
             claim.learn_term(saved, term)
         # If nobody has moved the position, the handled records still count. Otherwise one that stalls the process for

@@ -129,6 +129,11 @@ class Record:
         return LogError("INVALID", message, details={"offset": self.offset})
 
 
+def undecoded(record: Record) -> Record:
+    """Return the same record with a value of its own."""
+    return Record(record.topic, record.partition, record._fields, record._page_cursor)
+
+
 def to_json(value: Any) -> str:
     """Serialize a value, refusing what JavaScript cannot parse, such as NaN."""
     try:

@@ -1,9 +1,11 @@
 """The synchronous iterator of a consumer group."""
 
 import atexit
-from collections.abc import Generator, Iterator
+import contextlib
+from collections.abc import Callable, Generator, Iterator
 from typing import Any, TypeVar
 
+from ._batch_runner import Batch, BatchRunner
 from ._batches import BatchSize, batch_size
 from ._blocking import run
 from ._member import Member, failed_earlier
@@ -38,6 +40,24 @@ class Subscription:
         when the loop asks for the next one.
         """
         return _Loop(self._items(batch_size(max_records, wait_ms)))
+
+    def run(
+        self,
+        handler: Callable[[Batch], object],
+        *,
+        exactly_once: bool = False,
+        max_records: int = 1_000,
+        wait_ms: float = 0,
+    ) -> None:
+        """Call the handler with each batch until the subscription ends. An exception ends it, and is raised here.
+
+        With `exactly_once`, the records that the handler passes to `batch.append` commit together with the group's
+        position, or not at all. The handler can still run twice.
+        """
+        runner = BatchRunner(self._member, handler, exactly_once, max_records)
+        with contextlib.closing(self._items(batch_size(max_records, wait_ms))) as batches:
+            for records in batches:
+                run(runner.handle(records))
 
     def _items(self, size: BatchSize | None) -> Generator[Any, None, None]:
         self._member.join(size)

@@ -2,9 +2,10 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Any, TypeVar
 
+from .._batch_runner import Batch, BatchRunner
 from .._batches import BatchSize, batch_size
 from .._errors import LogError
 from .._member import Member, failed_earlier
@@ -56,6 +57,24 @@ class Subscription:
         when the loop asks for the next one.
         """
         return _Loop(self, batch_size(max_records, wait_ms))
+
+    async def run(
+        self,
+        handler: Callable[[Batch], object],
+        *,
+        exactly_once: bool = False,
+        max_records: int = 1_000,
+        wait_ms: float = 0,
+    ) -> None:
+        """Call the handler with each batch until the subscription ends. An exception ends it, and is raised here.
+
+        With `exactly_once`, the records that the handler passes to `batch.append` commit together with the group's
+        position, or not at all. The handler can still run twice.
+        """
+        runner = BatchRunner(self._member, handler, exactly_once, max_records)
+        async with self:
+            async for records in self.batches(max_records=max_records, wait_ms=wait_ms):
+                await runner.handle(records)
 
     def drain(self) -> None:
         """End the loop after the current record or batch."""

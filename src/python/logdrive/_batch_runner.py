@@ -1,0 +1,131 @@
+"""Serves `Subscription.run`: calls the handler, and with `exactly_once` commits its output with the batch's position.
+
+The cluster accepts a commit only under the partition's present grant, and only if the position has not passed the
+start of the batch. Repeating a commit is therefore always safe.
+"""
+
+from collections.abc import Callable, Sequence
+from datetime import datetime
+from typing import Any, Protocol
+
+from ._errors import LogError, check_text
+from ._jobs import is_deferred, unfinished
+from ._member import Member
+from ._new_jobs import NewJob, encode_job
+from ._records import Headers, Json, Key, Record, to_json_bytes, undecoded
+
+#: The limits of one request.
+_RECORDS_MAX = 4_096
+_BYTES_MAX = 4 * 1024 * 1024
+#: Halved batches double again when their output is below this share of the output that was too large.
+_REGROWTH_SHARE = 1 / 3
+
+
+class _Queue(Protocol):
+    name: str
+
+
+class Batch:
+    """Consecutive records of one partition, which `Subscription.run` passes to its handler."""
+
+    def __init__(self, records: list[Record], *, exactly_once: bool) -> None:
+        self.records = records
+        self._is_open = exactly_once
+        self._output: list[Json] = []
+        self._size = 0
+
+    def append(
+        self,
+        topic: str | _Queue,
+        value: Any,
+        *,
+        key: Key | None = None,
+        headers: Headers | None = None,
+        after_ms: float = 0,
+        at: datetime | None = None,
+        priority: int = 0,
+        max_deliveries: int | None = None,
+        backoff_ms: Sequence[float] | None = None,
+    ) -> None:
+        """Add a record or job to the output, which is committed when the handler returns. Do not await this call."""
+        if not self._is_open:
+            raise LogError("INVALID", "append() works only while the handler of run(..., exactly_once=True) runs.")
+        name = check_text("topic", topic if isinstance(topic, str) else getattr(topic, "name", topic))
+        job = NewJob(
+            value,
+            key=key,
+            headers=headers,
+            after_ms=after_ms,
+            at=at,
+            priority=priority,
+            max_deliveries=max_deliveries,
+            backoff_ms=backoff_ms,
+        )
+        try:
+            encoded = encode_job(job)
+            fields = {"topic": name} | encoded.record | encoded.options
+            self._size += len(to_json_bytes(fields))
+        except LogError as error:
+            index = len(self._output)
+            details = error.details | {"topic": name, "records": str(index)}
+            raise LogError(error.code, f"Output record {index}: {error.message}", details=details) from error
+        self._output.append(fields)
+
+
+class BatchRunner:
+    def __init__(
+        self, member: Member, handler: Callable[[Batch], object], exactly_once: bool, records_max: int
+    ) -> None:
+        if not callable(handler):
+            raise LogError("INVALID", f"run() needs a function, not {handler!r}.")
+        if not isinstance(exactly_once, bool):
+            raise LogError("INVALID", f"exactly_once must be True or False, not {exactly_once!r}.")
+        self._member = member
+        self._handler = handler
+        self._is_exactly_once = exactly_once
+        self._records_max = records_max
+        #: The size of the last output that was too large.
+        self._refused_size = 0
+
+    async def handle(self, records: list[Record]) -> None:
+        """Handle the list that the member has just delivered, in parts if its output is too large for one commit."""
+        if not self._is_exactly_once:
+            await self._call(records)
+            return
+        while records:
+            position = await self._attempt(records[: self._records_max])
+            if position is None:
+                return
+            records = [record for record in records if record.offset >= position]
+
+    async def _call(self, records: list[Record]) -> Batch:
+        batch = Batch(records, exactly_once=self._is_exactly_once)
+        try:
+            result = await self._member.runtime.resolve(self._handler(batch), None)
+        finally:
+            batch._is_open = False
+        if is_deferred(result):
+            raise unfinished(result)
+        return batch
+
+    async def _attempt(self, records: list[Record]) -> int | None:
+        """Return the offset at which to continue, or None if the member has given up the partition."""
+        first = records[0]
+        # The handler may change the values, and may get the records again.
+        batch = await self._call([undecoded(record) for record in records])
+        try:
+            if len(batch._output) > _RECORDS_MAX or batch._size > _BYTES_MAX:
+                message = f"A commit takes at most {_BYTES_MAX} bytes of JSON and {_RECORDS_MAX} records."
+                raise LogError("TOO_LARGE", message)
+            position = await self._member.commit(first.offset, records[-1].offset + 1, batch._output)
+        except LogError as error:
+            if error.code != "TOO_LARGE":
+                raise
+            if len(records) > 1:
+                self._records_max, self._refused_size = (len(records) + 1) // 2, batch._size
+                return first.offset
+            message = f"The output for {first.topic}/{first.partition} at {first.offset} is too large. {error.message}"
+            raise LogError(error.code, message, details=error.details) from error
+        if len(records) == self._records_max and batch._size < self._refused_size * _REGROWTH_SHARE:
+            self._records_max *= 2
+        return position

@@ -1,0 +1,181 @@
+"""run() of a subscription, with and without exactly_once, in both clients."""
+
+import asyncio
+import re
+import signal
+from unittest import mock
+
+import pytest
+
+import logdrive
+from logdrive._transport import Transport
+from support.calls import create_topic, fails_with, values
+from support.cluster import Cluster
+from support.processes import ROOT
+from test_aio import connect, on_loop
+
+
+class Pipeline:
+    """Two topics. The values of the source are its offsets."""
+
+    def __init__(self, client, count):
+        self.client = client
+        self.source, self.target = create_topic(client), create_topic(client)
+        self.sizes = []
+        client.append_batch(self.source, range(count))
+
+    def copy(self, batch):
+        for record in batch.records:
+            batch.append(self.target, record.value)
+
+    def run(self, handler, calls=1, **options):
+        """Run the handler, and drain in its call with this number."""
+        self.subscription = self.client.subscribe(self.source, group=self.source)
+        self.sizes.clear()
+
+        def handle(batch):
+            self.sizes.append(len(batch.records))
+            if len(self.sizes) == calls:
+                self.subscription.drain()
+            return handler(batch)
+
+        self.subscription.run(handle, **{"exactly_once": True, **options})
+
+    def state(self):
+        [row] = self.client.request("GET", f"/v1/groups/{self.source}")["partitions"]
+        return values(self.client.read(self.target)), row["next"]
+
+
+def failing_commit(error, *, is_sent):
+    """Make the next commit fail, before or after it has reached the node."""
+    send, errors = Transport.send, [error]
+
+    async def faulty(transport, request):
+        if not (errors and request.path.endswith("/commits")):
+            return await send(transport, request)
+        if is_sent:
+            await send(transport, request)
+        raise errors.pop()
+
+    return mock.patch.object(Transport, "send", faulty)
+
+
+def lost_connection():
+    return logdrive.LogError("CONNECTION", "Lost.", outcome="unknown", retriable=True)
+
+
+def test_a_commit_whose_response_is_lost_appends_once(client):
+    pipeline = Pipeline(client, 4)
+    with failing_commit(lost_connection(), is_sent=True):
+        pipeline.run(pipeline.copy, calls=2, max_records=2)
+    assert pipeline.state() == ([0, 1, 2, 3], 4)
+
+
+def test_a_commit_that_a_drain_gives_up_leaves_its_batch_to_the_next_consumer(client):
+    pipeline = Pipeline(client, 2)
+    with failing_commit(lost_connection(), is_sent=False):
+        pipeline.run(pipeline.copy)
+    assert pipeline.state() == ([], 0)
+
+
+def test_a_fenced_consumer_joins_again_and_repeats_its_batch(client):
+    pipeline = Pipeline(client, 2)
+
+    def handler(batch):
+        pipeline.copy(batch)
+        if len(pipeline.sizes) == 1:
+            client.request("DELETE", pipeline.subscription._member._path)
+
+    pipeline.run(handler, calls=2)
+    assert pipeline.state() == ([0, 1], 2)
+
+
+@pytest.mark.parametrize(("copies", "sizes"), [(3, [1000]), (5, [1000, 500, 500])])
+def test_a_batch_is_halved_only_if_its_output_is_too_large(client, copies, sizes):
+    pipeline = Pipeline(client, 1000)
+    pipeline.run(lambda batch: [pipeline.copy(batch) for _ in range(copies)], wait_ms=60_000)
+    output, position = pipeline.state()
+    assert (sorted(output), position, pipeline.sizes) == (sorted([*range(1000)] * copies), 1000, sizes)
+
+
+def test_a_halved_batch_has_fresh_values(client):
+    pipeline = Pipeline(client, 1)
+    pipeline.run(pipeline.copy)
+    client.append_batch(pipeline.source, [[1], [2]])
+    with failing_commit(logdrive.LogError("TOO_LARGE", "A proxy refused it."), is_sent=False):
+        pipeline.run(lambda batch: [batch.append(pipeline.target, record.value.pop()) for record in batch.records])
+    assert pipeline.state() == ([0, 1, 2], 3)
+
+
+@pytest.mark.parametrize(
+    ("step", "message"),
+    [
+        (lambda _batch: 1 / 0, "division by zero"),
+        (lambda _batch: asyncio.sleep(0), "Use logdrive.aio"),
+        (lambda batch: batch.append("missing", 1), "TOPIC_NOT_FOUND: Output record 2: "),
+        (lambda batch: batch.append("any", {1}), "INVALID: Output record 2: "),
+        (lambda batch: [batch.append("any", 1) for _ in range(5000)], "TOO_LARGE: The output for .*/0 at 0"),
+    ],
+)
+def test_a_failure_ends_the_run_and_stores_nothing(client, step, message):
+    pipeline = Pipeline(client, 2)
+    with pytest.raises(Exception, match=message):
+        pipeline.run(lambda batch: pipeline.copy(batch) or step(batch))
+    assert pipeline.state() == ([], 0)
+
+
+def test_append_needs_the_option_and_a_running_handler(client):
+    pipeline, kept = Pipeline(client, 2), []
+    with fails_with("INVALID"):
+        pipeline.run(pipeline.copy, exactly_once=False)
+    pipeline.run(kept.append, max_records=1)
+    with fails_with("INVALID"):
+        pipeline.copy(kept[0])
+    pipeline.run(kept.append, exactly_once=False)
+    assert pipeline.state() == ([], 2)
+
+
+@pytest.mark.extra
+def test_an_older_node_is_named_as_the_cause(released_node):
+    with released_node.client() as client:
+        pipeline = Pipeline(client, 1)
+        with fails_with("UNSUPPORTED"):
+            pipeline.run(pipeline.copy)
+
+
+@on_loop
+async def test_a_canceled_asyncio_run_keeps_only_its_finished_batches(node, client):
+    pipeline, is_in_second = Pipeline(client, 4), asyncio.Event()
+
+    async def handler(batch):
+        await asyncio.sleep(0)
+        pipeline.copy(batch)
+        if batch.records[0].offset > 0:
+            is_in_second.set()
+            await asyncio.Event().wait()
+
+    async with connect(node.servers) as other:
+        subscription = other.subscribe(pipeline.source, group=pipeline.source)
+        running = asyncio.create_task(subscription.run(handler, exactly_once=True, max_records=2))
+        await is_in_second.wait()
+        running.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await running
+    assert pipeline.state() == ([0, 1], 2)
+
+
+def test_the_example_of_the_guide_commits_its_batch_after_a_signal(tmp_path):
+    [code] = re.findall(r"```python\n(.*?)```", (ROOT / "docs/exactly-once.md").read_text(), re.DOTALL)
+    signals = mock.Mock(SIGTERM=signal.SIGTERM)
+
+    def invoice_of(order):
+        _, on_signal = signals.signal.call_args.args
+        on_signal()
+        return 10 * order
+
+    with Cluster(tmp_path) as cluster, cluster.client() as client:
+        create_topic(client, name="invoices")
+        client.append_batch(create_topic(client, name="orders"), [1, 2])
+        names = {"logdrive": logdrive, "signal": signals, "invoice_of": invoice_of, "receipt_of": str}
+        exec(code, {"client": client, **names})
+        assert (values(client.read("invoices")), values(client.read("mails"))) == ([10, 20], ["1", "2"])
