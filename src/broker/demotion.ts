@@ -3,9 +3,10 @@
  *
  *   1. A catalog entry refuses appends, trims, work on queues, and new delayed and prepared records. It suspends
  *      retention and the senders of delayed records and dead letters (delivery.ts).
- *   2. The leader of each partition commits an entry after it has applied that one, as in a promotion. The tails are
- *      final from here on.
- *   3. The leaders of `.later` finish the writes that they have admitted, and complete or abort each batch in flight.
+ *   2. The homes of transactions finish the commits that read or write the topic, and begin no further ones.
+ *   3. The leader of each partition commits an entry after it has applied the catalog entry, as in a promotion. The
+ *      tails are final from here on.
+ *   4. The leaders of `.later` finish the writes that they have admitted, and complete or abort each batch in flight.
  *      Every delayed record is then either in the topic or pending, and never both. The API runs this step.
  *
  * After a crash the topic stays demoted, and a repeated call runs the remaining steps. A transaction that was prepared
@@ -17,11 +18,16 @@ import { type Demotion, type FieldsOf, LogError } from '../protocol/index.ts';
 import { type CatalogContext, expectCurrentCatalog } from './catalog-sync.ts';
 import { failAsUnknown } from './leader-requests.ts';
 import type { PromotionParts } from './promotion.ts';
+import type { CatalogHooks } from './topic-changes.ts';
 
 const REASONS: readonly Demotion['reason'][] = ['switch', 'failback', 'restore'];
 
-/** Runs steps 1 and 2, or reinstates the topic. */
-export async function setDemotion(parts: PromotionParts, fields: FieldsOf<'setDemotion'>): Promise<void> {
+/** Runs steps 1 to 3, or reinstates the topic. */
+export async function setDemotion(
+  parts: PromotionParts,
+  fields: FieldsOf<'setDemotion'>,
+  features: readonly CatalogHooks[],
+): Promise<void> {
   const { topic, topicId, epoch } = fields;
   const demotion = demotionOf(fields);
   const command = { kind: 'set-demotion', topicId, epoch, demotion, atMs: parts.timestamp() } as const;
@@ -33,6 +39,7 @@ export async function setDemotion(parts: PromotionParts, fields: FieldsOf<'setDe
     throw new LogError('VERSION_CONFLICT', `Topic "${topic}" was demoted, reinstated or promoted meanwhile.`, options);
   }
   if (demotion === undefined) return;
+  for (const feature of features) await feature.afterDemotion?.(parts.topic()).catch(failAsUnknown);
   await Promise.all(parts.topic().partitions.map(({ groupId }) => parts.finalTail(groupId))).catch(failAsUnknown);
 }
 

@@ -3,6 +3,7 @@ import { type CatalogTopic, mirrorOf } from '../machines/index.ts';
 import { LogError } from '../protocol/index.ts';
 import { beingRestored, isBeingRestored } from '../protocol/restores.ts';
 import type { AppendRequest } from './api.ts';
+import { isLaneProducer } from './cluster-producers.ts';
 
 /**
  * Only its mirror may write to a copy, so that both topics have the same offsets.
@@ -39,11 +40,15 @@ export function expectEpoch(topic: CatalogTopic, mirrorEpoch: number): void {
   throw new LogError('PRODUCER_FENCED', what, { outcome: 'none', details: { topic: topic.name, epoch } });
 }
 
-/** Like expectWriter(), but a demoted topic accepts a fence: it appends no record, and settles a batch in flight. */
+/**
+ * Like expectWriter(), but a demoted topic accepts a fence: it appends no record, and settles a batch in flight. It
+ * also accepts the rest of a commit that has begun, for which the demotion waits.
+ */
 export function expectAppender(
   topic: CatalogTopic,
-  { mirrorEpoch, isFence }: Pick<AppendRequest, 'mirrorEpoch' | 'isFence'>,
+  { mirrorEpoch, isFence, producer }: Partial<Pick<AppendRequest, 'mirrorEpoch' | 'isFence' | 'producer'>>,
 ): void {
+  if (topic.demotion !== undefined && mirrorOf(topic) === undefined && isLaneProducer(producer)) return;
   if (isFence !== true || topic.demotion === undefined) expectWriter(topic, mirrorEpoch);
 }
 

@@ -18,6 +18,8 @@ export interface CatalogHooks {
   versionFor?(command: CatalogCommand, topic: CatalogTopic): string | undefined;
   /** Called on the node that was asked for more partitions. If it rejects, none is added. */
   beforeGrowth?(topic: CatalogTopic, partitions: number): Promise<void>;
+  /** Called on the node that has demoted a topic, before its final tails are taken. If it rejects, the call fails. */
+  afterDemotion?(topic: CatalogTopic): Promise<void>;
   /** Called on the leader of a partition after an explicit trim, even if the log already started there. */
   afterTrim?(groupId: number, before: number): Promise<void>;
 }

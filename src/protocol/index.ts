@@ -43,4 +43,5 @@ export { type BatchPart, hasPlainRecords, type KeyedRecord, thinBatch, visitKeys
 export * from './timelines.ts';
 export * from './topic-id.ts';
 export * from './topics.ts';
+export * from './transactions.ts';
 export * from './values.ts';

@@ -9,6 +9,7 @@ import { encodeRecordBatch } from '../../src/protocol/index.ts';
 import { Routes, type RoutesWorld } from '../../src/server/http/routes.ts';
 import { crc32c } from '../../storage/index.ts';
 import { LiveCluster } from '../e2e/support/live-cluster.ts';
+import { nodeWithTransactions } from '../features/transactions/support/unfinished.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
 import { hasReleased } from '../support/released.ts';
@@ -111,10 +112,20 @@ test('every operation responds as documented', async () => {
   await call('deleteTopic', { topic });
   await call('createTopic', { name: 'related' });
   await call('deleteTopicWithRelated', { topic: 'related' });
+  for (const name of await endTransactions()) client.succeeded.add(name);
   for (const name of await acceptLoss()) client.succeeded.add(name);
   const untested = ENDPOINTS.map(({ operationId }) => operationId).filter((name) => !client.succeeded.has(name));
   expect(untested, 'add a request for each new operation').toEqual([]);
 });
+
+/** @returns the operations that have succeeded. */
+async function endTransactions(): Promise<ReadonlySet<string>> {
+  const client = new CheckedClient(await nodeWithTransactions());
+  const [lost, open] = (await client.send('listTransactions')).json.transactions;
+  await client.send('abortTransaction', { transactionalId: open.transactionalId });
+  await client.send('resolveTransaction', { commit: lost.commit });
+  return client.succeeded;
+}
 
 /** Needs a node with files. @returns the operations that have succeeded. */
 async function acceptLoss(): Promise<ReadonlySet<string>> {

@@ -45,6 +45,14 @@ export function failingAppends({ node, appends }: Pick<NodeReport, 'node' | 'app
   return [{ severity: 'warning', kind: 'appends-failing', text, node }];
 }
 
+export function stalledCommits({ stalledCommits: commits = [] }: NodeReport): readonly Problem[] {
+  return commits.map(({ commit, group, transactionalId, ageMs = 0, cause }) => {
+    const owner = group === undefined ? `transactional id ${transactionalId}` : `group ${group}`;
+    const text = `Commit ${commit} of ${owner} has waited ${formatAge(ageMs)} for ${cause}`;
+    return { severity: 'error', kind: 'commit-stalled', text, group };
+  });
+}
+
 export function lateGroup({ group, topic, records, lagMs, members }: GroupLag): readonly Problem[] {
   if (records === 0 || members === undefined) return [];
   const oldest = lagMs === undefined ? '' : `, the oldest for ${formatAge(lagMs)}`;

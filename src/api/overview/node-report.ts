@@ -1,6 +1,6 @@
 import type { GroupLag } from '../../features/groups/index.ts';
 import type { QueueUse } from '../../features/queues/index.ts';
-import type { NodeOverview, TopicOverview } from '../../protocol/index.ts';
+import type { NodeOverview, TopicOverview, TransactionInfo } from '../../protocol/index.ts';
 import type { ScheduleReport } from './schedule-health.ts';
 
 /** What a node reports about itself. */
@@ -15,6 +15,8 @@ export interface NodeReport extends NodeOverview {
   /** The consumer groups with the highest lag, and those that are late. */
   readonly lags: readonly GroupLag[];
   readonly queues: readonly QueueUse[];
+  /** The oldest stalled commit of each home that the node leads. Nodes up to 0.8.0 have no transactions. */
+  readonly stalledCommits?: readonly TransactionInfo[] | undefined;
   /** Only the leaders of `.schedules` and of the stored schedules report them, from version 0.4.0 on. */
   readonly schedules?: ScheduleReport | undefined;
 }

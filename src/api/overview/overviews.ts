@@ -16,6 +16,7 @@ import {
 } from '../../cluster/index.ts';
 import type { Groups } from '../../features/groups/index.ts';
 import { mergeStalls, type Queues, type QueueUse } from '../../features/queues/index.ts';
+import type { Transactions } from '../../features/transactions/index.ts';
 import type { MeasureNode, NodeContext, Readiness } from '../../node/index.ts';
 import { OVERVIEW_LEVEL } from '../../protocol/feature-level.ts';
 import {
@@ -45,7 +46,11 @@ export interface OverviewParts extends NodeContext {
   readonly protectedTopics: readonly string[] | undefined;
   readonly leaders: Leaders;
   readonly usages: TopicUsages;
-  readonly features: { readonly groups: Pick<Groups, 'lags'>; readonly queues: Pick<Queues, 'uses'> };
+  readonly features: {
+    readonly groups: Pick<Groups, 'lags'>;
+    readonly queues: Pick<Queues, 'uses'>;
+    readonly transactions: Pick<Transactions, 'stalls'>;
+  };
   readonly schedules: ScheduleHealth;
   readonly readiness: Readiness;
   readonly shedding: Shedding;
@@ -204,6 +209,7 @@ export class Overviews {
       protectedTopics: this.#parts.protectedTopics,
       lags: lags.filter((lag, at) => at < ROWS_MAX || lateGroup(lag).length > 0).slice(0, 2 * ROWS_MAX),
       queues: mostJobs(await features.queues.uses()),
+      stalledCommits: features.transactions.stalls(),
       schedules: schedules && { ...schedules, problems: schedules.problems.slice(0, ROWS_MAX) },
     };
     return { report, topics };
@@ -215,7 +221,7 @@ function missing(node: string, why: string): NodeReport {
   return { node, missing: why, isDiskLow: false, ...nothing };
 }
 
-function publicFields({ protectedTopics: _protected, ...report }: NodeReport): NodeOverview {
+function publicFields({ protectedTopics: _protected, stalledCommits: _stalled, ...report }: NodeReport): NodeOverview {
   const { isDiskLow: _, topics: __, lags: ___, queues: ____, schedules: _____, hasDamage: ______, ...node } = report;
   return node;
 }

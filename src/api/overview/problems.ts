@@ -4,7 +4,7 @@ import { type QueueUse, STALL_REASONS, STALL_SECONDS } from '../../features/queu
 import type { CatalogTopic } from '../../machines/index.ts';
 import type { ClusterInfo, Problem } from '../../protocol/index.ts';
 import { downReason } from './down-reason.ts';
-import { failingAppends, lateGroup, unavailableTopics } from './flow-problems.ts';
+import { failingAppends, lateGroup, stalledCommits, unavailableTopics } from './flow-problems.ts';
 import type { NodeReport } from './node-report.ts';
 
 interface Facts {
@@ -43,6 +43,7 @@ export function problemsOf(facts: Facts): readonly Problem[] {
     ...restoreProblems(facts),
     ...facts.reports.flatMap((report) => nodeProblems(report, facts)),
     ...facts.reports.flatMap(failingAppends),
+    ...facts.reports.flatMap(stalledCommits),
     ...protectionProblems(facts),
     ...facts.placement,
     ...consumerProblems(facts),

@@ -37,6 +37,10 @@ export class Switching {
     do outcome = await this.#begin(routes.topic({ id }), deadlineMs);
     while (outcome === 'changed');
     if (outcome === 'not-found') throw topicNotFound(topic);
+    if (outcome === 'busy') {
+      const what = `Transactions keep appending to topic "${topic}", so it cannot get streams. Stop their applications.`;
+      throw new LogError('INVALID', what, { details: { topic } });
+    }
     if (outcome !== 'done') throw new LogError('INVALID', `Topic "${topic}" can have no streams.`);
     while (host.catalog.topic(topic)?.streams !== true) {
       if (env.clock.monotonicMs() >= deadlineMs) {

@@ -28,6 +28,7 @@ export class Home {
   /** The commits of logdrive consumers that are proposed and not applied yet. */
   readonly beginning: Set<Content> = new Set();
   readonly #log: ParcelLog;
+  readonly #proposals = new Set<Promise<unknown>>();
   /** The latest parcels, by index. */
   readonly #cache = new Map<number, readonly Uint8Array[]>();
   #cacheBytes = 0;
@@ -58,7 +59,9 @@ export class Home {
     const bytes = encode(COMMAND, command);
     const proposed = batches.length === 0 ? this.#log.propose(bytes) : this.#log.proposeParcel(bytes, batches);
     if (command.kind === 'whole') this.beginning.add(command);
+    this.#proposals.add(proposed);
     const appended = await proposed;
+    this.#proposals.delete(proposed);
     if (command.kind === 'whole') this.beginning.delete(command);
     const outcome = expectAppended(appended).result as Outcome;
     const index = (outcome.part ?? outcome.commit?.parts[0])?.index;
@@ -73,6 +76,12 @@ export class Home {
   /** @throws LogError NOT_LEADER */
   expectLeading(): Promise<void> {
     return expectLeading(this.#log);
+  }
+
+  /** Resolves when the machine has applied all that any leader has proposed so far. @throws LogError NOT_LEADER */
+  async confirm(): Promise<void> {
+    await Promise.all(this.#proposals);
+    await expectLeading(this.#log);
   }
 
   uncache(index: number): void {

@@ -29,7 +29,7 @@ import {
   TOPIC_NAME_BYTES_MAX,
   withoutJobOptions,
 } from '../../protocol/index.ts';
-import { expectTarget } from './targets.ts';
+import { expectNoJobNames, expectTarget } from './targets.ts';
 
 export interface OutputPermissions {
   expectAppender(topic: string): void;
@@ -141,6 +141,7 @@ function batchOf(
     const batch = permissions.allowed(route.topic.name, encoded(route.topic, some, context.env.clock.nowMs()));
     expectTarget(route.topic);
     checkBatch(route, batch, ANY_SIZE);
+    expectNoJobNames(route.topic, batch);
     return batch;
   };
   try {

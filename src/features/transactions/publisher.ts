@@ -32,13 +32,22 @@ export class Publisher {
   /** @param parts The parts for one target. Those that have arrived are removed. */
   async publish(commit: Commit, parts: Part[], isRetry: boolean): Promise<void> {
     let allowance = isRetry ? this.#retries : this.#firstTries;
-    while (parts.length > 0 && !this.#context.host.catalog.isDeleted(parts[0]!.target)) {
+    while (parts.length > 0 && !this.#isDropped(commit, parts[0]!.target)) {
       let [count, bytes] = [0, 0];
       for (; count < parts.length && bytes < WINDOW_BYTES; count += 1) bytes += parts[count]!.bytes;
       const window = parts.slice(0, count);
       parts.splice(0, await allowance.spend(bytes, () => this.#send(commit, window)));
       allowance = this.#firstTries;
     }
+  }
+
+  /** Whether the target was deleted, or an operator has given up its parts. Only `drop` replaces a stored commit. */
+  #isDropped(commit: Commit, target: number): boolean {
+    if (this.#context.host.catalog.isDeleted(target)) return true;
+    const stored = this.#home.machine.commits.get(commit.lane);
+    return (
+      stored !== commit && stored?.serial === commit.serial && stored.parts.every((part) => part.target !== target)
+    );
   }
 
   /** @returns how many leading parts have arrived. @throws if the first part has not. */

@@ -1,18 +1,46 @@
-/** The checks of the topics that a transaction appends to. */
+/** Checks the topics of a transaction. A committed batch is retried forever, so its target must not refuse it. */
 import type { Context } from '../../broker/feature.ts';
+import { mayHaveMarks, mayHaveOptions } from '../../broker/job-appends.ts';
 import { expectWriter } from '../../broker/mirrored-topic.ts';
-import type { CatalogTopic } from '../../machines/index.ts';
-import { LogError } from '../../protocol/index.ts';
+import { type CatalogTopic, isReadOnly, mirrorOf } from '../../machines/index.ts';
+import { crc32c } from '../../partition/index.ts';
+import { decodeRecords, LogError, optionsIn, releasedOptionsIn } from '../../protocol/index.ts';
 import type { Content } from './machine/index.ts';
 
-/** A stream could be closed after the commit, and would then refuse its part of it. */
+/** @throws LogError FORBIDDEN, INVALID */
 export function expectTarget(topic: CatalogTopic): void {
   expectWriter(topic);
-  if (topic.streams !== true) return;
-  throw new LogError('INVALID', `Topic "${topic.name}" has streams, so a transaction cannot append to it.`);
+  expectNoStreams(topic);
 }
 
-/** Whether step 1 has to wait for one of its topics. It is called in the synchronous step that proposes the commit. */
-export function awaitsTopic({ host }: Context, { parts }: Content): boolean {
-  return parts.some(({ target }) => host.catalog.topicOfGroup(target)?.demotion !== undefined);
+/** A stream could be closed after the commit, and would then refuse its part of it. */
+export function expectNoStreams({ name, streams, wasSwitched }: CatalogTopic): void {
+  if (streams !== true && wasSwitched !== true) return;
+  const what = `Topic "${name}" has streams, so a transaction cannot append to it.`;
+  throw new LogError('INVALID', what, { details: { topic: name } });
+}
+
+/** If the topic gained partitions, a job's name would belong to another partition than its staged batch. */
+export function expectNoJobNames({ name: topic }: CatalogTopic, batch: Uint8Array): void {
+  if (!mayHaveOptions(batch) && !mayHaveMarks(batch)) return;
+  for (const record of decodeRecords(batch)) {
+    const name = optionsIn(record, topic, crc32c)?.name ?? releasedOptionsIn(record)?.name;
+    if (name === undefined) continue;
+    const what = `A transaction cannot append the named job ${JSON.stringify(name)} to topic "${topic}".`;
+    throw new LogError('INVALID', `${what} Do not copy the headers of a named job.`, { details: { topic } });
+  }
+}
+
+/**
+ * Whether step 1 has to wait, because a target or an input is moving to another cluster. It is called in the
+ * synchronous step that proposes the commit. A copy is an ordinary input, although it keeps an earlier demotion.
+ */
+export function awaitsTopic({ host: { catalog } }: Context, { parts, claim }: Content): boolean {
+  const isClosed = (topic: CatalogTopic | undefined): boolean => topic !== undefined && isReadOnly(topic);
+  const isLeaving = (topic: CatalogTopic | undefined): boolean =>
+    topic?.demotion !== undefined && mirrorOf(topic) === undefined;
+  return (
+    parts.some(({ target }) => isClosed(catalog.topicOfGroup(target))) ||
+    claim.rows.some(({ topicId }) => isLeaving(catalog.topicById(topicId)))
+  );
 }

@@ -159,6 +159,7 @@ function topicInOrder(topic: CatalogTopic): InOrder<CatalogTopic> {
     compactionEpoch: topic.compactionEpoch,
     compactedSinceMs: topic.compactedSinceMs,
     kafka: topic.kafka,
+    transactionTarget: topic.transactionTarget,
   };
 }
 

@@ -116,6 +116,8 @@ export interface CatalogTopic {
    * once `streams` is set.
    */
   readonly wasSwitched?: true | undefined;
+  /** Transactions append to the topic. `drainIndex` is the entry that began a drain. See transaction-targets.ts. */
+  readonly transactionTarget?: { readonly drainIndex?: number } | undefined;
   /** Its records may have job options, so its leaders scan them before they lease them. It is never unset. */
   readonly hasJobOptions?: true | undefined;
   /** The epoch of a topic with job options. It rises when partitions are added, or that is canceled. Absent: 0. */
@@ -167,7 +169,7 @@ export type CatalogOutcome =
   | 'cycle'
   /** The command was made for a state that has changed since: another version of a queue, or other replicas. */
   | 'changed'
-  /** Another node is joining or leaving. */
+  /** Another node is joining or leaving, or transactions append to the topic. */
   | 'busy'
   /** A node of that id was removed. */
   | 'used-up'

@@ -1,0 +1,101 @@
+/** The calls with which any node drains, inspects and repairs the homes of transactions. */
+import type { Context } from '../../broker/feature.ts';
+import { LeaderRequests } from '../../broker/leader-requests.ts';
+import {
+  type CallServer,
+  type CallTable,
+  defineCalls,
+  having,
+  isCount,
+  isText,
+  listOf,
+  serveCalls,
+} from '../../cluster/index.ts';
+import type { CatalogPartition } from '../../machines/index.ts';
+import type { InternalTopic } from '../../node/index.ts';
+import { crc32cPortable, LogError, type TransactionInfo } from '../../protocol/index.ts';
+import type { TransactionLeader } from './leader.ts';
+import { abortOpen, dropStalled } from './repairs.ts';
+import { transactionsOf } from './status.ts';
+import type { DrainPurpose } from './target-gate.ts';
+
+const ROWS = {
+  drain: {
+    method: 'transaction-homes',
+    form: 'drainFor',
+    fields: { partition: 'count', topicId: 'count', drainFor: 'purpose' },
+    answer: { isDrained: 'flag' },
+    isRepeatable: true,
+  },
+  list: {
+    method: 'transaction-homes',
+    form: 'isList',
+    fields: { partition: 'count', isList: 'flag' },
+    answer: { transactions: 'transaction[]' },
+    isRepeatable: true,
+  },
+  abort: {
+    method: 'transaction-homes',
+    form: 'abort',
+    fields: { partition: 'count', abort: 'text' },
+    answer: {},
+    isRepeatable: false,
+  },
+  drop: {
+    method: 'transaction-homes',
+    form: 'dropTopicId',
+    fields: { partition: 'count', lane: 'count', serial: 'count', dropTopicId: 'count' },
+    answer: { records: 'count' },
+    isRepeatable: false,
+  },
+} as const;
+
+interface Types {
+  readonly purpose: DrainPurpose;
+  readonly transaction: TransactionInfo;
+}
+
+const CALLS: CallTable<typeof ROWS, Types> = defineCalls<typeof ROWS, Types>(ROWS, {
+  purpose: (value) => value === 'demotion' || value === 'streams',
+  transaction: having({ state: isText, topics: listOf(isText), ageMs: isCount }),
+});
+
+export interface HomeCalls {
+  readonly topic: Pick<InternalTopic, 'name' | 'partitions'>;
+  readonly server: CallServer;
+  readonly requests: LeaderRequests<typeof CALLS>;
+}
+
+export function homeAmong(homes: readonly CatalogPartition[], name: string): CatalogPartition {
+  return homes[crc32cPortable(Buffer.from(name)) % homes.length]!;
+}
+
+export function homeCallsOf(
+  context: Context,
+  topic: HomeCalls['topic'],
+  leaders: { get(partition: number): TransactionLeader | undefined },
+): HomeCalls {
+  const leaderOf = (partition: number): TransactionLeader => {
+    const leader = leaders.get(partition);
+    if (leader === undefined) throw new LogError('NOT_LEADER');
+    return leader;
+  };
+  const server = serveCalls(CALLS, {
+    drain: async ({ partition, topicId, drainFor }) => ({
+      isDrained: await leaderOf(partition).gate.drain(topicId, drainFor),
+    }),
+    list: async ({ partition }) => {
+      const leader = leaderOf(partition);
+      await leader.home.confirm();
+      return { transactions: transactionsOf(context, leader) };
+    },
+    abort: async ({ partition, abort }) => {
+      await abortOpen(leaderOf(partition), abort);
+      return {};
+    },
+    drop: async ({ partition, dropTopicId, ...id }) => ({
+      records: await dropStalled(context, leaderOf(partition), id, dropTopicId),
+    }),
+  });
+  return { topic, server, requests: new LeaderRequests(context, server, CALLS) };
+}

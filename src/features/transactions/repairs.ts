@@ -1,0 +1,41 @@
+/** What an operator changes in a home. Each change is one entry, so a crash leaves it done or not done. */
+import type { Context } from '../../broker/feature.ts';
+import type { CommitId } from '../../machines/index.ts';
+import { LogError } from '../../protocol/index.ts';
+import type { TransactionLeader } from './leader.ts';
+import { stalledRunsOf } from './status.ts';
+
+/** Ends an open transaction as its timeout would, so its producer is fenced. @throws LogError NOT_FOUND */
+export async function abortOpen({ home }: TransactionLeader, id: string): Promise<void> {
+  await home.confirm();
+  const session = home.machine.sessions.get(id);
+  if (session?.phase === 'open') {
+    await home.propose({ kind: 'expire', id, opened: session.opened, wasOpen: true });
+    if (home.machine.sessions.get(id)?.phase === 'fenced') return;
+  }
+  const what = `The transactional id ${JSON.stringify(id)} has no open transaction.`;
+  throw new LogError('NOT_FOUND', `${what} A commit that has begun cannot be aborted.`);
+}
+
+/**
+ * Gives up the batches for the partitions of a topic at which a commit is stalled. The rest of the commit continues.
+ * @returns the number of their records, some of which may have arrived. @throws LogError NOT_FOUND
+ */
+export async function dropStalled(
+  context: Context,
+  leader: TransactionLeader,
+  { lane, serial }: CommitId,
+  topicId: number,
+): Promise<number> {
+  const { home } = leader;
+  await home.confirm();
+  const run = stalledRunsOf(context, leader).find(({ commit }) => commit.lane === lane && commit.serial === serial);
+  const parts = (home.machine.commits.get(lane)?.parts ?? []).filter(
+    ({ target }) => run?.failures.has(target) && context.host.catalog.topicOfGroup(target)?.id === topicId,
+  );
+  if (parts.length === 0) {
+    throw new LogError('NOT_FOUND', 'That commit is not stalled at that topic. See logdrive transaction ls.');
+  }
+  await home.propose({ kind: 'drop', lane, serial, targets: [...new Set(parts.map(({ target }) => target))] });
+  return parts.reduce((sum, { count }) => sum + count, 0);
+}

@@ -1,0 +1,83 @@
+/** Describes the transactions of the homes that this node leads, for lists, the overview and metrics. */
+import { largestOf } from '../../base/shares.ts';
+import type { Context } from '../../broker/feature.ts';
+import type { CommitId } from '../../machines/index.ts';
+import { LogError, type TransactionInfo } from '../../protocol/index.ts';
+import type { Party, RunningCommit } from './commits.ts';
+import type { TransactionLeader } from './leader.ts';
+import { HOME_BYTES_MAX } from './limits.ts';
+import { type Content, LANES } from './machine/index.ts';
+
+/** A commit of this age counts as stalled while one of its steps fails. An election takes less time. */
+const STALLED_MS = 10_000;
+/** How many open transactions one home lists. Its commits are all listed, because the lanes bound their number. */
+const OPEN_LISTED_MAX = 1_000;
+
+/** @param id Its lane counts across all homes, as it does for coordinators. */
+export function nameOfCommit({ lane, serial }: CommitId): string {
+  return `${lane}-${serial}`;
+}
+
+/** @throws LogError INVALID */
+export function parseCommit(name: string): CommitId {
+  const [, lane, serial] = /^(\d{1,9})-(\d{1,15})$/.exec(name) ?? [];
+  if (lane !== undefined) return { lane: Number(lane), serial: Number(serial) };
+  throw new LogError('INVALID', 'commit must be two numbers with a hyphen, as logdrive transaction ls shows it.');
+}
+
+export function transactionsOf(context: Context, leader: TransactionLeader): readonly TransactionInfo[] {
+  const nowMs = context.env.clock.nowMs();
+  const oldest = [...leader.home.machine.open].sort((a, b) => a.opened - b.opened).slice(0, OPEN_LISTED_MAX);
+  const open = oldest.map((session): TransactionInfo => {
+    const ageMs = Math.max(0, Math.floor(nowMs - session.usedAtMs));
+    return { state: 'open', transactionalId: session.id, ...describeContent(context, session), ageMs };
+  });
+  return [...open, ...Array.from(leader.commits.running, (run) => describeCommit(context, leader, run))];
+}
+
+export function stalledRunsOf(context: Context, { commits }: TransactionLeader): readonly RunningCommit[] {
+  return [...commits.running].filter((run) => isStalled(context, run));
+}
+
+export function describeCommit(context: Context, { home }: TransactionLeader, run: RunningCommit): TransactionInfo {
+  const { commit, startedMs, failures } = run;
+  const [failure] = isStalled(context, run) ? failures : [];
+  return {
+    state: failure === undefined ? 'committing' : 'stalled',
+    commit: nameOfCommit({ lane: home.partition * LANES + commit.lane, serial: commit.serial }),
+    transactionalId: commit.id || undefined,
+    ...describeContent(context, commit),
+    ageMs: Math.floor(context.env.clock.monotonicMs() - startedMs),
+    cause: failure && causeOf(context, ...failure),
+  };
+}
+
+export function setGauges(context: Context, leaders: readonly TransactionLeader[]): void {
+  const { metrics } = context;
+  const open = leaders.reduce((sum, { home }) => sum + home.machine.open.size, 0);
+  const keptBytes = largestOf(leaders.map(({ home }) => home.keptBytes));
+  metrics.set('logdrive_transactions_open', open);
+  metrics.set('logdrive_transactions_stalled', leaders.flatMap((leader) => stalledRunsOf(context, leader)).length);
+  metrics.set('logdrive_transactions_log_used_ratio', keptBytes / HOME_BYTES_MAX);
+}
+
+function isStalled({ env }: Context, { failures, startedMs }: RunningCommit): boolean {
+  return failures.size > 0 && env.clock.monotonicMs() - startedMs >= STALLED_MS;
+}
+
+function describeContent({ host }: Context, { parts, claim }: Content): Omit<TransactionInfo, 'state'> {
+  return {
+    group: claim.group || undefined,
+    topics: [...new Set(parts.flatMap(({ target }) => host.catalog.topicOfGroup(target)?.name ?? []))].sort(),
+    records: parts.reduce((sum, { count }) => sum + count, 0),
+    bytes: parts.reduce((sum, { bytes }) => sum + bytes, 0),
+  };
+}
+
+function causeOf({ host: { catalog } }: Context, party: Party, error: unknown): string {
+  const reason = error instanceof Error ? error.message : String(error);
+  if (typeof party !== 'number') return `its ${party}: ${reason}`;
+  const topic = catalog.topicOfGroup(party);
+  if (topic === undefined) return `the catalog: ${reason}`;
+  return `partition ${catalog.partitionOf(party)!.partition} of ${topic.name}: ${reason}`;
+}

@@ -1,0 +1,171 @@
+/** A topic changes while a transaction uses it: the transaction stays whole, or the change waits. */
+// @module-tag slow
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { TargetGate } from '../../../src/features/transactions/target-gate.ts';
+import { decodeRecords, type NewRecord } from '../../../src/protocol/index.ts';
+import { THREE } from '../../broker/support/clients.ts';
+import { killAll } from '../../broker/support/endings.ts';
+import { Billing, BOTH } from './support/billing.ts';
+
+let billing: Billing;
+
+beforeEach(async () => {
+  billing = await Billing.start();
+});
+afterEach(killAll);
+
+async function stall(): Promise<void> {
+  await billing.stopMails();
+  await expect(billing.commit(BOTH)).rejects.toMatchObject({ code: 'TIMEOUT' });
+}
+
+async function outcome(): Promise<unknown> {
+  return [await billing.values('invoices'), await billing.values('mails'), await billing.position()];
+}
+
+describe('a staged batch arrives', () => {
+  const topic = 'invoices';
+  const changes: Record<string, () => Promise<unknown>> = {
+    'compaction, although it has no key': () => billing.run('configureTopic', { topic, compaction: {} }),
+    'added partitions, a queue and a quota': async () => {
+      await billing.run('setPartitions', { topic, partitions: 4 });
+      await billing.run('createQueue', { topic, queue: 'send' });
+      await billing.run('setUser', { user: 'transactions', quota: { appendBytesPerSecond: 1 } });
+    },
+    'a lower size limit': async () => {
+      for (const id of THREE) await billing.cluster.stop(id);
+      for (const id of THREE) await billing.cluster.start(id, { batchBytesMax: 1_024, recordBytesMax: 512 });
+      await billing.cluster.ready();
+    },
+  };
+
+  test.each(Object.keys(changes))('after %s', async (change) => {
+    const value = 'x'.repeat(5_000);
+    const open = await billing.open();
+    await open.stage(topic, value);
+    await changes[change]!();
+    await open.commit();
+    expect(await billing.values(topic)).toEqual([value]);
+  });
+
+  test('unless its topic was deleted, even if that was created again', async () => {
+    const open = await billing.open();
+    for (const name of [topic, 'mails']) await open.stage(name, 'a');
+    await billing.run('deleteTopic', { topic });
+    await billing.cluster.createTopic(topic);
+    await open.commit();
+    expect([await billing.values(topic), await billing.values('mails')]).toEqual([[], ['a']]);
+  });
+});
+
+describe('the name of a job', () => {
+  /** Stores a named job through an outbox, and returns its record. */
+  async function namedJobIn(topic: string): Promise<NewRecord> {
+    const records = [{ topic, value: 'a', name: 'welcome' }];
+    const { outbox, id } = await billing.run('prepare', { outbox: 'shop', records });
+    await billing.run('decide', { outbox, id, verdict: 'commit', waitMs: 1_000 });
+    const request = { topic: { name: topic }, partition: 0, bytesMax: 1_000, waitMs: 1_000 };
+    const page = await billing.cluster.wait(
+      billing.api.read({ ...request, start: { kind: 'earliest' }, level: 'any' }),
+    );
+    return decodeRecords(page.batches[0]!)[0]!;
+  }
+
+  test.each(['invoices', 'chats'])('is refused in headers that were copied from %s', async (source) => {
+    await billing.run('createTopic', { name: 'chats', streams: true });
+    const job = await namedJobIn(source);
+    await expect((await billing.open()).stage('invoices', job)).rejects.toThrow('named job "welcome"');
+    const headers = Object.fromEntries(job.headers!.map(({ key, value }) => [key, Buffer.from(value).toString()]));
+    const copy = { topic: 'invoices', key: job.key && Buffer.from(job.key).toString(), value: 'a', headers };
+    await expect(billing.commit([...BOTH, copy])).rejects.toThrow('named job "welcome"');
+    expect(await billing.values('mails')).toEqual([]);
+  });
+
+  test('is accepted in a header that has no effect in the target', async () => {
+    const open = await billing.open();
+    await open.stage('mails', await namedJobIn('invoices'));
+    await open.commit();
+    expect(await billing.values('mails')).toEqual(['a']);
+  });
+});
+
+describe('the switch to streams', () => {
+  const enable = (): Promise<unknown> => billing.run('enableStreams', { topic: 'invoices' });
+
+  test('waits for an open transaction, which can continue, and then refuses transactions', async () => {
+    const open = await billing.open();
+    await open.stage('invoices', 'a');
+    await expect(enable()).rejects.toMatchObject({ code: 'NOT_YET' });
+    await open.stage('invoices', 'b');
+    await open.commit();
+    await enable();
+    await expect(billing.commit(BOTH)).rejects.toThrow('has streams');
+    expect(await billing.values('invoices')).toEqual(['a', 'b']);
+  });
+
+  test('waits for a stalled commit', async () => {
+    await stall();
+    await expect(enable()).rejects.toMatchObject({ code: 'NOT_YET' });
+  });
+
+  test('is refused if a transaction uses a home that has drained already', async () => {
+    // These ids have different homes.
+    const [first, second] = [await billing.open('a'), await billing.open('b')];
+    await first.stage('invoices', 'a');
+    using drain = vi.spyOn(TargetGate.prototype, 'drain');
+    const enabling = billing.api.run('enableStreams', { topic: 'invoices' }).catch((error: Error) => error.message);
+    const drained = (): number => drain.mock.settledResults.filter(({ type }) => type === 'fulfilled').length;
+    await billing.cluster.until(() => drained() === 7, 'the other homes have drained');
+    await second.stage('invoices', 'b');
+    await first.commit();
+    expect(await billing.cluster.wait<unknown>(enabling)).toContain('transactions that have not ended');
+    await second.commit();
+    expect(await billing.values('invoices')).toEqual(['a', 'b']);
+  });
+});
+
+describe('a demotion', () => {
+  test('fails for the input and for each target of a stalled commit, which then completes', async () => {
+    const topics = ['orders', 'invoices', 'mails'];
+    await billing.cluster.createTopic('other');
+    await stall();
+    expect([await billing.values('invoices'), await billing.position()]).toEqual([['invoice'], undefined]);
+    for (const topic of topics) await expect(billing.setDemoted(topic)).rejects.toThrow('transactions that have not');
+    await billing.setDemoted('other');
+    await billing.startMails();
+    for (const topic of topics) await billing.setDemoted(topic);
+    expect(await outcome()).toEqual([['invoice'], ['mail'], 1]);
+  });
+
+  test('of the input lets no commit begin until the input is reinstated', async () => {
+    await billing.setDemoted('orders');
+    await expect(billing.commit(BOTH)).rejects.toMatchObject({ retriable: true });
+    expect(await outcome()).toEqual([[], [], undefined]);
+    await billing.setDemoted('orders', false);
+    await billing.commit(BOTH);
+    expect(await outcome()).toEqual([['invoice'], ['mail'], 1]);
+  });
+
+  test('of a target does not wait for an open transaction, whose commit waits instead', async () => {
+    const open = await billing.open();
+    for (const topic of ['invoices', 'mails']) await open.stage(topic, 'a');
+    await billing.setDemoted('mails');
+    await expect(open.commit()).rejects.toMatchObject({ reason: 'busy' });
+    expect(await billing.values('invoices')).toEqual([]);
+    await billing.setDemoted('mails', false);
+    await open.commit();
+    expect([await billing.values('invoices'), await billing.values('mails')]).toEqual([['a'], ['a']]);
+  });
+
+  test('leaves no open transaction that could commit after a failback', async () => {
+    const topic = 'invoices';
+    const open = await billing.open();
+    await open.stage(topic, 'a');
+    await billing.setDemoted(topic);
+    await billing.run('setMirror', { topic, mirror: { source: 'us', clusterId: 'other', topicId: 1, epoch: 1 } });
+    await billing.cluster.time.advance(1_000);
+    await billing.run('promoteTopic', { topic });
+    await expect(open.commit()).rejects.toMatchObject({ reason: 'fenced' });
+    expect(await billing.values(topic)).toEqual([]);
+  });
+});
