@@ -8,6 +8,7 @@ import type { Backlog, Meter } from './meter.ts';
 /** Each producer has five batches in flight. */
 const PRODUCERS = 40;
 
+/** Each record becomes a stored batch of its own. */
 export async function fill(client: Client, backlog: Backlog, values: readonly Uint8Array[]): Promise<void> {
   const { topic, partitions, records } = backlog;
   // Concurrent calls of append() would be merged into batches.

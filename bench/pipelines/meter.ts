@@ -1,6 +1,6 @@
 /** Measures a consumer's rate for a fixed time, which begins when it has handled its first batch. */
 
-/** A topic in which each record is a stored batch of its own. */
+/** A topic that is filled before the measurement. */
 export interface Backlog {
   readonly topic: string;
   readonly partitions: number;
@@ -29,6 +29,11 @@ export class Meter {
   get perSecond(): number {
     if (this.#perSecond === undefined) throw new Error(`the consumer ended after ${this.#handled} records`);
     return this.#perSecond;
+  }
+
+  /** Ends the measurement early, for a consumer that cannot rewind. */
+  stop(): void {
+    this.#perSecond ??= (this.#handled * 1_000) / (performance.now() - this.#begunMs!);
   }
 
   /** Counts a handled batch. @throws if records were skipped or repeated. */
