@@ -78,13 +78,8 @@ export class Publisher {
       isAnywhere: true,
       timeoutMs: APPEND_MS,
     };
-    try {
-      const result = await produce.append(request, caller);
-      if (!result.isDuplicate) usages.onAppended(topic.id, part.count, part.bytes);
-      this.#home.predictions.check(part, result);
-    } catch (error) {
-      // The lane has run a later commit, so another leader has finished this one.
-      if (!LogError.is(error) || error.code !== 'PRODUCER_FENCED') throw error;
-    }
+    const result = await produce.append(request, caller);
+    if (!result.isDuplicate) usages.onAppended(topic.id, part.count, part.bytes);
+    this.#home.predictions.check(part, result);
   }
 }

@@ -49,7 +49,7 @@ function led() {
   const home = new Home({ groupId: 9, partition: 0 }, machine, log, new Predictions(context));
   const limits = new Limits(context, home, { running: new Set() } as Commits);
   const apply = (command: Command) => applied(encode(COMMAND, command));
-  return { time, machine, counts, limits, apply, publisher: new Publisher(context, home) };
+  return { time, home, machine, counts, limits, apply, publisher: new Publisher(context, home) };
 }
 
 test('a home above its byte limit begins nothing, and lets open transactions end', () => {
@@ -64,6 +64,14 @@ test('a home above its byte limit begins nothing, and lets open transactions end
 
 test('a batch for a deleted target is not committed without its output', () => {
   expect(led().limits.refusalOf({ ...WHOLE, parts: [HEAD, { ...HEAD, target: DELETED }] })).toBe('busy');
+});
+
+test('the retry of a batch that is still being proposed takes no lane', async () => {
+  const { home, limits } = led();
+  const proposed = home.propose(WHOLE);
+  const ofOtherGroup = { ...WHOLE, claim: { ...WHOLE.claim, group: 'other' } };
+  expect([limits.delays(WHOLE), limits.delays(ofOtherGroup)]).toEqual([true, false]);
+  await proposed;
 });
 
 test('the positions of a transaction are limited together', () => {
@@ -113,6 +121,7 @@ test('commands and states keep their bytes, also on a replica that starts from a
     WHOLE,
     { kind: 'finish', lane: 0, serial: 1_000, verdict: 'held' },
     { kind: 'expire', id: 'a', opened: 2, wasOpen: false },
+    { kind: 'drop', lane: 1, serial: 1_000, targets: [HEAD.target] },
   ];
   const { machine, apply } = led();
   const lines = commands.map((command, at) => {
