@@ -69,8 +69,8 @@ export class ConnectionTransactions {
   }
 
   /**
-   * librdkafka hangs after AddOffsetsToTxn if its group's coordinator has left the metadata, and so blocks its group.
-   * Only a closed connection wakes it.
+   * librdkafka hangs after AddOffsetsToTxn if it has lost the broker that coordinated its group, and so blocks the
+   * group. This happens on both ports, and only a closed connection wakes the client.
    */
   awaitEnd(): void {
     this.#timer ??= this.#env.timers.after(END_WAIT_MS, () => {

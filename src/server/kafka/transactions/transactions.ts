@@ -52,8 +52,7 @@ export const TRANSACTION_HANDLERS: Handlers<
   AddOffsetsToTxn: (request, call) =>
     attempt(TRANSACTION_ERRORS, async (): Promise<undefined> => {
       await call.transactions.open(writerOf(request, call.options), call);
-      // The one broker of the shared port never leaves the metadata.
-      if (call.port.servedBy === 'leader') call.transactions.awaitEnd();
+      call.transactions.awaitEnd();
     }),
 
   /** The member is checked now, so that the client gets the usual error, and again at the commit. */

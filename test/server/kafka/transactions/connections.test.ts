@@ -26,25 +26,25 @@ describe.each(PORTS)('on the %s port', (port) => {
     await producer.write('orders', ['c']);
     expect([await producer.end(true), await stored()]).toEqual([0, ['a', 'b', 'c']]);
   });
-});
 
-test('without EndTxn, a connection closes 5 s after AddOffsetsToTxn, once its requests are answered', async () => {
-  const { producer, connect, stored } = await begin();
-  await producer.sendOffset({ groupId: 'billing' }, 'input', 1);
-  await producer.end(true);
-  await sleep(6_000);
-  for (const waitMs of [0, 2_000]) {
-    await producer.sendOffset({ groupId: 'billing' }, 'input', 2);
-    const startMs = Date.now();
-    await sleep(4_000);
-    const fetched = fetchFrom(producer.wire, 'input', 0, { maxWaitMs: waitMs });
-    expect(await producer.send('orders', [`after ${waitMs}`])).toMatchObject({ errorCode: 0 });
-    await Promise.all([fetched, producer.wire.closed]);
-    expect(Date.now() - startMs).toBeCloseTo(Math.max(5_000, 4_000 + waitMs), -2);
-    producer.wire = await connect();
-    expect(await producer.end(true)).toBe(0);
-  }
-  expect(await stored()).toEqual(['after 0', 'after 2000']);
+  test('without EndTxn, a connection closes 5 s after AddOffsetsToTxn, once its requests are answered', async () => {
+    const { producer, connect, stored } = await begin(port);
+    await producer.sendOffset({ groupId: 'billing' }, 'input', 1);
+    await producer.end(true);
+    await sleep(6_000);
+    for (const waitMs of [0, 2_000]) {
+      await producer.sendOffset({ groupId: 'billing' }, 'input', 2);
+      const startMs = Date.now();
+      await sleep(4_000);
+      const fetched = fetchFrom(producer.wire, 'input', 0, { maxWaitMs: waitMs });
+      expect(await producer.send('orders', [`after ${waitMs}`])).toMatchObject({ errorCode: 0 });
+      await Promise.all([fetched, producer.wire.closed]);
+      expect(Date.now() - startMs).toBeCloseTo(Math.max(5_000, 4_000 + waitMs), -2);
+      producer.wire = await connect();
+      expect(await producer.end(true)).toBe(0);
+    }
+    expect(await stored()).toEqual(['after 0', 'after 2000']);
+  });
 });
 
 test('on the shared port, a transaction and its connection outlast the loss of each other node', async () => {
@@ -52,7 +52,6 @@ test('on the shared port, a transaction and its connection outlast the loss of e
   await cluster.client.admin.run('drainNode', { node: 'n1' });
   const producer = await Transactional.start(cluster.connect('n1'));
   await sleep(3_000);
-  await producer.sendOffset({ groupId: 'billing' }, 'orders', 0);
   for (const [at, id] of ['n2', 'n3'].entries()) {
     expect(await producer.write('orders', [id])).toBe(at);
     await cluster.kill(id);
@@ -60,6 +59,7 @@ test('on the shared port, a transaction and its connection outlast the loss of e
     await cluster.startNode(id);
     await sleep(3_000);
   }
+  await producer.sendOffset({ groupId: 'billing' }, 'orders', 0);
   expect([await producer.end(true), await cluster.stored()]).toEqual([0, ['n2', 'n3']]);
 });
 
