@@ -218,6 +218,24 @@ groups:
           description: '`logdrive outbox ls` names the outbox. Start its processes, or decide with `logdrive outbox commit` or `rollback`.'
           runbook: docs/outbox.md#operating
 
+      - alert: LogdriveCommitStalled
+        expr: logdrive_transactions_stalled > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The commit of a transaction cannot finish, and its application waits.
+          description: '`logdrive transaction ls` names the partition and the error. The commit continues once the cause is gone.'
+          runbook: docs/troubleshooting.md#stalled-transactions
+
+      - alert: LogdriveTransactionLogFills
+        expr: logdrive_transactions_log_used_ratio >= 0.5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: An unfinished transaction retains half of the log size at which new transactions must wait.
+          description: Find the oldest transaction with `logdrive transaction ls`, and let it finish or abort it.
+          runbook: docs/troubleshooting.md#stalled-transactions
+
       - alert: LogdriveRelayStopped
         expr: logdrive_relay_stopped > 0
         for: 5m

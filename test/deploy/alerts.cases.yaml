@@ -36,6 +36,8 @@ tests:
       - { series: 'logdrive_relay_stopped{job="a", instance="n2"}', values: '0x20 1 1 0x50' }
       - { series: 'logdrive_limit_used_ratio{job="a", instance="n1", limit="streams.memoryBytes"}', values: '0.5x21 stale _ 0.9 0.9 0.5x40' }
       - { series: 'logdrive_logins_refused_total{job="a", instance="n1"}', values: '500x21 stale _ 0x42' }
+      - { series: 'logdrive_transactions_stalled{job="a", instance="n2"}', values: '0x20 3 3 3 0x50' }
+      - { series: 'logdrive_transactions_log_used_ratio{job="a", instance="n2"}', values: '0x20 0.1 0.2 0.3 0x50' }
     promql_expr_test: &silent
       - { expr: 'count_over_time(ALERTS{alertstate="firing"}[1d])', eval_time: 70m, exp_samples: [] }
 
@@ -241,6 +243,20 @@ tests:
           - { labels: '{alertname="LogdriveMovesStalled", job="a"}', value: 1 }
           - { labels: '{alertname="LogdriveMovesStalled", job="c"}', value: 1 }
           - { labels: '{alertname="LogdriveLoginsFail", job="a"}', value: 1 }
+
+  - name: a stalled commit, and a log of transactions at half of its limit
+    interval: 1m
+    input_series:
+      - { series: 'logdrive_transactions_stalled{job="a", instance="n2"}', values: '1x20' }
+      - { series: 'logdrive_transactions_log_used_ratio{job="a", instance="n2"}', values: '0.49x20' }
+      - { series: 'logdrive_transactions_stalled{job="b", instance="n2"}', values: '0x20' }
+      - { series: 'logdrive_transactions_log_used_ratio{job="b", instance="n2"}', values: '0.5x20' }
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="LogdriveCommitStalled", job="a"}', value: 1 }
+          - { labels: '{alertname="LogdriveTransactionLogFills", job="b"}', value: 1 }
 
   - name: a shared limit that is almost reached, but not a burst
     interval: 1m

@@ -18,6 +18,7 @@ export const LIMITS: Readonly<Record<string, readonly [string, string]>> = {
   LogdriveQueueStalled: ['600 and 600', '10 and 10'],
   LogdriveJobsWait: ['> 3600', '> 3'],
   LogdriveSchedulesLate: ['> 60', '> 2'],
+  LogdriveTransactionLogFills: ['>= 0.5', '> 0'],
 };
 
 /** Alerts without a fault here, which only test/deploy/alerts.cases.yaml shows. */
@@ -103,6 +104,24 @@ export const FAULTS: readonly Fault[] = [
         .topic('orders')
         .queue('mails')
         .work(() => Promise.reject(new Error('no mail server')));
+    },
+  },
+  {
+    name: 'the only replica of a topic is killed, and a transaction appends to it',
+    nodes: 3,
+    raises: ['LogdriveCommitStalled', 'LogdriveTransactionLogFills'],
+    mayRaise: [...NODE_LOSS, 'LogdriveElections'],
+    async cause({ cluster, client: { admin } }) {
+      await admin.ensureTopic({ name: 'fragile', replicas: 1 });
+      const member = { group: 'billing', consumer: 'c1' };
+      const sync = { ...member, topics: ['orders'], waitMs: 1_000, sessionMs: 300_000 };
+      const { grant } = await eventually(async () => (await admin.run('syncConsumer', sync)).partitions[0], {
+        what: 'the grant',
+      });
+      const batch = { ...member, topic: 'orders', partition: 0, grant, records: [{ topic: 'fragile', value: 'a' }] };
+      await (await cluster.leaderOf('fragile')).kill();
+      // The call gets no result before the test ends.
+      void Promise.allSettled([admin.run('commitBatch', { ...batch, from: 0, next: 1 })]);
     },
   },
   {
