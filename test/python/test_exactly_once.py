@@ -98,6 +98,15 @@ def test_a_batch_is_halved_only_if_its_output_is_too_large(client, copies, sizes
     assert (sorted(output), position, pipeline.sizes) == (sorted([*range(1000)] * copies), 1000, sizes)
 
 
+def test_a_batch_is_halved_down_to_a_low_limit_of_the_node(tmp_path):
+    flags = ["--limits-batch-bytes-max", "256KiB", "--limits-record-bytes-max", "128KiB"]
+    with Cluster(tmp_path, flags=flags) as cluster, cluster.client() as client:
+        pipeline = Pipeline(client, 32)
+        pipeline.run(lambda batch: [batch.append(pipeline.target, "x" * 120_000) for _ in batch.records])
+        output, position = pipeline.state()
+        assert (len(output), position, pipeline.sizes[:6]) == (32, 32, [32, 16, 8, 4, 2, 2])
+
+
 def test_a_halved_batch_has_fresh_values(client):
     pipeline = Pipeline(client, 1)
     pipeline.run(pipeline.copy)

@@ -16,6 +16,7 @@ import {
 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
 import { examplesOf, runExample } from '../support/document-examples.ts';
 
 let broker: TestBroker;
@@ -150,6 +151,19 @@ describe('a commit', () => {
     }
     await finish();
     expect([await valuesOf(), failures()]).toEqual([upTo(300), []]);
+  });
+
+  test('that raises the feature level waits for a node that is down', async () => {
+    foundClustersAt(13);
+    const { client, start, valuesOf, calls, events } = await setUp(2, 3);
+    await client.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 0 }]);
+    await broker.kill('n3');
+    const { finish } = start(copy);
+    const isWaiting = () => events.some((event) => event.kind === 'unsaved' && event.error.code === 'UNSUPPORTED');
+    await eventually(isWaiting, { what: 'the refusal', timeoutMs: 30_000 });
+    await broker.restart();
+    await finish();
+    expect([await valuesOf(), calls]).toEqual([upTo(2), ['0-2 #1']]);
   });
 
   test.each([
