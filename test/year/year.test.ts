@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { AgingNode, type Usage } from './support/aging-node.ts';
 import { growthOf } from './support/growth.ts';
-import { DAY_MS, Shop } from './support/shop.ts';
+import { DAY_MS, PAYMENTS, Shop } from './support/shop.ts';
 
 /** The shop works once a week, and the clock leaps in between. */
 const WEEKS = 52;
@@ -27,6 +27,8 @@ test('a steady mix of every feature stops growing, and jobs that wait all year k
     for (const [what, amount] of usage) peak.set(what, Math.max(peak.get(what) ?? 0, amount));
   }
   expect.soft(growthOf(...peaks)).toEqual([]);
+  expect.soft(peaks[1].get('.transactions: segment files')).toBeLessThanOrEqual(2 * 8);
+  expect.soft((await node.client.topic('receipts').tail()).offset).toBe((PAYMENTS + 1) * WEEKS);
 
   await node.idle();
   await shop.endYear();

@@ -84,6 +84,15 @@ export class Home {
     await expectLeading(this.#log);
   }
 
+  /** Frees the cached parcels of aborted transactions. */
+  tick(): void {
+    const { keepIndex = Infinity } = this.machine;
+    for (const index of this.#cache.keys()) {
+      if (index >= keepIndex) return;
+      this.uncache(index);
+    }
+  }
+
   uncache(index: number): void {
     for (const { length } of this.#cache.get(index) ?? []) this.#cacheBytes -= length;
     this.#cache.delete(index);

@@ -110,6 +110,11 @@ test('publishing has bounded memory, and retries take none from first attempts',
   expect(counts).toMatchObject({ appends: 2 + 8, reads: 1 });
 });
 
+test('drop keeps its bytes', () => {
+  const bytes = encode(COMMAND, { kind: 'drop', lane: 1, serial: 2, targets: [3] });
+  expect(Buffer.from(bytes).toString('hex')).toBe('0900000000000000010000000000000002000000010000000000000003');
+});
+
 /** A changed file is a new format, not an update: nodes of different versions apply the same log. */
 test('commands and states keep their bytes, also on a replica that starts from a snapshot', () => {
   const commands: readonly Command[] = [

@@ -1,10 +1,13 @@
 /** An application that uses every feature, with the same work in each round. Every topic has a retention. */
 import { type Client, type Job, json, type Outbox, utf8 } from '../../../src/client/index.ts';
 import { SCHEDULES_TOPIC } from '../../../src/protocol/index.ts';
+import { batchOf } from '../../broker/support/sim-cluster.ts';
 import type { AgingNode } from './aging-node.ts';
 
 export const HOUR_MS = 3_600_000;
 export const DAY_MS: number = 24 * HOUR_MS;
+/** The commits of each round. They fill a segment of their coordinator within weeks. */
+export const PAYMENTS = 20;
 
 /** What a job of the topic `orders` does between its two steps. */
 type Order =
@@ -50,7 +53,7 @@ export class Shop {
     await admin.setUser({ name: 'operator', admin: true });
     await admin.createToken('operator');
     await admin.setUser({ name: 'backend', append: ['events'] });
-    for (const name of ['orders', 'orders.dead', 'mails.dead', 'events', 'events.dead']) {
+    for (const name of ['orders', 'orders.dead', 'mails.dead', 'events', 'events.dead', 'payments', 'receipts']) {
       await admin.ensureTopic({ name, retention: FORTNIGHT });
     }
     await admin.ensureTopic({ name: 'mails', streams: true, retention: FORTNIGHT });
@@ -101,6 +104,7 @@ export class Shop {
   async work(round: number): Promise<void> {
     await this.#jobs(round);
     await this.#records(round);
+    await this.#transactions(round);
     await this.#visit(round);
   }
 
@@ -171,6 +175,31 @@ export class Shop {
     for (const name of [`idle-${round}`, `closed-${round}`, `deleted-${round}`]) await chats.stream(name).append(TEXT);
     await chats.stream(`closed-${round}`).close();
     await chats.stream(`deleted-${round}`).delete();
+  }
+
+  /** A pipeline, and Kafka producers that take a new id for each transaction, as Flink's do. */
+  async #transactions(round: number): Promise<void> {
+    const payments = this.#client.topic('payments', utf8);
+    await payments.appendBatch(Array(PAYMENTS).fill({ value: 'paid' }));
+    const subscription = payments.subscribe({ group: 'receipts', from: 'earliest' });
+    await subscription.run(
+      ({ records, append }) => {
+        append({ topic: this.#client.topic('receipts', utf8), value: TEXT });
+        if (records[0]!.offset + 1 === round * PAYMENTS) void subscription.drain();
+      },
+      { exactlyOnce: true, maxRecords: 1 },
+    );
+    const { api } = this.#node;
+    for (const fate of ['committed', 'aborted', 'abandoned']) {
+      const writer = { id: `${fate}-${round}`, producerId: round, epoch: 0 };
+      await api.transact({ kind: 'init', ...writer, producerId: 0, timeoutMs: 1_000, freshId: round }, 'any');
+      const { opened } = await api.transact({ kind: 'open', ...writer }, 'any');
+      const producer = { id: 'ab'.repeat(16), epoch: 0, sequence: 0 };
+      const batch = batchOf([TEXT.repeat(20)], this.#node.nowMs);
+      await api.append({ topic: { name: 'receipts' }, partition: 0, batch, producer, writer, redirect: false });
+      if (fate !== 'abandoned')
+        await api.transact({ kind: 'end', ...writer, isCommit: fate === 'committed', opened: opened! }, 'any');
+    }
   }
 
   /** A process that lives for a moment, with a user, topic, queues, groups, locks and a schedule of its own. */

@@ -115,6 +115,11 @@ test.each([
   expect([...copy.groups()].map(({ name }) => name)).toEqual(['billing', 'report', 'nightly']);
 });
 
+test('drop-hold keeps its bytes', () => {
+  const bytes = encodeCommand({ kind: 'drop-hold', group: 'g', lane: 1, serial: 2 });
+  expect(Buffer.from(bytes).toString('hex')).toBe('0e000000016700000000000000010000000000000002');
+});
+
 test('delete-positions keeps its bytes, and deletes nothing beside an owned partition', () => {
   const deletion = (group: string, ...partitions: number[]) =>
     encodeCommand({

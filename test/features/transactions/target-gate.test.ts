@@ -1,0 +1,92 @@
+/** The steps of the argument in target-gate.ts, on a leader whose catalog and log lag as the test decides. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { beforeEach, expect, test } from 'vitest';
+import type { Context } from '../../../src/broker/feature.ts';
+import { nodePlatform } from '../../../src/client/index.ts';
+import { Home } from '../../../src/features/transactions/home.ts';
+import { type Command, TransactionMachine } from '../../../src/features/transactions/machine/index.ts';
+import { Predictions } from '../../../src/features/transactions/predictions.ts';
+import { TargetGate } from '../../../src/features/transactions/target-gate.ts';
+import { Catalog, type CatalogCommand, NO_CLAIM } from '../../../src/machines/index.ts';
+import type { ParcelLog } from '../../../src/node/index.ts';
+
+const topicId = 2;
+const PART = { target: 1, count: 1, bytes: 1, sequence: 0 };
+const WHOLE: Command = { kind: 'whole', parts: [PART], claim: NO_CLAIM };
+const FLAG = { kind: 'flag-target', topicId } as const;
+const DRAIN = { kind: 'drain-target', topicId } as const;
+const STREAMS = { kind: 'begin-streams', name: 'out' } as const;
+
+let catalog: Catalog;
+let index: number;
+/** The committed changes that this node gets only by catching up. */
+let missed: CatalogCommand[];
+let isLeading: boolean;
+let home: Home;
+let gate: TargetGate;
+
+function apply(command: CatalogCommand): string {
+  index += 1;
+  return catalog.apply(command, { index, appendTimeMs: 1 });
+}
+
+beforeEach(() => {
+  [catalog, index, missed, isLeading] = [new Catalog(), 0, [], true];
+  apply({ kind: 'birth', clusterId: 'c', nodes: [{ id: 'n1', diskUuid: 'd' }] });
+  apply({ kind: 'create-topic', name: 'out', partitions: 1, replicas: 1, retention: {} });
+  const machine = new TransactionMachine();
+  const log = {
+    isLeading: async () => isLeading,
+    propose: async (bytes: Uint8Array) => {
+      await sleep(100);
+      return { kind: 'appended', result: machine.apply(bytes, { index: 1, appendTimeMs: 1 }) };
+    },
+  };
+  const context = {
+    env: nodePlatform,
+    host: { catalog },
+    levels: { catchUpWithCatalog: async () => missed.splice(0).map(apply) },
+    topics: { change: (command: CatalogCommand) => sleep(100, apply(command)) },
+  } as unknown as Context;
+  home = new Home({ groupId: 9, partition: 0 }, machine, log as unknown as ParcelLog, new Predictions(context));
+  gate = new TargetGate(context, home);
+});
+
+test('the flag and streams refuse each other, and a drain that a use has interrupted clears nothing', () => {
+  for (const command of [FLAG, DRAIN, FLAG, DRAIN]) apply(command);
+  const clear = (drainIndex: number): CatalogCommand => ({ kind: 'clear-target', topicId, drainIndex });
+  expect([clear(4), STREAMS, clear(6), STREAMS, FLAG].map(apply)).toEqual([
+    'changed',
+    'busy',
+    'done',
+    'done',
+    'invalid',
+  ]);
+});
+
+test('a new leader does not trust a flag that was cleared before its term', async () => {
+  apply(FLAG);
+  missed = [DRAIN, { kind: 'clear-target', topicId, drainIndex: 4 }, STREAMS];
+  await expect(gate.pass(WHOLE, () => home.propose(WHOLE))).rejects.toThrow('has streams');
+});
+
+test('a drain learns of its change, and waits for a commit that is still being proposed', async () => {
+  missed = [FLAG];
+  void home.propose(WHOLE);
+  expect([await gate.drain(topicId, 'demotion'), missed]).toEqual([false, []]);
+});
+
+test('a deposed leader confirms no drain', async () => {
+  isLeading = false;
+  await expect(gate.drain(topicId, 'demotion')).rejects.toMatchObject({ code: 'NOT_LEADER' });
+});
+
+test('no batch overtakes the one that flags their topic', async () => {
+  const served: number[] = [];
+  const stage = (sequence: number): Promise<number> =>
+    gate.pass({ kind: 'stage', id: 'a', producerId: 1, epoch: 0, ...PART, sequence }, async () =>
+      served.push(sequence),
+    );
+  await Promise.all([stage(0), sleep(50).then(() => stage(1))]);
+  expect(served).toEqual([0, 1]);
+});
