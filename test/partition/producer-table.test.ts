@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/byte-fields.ts';
+import { clusterProducerId, isClusterProducer, isLaneProducer } from '../../src/broker/cluster-producers.ts';
 import { laneProducer } from '../../src/partition/state/lane-producers.ts';
 import { PRODUCER_EXPIRY_MS, ProducerTable } from '../../src/partition/state/producer-table.ts';
 import type { EntryHeader } from '../../storage/index.ts';
@@ -250,4 +251,15 @@ test('the latest producer of a lane never expires, and its predecessor expires a
   expect(kinds()).toEqual(['known', 'known']);
   table.applied(headers(after(11))[0]!);
   expect(kinds()).toEqual(['new', 'known']);
+});
+
+test('the senders of dead letters are no lanes, and expire as in earlier releases', () => {
+  const hashes = Array.from({ length: 8 }, (_, n) => 2 ** 39 + n * 2 ** 36);
+  for (const queueId of [0, 2 ** 38, ...hashes]) {
+    const sender = { id: clusterProducerId(7, queueId), epoch: 0, sequence: 0 };
+    const table = applied(sender, { sequence: 0, appendTimeMs: 2 * PRODUCER_EXPIRY_MS });
+    expect([isLaneProducer(sender), table.check(sender, 1).kind]).toEqual([false, 'new']);
+  }
+  const lane = { ...laneProducer(7, 1_023, 2 ** 41), sequence: 0 };
+  expect([lane.id, isClusterProducer(lane)]).toEqual(['000000000000000700000073ff000200', true]);
 });
