@@ -16,7 +16,7 @@ import { sleep } from '../../base/sleep.ts';
 import type { Context } from '../../broker/feature.ts';
 import type { Claim, CommitId, HoldVerdict } from '../../machines/index.ts';
 import type { Home } from './home.ts';
-import { type Commit, LANES } from './machine/index.ts';
+import { type Commit, LANES, type Part } from './machine/index.ts';
 import { Publisher } from './publisher.ts';
 
 export interface Held {
@@ -73,11 +73,7 @@ export class Commits {
       : { verdict: 'held' };
     if (held?.verdict === 'held') {
       const targets = [...groupBy(parts, ({ target }) => target)];
-      await Promise.all(
-        targets.map(([target, own]) =>
-          this.#insist(run, target, () => this.#publisher.publish(commit, own, run.failures.has(target))),
-        ),
-      );
+      await Promise.all(targets.map(([target, own]) => this.#publish(run, target, own)));
       if (hasGroup) await this.#insist(run, 'coordinator', () => this.#positions.settle(id, claim.group));
     }
     this.running.delete(run);
@@ -86,6 +82,12 @@ export class Commits {
     // The client need not wait, because its next command follows this one in the log.
     void this.#insist(run, 'home', () => home.propose({ kind: 'finish', lane, serial, verdict: held.verdict }));
     return held.isSuperseded ? undefined : held;
+  }
+
+  /** Each window is a step of its own, so that a target counts as stalled only until it accepts a batch again. */
+  async #publish(run: RunningCommit, target: number, parts: Part[]): Promise<void> {
+    while (parts.length > 0 && !this.#home.isEnded)
+      await this.#insist(run, target, () => this.#publisher.publish(run.commit, parts, run.failures.has(target)));
   }
 
   /** Repeats a step until it succeeds. Once the leadership has ended, it begins none. */

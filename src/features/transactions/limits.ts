@@ -7,7 +7,7 @@ import type { Context } from '../../broker/feature.ts';
 import type { Claim } from '../../machines/index.ts';
 import type { Commits } from './commits.ts';
 import type { Home } from './home.ts';
-import type { Command, Content, Refusal } from './machine/index.ts';
+import { type Command, type Content, LANES, type Refusal } from './machine/index.ts';
 
 /** A home whose unfinished transactions keep this much of its log begins no further transaction. */
 export const HOME_BYTES_MAX: number = 4 * 1024 * 1024 * 1024;
@@ -68,6 +68,7 @@ export class Limits {
 
   /** Whether step 1 has to wait, so that no input, target or group takes all lanes while it is stalled. */
   delays({ claim, parts }: Content): boolean {
+    if (this.#home.machine.commits.size === LANES) return true;
     for (const other of this.#home.beginning) if (isSameInput(claim, other.claim)) return true;
     const targets = new Set<unknown>(parts.map(({ target }) => target));
     for (const { commit, failures } of this.#commits.running) {

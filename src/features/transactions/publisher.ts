@@ -16,29 +16,34 @@ const WINDOW_BYTES = 512 * 1024;
 /** The bytes that a home has in flight. Retries have their own limit, so that stalled targets delay no others. */
 const FIRST_TRIES_BYTES_MAX = 8 * 1024 * 1024;
 const RETRIES_BYTES_MAX = 2 * 1024 * 1024;
+/** A topic with fewer bytes in flight is exempt from both limits. The node's limit on appends still applies. */
+const TOPIC_RESERVE_BYTES = 256 * 1024;
 const APPEND_MS = 5_000;
 
 export class Publisher {
   readonly #context: Context;
   readonly #home: Home;
-  readonly #firstTries = new Allowance(FIRST_TRIES_BYTES_MAX);
-  readonly #retries = new Allowance(RETRIES_BYTES_MAX);
+  readonly #firstTries = new Allowance(FIRST_TRIES_BYTES_MAX, TOPIC_RESERVE_BYTES);
+  readonly #retries = new Allowance(RETRIES_BYTES_MAX, TOPIC_RESERVE_BYTES);
 
   constructor(context: Context, home: Home) {
     this.#context = context;
     this.#home = home;
   }
 
-  /** @param parts The parts for one target. Those that have arrived are removed. */
+  /** Sends the next window of the parts for one target, and removes the parts that have arrived or are dropped. */
   async publish(commit: Commit, parts: Part[], isRetry: boolean): Promise<void> {
-    let allowance = isRetry ? this.#retries : this.#firstTries;
-    while (parts.length > 0 && !this.#isDropped(commit, parts[0]!.target)) {
-      let [count, bytes] = [0, 0];
-      for (; count < parts.length && bytes < WINDOW_BYTES; count += 1) bytes += parts[count]!.bytes;
-      const window = parts.slice(0, count);
-      parts.splice(0, await allowance.spend(bytes, () => this.#send(commit, window)));
-      allowance = this.#firstTries;
+    const { target } = parts[0]!;
+    if (this.#isDropped(commit, target)) {
+      parts.length = 0;
+      return;
     }
+    let [count, bytes] = [0, 0];
+    for (; count < parts.length && bytes < WINDOW_BYTES; count += 1) bytes += parts[count]!.bytes;
+    const window = parts.slice(0, count);
+    const allowance = isRetry ? this.#retries : this.#firstTries;
+    const topicId = this.#context.host.catalog.topicOfGroup(target)?.id;
+    parts.splice(0, await allowance.spend(bytes, () => this.#send(commit, window), topicId));
   }
 
   /** Whether the target was deleted, or an operator has given up its parts. Only `drop` replaces a stored commit. */

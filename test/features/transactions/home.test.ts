@@ -1,11 +1,12 @@
 /** The limits and the formats of a home, with a log in memory. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import type { AppendResult } from '../../../src/broker/api.ts';
 import type { Context } from '../../../src/broker/feature.ts';
-import type { Commits } from '../../../src/features/transactions/commits.ts';
+import { Commits, type Positions } from '../../../src/features/transactions/commits.ts';
 import { Home } from '../../../src/features/transactions/home.ts';
 import { HOME_BYTES_MAX, Limits, SESSIONS_MAX } from '../../../src/features/transactions/limits.ts';
-import { COMMAND, type Command, TransactionMachine } from '../../../src/features/transactions/machine/index.ts';
+import { COMMAND, type Command, LANES, TransactionMachine } from '../../../src/features/transactions/machine/index.ts';
 import { Predictions } from '../../../src/features/transactions/predictions.ts';
 import { Publisher } from '../../../src/features/transactions/publisher.ts';
 import { encode, NO_CLAIM } from '../../../src/machines/index.ts';
@@ -40,7 +41,7 @@ function led() {
     host: {
       catalog: {
         isDeleted: (target: number) => target === DELETED,
-        topicOfGroup: () => ({ id: 1 }),
+        topicOfGroup: (id: number) => ({ id }),
         partitionOf: () => ({ partition: 0 }),
       },
     },
@@ -49,7 +50,7 @@ function led() {
   const home = new Home({ groupId: 9, partition: 0 }, machine, log, new Predictions(context));
   const limits = new Limits(context, home, { running: new Set() } as Commits);
   const apply = (command: Command) => applied(encode(COMMAND, command));
-  return { time, home, machine, counts, limits, apply, publisher: new Publisher(context, home) };
+  return { context, time, home, machine, counts, limits, apply, publisher: new Publisher(context, home) };
 }
 
 test('a home above its byte limit begins nothing, and lets open transactions end', () => {
@@ -108,6 +109,41 @@ test('publishing has bounded memory, and retries take none from first attempts',
   for (const isRetry of [true, false]) for (let n = 0; n < 50; n += 1) void publisher.publish(commit, [part], isRetry);
   await time.advance(1);
   expect(counts).toMatchObject({ appends: 2 + 8, reads: 1 });
+});
+
+test.each([false, true])('topics that hang delay no batch for another topic (retries: %s)', async (isRetry) => {
+  const { time, counts, publisher } = led();
+  const commit = { lane: 0, serial: 1, id: '', parts: [], claim: NO_CLAIM };
+  const part = { ...HEAD, bytes: 4 * MIB, index: 1, at: 0, before: 0 };
+  for (let n = 0; n < 30; n += 1) void publisher.publish(commit, [{ ...part, target: 10 + (n % 3) }], isRetry);
+  await time.advance(1);
+  const hanging = counts.appends;
+  void publisher.publish(commit, [part], isRetry);
+  await time.advance(1);
+  expect([hanging, counts.appends]).toEqual([3, 4]);
+});
+
+test('a target that accepts batches again delays no commit while the rest is published', async () => {
+  const { context, time, home, apply } = led();
+  const stages = [0, 2].map((sequence) => ({ ...STAGE, bytes: MIB, sequence }));
+  for (const command of [init('a'), OPEN, ...stages, END]) apply(command);
+  vi.spyOn(context.produce, 'append')
+    .mockRejectedValueOnce(new Error('no leader'))
+    .mockResolvedValueOnce({ isDuplicate: true } as AppendResult);
+  const commits = new Commits(context, {} as Positions, home);
+  const limits = new Limits(context, home, commits);
+  await time.advance(1);
+  expect(limits.delays(WHOLE)).toBe(true);
+  await time.advance(100);
+  expect([commits.running.size, limits.delays(WHOLE)]).toEqual([1, false]);
+});
+
+test('without a free lane, a commit waits before its records are stored', () => {
+  const { limits, apply } = led();
+  for (let n = 1; n < LANES; n += 1) apply(WHOLE);
+  expect(limits.delays(WHOLE)).toBe(false);
+  apply(WHOLE);
+  expect(limits.delays(WHOLE)).toBe(true);
 });
 
 test('drop keeps its bytes', () => {
