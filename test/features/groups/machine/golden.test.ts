@@ -120,6 +120,14 @@ test('drop-hold keeps its bytes', () => {
   expect(Buffer.from(bytes).toString('hex')).toBe('0e000000016700000000000000010000000000000002');
 });
 
+test('drop-hold saves nothing, and the next commit of a lane ends a lost hold in the same way', () => {
+  const lost = encodeCommand({ kind: 'hold', lane: 1, serial: 1, verdict: 'held', claim });
+  const drop = encodeCommand({ kind: 'drop-hold', group: claim.group, lane: 1, serial: 1 });
+  const next = encodeCommand({ kind: 'hold', lane: 1, serial: 2, verdict: 'held', claim: { ...claim, group: 'g' } });
+  expect(applied([lost, drop, next])).toEqual(applied([next]));
+  expect(applied([lost, next])).toEqual(applied([next]));
+});
+
 test('delete-positions keeps its bytes, and deletes nothing beside an owned partition', () => {
   const deletion = (group: string, ...partitions: number[]) =>
     encodeCommand({
