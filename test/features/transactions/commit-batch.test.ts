@@ -129,6 +129,25 @@ test('refuses output before anything is stored, and names the record', async () 
   expect(await position()).toBeUndefined();
 });
 
+test('needs the group and the input, and charges the quota once for all outputs', async () => {
+  const cluster = await withTopics();
+  const admin = cluster.broker('n1');
+  await cluster.createTopic('other');
+  const rights = { names: ['g'], read: ['in'], append: ['out', 'other'], quota: { appendBytesPerSecond: 100 } };
+  await cluster.wait(admin.run('setUser', { user: 'root', admin: true }));
+  await cluster.wait(admin.run('setUser', { user: 'app', ...rights }));
+  const { token } = await cluster.wait(admin.run('createToken', { user: 'app' }));
+  const user = await admin.login({ token, isForwarded: false, address: '', protocol: 'http' });
+  const { commit, position } = await joined(cluster, user);
+  for (const more of [{ group: 'foreign' }, { topic: 'out' }])
+    expect(await failure(commit(0, {}, more))).toMatchObject({ code: 'FORBIDDEN' });
+  const large = [{ value: Buffer.alloc(50_000) }];
+  await commit(0, { out: large, other: large });
+  const { code, outcome, details } = await failure(commit(1, { out: [{ value }] }));
+  expect([code, outcome, await position()]).toEqual(['OVERLOADED', 'none', 1]);
+  expect(details.retryAfterMs! / 1_000_000).toBeCloseTo(1, 1);
+});
+
 test('refuses a delayed commit after the group was reset', async () => {
   const cluster = await withTopics();
   const { run, member, commit, position } = await joined(cluster);
