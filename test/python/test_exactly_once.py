@@ -1,8 +1,11 @@
 """run() of a subscription, with and without exactly_once, in both clients."""
 
 import asyncio
+import contextlib
 import re
 import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 import pytest
@@ -40,6 +43,12 @@ class Pipeline:
             return handler(batch)
 
         self.subscription.run(handle, **{"exactly_once": True, **options})
+
+    async def run_async(self, node, handler):
+        """Run the handler with asyncio, and drain in its first call."""
+        async with connect(node.servers) as client:
+            subscription = client.subscribe(self.source, group=self.source)
+            await subscription.run(lambda batch: subscription.drain() or handler(batch), exactly_once=True)
 
     def state(self):
         [row] = self.client.request("GET", f"/v1/groups/{self.source}")["partitions"]
@@ -121,6 +130,7 @@ def test_a_halved_batch_has_fresh_values(client):
     [
         (lambda _batch: 1 / 0, "division by zero"),
         (lambda _batch: asyncio.sleep(0), "Use logdrive.aio"),
+        (lambda _batch: [(each for each in ())], "its work was not done"),
         (lambda batch: batch.append("missing", 1), "TOPIC_NOT_FOUND: Output record 2: "),
         (lambda batch: batch.append("any", {1}), "INVALID: Output record 2: "),
         (lambda batch: [batch.append("any", 1) for _ in range(5000)], "TOO_LARGE: The output for .*/0 at 0"),
@@ -133,13 +143,26 @@ def test_a_failure_ends_the_run_and_stores_nothing(client, step, message):
     assert pipeline.state() == ([], 0)
 
 
-def test_append_needs_the_option_and_a_running_handler(client):
+def test_a_commit_waits_for_the_futures_that_its_handler_returns(client):
+    pipeline = Pipeline(client, 2)
+
+    def copy_slowly(batch, record):
+        time.sleep(0.05)
+        batch.append(pipeline.target, record.value)
+
+    with ThreadPoolExecutor(1) as pool:
+        pipeline.run(lambda batch: [pool.submit(copy_slowly, batch, record) for record in batch.records])
+    assert pipeline.state() == ([0, 1], 2)
+
+
+def test_append_needs_the_option_and_a_running_handler(client, caplog):
     pipeline, kept = Pipeline(client, 2), []
     with fails_with("INVALID"):
         pipeline.run(pipeline.copy, exactly_once=False)
     pipeline.run(kept.append, max_records=1)
     with fails_with("INVALID"):
         pipeline.copy(kept[0])
+    assert caplog.text.count("A record was not appended") == 2
     pipeline.run(kept.append, exactly_once=False)
     assert pipeline.state() == ([], 2)
 
@@ -153,15 +176,55 @@ def test_an_older_node_is_named_as_the_cause(released_node):
 
 
 @on_loop
+async def test_an_asyncio_commit_waits_for_the_tasks_that_its_handler_returns(node, client):
+    pipeline = Pipeline(client, 2)
+
+    async def copy_slowly(batch):
+        await asyncio.sleep(0.05)
+        pipeline.copy(batch)
+
+    await pipeline.run_async(node, lambda batch: [asyncio.create_task(copy_slowly(batch))])
+    assert pipeline.state() == ([0, 1], 2)
+
+
+@pytest.mark.parametrize("kind", [ValueError, asyncio.CancelledError])
+@on_loop
+async def test_an_asyncio_run_raises_the_exception_of_its_handler_and_stores_nothing(node, client, kind):
+    pipeline = Pipeline(client, 2)
+
+    async def handler(batch):
+        pipeline.copy(batch)
+        raise kind
+
+    with pytest.raises(kind):
+        await pipeline.run_async(node, handler)
+    assert pipeline.state() == ([], 0)
+
+
+@pytest.mark.parametrize("error", [lost_connection, asyncio.CancelledError])
+@pytest.mark.parametrize(("is_sent", "state"), [(True, ([0, 1], 2)), (False, ([], 0))])
+@on_loop
+async def test_an_interrupted_asyncio_commit_stores_all_or_nothing(node, client, error, is_sent, state):
+    pipeline = Pipeline(client, 2)
+    with failing_commit(error(), is_sent=is_sent), contextlib.suppress(asyncio.CancelledError):
+        await pipeline.run_async(node, pipeline.copy)
+    assert pipeline.state() == state
+
+
+@on_loop
 async def test_a_canceled_asyncio_run_keeps_only_its_finished_batches(node, client):
-    pipeline, is_in_second = Pipeline(client, 4), asyncio.Event()
+    pipeline, is_in_second, has_cleaned_up = Pipeline(client, 4), asyncio.Event(), asyncio.Event()
 
     async def handler(batch):
         await asyncio.sleep(0)
         pipeline.copy(batch)
         if batch.records[0].offset > 0:
             is_in_second.set()
-            await asyncio.Event().wait()
+            try:
+                await asyncio.Event().wait()
+            finally:
+                await asyncio.sleep(0.3)
+                has_cleaned_up.set()
 
     async with connect(node.servers) as other:
         subscription = other.subscribe(pipeline.source, group=pipeline.source)
@@ -170,6 +233,7 @@ async def test_a_canceled_asyncio_run_keeps_only_its_finished_batches(node, clie
         running.cancel()
         with pytest.raises(asyncio.CancelledError):
             await running
+        assert has_cleaned_up.is_set()
     assert pipeline.state() == ([0, 1], 2)
 
 

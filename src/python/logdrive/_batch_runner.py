@@ -9,10 +9,11 @@ from datetime import datetime
 from typing import Any, Protocol
 
 from ._errors import LogError, check_text
-from ._jobs import is_deferred, unfinished
+from ._jobs import WaitFor, call_handler
 from ._member import Member
 from ._new_jobs import NewJob, encode_job
 from ._records import Headers, Json, Key, Record, to_json_bytes, undecoded
+from ._transport import logger
 
 #: The limits of one request.
 _RECORDS_MAX = 4_096
@@ -49,7 +50,10 @@ class Batch:
     ) -> None:
         """Add a record or job to the output, which is committed when the handler returns. Do not await this call."""
         if not self._is_open:
-            raise LogError("INVALID", "append() works only while the handler of run(..., exactly_once=True) runs.")
+            message = "append() works only while the handler of run(..., exactly_once=True) runs."
+            # A thread pool would hide the exception.
+            logger.error("A record was not appended: %s", message)
+            raise LogError("INVALID", message)
         name = check_text("topic", topic if isinstance(topic, str) else getattr(topic, "name", topic))
         job = NewJob(
             value,
@@ -74,7 +78,12 @@ class Batch:
 
 class BatchRunner:
     def __init__(
-        self, member: Member, handler: Callable[[Batch], object], exactly_once: bool, records_max: int
+        self,
+        member: Member,
+        handler: Callable[[Batch], object],
+        wait_for: WaitFor[Batch],
+        exactly_once: bool,
+        records_max: int,
     ) -> None:
         if not callable(handler):
             raise LogError("INVALID", f"run() needs a function, not {handler!r}.")
@@ -82,6 +91,7 @@ class BatchRunner:
             raise LogError("INVALID", f"exactly_once must be True or False, not {exactly_once!r}.")
         self._member = member
         self._handler = handler
+        self._wait_for = wait_for
         self._is_exactly_once = exactly_once
         self._records_max = records_max
         #: The size of the last output that was too large.
@@ -100,12 +110,10 @@ class BatchRunner:
 
     async def _call(self, records: list[Record]) -> Batch:
         batch = Batch(records, exactly_once=self._is_exactly_once)
-        try:
-            result = await self._member.runtime.resolve(self._handler(batch), None)
-        finally:
-            batch._is_open = False
-        if is_deferred(result):
-            raise unfinished(result)
+        _, error = await call_handler(self._handler, batch, self._wait_for)
+        batch._is_open = False
+        if error is not None:
+            raise error
         return batch
 
     async def _attempt(self, records: list[Record]) -> int | None:

@@ -10,7 +10,7 @@ from concurrent.futures import Future
 from dataclasses import dataclass
 from multiprocessing.pool import AsyncResult
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
-from typing import Any, NoReturn
+from typing import Any, NoReturn, TypeVar
 
 from ._errors import LogError, check_range, milliseconds
 from ._new_jobs import PRIORITY_MAX
@@ -160,7 +160,9 @@ class Job(Record):
 
 
 Handler = Callable[[Job], object]
-_WaitFor = Callable[[Job, object], Awaitable[object]]
+#: The argument of a handler: a job, or the batch of a subscription.
+_Input = TypeVar("_Input")
+WaitFor = Callable[[_Input, object], Awaitable[object]]
 
 #: Besides awaitables, these results stand for work that is not done yet.
 _DEFERRED = (Future, AsyncResult, GeneratorType, AsyncGeneratorType)
@@ -171,32 +173,34 @@ _NESTING_MAX = 2
 _GROUP: Any = getattr(builtins, "BaseExceptionGroup", ())
 
 
-async def call_handler(handler: Handler, job: Job, wait_for: _WaitFor) -> tuple[object, BaseException | None]:
+async def call_handler(
+    handler: Callable[[_Input], object], given: _Input, wait_for: WaitFor[_Input]
+) -> tuple[object, BaseException | None]:
     """Call a handler, and wait for the deferred work that it returns. Return the result, or the exception of either."""
     try:
-        return await _resolve(job, handler(job), wait_for, _NESTING_MAX), None
+        return await _resolve(given, handler(given), wait_for, _NESTING_MAX), None
     except BaseException as error:
         return None, error
 
 
-def is_deferred(value: object) -> bool:
+def _is_deferred(value: object) -> bool:
     return type(value) not in _PLAIN and (isinstance(value, _DEFERRED) or inspect.isawaitable(value))
 
 
-async def _resolve(job: Job, value: object, wait_for: _WaitFor, depth: int) -> object:
+async def _resolve(given: _Input, value: object, wait_for: WaitFor[_Input], depth: int) -> object:
     """Replace deferred work with its result, also inside collections."""
-    if is_deferred(value):
-        result = await wait_for(job, value)
+    if _is_deferred(value):
+        result = await wait_for(given, value)
         # Awaiting the model of some ORMs returns that model.
-        return result if result is value else await _resolve(job, result, wait_for, _NESTING_MAX)
+        return result if result is value else await _resolve(given, result, wait_for, _NESTING_MAX)
     if depth == 0 or not isinstance(value, (list, tuple, set, dict)):
         return value
     if isinstance(value, dict):
         # The keys are futures in the usual argument of `as_completed()`.
-        for key in filter(is_deferred, list(value)):
-            await _resolve(job, key, wait_for, 0)
-        return {key: await _resolve(job, item, wait_for, depth - 1) for key, item in list(value.items())}
-    return [item if type(item) in _PLAIN else await _resolve(job, item, wait_for, depth - 1) for item in list(value)]
+        for key in filter(_is_deferred, list(value)):
+            await _resolve(given, key, wait_for, 0)
+        return {key: await _resolve(given, item, wait_for, depth - 1) for key, item in list(value.items())}
+    return [item if type(item) in _PLAIN else await _resolve(given, item, wait_for, depth - 1) for item in list(value)]
 
 
 def progress_of(job: Job) -> Json:

@@ -97,7 +97,7 @@ class Member:
         if start not in ("earliest", "latest"):
             raise LogError("INVALID", f'start must be "earliest" or "latest", not {start!r}.')
         self._transport = transport
-        self.runtime = transport.runtime
+        self._runtime = transport.runtime
         self._limits = limits
         self._topic = topic
         self._group = group
@@ -115,12 +115,12 @@ class Member:
         #: Makes "not revoked, so now busy" atomic, so a partition is never released while its record is handled.
         self._lock = threading.Lock()
         #: Pages and failures for the caller's loop. None only wakes it.
-        self._inbox: Mailbox[_Page | Exception | None] = self.runtime.mailbox()
+        self._inbox: Mailbox[_Page | Exception | None] = self._runtime.mailbox()
         #: The page that is being delivered.
         self._page: _Page | None = None
         #: None in a loop over records.
         self._batches: Batches[_Claim] | None = None
-        self._page_permits: Mailbox[None] = self.runtime.mailbox()
+        self._page_permits: Mailbox[None] = self._runtime.mailbox()
         for _ in range(_PAGES_AHEAD):
             self._page_permits.put(None)
         self._session_end = 0.0
@@ -135,7 +135,7 @@ class Member:
             raise LogError("CLOSED", "A subscription can be iterated only once. Subscribe again.")
         self._batches = None if size is None else Batches(size)
         self._pid = os.getpid()
-        self._membership = self.runtime.spawn("logdrive-group", self._keep_membership())
+        self._membership = self._runtime.spawn("logdrive-group", self._keep_membership())
 
     async def next_items(self) -> Iterator[Record | list[Record]] | None:
         """Wait for more records, or for a batch if the member has joined with a size. Return None at the end."""
@@ -153,7 +153,7 @@ class Member:
                 self._page = None
             elif time.monotonic() > self._session_end:
                 self._limits.check_timeout()
-                await self.runtime.sleep(_SHORT_WAIT_MS / 1000)
+                await self._runtime.sleep(_SHORT_WAIT_MS / 1000)
             elif self._screen is None or self._screen.accepts(page.records[0]):
                 return self._deliver(page) if self._batches is None else self._deliver_batch(page)
             elif await try_to_pass_over(self._transport, self._screen, page.records[0], self._limits):
@@ -390,14 +390,14 @@ class Member:
         self._claims |= added
         for (topic_id, _, _), claim in added.items():
             start = self._start if claim.position is None else claim.position
-            claim.fetcher = self.runtime.spawn("logdrive-fetch", self._fetch(claim, topic_id, start))
+            claim.fetcher = self._runtime.spawn("logdrive-fetch", self._fetch(claim, topic_id, start))
         for key, row in owned.items():
             if row["isLeaving"]:
                 self._claims[key].revoke()
 
     def _claim(self, row: Json) -> _Claim:
         saved = None if row["position"] is None else row["position"]["next"]
-        claim = _Claim(row["partition"], row["grant"], self.runtime.mailbox(), position=saved, saved=saved, sent=saved)
+        claim = _Claim(row["partition"], row["grant"], self._runtime.mailbox(), position=saved, saved=saved, sent=saved)
         if saved and (term := row["position"].get("term")):
             claim.learn_term(saved, term)
         # If nobody has moved the position, the handled records still count. Otherwise one that stalls the process for

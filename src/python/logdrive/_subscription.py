@@ -3,11 +3,14 @@
 import atexit
 import contextlib
 from collections.abc import Callable, Generator, Iterator
+from concurrent.futures import Future
+from multiprocessing.pool import AsyncResult
 from typing import Any, TypeVar
 
 from ._batch_runner import Batch, BatchRunner
 from ._batches import BatchSize, batch_size
 from ._blocking import run
+from ._jobs import unfinished
 from ._member import Member, failed_earlier
 from ._records import Record
 
@@ -54,7 +57,7 @@ class Subscription:
         With `exactly_once`, the records that the handler passes to `batch.append` commit together with the group's
         position, or not at all. The handler can still run twice.
         """
-        runner = BatchRunner(self._member, handler, exactly_once, max_records)
+        runner = BatchRunner(self._member, handler, _wait_for, exactly_once, max_records)
         with contextlib.closing(self._items(batch_size(max_records, wait_ms))) as batches:
             for records in batches:
                 run(runner.handle(records))
@@ -77,6 +80,14 @@ class Subscription:
     def close(self) -> None:
         """Save the positions of handled records and leave the group. The end of the loop does this too."""
         run(self._member.leave())
+
+
+async def _wait_for(_batch: Batch, result: object) -> object:
+    if isinstance(result, AsyncResult):
+        return result.get()
+    if isinstance(result, Future):
+        return result.result()
+    raise unfinished(result)
 
 
 class _Loop(Iterator[_Item]):

@@ -11,6 +11,7 @@ from .._errors import LogError
 from .._member import Member, failed_earlier
 from .._records import Record
 from ._handover import Handover
+from ._tasks import wait_for_result
 
 _Item = TypeVar("_Item")
 
@@ -71,7 +72,7 @@ class Subscription:
         With `exactly_once`, the records that the handler passes to `batch.append` commit together with the group's
         position, or not at all. The handler can still run twice.
         """
-        runner = BatchRunner(self._member, handler, exactly_once, max_records)
+        runner = BatchRunner(self._member, handler, wait_for_result, exactly_once, max_records)
         async with self:
             async for records in self.batches(max_records=max_records, wait_ms=wait_ms):
                 await runner.handle(records)

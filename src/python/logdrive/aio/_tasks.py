@@ -60,7 +60,7 @@ class TaskRunner:
             report(job, settlement)
 
     async def _run(self, job: Job) -> None:
-        result, error = await call_handler(self._handler, job, _wait_for)
+        result, error = await call_handler(self._handler, job, wait_for_result)
         if isinstance(error, KeyboardInterrupt):
             raise error
         was_canceled = job.lost.is_set() or self._sentinel.cancelled()
@@ -71,7 +71,7 @@ class TaskRunner:
         self._report(job, _INTERRUPTED if is_interrupted else settle(job, result, error))
 
 
-async def _wait_for(_job: Job, result: object) -> object:
+async def wait_for_result(_given: object, result: object) -> object:
     if isinstance(result, Future):
         return await asyncio.wrap_future(result)
     if not inspect.isawaitable(result):
