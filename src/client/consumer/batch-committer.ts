@@ -59,7 +59,9 @@ export class BatchCommitter<V, K> {
     const count = records.length;
     const output = new BatchOutput(this.#parts.host);
     try {
-      await handler({ ...batch, append: (record) => output.append(record) });
+      const result = await handler({ ...batch, append: (record) => output.append(record) });
+      // The position would otherwise commit without the output of `records.map(async ...)`.
+      if (Array.isArray(result)) await Promise.all(result);
     } finally {
       output.close();
     }
@@ -97,9 +99,7 @@ export class BatchCommitter<V, K> {
       } catch (caught) {
         const error = asLogError(caught);
         if (error.code === 'POSITION_MOVED') return error.details.offset!;
-        // The first commit raises the feature level, for which every node must be reachable.
-        const isTemporary = error.retriable || (error.code === 'UNSUPPORTED' && !isTooOld(error));
-        if (!isTemporary || !settings.retries) throw error;
+        if (!error.retriable || !settings.retries) throw error;
         hub.emit({ kind: 'unsaved', group, topic, waitedMs: platform.clock.monotonicMs() - sinceMs, error });
         await sleep(platform.timers, retryDelayMs(backoff, error, settings), signal);
       }

@@ -6,6 +6,7 @@ import { z } from 'zod';
 import { Requests } from '../../../src/client/connection/requests.ts';
 import {
   type ClientEvent,
+  type ConnectOptions,
   type ExactlyOnceBatch,
   type ExactlyOnceHandler,
   type GroupSubscribeOptions,
@@ -30,9 +31,9 @@ const copy: Handler = ({ records, append }) => {
 };
 
 /** @param count The number of orders. Their values are their offsets. */
-async function setUp(count: number, nodes: 1 | 3 = 1) {
+async function setUp(count: number, nodes: 1 | 3 = 1, connecting: ConnectOptions = {}) {
   broker = await testBroker({ nodes });
-  const client = broker.client();
+  const client = broker.client(connecting);
   for (const name of ['orders', 'invoices']) await client.admin.createTopic({ name });
   const orders = client.topic('orders', json<number>());
   await orders.appendBatch(upTo(count).map((value) => ({ value })));
@@ -92,6 +93,33 @@ describe('a commit', () => {
     await start(copy, { maxRecords: 2 }).finish();
     expect([await valuesOf(), calls]).toEqual([upTo(4), ['0-2 #1', '2-4 #1']]);
     expect(events.filter(({ kind }) => kind === 'unsaved')).toHaveLength(1);
+  });
+
+  test.each([true, false])('that fails with reconnect: false is an attempt (it arrived: %s)', async (hasArrived) => {
+    const { start, valuesOf, calls } = await setUp(4, 1, { reconnect: false });
+    interceptCommits(async (send) => {
+      if (hasArrived) await send();
+      throw new LogError('TIMEOUT');
+    });
+    await start(copy, { maxRecords: 2 }).finish();
+    expect([await valuesOf(), calls]).toEqual([upTo(4), ['0-2 #1', '0-2 #2', '2-4 #1']]);
+  });
+
+  test.each([
+    { concurrency: 1, expected: 0 },
+    { concurrency: 2, expected: 1 },
+  ])('that stalls holds one of $concurrency slots', async ({ concurrency, expected }) => {
+    const { client, valuesOf } = await setUp(1);
+    await client.admin.createTopic({ name: 'wide', partitions: 2 });
+    const wide = client.topic('wide', json<number>());
+    for (const partition of [0, 1]) await wide.append({ value: partition, partition });
+    interceptCommits((send) => sleep(10_000).then(send));
+    const subscription = wide.subscribe({ group: 'billing' });
+    void subscription.run(copy, { exactlyOnce: true, concurrency });
+    await sleep(8_000);
+    expect(await valuesOf()).toHaveLength(expected);
+    await subscription.caughtUp();
+    expect(await valuesOf()).toHaveLength(2);
   });
 
   test('that covered more records than its retry keeps the rest from the handler', async () => {
@@ -155,12 +183,15 @@ describe('a commit', () => {
 
   test('that raises the feature level waits for a node that is down', async () => {
     foundClustersAt(13);
-    const { client, start, valuesOf, calls, events } = await setUp(2, 3);
+    const { client, start, valuesOf, calls, events } = await setUp(2, 3, { requestTimeoutMs: 10_000 });
     await client.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 0 }]);
     await broker.kill('n3');
     const { finish } = start(copy);
-    const isWaiting = () => events.some((event) => event.kind === 'unsaved' && event.error.code === 'UNSUPPORTED');
-    await eventually(isWaiting, { what: 'the refusal', timeoutMs: 30_000 });
+    const refusal = () => events.find((event) => event.kind === 'unsaved' && /n3 cannot be/.test(event.error.message));
+    // Python and other HTTP clients repeat only what is retriable.
+    expect(await eventually(refusal, { what: 'the refusal', timeoutMs: 30_000 })).toMatchObject({
+      error: { code: 'NOT_YET', retriable: true },
+    });
     await broker.restart();
     await finish();
     expect([await valuesOf(), calls]).toEqual([upTo(2), ['0-2 #1']]);
@@ -186,6 +217,18 @@ describe('the output', () => {
         for (const { value } of records) append({ topic: 'invoices', value: `${value}`.padEnd(1_024) });
     }).finish();
     expect([await valuesOf(), calls]).toEqual([upTo(3).flatMap(() => upTo(1_000)), ['0-1000 #1']]);
+  });
+
+  test('includes the records of a list of promises that the handler returns', async () => {
+    const { start, valuesOf } = await setUp(3);
+    await start(({ records, append, attempt }) =>
+      records.map(async ({ value }) => {
+        await sleep(100 * value);
+        if (attempt === 1 && value === 1) throw new Error('no price');
+        append({ topic: 'invoices', value: `${value}` });
+      }),
+    ).finish();
+    expect(await valuesOf()).toEqual(upTo(3));
   });
 
   test('may be empty', async () => {
@@ -288,6 +331,14 @@ test('refuses the calls and options that would break its promise', async () => {
   // @ts-expect-error Only the option gives the handler append().
   void other.run(copy);
   expect((await eventually(() => failures()[0], { what: 'the refusal' })).message).toContain('exactlyOnce: true');
+});
+
+test('a batch without the option can still be sent to a worker thread', async () => {
+  const { orders } = await setUp(1);
+  const sent = await new Promise((resolve) => {
+    void orders.subscribe({ group: 'billing' }).run(({ signal: _, ...batch }) => resolve(batch));
+  });
+  expect(structuredClone(sent)).toMatchObject({ offset: 0, records: [{ value: 0 }] });
 });
 
 test('the examples of the guide write each invoice, mail and failed order once', async () => {
