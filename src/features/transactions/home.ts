@@ -28,7 +28,7 @@ export class Home {
   /** The commits of logdrive consumers that are proposed and not applied yet. */
   readonly beginning: Set<Content> = new Set();
   readonly #log: ParcelLog;
-  readonly #proposals = new Set<Promise<unknown>>();
+  readonly #proposals = new Map<Promise<unknown>, Command>();
   /** The latest parcels, by index. */
   readonly #cache = new Map<number, readonly Uint8Array[]>();
   #cacheBytes = 0;
@@ -59,7 +59,7 @@ export class Home {
     const bytes = encode(COMMAND, command);
     const proposed = batches.length === 0 ? this.#log.propose(bytes) : this.#log.proposeParcel(bytes, batches);
     if (command.kind === 'whole') this.beginning.add(command);
-    this.#proposals.add(proposed);
+    this.#proposals.set(proposed, command);
     const appended = await proposed;
     this.#proposals.delete(proposed);
     if (command.kind === 'whole') this.beginning.delete(command);
@@ -73,6 +73,13 @@ export class Home {
     return outcome;
   }
 
+  /** Whether a batch or offsets of this transactional id are proposed and not applied yet. */
+  isAddingTo(id: string): boolean {
+    for (const command of this.#proposals.values())
+      if ((command.kind === 'stage' || command.kind === 'claim') && command.id === id) return true;
+    return false;
+  }
+
   /** @throws LogError NOT_LEADER */
   expectLeading(): Promise<void> {
     return expectLeading(this.#log);
@@ -80,7 +87,7 @@ export class Home {
 
   /** Resolves when the machine has applied all that any leader has proposed so far. @throws LogError NOT_LEADER */
   async confirm(): Promise<void> {
-    await Promise.all(this.#proposals);
+    await Promise.all(this.#proposals.keys());
     await expectLeading(this.#log);
   }
 

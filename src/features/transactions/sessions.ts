@@ -96,6 +96,13 @@ export class Sessions {
     return (await fetch.tail({ id: topic.id }, partition, caller)).tail;
   }
 
+  /** Whether a target is new to a writer that has used a deleted topic. */
+  mayBeRecreated(writer: Writer, target: number): boolean {
+    const last = this.openOf(writer)?.last;
+    if (last === undefined || last.has(target)) return false;
+    return [...last.keys()].some((earlier) => this.#context.host.catalog.isDeleted(earlier));
+  }
+
   #openingOf(writer: Writer): Opening | undefined {
     const opening = this.#openings.get(writer.id);
     return opening?.opened === this.openOf(writer)?.opened ? opening : undefined;

@@ -21,7 +21,7 @@ const HEAD = { target: 5, count: 2, bytes: 90, sequence: 0 };
 const ROW = { topicId: 1, partition: 2, next: 9, term: 3, note: 'é', grant: 4, from: 6 };
 const CLAIM = { group: 'g', consumer: '', member: 'm', generation: 8, rows: [ROW] };
 const OPEN = { kind: 'open', ...WRITER } as const;
-const STAGE = { kind: 'stage', ...WRITER, ...HEAD } as const;
+const STAGE = { kind: 'stage', ...WRITER, ...HEAD, mayBegin: false } as const;
 const END = { kind: 'end', ...WRITER, isCommit: true, opened: 2 } as const;
 const WHOLE = { kind: 'whole', parts: [HEAD], claim: { ...CLAIM, consumer: 'c', member: '' } } as const;
 const init = (id: string): Command => ({ kind: 'init', id, producerId: 0, epoch: 0, timeoutMs: 60_000, freshId: 7 });

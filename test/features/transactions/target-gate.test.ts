@@ -1,13 +1,14 @@
 /** The steps of the argument in target-gate.ts, on a leader whose catalog and log lag as the test decides. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test, vi } from 'vitest';
 import type { Context } from '../../../src/broker/feature.ts';
 import { nodePlatform } from '../../../src/client/index.ts';
 import { Home } from '../../../src/features/transactions/home.ts';
+import { TransactionLeader } from '../../../src/features/transactions/leader.ts';
 import { type Command, TransactionMachine } from '../../../src/features/transactions/machine/index.ts';
 import { Predictions } from '../../../src/features/transactions/predictions.ts';
 import { TargetGate } from '../../../src/features/transactions/target-gate.ts';
-import { Catalog, type CatalogCommand, NO_CLAIM } from '../../../src/machines/index.ts';
+import { Catalog, type CatalogCommand, type CatalogTopic, NO_CLAIM } from '../../../src/machines/index.ts';
 import type { ParcelLog } from '../../../src/node/index.ts';
 
 const topicId = 2;
@@ -22,6 +23,7 @@ let index: number;
 /** The committed changes that this node gets only by catching up. */
 let missed: CatalogCommand[];
 let isLeading: boolean;
+let context: Context;
 let home: Home;
 let gate: TargetGate;
 
@@ -42,7 +44,7 @@ beforeEach(() => {
       return { kind: 'appended', result: machine.apply(bytes, { index: 1, appendTimeMs: 1 }) };
     },
   };
-  const context = {
+  context = {
     env: nodePlatform,
     host: { catalog },
     levels: { catchUpWithCatalog: async () => missed.splice(0).map(apply) },
@@ -84,9 +86,21 @@ test('a deposed leader confirms no drain', async () => {
 test('no batch overtakes the one that flags their topic', async () => {
   const served: number[] = [];
   const stage = (sequence: number): Promise<number> =>
-    gate.pass({ kind: 'stage', id: 'a', producerId: 1, epoch: 0, ...PART, sequence }, async () =>
+    gate.pass({ kind: 'stage', id: 'a', producerId: 1, epoch: 0, ...PART, sequence, mayBegin: false }, async () =>
       served.push(sequence),
     );
   await Promise.all([stage(0), sleep(50).then(() => stage(1))]);
   expect(served).toEqual([0, 1]);
+});
+
+test('a commit waits for a demoted input whose offsets are still being proposed', async () => {
+  const positions = { hold: async () => ({ verdict: 'held' as const }), settle: async () => undefined };
+  const leader = new TransactionLeader(context, positions, home);
+  const writer = { id: 'a', producerId: 1, epoch: 0 };
+  await leader.answer({ kind: 'init', ...writer, timeoutMs: 1_000, freshId: 1 }, []);
+  await leader.answer({ kind: 'open', ...writer }, []);
+  vi.spyOn(catalog, 'topicById').mockReturnValue({ demotion: {} } as CatalogTopic);
+  const rows = [{ topicId, partition: 0, next: 1, term: 0, note: '', grant: 0, from: 0 }];
+  void leader.answer({ kind: 'claim', ...writer, claim: { ...NO_CLAIM, group: 'g', rows } }, []);
+  expect(await leader.answer({ kind: 'end', ...writer, isCommit: true, opened: 1 }, [])).toEqual({ refusal: 'busy' });
 });

@@ -1,0 +1,86 @@
+/** Transactions while nodes pause, coordinators restart, and topics change. */
+// @module-tag slow
+import { afterEach, expect, test, vi } from 'vitest';
+import { Coordinator } from '../../../../src/features/groups/machine/index.ts';
+import { Home } from '../../../../src/features/transactions/home.ts';
+import { LogError } from '../../../../src/index.ts';
+import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
+import { SharedCluster, sleep } from '../shared-port/cluster.ts';
+import { joinAlone } from '../support/connect.ts';
+import { commit, commitRequest, committed } from '../support/requests.ts';
+import { Transactional } from '../support/transactional.ts';
+import { begin, CONFIG } from './scene.ts';
+
+const OUTSIDER = { groupId: 'billing' };
+
+afterEach(() => void vi.restoreAllMocks());
+
+test.each([
+  ['EndTxn', { committed: true }],
+  ['InitProducerId', { producerId: -1, producerEpoch: -1, transactionTimeoutMs: 60_000 }],
+  ['TxnOffsetCommit', commitRequest(OUTSIDER, 'orders', 9)],
+] as const)('an old %s that a node finds after a pause does not reach a later transaction', async (api, fields) => {
+  const cluster = await SharedCluster.start(3, CONFIG);
+  await cluster.client.admin.run('drainNode', { node: 'n1' });
+  const producer = await Transactional.start(cluster.connect('n2'));
+  expect([await producer.sendOffset(OUTSIDER, 'orders', 1), await producer.end(true)]).toEqual([0, 0]);
+  const paused = cluster.hang('n1', 10_000);
+  await sleep(5_000);
+  await producer.write('orders', ['a']);
+  await paused;
+  // The kernel has queued this connection during the pause, and its close has not been read yet.
+  producer.wire = cluster.connect('n1');
+  await producer.wire.ask(api, { ...producer.fields, ...fields });
+  await sleep(2_000);
+  expect(await cluster.stored()).toEqual([]);
+  producer.wire = cluster.connect('n1');
+  expect([await producer.end(true), await cluster.stored()]).toEqual([0, ['a']]);
+  expect(await committed(producer.wire, 'billing', 'orders')).toMatchObject({ committedOffset: 1 });
+});
+
+test.each([
+  ['count in their generation', false, 0, 2],
+  ['are refused in a later generation with the same number', true, CODES.UNKNOWN_PRODUCER_ID, 7],
+])('after a restart, offsets without a member %s', async (_title, isReplaced, errorCode, committedOffset) => {
+  const cluster = await SharedCluster.start(1, CONFIG);
+  const producer = await Transactional.start(cluster.connect('n1'));
+  const first = await joinAlone(producer.wire, 'billing', 'orders');
+  expect(await producer.sendOffset(OUTSIDER, 'orders', 2)).toBe(0);
+  if (isReplaced) await producer.wire.ask('LeaveGroup', first, 0);
+  await cluster.kill('n1');
+  await cluster.startNode('n1');
+  await sleep(2_000);
+  const wire = cluster.connect('n1');
+  if (isReplaced) await commit(wire, await joinAlone(wire, 'billing', 'orders'), 'orders', 7);
+  expect(await producer.end(true, wire)).toBe(errorCode);
+  expect(await committed(wire, 'billing', 'orders')).toMatchObject({ committedOffset });
+});
+
+test('a producer continues its sequence in a recreated topic, and otherwise begins at 0', async () => {
+  const { producer, client, stored } = await begin();
+  const gap = { errorCode: CODES.OUT_OF_ORDER_SEQUENCE_NUMBER };
+  await producer.write('orders', ['old']);
+  expect(await producer.send('input', ['early'], { sequence: 1 })).toMatchObject(gap);
+  await producer.end(true);
+  await client.admin.deleteTopic('orders');
+  await client.admin.createTopic({ name: 'orders' });
+  await sleep(1_000);
+  expect(await producer.write('orders', ['new'])).toBe(0);
+  expect(await producer.send('orders', ['early'], { sequence: 9 })).toMatchObject(gap);
+  expect([await producer.end(true), await stored()]).toEqual([0, ['new']]);
+});
+
+test('a deposed leader does not confirm that a transaction is open', async () => {
+  const { producer } = await begin();
+  await producer.open();
+  vi.spyOn(Home.prototype, 'expectLeading').mockRejectedValue(new LogError('NOT_LEADER'));
+  expect(await producer.open()).toBe(CODES.NOT_COORDINATOR);
+});
+
+test('a full coordinator refuses offsets when they are sent', async () => {
+  const { producer } = await begin();
+  const full = { rows: 1e9, noteBytes: 0 };
+  vi.spyOn(Coordinator.prototype, 'size', 'get').mockReturnValue({ ...new Coordinator().size, ...full });
+  vi.spyOn(Coordinator.prototype, 'sizeOf').mockReturnValue(full);
+  expect(await producer.sendOffset(OUTSIDER, 'input', 1)).toBe(CODES.INVALID_GROUP_ID);
+});
