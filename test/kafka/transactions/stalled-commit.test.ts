@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { eventually } from '../../support/eventually.ts';
+import { HANG_MS } from '../../support/real-time.ts';
 import { HAS_CLIENTS } from '../clients/drivers.ts';
 import { FILLABLE } from '../support/listener-cluster.ts';
 import { WAIT_MS } from '../support/program.ts';
@@ -40,7 +41,8 @@ test.runIf(HAS_CLIENTS)('a successor that joins during a stalled commit counts e
   await until('the other parts of the commit', async () => (await recordsIn('tally-counts')) > before);
 
   const predecessors = await members();
-  await pipeline.crash();
+  // A successor whose session ended would discard its stores, and with them the wrong counts.
+  await pipeline.crash(tally({ 'session.timeout.ms': HANG_MS }));
   await until('the successor to be the only member', async () => {
     const present = await members();
     return present.length === 1 && !predecessors.includes(present[0]!);

@@ -2,6 +2,7 @@
  * Starts the programs of ../apps. The two programs for transfers copy each input to the topics NAME-debits and
  * NAME-credits, and precede every third transaction with one that they abort.
  */
+import { randomUUID } from 'node:crypto';
 import { join, resolve } from 'node:path';
 import { type Properties, propertiesText } from '../../../../bench/kafka/apache-kafka.ts';
 import { HANG_MS } from '../../../support/real-time.ts';
@@ -36,7 +37,6 @@ export function transfers(client: 'librdkafka' | 'KafkaJS', bugs: readonly Bug[]
 
 /** Each process has an empty state directory, and therefore a new transactional id. */
 export function tally(overrides: Properties = {}): Application {
-  let starts = 0;
   return {
     outputs: ['counts', 'copies'],
     valueFor: (input) => `${input}:${Math.floor(input / KEYS) + 1}`,
@@ -46,7 +46,7 @@ export function tally(overrides: Properties = {}): Application {
         ...MEMBER,
         'application.id': name,
         'processing.guarantee': 'exactly_once_v2',
-        'state.dir': join(site.dir, `${name}-${starts++}`),
+        'state.dir': join(site.dir, randomUUID()),
         // Every update of a count reaches the outputs.
         'statestore.cache.max.bytes': 0,
         'commit.interval.ms': 500,

@@ -83,10 +83,10 @@ export class Pipeline {
   }
 
   /** Sends SIGKILL to the instance whose turn it is, and starts its successor. */
-  async crash(): Promise<void> {
+  async crash(successor: Application = this.#application): Promise<void> {
     const instance = this.#crashes++ % this.#instances.length;
     await this.#instances[instance]!.kill();
-    this.#instances[instance] = this.#application.start({ ...this.#launch, instance });
+    this.#instances[instance] = successor.start({ ...this.#launch, instance });
   }
 
   /** Lets the application catch up, stops it, and compares its outputs with its inputs. */
