@@ -44,16 +44,20 @@ export class Members {
 
   /** Starts a member in each slot without one. */
   startAll(): void {
-    for (const slot of this.#parts.slots) if (this.#latest.get(slot)?.hasEnded !== false) this.#start(slot);
+    for (const slot of this.#parts.slots) if (this.#latest.get(slot)?.hasEnded !== false) this.start(slot);
   }
 
-  async disturbUntilHealed(): Promise<void> {
+  disturbUntilHealed(): Promise<void> {
+    return this.disturbUntil(() => this.#parts.it.world.isHealed);
+  }
+
+  async disturbUntil(isDone: () => boolean): Promise<void> {
     const { it, slots } = this.#parts;
-    while (!it.world.isHealed) {
+    while (!isDone()) {
       await it.sleep(it.random.below(DISTURBED_EVERY_MS));
       const slot = it.random.pick(slots);
       const member = this.#latest.get(slot);
-      if (member === undefined || member.hasEnded) this.#start(slot);
+      if (member === undefined || member.hasEnded) this.start(slot);
       else this.#disturb(member);
     }
   }
@@ -64,7 +68,8 @@ export class Members {
     while (this.#all.some(({ hasEnded }) => !hasEnded)) await this.#parts.it.sleep(50);
   }
 
-  #start(slot: string): void {
+  /** Starts a member, although the previous one of its slot may still run. */
+  start(slot: string): void {
     const client = this.#parts.newClient(slot);
     const work = this.#parts.workOf(client, slot);
     const member: Member = { slot, client, work, hasEnded: false };
@@ -95,7 +100,7 @@ export class Members {
       }
     } else {
       if (what === 'killed' || random.chance(0.5)) this.#kill(member);
-      if (what === 'replaced') this.#start(slot);
+      if (what === 'replaced') this.start(slot);
     }
   }
 

@@ -97,6 +97,8 @@ function positionProblem({ key, command, old, row }: Change): string | undefined
     const isNamed = key.startsWith(`${command.group} `) && command.rows.some((one) => isAt(one, key));
     return isNamed && old?.owner === undefined ? undefined : 'an owned or unnamed position was deleted';
   }
+  // transfers/ledger.ts checks the positions of transactions.
+  if (command.kind === 'settle' && key.startsWith(`${command.group} `)) return undefined;
   const save = command.kind === 'save' ? command.rows.find((one) => isAt(one, key)) : undefined;
   if (command.kind !== 'save' || save === undefined) return 'a position changed without a save';
   const { consumer } = command;

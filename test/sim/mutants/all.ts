@@ -37,6 +37,7 @@ import { STORAGE_MUTANTS } from './list/storage.ts';
 import { STORED_SCHEDULE_MUTANTS, TESTED_STORED_SCHEDULE_MUTANTS } from './list/stored-schedules.ts';
 import { STREAM_MUTANTS, TESTED_STREAM_MUTANTS } from './list/streams.ts';
 import { TESTED_MUTANTS as OTHER_TESTED_MUTANTS } from './list/tested.ts';
+import { TESTED_TRANSACTION_MUTANTS, TRANSACTION_MUTANTS } from './list/transactions.ts';
 import { WAIT_MUTANTS } from './list/waits.ts';
 import type { Mutant, TestedMutant } from './mutant.ts';
 
@@ -61,6 +62,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_FORK_MUTANTS,
   ...TESTED_STORED_SCHEDULE_MUTANTS,
   ...TESTED_STREAM_MUTANTS,
+  ...TESTED_TRANSACTION_MUTANTS,
 ];
 
 /** Those that a seed of the simulator has to find. */
@@ -85,6 +87,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DIVERGENCE_MUTANTS,
   ...GROUP_MUTANTS,
   ...KAFKA_MUTANTS,
+  ...TRANSACTION_MUTANTS,
   ...COMPRESSION_MUTANTS,
   ...QUEUE_MUTANTS,
   ...STREAM_MUTANTS,

@@ -56,7 +56,11 @@ const FAULTS: readonly Fault[] = [...PROCESS_FAULTS, ...NETWORK_FAULTS].filter((
 /** Every seed has one of the first applications. Their number is fixed, so that new ones keep that choice. */
 const FIRST_APPLICATIONS = 7;
 /** Costly applications run in fewer seeds. */
-const APPLICATION_CHANCES: Readonly<Record<string, number>> = { 'job-options': 0.15, 'changed-compaction': 0.2 };
+const APPLICATION_CHANCES: Readonly<Record<string, number>> = {
+  'job-options': 0.15,
+  'changed-compaction': 0.2,
+  transfers: 0.2,
+};
 
 export const REGION_KINDS: readonly string[] = [
   ...MOVES,

@@ -5,6 +5,7 @@ import { MALFORMED_JSON } from '../groups/malformed-json.ts';
 import { KAFKA } from '../kafka/workload.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
+import { TRANSFER_WORKLOADS } from '../transfers/workloads.ts';
 import { PLAIN_SIZES } from './plain-sizes.ts';
 import { SHARED_NAMES } from './shared-names.ts';
 import type { Workload } from './workload.ts';
@@ -20,4 +21,5 @@ export const WORKLOADS: readonly Workload[] = [
   MALFORMED_JSON,
   KAFKA,
   PLAIN_SIZES,
+  ...TRANSFER_WORKLOADS,
 ];

@@ -148,6 +148,7 @@ export class SimCluster {
       isCut: (from, to) => network.isCut(from, to),
       blockedUntilMs: (from, to) => network.blockedUntilMs(from, to),
       isStale: (node) => node === network.staleNode,
+      isStalled: (groupId) => network.stalledGroups.has(groupId),
       forged: (from, to, groupId, bytes) => this.forge?.(from, to, groupId, bytes) ?? bytes,
       onMessage: (from, to, groupId, bytes) =>
         scheduler.fold(bytes.length ^ (groupId * 31) ^ (from.length + to.length)),

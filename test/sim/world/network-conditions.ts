@@ -17,6 +17,8 @@ export class NetworkConditions {
   readonly #lastingCuts = new Set<string>();
   /** The node that receives no entries of the catalog. */
   staleNode: string | undefined;
+  /** The groups whose followers receive no entries. */
+  readonly stalledGroups: Set<number> = new Set();
   /** Probability that a packet is lost and repeated. */
   loss = 0;
   /** Maximum random delay in addition to the latency, ms. */
@@ -77,6 +79,7 @@ export class NetworkConditions {
     this.#stalledUntilMs.clear();
     this.#lastingCuts.clear();
     this.staleNode = undefined;
+    this.stalledGroups.clear();
     this.loss = 0;
     this.jitterMs = 0;
   }

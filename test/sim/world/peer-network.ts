@@ -23,6 +23,8 @@ export interface PeerNetworkOptions {
   blockedUntilMs(from: string, to: string): number;
   /** Whether the entries of the catalog are kept from this node. */
   isStale?(node: string): boolean;
+  /** Whether the entries of this group are kept from all its followers. */
+  isStalled?(groupId: number): boolean;
   /** Whether the next message for the bulk lane uses the control lane, as small ones do beside a bulk load. */
   takesFastLane?(): boolean;
   onMessage?(from: string, to: string, groupId: number, bytes: Uint8Array): void;
@@ -237,6 +239,7 @@ export class SimPeers implements Peers {
     const end = this.#links.get(to);
     if (end === undefined || end.queuedBytes[lane] > QUEUED_BYTES_MAX) return false;
     if (groupId === CATALOG_GROUP && lane === 'bulk' && this.#network.options.isStale?.(to)) return true;
+    if (lane === 'bulk' && this.#network.options.isStalled?.(groupId)) return true;
     // Copied, because processes do not share memory.
     const bytes = Buffer.concat(chunks);
     const from = this.process.name;

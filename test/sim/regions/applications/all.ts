@@ -13,6 +13,7 @@ import { Reminders } from './reminders.ts';
 import { Reports } from './reports.ts';
 import { Sales } from './sales.ts';
 import { Shop } from './shop.ts';
+import { Transfers } from './transfers.ts';
 
 /** All applications, by their kind for `--with` and `--without`. */
 export const APPLICATIONS: Readonly<Record<string, (context: ApplicationContext) => Application>> = {
@@ -30,4 +31,5 @@ export const APPLICATIONS: Readonly<Record<string, (context: ApplicationContext)
   'job-options': (context) => new Campaigns(context),
   'stored-schedules': (context) => new Digests(context),
   'changed-compaction': (context) => new Profiles(context),
+  transfers: (context) => new Transfers(context),
 };

@@ -46,7 +46,7 @@ export class Billing implements Application {
 
   async check(it: SimClient): Promise<void> {
     const { world, lineage } = this.#context;
-    const saved = await positionsIn(it);
+    const saved = await positionsIn(it, GROUP);
     for (const [partition, { tail }] of lineage.partitionsOf(TOPIC).entries()) {
       const [next = 0, known = 0] = [saved.get(partition), this.#positions.get(partition)];
       const what = `${GROUP} is at ${TOPIC}/${partition}@${next}`;
@@ -84,7 +84,7 @@ export class Billing implements Application {
 
   /** Notes the saved positions, and sometimes trims what lies before one. */
   async #watch(it: SimClient): Promise<void> {
-    for (const [partition, next] of (await positionsIn(it).catch(none)) ?? []) {
+    for (const [partition, next] of (await positionsIn(it, GROUP).catch(none)) ?? []) {
       const before = this.#positions.get(partition) ?? 0;
       if (next <= before) continue;
       this.#positions.set(partition, next);
@@ -94,9 +94,9 @@ export class Billing implements Application {
   }
 }
 
-async function positionsIn({ sdk }: SimClient): Promise<ReadonlyMap<number, number>> {
+export async function positionsIn({ sdk }: SimClient, group: string): Promise<ReadonlyMap<number, number>> {
   try {
-    const { partitions } = await sdk.admin.describeGroup(GROUP);
+    const { partitions } = await sdk.admin.describeGroup(group);
     return new Map(partitions.map(({ partition, next = 0 }) => [partition, next]));
   } catch (error) {
     if (LogError.is(error) && error.code === 'GROUP_NOT_FOUND') return new Map();

@@ -1,0 +1,195 @@
+/** Mistakes in transactions, in the order of the crash argument (docs/feature-internals.md#transactions). */
+import type { Edit, Mutant, TestedMutant } from '../mutant.ts';
+
+const FEATURE = 'src/features/transactions';
+const COMMITS = `${FEATURE}/commits.ts`;
+const MACHINE = `${FEATURE}/machine/transactions.ts`;
+const COORDINATOR = 'src/features/groups/machine/coordinator.ts';
+const CLASSIC = 'src/features/groups/classic-groups.ts';
+const CONNECTION = 'src/server/kafka/transactions/connection.ts';
+
+const NATIVE = { alone: ['transfers'] };
+const KAFKA = { alone: ['kafka-transfers'] };
+const SWITCH = { alone: ['transfers'], regions: ['switch', 'forgotten'] };
+
+function edit(file: string, from: string, to: string): Edit {
+  return { file, from, to };
+}
+
+export const TRANSACTION_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'commit-is-not-resumed',
+    mistake: 'A new leader of a home does not repeat the running commits.',
+    edits: [edit(COMMITS, 'void this.complete(commit);', ';')],
+    ...NATIVE,
+  },
+  {
+    id: 'hold-is-decided-again',
+    mistake: 'The coordinator decides a repeated hold again, instead of repeating its verdict.',
+    edits: [edit(COORDINATOR, 'serial <= (this.holds', 'serial < (this.holds')],
+    ...NATIVE,
+  },
+  {
+    id: 'lane-keeps-its-serial',
+    mistake: 'The next commit of a lane has the same serial, and passes for a repeat.',
+    edits: [
+      edit(MACHINE, 'Math.max((this.#serials[lane] ?? 0) + 1, appendTimeMs)', 'this.#serials[lane] ?? appendTimeMs'),
+    ],
+    ...NATIVE,
+  },
+  {
+    id: 'refused-commit-is-published',
+    mistake: 'A commit is published whatever the verdict of the coordinator is.',
+    edits: [edit(COMMITS, "held?.verdict === 'held'", 'held !== undefined')],
+    ...NATIVE,
+  },
+  {
+    id: 'commit-is-published-twice',
+    mistake: "A commit is published without its lane's producer, so a repeat is stored again.",
+    edits: [edit(`${FEATURE}/publisher.ts`, 'producer: { sequence', 'unused: { sequence')],
+    ...NATIVE,
+  },
+  {
+    id: 'hold-ignores-the-grant',
+    mistake: 'A consumer can commit a batch of a partition that it has lost.',
+    edits: [edit(COORDINATOR, "owner !== claim.consumer || (owner !== '' && grant !== row.grant)", 'false')],
+    ...NATIVE,
+  },
+  {
+    id: 'hold-ignores-the-position',
+    mistake: 'A repeated request commits its batch again.',
+    edits: [edit(COORDINATOR, '(position?.next ?? 0) > row.from', 'false')],
+    ...NATIVE,
+  },
+  {
+    id: 'hold-ignores-the-generation',
+    mistake: "A Kafka member's commit is accepted after its group has rebalanced.",
+    edits: [edit(CLASSIC, "if (consumer !== '') return 'held';", "return 'held';")],
+    ...KAFKA,
+  },
+  {
+    id: 'positions-precede-records',
+    mistake: 'A commit saves its positions without waiting for its records.',
+    edits: [edit(COMMITS, 'await Promise.all(', 'void Promise.all(')],
+    ...NATIVE,
+  },
+  {
+    id: 'held-partition-is-handed-over',
+    mistake: 'A new owner gets its partition while the commit of its predecessor is being published.',
+    edits: [edit('src/features/groups/group-leader.ts', 'row.owner === id && (this.#parts', 'false && (this.#parts')],
+    ...NATIVE,
+  },
+  {
+    id: 'sync-ignores-holds',
+    mistake: 'Only OffsetFetch waits for a running commit, and SyncGroup does not.',
+    edits: [edit(CLASSIC, '!(await this.#isSettled(request.group))', 'false')],
+    ...KAFKA,
+  },
+  {
+    id: 'epoch-ignores-the-commit',
+    mistake: 'A new epoch begins while the commit of the previous epoch is running.',
+    edits: [
+      edit(`${FEATURE}/leader.ts`, "request.kind !== 'init' && ", ''),
+      edit(MACHINE, "before?.phase === 'committing'", 'false'),
+    ],
+    ...KAFKA,
+  },
+  {
+    id: 'abort-keeps-its-batches',
+    mistake: 'The batches of an aborted transaction stay in the next one.',
+    edits: [edit(MACHINE, '{ phase, parts: [],', "{ phase, parts: phase === 'aborted' ? session.parts : [],")],
+    ...KAFKA,
+  },
+  {
+    id: 'delayed-end-on-ordinary-port',
+    mistake: 'On the ordinary port, a delayed EndTxn ends a later transaction.',
+    edits: [edit(CONNECTION, 'const isYounger =', "const isYounger = sender.port.servedBy !== 'any' ||")],
+    ...KAFKA,
+  },
+  {
+    id: 'delayed-end-on-shared-port',
+    mistake: 'On the shared port, a delayed EndTxn ends a later transaction.',
+    edits: [edit(CONNECTION, 'const isYounger =', "const isYounger = sender.port.servedBy === 'any' ||")],
+    ...KAFKA,
+  },
+  {
+    id: 'demoted-target-refuses-its-part',
+    mistake: 'A demotion neither waits for the running commits, nor lets them finish.',
+    edits: [
+      edit('src/broker/mirrored-topic.ts', '&& isLaneProducer(producer)', '&& false'),
+      edit(`${FEATURE}/drains.ts`, 'head.isDrained', 'true'),
+    ],
+    ...SWITCH,
+  },
+];
+
+export const TESTED_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'running-commit-loses-its-parcels',
+    mistake: 'A home keeps only the parcels of open transactions.',
+    edits: [edit(MACHINE, 'for (const { parts } of this.commits.values())', 'for (const { parts } of [])')],
+    test: 'test/features/transactions/commit-batch.test.ts',
+  },
+  {
+    id: 'transaction-takes-job-names',
+    mistake: 'A transaction accepts the name of a job in copied headers.',
+    edits: [edit(`${FEATURE}/targets.ts`, 'if (name === undefined) continue;', 'continue;')],
+    test: 'test/features/transactions/targets.test.ts',
+  },
+  {
+    id: 'streams-ignore-transactions',
+    mistake: 'A target is switched to streams before the homes have drained.',
+    edits: [edit(`${FEATURE}/drains.ts`, "await drainTopic(context, homes, topic, 'streams');", '')],
+    test: 'test/features/transactions/targets.test.ts',
+  },
+  {
+    id: 'commit-begins-on-demoted-topic',
+    mistake: 'A commit begins although its input or target is demoted.',
+    edits: [edit(`${FEATURE}/leader.ts`, 'awaitsTopic(this.#context, content)', 'false')],
+    test: 'test/features/transactions/targets.test.ts',
+  },
+  {
+    id: 'lane-producer-expires',
+    mistake: 'A target forgets the producer of a lane like any other.',
+    edits: [edit('src/partition/state/producer-rows.ts', 'lane === undefined ||', 'true ||')],
+    test: 'test/partition/producer-table.test.ts',
+  },
+  {
+    id: 'full-home-begins-transactions',
+    mistake: 'A home above its byte limit begins further transactions.',
+    edits: [edit(`${FEATURE}/limits.ts`, 'this.#home.keptBytes > HOME_BYTES_MAX', 'false')],
+    test: 'test/features/transactions/home.test.ts',
+  },
+  {
+    id: 'surplus-ids-are-kept',
+    mistake: 'A home at its limit of transactional ids forgets none.',
+    edits: [edit(`${FEATURE}/limits.ts`, 'sessions.size - due.length > SESSIONS_MAX', 'false')],
+    test: 'test/features/transactions/home.test.ts',
+  },
+  {
+    id: 'memberless-offsets-have-no-generation',
+    mistake: 'Offsets without a member are committed after their group has rebalanced.',
+    edits: [edit(CLASSIC, "if (consumer !== '') return 'held';", "if (member === '') return 'held';")],
+    test: 'test/server/kafka/transactions/groups.test.ts',
+  },
+  {
+    id: 'group-of-transaction-never-expires',
+    mistake: 'A group that a Kafka transaction creates gets no expiry.',
+    edits: [
+      edit('src/features/groups/coordinator-leader.ts', 'this.#classic.withExpiry(claim.group, proposed)', 'proposed'),
+    ],
+    test: 'test/server/kafka/transactions/groups.test.ts',
+  },
+  {
+    id: 'hold-outlives-its-input',
+    mistake: 'The search for deleted inputs omits the held positions.',
+    edits: [edit('src/features/groups/coordinator-leader.ts', 'this.machine.holds.topicIds()', '[]')],
+    test: 'test/features/groups/holds.test.ts',
+  },
+  {
+    id: 'resolve-saves-lost-positions',
+    mistake: 'Resolving a lost commit saves its positions, although its records are lost.',
+    edits: [edit(COORDINATOR, "if (kind === 'settle') this.#set(", 'this.#set(')],
+    test: 'test/features/transactions/operations.test.ts',
+  },
+];
