@@ -57,6 +57,20 @@ test('the owner cannot save a held position, and its successor waits for it', as
   expect((await led.wait(poll, 50)).rows).toMatchObject([{ position: { next: 5 } }]);
 });
 
+test('the owner can save the start of its held batch, but cannot rewind', async () => {
+  const led = new Led({ partitions: 1 });
+  const row = { ...ROW, from: 2, grant: (await led.joined('a')).rows[0]!.grant };
+  await hold(led, { claim: { ...CLAIM, consumer: 'a', rows: [row] } });
+  const save = (next: number, ifWas?: number) =>
+    led.wait(led.ask({ kind: 'save', group: 'g', consumer: 'a', rows: [{ ...row, next, ifWas }] }));
+  await save(2);
+  await expect(save(3)).rejects.toMatchObject({ code: 'NOT_YET' });
+  await expect(save(1, 2)).rejects.toMatchObject({ code: 'NOT_YET' });
+  expect(positionIn(led.machine)).toBe(2);
+  await settle(led);
+  expect(positionIn(led.machine)).toBe(5);
+});
+
 test('a repeated or delayed request holds nothing', async () => {
   const led = new Led();
   await hold(led);
