@@ -26,6 +26,8 @@ export interface TypedTopic {
   readonly codec: Encoder<unknown, unknown>;
   /** The handle is that of a queue, so withNameRule() applies. */
   readonly isQueue: boolean;
+  /** The cluster of the handle's client. Undefined until that client has connected. */
+  readonly clusterId: string | undefined;
 }
 
 /** A topic or a queue. Outboxes and schedules encode its records themselves. */

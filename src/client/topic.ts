@@ -248,7 +248,8 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
   }
 
   typedTopic(): TypedTopic {
-    return { name: this.name, codec: this.#codec as Encoder<unknown, unknown>, isQueue: false };
+    const { clusterId } = this.#host.pool;
+    return { name: this.name, codec: this.#codec as Encoder<unknown, unknown>, isQueue: false, clusterId };
   }
 
   append(record: NewRecord<In, K>, options?: AppendOptions): Promise<Ack> {

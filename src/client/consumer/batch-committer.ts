@@ -60,8 +60,8 @@ export class BatchCommitter<V, K> {
     const output = new BatchOutput(this.#parts.host);
     try {
       const result = await handler({ ...batch, append: (record) => output.append(record) });
-      // The position would otherwise commit without the output of `records.map(async ...)`.
-      if (Array.isArray(result)) await Promise.all(result);
+      // The position would otherwise commit without the output of `records.map(async ...)`, or of a nested map().
+      if (Array.isArray(result)) await Promise.all(result.flat());
     } finally {
       output.close();
     }

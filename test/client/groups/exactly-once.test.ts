@@ -15,6 +15,7 @@ import {
   type RunOptions,
   utf8,
 } from '../../../src/client/index.ts';
+import { Publisher } from '../../../src/features/transactions/publisher.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
@@ -120,6 +121,26 @@ describe('a commit', () => {
     expect(await valuesOf()).toHaveLength(expected);
     await subscription.caughtUp();
     expect(await valuesOf()).toHaveLength(2);
+  });
+
+  test("that stalls lets a new group save where 'latest' was in its other partitions", async () => {
+    const { client, valuesOf } = await setUp(1);
+    await client.admin.createTopic({ name: 'wide', partitions: 2 });
+    const wide = client.topic('wide', json<number>());
+    const options = { group: 'billing', from: 'latest', instance: 'a' } as const;
+    using stall = vi.spyOn(Publisher.prototype, 'publish').mockRejectedValue(new LogError('NO_LEADER'));
+    const first = broker.client().topic('wide', json<number>()).subscribe(options);
+    const ended = first.run(copy, { exactlyOnce: true }).catch((error) => error.code);
+    await first.started();
+    await wide.append({ value: 0, partition: 0 });
+    await sleep(8_000);
+    await wide.append({ value: 1, partition: 1 });
+    const successor = wide.subscribe(options);
+    void successor.run(copy, { exactlyOnce: true });
+    expect(await ended).toBe('CONSUMER_FENCED');
+    stall.mockRestore();
+    await successor.caughtUp();
+    expect((await valuesOf()).sort()).toEqual([0, 1]);
   });
 
   test('that covered more records than its retry keeps the rest from the handler', async () => {
@@ -229,6 +250,26 @@ describe('the output', () => {
       }),
     ).finish();
     expect(await valuesOf()).toEqual(upTo(3));
+  });
+
+  test('includes the records of nested lists of promises', async () => {
+    const { start, valuesOf } = await setUp(2);
+    await start(({ records, append }) =>
+      records.map(({ value }) => [sleep(100 + value).then(() => append({ topic: 'invoices', value: `${value}` }))]),
+    ).finish();
+    expect(await valuesOf()).toEqual(upTo(2));
+  });
+
+  test("takes another client's handle only if it belongs to the same cluster", async () => {
+    const { start, valuesOf, failures } = await setUp(1);
+    await using other = await testBroker();
+    const clients = [other.client(), broker.client()];
+    for (const { admin } of clients) await admin.ensureTopic({ name: 'invoices' });
+    await start(({ append, attempt }) => {
+      append({ topic: clients[attempt - 1]!.topic('invoices', json()), value: attempt });
+    }).finish();
+    expect(await valuesOf()).toEqual([2]);
+    expect(failures()).toMatchObject([{ code: 'INVALID', message: expect.stringContaining('cluster of the input') }]);
   });
 
   test('may be empty', async () => {
