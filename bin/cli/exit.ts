@@ -47,7 +47,9 @@ export function errorDocument(error: unknown): Record<string, unknown> {
   return { code: 'INTERNAL', message, outcome: 'unknown', retriable: false };
 }
 
-function adviceOf({ code, outcome }: LogError): string {
+function adviceOf({ code, outcome }: LogError, command: string): string {
+  // The name is usually correct, but the transaction is in another state.
+  if (code === 'NOT_FOUND' && command.startsWith('logdrive transaction ')) return 'See logdrive transaction ls.';
   // The advice in the table assumes that the operation may have taken effect.
   const isHarmless = outcome === 'none' && (code === 'TIMEOUT' || code === 'ABORTED');
   return isHarmless ? 'Nothing was changed. Try again.' : ERROR_TABLE[code].advice;
@@ -57,7 +59,7 @@ function adviceOf({ code, outcome }: LogError): string {
 export function errorLines(error: unknown, command = 'logdrive'): string[] {
   if (LogError.is(error)) {
     const unknown = error.outcome === 'unknown' ? '; it may have happened' : '';
-    return [`logdrive: ${error.message} (${error.code}${unknown})`, `  ${adviceOf(error)}`];
+    return [`logdrive: ${error.message} (${error.code}${unknown})`, `  ${adviceOf(error, command)}`];
   }
   const message = error instanceof Error ? error.message : String(error);
   if (exitCodeOf(error) === EXIT_USAGE) return [`logdrive: ${message}`, `  See ${command} --help.`];

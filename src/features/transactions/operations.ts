@@ -89,7 +89,7 @@ export class TransactionOperations {
     const found = transactions.find((each) => each.commit === commit);
     if (found?.state === 'lost') return found.group!;
     if (found === undefined) throw missing ? new LogError('NO_LEADER', missing[0]!.reason) : noCommit(commit);
-    const remedy = 'To give up its records for a topic at which it is stalled, name that topic in `drop`.';
+    const remedy = 'To give up its records for a topic at which it is stalled, name it in --drop (API: `drop`).';
     throw new LogError('INVALID', `Commit ${commit} is still running. ${remedy}`);
   }
 
@@ -103,5 +103,5 @@ export class TransactionOperations {
 }
 
 function noCommit(commit: string): LogError {
-  return new LogError('NOT_FOUND', `There is no commit ${commit}. It may have ended. See logdrive transaction ls.`);
+  return new LogError('NOT_FOUND', `There is no commit ${commit}. It may have ended.`);
 }

@@ -34,7 +34,7 @@ export async function dropStalled(
     ({ target }) => run?.failures.has(target) && context.host.catalog.topicOfGroup(target)?.id === topicId,
   );
   if (parts.length === 0) {
-    throw new LogError('NOT_FOUND', 'That commit is not stalled at that topic. See logdrive transaction ls.');
+    throw new LogError('NOT_FOUND', 'That commit is not stalled at that topic.');
   }
   await home.propose({ kind: 'drop', lane, serial, targets: [...new Set(parts.map(({ target }) => target))] });
   return parts.reduce((sum, { count }) => sum + count, 0);
