@@ -1,4 +1,4 @@
-/** A pipeline that is switched to another cluster, or restored from a backup. */
+/** A pipeline that is switched to another cluster, promoted there, or restored from a backup. */
 // @module-tag slow
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -7,8 +7,9 @@ import { type Client, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { Publisher } from '../../../src/features/transactions/publisher.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
+import { logdriveOk } from '../../support/command.ts';
 import { Scene } from '../../tools/backup/support/scene.ts';
-import { intercepted, Mirror, QUICK, Region, until } from '../../tools/mirror/support.ts';
+import { copy, intercepted, Mirror, QUICK, Region, until, withoutRecords } from '../../tools/mirror/support.ts';
 
 const TOPICS = ['orders', 'invoices', 'mails'];
 const ORDERS = Array.from({ length: 20 }, (_, at) => `order ${at}`);
@@ -63,10 +64,10 @@ async function positionIn({ admin }: Region): Promise<number> {
   return (await admin.describeGroup('billing')).partitions[0]?.next ?? 0;
 }
 
-async function finishIn(region: Region): Promise<void> {
+async function finishIn(region: Region, count = ORDERS.length): Promise<void> {
   vi.restoreAllMocks();
   await using _pipeline = bill(region);
-  await until('the last order', async () => (await positionIn(region)) === ORDERS.length);
+  await until('the last order', async () => (await positionIn(region)) === count);
 }
 
 /** Switches while the pipeline runs, and demotes one topic before the others. */
@@ -96,6 +97,27 @@ test('a switch and a failback tear no transaction, whether the input or a target
   await move(us, eu, 'mails');
   await finishIn(eu);
   expect([await eu.values('invoices'), await eu.values('mails')]).toEqual([ORDERS, ORDERS]);
+});
+
+test('a rewind to the recovery point of the targets replaces the output that a promotion has lost', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await createOrders(eu);
+  await finishIn(eu);
+  await copy(eu, us, TOPICS);
+  const all = [...ORDERS, 'late order'];
+  await eu.append('orders', 'late order');
+  await finishIn(eu, all.length);
+  await copy(eu, us, ['orders', 'invoices'], { source: withoutRecords('mails', () => true) });
+  const targets = (await us.status()).filter(({ topic }) => topic !== 'orders');
+  const time = Math.min(...targets.map(({ recoveryPointMs }) => recoveryPointMs!));
+  await us.promote();
+  expect([await positionIn(us), await us.values('mails')]).toEqual([all.length, ORDERS]);
+
+  // The group had no lag at the recovery point.
+  await logdriveOk(['group', 'reset', 'billing', '-t', 'orders', '--to', new Date(time).toISOString(), '-s', us.url]);
+  await finishIn(us, all.length);
+  for (const topic of ['invoices', 'mails']) expect([...new Set(await us.values(topic))]).toEqual(all);
 });
 
 test('a backup holds no aborted record, and a restored pipeline repeats a torn commit but loses no output', async () => {
