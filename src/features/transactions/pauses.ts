@@ -1,7 +1,9 @@
 /**
  * A node that was paused finds requests that their clients have since repeated at another node. Their connections can
- * seem new and open, so such a request would end, join or fence a later transaction. The node therefore relays no
+ * seem new and open, so such a request would join or fence a later transaction. The node therefore relays no
  * request until it has worked off that backlog. Only a living client repeats a refused request.
+ *
+ * EndTxn does not depend on this estimate, because its connection proves which transaction it may end.
  */
 import type { Clock } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';

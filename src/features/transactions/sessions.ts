@@ -8,7 +8,6 @@ import type { Command, Session, Writer } from './machine/index.ts';
 
 interface Opening {
   readonly opened: number;
-  readonly atMs: number;
   /** The running time from which the timeout counts. */
   runningMs: number;
   /** The tail of each target at the transaction's first batch for it. */
@@ -22,6 +21,8 @@ export class Sessions {
   readonly #expiring: Background;
   /** The open transactions, by transactional id. A new leader restarts their ages and timeouts. */
   readonly #openings = new Map<string, Opening>();
+  /** When this leader first saw the latest transaction of each session. */
+  readonly #seen = new WeakMap<Session, { readonly opened: number; readonly atMs: number }>();
 
   constructor(context: Context, home: Home) {
     this.#context = context;
@@ -45,27 +46,36 @@ export class Sessions {
       this.#expiring.run(async () => void (await Promise.all(due.map((each) => this.#home.propose(each)))));
   }
 
-  /** Returns the session of a writer that has an open transaction. */
-  openOf({ id, producerId, epoch }: Writer): Session | undefined {
+  /** Returns the session of a writer that has not been replaced. */
+  of({ id, producerId, epoch }: Writer): Session | undefined {
     const session = this.#home.machine.sessions.get(id);
-    return session?.phase === 'open' && session.producerId === producerId && session.epoch === epoch
-      ? session
-      : undefined;
+    return session?.producerId === producerId && session.epoch === epoch ? session : undefined;
+  }
+
+  /** Returns the session of a writer that has an open transaction. */
+  openOf(writer: Writer): Session | undefined {
+    const session = this.of(writer);
+    return session?.phase === 'open' ? session : undefined;
   }
 
   /** @returns the identity of the transaction, unless another request has opened it. */
   onOpened(writer: Writer): number | undefined {
-    const opened = this.openOf(writer)?.opened;
-    if (opened === undefined || this.#openingOf(writer) !== undefined) return undefined;
-    const atMs = this.#context.env.clock.monotonicMs();
-    this.#openings.set(writer.id, { opened, atMs, runningMs: this.#time.nowMs, tails: new Map() });
+    const session = this.openOf(writer);
+    if (session === undefined || this.#openingOf(writer) !== undefined) return undefined;
+    const { opened } = session;
+    this.#see(session);
+    this.#openings.set(writer.id, { opened, runningMs: this.#time.nowMs, tails: new Map() });
     return opened;
   }
 
-  /** The open transaction of the writer has at least this age. */
-  ageMsOf(writer: Writer): number {
-    const nowMs = this.#context.env.clock.monotonicMs();
-    return nowMs - (this.#openingOf(writer)?.atMs ?? nowMs);
+  /** The latest transaction of the session has at least this age. */
+  ageMsOf(session: Session): number {
+    if (this.#seen.get(session)?.opened !== session.opened) this.#see(session);
+    return this.#context.env.clock.monotonicMs() - this.#seen.get(session)!.atMs;
+  }
+
+  #see(session: Session): void {
+    this.#seen.set(session, { opened: session.opened, atMs: this.#context.env.clock.monotonicMs() });
   }
 
   /**

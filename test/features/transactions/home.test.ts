@@ -79,6 +79,7 @@ test('the positions of a transaction are limited together', () => {
   const { limits, apply } = led();
   const claim = (partition: number): Command => ({
     kind: 'claim',
+    opened: 2,
     ...WRITER,
     claim: {
       ...CLAIM,
@@ -157,7 +158,7 @@ test('commands and states keep their bytes, also on a replica that starts from a
     init('a'),
     OPEN,
     STAGE,
-    { kind: 'claim', ...WRITER, claim: CLAIM },
+    { kind: 'claim', ...WRITER, claim: CLAIM, opened: 2 },
     END,
     WHOLE,
     { kind: 'finish', lane: 0, serial: 1_000, verdict: 'held' },

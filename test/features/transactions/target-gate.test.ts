@@ -101,6 +101,6 @@ test('a commit waits for a demoted input whose offsets are still being proposed'
   await leader.answer({ kind: 'open', ...writer }, []);
   vi.spyOn(catalog, 'topicById').mockReturnValue({ demotion: {} } as CatalogTopic);
   const rows = [{ topicId, partition: 0, next: 1, term: 0, note: '', grant: 0, from: 0 }];
-  void leader.answer({ kind: 'claim', ...writer, claim: { ...NO_CLAIM, group: 'g', rows } }, []);
+  void leader.answer({ kind: 'claim', ...writer, claim: { ...NO_CLAIM, group: 'g', rows }, opened: 1 }, []);
   expect(await leader.answer({ kind: 'end', ...writer, isCommit: true, opened: 1 }, [])).toEqual({ refusal: 'busy' });
 });

@@ -46,9 +46,10 @@ export const POSITION_HANDLERS: Handlers<'OffsetCommit' | 'OffsetFetch' | 'Offse
   },
 
   async OffsetFetch(request, call) {
+    const isStable = request.requireStable && call.options.transactions;
     const fetch = ({ groupId, topics }: Pick<typeof request, 'groupId' | 'topics'>) =>
       attempt(GROUP_ERRORS, () =>
-        topics === null ? allPositions(groupId, call) : namedPositions(groupId, topics, call),
+        topics === null ? allPositions(groupId, isStable, call) : namedPositions(groupId, topics, isStable, call),
       );
     if (call.version >= MANY_GROUPS_VERSION) {
       const unique = distinct(request.groups, ({ groupId }) => groupId);
@@ -141,8 +142,8 @@ async function positionOf(api: BrokerApi, topic: TopicInfo, committed: Committed
   return { ...position, next: tail, onlyReplaces: true };
 }
 
-async function allPositions(group: string, call: Call) {
-  const rows = await askGroup(call, { kind: 'positions', group, topicIds: [] });
+async function allPositions(group: string, isStable: boolean, call: Call) {
+  const rows = await askGroup(call, { kind: 'positions', group, topicIds: [], stable: isStable ? 'all' : undefined });
   const topics = await mapBounded(
     groupBy(rows, ({ topicId }) => topicId),
     async ([id, own]) => {
@@ -153,7 +154,12 @@ async function allPositions(group: string, call: Call) {
   return { topics: topics.flat() };
 }
 
-async function namedPositions(group: string, wanted: NonNullable<Requests['OffsetFetch']['topics']>, call: Call) {
+async function namedPositions(
+  group: string,
+  wanted: NonNullable<Requests['OffsetFetch']['topics']>,
+  isStable: boolean,
+  call: Call,
+) {
   const { api } = call;
   const lookups = await mapBounded(
     groupBy(wanted, ({ name }) => name),
@@ -163,7 +169,11 @@ async function namedPositions(group: string, wanted: NonNullable<Requests['Offse
       return { name, indexes, id, wasAllowed: mayDescribeTopic(api.rights, name) };
     },
   );
-  const rows = await askGroup(call, { kind: 'positions', group, topicIds: lookups.flatMap(({ id }) => id ?? []) });
+  const topicIds = lookups.flatMap(({ id }) => id ?? []);
+  const keysOf = ({ id: topicId, indexes }: (typeof lookups)[number]) =>
+    topicId === undefined ? [] : Array.from(indexes, (partition) => ({ topicId, partition }));
+  const stable = isStable ? lookups.flatMap(keysOf) : undefined;
+  const rows = await askGroup(call, { kind: 'positions', group, topicIds, stable });
   const saved = new Map(rows.map((row) => [`${row.topicId} ${row.partition}`, row]));
   const topics = lookups.map(({ name, indexes, id, wasAllowed }) => {
     const isAllowed = wasAllowed && mayDescribeTopic(api.rights, name);

@@ -1,14 +1,16 @@
 /** InitProducerId, and the other requests of transactional producers except Produce. */
+import assert from 'node:assert';
 import { LogError } from '../../../protocol/index.ts';
 import { checked, type Handlers } from '../call.ts';
 import { askGroup, memberOf } from '../groups/groups.ts';
 import { commitOffsets } from '../groups/positions.ts';
 import { attempt, Refusal } from '../wire/errors.ts';
-import { askHome } from './connection.ts';
+import { askHome, NO_TRANSACTION } from './connection.ts';
 import { TRANSACTION_ERRORS, writerOf } from './refusals.ts';
 
 /** Flink asks for an hour by default. */
 const TIMEOUT_MS_MAX = 3_600_000;
+const TWO_MEMBERS = 'A static member cannot share a transaction with another consumer. Use one producer for each.';
 const OLD_CONNECTION =
   'EndTxn came on a connection that is older than its transaction, so the client has to repeat it.';
 
@@ -61,10 +63,18 @@ export const TRANSACTION_HANDLERS: Handlers<
       const writer = writerOf(request, call.options);
       const member = { ...memberOf(request), generation: request.generationId };
       const claim = await askGroup(call, { kind: 'claim', ...member, ...positions });
-      // A client that has closed this connection may have begun its next transaction on another one.
-      if (call.signal.aborted) throw new LogError('DRAINING');
       return await attempt(TRANSACTION_ERRORS, async (): Promise<undefined> => {
-        await askHome(call, { kind: 'claim', ...writer, claim });
+        const offsets = { kind: 'claim', ...writer, claim } as const;
+        // The offsets name their transaction, so that no delay between nodes can carry them into a later one.
+        const { other: open } = await askHome(call, { ...offsets, opened: NO_TRANSACTION });
+        assert(open !== undefined, 'a home refuses offsets that name no transaction');
+        // A client that has closed this connection may have begun that transaction on another one.
+        if (call.signal.aborted) throw new LogError('DRAINING');
+        // The commit checks only the first member, and a static member is replaced without a new generation.
+        if (member.instance !== '' && (open.member ?? claim.member) !== claim.member)
+          throw new Refusal('INVALID_REQUEST', TWO_MEMBERS);
+        const { other } = await askHome(call, { ...offsets, opened: open.opened });
+        if (other !== undefined) throw new LogError('NOT_YET', 'Another transaction has begun meanwhile.');
       });
     }),
 

@@ -9,7 +9,7 @@ import { SharedCluster, sleep } from '../shared-port/cluster.ts';
 import { joinAlone } from '../support/connect.ts';
 import { commit, commitRequest, committed } from '../support/requests.ts';
 import { Transactional } from '../support/transactional.ts';
-import { begin, CONFIG } from './scene.ts';
+import { begin, CONFIG, greet } from './scene.ts';
 
 const OUTSIDER = { groupId: 'billing' };
 
@@ -33,7 +33,7 @@ test.each([
   await producer.wire.ask(api, { ...producer.fields, ...fields });
   await sleep(2_000);
   expect(await cluster.stored()).toEqual([]);
-  producer.wire = cluster.connect('n1');
+  producer.wire = await greet(cluster.connect('n1'));
   expect([await producer.end(true), await cluster.stored()]).toEqual([0, ['a']]);
   expect(await committed(producer.wire, 'billing', 'orders')).toMatchObject({ committedOffset: 1 });
 });
@@ -50,7 +50,7 @@ test.each([
   await cluster.kill('n1');
   await cluster.startNode('n1');
   await sleep(2_000);
-  const wire = cluster.connect('n1');
+  const wire = await greet(cluster.connect('n1'));
   if (isReplaced) await commit(wire, await joinAlone(wire, 'billing', 'orders'), 'orders', 7);
   expect(await producer.end(true, wire)).toBe(errorCode);
   expect(await committed(wire, 'billing', 'orders')).toMatchObject({ committedOffset });

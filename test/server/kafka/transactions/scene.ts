@@ -20,11 +20,17 @@ export interface Scene {
   stored(): Promise<string[]>;
 }
 
+/** Clients begin a connection with a request that has no effect. */
+export async function greet(wire: Wire): Promise<Wire> {
+  await wire.ask('ApiVersions', {}, 0);
+  return wire;
+}
+
 /** The connections go to a drained node, which relays every request. */
 async function startRelay() {
   const cluster = await SharedCluster.start(3, CONFIG);
   await cluster.client.admin.run('drainNode', { node: 'n1' });
-  return { client: cluster.client, connect: async () => cluster.connect('n1') };
+  return { client: cluster.client, connect: () => greet(cluster.connect('n1')) };
 }
 
 export async function begin(port: (typeof PORTS)[number] = 'ordinary'): Promise<Scene> {
