@@ -200,6 +200,8 @@ test('a stalled commit takes one lane, blocks no other target, and survives a re
   expect(cluster.time.nowMs - startMs).toBeLessThan(500);
   expect(await stalled.position()).toBe(1);
 
+  // The home seals its segment meanwhile, and must keep it.
+  await cluster.time.advance(75_000);
   for (const id of up) await cluster.crash(id);
   await cluster.startAll();
   await cluster.time.advance(15_000);

@@ -10,7 +10,6 @@ const CONNECTION = 'src/server/kafka/transactions/connection.ts';
 
 const NATIVE = { alone: ['transfers'] };
 const KAFKA = { alone: ['kafka-transfers'] };
-const SWITCH = { alone: ['transfers'], regions: ['switch', 'forgotten'] };
 
 function edit(file: string, from: string, to: string): Edit {
   return { file, from, to };
@@ -112,15 +111,6 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     edits: [edit(CONNECTION, 'const isYounger =', "const isYounger = sender.port.servedBy === 'any' ||")],
     ...KAFKA,
   },
-  {
-    id: 'demoted-target-refuses-its-part',
-    mistake: 'A demotion neither waits for the running commits, nor lets them finish.',
-    edits: [
-      edit('src/broker/mirrored-topic.ts', '&& isLaneProducer(producer)', '&& false'),
-      edit(`${FEATURE}/drains.ts`, 'head.isDrained', 'true'),
-    ],
-    ...SWITCH,
-  },
 ];
 
 export const TESTED_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
@@ -140,6 +130,18 @@ export const TESTED_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
     id: 'streams-ignore-transactions',
     mistake: 'A target is switched to streams before the homes have drained.',
     edits: [edit(`${FEATURE}/drains.ts`, "await drainTopic(context, homes, topic, 'streams');", '')],
+    test: 'test/features/transactions/targets.test.ts',
+  },
+  {
+    id: 'demoted-target-refuses-its-part',
+    mistake: 'A demoted target refuses the records of a running commit.',
+    edits: [edit('src/broker/mirrored-topic.ts', '&& isLaneProducer(producer)', '&& false')],
+    test: 'test/features/transactions/targets.test.ts',
+  },
+  {
+    id: 'demotion-ignores-commits',
+    mistake: 'A demotion succeeds although a commit of its topic is stalled.',
+    edits: [edit(`${FEATURE}/drains.ts`, 'head.isDrained', "head.isDrained || drainFor === 'demotion'")],
     test: 'test/features/transactions/targets.test.ts',
   },
   {
