@@ -59,9 +59,7 @@ export class BatchCommitter<V, K> {
     const count = records.length;
     const output = new BatchOutput(this.#parts.host);
     try {
-      const result = await handler({ ...batch, append: (record) => output.append(record) });
-      // The position would otherwise commit without the output of `records.map(async ...)`, or of a nested map().
-      if (Array.isArray(result)) await Promise.all(result.flat());
+      await completionOf(handler({ ...batch, append: (record) => output.append(record) }));
     } finally {
       output.close();
     }
@@ -110,4 +108,10 @@ export class BatchCommitter<V, K> {
 function unsupported(cause: LogError): LogError {
   const what = `exactlyOnce needs logdrive 0.9.0 or later on every node. ${cause.message}`;
   return new LogError('UNSUPPORTED', what, { details: cause.details, outcome: cause.outcome, cause });
+}
+
+/** Also awaits the promises in arrays, so that the position does not commit before `records.map(async ...)` ends. */
+async function completionOf(result: unknown): Promise<void> {
+  const value = await result;
+  if (Array.isArray(value)) await Promise.all(value.map(completionOf));
 }

@@ -255,7 +255,9 @@ describe('the output', () => {
   test('includes the records of nested lists of promises', async () => {
     const { start, valuesOf } = await setUp(2);
     await start(({ records, append }) =>
-      records.map(({ value }) => [sleep(100 + value).then(() => append({ topic: 'invoices', value: `${value}` }))]),
+      records.map(async ({ value }) => [
+        sleep(100 + value).then(() => append({ topic: 'invoices', value: `${value}` })),
+      ]),
     ).finish();
     expect(await valuesOf()).toEqual(upTo(2));
   });
