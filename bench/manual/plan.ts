@@ -135,6 +135,11 @@ function portsRow(batch: number): Row {
   return [`${figure}: shared port; ordinary port`, `${figure}: shared port`, `${figure}: logdrive`];
 }
 
+function exactlyOnceRow(batch: number): Row {
+  const figures = ['exactlyOnce', 'append and save'].map((way) => `batches of ${batch}, ${way}`);
+  return [`Batches of ${batch}: \`exactlyOnce\`; an awaited append and a \`save()\``, ...figures];
+}
+
 function readersBeside(system: string, other: string): Comparison[] {
   const sides = { nodes: 1, other, isInReadme: false };
   return [
@@ -195,6 +200,18 @@ export const PLAN: readonly Step[] = [
       ...jsonLoad('zstd'),
       ...jsonLoad("Java's defaults"),
       kafkaLoad('Bytes sent to a consumer of 250 partitions, of which one is active', 'sent with idle partitions'),
+    ],
+  },
+  {
+    ...own(
+      'kafka',
+      400,
+      `kafka --loads bulk-transactions,small-transactions ${WINDOWS}`,
+      kafkaRow('CPU time of bulk transactions, relative to plain appends', 'CPU time relative to plain appends'),
+    ),
+    comparisons: [
+      kafkaLoad('Transactions of 100,000 records', 'transactions of 100,000 records'),
+      kafkaLoad('Transactions of three records', 'transactions of 3 records'),
     ],
   },
   own('kafka', 220, `kafka --loads shared-batches,shared-singles --warmups 1 ${WINDOWS}`, portsRow(500), portsRow(1)),
@@ -293,13 +310,20 @@ export const PLAN: readonly Step[] = [
   own(
     'pipelines',
     70,
-    'pipelines --seconds 2 --repeats 3 --compare 0',
+    'pipelines --only reading --seconds 2 --repeats 3 --compare 0',
     ['A sink whose call takes 5 ms: `run()`; plain `batches()` with a `save()` for each', 'sink, run()', 'sink, loop'],
     [
       'Eight partitions, 10 ms per record: `concurrency` 8; 1',
       'slow records, concurrency 8',
       'slow records, concurrency 1',
     ],
+  ),
+  own(
+    'pipelines',
+    80,
+    'pipelines --only exactly-once --seconds 2 --repeats 5',
+    exactlyOnceRow(1000),
+    exactlyOnceRow(1),
   ),
   own('log', 20, 'tls --repeats 3', ['Throughput with TLS, relative to plaintext', 'share']),
   own('scale', 20, 'fanout --records 5000 --repeats 3', [
