@@ -65,7 +65,7 @@ export const TRANSACTION_HANDLERS: Handlers<
       const claim = await askGroup(call, { kind: 'claim', ...member, ...positions });
       return await attempt(TRANSACTION_ERRORS, async (): Promise<undefined> => {
         const offsets = { kind: 'claim', ...writer, claim } as const;
-        // The offsets name their transaction, so that no delay between nodes can carry them into a later one.
+        // The offsets name their transaction, so a delay after this lookup cannot carry them into a later one.
         const { other: open } = await askHome(call, { ...offsets, opened: NO_TRANSACTION });
         assert(open !== undefined, 'a home refuses offsets that name no transaction');
         // A client that has closed this connection may have begun that transaction on another one.
