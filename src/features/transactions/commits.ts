@@ -14,22 +14,14 @@ import { Backoff } from '../../base/backoff.ts';
 import { groupBy } from '../../base/group-by.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Context } from '../../broker/feature.ts';
-import type { Claim, CommitId, HoldVerdict } from '../../machines/index.ts';
+import type { Claim, CommitId, HoldResult } from '../../machines/index.ts';
 import type { Home } from './home.ts';
 import { type Commit, LANES, type Part } from './machine/index.ts';
 import { Publisher } from './publisher.ts';
 
-export interface Held {
-  readonly verdict: HoldVerdict;
-  /** The saved position of the first claimed partition. */
-  readonly next?: number | undefined;
-  /** The lane has run a later commit, so this one has finished, and its verdict is no longer known. */
-  readonly isSuperseded?: true;
-}
-
 /** The coordinators of groups. */
 export interface Positions {
-  hold(id: CommitId, claim: Claim): Promise<Held>;
+  hold(id: CommitId, claim: Claim): Promise<HoldResult>;
   settle(id: CommitId, group: string): Promise<unknown>;
 }
 
@@ -61,14 +53,14 @@ export class Commits {
   }
 
   /** Runs steps 2 to 5. @returns undefined if this leader cannot tell the result. */
-  async complete(commit: Commit): Promise<Held | undefined> {
+  async complete(commit: Commit): Promise<HoldResult | undefined> {
     const { lane, serial, claim, parts } = commit;
     const home = this.#home;
     const id = { lane: home.partition * LANES + lane, serial };
     const hasGroup = claim.group !== '';
     const run: RunningCommit = { commit, startedMs: this.#context.env.clock.monotonicMs(), failures: new Map() };
     this.running.add(run);
-    const held: Held | undefined = hasGroup
+    const held: HoldResult | undefined = hasGroup
       ? await this.#insist(run, 'coordinator', () => this.#positions.hold(id, claim))
       : { verdict: 'held' };
     if (held?.verdict === 'held') {

@@ -5,14 +5,7 @@ import { unreadable } from '../../broker/stored-records.ts';
 import { type CatalogPartition, encode } from '../../machines/index.ts';
 import type { ParcelLog } from '../../node/index.ts';
 import { Allowance } from './allowance.ts';
-import {
-  COMMAND,
-  type Command,
-  type Content,
-  type Outcome,
-  type Part,
-  type TransactionMachine,
-} from './machine/index.ts';
+import { COMMAND, type Command, type Outcome, type Part, type TransactionMachine } from './machine/index.ts';
 import type { Predictions } from './predictions.ts';
 
 const CACHE_BYTES_MAX = 4 * 1024 * 1024;
@@ -25,8 +18,6 @@ export class Home {
   readonly predictions: Predictions;
   /** The leadership has ended, so no further step may begin. */
   isEnded = false;
-  /** The commits of logdrive consumers that are proposed and not applied yet. */
-  readonly beginning: Set<Content> = new Set();
   readonly #log: ParcelLog;
   readonly #proposals = new Map<Promise<unknown>, Command>();
   /** The latest parcels, by index. */
@@ -55,14 +46,17 @@ export class Home {
     return keepIndex === undefined ? 0 : this.#log.bytesFrom(keepIndex);
   }
 
+  /** The commands that are proposed and not applied yet. */
+  get proposed(): Iterable<Command> {
+    return this.#proposals.values();
+  }
+
   async propose(command: Command, batches: readonly Uint8Array[] = []): Promise<Outcome> {
     const bytes = encode(COMMAND, command);
     const proposed = batches.length === 0 ? this.#log.propose(bytes) : this.#log.proposeParcel(bytes, batches);
-    if (command.kind === 'whole') this.beginning.add(command);
     this.#proposals.set(proposed, command);
     const appended = await proposed;
     this.#proposals.delete(proposed);
-    if (command.kind === 'whole') this.beginning.delete(command);
     const outcome = expectAppended(appended).result as Outcome;
     const index = (outcome.part ?? outcome.commit?.parts[0])?.index;
     if (batches.length > 0 && index !== undefined && outcome.isRepeat !== true) {

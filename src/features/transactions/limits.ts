@@ -69,7 +69,7 @@ export class Limits {
   /** Whether step 1 has to wait, so that no input, target or group takes all lanes while it is stalled. */
   delays({ claim, parts }: Content): boolean {
     if (this.#home.machine.commits.size === LANES) return true;
-    for (const other of this.#home.beginning) if (isSameInput(claim, other.claim)) return true;
+    for (const other of this.#home.proposed) if (other.kind === 'whole' && isSameInput(claim, other.claim)) return true;
     const targets = new Set<unknown>(parts.map(({ target }) => target));
     for (const { commit, failures } of this.#commits.running) {
       const isSameGroup = commit.claim.group === claim.group;
