@@ -5,7 +5,7 @@ import contextlib
 import re
 import signal
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from unittest import mock
 
 import pytest
@@ -131,6 +131,8 @@ def test_a_halved_batch_has_fresh_values(client):
         (lambda _batch: 1 / 0, "division by zero"),
         (lambda _batch: asyncio.sleep(0), "Use logdrive.aio"),
         (lambda _batch: [(each for each in ())], "its work was not done"),
+        (lambda batch: map(batch.append, ["any"], [1]), "INVALID: .* of type map"),
+        (lambda _batch: [[[Future()]]], "INVALID: .* of type Future"),
         (lambda batch: batch.append("missing", 1), "TOPIC_NOT_FOUND: Output record 2: "),
         (lambda batch: batch.append("any", {1}), "INVALID: Output record 2: "),
         (lambda batch: [batch.append("any", 1) for _ in range(5000)], "TOO_LARGE: The output for .*/0 at 0"),

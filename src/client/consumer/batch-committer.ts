@@ -110,8 +110,14 @@ function unsupported(cause: LogError): LogError {
   return new LogError('UNSUPPORTED', what, { details: cause.details, outcome: cause.outcome, cause });
 }
 
-/** Also awaits the promises in arrays, so that the position does not commit before `records.map(async ...)` ends. */
+/**
+ * Awaits a handler's result, and the promises in its arrays. Any other object, such as an iterator, can hide work whose
+ * output the commit would lose. @throws LogError INVALID
+ */
 async function completionOf(result: unknown): Promise<void> {
   const value = await result;
   if (Array.isArray(value)) await Promise.all(value.map(completionOf));
+  else if (Object(value) === value) {
+    throw new LogError('INVALID', 'The exactlyOnce handler returned an object. Await its work, and return nothing.');
+  }
 }

@@ -110,10 +110,12 @@ class BatchRunner:
 
     async def _call(self, records: list[Record]) -> Batch:
         batch = Batch(records, exactly_once=self._is_exactly_once)
-        _, error = await call_handler(self._handler, batch, self._wait_for)
+        result, error = await call_handler(self._handler, batch, self._wait_for)
         batch._is_open = False
         if error is not None:
             raise error
+        if self._is_exactly_once:
+            _expect_finished(result)
         return batch
 
     async def _attempt(self, records: list[Record]) -> int | None:
@@ -137,3 +139,13 @@ class BatchRunner:
         if len(records) == self._records_max and batch._size < self._refused_size * _REGROWTH_SHARE:
             self._records_max *= 2
         return position
+
+
+def _expect_finished(result: object) -> None:
+    """Refuse a result that can hide work whose output the commit would lose, as an iterator can."""
+    if isinstance(result, list):
+        for item in result:
+            _expect_finished(item)
+    elif result is not None and not isinstance(result, (int, float, str, bytes)):
+        message = f"The exactly_once handler returned an object of type {type(result).__name__}."
+        raise LogError("INVALID", f"{message} Wait for its work, and return nothing.")

@@ -262,6 +262,21 @@ describe('the output', () => {
     expect(await valuesOf()).toEqual(upTo(2));
   });
 
+  test.each<[string, Handler]>([
+    [
+      'an iterator',
+      async function* (batch) {
+        yield copy(batch);
+      },
+    ],
+    ['an object in a list', (batch) => [{ done: Promise.allSettled([sleep(100).then(() => copy(batch))]) }]],
+  ])('is not lost if the handler returns its work in %s', async (_, hiding) => {
+    const { start, valuesOf, failures } = await setUp(2);
+    await start((batch) => (batch.attempt === 1 ? hiding(batch) : copy(batch))).finish();
+    expect(await valuesOf()).toEqual(upTo(2));
+    expect(failures()).toMatchObject([{ code: 'INVALID', message: expect.stringContaining('return nothing') }]);
+  });
+
   test("takes another client's handle only if it belongs to the same cluster", async () => {
     const { start, valuesOf, failures } = await setUp(1);
     await using other = await testBroker();
