@@ -202,18 +202,6 @@ export const PLAN: readonly Step[] = [
       kafkaLoad('Bytes sent to a consumer of 250 partitions, of which one is active', 'sent with idle partitions'),
     ],
   },
-  {
-    ...own(
-      'kafka',
-      400,
-      `kafka --loads bulk-transactions,small-transactions ${WINDOWS}`,
-      kafkaRow('CPU time of bulk transactions, relative to plain appends', 'CPU time relative to plain appends'),
-    ),
-    comparisons: [
-      kafkaLoad('Transactions of 100,000 records', 'transactions of 100,000 records'),
-      kafkaLoad('Transactions of three records', 'transactions of 3 records'),
-    ],
-  },
   own('kafka', 220, `kafka --loads shared-batches,shared-singles --warmups 1 ${WINDOWS}`, portsRow(500), portsRow(1)),
   peer('kafka', 'batches', 145, '--client platformatic --warm-ups 5'),
   peer('bullmq-always', 'arrivals', 95),

@@ -6,15 +6,11 @@
  * - `produce` sends each input line `KEY VALUE` and prints `acked KEY`. Without settings, it has the client's defaults.
  * - `consume` reads in a group, and prints `record PARTITION OFFSET KEY VALUE`. At the end of its input it commits and
  *   leaves. The drivers of MAIN_CLIENTS also print `assigned PARTITIONS` and `revoked PARTITIONS`, with commas.
- * - `transact` begins a transaction with the value `output` and with offset 1 of partition 0, for the group that is
- *   named like the topic. It prints `open`, and commits at the end of its input. franz-go and Sarama send the offset
- *   only with the commit.
  * - `create` creates the topic with three partitions and a retention of an hour, and `delete` deletes it.
  * - `describe` prints `partitions COUNT`.
  *
  * KafkaJS with idempotence and @platformatic/kafka send to partition 0, unless `partitioner` is set.
  * kcat reports no acknowledgments, and cannot create or delete topics. kafka-go has no idempotent producer.
- * Neither of them has `transact`.
  */
 import { spawnSync } from 'node:child_process';
 import { resolve } from 'node:path';
@@ -85,7 +81,7 @@ const COMMANDS: Readonly<Record<ClientName, (dir: string) => readonly string[]>>
   aiokafka: () => inPython('aiokafka', 'aio.py'),
 };
 
-type Command = 'produce' | 'consume' | 'transact' | 'create' | 'describe' | 'delete';
+type Command = 'produce' | 'consume' | 'create' | 'describe' | 'delete';
 export type Driver = (command: Command, topic: string, settings?: Properties) => Program;
 
 export function driverOf(client: ClientName, { bootstrap, dir }: Target): Driver {

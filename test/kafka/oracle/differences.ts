@@ -58,11 +58,6 @@ export const DIFFERENCES: readonly Difference[] = [
       },
     },
   },
-  { quote: 'End offsets and lag count no markers', allowedIn: ['transactions.ts', "key === 'baseOffset'"] },
-  { quote: 'Epoch numbers may differ', allowedIn: ['transactions.ts', "key === 'producerEpoch'"] },
-  { quote: 'instead of `PRODUCER_FENCED`', allowedIn: ['transactions.ts', 'value === PRODUCER_FENCED'] },
-  { quote: 'Of two offsets for one partition', allowedIn: ['transactions.ts', '++this.#position'] },
-  { quote: "An abort before a producer's first transaction", allowedIn: ['transactions.ts', 'isReplaced ||'] },
 ];
 
 function keepFirstBatchesIfTight({ responses }: Message, { maxBytes, topics }: Message): void {

@@ -12,7 +12,6 @@ import { compareRecords } from './records.ts';
 import { compareSessions } from './sessions.ts';
 import { compareSettings } from './settings.ts';
 import { compareBacklogs, compareGaps, compareLargeRequest, compareSearches } from './sizes.ts';
-import { TransactionComparison } from './transactions.ts';
 
 const SEEDS = Array.from({ length: amount(8, 60) }, (_, at) => firstSeed() + at);
 const GROUP_NAMES = [
@@ -29,7 +28,7 @@ const NODE = {
   nodeId: 'n1',
   storage: 'memory',
   listen: false,
-  kafka: { listen: '127.0.0.1:0', sharedListen: '127.0.0.1:0', transactions: true },
+  kafka: { listen: '127.0.0.1:0', sharedListen: '127.0.0.1:0' },
 } as const;
 const EXPECTED = {
   Produce: [0, 2, 3, 10, 21, 45, 47, 87],
@@ -41,10 +40,6 @@ const EXPECTED = {
   OffsetCommit: [0, 3, 12, 22, 25, 27],
   OffsetDelete: [0, 3, 69, 86],
   DeleteGroups: [0, 68, 69],
-  InitProducerId: [0, 50],
-  AddOffsetsToTxn: [0, 47, 49],
-  TxnOffsetCommit: [0, 47, 49],
-  EndTxn: [0, 47, 48, 49],
 };
 
 describe.runIf(HAS_KAFKA)('beside Apache Kafka', () => {
@@ -86,11 +81,7 @@ describe.runIf(HAS_KAFKA)('beside Apache Kafka', () => {
     await new GroupComparison(await open(-seed), name, `g${seed}`).run(20);
   });
 
-  test.each(SEEDS)('transactions, seed %i', async (seed) => {
-    await new TransactionComparison(await open(seed), `x${seed}`).run(20);
-  });
-
-  test('groups and transactions on a node that relays their requests', async () => {
+  test('groups on a node that relays their requests', async () => {
     const peers = Object.fromEntries((await freePorts(3)).map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]));
     const start = ([nodeId, peerListen]: [string, string]) =>
       createBroker({ ...NODE, nodeId, peerListen, peers, bootstrap: true });
@@ -101,7 +92,6 @@ describe.runIf(HAS_KAFKA)('beside Apache Kafka', () => {
     await nodes[0]!.client().admin.run('drainNode', { node: 'n1' });
     for (const seed of SEEDS.slice(0, 2)) {
       await new GroupComparison(await open(2 * seed, nodes[0]), `relayed${seed}`, `r${seed}`).run(20);
-      await new TransactionComparison(await open(2 * seed, nodes[0]), `rx${seed}`).run(20);
     }
   });
 

@@ -1,6 +1,5 @@
 /** Real logdrive nodes with the Kafka listener, which keep their ports when they restart. */
 import { randomBytes } from 'node:crypto';
-import { resolve } from 'node:path';
 import type { Properties } from '../../../bench/kafka/apache-kafka.ts';
 import { type Client, connect, utf8 } from '../../../src/client/index.ts';
 import { TestCluster, type TestClusterOptions } from '../../processes/support/test-cluster.ts';
@@ -10,12 +9,6 @@ import { eventually } from '../../support/eventually.ts';
 import { freePorts } from '../../support/free-ports.ts';
 import { Released, type Version } from '../../support/released.ts';
 import { WAIT_MS } from './program.ts';
-
-/** With these variables, SIGUSR2 fills and frees a node's disk. */
-export const FILLABLE: Readonly<Record<string, string>> = {
-  NODE_OPTIONS: `--import=${resolve('test/processes/support/fail-writes.mjs')}`,
-  FAIL_WRITES_WITH: 'ENOSPC',
-};
 
 export interface ListenerClusterOptions extends Pick<TestClusterOptions, 'flags' | 'env' | 'route'> {
   readonly nodes: number;

@@ -26,7 +26,6 @@ public class Driver {
     switch (args[0]) {
       case "produce" -> produce(args[1]);
       case "consume" -> consume(args[1]);
-      case "transact" -> transact(args[1]);
       default -> manage(args[0], args[1]);
     }
   }
@@ -79,19 +78,6 @@ public class Driver {
           System.out.println("record %d %d %s %s".formatted(each.partition(), each.offset(), each.key(), each.value()));
         }
       }
-    }
-  }
-
-  static void transact(String topic) throws IOException {
-    try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
-      producer.initTransactions();
-      producer.beginTransaction();
-      producer.send(new ProducerRecord<>(topic, "output"));
-      var offsets = Map.of(new TopicPartition(topic, 0), new OffsetAndMetadata(1));
-      producer.sendOffsetsToTransaction(offsets, new ConsumerGroupMetadata(topic));
-      System.out.println("open");
-      System.in.readAllBytes();
-      producer.commitTransaction();
     }
   }
 

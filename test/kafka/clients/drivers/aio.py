@@ -4,7 +4,7 @@ import asyncio
 import os
 import sys
 
-from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
+from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
 from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 
 command, topic, *pairs = sys.argv[1:]
@@ -53,15 +53,6 @@ async def consume():
                     print("record", message.partition, message.offset, message.key.decode(), message.value.decode())
 
 
-async def transact():
-    producer = AIOKafkaProducer(bootstrap_servers=servers, transactional_id=settings["transactional.id"])
-    async with producer, producer.transaction():
-        await producer.send_and_wait(topic, b"output")
-        await producer.send_offsets_to_transaction({TopicPartition(topic, 0): 1}, topic)
-        print("open")
-        await (await open_input()).read()
-
-
 async def manage():
     admin = AIOKafkaAdminClient(bootstrap_servers=servers)
     await admin.start()
@@ -75,4 +66,4 @@ async def manage():
     await admin.close()
 
 
-asyncio.run({"produce": produce, "consume": consume, "transact": transact}.get(command, manage)())
+asyncio.run({"produce": produce, "consume": consume}.get(command, manage)())

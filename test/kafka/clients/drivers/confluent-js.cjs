@@ -20,22 +20,6 @@ async function consume() {
   await consumer.disconnect();
 }
 
-async function transact() {
-  const consumer = kafka.consumer({ 'bootstrap.servers': settings['bootstrap.servers'], 'group.id': topic });
-  await consumer.connect();
-  const producer = kafka.producer(settings);
-  await producer.connect();
-  const transaction = await producer.transaction();
-  await transaction.send({ topic, messages: [{ value: 'output' }] });
-  const topics = [{ topic, partitions: [{ partition: 0, offset: '1' }] }];
-  await transaction.sendOffsets({ consumer, topics });
-  console.log('open');
-  await endOfInput();
-  await transaction.commit();
-  await producer.disconnect();
-  await consumer.disconnect();
-}
-
 async function manage() {
   const admin = kafka.admin(settings);
   await admin.connect();
@@ -47,4 +31,4 @@ async function manage() {
   await admin.disconnect();
 }
 
-run({ produce, consume, transact, manage });
+run({ produce, consume, manage });

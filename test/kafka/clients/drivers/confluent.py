@@ -7,7 +7,7 @@ import threading
 import time
 from pathlib import Path
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 command, topic, *pairs = sys.argv[1:]
@@ -68,18 +68,6 @@ def consume():
     consumer.close()
 
 
-def transact():
-    consumer = Consumer({"group.id": topic})
-    producer = Producer(settings)
-    producer.init_transactions()
-    producer.begin_transaction()
-    producer.produce(topic, "output")
-    producer.send_offsets_to_transaction([TopicPartition(topic, 0, 1)], consumer.consumer_group_metadata())
-    print("open")
-    reader.join()
-    producer.commit_transaction()
-
-
 def manage():
     admin = AdminClient(settings)
     if command == "create":
@@ -97,4 +85,4 @@ if token_file := settings.pop("token.file", None):
     settings["oauth_cb"] = lambda _: (Path(token_file).read_text(), time.time() + 3)
 reader = threading.Thread(target=read_input, daemon=True)
 reader.start()
-{"produce": produce, "consume": consume, "transact": transact}.get(command, manage)()
+{"produce": produce, "consume": consume}.get(command, manage)()

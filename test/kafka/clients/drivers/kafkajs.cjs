@@ -38,19 +38,6 @@ async function consume() {
   await consumer.disconnect();
 }
 
-async function transact() {
-  const producer = kafka.producer({ transactionalId: settings['transactional.id'] });
-  await producer.connect();
-  const transaction = await producer.transaction();
-  await transaction.send({ topic, messages: [{ value: 'output' }] });
-  const topics = [{ topic, partitions: [{ partition: 0, offset: '1' }] }];
-  await transaction.sendOffsets({ consumerGroupId: topic, topics });
-  console.log('open');
-  await endOfInput();
-  await transaction.commit();
-  await producer.disconnect();
-}
-
 async function manage() {
   const admin = kafka.admin();
   await admin.connect();
@@ -61,4 +48,4 @@ async function manage() {
   await admin.disconnect();
 }
 
-run({ produce, consume, transact, manage });
+run({ produce, consume, manage });

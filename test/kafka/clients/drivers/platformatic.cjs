@@ -1,5 +1,4 @@
 /** The driver of @platformatic/kafka: see ../drivers.ts. */
-const { once } = require('node:events');
 const { Admin, Consumer, Producer, stringSerializers } = require('@platformatic/kafka');
 const { brokers, command, endOfInput, printRecord, run, sendInput, settings, topic } = require('./command-line.cjs');
 
@@ -33,23 +32,6 @@ async function consume() {
   await consumer.close(true);
 }
 
-async function transact() {
-  const consumer = new Consumer({ ...options, groupId: topic, maxWaitTime: 500, autocommit: false });
-  const [input] = await once(await consumer.consume({ topics: [topic], mode: 'earliest' }), 'data');
-  // The option `timeout`, which is five seconds by default, is also the timeout of transactions.
-  const transactions = { idempotent: true, transactionalId: settings['transactional.id'], timeout: 60_000 };
-  const producer = new Producer({ ...options, ...transactions, serializers: stringSerializers });
-  const transaction = await producer.beginTransaction();
-  await transaction.send({ messages: [{ topic, value: 'output' }] });
-  await transaction.addConsumer(consumer);
-  await transaction.addOffset(input);
-  console.log('open');
-  await endOfInput();
-  await transaction.commit();
-  await producer.close();
-  await consumer.close(true);
-}
-
 async function manage() {
   const admin = new Admin(options);
   const configs = [{ name: 'retention.ms', value: '3600000' }];
@@ -59,4 +41,4 @@ async function manage() {
   await admin.close();
 }
 
-run({ produce, consume, transact, manage });
+run({ produce, consume, manage });

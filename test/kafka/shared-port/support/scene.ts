@@ -1,6 +1,6 @@
 /** Real nodes behind the HAProxy of the manual, and their faults. Everything ends with the test. */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { expect, onTestFailed, onTestFinished } from 'vitest';
 import { Relay } from '../../../../src/tools/crash-lab/relay.ts';
 import { whilePaused } from '../../../processes/support/paused.ts';
@@ -8,11 +8,17 @@ import type { TestNode } from '../../../processes/support/test-node.ts';
 import { connectTo } from '../../../server/kafka/support/connect.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { freePorts } from '../../../support/free-ports.ts';
-import { FILLABLE, ListenerCluster, type ListenerClusterOptions } from '../../support/listener-cluster.ts';
+import { ListenerCluster, type ListenerClusterOptions } from '../../support/listener-cluster.ts';
 import { Program, WAIT_MS } from '../../support/program.ts';
 
 export const FAULTS = ['restarted', 'killed', 'hung', 'cut off', 'cut off from one peer', 'full disk'] as const;
 export type Fault = (typeof FAULTS)[number];
+
+/** With these variables, SIGUSR2 fills and frees a node's disk. */
+const FILLABLE = {
+  NODE_OPTIONS: `--import=${resolve('test/processes/support/fail-writes.mjs')}`,
+  FAIL_WRITES_WITH: 'ENOSPC',
+};
 
 interface Link {
   readonly ends: readonly string[];

@@ -61,31 +61,12 @@ func consume() {
 	Check(client.CommitUncommittedOffsets(background))
 }
 
-func transact() {
-	session := Must(kgo.NewGroupTransactSession(
-		kgo.SeedBrokers(Brokers...),
-		kgo.TransactionalID(Settings["transactional.id"]),
-		kgo.ConsumerGroup(Topic),
-		kgo.ConsumeTopics(Topic),
-		kgo.DefaultProduceTopic(Topic),
-	))
-	defer session.Close()
-	Check(session.PollFetches(background).Err())
-	Check(session.Begin())
-	Check(session.ProduceSync(background, kgo.StringRecord("output")).FirstErr())
-	fmt.Println("open")
-	<-UntilEndOfInput().Done()
-	Must(session.End(background, kgo.TryCommit))
-}
-
 func main() {
 	switch Command {
 	case "produce":
 		produce()
 	case "consume":
 		consume()
-	case "transact":
-		transact()
 	case "create":
 		configs := map[string]*string{"retention.ms": kadm.StringPtr("3600000")}
 		Must(kadm.NewClient(connect()).CreateTopic(background, 3, -1, configs, Topic))

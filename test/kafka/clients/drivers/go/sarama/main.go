@@ -44,22 +44,6 @@ func produce() {
 	}
 }
 
-func transact() {
-	config.Producer.Idempotent = true
-	config.Producer.RequiredAcks = sarama.WaitForAll
-	config.Net.MaxOpenRequests = 1
-	config.Producer.Transaction.ID = Settings["transactional.id"]
-	config.Producer.Return.Successes = true
-	producer := Must(sarama.NewSyncProducer(Brokers, config))
-	Check(producer.BeginTxn())
-	Check(producer.SendMessages([]*sarama.ProducerMessage{{Topic: Topic, Value: sarama.StringEncoder("output")}}))
-	Check(producer.AddOffsetsToTxn(map[string][]*sarama.PartitionOffsetMetadata{Topic: {{Offset: 1}}}, Topic))
-	fmt.Println("open")
-	<-UntilEndOfInput().Done()
-	Check(producer.CommitTxn())
-	Check(producer.Close())
-}
-
 type printer struct{}
 
 func (printer) Setup(sarama.ConsumerGroupSession) error   { return nil }
@@ -93,8 +77,6 @@ func main() {
 		produce()
 	case "consume":
 		consume()
-	case "transact":
-		transact()
 	case "create":
 		configs := map[string]*string{"retention.ms": new("3600000")}
 		detail := sarama.TopicDetail{NumPartitions: 3, ReplicationFactor: 1, ConfigEntries: configs}
