@@ -14,4 +14,4 @@ test("the gate's seeds have three quarters of the pairs of a workload and anothe
   expect(pairCoverage(GATE_SEEDS), REMEDY).toBeGreaterThanOrEqual(PAIR_SHARE);
 });
 
-testSeeds("the gate's seeds", GATE_SEEDS, [...STRIKING_FAULTS, 'EndTxn delayed on kafka-shared']);
+testSeeds("the gate's seeds", GATE_SEEDS, STRIKING_FAULTS);

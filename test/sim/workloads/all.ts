@@ -5,7 +5,7 @@ import { MALFORMED_JSON } from '../groups/malformed-json.ts';
 import { KAFKA } from '../kafka/workload.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
-import { TRANSFER_WORKLOADS } from '../transfers/workloads.ts';
+import { TRANSFERS } from '../transfers/workload.ts';
 import { PLAIN_SIZES } from './plain-sizes.ts';
 import { SHARED_NAMES } from './shared-names.ts';
 import type { Workload } from './workload.ts';
@@ -21,5 +21,5 @@ export const WORKLOADS: readonly Workload[] = [
   MALFORMED_JSON,
   KAFKA,
   PLAIN_SIZES,
-  ...TRANSFER_WORKLOADS,
+  TRANSFERS,
 ];

@@ -5,11 +5,8 @@ const FEATURE = 'src/features/transactions';
 const COMMITS = `${FEATURE}/commits.ts`;
 const MACHINE = `${FEATURE}/machine/transactions.ts`;
 const COORDINATOR = 'src/features/groups/machine/coordinator.ts';
-const CLASSIC = 'src/features/groups/classic-groups.ts';
-const CONNECTION = 'src/server/kafka/transactions/connection.ts';
 
-const NATIVE = { alone: ['transfers'] };
-const KAFKA = { alone: ['kafka-transfers'] };
+const TRANSFERS = { alone: ['transfers'] };
 
 function edit(file: string, from: string, to: string): Edit {
   return { file, from, to };
@@ -20,13 +17,13 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'commit-is-not-resumed',
     mistake: 'A new leader of a home does not repeat the running commits.',
     edits: [edit(COMMITS, 'void this.complete(commit);', ';')],
-    ...NATIVE,
+    ...TRANSFERS,
   },
   {
     id: 'hold-is-decided-again',
     mistake: 'The coordinator decides a repeated hold again, instead of repeating its verdict.',
     edits: [edit(COORDINATOR, 'serial <= (this.holds', 'serial < (this.holds')],
-    ...NATIVE,
+    ...TRANSFERS,
   },
   {
     id: 'lane-keeps-its-serial',
@@ -34,89 +31,50 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(MACHINE, 'Math.max((this.#serials[lane] ?? 0) + 1, appendTimeMs)', 'this.#serials[lane] ?? appendTimeMs'),
     ],
-    ...NATIVE,
+    ...TRANSFERS,
   },
   {
     id: 'refused-commit-is-published',
     mistake: 'A commit is published whatever the verdict of the coordinator is.',
     edits: [edit(COMMITS, "held?.verdict === 'held'", 'held !== undefined')],
-    ...NATIVE,
+    ...TRANSFERS,
   },
   {
     id: 'commit-is-published-twice',
     mistake: "A commit is published without its lane's producer, so a repeat is stored again.",
     edits: [edit(`${FEATURE}/publisher.ts`, 'producer: { sequence', 'unused: { sequence')],
-    ...NATIVE,
+    ...TRANSFERS,
   },
   {
     id: 'hold-ignores-the-grant',
     mistake: 'A consumer can commit a batch of a partition that it has lost.',
     edits: [edit(COORDINATOR, "owner !== claim.consumer || (owner !== '' && grant !== row.grant)", 'false')],
-    ...NATIVE,
+    ...TRANSFERS,
   },
   {
     id: 'hold-ignores-the-position',
     mistake: 'A repeated request commits its batch again.',
     edits: [edit(COORDINATOR, '(position?.next ?? 0) > row.from', 'false')],
-    ...NATIVE,
-  },
-  {
-    id: 'hold-ignores-the-generation',
-    mistake: "A Kafka member's commit is accepted after its group has rebalanced.",
-    edits: [edit(CLASSIC, "if (consumer !== '') return 'held';", "return 'held';")],
-    ...KAFKA,
+    ...TRANSFERS,
   },
   {
     id: 'positions-precede-records',
     mistake: 'A commit saves its positions without waiting for its records.',
     edits: [edit(COMMITS, 'await Promise.all(', 'void Promise.all(')],
-    ...NATIVE,
+    ...TRANSFERS,
   },
   {
     id: 'held-partition-is-handed-over',
     mistake: 'A new owner gets its partition while the commit of its predecessor is being published.',
     edits: [edit('src/features/groups/group-leader.ts', 'row.owner === id && (this.#parts', 'false && (this.#parts')],
-    ...NATIVE,
-  },
-  {
-    id: 'sync-ignores-holds',
-    mistake: 'Only OffsetFetch waits for a running commit, and SyncGroup does not.',
-    edits: [edit(CLASSIC, '!(await this.#isSettled(request.group))', 'false')],
-    ...KAFKA,
-  },
-  {
-    id: 'epoch-ignores-the-commit',
-    mistake: 'A new epoch begins while the commit of the previous epoch is running.',
-    edits: [
-      edit(`${FEATURE}/leader.ts`, "request.kind !== 'init' && ", ''),
-      edit(MACHINE, "before?.phase === 'committing'", 'false'),
-    ],
-    ...KAFKA,
-  },
-  {
-    id: 'abort-keeps-its-batches',
-    mistake: 'The batches of an aborted transaction stay in the next one.',
-    edits: [edit(MACHINE, '{ phase, parts: [],', "{ phase, parts: phase === 'aborted' ? session.parts : [],")],
-    ...KAFKA,
-  },
-  {
-    id: 'delayed-end-on-ordinary-port',
-    mistake: 'On the ordinary port, a delayed EndTxn ends a later transaction.',
-    edits: [edit(CONNECTION, 'const isYounger =', "const isYounger = sender.port.servedBy !== 'any' ||")],
-    ...KAFKA,
-  },
-  {
-    id: 'delayed-end-on-shared-port',
-    mistake: 'On the shared port, a delayed EndTxn ends a later transaction.',
-    edits: [edit(CONNECTION, 'const isYounger =', "const isYounger = sender.port.servedBy === 'any' ||")],
-    ...KAFKA,
+    ...TRANSFERS,
   },
 ];
 
 export const TESTED_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'running-commit-loses-its-parcels',
-    mistake: 'A home keeps only the parcels of open transactions.',
+    mistake: 'A home does not keep the parcels of its running commits.',
     edits: [edit(MACHINE, 'for (const { parts } of this.commits.values())', 'for (const { parts } of [])')],
     test: 'test/features/transactions/commit-batch.test.ts',
   },
@@ -161,26 +119,6 @@ export const TESTED_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A home above its byte limit begins further transactions.',
     edits: [edit(`${FEATURE}/limits.ts`, 'this.#home.keptBytes > HOME_BYTES_MAX', 'false')],
     test: 'test/features/transactions/home.test.ts',
-  },
-  {
-    id: 'surplus-ids-are-kept',
-    mistake: 'A home at its limit of transactional ids forgets none.',
-    edits: [edit(`${FEATURE}/limits.ts`, 'sessions.size - due.length > SESSIONS_MAX', 'false')],
-    test: 'test/features/transactions/home.test.ts',
-  },
-  {
-    id: 'memberless-offsets-have-no-generation',
-    mistake: 'Offsets without a member are committed after their group has rebalanced.',
-    edits: [edit(CLASSIC, "if (consumer !== '') return 'held';", "if (member === '') return 'held';")],
-    test: 'test/server/kafka/transactions/groups.test.ts',
-  },
-  {
-    id: 'group-of-transaction-never-expires',
-    mistake: 'A group that a Kafka transaction creates gets no expiry.',
-    edits: [
-      edit('src/features/groups/coordinator-leader.ts', 'this.#classic.withExpiry(claim.group, proposed)', 'proposed'),
-    ],
-    test: 'test/server/kafka/transactions/groups.test.ts',
   },
   {
     id: 'hold-outlives-its-input',

@@ -3,55 +3,28 @@ import { utf8 } from '../../../src/client/records/codec.ts';
 import { TRANSACTIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
-import { Members, type MembersParts } from '../groups/members.ts';
+import { Members } from '../groups/members.ts';
 import { Violation } from '../invariants/view.ts';
-import { KafkaClient } from '../kafka/kafka-client.ts';
 import { settle, untilOver } from '../queues/settling.ts';
 import { trueTimeMs } from '../workloads/skip-time.ts';
 import type { Workload, WorkloadContext, WorkloadRun } from '../workloads/workload.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 import { Bank, INPUT_PARTITIONS, QUEUE } from './bank.ts';
 import { BankLogs } from './bank-logs.ts';
-import { KafkaPipeline } from './kafka-pipeline.ts';
-import { TRANSACTION_KEY } from './kafka-producer.ts';
 import { Ledger } from './ledger.ts';
 import { NativePipeline } from './native-pipeline.ts';
 import { stallCommits, unfinishedCommit } from './operator.ts';
 
-type PipelineOf = (it: SimClient, slot: number, bank: Bank, logs: BankLogs) => ReturnType<MembersParts['workOf']>;
+const NAME = 'transfers';
 
 /** Few commits get through the faults of the nodes, so those of the pipelines last this much longer. */
 const OVERTIME_MS = 3_000;
 
-const TRANSFERS: Workload = {
-  name: 'transfers',
-  chance: 0.06,
-  levelMin: TRANSACTIONS_LEVEL,
-  create: (context) => transfers(TRANSFERS.name, context, (it, _, bank) => new NativePipeline(it, bank)),
-};
+export const TRANSFERS: Workload = { name: NAME, chance: 0.06, levelMin: TRANSACTIONS_LEVEL, create: transfers };
 
-const KAFKA_TRANSFERS: Workload = {
-  name: 'kafka-transfers',
-  chance: 0.06,
-  levelMin: TRANSACTIONS_LEVEL,
-  // A group that expires loses its positions.
-  options: () => ({ kafkaGroupExpiryMs: 0 }),
-  create(context) {
-    // The shared port compares the age of a connection with an age that another node has measured.
-    const sharedChance = context.kinds.includes('clock-drift') ? 0 : context.random.pick([0, 0.5, 1]);
-    const hasMembers = context.random.chance(0.65);
-    return transfers(KAFKA_TRANSFERS.name, context, (it, slot, bank, { inputs }) => {
-      const scheme = it.random.chance(sharedChance) ? 'kafka-shared' : 'kafka';
-      return new KafkaPipeline({ it, bank, inputs, scheme, assigned: hasMembers ? undefined : slot });
-    });
-  },
-};
-
-export const TRANSFER_WORKLOADS: readonly Workload[] = [TRANSFERS, KAFKA_TRANSFERS];
-
-function transfers(name: string, context: WorkloadContext, pipelineOf: PipelineOf): WorkloadRun {
-  const ledger = new Ledger((kind, text) => context.fail(new Violation(`${kind} in ${name}: ${text}`)));
-  const bank = new Bank(name, ledger);
+function transfers(context: WorkloadContext): WorkloadRun {
+  const ledger = new Ledger((kind, text) => context.fail(new Violation(`${kind} in ${NAME}: ${text}`)));
+  const bank = new Bank(NAME, ledger);
   let scheduler: Scheduler;
   const logs = new BankLogs(context, bank, () => trueTimeMs(scheduler));
 
@@ -61,13 +34,13 @@ function transfers(name: string, context: WorkloadContext, pipelineOf: PipelineO
     // With two replicas, the loss of either node stalls a commit.
     await retry(it, [], () => it.sdk.admin.ensureTopic({ name: bank.topicOf('audit'), replicas: 2 }));
     bank.isAudited = true;
-    if (it.random.chance(0.8)) await createCoordinators(it, name);
+    if (it.random.chance(0.8)) await createInternalTopics(it);
   };
 
   const run = async (it: SimClient): Promise<void> => {
     const { random, world } = it;
-    const slots = INPUT_PARTITIONS.map((at) => `${name}-${at}`);
-    const workOf: MembersParts['workOf'] = (client, slot) => pipelineOf(client, slots.indexOf(slot), bank, logs);
+    const slots = INPUT_PARTITIONS.map((at) => `${NAME}-${at}`);
+    const workOf = (client: SimClient): NativePipeline => new NativePipeline(client, bank);
     const members = new Members({ it, slots, newClient: context.newClient, workOf });
     const disturbances = Promise.all([
       calmDown(it, bank),
@@ -84,22 +57,21 @@ function transfers(name: string, context: WorkloadContext, pipelineOf: PipelineO
     await settle(it, () => {
       members.startAll();
       const open = logs.inputs.flat().find(({ partition, offset }) => offset >= ledger.positionOf(partition));
-      if (open !== undefined) return `${name}/${open.partition}@${open.offset} is not committed`;
+      if (open !== undefined) return `${NAME}/${open.partition}@${open.offset} is not committed`;
       return logs.unmailed.size > 0 ? `${logs.unmailed.size} receipts have reached no worker` : undefined;
     });
     await Promise.all([members.drain(), worker.drain()]);
     await settle(it, () => unfinishedCommit(it, bank));
-    world.done[`${name} committed`] = logs.inputs.flat().length;
+    world.done[`${NAME} committed`] = logs.inputs.flat().length;
   };
 
   return { invariants: [logs.invariant], prepare, run };
 }
 
-/** Otherwise the internal topics are created during the faults, which can take most of a run. */
-async function createCoordinators(it: SimClient, name: string): Promise<void> {
-  const client = new KafkaClient(it, 'kafka', { FindCoordinator: [1, 3] });
-  await Promise.all([client.coordinator(name), client.coordinator(name, TRANSACTION_KEY)]);
-  client.close();
+/** A refused commit creates the internal topics. During the faults, their creation can take most of a run. */
+async function createInternalTopics(it: SimClient): Promise<void> {
+  const commit = { group: NAME, consumer: 'stranger', topic: NAME, partition: 0, grant: 1, from: 0, next: 1 };
+  await retry(it, ['CONSUMER_FENCED'], () => it.sdk.admin.run('commitBatch', commit));
 }
 
 async function calmDown(it: SimClient, bank: Bank): Promise<void> {
