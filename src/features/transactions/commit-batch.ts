@@ -1,5 +1,5 @@
 /**
- * The operation `commitBatch`, on any node: the whole transaction of a logdrive consumer in one request. A repeat finds
+ * The operation `commitBatch`, on any node: the whole transaction of a consumer in one request. A repeat finds
  * that the position has moved, and appends nothing.
  */
 import type { Context } from '../../broker/feature.ts';
@@ -8,14 +8,14 @@ import type { CatalogTopic } from '../../machines/index.ts';
 import { type FieldsOf, LogError, nameProblem, readBatchHeader } from '../../protocol/index.ts';
 import { isTooOld } from '../../protocol/refusals.ts';
 import type { Answer } from './leader.ts';
-import type { Command } from './machine/index.ts';
+import type { Content } from './machine/index.ts';
 import { type OutputPermissions, outputBatchesOf } from './outputs.ts';
 
 export interface HomeRequests {
   /** Creates `.transactions` at its first use, which raises the feature level. */
   ensure(): Promise<CatalogTopic>;
-  /** Sends a command to the home that the name selects. */
-  ask(name: string, command: Command, batches: readonly Uint8Array[]): Promise<Answer>;
+  /** Sends a transaction to the home that the name selects. */
+  ask(name: string, content: Content, batches: readonly Uint8Array[]): Promise<Answer>;
 }
 
 export async function commitBatch(
@@ -42,20 +42,16 @@ export async function commitBatch(
   for (const { route, hasJobOptions } of outputs) {
     if (hasJobOptions) await allowForms(context, routes.topic({ id: route.topic.id }), ['options']);
   }
-  const parts = outputs.map(({ route, batch }) => {
-    return {
-      target: route.partition.groupId,
-      count: readBatchHeader(batch).recordCount,
-      bytes: batch.length,
-      sequence: 0,
-    };
-  });
-  const rows = [{ topicId, partition, next, term, note: '', grant, from }];
-  const command: Command = { kind: 'whole', parts, claim: { group, consumer, member: '', generation: 0, rows } };
+  const parts = outputs.map(({ route, batch }) => ({
+    target: route.partition.groupId,
+    count: readBatchHeader(batch).recordCount,
+    bytes: batch.length,
+  }));
+  const claim = { group, consumer, rows: [{ topicId, partition, next, term, grant, from }] };
   const sender = { inflightBytes: 0 };
   admission.admit(sender, bytes, internal.id);
   try {
-    expectCommitted(fields, await homes.ask(`${group} ${partition}`, command, batches));
+    expectCommitted(fields, await homes.ask(`${group} ${partition}`, { parts, claim }, batches));
     return {};
   } finally {
     admission.release(sender, bytes, internal.id);

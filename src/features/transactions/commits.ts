@@ -1,17 +1,16 @@
 /**
  * The commits that the leader of a home is running. A commit has five steps:
  *
- *   1. End: the home stores the commit with a lane and a serial. Its batches and positions no longer change.
+ *   1. Store: the home stores the commit with a lane and a serial. Its batches and positions no longer change.
  *   2. Hold: the group's coordinator checks the consumer, and stores its verdict under that lane and serial.
- *   3. Publish: each target gets its batches from the producer of the lane, with the serial as its epoch.
+ *   3. Publish: each target gets its batch from the producer of the lane, with the serial as its epoch.
  *   4. Settle: the coordinator saves the positions. Until then, it hands their partitions to nobody.
- *   5. Finish: the home frees the lane and the parcels.
+ *   5. Finish: the home frees the lane and the parcel.
  *
  * After any failure, this leader or the next one repeats steps 2 to 5. The coordinator repeats its verdict, and the
  * targets find duplicates. Both ignore an earlier serial, so a delayed request does no harm.
  */
 import { Backoff } from '../../base/backoff.ts';
-import { groupBy } from '../../base/group-by.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Context } from '../../broker/feature.ts';
 import type { Claim, CommitId, HoldResult } from '../../machines/index.ts';
@@ -57,29 +56,24 @@ export class Commits {
     const { lane, serial, claim, parts } = commit;
     const home = this.#home;
     const id = { lane: home.partition * LANES + lane, serial };
-    const hasGroup = claim.group !== '';
     const run: RunningCommit = { commit, startedMs: this.#context.env.clock.monotonicMs(), failures: new Map() };
     this.running.add(run);
-    const held: HoldResult | undefined = hasGroup
-      ? await this.#insist(run, 'coordinator', () => this.#positions.hold(id, claim))
-      : { verdict: 'held' };
+    const held = await this.#insist(run, 'coordinator', () => this.#positions.hold(id, claim));
     if (held?.verdict === 'held') {
-      const targets = [...groupBy(parts, ({ target }) => target)];
-      await Promise.all(targets.map(([target, own]) => this.#publish(run, target, own)));
-      if (hasGroup) await this.#insist(run, 'coordinator', () => this.#positions.settle(id, claim.group));
+      await Promise.all(parts.map((part) => this.#publish(run, part)));
+      await this.#insist(run, 'coordinator', () => this.#positions.settle(id, claim.group));
     }
     this.running.delete(run);
     if (held === undefined || home.isEnded) return undefined;
-    for (const { index } of parts) home.uncache(index);
+    home.uncache(commit.index);
     // The client need not wait, because its next command follows this one in the log.
-    void this.#insist(run, 'home', () => home.propose({ kind: 'finish', lane, serial, verdict: held.verdict }));
+    void this.#insist(run, 'home', () => home.propose({ kind: 'finish', lane, serial }));
     return held.isSuperseded ? undefined : held;
   }
 
-  /** Each window is a step of its own, so that a target counts as stalled only until it accepts a batch again. */
-  async #publish(run: RunningCommit, target: number, parts: Part[]): Promise<void> {
-    while (parts.length > 0 && !this.#home.isEnded)
-      await this.#insist(run, target, () => this.#publisher.publish(run.commit, parts, run.failures.has(target)));
+  #publish(run: RunningCommit, part: Part): Promise<void> {
+    const { commit, failures } = run;
+    return this.#insist(run, part.target, () => this.#publisher.publish(commit, part, failures.has(part.target)));
   }
 
   /** Repeats a step until it succeeds. Once the leadership has ended, it begins none. */

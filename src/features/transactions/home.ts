@@ -5,8 +5,14 @@ import { unreadable } from '../../broker/stored-records.ts';
 import { type CatalogPartition, encode } from '../../machines/index.ts';
 import type { ParcelLog } from '../../node/index.ts';
 import { Allowance } from './allowance.ts';
-import { COMMAND, type Command, type Outcome, type Part, type TransactionMachine } from './machine/index.ts';
-import type { Predictions } from './predictions.ts';
+import {
+  COMMAND,
+  type Command,
+  type Commit,
+  type Outcome,
+  type Part,
+  type TransactionMachine,
+} from './machine/index.ts';
 
 const CACHE_BYTES_MAX = 4 * 1024 * 1024;
 const READS_MAX = 4;
@@ -15,7 +21,6 @@ export class Home {
   readonly groupId: number;
   readonly partition: number;
   readonly machine: TransactionMachine;
-  readonly predictions: Predictions;
   /** The leadership has ended, so no further step may begin. */
   isEnded = false;
   readonly #log: ParcelLog;
@@ -23,20 +28,14 @@ export class Home {
   /** The latest parcels, by index. */
   readonly #cache = new Map<number, readonly Uint8Array[]>();
   #cacheBytes = 0;
-  /** The parcels that are being read, by index. All targets of a logdrive consumer's commit share one parcel. */
+  /** The parcels that are being read, by index. All targets of a commit share one parcel. */
   readonly #reading = new Map<number, Promise<readonly Uint8Array[]>>();
   readonly #reads = new Allowance(READS_MAX);
 
-  constructor(
-    placed: Pick<CatalogPartition, 'groupId' | 'partition'>,
-    machine: TransactionMachine,
-    log: ParcelLog,
-    predictions: Predictions,
-  ) {
+  constructor(placed: Pick<CatalogPartition, 'groupId' | 'partition'>, machine: TransactionMachine, log: ParcelLog) {
     this.groupId = placed.groupId;
     this.partition = placed.partition;
     this.machine = machine;
-    this.predictions = predictions;
     this.#log = log;
   }
 
@@ -58,25 +57,12 @@ export class Home {
     const appended = await proposed;
     this.#proposals.delete(proposed);
     const outcome = expectAppended(appended).result as Outcome;
-    const index = (outcome.part ?? outcome.commit?.parts[0])?.index;
-    if (batches.length > 0 && index !== undefined && outcome.isRepeat !== true) {
-      this.#cache.set(index, batches);
+    if (batches.length > 0 && outcome.commit !== undefined) {
+      this.#cache.set(outcome.commit.index, batches);
       for (const { length } of batches) this.#cacheBytes += length;
       while (this.#cacheBytes > CACHE_BYTES_MAX) this.uncache(this.#cache.keys().next().value!);
     }
     return outcome;
-  }
-
-  /** Whether a batch or offsets of this transactional id are proposed and not applied yet. */
-  isAddingTo(id: string): boolean {
-    for (const command of this.#proposals.values())
-      if ((command.kind === 'stage' || command.kind === 'claim') && command.id === id) return true;
-    return false;
-  }
-
-  /** @throws LogError NOT_LEADER */
-  expectLeading(): Promise<void> {
-    return expectLeading(this.#log);
   }
 
   /** Resolves when the machine has applied all that any leader has proposed so far. @throws LogError NOT_LEADER */
@@ -85,22 +71,13 @@ export class Home {
     await expectLeading(this.#log);
   }
 
-  /** Frees the cached parcels of aborted transactions. */
-  tick(): void {
-    const { keepIndex = Infinity } = this.machine;
-    for (const index of this.#cache.keys()) {
-      if (index >= keepIndex) return;
-      this.uncache(index);
-    }
-  }
-
   uncache(index: number): void {
     for (const { length } of this.#cache.get(index) ?? []) this.#cacheBytes -= length;
     this.#cache.delete(index);
   }
 
   /** Returns a copy, because the target writes into it. */
-  async read({ index, at }: Part): Promise<Uint8Array> {
+  async read({ index }: Commit, { at }: Part): Promise<Uint8Array> {
     const batches = this.#cache.get(index) ?? (await (this.#reading.get(index) ?? this.#load(index)));
     return new Uint8Array(batches[at]!);
   }

@@ -1,5 +1,5 @@
 /**
- * The operations with which operators list, abort and resolve transactions, on any node.
+ * The operations with which operators list and resolve transactions, on any node.
  *
  * A home runs a commit from before its hold until after its settlement. So a hold is lost if it exists both before and
  * after a moment at which its home does not have the commit.
@@ -15,7 +15,7 @@ import {
   type TransactionInfo,
   type TransactionList,
 } from '../../protocol/index.ts';
-import { type HomeCalls, homeAmong } from './home-calls.ts';
+import type { HomeCalls } from './home-calls.ts';
 import { LANES } from './machine/index.ts';
 import { nameOfCommit, parseCommit } from './status.ts';
 
@@ -62,14 +62,6 @@ export class TransactionOperations {
     return { transactions: [...lost, ...known], ...(missing.length > 0 && { missing }) };
   }
 
-  async abortTransaction({ transactionalId }: FieldsOf<'abortTransaction'>): Promise<object> {
-    const sources = await this.#sources();
-    if (sources.length === 0) throw new LogError('NOT_FOUND', 'This cluster has no transactions.');
-    const { groupId, partition } = homeAmong(sources, transactionalId);
-    await this.#homes.requests.send(groupId, 'abort', { partition, abort: transactionalId }, this.#deadlineMs);
-    return {};
-  }
-
   async resolveTransaction({ commit, drop }: FieldsOf<'resolveTransaction'>): Promise<ResultOf<'resolveTransaction'>> {
     const { lane, serial } = parseCommit(commit);
     const home = (await this.#sources())[Math.floor(lane / LANES)];
@@ -87,7 +79,7 @@ export class TransactionOperations {
   async #groupOfLost(commit: string): Promise<string> {
     const { transactions, missing } = await this.listTransactions();
     const found = transactions.find((each) => each.commit === commit);
-    if (found?.state === 'lost') return found.group!;
+    if (found?.state === 'lost') return found.group;
     if (found === undefined) throw missing ? new LogError('NO_LEADER', missing[0]!.reason) : noCommit(commit);
     const remedy = 'To give up its records for a topic at which it is stalled, name it in --drop (API: `drop`).';
     throw new LogError('INVALID', `Commit ${commit} is still running. ${remedy}`);

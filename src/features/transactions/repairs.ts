@@ -1,21 +1,9 @@
-/** What an operator changes in a home. Each change is one entry, so a crash leaves it done or not done. */
+/** What an operator changes in a home. The change is one entry, so a crash leaves it done or not done. */
 import type { Context } from '../../broker/feature.ts';
 import type { CommitId } from '../../machines/index.ts';
 import { LogError } from '../../protocol/index.ts';
 import type { TransactionLeader } from './leader.ts';
 import { stalledRunsOf } from './status.ts';
-
-/** Ends an open transaction as its timeout would, so its producer is fenced. @throws LogError NOT_FOUND */
-export async function abortOpen({ home }: TransactionLeader, id: string): Promise<void> {
-  await home.confirm();
-  const session = home.machine.sessions.get(id);
-  if (session?.phase === 'open') {
-    await home.propose({ kind: 'expire', id, opened: session.opened, wasOpen: true });
-    if (home.machine.sessions.get(id)?.phase === 'fenced') return;
-  }
-  const what = `The transactional id ${JSON.stringify(id)} has no open transaction.`;
-  throw new LogError('NOT_FOUND', `${what} A commit that has begun cannot be aborted.`);
-}
 
 /**
  * Gives up the batches for the partitions of a topic at which a commit is stalled. The rest of the commit continues.

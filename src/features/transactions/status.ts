@@ -10,8 +10,6 @@ import { type Content, LANES } from './machine/index.ts';
 
 /** A commit of this age counts as stalled while one of its steps fails. An election takes less time. */
 const STALLED_MS = 10_000;
-/** How many open transactions one home lists. Its commits are all listed, because the lanes bound their number. */
-const OPEN_LISTED_MAX = 1_000;
 
 /** @param id Its lane counts across all homes, as it does for coordinators. */
 export function nameOfCommit({ lane, serial }: CommitId): string {
@@ -26,13 +24,7 @@ export function parseCommit(name: string): CommitId {
 }
 
 export function transactionsOf(context: Context, leader: TransactionLeader): readonly TransactionInfo[] {
-  const nowMs = context.env.clock.nowMs();
-  const oldest = [...leader.home.machine.open].sort((a, b) => a.opened - b.opened).slice(0, OPEN_LISTED_MAX);
-  const open = oldest.map((session): TransactionInfo => {
-    const ageMs = Math.max(0, Math.floor(nowMs - session.usedAtMs));
-    return { state: 'open', transactionalId: session.id, ...describeContent(context, session), ageMs };
-  });
-  return [...open, ...Array.from(leader.commits.running, (run) => describeCommit(context, leader, run))];
+  return Array.from(leader.commits.running, (run) => describeCommit(context, leader, run));
 }
 
 export function stalledRunsOf(context: Context, { commits }: TransactionLeader): readonly RunningCommit[] {
@@ -45,7 +37,6 @@ export function describeCommit(context: Context, { home }: TransactionLeader, ru
   return {
     state: failure === undefined ? 'committing' : 'stalled',
     commit: nameOfCommit({ lane: home.partition * LANES + commit.lane, serial: commit.serial }),
-    transactionalId: commit.id || undefined,
     ...describeContent(context, commit),
     ageMs: Math.floor(context.env.clock.monotonicMs() - startedMs),
     cause: failure && causeOf(context, ...failure),
@@ -54,9 +45,7 @@ export function describeCommit(context: Context, { home }: TransactionLeader, ru
 
 export function setGauges(context: Context, leaders: readonly TransactionLeader[]): void {
   const { metrics } = context;
-  const open = leaders.reduce((sum, { home }) => sum + home.machine.open.size, 0);
   const keptBytes = largestOf(leaders.map(({ home }) => home.keptBytes));
-  metrics.set('logdrive_transactions_open', open);
   metrics.set('logdrive_transactions_stalled', leaders.flatMap((leader) => stalledRunsOf(context, leader)).length);
   metrics.set('logdrive_transactions_log_used_ratio', keptBytes / HOME_BYTES_MAX);
 }
@@ -65,9 +54,9 @@ function isStalled({ env }: Context, { failures, startedMs }: RunningCommit): bo
   return failures.size > 0 && env.clock.monotonicMs() - startedMs >= STALLED_MS;
 }
 
-function describeContent({ host }: Context, { parts, claim }: Content): Omit<TransactionInfo, 'state'> {
+function describeContent({ host }: Context, { parts, claim }: Content): Omit<TransactionInfo, 'state' | 'commit'> {
   return {
-    group: claim.group || undefined,
+    group: claim.group,
     topics: [...new Set(parts.flatMap(({ target }) => host.catalog.topicOfGroup(target)?.name ?? []))].sort(),
     records: parts.reduce((sum, { count }) => sum + count, 0),
     bytes: parts.reduce((sum, { bytes }) => sum + bytes, 0),

@@ -32,13 +32,16 @@ export function expectNoJobNames({ name: topic }: CatalogTopic, batch: Uint8Arra
 }
 
 /**
- * Whether step 1 has to wait, because a target or an input is moving to another cluster. It is called in the
- * synchronous step that proposes the commit. A copy is an ordinary input, although it keeps an earlier demotion.
+ * Whether step 1 has to wait, because a target was deleted, or a target or an input is moving to another cluster. It is
+ * called in the synchronous step that proposes the commit. A copy is an ordinary input, although it keeps an earlier
+ * demotion.
  */
 export function awaitsTopic({ host: { catalog } }: Context, { parts, claim }: Content): boolean {
   const isClosed = (topic: CatalogTopic | undefined): boolean => topic !== undefined && isReadOnly(topic);
   const isLeaving = (topic: CatalogTopic | undefined): boolean =>
     topic?.demotion !== undefined && mirrorOf(topic) === undefined;
+  // The sender's catalog is stale. The topic may have been recreated, and a repeat will then find it.
+  if (parts.some(({ target }) => catalog.isDeleted(target))) return true;
   return (
     parts.some(({ target }) => isClosed(catalog.topicOfGroup(target))) ||
     claim.rows.some(({ topicId }) => isLeaving(catalog.topicById(topicId)))

@@ -4,8 +4,15 @@ import { mapBounded } from '../../../base/map-bounded.ts';
 import { LogError, SESSION_MS_MAX, SESSION_MS_MIN } from '../../../protocol/index.ts';
 import { type Call, checked, type Handlers } from '../call.ts';
 import { clusterOf } from '../topics/metadata.ts';
-import { expectTransactionalId, TRANSACTION_ERRORS } from '../transactions/refusals.ts';
-import { attempt, GROUP_ERRORS, type KafkaError, Refusal, type Status, statusOf } from '../wire/errors.ts';
+import {
+  attempt,
+  GROUP_ERRORS,
+  type KafkaError,
+  NO_TRANSACTIONS,
+  Refusal,
+  type Status,
+  statusOf,
+} from '../wire/errors.ts';
 import type { Requests } from '../wire/messages.ts';
 
 /** From this version, FindCoordinator takes a list of keys (KIP-699). */
@@ -52,17 +59,16 @@ export const GROUP_HANDLERS: Handlers<
   | 'DeleteGroups'
   | 'ConsumerGroupHeartbeat'
 > = checked({
-  async FindCoordinator({ key: only, keyType, coordinatorKeys }, { api, version, port, options }) {
-    const isTransaction = keyType === KEY_TYPES.transaction;
-    const errors = isTransaction ? TRANSACTION_ERRORS : GROUP_ERRORS;
+  async FindCoordinator({ key: only, keyType, coordinatorKeys }, { api, version, port }) {
     const { byNode } = clusterOf(api, port);
     const coordinators = await mapBounded(
       version >= MANY_COORDINATORS_VERSION ? coordinatorKeys : [only],
       async (key) => {
-        const result = await attempt({ ...errors, retriable: 'COORDINATOR_NOT_AVAILABLE' }, async () => {
-          if (isTransaction) expectTransactionalId(key, options);
-          else if (keyType !== KEY_TYPES.group) throw new Refusal('INVALID_REQUEST', 'logdrive has no share groups.');
-          const node = await api.coordinatorOf(key, isTransaction ? 'transactions' : 'groups');
+        const result = await attempt({ ...GROUP_ERRORS, retriable: 'COORDINATOR_NOT_AVAILABLE' }, async () => {
+          if (keyType === KEY_TYPES.transaction)
+            throw new Refusal(NO_TRANSACTIONS.error!, NO_TRANSACTIONS.errorMessage!);
+          if (keyType !== KEY_TYPES.group) throw new Refusal('INVALID_REQUEST', 'logdrive has no share groups.');
+          const node = await api.coordinatorOf(key);
           const broker = byNode.get(node) ?? port.brokerFor(undefined);
           if (broker === undefined) throw new LogError('NO_LEADER', `Node ${node} is down, or has no kafka.listen.`);
           return { nodeId: broker.nodeId, host: broker.host, port: broker.port };

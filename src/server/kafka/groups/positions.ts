@@ -35,21 +35,42 @@ const COMMIT_ERRORS: ErrorMapping = {
   TOO_LARGE: 'INVALID_COMMIT_OFFSET_SIZE',
 };
 
-type CommittedPartition = Requests['TxnOffsetCommit']['topics'][number]['partitions'][number];
+type CommittedPartition = Requests['OffsetCommit']['topics'][number]['partitions'][number];
 
 export const POSITION_HANDLERS: Handlers<'OffsetCommit' | 'OffsetFetch' | 'OffsetDelete'> = checked({
   async OffsetCommit(request, call) {
+    const { api } = call;
+    const rows: ClassicPosition[] = [];
+    const failures = new Map<CommittedPartition, Status>();
+    for (const { name, partitions } of request.topics) {
+      let topic: Promise<TopicInfo> | undefined;
+      for (const partition of partitions) {
+        await call.pace();
+        try {
+          topic ??= expectTopic(api, { name });
+          rows.push(await positionOf(api, await topic, partition));
+        } catch (error) {
+          failures.set(partition, failureOf(error, COMMIT_ERRORS));
+        }
+      }
+    }
     const claim = { ...memberOf(request), generation: request.generationIdOrMemberEpoch };
-    return await commitOffsets(request.topics, call, (positions) =>
-      askGroup(call, { kind: 'commit', ...claim, ...positions }),
-    );
+    const topicIds = [...new Set(rows.map(({ topicId }) => topicId))];
+    const status = await attempt(COMMIT_ERRORS, () => askGroup(call, { kind: 'commit', ...claim, topicIds, rows }));
+    const topics = request.topics.map(({ name, partitions }) => ({
+      name,
+      partitions: partitions.map((each) => ({
+        partitionIndex: each.partitionIndex,
+        ...(failures.get(each) ?? status),
+      })),
+    }));
+    return { topics };
   },
 
   async OffsetFetch(request, call) {
-    const isStable = request.requireStable && call.options.transactions;
     const fetch = ({ groupId, topics }: Pick<typeof request, 'groupId' | 'topics'>) =>
       attempt(GROUP_ERRORS, () =>
-        topics === null ? allPositions(groupId, isStable, call) : namedPositions(groupId, topics, isStable, call),
+        topics === null ? allPositions(groupId, call) : namedPositions(groupId, topics, call),
       );
     if (call.version >= MANY_GROUPS_VERSION) {
       const unique = distinct(request.groups, ({ groupId }) => groupId);
@@ -68,39 +89,6 @@ export const POSITION_HANDLERS: Handlers<'OffsetCommit' | 'OffsetFetch' | 'Offse
 
   OffsetDelete: (request, call) => attempt(GROUP_ERRORS, () => deletePositions(request, call)),
 });
-
-/** Hands the valid offsets to `save`. @returns the status of each partition. */
-export async function commitOffsets(
-  wanted: Requests['TxnOffsetCommit']['topics'],
-  call: Call,
-  save: (positions: { topicIds: readonly number[]; rows: readonly ClassicPosition[] }) => Promise<Status | undefined>,
-): Promise<{ topics: { name: string; partitions: (Status & { partitionIndex: number })[] }[] }> {
-  const { api } = call;
-  const rows: ClassicPosition[] = [];
-  const failures = new Map<CommittedPartition, Status>();
-  for (const { name, partitions } of wanted) {
-    let topic: Promise<TopicInfo> | undefined;
-    for (const partition of partitions) {
-      await call.pace();
-      try {
-        topic ??= expectTopic(api, { name });
-        rows.push(await positionOf(api, await topic, partition));
-      } catch (error) {
-        failures.set(partition, failureOf(error, COMMIT_ERRORS));
-      }
-    }
-  }
-  const topicIds = [...new Set(rows.map(({ topicId }) => topicId))];
-  const status = await attempt(COMMIT_ERRORS, () => save({ topicIds, rows }));
-  const topics = wanted.map(({ name, partitions }) => ({
-    name,
-    partitions: partitions.map((each) => ({
-      partitionIndex: each.partitionIndex,
-      ...(failures.get(each) ?? status),
-    })),
-  }));
-  return { topics };
-}
 
 async function deletePositions({ groupId: group, topics: wanted }: Requests['OffsetDelete'], call: Call) {
   const lookups = await mapBounded(
@@ -142,8 +130,8 @@ async function positionOf(api: BrokerApi, topic: TopicInfo, committed: Committed
   return { ...position, next: tail, onlyReplaces: true };
 }
 
-async function allPositions(group: string, isStable: boolean, call: Call) {
-  const rows = await askGroup(call, { kind: 'positions', group, topicIds: [], stable: isStable ? 'all' : undefined });
+async function allPositions(group: string, call: Call) {
+  const rows = await askGroup(call, { kind: 'positions', group, topicIds: [] });
   const topics = await mapBounded(
     groupBy(rows, ({ topicId }) => topicId),
     async ([id, own]) => {
@@ -154,12 +142,7 @@ async function allPositions(group: string, isStable: boolean, call: Call) {
   return { topics: topics.flat() };
 }
 
-async function namedPositions(
-  group: string,
-  wanted: NonNullable<Requests['OffsetFetch']['topics']>,
-  isStable: boolean,
-  call: Call,
-) {
+async function namedPositions(group: string, wanted: NonNullable<Requests['OffsetFetch']['topics']>, call: Call) {
   const { api } = call;
   const lookups = await mapBounded(
     groupBy(wanted, ({ name }) => name),
@@ -169,11 +152,7 @@ async function namedPositions(
       return { name, indexes, id, wasAllowed: mayDescribeTopic(api.rights, name) };
     },
   );
-  const topicIds = lookups.flatMap(({ id }) => id ?? []);
-  const keysOf = ({ id: topicId, indexes }: (typeof lookups)[number]) =>
-    topicId === undefined ? [] : Array.from(indexes, (partition) => ({ topicId, partition }));
-  const stable = isStable ? lookups.flatMap(keysOf) : undefined;
-  const rows = await askGroup(call, { kind: 'positions', group, topicIds, stable });
+  const rows = await askGroup(call, { kind: 'positions', group, topicIds: lookups.flatMap(({ id }) => id ?? []) });
   const saved = new Map(rows.map((row) => [`${row.topicId} ${row.partition}`, row]));
   const topics = lookups.map(({ name, indexes, id, wasAllowed }) => {
     const isAllowed = wasAllowed && mayDescribeTopic(api.rights, name);

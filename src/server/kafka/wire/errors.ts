@@ -41,15 +41,10 @@ export const CODES = {
   POLICY_VIOLATION: 44,
   OUT_OF_ORDER_SEQUENCE_NUMBER: 45,
   INVALID_PRODUCER_EPOCH: 47,
-  INVALID_TXN_STATE: 48,
-  INVALID_PRODUCER_ID_MAPPING: 49,
-  INVALID_TRANSACTION_TIMEOUT: 50,
-  CONCURRENT_TRANSACTIONS: 51,
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED: 53,
   SECURITY_DISABLED: 54,
   KAFKA_STORAGE_ERROR: 56,
   SASL_AUTHENTICATION_FAILED: 58,
-  UNKNOWN_PRODUCER_ID: 59,
   NON_EMPTY_GROUP: 68,
   GROUP_ID_NOT_FOUND: 69,
   FETCH_SESSION_ID_NOT_FOUND: 70,
@@ -89,6 +84,12 @@ export interface Status {
 export type ErrorMapping = Partial<Record<ErrorCode | 'retriable', KafkaError>>;
 
 export const DONE: Status = { errorCode: CODES.NONE, errorMessage: null };
+
+/** This error ends a transactional producer at once. After most others it retries until its timeout. */
+export const NO_TRANSACTIONS: Status = statusOf(
+  'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
+  'logdrive has no Kafka transactions. Remove transactional.id.',
+);
 
 export const TOPIC_ERRORS: ErrorMapping = {
   retriable: 'REQUEST_TIMED_OUT',
@@ -141,7 +142,6 @@ export const ROUTINE_ERRORS: ReadonlySet<KafkaError> = new Set([
   'TOPIC_ALREADY_EXISTS',
   'GROUP_ID_NOT_FOUND',
   'SECURITY_DISABLED',
-  'CONCURRENT_TRANSACTIONS',
 ] as const);
 
 export function statusOf(error: KafkaError, message = ''): Status {
