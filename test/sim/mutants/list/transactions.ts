@@ -48,7 +48,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'hold-ignores-the-grant',
     mistake: 'A consumer can commit a batch of a partition that it has lost.',
-    edits: [edit(COORDINATOR, "owner !== claim.consumer || (owner !== '' && grant !== row.grant)", 'false')],
+    edits: [edit(COORDINATOR, 'owner !== claim.consumer || grant !== row.grant', 'false')],
     ...TRANSFERS,
   },
   {
@@ -75,7 +75,7 @@ export const TESTED_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'running-commit-loses-its-parcels',
     mistake: 'A home does not keep the parcels of its running commits.',
-    edits: [edit(MACHINE, 'for (const { parts } of this.commits.values())', 'for (const { parts } of [])')],
+    edits: [edit(MACHINE, 'if (parts.length > 0) first =', 'if (false) first =')],
     test: 'test/features/transactions/commit-batch.test.ts',
   },
   {
@@ -117,7 +117,7 @@ export const TESTED_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'full-home-begins-transactions',
     mistake: 'A home above its byte limit begins further transactions.',
-    edits: [edit(`${FEATURE}/limits.ts`, 'this.#home.keptBytes > HOME_BYTES_MAX', 'false')],
+    edits: [edit(`${FEATURE}/limits.ts`, 'home.keptBytes > HOME_BYTES_MAX', 'false')],
     test: 'test/features/transactions/home.test.ts',
   },
   {
