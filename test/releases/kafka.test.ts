@@ -2,7 +2,6 @@
 import { Kafka, logLevel, type SASLOptions } from 'kafkajs';
 import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
-import { CODES } from '../../src/server/kafka/wire/errors.ts';
 import { TestCluster } from '../processes/support/test-cluster.ts';
 import { connectTo } from '../server/kafka/support/connect.ts';
 import { testCertificates } from '../support/certificates.ts';
@@ -73,40 +72,6 @@ test.runIf(hasReleased)(
     expect([...values].sort()).toEqual(['new 0', 'new 1', 'new 2', 'unread']);
   },
 );
-
-test.runIf(hasReleased)('transactions are refused beside a node of 0.8.0, and work after the upgrade', async () => {
-  await using cluster = await TestCluster.create({ released: { n1: '0.8.0', n2: '0.8.0', n3: '0.8.0' } });
-  await using client = await connect(cluster.nodes.map(({ address }) => address));
-  const brokers = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
-  await client.admin.createTopic({ name: 'orders' });
-  for (const [at, node] of cluster.nodes.entries()) {
-    await node.drain();
-    node.start({ flags: ['--kafka-listen', brokers[at]!, '--kafka-transactions'] });
-    await node.ready();
-    expect(await client.admin.run('cluster', {})).toMatchObject({ featureLevel: 13 });
-    const wanted = at < 2 ? CODES.TRANSACTIONAL_ID_AUTHORIZATION_FAILED : CODES.NONE;
-    const isAnswered = async () => {
-      using wire = await connectTo(brokers[at]!);
-      return (await wire.ask('FindCoordinator', { key: 'payments', keyType: 1 }, 3)).errorCode === wanted;
-    };
-    await eventually(isAnswered, { what: `the error code ${wanted}` });
-  }
-  const commit = async () => {
-    const producer = new Kafka({ brokers, ...QUIET }).producer({ transactionalId: 'payments', idempotent: true });
-    try {
-      await producer.connect();
-      const transaction = await producer.transaction();
-      await transaction.send({ topic: 'orders', messages: [{ value: 'paid' }] });
-      await transaction.commit();
-      return true;
-    } finally {
-      await producer.disconnect();
-    }
-  };
-  // KafkaJS does not repeat a commit when its coordinator moves.
-  await eventually(commit, { what: 'a commit' });
-  expect((await client.topic('orders', utf8).read()).records[0]).toMatchObject({ value: 'paid' });
-});
 
 test.runIf(hasReleased).each([
   ['0.2.0', 'plain'],

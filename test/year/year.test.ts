@@ -28,7 +28,7 @@ test('a steady mix of every feature stops growing, and jobs that wait all year k
   }
   expect.soft(growthOf(...peaks)).toEqual([]);
   expect.soft(peaks[1].get('.transactions: segment files')).toBeLessThanOrEqual(2 * 8);
-  expect.soft((await node.client.topic('receipts').tail()).offset).toBe((PAYMENTS + 1) * WEEKS);
+  expect.soft((await node.client.topic('receipts').tail()).offset).toBe(PAYMENTS * WEEKS);
 
   await node.idle();
   await shop.endYear();

@@ -1,35 +1,41 @@
 /** The positions that transactions hold in the coordinator. */
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import {
   Coordinator,
   type CoordinatorCommand,
   encodeCommand,
   rowOf,
 } from '../../../src/features/groups/machine/index.ts';
-import { type Claim, NO_CLAIM } from '../../../src/machines/index.ts';
-import { COORDINATOR_ROWS_MAX } from '../../../src/protocol/index.ts';
+import type { Claim } from '../../../src/machines/index.ts';
 import { encodeMachine, restoreMachine } from '../../machines/support/machine-bytes.ts';
 import { Led, TOPIC } from './support/led.ts';
 
 const ROW = { topicId: TOPIC, partition: 0, next: 5, term: 0, note: '', grant: 0, from: 0 };
-const CLAIM: Claim = { ...NO_CLAIM, group: 'g', rows: [ROW] };
+const CLAIM: Claim = { group: 'g', consumer: 'a', rows: [ROW] };
 const ID = { group: 'g', lane: 3, serial: 10 };
 const hold = (led: Led, more = {}) => led.wait(led.ask({ kind: 'hold', ...ID, claim: CLAIM, ...more }));
 const settle = (led: Led, more = {}) => led.wait(led.ask({ kind: 'settle', ...ID, ...more }));
 const positionIn = (machine: Coordinator) => rowOf(machine.group('g')!, ROW)?.position?.next;
 
+/** Joins the consumer `a`. @returns its claim. */
+async function claimIn(led: Led): Promise<Claim> {
+  return { ...CLAIM, rows: [{ ...ROW, grant: (await led.joined('a')).rows[0]!.grant }] };
+}
+
 test('nothing else changes a held position or its group, also after a snapshot', async () => {
-  const led = new Led();
-  await hold(led);
+  const led = new Led({ partitions: 1 });
+  const claim = await claimIn(led);
+  await hold(led, { claim });
   const machine = new Coordinator();
   restoreMachine(machine, encodeMachine(led.machine));
   const apply = (command: CoordinatorCommand) =>
     machine.apply(encodeCommand(command), { index: 9, appendTimeMs: 9 }).kind;
   const group = 'g';
+  expect(apply({ kind: 'hold', ...ID, lane: 4, verdict: 'held', claim })).toBe('held');
+  apply({ kind: 'remove', group, consumers: ['a'] });
   expect(apply({ kind: 'save', group, consumer: '', rows: [{ ...ROW, ifWas: undefined }] })).toBe('held');
   expect(apply({ kind: 'delete-positions', group, rows: [ROW] })).toBe('held');
   expect(apply({ kind: 'delete-group', group })).toBe('held');
-  expect(apply({ kind: 'hold', ...ID, lane: 4, verdict: 'held', claim: CLAIM })).toBe('held');
   const owner = { id: 'o', instance: '', startedAtMs: 0, topics: [], sessionMs: 1, revokeMs: 1 };
   expect(apply({ kind: 'join', group, isLock: true, ...owner })).toBe('wrong-kind');
   apply({ kind: 'set-expiry', group, afterMs: 1 });
@@ -44,7 +50,7 @@ test('the owner cannot save a held position, and its successor waits for it', as
   const led = new Led({ partitions: 1 });
   const row = { ...ROW, grant: (await led.joined('a')).rows[0]!.grant, ifWas: undefined };
   expect(encodeMachine(led.machine)[0]).toBe(1);
-  await hold(led, { claim: { ...CLAIM, consumer: 'a', rows: [row] } });
+  await hold(led, { claim: { ...CLAIM, rows: [row] } });
   expect(encodeMachine(led.machine)[0]).toBe(3);
   await expect(led.wait(led.ask({ kind: 'save', group: 'g', consumer: 'a', rows: [row] }))).rejects.toMatchObject({
     code: 'NOT_YET',
@@ -60,7 +66,7 @@ test('the owner cannot save a held position, and its successor waits for it', as
 test('the owner can save the start of its held batch, but cannot rewind', async () => {
   const led = new Led({ partitions: 1 });
   const row = { ...ROW, from: 2, grant: (await led.joined('a')).rows[0]!.grant };
-  await hold(led, { claim: { ...CLAIM, consumer: 'a', rows: [row] } });
+  await hold(led, { claim: { ...CLAIM, rows: [row] } });
   const save = (next: number, ifWas?: number) =>
     led.wait(led.ask({ kind: 'save', group: 'g', consumer: 'a', rows: [{ ...row, next, ifWas }] }));
   await save(2);
@@ -72,31 +78,25 @@ test('the owner can save the start of its held batch, but cannot rewind', async 
 });
 
 test('a repeated or delayed request holds nothing', async () => {
-  const led = new Led();
-  await hold(led);
+  const led = new Led({ partitions: 1 });
+  const claim = await claimIn(led);
+  await hold(led, { claim });
   await settle(led);
-  expect(await hold(led)).toMatchObject({ verdict: 'held' });
-  expect(await hold(led, { serial: 9 })).toMatchObject({ isSuperseded: true });
+  expect(await hold(led, { claim })).toMatchObject({ verdict: 'held' });
+  expect(await hold(led, { claim, serial: 9 })).toMatchObject({ isSuperseded: true });
   expect(led.machine.holds.of('g')).toEqual([]);
 });
 
 test.each([0, 2_000])('deleting an input %i ms after its hold was proposed leaves no position', async (afterMs) => {
-  const led = new Led();
+  const led = new Led({ partitions: 1 });
+  const claim = await claimIn(led);
   led.commitMs = 1_000;
-  const held = led.ask({ kind: 'hold', ...ID, claim: CLAIM });
+  const held = led.ask({ kind: 'hold', ...ID, claim });
   await led.time.advance(afterMs);
   led.topics.delete(TOPIC);
   await led.time.advance(3_000);
   expect(await held).toMatchObject({ verdict: 'held' });
   await settle(led);
-  expect(led.machine.group('g')).toBeUndefined();
-});
-
-test('a full coordinator refuses the transaction', async () => {
-  const led = new Led();
-  const size = { rows: COORDINATOR_ROWS_MAX, noteBytes: 0 };
-  vi.spyOn(led.machine, 'size', 'get').mockReturnValue(size);
-  vi.spyOn(led.machine, 'sizeOf').mockReturnValue(size);
-  expect(await hold(led)).toMatchObject({ verdict: 'full' });
+  await led.wait(led.ask({ kind: 'remove', group: 'g', consumer: 'a' }));
   expect(led.machine.group('g')).toBeUndefined();
 });

@@ -5,164 +5,140 @@ import type { AppendResult } from '../../../src/broker/api.ts';
 import type { Context } from '../../../src/broker/feature.ts';
 import { Commits, type Positions } from '../../../src/features/transactions/commits.ts';
 import { Home } from '../../../src/features/transactions/home.ts';
-import { HOME_BYTES_MAX, Limits, SESSIONS_MAX } from '../../../src/features/transactions/limits.ts';
-import { COMMAND, type Command, LANES, TransactionMachine } from '../../../src/features/transactions/machine/index.ts';
-import { Predictions } from '../../../src/features/transactions/predictions.ts';
+import { awaitsRoom, HOME_BYTES_MAX } from '../../../src/features/transactions/limits.ts';
+import {
+  COMMAND,
+  type Command,
+  type Content,
+  LANES,
+  TransactionMachine,
+} from '../../../src/features/transactions/machine/index.ts';
 import { Publisher } from '../../../src/features/transactions/publisher.ts';
-import { encode, NO_CLAIM } from '../../../src/machines/index.ts';
+import { awaitsTopic } from '../../../src/features/transactions/targets.ts';
+import { encode } from '../../../src/machines/index.ts';
 import type { ParcelLog } from '../../../src/node/index.ts';
 import { SimTime, simEnv } from '../../broker/support/sim-env.ts';
 import { encodeMachine, restoreMachine } from '../../machines/support/machine-bytes.ts';
 
 const MIB = 1024 * 1024;
 const DELETED = 4;
-const WRITER = { id: 'a', producerId: 7, epoch: 0 };
-const HEAD = { target: 5, count: 2, bytes: 90, sequence: 0 };
-const ROW = { topicId: 1, partition: 2, next: 9, term: 3, note: 'é', grant: 4, from: 6 };
-const CLAIM = { group: 'g', consumer: '', member: 'm', generation: 8, rows: [ROW] };
-const OPEN = { kind: 'open', ...WRITER } as const;
-const STAGE = { kind: 'stage', ...WRITER, ...HEAD, mayBegin: false } as const;
-const END = { kind: 'end', ...WRITER, isCommit: true, opened: 2 } as const;
-const WHOLE = { kind: 'whole', parts: [HEAD], claim: { ...CLAIM, consumer: 'c', member: '' } } as const;
-const init = (id: string): Command => ({ kind: 'init', id, producerId: 0, epoch: 0, timeoutMs: 60_000, freshId: 7 });
+const HEAD = { target: 5, count: 2, bytes: 90 };
+const ROW = { topicId: 1, partition: 2, next: 9, term: 3, grant: 4, from: 6 };
+const CLAIM = { group: 'g', consumer: 'c', rows: [ROW] };
+const COMMIT = { kind: 'commit', parts: [HEAD], claim: CLAIM } as const;
+const OF_OTHER_GROUP = { ...COMMIT, claim: { ...CLAIM, group: 'other' } };
+const FINISH = { kind: 'finish', lane: 0, serial: 1_000 } as const;
 
-function led() {
+function led(keptBytes = 0) {
   const [time, machine] = [new SimTime(), new TransactionMachine()];
   const counts = { entries: 0, reads: 0, appends: 0 };
   const applied = (bytes: Uint8Array) => machine.apply(bytes, { index: ++counts.entries, appendTimeMs: 1_000 });
   const log = {
     propose: async (bytes: Uint8Array) => ({ kind: 'appended', result: applied(bytes) }),
     parcelAt: async () => [new Uint8Array(++counts.reads)],
-    bytesFrom: () => HOME_BYTES_MAX + 1,
+    bytesFrom: () => keptBytes,
   } as unknown as ParcelLog;
   const context = {
     env: simEnv(time, 1, [], { isOver: false, skewMs: 0 }),
-    removalClock: { isExpired: () => false },
     host: {
       catalog: {
         isDeleted: (target: number) => target === DELETED,
         topicOfGroup: (id: number) => ({ id }),
+        topicById: (id: number) => ({ id }),
         partitionOf: () => ({ partition: 0 }),
       },
     },
     produce: { append: () => new Promise(() => ++counts.appends) },
   } as unknown as Context;
-  const home = new Home({ groupId: 9, partition: 0 }, machine, log, new Predictions(context));
-  const limits = new Limits(context, home, { running: new Set() } as Commits);
+  const home = new Home({ groupId: 9, partition: 0 }, machine, log);
+  const delays = (content: Content) => awaitsRoom(home, { running: new Set() }, content);
   const apply = (command: Command) => applied(encode(COMMAND, command));
-  return { context, time, home, machine, counts, limits, apply, publisher: new Publisher(context, home) };
+  return { context, time, home, machine, counts, delays, apply, publisher: new Publisher(context, home) };
 }
 
-test('a home above its byte limit begins nothing, and lets open transactions end', () => {
-  const { limits, apply } = led();
-  for (const command of [init('a'), OPEN, STAGE, init('b')]) apply(command);
-  const refusals = (...commands: Command[]) => commands.map((command) => limits.refusalOf(command));
-  expect(refusals(WHOLE, { ...OPEN, id: 'b' })).toEqual(['busy', 'busy']);
-  expect(refusals(OPEN, STAGE, END)).toEqual([undefined, undefined, undefined]);
-  apply({ ...END, isCommit: false });
-  expect(refusals(WHOLE)).toEqual([undefined]);
+test('a home above its byte limit begins nothing', () => {
+  const { delays, apply } = led(HOME_BYTES_MAX + 1);
+  apply(COMMIT);
+  expect(delays(OF_OTHER_GROUP)).toBe(true);
+  apply(FINISH);
+  expect(delays(OF_OTHER_GROUP)).toBe(false);
 });
 
 test('a batch for a deleted target is not committed without its output', () => {
-  expect(led().limits.refusalOf({ ...WHOLE, parts: [HEAD, { ...HEAD, target: DELETED }] })).toBe('busy');
+  const { context } = led();
+  expect(awaitsTopic(context, COMMIT)).toBe(false);
+  expect(awaitsTopic(context, { ...COMMIT, parts: [HEAD, { ...HEAD, target: DELETED }] })).toBe(true);
 });
 
 test('the retry of a batch that is still being proposed takes no lane', async () => {
-  const { home, limits } = led();
-  const proposed = home.propose(WHOLE);
-  const ofOtherGroup = { ...WHOLE, claim: { ...WHOLE.claim, group: 'other' } };
-  expect([limits.delays(WHOLE), limits.delays(ofOtherGroup)]).toEqual([true, false]);
+  const { home, delays } = led();
+  const proposed = home.propose(COMMIT);
+  expect([delays(COMMIT), delays(OF_OTHER_GROUP)]).toEqual([true, false]);
   await proposed;
 });
 
-test('the positions of a transaction are limited together', () => {
-  const { limits, apply } = led();
-  const claim = (partition: number): Command => ({
-    kind: 'claim',
-    opened: 2,
-    ...WRITER,
-    claim: {
-      ...CLAIM,
-      rows: Array.from({ length: 150 }, (_, topicId) => ({ ...ROW, topicId, partition, note: 'n'.repeat(4_000) })),
-    },
-  });
-  for (const command of [init('a'), OPEN, claim(0)]) apply(command);
-  expect([limits.refusalOf(END), limits.refusalOf(claim(1))]).toEqual([undefined, 'too-large']);
-  apply(claim(1));
-  expect(limits.refusalOf(END)).toBe('too-large');
-});
-
-test('at the limit of ids, the oldest idle one is forgotten, and a snapshot is encoded in chunks', async () => {
-  const { time, machine, limits, apply } = led();
-  for (const command of [init('a'), OPEN]) apply(command);
-  for (let n = 0; n < SESSIONS_MAX; n += 1) apply(init(`${n}`));
-  expect(limits.refusalOf(init('new'))).toBeUndefined();
-  limits.tick();
-  await time.advance(1);
-  expect(['a', '0', '1'].map((id) => machine.sessions.has(id))).toEqual([true, false, true]);
-  expect([...machine.freeze().encode()].length).toBeGreaterThanOrEqual(100);
+test('a snapshot is encoded in chunks', () => {
+  const { machine, apply } = led();
+  const parts = Array.from({ length: 100 }, (_, target) => ({ ...HEAD, target }));
+  for (let n = 0; n < 100; n += 1) apply({ ...COMMIT, parts });
+  expect([...machine.freeze().encode()].length).toBeGreaterThanOrEqual(10);
 });
 
 test('publishing has bounded memory, and retries take none from first attempts', async () => {
   const { time, counts, publisher } = led();
-  const commit = { lane: 0, serial: 1, id: '', parts: [], claim: NO_CLAIM };
-  const part = { ...HEAD, bytes: MIB, index: 1, at: 0, before: 0 };
-  for (const isRetry of [true, false]) for (let n = 0; n < 50; n += 1) void publisher.publish(commit, [part], isRetry);
+  const commit = { lane: 0, serial: 1, index: 1, parts: [], claim: CLAIM };
+  const part = { ...HEAD, bytes: MIB, at: 0 };
+  for (const isRetry of [true, false]) for (let n = 0; n < 50; n += 1) void publisher.publish(commit, part, isRetry);
   await time.advance(1);
   expect(counts).toMatchObject({ appends: 2 + 8, reads: 1 });
 });
 
 test.each([false, true])('topics that hang delay no batch for another topic (retries: %s)', async (isRetry) => {
   const { time, counts, publisher } = led();
-  const commit = { lane: 0, serial: 1, id: '', parts: [], claim: NO_CLAIM };
-  const part = { ...HEAD, bytes: 4 * MIB, index: 1, at: 0, before: 0 };
-  for (let n = 0; n < 30; n += 1) void publisher.publish(commit, [{ ...part, target: 10 + (n % 3) }], isRetry);
+  const commit = { lane: 0, serial: 1, index: 1, parts: [], claim: CLAIM };
+  const part = { ...HEAD, bytes: 4 * MIB, at: 0 };
+  for (let n = 0; n < 30; n += 1) void publisher.publish(commit, { ...part, target: 10 + (n % 3) }, isRetry);
   await time.advance(1);
   const hanging = counts.appends;
-  void publisher.publish(commit, [part], isRetry);
+  void publisher.publish(commit, part, isRetry);
   await time.advance(1);
   expect([hanging, counts.appends]).toEqual([3, 4]);
 });
 
 test('a target that accepts batches again delays no commit while the rest is published', async () => {
   const { context, time, home, apply } = led();
-  const stages = [0, 2].map((sequence) => ({ ...STAGE, bytes: MIB, sequence }));
-  for (const command of [init('a'), OPEN, ...stages, END]) apply(command);
+  apply({ ...OF_OTHER_GROUP, parts: [HEAD, { ...HEAD, target: 6 }] });
   vi.spyOn(context.produce, 'append')
     .mockRejectedValueOnce(new Error('no leader'))
+    .mockReturnValueOnce(new Promise(() => undefined))
     .mockResolvedValueOnce({ isDuplicate: true } as AppendResult);
-  const commits = new Commits(context, {} as Positions, home);
-  const limits = new Limits(context, home, commits);
+  const positions: Positions = { hold: async () => ({ verdict: 'held' }), settle: async () => undefined };
+  const commits = new Commits(context, positions, home);
   await time.advance(1);
-  expect(limits.delays(WHOLE)).toBe(true);
+  expect(awaitsRoom(home, commits, COMMIT)).toBe(true);
   await time.advance(100);
-  expect([commits.running.size, limits.delays(WHOLE)]).toEqual([1, false]);
+  expect([commits.running.size, awaitsRoom(home, commits, COMMIT)]).toEqual([1, false]);
 });
 
 test('without a free lane, a commit waits before its records are stored', () => {
-  const { limits, apply } = led();
-  for (let n = 1; n < LANES; n += 1) apply(WHOLE);
-  expect(limits.delays(WHOLE)).toBe(false);
-  apply(WHOLE);
-  expect(limits.delays(WHOLE)).toBe(true);
+  const { delays, apply } = led();
+  for (let n = 1; n < LANES; n += 1) apply(COMMIT);
+  expect(delays(COMMIT)).toBe(false);
+  apply(COMMIT);
+  expect(delays(COMMIT)).toBe(true);
 });
 
 test('drop keeps its bytes', () => {
   const bytes = encode(COMMAND, { kind: 'drop', lane: 1, serial: 2, targets: [3] });
-  expect(Buffer.from(bytes).toString('hex')).toBe('0900000000000000010000000000000002000000010000000000000003');
+  expect(Buffer.from(bytes).toString('hex')).toBe('0300000000000000010000000000000002000000010000000000000003');
 });
 
 /** A changed file is a new format, not an update: nodes of different versions apply the same log. */
 test('commands and states keep their bytes, also on a replica that starts from a snapshot', () => {
   const commands: readonly Command[] = [
-    init('a'),
-    OPEN,
-    STAGE,
-    { kind: 'claim', ...WRITER, claim: CLAIM, opened: 2 },
-    END,
-    WHOLE,
-    { kind: 'finish', lane: 0, serial: 1_000, verdict: 'held' },
-    { kind: 'expire', id: 'a', opened: 2, wasOpen: false },
+    COMMIT,
+    { ...OF_OTHER_GROUP, parts: [HEAD, { ...HEAD, target: 6 }] },
+    FINISH,
     { kind: 'drop', lane: 1, serial: 1_000, targets: [HEAD.target] },
   ];
   const { machine, apply } = led();

@@ -31,7 +31,7 @@ async function stall(): Promise<string> {
   await expect(billing.commit(BOTH)).rejects.toMatchObject({ code: 'TIMEOUT' });
   expect(await listed()).toMatchObject([{ state: 'committing' }]);
   await billing.cluster.time.advance(6_000);
-  return (await listed())[0]!.commit!;
+  return (await listed())[0]!.commit;
 }
 
 async function attention(): Promise<readonly string[]> {
@@ -81,9 +81,9 @@ test('resolve clears a hold whose commit is lost, and the group repeats its inpu
   await billing.commit(BOTH);
   const [lost] = await listed();
   expect(lost).toMatchObject({ state: 'lost', group: 'billing' });
-  await billing.run('resolveTransaction', { commit: lost!.commit! });
+  await billing.run('resolveTransaction', { commit: lost!.commit });
   expect([await listed(), await billing.position()]).toEqual([[], undefined]);
-  await expect(billing.run('resolveTransaction', { commit: lost!.commit! })).rejects.toMatchObject(NOT_FOUND);
+  await expect(billing.run('resolveTransaction', { commit: lost!.commit })).rejects.toMatchObject(NOT_FOUND);
   await billing.commit(BOTH);
   expect(await billing.position()).toBe(1);
 });
@@ -93,25 +93,6 @@ test('a commit that ends during a list is not lost', async () => {
   const hold = { group: 'billing', lane: 0, serial: 1 };
   vi.spyOn(Groups.prototype, 'listHolds').mockResolvedValueOnce({ answers: [hold], missing: [] });
   expect(await listed()).toEqual([]);
-});
-
-test('abort discards an open transaction and fences its producer, but leaves a commit alone', async () => {
-  const abort = (): Promise<unknown> => billing.run('abortTransaction', { transactionalId: 'shop' });
-  const first = await billing.open();
-  await first.stage('mails', 'aborted');
-  await billing.cluster.time.advance(1_000);
-  expect(await listed()).toMatchObject([{ state: 'open', transactionalId: 'shop', topics: ['mails'], records: 1 }]);
-  expect(billing.gauge('logdrive_transactions_open')).toBe(1);
-  await abort();
-  await expect(first.commit()).rejects.toMatchObject({ reason: 'fenced' });
-
-  const second = await billing.open();
-  await second.stage('mails', 'committed');
-  await billing.stopMails();
-  await expect(second.commit()).rejects.toMatchObject({ reason: 'busy' });
-  await expect(abort()).rejects.toMatchObject(NOT_FOUND);
-  await billing.startMails();
-  expect(await billing.values('mails')).toEqual(['committed']);
 });
 
 test('a list names the partitions that it could not ask', async () => {

@@ -1,19 +1,18 @@
 /** The steps of the argument in target-gate.ts, on a leader whose catalog and log lag as the test decides. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { beforeEach, expect, test, vi } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import type { Context } from '../../../src/broker/feature.ts';
 import { nodePlatform } from '../../../src/client/index.ts';
 import { Home } from '../../../src/features/transactions/home.ts';
 import { TransactionLeader } from '../../../src/features/transactions/leader.ts';
-import { type Command, TransactionMachine } from '../../../src/features/transactions/machine/index.ts';
-import { Predictions } from '../../../src/features/transactions/predictions.ts';
+import { TransactionMachine } from '../../../src/features/transactions/machine/index.ts';
 import { TargetGate } from '../../../src/features/transactions/target-gate.ts';
-import { Catalog, type CatalogCommand, type CatalogTopic, NO_CLAIM } from '../../../src/machines/index.ts';
+import { Catalog, type CatalogCommand, NO_CLAIM } from '../../../src/machines/index.ts';
 import type { ParcelLog } from '../../../src/node/index.ts';
 
 const topicId = 2;
-const PART = { target: 1, count: 1, bytes: 1, sequence: 0 };
-const WHOLE: Command = { kind: 'whole', parts: [PART], claim: NO_CLAIM };
+const PART = { target: 1, count: 1, bytes: 1 };
+const COMMIT = { kind: 'commit', parts: [PART], claim: NO_CLAIM } as const;
 const FLAG = { kind: 'flag-target', topicId } as const;
 const DRAIN = { kind: 'drain-target', topicId } as const;
 const STREAMS = { kind: 'begin-streams', name: 'out' } as const;
@@ -50,7 +49,7 @@ beforeEach(() => {
     levels: { catchUpWithCatalog: async () => missed.splice(0).map(apply) },
     topics: { change: (command: CatalogCommand) => sleep(100, apply(command)) },
   } as unknown as Context;
-  home = new Home({ groupId: 9, partition: 0 }, machine, log as unknown as ParcelLog, new Predictions(context));
+  home = new Home({ groupId: 9, partition: 0 }, machine, log as unknown as ParcelLog);
   gate = new TargetGate(context, home);
 });
 
@@ -69,12 +68,12 @@ test('the flag and streams refuse each other, and a drain that a use has interru
 test('a new leader does not trust a flag that was cleared before its term', async () => {
   apply(FLAG);
   missed = [DRAIN, { kind: 'clear-target', topicId, drainIndex: 4 }, STREAMS];
-  await expect(gate.pass(WHOLE, () => home.propose(WHOLE))).rejects.toThrow('has streams');
+  await expect(gate.pass(COMMIT, () => home.propose(COMMIT))).rejects.toThrow('has streams');
 });
 
 test('a drain learns of its change, and waits for a commit that is still being proposed', async () => {
   missed = [FLAG];
-  void home.propose(WHOLE);
+  void home.propose(COMMIT);
   expect([await gate.drain(topicId, 'demotion'), missed]).toEqual([false, []]);
 });
 
@@ -83,24 +82,11 @@ test('a deposed leader confirms no drain', async () => {
   await expect(gate.drain(topicId, 'demotion')).rejects.toMatchObject({ code: 'NOT_LEADER' });
 });
 
-test('no batch overtakes the one that flags their topic', async () => {
-  const served: number[] = [];
-  const stage = (sequence: number): Promise<number> =>
-    gate.pass({ kind: 'stage', id: 'a', producerId: 1, epoch: 0, ...PART, sequence, mayBegin: false }, async () =>
-      served.push(sequence),
-    );
-  await Promise.all([stage(0), sleep(50).then(() => stage(1))]);
-  expect(served).toEqual([0, 1]);
-});
-
-test('a commit waits for a demoted input whose offsets are still being proposed', async () => {
-  const positions = { hold: async () => ({ verdict: 'held' as const }), settle: async () => undefined };
-  const leader = new TransactionLeader(context, positions, home);
-  const writer = { id: 'a', producerId: 1, epoch: 0 };
-  await leader.answer({ kind: 'init', ...writer, timeoutMs: 1_000, freshId: 1 }, []);
-  await leader.answer({ kind: 'open', ...writer }, []);
-  vi.spyOn(catalog, 'topicById').mockReturnValue({ demotion: {} } as CatalogTopic);
-  const rows = [{ topicId, partition: 0, next: 1, term: 0, note: '', grant: 0, from: 0 }];
-  void leader.answer({ kind: 'claim', ...writer, claim: { ...NO_CLAIM, group: 'g', rows }, opened: 1 }, []);
-  expect(await leader.answer({ kind: 'end', ...writer, isCommit: true, opened: 1 }, [])).toEqual({ refusal: 'busy' });
+test('a commit waits for a target that was demoted after its sender had checked it', async () => {
+  apply(FLAG);
+  const demotion = { reason: 'switch', clusterId: 'other' } as const;
+  missed = [{ kind: 'set-demotion', topicId, epoch: 1, demotion }];
+  const positions = { hold: async () => ({ verdict: 'gone' as const }), settle: async () => undefined };
+  expect(await new TransactionLeader(context, positions, home).answer(COMMIT, [])).toEqual({});
+  expect(home.machine.commits.size).toBe(0);
 });

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { TargetGate } from '../../../src/features/transactions/target-gate.ts';
-import { decodeRecords, type NewRecord } from '../../../src/protocol/index.ts';
+import { decodeRecords } from '../../../src/protocol/index.ts';
 import { THREE } from '../../broker/support/clients.ts';
 import { killAll } from '../../broker/support/endings.ts';
 import { Billing, BOTH } from './support/billing.ts';
@@ -41,26 +41,24 @@ describe('a staged batch arrives', () => {
 
   test.each(Object.keys(changes))('after %s', async (change) => {
     const value = 'x'.repeat(5_000);
-    const open = await billing.open();
-    await open.stage(topic, value);
+    const finish = await billing.begin([{ topic, value }]);
     await changes[change]!();
-    await open.commit();
+    await finish();
     expect(await billing.values(topic)).toEqual([value]);
   });
 
   test('unless its topic was deleted, even if that was created again', async () => {
-    const open = await billing.open();
-    for (const name of [topic, 'mails']) await open.stage(name, 'a');
+    const finish = await billing.begin(BOTH);
     await billing.run('deleteTopic', { topic });
     await billing.cluster.createTopic(topic);
-    await open.commit();
-    expect([await billing.values(topic), await billing.values('mails')]).toEqual([[], ['a']]);
+    await finish();
+    expect([await billing.values(topic), await billing.values('mails')]).toEqual([[], ['mail']]);
   });
 });
 
 describe('the name of a job', () => {
-  /** Stores a named job through an outbox, and returns its record. */
-  async function namedJobIn(topic: string): Promise<NewRecord> {
+  /** Stores a named job through an outbox, and returns a copy of its record. */
+  async function namedJobIn(topic: string): Promise<object> {
     const records = [{ topic, value: 'a', name: 'welcome' }];
     const { outbox, id } = await billing.run('prepare', { outbox: 'shop', records });
     await billing.run('decide', { outbox, id, verdict: 'commit', waitMs: 1_000 });
@@ -68,23 +66,20 @@ describe('the name of a job', () => {
     const page = await billing.cluster.wait(
       billing.api.read({ ...request, start: { kind: 'earliest' }, level: 'any' }),
     );
-    return decodeRecords(page.batches[0]!)[0]!;
+    const job = decodeRecords(page.batches[0]!)[0]!;
+    const headers = Object.fromEntries(job.headers.map(({ key, value }) => [key, Buffer.from(value).toString()]));
+    return { key: job.key && Buffer.from(job.key).toString(), value: 'a', headers };
   }
 
   test.each(['invoices', 'chats'])('is refused in headers that were copied from %s', async (source) => {
     await billing.run('createTopic', { name: 'chats', streams: true });
-    const job = await namedJobIn(source);
-    await expect((await billing.open()).stage('invoices', job)).rejects.toThrow('named job "welcome"');
-    const headers = Object.fromEntries(job.headers!.map(({ key, value }) => [key, Buffer.from(value).toString()]));
-    const copy = { topic: 'invoices', key: job.key && Buffer.from(job.key).toString(), value: 'a', headers };
+    const copy = { topic: 'invoices', ...(await namedJobIn(source)) };
     await expect(billing.commit([...BOTH, copy])).rejects.toThrow('named job "welcome"');
     expect(await billing.values('mails')).toEqual([]);
   });
 
   test('is accepted in a header that has no effect in the target', async () => {
-    const open = await billing.open();
-    await open.stage('mails', await namedJobIn('invoices'));
-    await open.commit();
+    await billing.commit([{ topic: 'mails', ...(await namedJobIn('invoices')) }]);
     expect(await billing.values('mails')).toEqual(['a']);
   });
 });
@@ -92,12 +87,11 @@ describe('the name of a job', () => {
 describe('the switch to streams', () => {
   const enable = (): Promise<unknown> => billing.run('enableStreams', { topic: 'invoices' });
 
-  test('waits for an open transaction, which can continue, and then refuses transactions', async () => {
-    const open = await billing.open();
-    await open.stage('invoices', 'a');
+  test('waits for a commit, which can continue, and then refuses transactions', async () => {
+    const finish = await billing.begin([{ topic: 'invoices', value: 'a' }]);
     await expect(enable()).rejects.toMatchObject({ code: 'NOT_YET' });
-    await open.stage('invoices', 'b');
-    await open.commit();
+    await finish();
+    await billing.commit([{ topic: 'invoices', value: 'b' }], { from: 1 });
     await enable();
     await expect(billing.commit(BOTH)).rejects.toThrow('has streams');
     expect(await billing.values('invoices')).toEqual(['a', 'b']);
@@ -109,17 +103,16 @@ describe('the switch to streams', () => {
   });
 
   test('is refused if a transaction uses a home that has drained already', async () => {
-    // These ids have different homes.
-    const [first, second] = [await billing.open('a'), await billing.open('b')];
-    await first.stage('invoices', 'a');
+    // These groups have different homes.
+    const finishFirst = await billing.begin([{ topic: 'invoices', value: 'a' }], 'a');
     using drain = vi.spyOn(TargetGate.prototype, 'drain');
     const enabling = billing.api.run('enableStreams', { topic: 'invoices' }).catch((error: Error) => error.message);
     const drained = (): number => drain.mock.settledResults.filter(({ type }) => type === 'fulfilled').length;
     await billing.cluster.until(() => drained() === 7, 'the other homes have drained');
-    await second.stage('invoices', 'b');
-    await first.commit();
+    const finishSecond = await billing.begin([{ topic: 'invoices', value: 'b' }], 'b');
+    await finishFirst();
     expect(await billing.cluster.wait<unknown>(enabling)).toContain('transactions that have not ended');
-    await second.commit();
+    await finishSecond();
     expect(await billing.values('invoices')).toEqual(['a', 'b']);
   });
 });
@@ -144,28 +137,5 @@ describe('a demotion', () => {
     await billing.setDemoted('orders', false);
     await billing.commit(BOTH);
     expect(await outcome()).toEqual([['invoice'], ['mail'], 1]);
-  });
-
-  test('of a target does not wait for an open transaction, whose commit waits instead', async () => {
-    const open = await billing.open();
-    for (const topic of ['invoices', 'mails']) await open.stage(topic, 'a');
-    await billing.setDemoted('mails');
-    await expect(open.commit()).rejects.toMatchObject({ reason: 'busy' });
-    expect(await billing.values('invoices')).toEqual([]);
-    await billing.setDemoted('mails', false);
-    await open.commit();
-    expect([await billing.values('invoices'), await billing.values('mails')]).toEqual([['a'], ['a']]);
-  });
-
-  test('leaves no open transaction that could commit after a failback', async () => {
-    const topic = 'invoices';
-    const open = await billing.open();
-    await open.stage(topic, 'a');
-    await billing.setDemoted(topic);
-    await billing.run('setMirror', { topic, mirror: { source: 'us', clusterId: 'other', topicId: 1, epoch: 1 } });
-    await billing.cluster.time.advance(1_000);
-    await billing.run('promoteTopic', { topic });
-    await expect(open.commit()).rejects.toMatchObject({ reason: 'fenced' });
-    expect(await billing.values(topic)).toEqual([]);
   });
 });

@@ -13,7 +13,7 @@ test('a node reports the leaders that only its peer reaches, until they die', as
   const viewOf = async (id: string) => {
     const api = cluster.broker(id);
     const topics = await Promise.all(['orders', 'single'].map((name) => api.locateTopic({ name })));
-    const coordinators = await Promise.all([...'abcdefgh'].map((group) => api.coordinatorOf(group, 'groups')));
+    const coordinators = await Promise.all([...'abcdefgh'].map((group) => api.coordinatorOf(group)));
     const leaders = topics.flatMap(({ partitions }) => partitions.map(({ leader }) => leader));
     return { brokers: [...clusterOf(api, ORDINARY_PORT).byNode.keys()], leaders, coordinators };
   };

@@ -1,6 +1,5 @@
 /** A node with small segments, whose clock leaps, and whose use of disk and memory can be measured. */
 import { EventEmitter } from 'node:events';
-import type { BrokerApi } from '../../../src/api/index.ts';
 import {
   type Client,
   type ConnectOptions,
@@ -68,11 +67,6 @@ export class AgingNode implements AsyncDisposable {
 
   get nowMs(): number {
     return Math.floor(this.#time.nowMs);
-  }
-
-  /** For the requests that only Kafka's listener makes. */
-  get api(): BrokerApi {
-    return this.#server.broker!;
   }
 
   connect(options: ConnectOptions = {}): Client {

@@ -1,7 +1,6 @@
 /** An application that uses every feature, with the same work in each round. Every topic has a retention. */
 import { type Client, type Job, json, type Outbox, utf8 } from '../../../src/client/index.ts';
 import { SCHEDULES_TOPIC } from '../../../src/protocol/index.ts';
-import { batchOf } from '../../broker/support/sim-cluster.ts';
 import type { AgingNode } from './aging-node.ts';
 
 export const HOUR_MS = 3_600_000;
@@ -177,7 +176,6 @@ export class Shop {
     await chats.stream(`deleted-${round}`).delete();
   }
 
-  /** A pipeline, and Kafka producers that take a new id for each transaction, as Flink's do. */
   async #transactions(round: number): Promise<void> {
     const payments = this.#client.topic('payments', utf8);
     await payments.appendBatch(Array(PAYMENTS).fill({ value: 'paid' }));
@@ -189,17 +187,6 @@ export class Shop {
       },
       { exactlyOnce: true, maxRecords: 1 },
     );
-    const { api } = this.#node;
-    for (const fate of ['committed', 'aborted', 'abandoned']) {
-      const writer = { id: `${fate}-${round}`, producerId: round, epoch: 0 };
-      await api.transact({ kind: 'init', ...writer, producerId: 0, timeoutMs: 1_000, freshId: round }, 'any');
-      const { opened } = await api.transact({ kind: 'open', ...writer }, 'any');
-      const producer = { id: 'ab'.repeat(16), epoch: 0, sequence: 0 };
-      const batch = batchOf([TEXT.repeat(20)], this.#node.nowMs);
-      await api.append({ topic: { name: 'receipts' }, partition: 0, batch, producer, writer, redirect: false });
-      if (fate !== 'abandoned')
-        await api.transact({ kind: 'end', ...writer, isCommit: fate === 'committed', opened: opened! }, 'any');
-    }
   }
 
   /** A process that lives for a moment, with a user, topic, queues, groups, locks and a schedule of its own. */

@@ -66,18 +66,15 @@ const OF_EXPIRY: readonly CoordinatorCommand[] = [
   },
 ];
 
-const claim = {
-  group: 'report',
-  consumer: '',
-  member: 'm',
-  generation: 2,
-  rows: [{ topicId: 7, partition: 0, next: 12, term: 4, note: 'é', grant: 0, from: 0 }],
-};
+const row = { topicId: 7, partition: 0, next: 2 ** 50 + 1, term: 4, grant: 3, from: 2 ** 50 };
+const claim = { group: 'billing', consumer: 'c1', rows: [row] };
+const nextClaim = { ...claim, rows: [{ ...row, from: row.next, next: row.next + 1 }] };
 const OF_TRANSACTIONS: readonly CoordinatorCommand[] = [
   { kind: 'hold', lane: 1_024, serial: 2 ** 40, verdict: 'held', claim },
-  { kind: 'settle', group: 'report', lane: 1_024, serial: 2 ** 40 },
-  { kind: 'hold', lane: 0, serial: 1, verdict: 'stale', claim },
-  { kind: 'hold', lane: 1, serial: 1, verdict: 'held', claim },
+  { kind: 'settle', group: 'billing', lane: 1_024, serial: 2 ** 40 },
+  { kind: 'hold', lane: 0, serial: 1, verdict: 'gone', claim: nextClaim },
+  { kind: 'hold', lane: 2, serial: 1, verdict: 'held', claim },
+  { kind: 'hold', lane: 1, serial: 1, verdict: 'held', claim: nextClaim },
 ];
 
 function hexOf(bytes: Uint8Array): string {
@@ -124,8 +121,12 @@ test('drop-hold saves nothing, and the next commit of a lane ends a lost hold in
   const lost = encodeCommand({ kind: 'hold', lane: 1, serial: 1, verdict: 'held', claim });
   const drop = encodeCommand({ kind: 'drop-hold', group: claim.group, lane: 1, serial: 1 });
   const next = encodeCommand({ kind: 'hold', lane: 1, serial: 2, verdict: 'held', claim: { ...claim, group: 'g' } });
-  expect(applied([lost, drop, next])).toEqual(applied([next]));
-  expect(applied([lost, next])).toEqual(applied([next]));
+  const leave = encodeCommand({ kind: 'remove', group: claim.group, consumers: ['c1', 'c2'] });
+  // The group has no saved position, so only the hold keeps it.
+  const held = [...COMMANDS.slice(0, 3).map(encodeCommand), lost, leave];
+  expect(applied(held)).not.toEqual(applied([...held, drop]));
+  expect(applied([...held, drop, next])).toEqual(applied([next]));
+  expect(applied([...held, next])).toEqual(applied([next]));
 });
 
 test('delete-positions keeps its bytes, and deletes nothing beside an owned partition', () => {

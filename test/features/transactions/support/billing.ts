@@ -1,26 +1,15 @@
 /** Three nodes, on which transactions read `orders`, and append to `invoices` and to `mails`, which has one replica. */
+import { expect } from 'vitest';
 import type { BrokerApi, BrokerOptions } from '../../../../src/api/index.ts';
-import {
-  crc32cPortable,
-  encodeRecordBatch,
-  type FieldsOf,
-  type NewRecord,
-  type OperationName,
-  type ResultOf,
-} from '../../../../src/protocol/index.ts';
+import type { FieldsOf, OperationName, ResultOf } from '../../../../src/protocol/index.ts';
 import { append, leaderOf, started, THREE, valuesOn } from '../../../broker/support/clients.ts';
 import type { SimCluster } from '../../../broker/support/sim-cluster.ts';
+import { stallCommits } from './stalls.ts';
 
 export const BOTH: readonly object[] = [
   { topic: 'invoices', value: 'invoice' },
   { topic: 'mails', value: 'mail' },
 ];
-
-/** The open transaction of a Kafka producer. */
-export interface Open {
-  stage(topic: string, record: string | NewRecord): Promise<unknown>;
-  commit(): Promise<unknown>;
-}
 
 export class Billing {
   readonly cluster: SimCluster;
@@ -57,30 +46,27 @@ export class Billing {
   /** Commits the output of one order, as a logdrive consumer. */
   async commit(records: readonly object[], options: { group?: string; from?: number } = {}): Promise<void> {
     const { group = 'billing', from = 0 } = options;
+    await this.run('commitBatch', { ...(await this.#batchOf(group, from)), records });
+  }
+
+  /** Begins a commit, and stalls it before it publishes. @returns a function that lets it finish. */
+  async begin(records: readonly object[], group = 'billing'): Promise<() => Promise<void>> {
+    const stall = stallCommits(group);
+    // The request may time out, or lose its node. The saved position shows the result.
+    void Promise.allSettled([this.api.run('commitBatch', { ...(await this.#batchOf(group, 0)), records })]);
+    await this.cluster.until(() => stall.isReached, 'the hold');
+    return async () => {
+      stall.end();
+      await this.cluster.time.advance(2_000);
+      expect(await this.position(group)).toBe(1);
+    };
+  }
+
+  async #batchOf(group: string, from: number): Promise<FieldsOf<'commitBatch'>> {
     const member = { group, consumer: 'c1' };
     const joining = { ...member, topics: ['orders'], waitMs: 10_000, sessionMs: 120_000 };
     const { grant } = (await this.run('syncConsumer', joining)).partitions[0]!;
-    await this.run('commitBatch', { ...member, topic: 'orders', partition: 0, grant, from, next: from + 1, records });
-  }
-
-  async open(id = 'shop'): Promise<Open> {
-    const transact: BrokerApi['transact'] = (...request) => this.cluster.wait(this.api.transact(...request));
-    const init = { kind: 'init', id, producerId: 0, epoch: 0, timeoutMs: 600_000, freshId: 7 } as const;
-    const { producerId, epoch } = await transact(init, 'any');
-    const writer = { id, producerId: producerId!, epoch: epoch! };
-    const { opened } = await transact({ kind: 'open', ...writer }, 'any');
-    const sequences = new Map<string, number>();
-    return {
-      stage: (name, given) => {
-        const record = typeof given === 'string' ? { value: Buffer.from(given) } : given;
-        const batch = encodeRecordBatch([record], { nowMs: 1, crc32c: crc32cPortable });
-        const producer = { id: 'ab'.repeat(16), epoch: 0, sequence: sequences.get(name) ?? 0 };
-        sequences.set(name, producer.sequence + 1);
-        const request = { topic: { name }, partition: 0, batch, producer, writer, redirect: false };
-        return this.cluster.wait(this.api.append(request));
-      },
-      commit: () => transact({ kind: 'end', ...writer, isCommit: true, opened: opened! }, 'any'),
-    };
+    return { ...member, topic: 'orders', partition: 0, grant, from, next: from + 1 };
   }
 
   async stopMails(): Promise<void> {
