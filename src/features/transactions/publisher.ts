@@ -1,6 +1,6 @@
 /**
- * Step 3 of a commit: appends its batches to their targets. A batch always has the same producer, epoch and sequence, so
- * the target stores it once, however many leaders send it.
+ * Step 3 of a commit: appends its batches to their targets. A batch always has the same producer, epoch and sequence,
+ * so the target stores it once, however many leaders send it.
  */
 import type { Caller } from '../../broker/api.ts';
 import type { Context } from '../../broker/feature.ts';

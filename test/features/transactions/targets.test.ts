@@ -111,6 +111,7 @@ describe('the switch to streams', () => {
     await billing.cluster.until(() => drained() === 7, 'the other homes have drained');
     const finishSecond = await billing.begin([{ topic: 'invoices', value: 'b' }], 'b');
     await finishFirst();
+    expect(drain.mock.settledResults.slice(0, 8).map(({ value }) => value)).toEqual(Array(8).fill(true));
     expect(await billing.cluster.wait<unknown>(enabling)).toContain('transactions that have not ended');
     await finishSecond();
     expect(await billing.values('invoices')).toEqual(['a', 'b']);
