@@ -48,7 +48,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'hold-ignores-the-grant',
     mistake: 'A consumer can commit a batch of a partition that it has lost.',
-    edits: [edit(COORDINATOR, 'owner !== claim.consumer || grant !== row.grant', 'false')],
+    edits: [edit(COORDINATOR, 'owner !== claim.consumer || grant !== row.grant', 'group === undefined')],
     ...TRANSFERS,
   },
   {
@@ -119,6 +119,12 @@ export const TESTED_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A home above its byte limit begins further transactions.',
     edits: [edit(`${FEATURE}/limits.ts`, 'home.keptBytes > HOME_BYTES_MAX', 'false')],
     test: 'test/features/transactions/home.test.ts',
+  },
+  {
+    id: 'sync-ignores-holds',
+    mistake: 'Only OffsetFetch waits for a running commit, and SyncGroup does not.',
+    edits: [edit('src/features/groups/classic-groups.ts', '!(await this.#isSettled(request.group))', 'false')],
+    test: 'test/server/kafka/held-positions.test.ts',
   },
   {
     id: 'hold-outlives-its-input',
