@@ -58,7 +58,8 @@ export class TransactionOperations {
     const lost = after.answers
       .filter((hold) => suspects.has(nameOfCommit(hold)))
       .map((hold): TransactionInfo => ({ state: 'lost', commit: nameOfCommit(hold), group: hold.group, topics: [] }));
-    const missing = [...homes.missing, ...new Set([...before.missing, ...after.missing])];
+    const coordinators = new Map([...before.missing, ...after.missing].map((each) => [each.partition, each]));
+    const missing = [...homes.missing, ...coordinators.values()];
     return { transactions: [...lost, ...known], ...(missing.length > 0 && { missing }) };
   }
 

@@ -24,6 +24,6 @@ export async function dropStalled(
   if (parts.length === 0) {
     throw new LogError('NOT_FOUND', 'That commit is not stalled at that topic.');
   }
-  await home.propose({ kind: 'drop', lane, serial, targets: [...new Set(parts.map(({ target }) => target))] });
+  await home.propose({ kind: 'drop', lane, serial, targets: parts.map(({ target }) => target) });
   return parts.reduce((sum, { count }) => sum + count, 0);
 }

@@ -34,10 +34,12 @@ export function stalledRunsOf(context: Context, { commits }: TransactionLeader):
 export function describeCommit(context: Context, { home }: TransactionLeader, run: RunningCommit): TransactionInfo {
   const { commit, startedMs, failures } = run;
   const [failure] = isStalled(context, run) ? failures : [];
+  // The stored commit lacks the parts that an operator has dropped.
+  const stored = home.machine.commits.get(commit.lane);
   return {
     state: failure === undefined ? 'committing' : 'stalled',
     commit: nameOfCommit({ lane: home.partition * LANES + commit.lane, serial: commit.serial }),
-    ...describeContent(context, commit),
+    ...describeContent(context, stored?.serial === commit.serial ? stored : commit),
     ageMs: Math.floor(context.env.clock.monotonicMs() - startedMs),
     cause: failure && causeOf(context, ...failure),
   };

@@ -66,6 +66,7 @@ test('resolve drops only a stalled part, also for the next leader', async () => 
   const settle = vi.spyOn(Groups.prototype, 'settle').mockRejectedValue(new Error('no coordinator'));
   expect(await billing.run('resolveTransaction', { commit, drop: 'mails' })).toEqual({ records: 1 });
   await billing.cluster.until(() => settle.mock.calls.length > 0, 'step 4');
+  expect(await listed()).toMatchObject([{ topics: ['invoices'], records: 1 }]);
   for (const id of THREE) await billing.cluster.crash(id);
   settle.mockRestore();
   await billing.cluster.startAll();
@@ -99,4 +100,13 @@ test('a list names the partitions that it could not ask', async () => {
   for (const id of THREE) if (id !== billing.on) await billing.cluster.crash(id);
   await billing.cluster.time.advance(1_500);
   expect((await billing.run('listTransactions', {})).missing).toHaveLength(8 + 16);
+});
+
+test('a list that asks the coordinators twice names a missing one once', async () => {
+  await billing.commit(BOTH);
+  vi.spyOn(Groups.prototype, 'listHolds').mockImplementation(async () => ({
+    answers: [{ group: 'billing', lane: 0, serial: 1 }],
+    missing: [{ partition: 3, reason: 'no leader' }],
+  }));
+  expect((await billing.run('listTransactions', {})).missing).toHaveLength(1);
 });
