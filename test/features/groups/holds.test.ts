@@ -100,3 +100,13 @@ test.each([0, 2_000])('deleting an input %i ms after its hold was proposed leave
   await led.wait(led.ask({ kind: 'remove', group: 'g', consumer: 'a' }));
   expect(led.machine.group('g')).toBeUndefined();
 });
+
+test('deleting an input that only a hold names leaves no position', async () => {
+  const led = new Led({ partitions: 1 });
+  expect(await hold(led, { claim: await claimIn(led) })).toMatchObject({ verdict: 'held' });
+  await led.wait(led.ask({ kind: 'remove', group: 'g', consumer: 'a' }));
+  led.topics.delete(TOPIC);
+  await led.time.advance(3_000);
+  await settle(led);
+  expect(led.machine.group('g')).toBeUndefined();
+});
