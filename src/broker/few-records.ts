@@ -3,7 +3,8 @@
  * nodes and the user's quota.
  */
 import { crc32c } from '../partition/index.ts';
-import { type KeyedRecord, LogError, readBatchHeader, seenIn, thinBatch, visitKeys } from '../protocol/index.ts';
+import { type KeyedRecord, LogError, readBatchHeader, seenIn, visitKeys } from '../protocol/index.ts';
+import { thinBatch } from '../protocol/thin-batch.ts';
 import type { ReadRequest, ReadResult } from './api.ts';
 
 /** The size of the first read, which is usually enough for a few records. */

@@ -29,14 +29,8 @@ import {
   StorageError,
 } from '../../storage/index.ts';
 import { deletesKey } from '../protocol/empty-values.ts';
-import {
-  type CompactionOptions,
-  hasPlainRecords,
-  type KeyedRecord,
-  LogError,
-  thinBatch,
-  visitKeys,
-} from '../protocol/index.ts';
+import { type CompactionOptions, hasPlainRecords, type KeyedRecord, LogError, visitKeys } from '../protocol/index.ts';
+import { thinBatch } from '../protocol/thin-batch.ts';
 import { plainOf } from './compressed-entries.ts';
 import type { Reads } from './reads.ts';
 import type { CleanPoint, CleanPointFile } from './state/clean-point.ts';

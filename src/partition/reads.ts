@@ -23,8 +23,8 @@ import {
   readBatchHeader,
   splitBatches,
   statedBy,
-  thinBatch,
 } from '../protocol/index.ts';
+import { thinBatch } from '../protocol/thin-batch.ts';
 import { IndexedBatch } from './indexed-batch.ts';
 import { type Page, Pages } from './pages.ts';
 import { CommitFeed, type FeedWaiter, type WakeReason } from './state/commit-feed.ts';

@@ -39,7 +39,7 @@ export * from './records.ts';
 export * from './small-bytes.ts';
 export type * from './stored-schedules.ts';
 export * from './streams.ts';
-export { type BatchPart, hasPlainRecords, type KeyedRecord, thinBatch, visitKeys, withoutFirst } from './thin-batch.ts';
+export { type BatchPart, hasPlainRecords, type KeyedRecord, visitKeys, withoutFirst } from './thin-batch.ts';
 export * from './timelines.ts';
 export * from './topic-id.ts';
 export * from './topics.ts';

@@ -4,7 +4,8 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, type TopicSpec, utf8 } from '../../src/client/index.ts';
 import { gapBatch } from '../../src/protocol/copied-batch.ts';
-import { crc32cPortable, encodeRecordBatch, MARKER_HEADER, patchBatch, thinBatch } from '../../src/protocol/index.ts';
+import { crc32cPortable, encodeRecordBatch, MARKER_HEADER, patchBatch } from '../../src/protocol/index.ts';
+import { thinBatch } from '../../src/protocol/thin-batch.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { copyTopic, EPOCH, listOf, openWriter } from '../support/copies.ts';
 import { eventually } from '../support/eventually.ts';

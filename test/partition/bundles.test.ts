@@ -7,8 +7,8 @@ import {
   encodeRecordBatch,
   MARKER_HEADER,
   patchBatch,
-  thinBatch,
 } from '../../src/protocol/index.ts';
+import { thinBatch } from '../../src/protocol/thin-batch.ts';
 import { batchOf } from './support/entries.ts';
 import { Replica, type ReplicaOptions } from './support/replica.ts';
 

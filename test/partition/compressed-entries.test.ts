@@ -8,7 +8,8 @@ import { CacheBudget, TailCache } from '../../src/partition/state/tail-cache.ts'
 import { thinSegments } from '../../src/partition/thinning.ts';
 import { arrivalOf, withHeaderOf, withRecords } from '../../src/protocol/compressed-batch.ts';
 import { CODECS } from '../../src/protocol/decompress.ts';
-import { patchBatch, thinBatch } from '../../src/protocol/index.ts';
+import { patchBatch } from '../../src/protocol/index.ts';
+import { thinBatch } from '../../src/protocol/thin-batch.ts';
 import { NodeTimers } from '../../src/server/node-env.ts';
 import { compactEntry, crc32c, type LogEntry } from '../../storage/index.ts';
 import { batchOf } from '../server/kafka/support/requests.ts';

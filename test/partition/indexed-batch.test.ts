@@ -1,7 +1,8 @@
 /** Copying single records out of a batch, of which some may have been removed. */
 import { expect, test } from 'vitest';
 import { IndexedBatch } from '../../src/partition/index.ts';
-import { crc32cPortable, decodeRecords, encodeRecordBatch, thinBatch, verifyBatch } from '../../src/protocol/index.ts';
+import { crc32cPortable, decodeRecords, encodeRecordBatch, verifyBatch } from '../../src/protocol/index.ts';
+import { thinBatch } from '../../src/protocol/thin-batch.ts';
 
 test('arbitrary ranges of records are copied, even from a compacted batch', () => {
   const records = Array.from({ length: 8 }, (_, at) => ({ value: Buffer.from(`v${at}`) }));

@@ -6,12 +6,12 @@ import {
   decodeRecords,
   encodeRecordBatch,
   LogError,
-  thinBatch,
   verifyBatch,
   visitKeys,
   withoutFirst,
 } from '../../src/protocol/index.ts';
 import { writeBatchHeader } from '../../src/protocol/record-batch.ts';
+import { thinBatch } from '../../src/protocol/thin-batch.ts';
 
 const keyed = (key: string, timestampMs: number) => ({ key: Buffer.from(key), value: Buffer.from(key), timestampMs });
 const batch = encodeRecordBatch([keyed('a', 7), keyed('b', 9), keyed('c', 8)], { nowMs: 0, crc32c: crc32cPortable });

@@ -11,8 +11,8 @@ import {
   type NewRecord,
   patchBatch,
   readBatchHeader,
-  thinBatch,
 } from '../../src/protocol/index.ts';
+import { thinBatch } from '../../src/protocol/thin-batch.ts';
 import { answerOf, recordsOrFault, shownRecord } from '../../src/server/http/read.ts';
 
 const PARTITION = 2;

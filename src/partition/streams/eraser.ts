@@ -23,14 +23,8 @@
  *   - Snapshots hold no records, and a backup reads what readers see.
  */
 import { crc32c, type Log, type LogEntry, type LogIndex, type Offset, StorageError } from '../../../storage/index.ts';
-import {
-  hasPlainRecords,
-  type KeyedRecord,
-  LogError,
-  splitBatches,
-  thinBatch,
-  visitKeys,
-} from '../../protocol/index.ts';
+import { hasPlainRecords, type KeyedRecord, LogError, splitBatches, visitKeys } from '../../protocol/index.ts';
+import { thinBatch } from '../../protocol/thin-batch.ts';
 import { plainOf } from '../compressed-entries.ts';
 import type { Reads } from '../reads.ts';
 import type { SnapshotOutcome } from '../snapshots/snapshots.ts';

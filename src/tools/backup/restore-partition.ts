@@ -2,7 +2,8 @@
 
 import { crc32c } from '../../../storage/index.ts';
 import type { Client } from '../../client/index.ts';
-import { LogError, readBatchHeader, splitBatches, thinBatch, visitKeys } from '../../protocol/index.ts';
+import { LogError, readBatchHeader, splitBatches, visitKeys } from '../../protocol/index.ts';
+import { thinBatch } from '../../protocol/thin-batch.ts';
 import { expectNoEmptyValue, losesEmptyValues } from '../copy/compaction.ts';
 import { inOrder } from '../copy/concurrently.ts';
 import { CopyWriter } from '../copy/copy-writer.ts';

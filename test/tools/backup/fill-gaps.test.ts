@@ -8,8 +8,8 @@ import {
   encodeRecordBatch,
   patchBatch,
   readBatchHeader,
-  thinBatch,
 } from '../../../src/protocol/index.ts';
+import { thinBatch } from '../../../src/protocol/thin-batch.ts';
 import { fillGaps, tombstones } from '../../../src/tools/copy/fill-gaps.ts';
 import { crc32c } from '../../../storage/index.ts';
 

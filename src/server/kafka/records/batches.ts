@@ -33,10 +33,10 @@ import {
   markerIn,
   type ProducerTuple,
   readBatchHeader,
-  thinBatch,
   verifyBatch,
   visitKeys,
 } from '../../../protocol/index.ts';
+import { thinBatch } from '../../../protocol/thin-batch.ts';
 import type { Call, KafkaContext } from '../call.ts';
 import { Refusal } from '../wire/errors.ts';
 import type { Gap } from './gaps.ts';
