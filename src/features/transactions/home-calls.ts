@@ -47,7 +47,7 @@ interface Types {
   readonly transaction: TransactionInfo;
 }
 
-const CALLS: CallTable<typeof ROWS, Types> = defineCalls<typeof ROWS, Types>(ROWS, {
+export const CALLS: CallTable<typeof ROWS, Types> = defineCalls<typeof ROWS, Types>(ROWS, {
   purpose: (value) => value === 'demotion' || value === 'streams',
   transaction: having({ state: isText, topics: listOf(isText), ageMs: isCount }),
 });

@@ -64,10 +64,12 @@ export type { SavedDeadJobs, SavedGroup, SavedQueue, TopicState } from './summar
 
 /**
  * The state of each folder of src/features, and of schedules, in the order of import. Streams have none of their own:
- * their index is rebuilt from the records.
+ * their index is rebuilt from the records. An unfinished transaction has not moved its group's position, so the
+ * consumer of a copy repeats it.
  */
-export const FEATURES: Readonly<Record<string, FeatureState<never> | 'in the records'>> = {
+export const FEATURES: Readonly<Record<string, FeatureState<never> | 'in the records' | 'repeated'>> = {
   streams: 'in the records',
+  transactions: 'repeated',
   [JOB_LEVEL]: jobLevelState,
   [PARCELS]: parcelsState,
   [QUEUES]: queuesState,
