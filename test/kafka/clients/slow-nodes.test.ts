@@ -1,6 +1,7 @@
 /** Most producers are not idempotent by default, so the retry of a refused batch would land behind later batches. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
+import { sampleProcess } from '../../../bench/process-use.ts';
 import { whilePaused } from '../../processes/support/paused.ts';
 import { eventually } from '../../support/eventually.ts';
 import { ListenerCluster } from '../support/listener-cluster.ts';
@@ -9,7 +10,9 @@ import { CLIENTS, driverOf, HAS_CLIENTS, nameOf } from './drivers.ts';
 
 /** The node is stopped for most of each round, as under an exhausted CPU quota. */
 const STOPPED_MS = 300;
-const RUNNING_MS = 15;
+/** CPU time, because a node on a busy machine would finish no tick in so little elapsed time. */
+const QUOTA_SECONDS = 0.015;
+const POLL_MS = 5;
 const WRITE_EVERY_MS = 20;
 const VALUE = 'x'.repeat(400);
 
@@ -25,9 +28,10 @@ test.skipIf(!HAS_CLIENTS)('producers with default settings keep their order on a
     keys.push(...added);
     for (const producer of producers) producer.write(added.map((key) => `${key} ${VALUE}`));
   };
+  const cpuSeconds = async (): Promise<number> => (await sampleProcess(node.pid)).cpuSeconds;
   const starve = async (): Promise<void> => {
-    await whilePaused(node, () => sleep(STOPPED_MS));
-    await sleep(RUNNING_MS);
+    const before = await whilePaused(node, () => sleep(STOPPED_MS).then(cpuSeconds));
+    while ((await cpuSeconds()) - before < QUOTA_SECONDS) await sleep(POLL_MS);
   };
   write(100);
   for (const [at, client] of CLIENTS.entries()) {
