@@ -28,7 +28,7 @@ test.skipIf(!HAS_CLIENTS)('producers with default settings keep their order on a
     keys.push(...added);
     for (const producer of producers) producer.write(added.map((key) => `${key} ${VALUE}`));
   };
-  const cpuSeconds = async (): Promise<number> => (await sampleProcess(node.pid)).cpuSeconds;
+  const cpuSeconds = async (): Promise<number> => (await sampleProcess(node.pid!)).cpuSeconds;
   const starve = async (): Promise<void> => {
     const before = await whilePaused(node, () => sleep(STOPPED_MS).then(cpuSeconds));
     while ((await cpuSeconds()) - before < QUOTA_SECONDS) await sleep(POLL_MS);
