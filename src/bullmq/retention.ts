@@ -1,7 +1,7 @@
 /**
  * Applies the counts and ages of `removeOnComplete` and `removeOnFail`, once for all jobs that end within a second.
- * Each rule counts back from the end of its own job, so it removes no job that has ended later. The ends of jobs in
- * different processes are compared by the millisecond.
+ * Each rule counts back from the end of its own job, so it removes no job that has ended later. Jobs with the same
+ * end time, such as those of one batch, are removed in the order in which they were added.
  */
 
 import { mapBounded } from '../base/map-bounded.ts';
