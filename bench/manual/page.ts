@@ -101,7 +101,7 @@ function sectionText(measured: readonly Measured[]): string {
 
 function comparisonRow({ label, nodes, other, ratio }: Compared): string[] {
   const { logdriveMedian, peerMedian, unit } = ratio;
-  return [label, `${nodes}`, summary([logdriveMedian], unit), other, summary([peerMedian], unit), speedup(ratio)];
+  return [label, `${nodes}`, summary([logdriveMedian], unit), other, summary([peerMedian], unit), advantage(ratio)];
 }
 
 function headlineRows({ step: { headline }, result }: Measured): string[][] {
@@ -124,11 +124,12 @@ function ownTable(measured: readonly Measured[]): string {
   return table(['Command', 'Measurement', 'Result'], rows);
 }
 
-/** How many times as fast logdrive is, also where the figure is a time. It is bold where the peer wins. */
-function speedup({ ratios, better }: Ratio): string {
-  const factors = better === 'higher' ? ratios : ratios.map((ratio) => 1 / ratio);
-  const text = summary(factors, '');
-  return median(factors) < 1 ? `**${text}**` : text;
+/** Divides the two figures of the row, so that a reader can check the result. It is bold where the peer wins. */
+function advantage({ logdriveMedian, peerMedian, ratios, better }: Ratio): string {
+  const factorOf = (ratio: number): number => (better === 'higher' ? ratio : 1 / ratio);
+  const factor = factorOf(logdriveMedian / peerMedian);
+  const text = `${rounded(factor)} ${range(ratios.map(factorOf))}`;
+  return factor < 1 ? `**${text}**` : text;
 }
 
 function peerTable(measured: readonly Measured[]): string {
@@ -147,8 +148,12 @@ function table(head: readonly string[], rows: readonly (readonly string[])[]): s
 
 /** The median, followed by minimum and maximum if there are several samples. */
 function summary(samples: readonly number[], unit: string): string {
-  const range = `(${rounded(Math.min(...samples))}–${rounded(Math.max(...samples))})`;
-  return [rounded(median(samples)), unit, samples.length > 1 ? range : ''].filter((part) => part !== '').join(' ');
+  const parts = [rounded(median(samples)), unit, samples.length > 1 ? range(samples) : ''];
+  return parts.filter((part) => part !== '').join(' ');
+}
+
+function range(samples: readonly number[]): string {
+  return `(${rounded(Math.min(...samples))}–${rounded(Math.max(...samples))})`;
 }
 
 function rounded(value: number): string {

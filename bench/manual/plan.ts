@@ -172,13 +172,22 @@ export const PLAN: readonly Step[] = [
       kafkaLoad('Consuming with librdkafka on both systems', 'consume 100 B'),
     ],
   }),
+  inReadme({
+    // zstd follows two similar loads, because Kafka's rate rises for more than eight rounds after its start.
+    ...own('kafka', 600, `kafka --loads java,lz4,zstd,idle --warmups 3 ${WINDOWS}`),
+    comparisons: [
+      ...jsonLoad('zstd'),
+      ...jsonLoad('lz4'),
+      ...jsonLoad("Java's defaults"),
+      kafkaLoad('Bytes sent to a consumer of 250 partitions, of which one is active', 'sent with idle partitions'),
+    ],
+  }),
   inReadme(peer('nats-always', 'append', 100, '--client single')),
   inReadme(peer('redis', 'singles', 70)),
   {
     ...own('log', 40, `http ${WINDOWS}`, ['HTTP POST, 100 connections', HTTP_POSTS]),
     headline: { label: 'HTTP appends under autocannon, 100 connections', figure: HTTP_POSTS, nodes: 3 },
   },
-  inReadme(peer('redis', 'reading', 80)),
   inReadme({
     ...own('readers', 190, `readers --records 1 ${WINDOWS}`, [
       'Peak memory per reader: logdrive; JetStream; NATS core; `ws`',
@@ -193,15 +202,7 @@ export const PLAN: readonly Step[] = [
   inReadme(peer('bullmq', 'bulk', 80)),
   inReadme(peer('bullmq', 'named', 85)),
   inReadme(peer('bullmq', 'arrivals', 100)),
-  {
-    ...own('kafka', 600, `kafka --loads lz4,zstd,java,idle --warmups 3 ${WINDOWS}`),
-    comparisons: [
-      ...jsonLoad('lz4'),
-      ...jsonLoad('zstd'),
-      ...jsonLoad("Java's defaults"),
-      kafkaLoad('Bytes sent to a consumer of 250 partitions, of which one is active', 'sent with idle partitions'),
-    ],
-  },
+  peer('redis', 'reading', 80),
   own('kafka', 220, `kafka --loads shared-batches,shared-singles --warmups 1 ${WINDOWS}`, portsRow(500), portsRow(1)),
   peer('kafka', 'batches', 145, '--client platformatic --warm-ups 5'),
   peer('bullmq-always', 'arrivals', 95),

@@ -16,12 +16,12 @@ const VERSIONS = {
   kafka: '4.1.2',
 } as const;
 
-/** These versions support Node.js 20, except that pg-boss needs Node.js 22.12. */
+/** These versions support Node.js 20, except for pg-boss and @platformatic/kafka. */
 const PACKAGES: Readonly<Record<string, string>> = {
   '@nats-io/transport-node': '3.4.0',
   '@nats-io/jetstream': '3.4.0',
   kafkajs: '2.2.4',
-  '@platformatic/kafka': '1.35.0',
+  '@platformatic/kafka': '2.15.0',
   redis: '6.3.1',
   amqplib: '2.3.1',
   bullmq: '6.9.0',

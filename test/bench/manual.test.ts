@@ -34,8 +34,8 @@ const PRODUCE: Measured = {
 };
 
 /** A rate that logdrive wins, and a time that it loses. The README shows the time. */
-function comparison(seconds: number, logdrive: readonly number[]): Measured {
-  const sides = { peer: 'Other 1.2', client: 'other.js 3.4', logdrive, theirs: logdrive.map(() => 2) };
+function comparison(seconds: number, logdrive: readonly number[], theirs = logdrive.map(() => 2)): Measured {
+  const sides = { peer: 'Other 1.2', client: 'other.js 3.4', logdrive, theirs };
   const ratios = [
     ratioOf({ ...sides, spec: { name: 'rate', unit: 'jobs/s', better: 'higher' } }),
     ratioOf({ ...sides, spec: { name: 'time', unit: 'ms', better: 'lower' } }),
@@ -92,6 +92,14 @@ describe('the page', () => {
       '| A time | 3 | 6 ms | Other | 2 ms | **0.33 (0.25–0.5)** |',
     ]);
     expect(block(page, 'peers').slice(2)).toEqual(['| `peers --only other` | Other 1.2 | other.js 3.4 |']);
+  });
+
+  test('divides the figures of a row, also if most pairs point the other way', () => {
+    const page = renderPage(PAGE, [comparison(5, [2, 3, 6, 8, 9], [4, 4, 4, 10, 10])]);
+    expect(block(page, 'log').slice(2)).toEqual([
+      '| A rate | 3 | 6 jobs/s | Other | 4 jobs/s | 1.5 (0.5–1.5) |',
+      '| A time | 3 | 6 ms | Other | 4 ms | **0.67 (0.67–2)** |',
+    ]);
   });
 
   test('shares the chosen rows and the origin with the README', () => {
