@@ -116,6 +116,14 @@ def test_a_batch_is_halved_down_to_a_low_limit_of_the_node(tmp_path):
         assert (len(output), position, pipeline.sizes[:6]) == (32, 32, [32, 16, 8, 4, 2, 2])
 
 
+def test_only_a_queue_of_the_same_client_takes_output(node, client):
+    pipeline = Pipeline(client, 1)
+    with node.client() as other, fails_with("INVALID"):
+        pipeline.run(lambda batch: batch.append(other.queue(pipeline.target), "refused"))
+    pipeline.run(lambda batch: batch.append(client.queue(pipeline.target), "taken"))
+    assert pipeline.state() == (["taken"], 1)
+
+
 def test_a_halved_batch_has_fresh_values(client):
     pipeline = Pipeline(client, 1)
     pipeline.run(pipeline.copy)

@@ -12,8 +12,9 @@ from ._errors import LogError, check_text
 from ._jobs import WaitFor, call_handler
 from ._member import Member
 from ._new_jobs import NewJob, encode_job
+from ._queue_calls import QueueCalls
 from ._records import Headers, Json, Key, Record, to_json_bytes, undecoded
-from ._transport import logger
+from ._transport import Transport, logger
 
 #: The limits of one request.
 _RECORDS_MAX = 4_096
@@ -24,13 +25,15 @@ _REGROWTH_SHARE = 1 / 3
 
 class _Queue(Protocol):
     name: str
+    _calls: QueueCalls
 
 
 class Batch:
     """Consecutive records of one partition, which `Subscription.run` passes to its handler."""
 
-    def __init__(self, records: list[Record], *, exactly_once: bool) -> None:
+    def __init__(self, records: list[Record], transport: Transport, *, exactly_once: bool) -> None:
         self.records = records
+        self._transport = transport
         self._is_open = exactly_once
         self._output: list[Json] = []
         self._size = 0
@@ -54,7 +57,7 @@ class Batch:
             # A thread pool would hide the exception.
             logger.error("A record was not appended: %s", message)
             raise LogError("INVALID", message)
-        name = check_text("topic", topic if isinstance(topic, str) else getattr(topic, "name", topic))
+        name = self._name_of(topic)
         job = NewJob(
             value,
             key=key,
@@ -74,6 +77,14 @@ class Batch:
             details = error.details | {"topic": name, "records": str(index)}
             raise LogError(error.code, f"Output record {index}: {error.message}", details=details) from error
         self._output.append(fields)
+
+    def _name_of(self, topic: str | _Queue) -> str:
+        if isinstance(topic, str) or not hasattr(topic, "_calls"):
+            return check_text("topic", topic)
+        # Another client may be connected to another cluster.
+        if topic._calls._transport is not self._transport:
+            raise LogError("INVALID", f"The queue {topic.name} must come from the client that has subscribed.")
+        return topic.name
 
 
 class BatchRunner:
@@ -109,7 +120,7 @@ class BatchRunner:
             records = [record for record in records if record.offset >= position]
 
     async def _call(self, records: list[Record]) -> Batch:
-        batch = Batch(records, exactly_once=self._is_exactly_once)
+        batch = Batch(records, self._member._transport, exactly_once=self._is_exactly_once)
         result, error = await call_handler(self._handler, batch, self._wait_for)
         batch._is_open = False
         if error is not None:
