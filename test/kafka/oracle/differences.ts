@@ -24,7 +24,7 @@ export const DIFFERENCES: readonly Difference[] = [
   { quote: 'leader epochs are always -1', fields: ['leaderEpoch'] },
   { quote: 'Consumers with `read_committed` work', fields: ['abortedTransactions'] },
   { quote: 'The response to a retry has no append time', fields: ['logAppendTimeMs'] },
-  { quote: "decompressed on arrival, and stored without their producer's id", allowedIn: ['pair.ts', 'gunzipSync('] },
+  { quote: "without its producer's id. A consumer may get a compressed batch", allowedIn: ['pair.ts', 'gunzipSync('] },
   { quote: 'count uncompressed bytes', allowedIn: ['records.ts', 'topic === zipped ?'] },
   { quote: 'A retry whose original was already trimmed', allowedIn: ['records.ts', '!trimmed.has(name)'] },
   { quote: 'The largest timestamp is never that of a trimmed', allowedIn: ['records.ts', 'trimmed.has(name) ? -1'] },
