@@ -52,6 +52,13 @@ async function listOf(values: AsyncIterable<number>): Promise<number[]> {
   return list;
 }
 
+test('the error says if the key of a record cannot be decoded', async () => {
+  const { client, topic, name } = await scene([['{']]);
+  await client.topic(name).append({ key: Uint8Array.of(0, 0, 0, 200), value: Buffer.from('1') });
+  await expect(topic.read({ from: { offset: 0 } })).rejects.toThrow(/ at 0\.$/);
+  await expect(topic.read({ from: { offset: 1 } })).rejects.toThrow('at 1. Its key could not be decoded.');
+});
+
 describe.each(Object.entries(LOOPS))('a loop over %s', (_, valuesOf) => {
   test('fails by default', async () => {
     const { topic, name } = await scene();

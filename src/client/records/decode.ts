@@ -93,8 +93,13 @@ export function decodeRecord<V, K>(
   isJob = false,
 ): LogRecord<V, K> | Promise<LogRecord<V, K>> {
   const { offset, timestampMs: timestamp, headers, isNull } = record;
+  let key: unknown;
   try {
-    const key = keyOf(record, codec);
+    key = keyOf(record, codec);
+  } catch (cause) {
+    throw notRead({ topic, partition, offset }, codec, cause, ' Its key could not be decoded.');
+  }
+  try {
     const marker = markerOf(record);
     const value =
       marker === undefined
@@ -132,9 +137,10 @@ function notRead(
   position: { readonly topic: string; readonly partition: number; readonly offset: number },
   { contentType }: Pick<Decoder<unknown>, 'contentType'>,
   cause: unknown,
+  hint = '',
 ): LogError {
   // A schema's messages are meant for people; errors of other codecs may quote the value.
   const why = cause instanceof SchemaError ? `: ${cause.message}` : '.';
   const what = `The codec (${contentType}) could not read ${position.topic}/${position.partition} at ${position.offset}${why}`;
-  return new LogError('INVALID', what, { details: position, cause });
+  return new LogError('INVALID', what + hint, { details: position, cause });
 }
