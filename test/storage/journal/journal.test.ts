@@ -161,6 +161,23 @@ describe('the files', () => {
     expect(filesWith(disk.flushedCopy(), SECRET_BYTES)).toEqual([]);
   });
 
+  test('fail a removal if they end the process, and the next start removes the bytes of that log', async () => {
+    let isBroken = false;
+    const disk = new ModelDisk({ onCall: ({ path }) => (isBroken && path === '/data/identity' ? 'EIO' : undefined) });
+    const { node, a } = await startPair(disk);
+    a.append([SECRET]);
+    await idle();
+    await a.log.close();
+    isBroken = true;
+    await expect(node.directory.removeLog(1)).rejects.toMatchObject({ code: 'FLUSH_FAILED' });
+    expect(node.fatal).toHaveLength(1);
+
+    const restarted = disk.flushedCopy();
+    expect(filesWith(restarted, SECRET_BYTES)).toEqual(['/data/journal-1']);
+    await (await startNode(restarted)).passTime();
+    expect(filesWith(restarted.flushedCopy(), SECRET_BYTES)).toEqual([]);
+  });
+
   test('give a recreated log no entry of the lost one', async () => {
     const disk = new ModelDisk();
     const { node } = await startPair(disk);
