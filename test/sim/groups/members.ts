@@ -37,6 +37,7 @@ export class Members {
   /** The latest of each slot. */
   readonly #latest = new Map<string, Member>();
   readonly #all: Member[] = [];
+  #silentUntilMs = 0;
 
   constructor(parts: MembersParts) {
     this.#parts = parts;
@@ -62,10 +63,22 @@ export class Members {
     }
   }
 
-  /** Resolves when all of them have ended. */
+  /** Delays everything that the member of this slot sends. */
+  silence(slot: string, forMs: number): void {
+    const { world, process } = this.#parts.it;
+    for (const node of world.cluster.nodes.keys()) world.cluster.network.stall(slot, node, forMs);
+    this.#silentUntilMs = Math.max(this.#silentUntilMs, process.scheduler.nowMs + forMs);
+  }
+
+  /**
+   * Resolves when all members have ended. It first waits for the end of silence(): a member that cannot announce its
+   * departure has in effect crashed, and its last long poll can still take a job for a whole lease.
+   */
   async drain(): Promise<void> {
+    const { it } = this.#parts;
+    while (it.process.scheduler.nowMs < this.#silentUntilMs) await it.sleep(50);
     for (const { work } of this.#all) work.drain();
-    while (this.#all.some(({ hasEnded }) => !hasEnded)) await this.#parts.it.sleep(50);
+    while (this.#all.some(({ hasEnded }) => !hasEnded)) await it.sleep(50);
   }
 
   /** Starts a member, although the previous one of its slot may still run. */

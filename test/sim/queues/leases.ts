@@ -105,7 +105,7 @@ class ChangingQueue {
       return this.#unfinished();
     };
     await settle(it, drained, SETTLE_MS);
-    await (isFlood ? retry(it, [], () => this.#append(it, FAN_OUT, 1)) : this.#lowerHoldMs(slots));
+    await (isFlood ? retry(it, [], () => this.#append(it, FAN_OUT, 1)) : this.#lowerHoldMs(members, slots));
     await settle(it, drained, SETTLE_MS);
     end.abort();
     await members.drain();
@@ -116,7 +116,7 @@ class ChangingQueue {
   }
 
   /** During the faults, a lease rarely lasts long enough for this. New key rules also replace the queue's leader. */
-  async #lowerHoldMs(slots: readonly string[]): Promise<void> {
+  async #lowerHoldMs(members: Members, slots: readonly string[]): Promise<void> {
     const it = this.#it;
     const set = (change: QueueChanges) => retry(it, [], () => it.sdk.admin.setQueue(this.#topic, QUEUE, change));
     await set({ holdMs: this.#holdMsMax, order: 'none', perKey: null });
@@ -124,9 +124,7 @@ class ChangingQueue {
     await retry(it, [], () => this.#append(it, LONG, 2));
     await it.sleep(it.random.below(SESSION_MS_MIN));
     // A worker that hears of the change renews its lease in time, so one is cut off.
-    const { nodes, network } = it.world.cluster;
-    const silent = it.random.pick(slots);
-    for (const node of nodes.keys()) network.stall(silent, node, LONG_JOB_MS);
+    members.silence(it.random.pick(slots), LONG_JOB_MS);
     await set({ holdMs: SESSION_MS_MIN, perKey: it.random.pick([null, 2]) });
   }
 
