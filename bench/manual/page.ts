@@ -134,8 +134,8 @@ function advantage({ logdriveMedian, peerMedian, ratios, better }: Ratio): strin
 
 function peerTable(measured: readonly Measured[]): string {
   const rows = measured.flatMap((each) => {
-    const systems = new Map(comparedIn(each).map(({ ratio }) => [ratio.peer, ratio.client]));
-    return [...systems].map((cells, at) => [at === 0 ? `\`${each.step.command}\`` : '', ...cells]);
+    const systems = new Map(comparedIn(each).map(({ ratio: { peer, client } }) => [peer + client, [peer, client]]));
+    return [...systems.values()].map((cells, at) => [at === 0 ? `\`${each.step.command}\`` : '', ...cells]);
   });
   return table(['Command', 'Other system', 'Its client'], rows);
 }

@@ -122,11 +122,11 @@ function kafkaLoad(label: string, work: string): Comparison {
   return { label, work, nodes, other, isInReadme: false };
 }
 
-function jsonLoad(how: string): Comparison[] {
+function jsonLoad(codec: string): Comparison[] {
   return [
-    kafkaLoad(`Producing keyed JSON with ${how}`, `produce JSON with ${how}`),
-    kafkaLoad('The same, bytes stored per replica', `stored JSON with ${how}`),
-    kafkaLoad('The same, bytes sent to a consumer', `sent JSON with ${how}`),
+    kafkaLoad(`Producing keyed JSON with ${codec}`, `produce JSON with ${codec}`),
+    kafkaLoad('The same, bytes stored per replica', `stored JSON with ${codec}`),
+    kafkaLoad('The same, bytes sent to a consumer', `sent JSON with ${codec}`),
   ];
 }
 
@@ -173,12 +173,13 @@ export const PLAN: readonly Step[] = [
     ],
   }),
   inReadme({
-    // zstd follows two similar loads, because Kafka's rate rises for more than eight rounds after its start.
-    ...own('kafka', 600, `kafka --loads java,lz4,zstd,idle --warmups 3 ${WINDOWS}`),
+    // Both rates rise throughout the first load, so it serves as a warm-up, and only its sizes are published.
+    ...own('kafka', 720, `kafka --loads java,lz4,zstd,idle --warmups 3 ${WINDOWS}`),
     comparisons: [
       ...jsonLoad('zstd'),
       ...jsonLoad('lz4'),
-      ...jsonLoad("Java's defaults"),
+      kafkaLoad("Keyed JSON with Java's defaults, bytes stored per replica", "stored JSON with Java's defaults"),
+      kafkaLoad('The same, bytes sent to a consumer', "sent JSON with Java's defaults"),
       kafkaLoad('Bytes sent to a consumer of 250 partitions, of which one is active', 'sent with idle partitions'),
     ],
   }),

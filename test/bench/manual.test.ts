@@ -102,6 +102,15 @@ describe('the page', () => {
     ]);
   });
 
+  test('names each client that a step uses with one system', () => {
+    const { step, result } = comparison(5, [4, 8, 6, 6, 6]);
+    const ratios = result.ratios!.map((ratio, at) => ({ ...ratio, client: `client ${at}` }));
+    expect(block(renderPage(PAGE, [{ step, result: { ...result, ratios } }]), 'peers').slice(2)).toEqual([
+      '| `peers --only other` | Other 1.2 | client 0 |',
+      '|| Other 1.2 | client 1 |',
+    ]);
+  });
+
   test('shares the chosen rows and the origin with the README', () => {
     const measured = [PRODUCE, comparison(5, [4, 8, 6, 6, 6])];
     const page = renderPage(PAGE, measured);
