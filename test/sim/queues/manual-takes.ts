@@ -36,7 +36,8 @@ interface Story {
   readonly asked: Map<number, LeaseSettlement>;
   id?: string;
   end?: End;
-  removal?: 'asked' | 'done';
+  /** A removal has `missed` if the job's history may have been evicted first, which leaves the name taken. */
+  removal?: 'asked' | 'missed' | 'done';
 }
 
 export const MANUAL_TAKES: Workload = {
@@ -125,11 +126,13 @@ class Transcripts implements WorkloadRun {
 
   async #remove({ sdk: { admin }, random }: SimClient): Promise<void> {
     const story = this.#holders.get(random.pick(NAMES));
-    if (story?.end === undefined || story.end.freeName === true || story.removal === 'done') return;
+    if (story?.end === undefined || story.end.freeName === true) return;
+    if (story.removal === 'done' || story.removal === 'missed') return;
     story.removal = 'asked';
     const call = story.end.how === 'ack' && story.end.discard !== true ? 'removeCompletedJobs' : 'dropJobs';
     const count = await admin[call](TOPIC, QUEUE, { job: story.id!, freeName: true }).catch(none);
-    if (count !== undefined) story.removal = 'done';
+    const isEvictable = call === 'removeCompletedJobs' && this.#context.options.historyStreamsMax !== undefined;
+    if (count !== undefined) story.removal = count === 0 && isEvictable ? 'missed' : 'done';
   }
 
   #workOf(own: SimClient): Work {
