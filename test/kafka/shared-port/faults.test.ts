@@ -22,7 +22,10 @@ describe.skipIf(!HAS_CLIENTS)('behind HAProxy', () => {
     const { cluster } = scene;
     await cluster.client.admin.ensureTopic({ name: TOPIC, partitions: PARTITIONS });
     await cluster.upgrade();
-    const traffic = await Traffic.start(scene, [...MAIN_CLIENTS, 'KafkaJS', '@platformatic/kafka']);
+    const traffic = await Traffic.start(scene, [...MAIN_CLIENTS, 'KafkaJS', '@platformatic/kafka'], {
+      // By default, Java may discard its metadata when its only broker disconnects, and then joins its group again.
+      Java: { 'metadata.recovery.strategy': 'none' },
+    });
     const generations = () => cluster.nodes.flatMap(({ log }) => log.match(/.*has a new generation.*/g) ?? []);
     const before = generations();
     expect(before).not.toEqual([]);

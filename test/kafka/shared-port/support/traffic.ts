@@ -12,11 +12,13 @@ export const PARTITIONS = 6;
 const RECORDS_PER_SEND = 6;
 const SEND_EVERY_MS = 200;
 const SENDS_PER_PHASE = 5;
-const SETTINGS: Partial<Record<ClientName, Properties>> = {
+const SETTINGS: ClientSettings = {
   KafkaJS: { partitioner: 'murmur2' },
   // By default, this client gives up after three retries.
   '@platformatic/kafka': { partitioner: 'murmur2', retries: 1_000 },
 };
+
+type ClientSettings = Partial<Record<ClientName, Properties>>;
 
 interface Party {
   readonly client: ClientName;
@@ -30,14 +32,15 @@ export class Traffic {
   readonly #timer: NodeJS.Timeout;
   #sent = 0;
 
-  private constructor(scene: Scene, clients: readonly ClientName[]) {
+  private constructor(scene: Scene, clients: readonly ClientName[], consumerSettings: ClientSettings) {
     const { dir, adminLogin } = scene.cluster;
     this.#scene = scene;
     this.parties = clients.map((client) => {
       const driver = driverOf(client, { bootstrap: scene.bootstrap, dir });
       const settings = { ...adminLogin, ...SETTINGS[client] };
       const producer = driver('produce', TOPIC, { ...settings, ...IDEMPOTENT });
-      const consumer = driver('consume', TOPIC, { ...settings, ...LASTING_MEMBER, 'group.id': nameOf(client) });
+      const member = { ...LASTING_MEMBER, ...consumerSettings[client], 'group.id': nameOf(client) };
+      const consumer = driver('consume', TOPIC, { ...settings, ...member });
       return { client, producer, consumer };
     });
     this.#timer = setInterval(() => this.#send(), SEND_EVERY_MS);
@@ -45,11 +48,15 @@ export class Traffic {
   }
 
   /** Resolves when every group has committed in every partition. */
-  static async start(scene: Scene, clients: readonly ClientName[]): Promise<Traffic> {
+  static async start(
+    scene: Scene,
+    clients: readonly ClientName[],
+    consumerSettings: ClientSettings = {},
+  ): Promise<Traffic> {
     const { admin } = scene.cluster.client;
     await admin.ensureTopic({ name: TOPIC, partitions: PARTITIONS });
     await scene.startBalancer();
-    const traffic = new Traffic(scene, clients);
+    const traffic = new Traffic(scene, clients, consumerSettings);
     await traffic.flows('at first');
     for (const { client, consumer } of traffic.parties) {
       await consumer.until('its first commits', async () => {
