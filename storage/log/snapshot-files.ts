@@ -110,12 +110,10 @@ export class SnapshotFiles {
     });
   }
 
-  /** Removes the snapshots below the log's start after a trim. */
+  /** Removes the snapshots below the log's start after a trim, including files that are not in `indexes`. */
   keepFrom(index: LogIndex): Promise<void> {
     return this.#change(async () => {
-      const kept = this.#indexes.filter((other) => other >= index);
-      if (kept.length === this.#indexes.length) return;
-      this.#indexes = kept;
+      this.#indexes = this.#indexes.filter((other) => other >= index);
       await this.#unlistBelow(index);
     });
   }

@@ -60,6 +60,21 @@ test.each<[string, (log: Log) => unknown]>([
   expect(surplusFiles(disk.flushedCopy(), log)).toBe(0);
 });
 
+test('a trim deletes a damaged snapshot, even if it passes no intact snapshot', async () => {
+  const disk = new ModelDisk();
+  const before = await filled(disk);
+  await before.log.close();
+  const oldest = disk.files().find((path) => /\/snapshot-0+1$/.test(path))!;
+  disk.damage(oldest, (bytes) => new Uint8Array(bytes.length));
+
+  const survivor = disk.afterKill();
+  const { log } = await openLog(survivor);
+  expect(log.snapshotIndexes).toEqual([2, 3]);
+  expect(await log.trimPrefix(3)).toBe(3);
+  await log.deleteUnlistedFiles();
+  expect(survivor.files()).not.toContain(oldest);
+});
+
 test('a closed log deletes nothing more, because a new log of its group uses the same names', async () => {
   const disk = new ModelDisk();
   const { log } = await filled(disk);
