@@ -177,7 +177,8 @@ export class Consumer implements Owner {
     const { random, note } = this.#world;
     const ownership = this.#owned.get(partition)!;
     const { track } = ownership;
-    const next = this.plan.saving !== 'never' && random.chance(0.5) ? random.pick(records).offset : undefined;
+    const maySave = this.plan.saving !== 'never' && !this.#isExactlyOnce;
+    const next = maySave && random.chance(0.5) ? random.pick(records).offset : undefined;
     note(`${this.plan.name} throws at ${partition}/${offset}, with ${next} saved`);
     for (const record of records) track.receive(record);
     ownership.unhandled.add(offset);
