@@ -22,7 +22,7 @@ import { hasSlowTests, isLongFile, isSlowFile, runsLong, SUITE } from './test/su
 // Commands that tests start must not inherit the keys, endpoints or roles of this machine.
 for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name];
 
-/** The simulator allocates many short-lived objects, so it gets a large young generation, as in `npm run sim`. */
+/** Simulated nodes allocate many short-lived objects, so they get a large young generation, as in `npm run sim`. */
 const execArgv = ['--max-semi-space-size=64', '--min-semi-space-size=32'];
 
 const usesProcesses = (path: string): boolean => path.startsWith('test/processes/') && needsRealTime(path);
@@ -41,7 +41,7 @@ const runsAlone = (path: string): boolean => ALONE.includes(path);
 const runsSeeds = (path: string): boolean => /^test\/sim\/.*seeds\.test\.ts$/.test(path);
 
 const setupFiles = SUITE === undefined ? [] : ['test/support/capture-stderr.ts'];
-const onVirtualTime = { setupFiles: ['test/support/virtual-time.ts', ...setupFiles] };
+const onVirtualTime = { setupFiles: ['test/support/virtual-time.ts', ...setupFiles], execArgv };
 const onRealTime = { setupFiles: ['test/support/hang-detector.ts', ...setupFiles] };
 
 function project(name: string, include: string[], options: TestProjectInlineConfiguration['test'] = {}) {
@@ -96,7 +96,7 @@ function usualProjects(files: string[]) {
 function longProjects(long: string[]) {
   const others = long.filter((path) => !isVirtual(path) && !usesProcesses(path) && !runsAlone(path));
   return [
-    project('long-virtual', long.filter(isVirtual), { ...onVirtualTime, execArgv }),
+    project('long-virtual', long.filter(isVirtual), onVirtualTime),
     project('long', others, { execArgv }),
     project(
       'long-cluster',

@@ -9,12 +9,18 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 /** The slowest files, slowest first. */
 const SLOWEST: readonly string[] = [
   'test/sim/regressions.long.test.ts',
+  'test/sim/more-regressions.long.test.ts',
   'test/sim/seeds.long.test.ts',
   'test/sim/more-seeds.long.test.ts',
   'test/server/durable-streams-suite.long.test.ts',
   'test/sim/gate-seeds.test.ts',
   'test/sim/regression-seeds.test.ts',
   'test/sim/first-seeds.test.ts',
+  'test/e2e/node-failures.test.ts',
+  'test/broker/slow-elections.test.ts',
+  'test/year/year.test.ts',
+  'test/client/model/model.test.ts',
+  'test/storage/packing/every-read-error.test.ts',
   'test/storage/crash-states.test.ts',
   'test/storage/damage.test.ts',
   'test/broker/full-disk.test.ts',
