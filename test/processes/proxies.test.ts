@@ -112,7 +112,7 @@ test.for(Object.keys(PROXIES))('%s passes tokens and long cursors, although a no
     }
     expect(received).toContain('"offset":0');
 
-    await local.admin.createTopic({ name: 'wide', partitions: PARTITIONS });
+    await local.admin.ensureTopic({ name: 'wide', partitions: PARTITIONS });
     let cursor = 'earliest';
     // The last request takes the whole cursor through the proxy, in both directions.
     for (let at = 0; at <= PARTITIONS; at++) {

@@ -146,10 +146,14 @@ async function ordersIn(client: Client): Promise<readonly string[]> {
   return (await client.topic('orders', utf8).read({ level: 'linearizable' })).records.map(({ value }) => value);
 }
 
-async function remindersIn({ admin }: Client): Promise<readonly string[]> {
-  const ids: string[] = [];
-  for await (const { id } of admin.listLater('orders')) ids.push(id);
-  return ids;
+/** The first complete list. A node gives up on a partition that is slow to respond. */
+function remindersIn({ admin }: Client): Promise<readonly string[]> {
+  const list = async (): Promise<readonly string[]> => {
+    const ids: string[] = [];
+    for await (const { id } of admin.listLater('orders')) ids.push(id);
+    return ids;
+  };
+  return eventually(list, { what: 'the reminders', ...PATIENCE });
 }
 
 test('an application continues through a promotion, a failback, a switch and a restore', async () => {

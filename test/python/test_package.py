@@ -14,7 +14,11 @@ from support.processes import DEADLINE, ROOT, output_of, run_typescript, running
 
 pytestmark = pytest.mark.extra
 
-PIP = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check"]
+
+def pip_install(source, target, cwd):
+    """A deadline would race the package index and the build. pip limits its own waits for the network."""
+    flags = ["--quiet", "--disable-pip-version-check", "--target", target]
+    subprocess.run([sys.executable, "-m", "pip", "install", *flags, source], cwd=cwd, check=True)
 
 
 def test_the_package_has_the_version_of_the_project_and_no_dependencies():
@@ -29,7 +33,7 @@ def test_pip_installs_it_and_leaves_the_clone_unchanged(tmp_path, source):
     git = ["git", "-C", clone, "-c", "user.name=test", "-c", "user.email=test@localhost", "-c", "commit.gpgsign=false"]
     for command in (["init"], ["add", "."], ["commit", "--message", "test"]):
         output_of(*git, *command)
-    output_of(*PIP, "install", "--target", target, source.format(url=clone.as_uri()), cwd=clone)
+    pip_install(source.format(url=clone.as_uri()), target, cwd=clone)
     assert output_of(*git, "status", "--porcelain", "--ignored") == ""
     assert (target / "logdrive/py.typed").exists()
     # -S hides all other installed packages.
@@ -42,7 +46,7 @@ def test_the_npm_package_has_the_source_of_a_wheel_with_the_license(tmp_path):
     manifest = json.loads((ROOT / "package.json").read_text())
     (tmp_path / "package.json").write_text(json.dumps({name: manifest[name] for name in ("name", "version", "files")}))
     output_of("tar", "-xzf", output_of("npm", "pack", "--silent", cwd=tmp_path).strip(), cwd=tmp_path)
-    output_of(*PIP, "install", "--target", "target", "./package/src/python", cwd=tmp_path)
+    pip_install("./package/src/python", "target", cwd=tmp_path)
     [installed_license] = tmp_path.glob("target/logdrive-*.dist-info/licenses/LICENSE")
     assert installed_license.read_text() == (ROOT / "LICENSE").read_text()
     command = [sys.executable, "-S", "-c", "import logdrive.aio"]
