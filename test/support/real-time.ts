@@ -80,6 +80,7 @@ const REAL_TIME: readonly string[] = [
 const EXCEPTIONS: readonly string[] = [
   'test/bullmq/edges.test.ts',
   'test/bullmq/bursts.test.ts',
+  'test/bullmq/busy-node.test.ts',
   'test/bullmq/event-delay.test.ts',
   'test/bullmq/races.test.ts',
   'test/bullmq/restore.test.ts',

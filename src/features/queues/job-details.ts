@@ -49,14 +49,20 @@ export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>):
     }
   };
   const { waitsFor, ...job } = (await readPart('history', withHistory(context, place, inspected))) ?? inspected;
-  const reading = context.deadLetters.readRecord({ group: topic.partitions[partition]!.groupId, offset });
+  // Only its record or its history tells a finished job from an offset that never held one.
+  const needsRecord = isFinishedState(job.state) && job.outcome === undefined && missing.length === 0;
+  const ref = { group: topic.partitions[partition]!.groupId, offset };
+  let isReading = true;
+  const reading = (needsRecord ? context.deadLetters.readRecord(ref) : context.deadLetters.shareRead(ref)).finally(
+    () => {
+      isReading = false;
+    },
+  );
   const inParcel = async (): Promise<DecodedRecord | undefined> =>
     isFinishedState(job.state) && job.outcome === undefined
       ? undefined
       : (await readCarried(context, topic, partition, { offsets: [offset] })).records[0];
   const readingAny = reading.then(async (found) => found ?? (await inParcel()) ?? recordInLetter(context, job));
-  // Only its record or its history tells a finished job from an offset that never held one.
-  const needsRecord = isFinishedState(job.state) && job.outcome === undefined && missing.length === 0;
   const record = needsRecord ? await readingAny : await readPart('record', readingAny);
   if (record === undefined && needsRecord) throw notFound('it is settled, and its record is gone');
   if (record !== undefined && !isJobOf(topic, queue, record)) throw notFound('its record is not a job of this queue');
@@ -68,9 +74,18 @@ export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>):
   // A record that was appended again from a dead letter keeps its steps under the id of the first job.
   const stepsId = record === undefined ? placed.job : jobIdOf({ ...record, offset }, jobSourceOf(topic, partition));
   const awaited = waitsFor?.kind === 'answer' ? waitsFor.names : [];
+  // Further reads would overtake the overdue read of the record, and those of many retries would starve it.
+  const unlessBusy = <T>(read: () => Promise<T>): Promise<T> =>
+    isReading ? Promise.reject(new LogError('TIMEOUT')) : read();
   const [attempts, timeline] = await Promise.all([
-    readPart('attempts', context.attempts.read(topic, queue, { partition, offset })),
-    readPart('steps', readTimeline(context, topic.name, queue, stepsId, awaited)),
+    readPart(
+      'attempts',
+      unlessBusy(() => context.attempts.read(topic, queue, { partition, offset })),
+    ),
+    readPart(
+      'steps',
+      unlessBusy(() => readTimeline(context, topic.name, queue, stepsId, awaited)),
+    ),
   ]);
   if (timeline?.omission !== undefined) missing.push({ part: 'steps', reason: timeline.omission });
   return {

@@ -31,12 +31,20 @@ async function runQueue(app: Application, random: Prng): Promise<unknown> {
   );
   // A promotion is an event on both back ends, unlike the end of a delay.
   const promotions: Promise<void>[] = [];
-  listener.on('delayed', ({ jobId }) => promotions.push(jobs.find(({ id }) => id === jobId)!.promote()));
+  // After a failed promotion, the job stays delayed for an hour.
+  const failedPromotion = new Promise<never>((_, reject) => {
+    listener.on('delayed', ({ jobId }) => {
+      const promotion = jobs.find(({ id }) => id === jobId)!.promote();
+      promotions.push(promotion);
+      promotion.catch(reject);
+    });
+  });
   const limits = random.chance(0.3) ? { limiter: { max: inAnyForm(1_000), duration: inAnyForm(HOUR_MS) } } : {};
   const workers = Array.from({ length: 1 + random.below(3) }, () =>
     app.worker(followPlan, { ...limits, concurrency: 1 + random.below(3), lockDuration: inAnyForm(HOUR_MS) }),
   );
-  const results = await Promise.all(jobs.map((job) => outcomeOf(() => job.waitUntilFinished(listener))));
+  const finishing = Promise.all(jobs.map((job) => outcomeOf(() => job.waitUntilFinished(listener))));
+  const results = await Promise.race([finishing, failedPromotion]);
   await Promise.all([...promotions, ...workers.map((worker) => worker.close())]);
   await catchUp(app, listener);
   const untimed = events.map(({ delay: _, ...fields }) => fields);

@@ -25,6 +25,8 @@ export class DeadLetters {
   readonly #used: Watchlist<Partition>;
   /** All senders of this node share the in-flight limit of one connection. */
   readonly #caller: Caller = { name: 'relay', address: '', protocol: 'in-process', inflightBytes: 0 };
+  /** The pending reads of shareRead(), by group and offset. */
+  readonly #sharedReads = new Map<string, Promise<DecodedRecord | undefined>>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -115,6 +117,17 @@ export class DeadLetters {
       if (LogError.is(error) && (error.code === 'TRIMMED' || error.code === 'OUT_OF_RANGE')) return undefined;
       throw error;
     }
+  }
+
+  /**
+   * Like readRecord(), but joins a pending read of the record. A read stays queued after its caller has given up, so
+   * retries would otherwise add reads faster than a busy node serves them. The record may have been trimmed meanwhile.
+   */
+  shareRead(ref: DeadLetterRef): Promise<DecodedRecord | undefined> {
+    const key = `${ref.group}/${ref.offset}`;
+    const reading = this.#sharedReads.get(key) ?? this.readRecord(ref).finally(() => this.#sharedReads.delete(key));
+    this.#sharedReads.set(key, reading);
+    return reading;
   }
 
   /** Returns the next dead letters of a queue. @param groupId A partition of its dead-letter topic. */
