@@ -183,7 +183,9 @@ test('two commands that share a folder are killed and stopped, and every recover
   const rows: PointRow[] = JSON.parse(
     (await logdriveOk(['snapshot', 'inspect', folder, '--output', 'json'])).stdout.toString(),
   );
-  expect(await readdir(folder)).toHaveLength(2 * rows.length + 1);
+  // After about 30 recovery points, the writers also save bases. repository-bases.test.ts checks their removal.
+  const withoutBases = (await readdir(folder)).filter((name) => !name.includes('.base'));
+  expect(withoutBases).toHaveLength(2 * rows.length + 1);
   expect((await stat(join(folder, rows[0]!.file!))).mode & 0o077).toBe(0);
   const lastOfChains = rows.filter((_, at) => rows[at + 1]?.kind !== 'increment');
   for (const { endedAtMs } of lastOfChains)
