@@ -504,7 +504,10 @@ export interface Admin {
   listJobs(topic: string, queue: string, options?: ListJobsOptions): AsyncIterable<JobInfo>;
   /** Lists jobs with their values, or a part of the list such as jobs 200 to 249. */
   listJobs(topic: string, queue: string, options: JobPageOptions): AsyncIterable<ListedJob>;
-  /** Returns the job with an id or name, or the first that findJobs() finds for a key. @throws LogError NOT_FOUND */
+  /**
+   * Returns the job with an id or name, or the first that findJobs() finds for a key.
+   * @throws LogError NOT_FOUND, or INVALID if the id is not one of this topic's, or its job was lost
+   */
   getJob(
     topic: string,
     queue: string,

@@ -137,7 +137,10 @@ export interface WorkQueue<V, K = Uint8Array, In = V> {
   counts(options?: CallOptions): Promise<QueueCounts>;
   /** Counts the retained jobs that completed or died in each recent interval. */
   throughput(options?: ThroughputOptions): Promise<Throughput>;
-  /** Returns the job with this id or name, with its decoded value of up to 64 KiB. @throws LogError NOT_FOUND */
+  /**
+   * Returns the job with this id or name, with its decoded value of up to 64 KiB.
+   * @throws LogError NOT_FOUND, or INVALID if the id is not one of this topic's, or its job was lost
+   */
   getJob(job: string | JobName<K>, options?: CallOptions): Promise<WithValue<JobDetails, V>>;
   /** Lists the jobs of one state, or all unfinished ones. With `values`, each has its decoded value. */
   listJobs(options?: JobPageOptions): AsyncIterable<WithValue<ListedJob, V>>;
