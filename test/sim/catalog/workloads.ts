@@ -24,7 +24,8 @@ export const CATALOG_WORKLOADS: readonly Workload[] = [
   {
     name: 'calm-catalog',
     chance: 0.03,
-    excludes: [...FAULTS.map(({ name }) => name), 'member-changes', 'direct-changes'],
+    // `bulk-load` may throttle a volume so much that it cannot fill a segment within the time limit.
+    excludes: [...FAULTS.map(({ name }) => name), 'member-changes', 'direct-changes', 'bulk-load'],
     preparedLevel: USERS_LEVEL,
     shape: () => ({ chaosMsMin: 11_000, lastingFaultChance: 1 }),
     create: (context) => changeCatalog(context, SCENARIOS, !DISRUPTIVE.some((name) => context.kinds.includes(name))),
