@@ -36,6 +36,7 @@ const OTHER_ROUTES: Readonly<Record<Version, readonly string[]>> = {
   '0.6.0': ROUTES_SINCE_0_5,
   '0.7.0': ROUTES_SINCE_0_5,
   '0.8.0': ROUTES_SINCE_0_5,
+  '0.9.0': ROUTES_SINCE_0_5,
 };
 
 /** What `today` lacks. */

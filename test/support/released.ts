@@ -60,7 +60,7 @@ interface Release {
   readonly modules: readonly ModuleName[];
 }
 
-export type Version = '0.1.0' | '0.2.0' | '0.3.0' | '0.4.0' | '0.5.0' | '0.6.0' | '0.7.0' | '0.8.0';
+export type Version = '0.1.0' | '0.2.0' | '0.3.0' | '0.4.0' | '0.5.0' | '0.6.0' | '0.7.0' | '0.8.0' | '0.9.0';
 
 const RELEASES: Readonly<Record<Version, Release>> = {
   '0.1.0': {
@@ -114,6 +114,13 @@ const RELEASES: Readonly<Record<Version, Release>> = {
   },
   '0.8.0': {
     commit: '013c8c3ae785812b67d0380885da3119f2f6217b',
+    textWidth: './bin/build/text-width.ts',
+    globalFlags: './bin/cli/command.ts',
+    tables: TABLE_FILES,
+    modules: ALL_MODULES,
+  },
+  '0.9.0': {
+    commit: '57717f81d54960bf398ea196dd1421e42fe7e411',
     textWidth: './bin/build/text-width.ts',
     globalFlags: './bin/cli/command.ts',
     tables: TABLE_FILES,
