@@ -30,16 +30,20 @@ export async function balanceIfKnown({ admin }: Client): Promise<BalanceStatus |
   }
 }
 
-/** Resolves when no replica is moving or waiting to move, whoever asked for it. */
-export async function waitForMoves({ admin }: Client, terminal: Terminal): Promise<BalanceStatus> {
+/**
+ * Resolves when no replica is moving or waiting to move, whoever asked for it.
+ * @param emptied Once this node has no replica, moves that cannot begin are not awaited.
+ */
+export async function waitForMoves({ admin }: Client, terminal: Terminal, emptied?: string): Promise<BalanceStatus> {
   const bar = new ProgressBar();
   for (let polls = 1; ; polls++) {
     const status = await admin.describeBalance();
-    if (status.isDone) {
+    const { isDone, waitsFor, moves, nodes } = status;
+    const isEmpty = nodes.some(({ node, replicas }) => node === emptied && replicas === 0);
+    if (isDone || (isEmpty && moves.length === 0 && waitsFor !== undefined)) {
       terminal.clearProgress();
       return status;
     }
-    const { waitsFor } = status;
     const line = `${bar.next(status)}  ${waitsFor === undefined ? describeLeft(status) : `Waiting: ${waitsFor}`}`;
     if (terminal.showsProgress) terminal.progress(line);
     else if (polls % POLLS_PER_LINE === 0) terminal.info(line);

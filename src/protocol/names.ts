@@ -13,6 +13,9 @@ export const AUDIT_TOPIC = '.audit';
 /** What schedules have done, a stream for each. Clients read and append to these streams. */
 export const SCHEDULES_TOPIC = '.schedules';
 
+/** The ordinary topic in which mirrors keep the groups, queues and delayed records of their copies. */
+export const MIRROR_STATE_TOPIC = 'logdrive-mirror';
+
 const TOPIC_NAME = /^[A-Za-z0-9_-][A-Za-z0-9._-]*$/;
 const GROUP_NAME_BYTES_MAX = 255;
 /** UTF-8 cannot encode a lone surrogate, and decoders drop a leading byte order mark. */

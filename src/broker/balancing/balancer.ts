@@ -19,6 +19,7 @@ import { LogError } from '../../protocol/index.ts';
 import type { Context } from '../feature.ts';
 import type { Backlog, Inventories, Inventory } from './inventory.ts';
 import { checkMove, soleSurvivor } from './preconditions.ts';
+import type { Resizer } from './resizer.ts';
 import { hasWork, obstacleToRun, survey } from './survey.ts';
 
 /** Concurrent moves per receiving node: MOVES_MIN, or up to MOVES_MAX while their total is at most SMALL_BYTES. */
@@ -54,14 +55,20 @@ interface Schedule {
 export class Balancer {
   readonly #context: Pick<Context, 'nodeId' | 'env' | 'peers' | 'host' | 'topics'>;
   readonly #inventories: Inventories;
+  readonly #resizer: Resizer;
   #schedule: Schedule | undefined;
   #isStepping = false;
   /** The last catalog version that had no work. */
   #idle: { readonly catalog: Catalog; readonly version: number } | undefined;
 
-  constructor(context: Pick<Context, 'nodeId' | 'env' | 'peers' | 'host' | 'topics'>, inventories: Inventories) {
+  constructor(
+    context: Pick<Context, 'nodeId' | 'env' | 'peers' | 'host' | 'topics'>,
+    inventories: Inventories,
+    resizer: Resizer,
+  ) {
     this.#context = context;
     this.#inventories = inventories;
+    this.#resizer = resizer;
   }
 
   /** The planned moves that have not begun. Undefined if this node has no plan. */
@@ -129,8 +136,12 @@ export class Balancer {
     const runObstacle = catalog.balance && obstacleToRun(catalog, inventories);
     const isRun = catalog.balance !== undefined && runObstacle === undefined;
     const isAnyMoving = catalog.moving.length > 0;
-    const { moves, leaders, unplaced, sizes } = await runInChunks(survey(catalog, inventories, isRun), env.timers);
+    const { moves, leaders, unplaced, stranded, sizes } = await runInChunks(
+      survey(catalog, inventories, isRun),
+      env.timers,
+    );
     if (!this.#isLeading() || premises !== this.#premises()) return undefined;
+    await this.#resizer.release(stranded);
     if (isRun && moves.length === 0 && !isAnyMoving) {
       for (let at = 0; at < leaders.length; at += LEADERS_PER_COMMAND) {
         await topics.change({ kind: 'prefer-leaders', leaders: leaders.slice(at, at + LEADERS_PER_COMMAND) });

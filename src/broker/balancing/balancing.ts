@@ -5,7 +5,7 @@
 import { runInChunks } from '../../base/chunks.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { CallServer } from '../../cluster/index.ts';
-import { type CatalogMember, isGivingUp, replicasWanted } from '../../machines/index.ts';
+import { type CatalogMember, isGivingUp, isInternalName, replicasWanted } from '../../machines/index.ts';
 import { BALANCING_LEVEL } from '../../protocol/feature-level.ts';
 import {
   BALANCE_OPERATIONS,
@@ -19,9 +19,11 @@ import { type Context, type Feature, handlersOf, type OperationHandlers } from '
 import { mustRaise, seemsBlocked } from '../feature-level.ts';
 import { failAsUnknown } from '../leader-requests.ts';
 import { nodeNotFound } from '../nodes.ts';
+import { REPLICAS_DEFAULT } from '../replica-counts.ts';
 import { Balancer } from './balancer.ts';
 import { Inventories, type InventoriesParts } from './inventory.ts';
 import { describePlan, describeStatus } from './progress.ts';
+import { Resizer } from './resizer.ts';
 import { obstacleToRun, type Survey, survey } from './survey.ts';
 
 /** The lowest value of `raft.snapshotBytesPerSecond`, which the rate of a run replaces. */
@@ -37,6 +39,7 @@ export class Balancing implements Feature {
   readonly calls: CallServer;
   readonly #context: Context;
   readonly #inventories: Inventories;
+  readonly #resizer: Resizer;
   readonly #balancer: Balancer;
   /** The dry run that is being planned. Callers share it, because it may take seconds of CPU time. */
   #dryRun: Promise<Survey> | undefined;
@@ -45,11 +48,13 @@ export class Balancing implements Feature {
   constructor(context: Context, stalledMs: InventoriesParts['stalledMs']) {
     this.#context = context;
     this.#inventories = new Inventories({ ...context, stalledMs, backlog: () => this.#balancer.backlog });
-    this.#balancer = new Balancer(context, this.#inventories);
+    this.#resizer = new Resizer(context, this.#inventories);
+    this.#balancer = new Balancer(context, this.#inventories, this.#resizer);
     this.calls = this.#inventories.calls;
   }
 
   tick(): void {
+    this.#resizer.tick();
     this.#balancer.tick();
     this.#describeNode();
   }
@@ -145,6 +150,8 @@ export class Balancing implements Feature {
       throw invalid(`Node "${id}" cannot be emptied: no other node would be left to lead.`);
     }
     for (const { name, partitions } of host.catalog.topics()) {
+      // An internal topic gives up its replicas beyond the default.
+      if (isInternalName(name) && others.length >= REPLICAS_DEFAULT) continue;
       const placed = partitions.find(({ replicas }) => replicas.includes(id) && replicas.length > others.length);
       if (placed === undefined) continue;
       const lack = `topic "${name}" has ${placed.replicas.length} replicas, and ${others.length} nodes would be left`;

@@ -1,6 +1,7 @@
 /** Describes a plan, and the moves that are under way, for operators. */
 import type { Catalog, CatalogPartition, Plan } from '../../machines/index.ts';
 import type { BalancePlan, BalanceStatus, MovingReplica, NodeBalance } from '../../protocol/index.ts';
+import { dueRaises } from '../replica-counts.ts';
 import { bytesOf } from './balancer.ts';
 import type { Inventory, LogReport } from './inventory.ts';
 import { hasWork } from './survey.ts';
@@ -36,7 +37,7 @@ export function describeStatus(
     for (const log of inventory.logs) logs.set(log.groupId, (logs.get(log.groupId) ?? new Map()).set(node, log));
   }
   const moves = catalog.moving.map((placed) => describeMove(catalog, placed, logs.get(placed.groupId) ?? new Map()));
-  const isDone = !hasWork(catalog);
+  const isDone = !hasWork(catalog) && dueRaises(catalog).length === 0;
   const backlog = [...inventories.values()].find((inventory) => inventory.backlog !== undefined)?.backlog;
   const queued = isDone ? [] : backlog?.queued;
   const leftOf = (isCounted: (node: string | undefined) => boolean): Pick<NodeBalance, 'movesLeft' | 'bytesLeft'> => {

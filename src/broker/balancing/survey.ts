@@ -13,6 +13,7 @@ import {
   replicasAfterMove,
   replicasWanted,
 } from '../../machines/index.ts';
+import { hasExtraReplicas } from '../replica-counts.ts';
 import type { Inventory } from './inventory.ts';
 
 export interface Survey extends Plan {
@@ -68,6 +69,7 @@ function* planPartitions(topics: readonly CatalogTopic[], sizes: ReadonlyMap<num
         replicasWanted: replicasWanted(placed, topic),
         bytes: sizes.get(placed.groupId) ?? 0,
         isMoving: !isMovable(placed),
+        avoidsEmptied: hasExtraReplicas(topic),
       };
     }
   }

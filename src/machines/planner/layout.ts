@@ -25,6 +25,8 @@ export interface PlanPartition {
   readonly bytes: number;
   /** A move is under way, so the plan leaves the partition alone. */
   readonly isMoving?: boolean | undefined;
+  /** A replica waits for another node instead of going to an emptied one. */
+  readonly avoidsEmptied?: boolean | undefined;
 }
 
 /** A node in the working copy. */

@@ -55,6 +55,8 @@ export interface Plan {
   readonly leaders: readonly { readonly groupId: number; readonly node: string }[];
   /** Required moves that no node can take at the moment. */
   readonly unplaced: number;
+  /** The groups that keep a replica on a leaving or emptied node, because no other node can take it. */
+  readonly stranded: readonly number[];
   /** The load of each node before and after the plan. */
   readonly before: ReadonlyMap<string, PlannedLoad>;
   readonly after: ReadonlyMap<string, PlannedLoad>;
@@ -75,9 +77,11 @@ export function* plan(nodes: readonly PlanNode[], partitions: Iterable<PlanParti
   }
   const before = yield* loadsOf(layout);
   let unplaced = 0;
+  const stranded: number[] = [];
   for (const item of layout.items) {
     const isDue = item.of.isMoving !== true && needsMove(item);
     if (isDue) unplaced += makeRequiredMoves(layout, item);
+    if (isDue && item.sites.some(isGivingUp)) stranded.push(item.of.groupId);
     if (layout.worked(isDue ? nodes.length : 1)) yield;
   }
   // A step may free the disk space that an earlier one lacked. Repeating them leaves nothing for a second run.
@@ -92,7 +96,7 @@ export function* plan(nodes: readonly PlanNode[], partitions: Iterable<PlanParti
     if (layout.worked(ITEM_STEPS)) yield;
   }
   const leaders = isRun ? yield* evenLeaders(layout) : [];
-  return { moves: required.concat(optional), leaders, unplaced, before, after: yield* loadsOf(layout) };
+  return { moves: required.concat(optional), leaders, unplaced, stranded, before, after: yield* loadsOf(layout) };
 }
 
 function* loadsOf(layout: Layout): Chunked<ReadonlyMap<string, PlannedLoad>> {
@@ -139,9 +143,10 @@ function requiredTarget(item: Item, from: Site | undefined, candidates: readonly
   if (replacement !== undefined && fits(item, replacement, 1)) return replacement;
   // Emptying a node is a convenience, and fills no other one. A removal or a missing replica takes what there is.
   const isEmptying = from?.node.state === 'emptied';
+  const avoidsEmptied = isEmptying || item.of.avoidsEmptied === true;
   return cheapest(candidates, (to) => {
     const { isDown, state } = to.node;
-    if (isDown === true || !fits(item, to, isEmptying ? RELIEVE : 1) || (isEmptying && state === 'emptied'))
+    if (isDown === true || !fits(item, to, isEmptying ? RELIEVE : 1) || (avoidsEmptied && state === 'emptied'))
       return NEVER;
     const reluctance = (state === 'emptied' ? 4 : state === 'drained' ? 2 : 0) + (fits(item, to, RELIEVE) ? 0 : 1);
     return reluctance * 1e12 + (fits(item, to, FILL) ? 0 : 1e6) + costOf(item, from, to);

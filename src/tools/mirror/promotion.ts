@@ -15,7 +15,7 @@
 import { onLogError } from '../../base/background.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Client, Lock } from '../../client/index.ts';
-import { isCovered, LogError, SCHEDULES_TOPIC, stepsTopicOf } from '../../protocol/index.ts';
+import { isCovered, LogError, MIRROR_STATE_TOPIC, SCHEDULES_TOPIC, stepsTopicOf } from '../../protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
@@ -34,7 +34,7 @@ import {
 import { hasLetters } from './dead-letters.ts';
 import { skipWarning } from './held-export.ts';
 import { convertTopic, hasPromotion, lastReport, legacySchedules } from './legacy-state.ts';
-import { type Rows, STATE_TOPIC } from './rows.ts';
+import type { Rows } from './rows.ts';
 import { MirrorState, stateRows } from './state.ts';
 import { INTERVALS, type MirrorEnv } from './timing.ts';
 import { currentTopicsOf, isCopy, type Marked, markedAmong, onlyThisCopy, tailsOf } from './topics.ts';
@@ -73,7 +73,7 @@ export interface Promoted {
   readonly waiting: number;
 }
 
-const LOCK = `${STATE_TOPIC}.promotion`;
+const LOCK = `${MIRROR_STATE_TOPIC}.promotion`;
 /** How long the other nodes may take to learn of a promotion. */
 const LEARN_MS = 5_000;
 const RETRY_MS = 50;

@@ -3,11 +3,9 @@
  * cluster, the kind of the row, a topic, and whatever tells the rows of that topic apart.
  */
 import type { Client } from '../../client/index.ts';
-import { BATCH_OVERHEAD_BYTES, decodeRecords } from '../../protocol/index.ts';
+import { BATCH_OVERHEAD_BYTES, decodeRecords, MIRROR_STATE_TOPIC } from '../../protocol/index.ts';
 import { isRefusal } from '../copy/refusal.ts';
 import { type LockHolder, type RowRecord, RowWriter } from './row-writer.ts';
-
-export const STATE_TOPIC = 'logdrive-mirror';
 
 /** No word contains a space. */
 export type RowKey = readonly [clusterId: string, kind: string, topic: string, ...rest: readonly string[]];
@@ -60,7 +58,7 @@ export class Rows {
       await this.#ensureTopic();
       return undefined;
     };
-    this.#writer = new RowWriter({ ...holder, client, topic: STATE_TOPIC, claimKey: bytesOf(key), readClaim });
+    this.#writer = new RowWriter({ ...holder, client, topic: MIRROR_STATE_TOPIC, claimKey: bytesOf(key), readClaim });
   }
 
   /** The size limit of a value. It falls once the cluster has refused a batch, and named its own limit. */
@@ -141,11 +139,11 @@ export class Rows {
   async #append(batch: readonly RowRecord[]): Promise<number | undefined> {
     if (this.#writer !== undefined) return await this.#writer.append(batch);
     if (this.#position === undefined) await this.#ensureTopic();
-    return (await this.#client.topic(STATE_TOPIC).appendBatch(batch)).lastOffset;
+    return (await this.#client.topic(MIRROR_STATE_TOPIC).appendBatch(batch)).lastOffset;
   }
 
   async #ensureTopic(): Promise<void> {
-    await this.#client.admin.ensureTopic({ name: STATE_TOPIC, compaction: {} });
+    await this.#client.admin.ensureTopic({ name: MIRROR_STATE_TOPIC, compaction: {} });
   }
 
   /**
@@ -156,7 +154,7 @@ export class Rows {
     const position = this.#position;
     const from = position === undefined ? 'earliest' : { offset: position.offset };
     try {
-      const page = await this.#client.topic(STATE_TOPIC).readBatches({ from, level: 'linearizable' });
+      const page = await this.#client.topic(MIRROR_STATE_TOPIC).readBatches({ from, level: 'linearizable' });
       if (position === undefined || page.topicId === position.topicId) {
         for (const { bytes } of page.batches) {
           for (const { key, value, offset } of decodeRecords(bytes, position?.offset)) this.#apply(key!, value, offset);

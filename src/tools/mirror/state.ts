@@ -21,9 +21,10 @@
  */
 import { createHash } from 'node:crypto';
 import type { Client, Tail, Timeline } from '../../client/index.ts';
+import { MIRROR_STATE_TOPIC } from '../../protocol/index.ts';
 import { GROUPS, type ItemId, type StateItem } from '../state/index.ts';
 import type { LockHolder } from './row-writer.ts';
-import { type RowChange, type RowKey, Rows, STATE_TOPIC } from './rows.ts';
+import { type RowChange, type RowKey, Rows } from './rows.ts';
 
 /** How far the copy of a partition has come. Times are those of the mirror's clock. */
 export interface Progress {
@@ -99,7 +100,7 @@ const REPORT_HEAD = { version: REPORT_VERSION, queues: [{ name: '', firstOffsets
 
 /** The name of the lock that elects the mirror of a source cluster. */
 export function lockOf(clusterId: string): string {
-  return `${STATE_TOPIC}.${clusterId}`;
+  return `${MIRROR_STATE_TOPIC}.${clusterId}`;
 }
 
 /** The table of a cluster. The bodies of items stay in memory only for groups, and where `keepsBody` says so. */

@@ -1,12 +1,11 @@
 /** What the mirror and its commands ask a cluster about its topics. */
 import type { Client, CompactionChange, MirrorMark, RetentionSpec, TopicInfo } from '../../client/index.ts';
-import { historyOf, isCovered, LogError } from '../../protocol/index.ts';
+import { historyOf, isCovered, LogError, MIRROR_STATE_TOPIC } from '../../protocol/index.ts';
 import { hasRestoreMark } from '../../protocol/restores.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring } from '../copy/refusal.ts';
 import { boundsOf, settingsOf, withoutTrimDeleted } from '../copy/topic-settings.ts';
-import { STATE_TOPIC } from './rows.ts';
 
 /** A topic that is a copy, or was one until its promotion. */
 export type Marked = TopicInfo & { readonly mirror: MirrorMark };
@@ -37,7 +36,7 @@ export function startOverFlag({ name, id }: TopicInfo): string {
 
 /** Whether a mirror with these patterns copies a topic of its source. It skips copies, so that no circle can form. */
 export function isWanted(topic: TopicInfo, patterns: readonly string[]): boolean {
-  return isCovered(patterns, topic.name) && topic.name !== STATE_TOPIC && !isCopy(topic);
+  return isCovered(patterns, topic.name) && topic.name !== MIRROR_STATE_TOPIC && !isCopy(topic);
 }
 
 /** The limits of retention, which a copy takes from its source. */

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { type Client, LogError, type TopicInfo, utf8 } from '../../../src/client/index.ts';
-import { STATE_TOPIC } from '../../../src/tools/mirror/rows.ts';
+import { MIRROR_STATE_TOPIC } from '../../../src/protocol/index.ts';
 import { MirrorState, stateRows } from '../../../src/tools/mirror/state.ts';
 import { isParcel } from '../../../src/tools/state/index.ts';
 import { ReplaceableNode } from '../../e2e/support/replaceable-node.ts';
@@ -258,7 +258,7 @@ test.each(['tail', 'exportJobs'])('after a failback, a partition whose %s fails 
   await copy(eu, us, ['orders']);
   await us.promote();
   // Like a source that was restored from a backup, this one has no receipts.
-  await us.admin.deleteTopic(STATE_TOPIC);
+  await us.admin.deleteTopic(MIRROR_STATE_TOPIC);
   let hasExported = false;
   const source = (client: Client): Client =>
     intercepted(client, (method, [name, where], call) => {
@@ -307,7 +307,7 @@ test.each(['listQueues', 'describeGroup'])('after a failback, no trim passes a g
   await eu.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 1 }]);
   await copy(eu, us, ['orders']);
   await us.promote();
-  await us.admin.deleteTopic(STATE_TOPIC);
+  await us.admin.deleteTopic(MIRROR_STATE_TOPIC);
   await us.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 2 }]);
   await us.admin.trim('orders', 2);
   let [failures, isFailing] = [0, true];
