@@ -21,13 +21,17 @@ const BAR_CHARS = 20;
 const DETAILS_MS = 4_000;
 
 /** Fetches optional details. Returns undefined if the caller lacks `monitor` or the node cannot provide them. */
-export async function balanceIfKnown({ admin }: Client): Promise<BalanceStatus | undefined> {
+export async function ifKnown<T>(request: (signal: AbortSignal) => Promise<T>): Promise<T | undefined> {
   try {
-    return await admin.describeBalance({ signal: AbortSignal.timeout(DETAILS_MS) });
+    return await request(AbortSignal.timeout(DETAILS_MS));
   } catch (error) {
     if (LogError.is(error)) return undefined;
     throw error;
   }
+}
+
+export function balanceIfKnown({ admin }: Client): Promise<BalanceStatus | undefined> {
+  return ifKnown((signal) => admin.describeBalance({ signal }));
 }
 
 /**

@@ -25,7 +25,7 @@ groups:
           runbook: docs/operations.md#what-to-monitor
 
       - alert: LogdriveNotReady
-        expr: logdrive_ready == 0
+        expr: logdrive_ready == 0 unless on (job, instance) logdrive_check_ok{check="backlog"} == 0
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -50,6 +50,16 @@ groups:
           summary: No other node reaches this one.
           description: Start it, or replace it if its machine is lost.
           runbook: docs/troubleshooting.md#the-network-and-the-machine
+
+      # A node that is down has its own alert.
+      - alert: LogdriveFollowerLags
+        expr: max by (job, peer) (logdrive_follower_lag_seconds > 30 and logdrive_raft_peer_up == 1)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A node is far behind the leaders of its partitions, so the cluster may not survive another failure.
+          description: '`peer` names it. Stop no other node, and check its disk and links.'
+          runbook: docs/troubleshooting.md#a-lagging-node
 
       - alert: LogdriveDiskAlmostFull
         expr: logdrive_disk_space_level == 1

@@ -40,11 +40,13 @@ import {
   type QueueSettings,
   type Quota,
   queueSettingNames,
+  type ReplicaLagList,
   type ResultOf,
   type Rights,
   readTopicNameProblem,
   relatedTopicsOf,
   STREAMS_PER_PAGE_MAX,
+  type StopCheck,
   type StoredSchedule,
   shown,
   stepsTopicOf,
@@ -460,6 +462,13 @@ export interface Admin {
   replaceNode(id: string, by: string, options?: { readonly peerAddress?: string } & AdminCallOptions): Promise<void>;
   /** Drains a node, or ends the drain with `false`. A drained node leads nothing and receives no new replicas. */
   drainNode(id: string, isDrained?: boolean, options?: AdminCallOptions): Promise<void>;
+  /** Reports how far followers are behind their leaders, in the whole cluster or in one topic. Needs version 0.10.0. */
+  replicaLag(options?: AdminCallOptions & { readonly topic?: string | undefined }): Promise<ReplicaLagList>;
+  /**
+   * Checks whether every partition keeps a majority that is up to date and has a full vote without these nodes.
+   * @throws LogError UNSUPPORTED if a node before 0.10.0 is running
+   */
+  canStop(nodes: readonly string[], options?: AdminCallOptions): Promise<StopCheck>;
   /** Lists the logs of one node whose end is lost or in doubt. Connect to that node alone, with `discover: false`. */
   listLogEnds(options?: AdminCallOptions): Promise<LogEndList>;
   /** Accepts an end that `listLogEnds()` has returned. Acknowledged records after it may be lost for good. */
@@ -636,7 +645,9 @@ export type {
   QueueInfo,
   QueueSettings,
   Quota,
+  ReplicaLagList,
   Rights,
+  StopCheck,
   Timeline,
   TopicInfo,
   UserInfo,
@@ -910,6 +921,15 @@ export class ClientAdmin implements Admin {
     const fields = checkedFields('replaceNode', { node: id, by, peerAddress });
     // The node waits until the new one has joined.
     await this.#requests.run('replaceNode', fields, { signal, extraMs: JOIN_MS });
+  }
+
+  async replicaLag(options?: AdminCallOptions & { readonly topic?: string | undefined }): Promise<ReplicaLagList> {
+    const { topic, ...rest } = options ?? {};
+    return await this.#run('replicaLag', { topic }, rest);
+  }
+
+  async canStop(nodes: readonly string[], options?: AdminCallOptions): Promise<StopCheck> {
+    return await this.#run('canStop', { nodes }, options);
   }
 
   async listLogEnds(options?: AdminCallOptions): Promise<LogEndList> {

@@ -86,6 +86,12 @@ export interface CallTypes {
   readonly address: NodeAddress;
   readonly leadership: { readonly groupId: number; readonly term: number };
   readonly relayedNode: RelayedNode;
+  /** The groups in which a node is far behind the sender, and those of them in which it is out of sync. */
+  readonly laggingFollower: {
+    readonly node: string;
+    readonly behind: readonly number[];
+    readonly outOfSync: readonly number[];
+  };
   readonly groupStatus: {
     readonly groupId: number;
     readonly earliest: number;
@@ -142,6 +148,11 @@ export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
   address: having<NodeAddress>({ id: isText, peerAddress: isText }),
   leadership: isLeadership,
   relayedNode: having<RelayedNode>({ id: isText, kafkaAddress: optional(isText), leads: listOf(isLeadership) }),
+  laggingFollower: having<CallTypes['laggingFollower']>({
+    node: isText,
+    behind: listOf(isCount),
+    outOfSync: listOf(isCount),
+  }),
   groupStatus: having<CallTypes['groupStatus']>({
     groupId: isCount,
     earliest: isCount,

@@ -95,6 +95,7 @@ const ROWS = {
       members: 'address[]?', // in the sender's catalog, with known addresses
       clockMs: 'number?', // the wall clock of the sender; not from 0.1.0
       unlinked: 'text[]?', // the nodes to which it has no link; since 0.8.0
+      lagging: 'laggingFollower[]?', // in the groups that it leads; since 0.10.0
     },
     answer: {
       relayed: 'relayedNode[]?', // those of them that the receiver reaches
@@ -105,6 +106,7 @@ const ROWS = {
       groups: 'groupStatus[]',
       members: 'address[]?',
       clockMs: 'number?',
+      lagging: 'laggingFollower[]?',
     },
     isRepeatable: true,
   },

@@ -1,7 +1,8 @@
 /**
- * Status messages between nodes: which groups a node leads, whether it accepts leaderships, and the addresses of the
- * members. With them, nodes without a replica find the leader of a group. The addresses matter to a node that was down
- * while another one was added, or that was started with a part of --peers: the unknown node may lead the catalog.
+ * Status messages between nodes: which groups a node leads, whether it accepts leaderships, which of its followers lag,
+ * and the addresses of the members. With them, nodes without a replica find the leader of a group. The addresses matter
+ * to a node that was down while another one was added, or that was started with a part of --peers: the unknown node may
+ * lead the catalog.
  *
  * Changes are sent at the next tick, and the whole status every few seconds in case a message was lost. The whole list
  * at each change would cost a million entries while a thousand groups elect their leaders. The leaders are hints: a
@@ -31,12 +32,16 @@ export interface GossipParts {
   members(): readonly NodeAddress[];
   /** The members in the catalog of a peer. */
   onMembers(nodes: readonly NodeAddress[]): void;
+  /** The followers that lag in the groups that this node leads. */
+  lagging(): Lagging;
+  onLagging(peer: string, lagging: Lagging): void;
   isDeleted(groupId: number): boolean;
   /** The leader that this node's own replica of a group follows. */
   followedLeader(groupId: number): string | undefined;
 }
 
-type Status = Pick<CallOf<'status'>, 'leads' | 'mayLead' | 'isOnlySlow' | 'isFull' | 'members' | 'clockMs' | 'isNews'>;
+type Status = Omit<CallOf<'status'>, 'groups' | 'unlinked'>;
+type Lagging = NonNullable<Status['lagging']>;
 
 const PERIOD_MS = 5_000;
 const CALL_TIMEOUT_MS = 2_000;
@@ -53,6 +58,8 @@ export class Gossip {
   readonly #full = new Map<string, boolean>();
   /** Peers whose messages failed with INTERNAL, such as nodes of another version; logged once for each link. */
   readonly #incompatible = new Set<string>();
+  /** Peers that have listed all groups that they lead. */
+  readonly #reported = new Set<string>();
   #dueMs = 0;
   /** Whether the next tick sends a status, and the groups that this node leads since the last one. */
   #hasNews = false;
@@ -82,7 +89,14 @@ export class Gossip {
     return this.#full.get(peer);
   }
 
+  /** Whether the peer has listed all groups that it leads, since its link opened. */
+  hasReported(peer: string): boolean {
+    return this.#reported.has(peer);
+  }
+
   peerDown(peer: string): void {
+    this.#reported.delete(peer);
+    this.#parts.onLagging(peer, []);
     // The peer may have space again once it is back.
     if (this.#full.has(peer)) this.#full.set(peer, false);
     this.#unwilling.delete(peer);
@@ -131,6 +145,7 @@ export class Gossip {
         timeoutMs: CALL_TIMEOUT_MS,
       });
       this.learnFrom(peer, { ...head, isNews: true });
+      if (call.isNews !== true) this.#reported.add(peer);
       this.#endUnlisted(peer, known, head.leads);
       this.relayed.learn(peer, head.relayed);
     } catch (error) {
@@ -156,12 +171,14 @@ export class Gossip {
     return { leads, ...this.#own(), groups: [], members: members() };
   }
 
-  #own(): Pick<Status, 'mayLead' | 'isOnlySlow' | 'isFull' | 'clockMs'> {
-    const { mayLead, isOnlySlow, isFull, clock } = this.#parts;
-    return { mayLead: mayLead(), ...(isOnlySlow() && { isOnlySlow: true }), isFull: isFull(), clockMs: clock.ownMs() };
+  #own(): Pick<Status, 'mayLead' | 'isOnlySlow' | 'isFull' | 'clockMs' | 'lagging'> {
+    const { mayLead, isOnlySlow, isFull, clock, lagging } = this.#parts;
+    const fitness = { mayLead: mayLead(), ...(isOnlySlow() && { isOnlySlow: true }), isFull: isFull() };
+    return { ...fitness, clockMs: clock.ownMs(), lagging: lagging() };
   }
 
-  learnFrom(peer: string, { leads, mayLead, isOnlySlow, isFull, members, clockMs, isNews }: Status): void {
+  learnFrom(peer: string, { leads, mayLead, isOnlySlow, isFull, members, clockMs, isNews, lagging }: Status): void {
+    this.#parts.onLagging(peer, lagging ?? []);
     if (clockMs !== undefined) this.#parts.clock.learn(peer, clockMs);
     if (members !== undefined) this.#parts.onMembers(members);
     if (mayLead) this.#unwilling.delete(peer);

@@ -29,9 +29,9 @@ function statusOf({ node, overview, label }: StatusProps): readonly [keyof typeo
   const { checks = [], missing } = overview?.nodes.find((one) => one.node === node.id) ?? {};
   const failed = checks.filter(({ isOk }) => !isOk).map(({ name }) => name);
   if (failed.some((name) => APPEND_CHECKS.includes(name))) return ['bad', `${label}, refuses appends`];
-  if (overview?.problems.some((one) => one.node === node.id && one.kind === 'appends-failing')) {
-    return ['fair', `${label}, appends fail`];
-  }
+  const kinds = overview?.problems.filter((one) => one.node === node.id).map(({ kind }) => kind) ?? [];
+  if (kinds.includes('appends-failing')) return ['fair', `${label}, appends fail`];
+  if (kinds.includes('node-lagging') || failed.includes('backlog')) return ['fair', `${label}, lagging`];
   if (missing != null) return ['fair', `${label}, no report`];
   return failed.length > 0 ? ['fair', `${label}, degraded`] : ['good', label];
 }

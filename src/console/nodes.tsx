@@ -1,11 +1,13 @@
 /** The Nodes screen: each node with its health checks, resources and certificate. */
 import type { JSX } from 'preact';
-import type { BalanceStatus, ClusterInfo, Overview } from '../client/browser.ts';
+import { describeLag } from '../base/replica-text.ts';
+import type { BalanceStatus, ClusterInfo, Overview, ReplicaLagList } from '../client/browser.ts';
 import { BalanceActions, Moves } from './balance.tsx';
 import { count, counted, dateTime, duration, short, size } from './format.ts';
 import { failedAppends, NodeStatus } from './node-status.tsx';
 import { useOverview } from './overview.tsx';
 import { usePolled } from './polled.ts';
+import { useReplicaLag } from './replica-lag.ts';
 import { maySeeAll } from './rights.ts';
 import type { Session } from './session.ts';
 import { Action, Alert, Facts, Heading } from './ui.tsx';
@@ -22,6 +24,7 @@ export function Nodes(now: Session): JSX.Element {
     (status) => (status?.isDone === false ? WHILE_MOVING_MS : AGAIN_MS),
     [client],
   );
+  const lag = useReplicaLag(now);
   const status = balance.value;
   const { clusterId, featureLevel, nodes = [], catalogLeader } = cluster.value ?? {};
   return (
@@ -46,6 +49,7 @@ export function Nodes(now: Session): JSX.Element {
             node={node}
             overview={overview.value}
             load={status?.nodes.find((one) => one.node === node.id)}
+            lag={lag?.nodes.find((one) => one.node === node.id)}
             actions={
               caller.admin === true &&
               (node.state === 'member' || node.state === 'drained') && (
@@ -69,10 +73,11 @@ interface NodeCardProps {
   readonly node: ClusterInfo['nodes'][number];
   readonly overview: Overview | undefined;
   readonly load: BalanceStatus['nodes'][number] | undefined;
+  readonly lag: ReplicaLagList['nodes'][number] | undefined;
   readonly actions: JSX.Element | false;
 }
 
-function NodeCard({ node, overview, load, actions }: NodeCardProps): JSX.Element {
+function NodeCard({ node, overview, load, lag, actions }: NodeCardProps): JSX.Element {
   const facts = overview?.nodes.find((one) => one.node === node.id);
   const { diskFreeBytes: free, diskTotalBytes: total, certificateExpiresAtMs: expiry, series = {} } = facts ?? {};
   const isKnown = facts !== undefined && facts.missing === undefined;
@@ -101,6 +106,7 @@ function NodeCard({ node, overview, load, actions }: NodeCardProps): JSX.Element
           ['Replicas', load === undefined ? '–' : count(load.replicas)],
           ['Stored', load?.bytes == null ? '–' : size(load.bytes)],
           ['Leader of', counted(node.partitionsLed, 'partition')],
+          ['Lag', lag === undefined ? '–' : describeLag(lag)],
           ['Failed appends', failedAppends(facts)],
           ['Disk', free == null || total == null ? '–' : `${size(free)} of ${size(total)} free`],
           ['Memory', latest(residentBytes, size)],

@@ -1,11 +1,13 @@
 /** The page of one topic: records, partitions, streams, queues, delayed records and settings. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { describeFollowers } from '../base/replica-text.ts';
 import type { TopicInfo } from '../client/browser.ts';
 import { capitalized, count, counted, kept, size, visible } from './format.ts';
 import { Later } from './later.tsx';
 import { useList, usePolled, useRows } from './polled.ts';
 import { Records } from './records.tsx';
+import { useReplicaLag } from './replica-lag.ts';
 import { may, mayOnStream } from './rights.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
@@ -81,6 +83,7 @@ function Append({ client, name }: Session & { name: string }): JSX.Element {
 
 function Partitions({ client, caller, topic, refresh }: PartProps): JSX.Element {
   const mayManage = may(caller, 'manage', topic.name);
+  const lag = useReplicaLag({ client, caller }, topic.name);
   return (
     <Table
       label="Partitions"
@@ -110,6 +113,7 @@ function Partitions({ client, caller, topic, refresh }: PartProps): JSX.Element 
           isNumber: true,
         },
         { title: 'State', cell: ({ state }) => state },
+        { title: 'Follower lag', cell: ({ partition }) => (lag ? describeFollowers(lag, partition) : '–') },
         {
           title: 'Transfer leadership',
           cell: ({ partition, leader, replicas }) =>

@@ -1,15 +1,16 @@
 /**
  * The health checks of a node, for /readyz, /livez?verbose and the metrics. A node is ready when it can serve clients:
  * it belongs to a cluster, the logs that it had are open, its catalog is up to date and has a leader, and it has its
- * replicas. Everything else is reported and does not count. All replicas of a topic fill up, or lose their majority, at
- * the same time. If that counted, one topic or full disks would take all nodes out of service, and with them everything
- * that still works.
+ * replicas and their backlog. Everything else is reported and does not count. All replicas of a topic fill up, or lose
+ * their majority, at the same time. If that counted, one topic or full disks would take all nodes out of service, and
+ * with them everything that still works.
  */
 
 import { describeLinkError, type Peers } from '../cluster/index.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
 import { type DataDirectory, describeLoss, describeLostEntry } from '../partition/index.ts';
 import type { ErrorCode } from '../protocol/index.ts';
+import { Backlog, type BacklogParts } from './backlog.ts';
 import type { CatalogLag } from './catalog-lag.ts';
 import type { CatalogPeers } from './catalog-peers.ts';
 import { Filling, type FillingParts } from './filling.ts';
@@ -21,12 +22,14 @@ export interface HealthCheck {
   readonly isOk: boolean;
   /** False: the result is reported, and does not affect whether the node is ready. */
   readonly isCounted?: boolean;
+  /** The node serves requests while this check fails, although it is not ready. */
+  readonly isServing?: true;
   readonly detail: string;
   /** The error code of a failed check. Absent: NO_LEADER. */
   readonly code?: ErrorCode;
 }
 
-export interface ReadinessParts extends FillingParts {
+export interface ReadinessParts extends FillingParts, BacklogParts {
   readonly directory: Pick<DataDirectory, 'clusterId'>;
   readonly peers: Pick<Peers, 'list'>;
   readonly lag: Pick<CatalogLag, 'isBehind' | 'appliedIndex' | 'knownIndex'>;
@@ -39,12 +42,14 @@ export interface ReadinessParts extends FillingParts {
 export class Readiness {
   readonly #parts: ReadinessParts;
   readonly #filling: Filling;
+  readonly #backlog: Backlog;
   /** The logs that this node had at its start are open. Later ones belong to new topics. */
   #hasOpened = false;
 
   constructor(parts: ReadinessParts) {
     this.#parts = parts;
     this.#filling = new Filling(parts);
+    this.#backlog = new Backlog(parts);
   }
 
   checks(): readonly HealthCheck[] {
@@ -54,7 +59,7 @@ export class Readiness {
     const linkError = describeLinkError(peers.list);
     const groups = [...host.open()];
     const leaderless = groups.filter(({ status }) => status.leader === undefined);
-    return [
+    const started: readonly HealthCheck[] = [
       {
         name: 'cluster',
         isOk: clusterId !== undefined,
@@ -63,6 +68,10 @@ export class Readiness {
       this.#logs(),
       this.#catalog(linkError),
       this.#replicas(),
+    ];
+    return [
+      ...started,
+      this.#backlogCheck(started.every(isPassed)),
       {
         name: 'leaders',
         isOk: groups.length > 0 && leaderless.length === 0,
@@ -126,6 +135,12 @@ export class Readiness {
     return { name: 'replicas', isOk: count === 0, detail: `waits for ${count} replicas to be copied to this node` };
   }
 
+  #backlogCheck(isOtherwiseReady: boolean): HealthCheck {
+    const count = this.#hasOpened ? this.#backlog.count(isOtherwiseReady) : 0;
+    const detail = `waits for ${count} replicas to catch up with their leaders`;
+    return { name: 'backlog', isOk: count === 0, isServing: true, detail };
+  }
+
   #logs(): HealthCheck {
     const { directory, host, replicaCreation } = this.#parts;
     const { opening } = host;
@@ -138,6 +153,11 @@ export class Readiness {
       .join('; ');
     return { name: 'logs', isOk, isCounted: !this.#hasOpened, detail };
   }
+}
+
+/** Whether a check lets the node be ready. */
+export function isPassed({ isOk, isCounted }: HealthCheck): boolean {
+  return isOk || isCounted === false;
 }
 
 /** The damaged, rejoining, waiting and stopped replicas of this node, in one line. Undefined if there are none. */

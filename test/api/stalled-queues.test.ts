@@ -115,6 +115,7 @@ describe('stalled queues', () => {
       topics: [],
       leaderless: [],
       restoring: [],
+      replicaLag: undefined,
       placement,
       nowMs: 0,
     });

@@ -34,6 +34,8 @@ async function told(): Promise<{ gossip: Gossip; leaders: Leaders; time: SimTime
     isFull: () => false,
     members: () => [],
     onMembers: () => undefined,
+    lagging: () => [],
+    onLagging: () => undefined,
     isDeleted: () => false,
     followedLeader: (groupId) => (groupId === FOLLOWED ? 'b' : undefined),
   });

@@ -11,6 +11,7 @@ import {
   type OperationRow,
   OUTBOX_OPERATIONS,
   QUEUE_OPERATIONS,
+  REPLICA_OPERATIONS,
   SCHEDULE_OPERATIONS,
   STREAM_OPERATIONS,
   TOPIC_OPERATIONS,
@@ -33,7 +34,7 @@ function operationsText(operations: Readonly<Record<string, OperationRow>>): str
 
 test.each([
   ['topics', TOPIC_OPERATIONS],
-  ['nodes', NODE_OPERATIONS],
+  ['nodes', { ...NODE_OPERATIONS, ...REPLICA_OPERATIONS }],
   ['balance', BALANCE_OPERATIONS],
   ['groups', GROUP_OPERATIONS],
   ['queues', QUEUE_OPERATIONS],

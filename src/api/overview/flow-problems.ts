@@ -1,14 +1,17 @@
-/** The problems that make records late: topics that are unavailable, appends that fail, and groups that do not read. */
+/** The problems that make records late: unavailable topics, lagging nodes, failing appends, and groups that do not read. */
 import { countOf, formatAge, formatShare } from '../../base/format.ts';
+import { describeLag, describePartition } from '../../base/replica-text.ts';
 import type { GroupLag } from '../../features/groups/index.ts';
 import { type CatalogTopic, isInternalName } from '../../machines/index.ts';
-import type { ClusterInfo, ErrorCode, Problem } from '../../protocol/index.ts';
+import type { ClusterInfo, ErrorCode, Problem, ReplicaLagList } from '../../protocol/index.ts';
 import type { NodeReport } from './node-report.ts';
 
 /** A group may lack members for this long, as it does during a restart. */
 const UNATTENDED_MS = 15_000;
 /** A group with members is late once a record has waited for this long. */
 const LATE_MS = 60_000;
+/** A follower's lag is a problem from this time on. Less is usual during a burst of appends. */
+const LAGGING_MS = 5_000;
 /** Failed appends are a problem from this share and this number on. */
 const FAILED_SHARE = 0.05;
 const FAILED_COUNT = 3;
@@ -33,6 +36,18 @@ export function unavailableTopics(topics: readonly CatalogTopic[], { nodes }: Cl
   if (problems.length <= TOPICS_MAX) return problems;
   const text = `Only ${TOPICS_MAX} of ${countOf(problems.length, 'unavailable topic')} are listed.`;
   return [...problems.slice(0, TOPICS_MAX), { severity: 'error', kind: 'more-topics', text }];
+}
+
+/** A node that is down is reported as such. */
+export function laggingNodes({ nodes, followers }: ReplicaLagList, cluster: ClusterInfo): readonly Problem[] {
+  return nodes.flatMap((lag): readonly Problem[] => {
+    const { node, lagMs } = lag;
+    if (lagMs < LAGGING_MS || cluster.nodes.some(({ id, isUp }) => id === node && !isUp)) return [];
+    const worst = followers.find((follower) => follower.node === node);
+    const where = worst === undefined ? '' : `, most of all in ${describePartition(worst)}`;
+    const text = `Node ${node} lags by ${describeLag(lag)}${where}: stop no other node, and check its disk and links.`;
+    return [{ severity: 'warning', kind: 'node-lagging', text, node }];
+  });
 }
 
 export function failingAppends({ node, appends }: Pick<NodeReport, 'node' | 'appends'>): readonly Problem[] {

@@ -28,6 +28,7 @@ import {
   type Overview,
   type Problem,
   type QueueCount,
+  type ReplicaLagList,
   SERIES_POINTS_MAX,
   sumOfCounts,
   type TopicOverview,
@@ -58,6 +59,8 @@ export interface OverviewParts extends NodeContext {
   cluster(): ClusterInfo;
   /** @throws LogError on a node that belongs to no cluster. */
   balance(): Promise<BalanceStatus>;
+  /** @throws LogError on a node that belongs to no cluster. */
+  replicaLag(): Promise<ReplicaLagList>;
   /** The time of each token's last use on this node, by token id. */
   tokenUses(): Readonly<Record<string, number>>;
 }
@@ -82,6 +85,7 @@ export class Overviews {
   readonly #parts: OverviewParts;
   readonly #facts: CachedResult<Facts>;
   readonly #placementProblems: CachedResult<readonly Problem[]>;
+  readonly #replicaLag: CachedResult<ReplicaLagList | undefined>;
 
   constructor(parts: OverviewParts) {
     this.#parts = parts;
@@ -92,14 +96,16 @@ export class Overviews {
         onLogError(() => []),
       ),
     );
+    this.#replicaLag = new CachedResult(parts.env.clock, () => parts.replicaLag().catch(onLogError(() => undefined)));
   }
 
   async overview({ points = 0 }: FieldsOf<'overview'>): Promise<Overview> {
     if (points > SERIES_POINTS_MAX) throw new LogError('INVALID', `points is at most ${SERIES_POINTS_MAX}`);
     const { nodeId, env, host, leaders, peers } = this.#parts;
     const cluster = this.#parts.cluster();
-    const [placement, ...reports] = await Promise.all([
+    const [placement, replicaLag, ...reports] = await Promise.all([
       this.#placementProblems.get(),
+      this.#replicaLag.get(),
       ...cluster.nodes.map(({ id, isUp }) => {
         if (id === nodeId) return this.#report(points);
         return isUp ? this.#reportOf(id, points) : missing(id, 'it is down');
@@ -123,6 +129,7 @@ export class Overviews {
           .filter((topic) => isBeingRestored(topic) || topic.demotion?.reason === 'restore')
           .map(({ name }) => name),
         placement,
+        replicaLag,
         nowMs: env.clock.nowMs(),
       }),
       nodes: reports.map((report) => publicFields(report)),

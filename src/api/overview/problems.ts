@@ -2,9 +2,9 @@
 import type { PeerDescription } from '../../cluster/index.ts';
 import { type QueueUse, STALL_REASONS, STALL_SECONDS } from '../../features/queues/index.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
-import type { ClusterInfo, Problem } from '../../protocol/index.ts';
+import type { ClusterInfo, Problem, ReplicaLagList } from '../../protocol/index.ts';
 import { downReason } from './down-reason.ts';
-import { failingAppends, lateGroup, stalledCommits, unavailableTopics } from './flow-problems.ts';
+import { failingAppends, laggingNodes, lateGroup, stalledCommits, unavailableTopics } from './flow-problems.ts';
 import type { NodeReport } from './node-report.ts';
 
 interface Facts {
@@ -18,6 +18,8 @@ interface Facts {
   readonly restoring: readonly string[];
   /** See placement-problems.ts. */
   readonly placement: readonly Problem[];
+  /** Undefined on a node that belongs to no cluster. */
+  readonly replicaLag: ReplicaLagList | undefined;
   readonly nowMs: number;
 }
 
@@ -40,6 +42,7 @@ export function problemsOf(facts: Facts): readonly Problem[] {
     ...memberProblems(facts),
     ...unavailableTopics(facts.topics, facts.cluster),
     ...partitionProblems(facts),
+    ...(facts.replicaLag === undefined ? [] : laggingNodes(facts.replicaLag, facts.cluster)),
     ...restoreProblems(facts),
     ...facts.reports.flatMap((report) => nodeProblems(report, facts)),
     ...facts.reports.flatMap(failingAppends),
@@ -124,7 +127,7 @@ function nodeProblems(report: NodeReport, { nowMs }: Facts): readonly Problem[] 
   const problems: Problem[] = checks
     .filter(({ name, isOk }) => !isOk && !CLUSTER_CHECKS.includes(name))
     .map(({ name, detail }) => ({
-      severity: 'error',
+      severity: name === 'backlog' ? 'warning' : 'error',
       kind: `check-${name}`,
       text: `${node}, ${name}: ${detail}.`,
       node,

@@ -22,6 +22,8 @@ export interface Replica {
   readonly term: Term;
   readonly leader: string | undefined;
   readonly role: RaftStatus['role'];
+  /** The replica has not caught up since it was opened, or its leader reports that it is far behind. */
+  readonly isFarBehind: boolean;
 }
 
 const READ_BYTES = 1024 * 1024;
@@ -45,7 +47,8 @@ export async function readablePart(
   });
   const streamsFromMin = streamsFrom ?? replayedTo;
   const { nextOffset: storedTail, hardState } = log;
-  return { reads, streamsFrom, streamsFromMin, storedTail, term: hardState.term, leader: undefined, role: 'follower' };
+  const standing = { term: hardState.term, leader: undefined, role: 'follower', isFarBehind: true } as const;
+  return { reads, streamsFrom, streamsFromMin, storedTail, ...standing };
 }
 
 /** The offsets that readers see of a log that is committed up to `last`. Trims after the damage count too. */

@@ -5,7 +5,7 @@
  *   ready    started, not draining, and every check of the broker holds that is counted
  */
 
-import type { BrokerApi, HealthCheck } from '../../api/index.ts';
+import { type BrokerApi, type HealthCheck, isPassed } from '../../api/index.ts';
 import type { Metrics } from '../../base/metrics.ts';
 
 export type Probe = 'livez' | 'readyz' | 'startupz';
@@ -30,7 +30,12 @@ export class Health {
   }
 
   isReady(): boolean {
-    return this.checks('readyz').every(({ isOk, isCounted }) => isOk || isCounted === false);
+    return this.checks('readyz').every(isPassed);
+  }
+
+  /** Whether the node is ready, apart from a backlog that it is still fetching. */
+  isServing(): boolean {
+    return this.checks('readyz').every((check) => isPassed(check) || check.isServing);
   }
 
   /** Sets the gauges that say what /readyz says; before each scrape. */

@@ -105,7 +105,7 @@ export const SECTIONS: readonly Section[] = [
     title: 'Managing the cluster',
     introduction: 'See [operations](operations.md) and [growing a cluster](growing.md).',
     items: admin(
-      'cluster overview addNode removeNode replaceNode drainNode emptyNode listLogEnds acceptLogEnd upgradeCluster planBalance startBalance stopBalance describeBalance moveReplica transferLeader snapshot',
+      'cluster overview replicaLag canStop addNode removeNode replaceNode drainNode emptyNode listLogEnds acceptLogEnd upgradeCluster planBalance startBalance stopBalance describeBalance moveReplica transferLeader snapshot',
     ),
   },
   {

@@ -33,7 +33,7 @@ export interface Endpoint {
 
 const TABLES = {
   topics: protocol.TOPIC_OPERATIONS,
-  nodes: protocol.NODE_OPERATIONS,
+  nodes: { ...protocol.NODE_OPERATIONS, ...protocol.REPLICA_OPERATIONS },
   balance: protocol.BALANCE_OPERATIONS,
   groups: protocol.GROUP_OPERATIONS,
   queues: protocol.QUEUE_OPERATIONS,

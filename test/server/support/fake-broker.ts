@@ -123,7 +123,7 @@ export class FakeBroker implements BrokerApi, Operations {
   readonly coordinatorOf: () => never = onlyForKafka;
   readonly relayedNodes: () => never = onlyForKafka;
   readonly hasLevel: () => never = onlyForKafka;
-  readonly fullNodes: () => never = onlyForKafka;
+  readonly keepingUp: () => never = onlyForKafka;
   readonly classic: () => never = onlyForKafka;
   readonly coordinatedGroups: () => never = onlyForKafka;
 

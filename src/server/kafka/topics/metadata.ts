@@ -2,7 +2,7 @@
  * Tells clients which nodes there are, and which of them lead. Leader epochs are always -1: clients discard metadata
  * with a lower epoch, and the terms of a topic, its mirror and its restored copy are unrelated.
  */
-import type { BrokerApi } from '../../../api/index.ts';
+import type { BrokerApi, KeepsUp } from '../../../api/index.ts';
 import { mapBounded } from '../../../base/map-bounded.ts';
 import { type ClusterInfo, LogError, type TopicInfo } from '../../../protocol/index.ts';
 import { isClosedForRestore } from '../../../protocol/restores.ts';
@@ -56,14 +56,14 @@ export const METADATA_HANDLERS: Handlers<'Metadata' | 'DescribeCluster'> = check
   async Metadata({ topics: wanted, allowAutoTopicCreation }, call) {
     const { api, version, port } = call;
     const { byNode, ...ids } = clusterOf(api, port);
-    const fullNodes = api.fullNodes();
+    const keepsUp = api.keepingUp();
     const brokers = [...new Set(byNode.values())];
     if (wanted === null || (version < NULL_TOPICS_VERSION && wanted.length === 0)) {
       const { topics: listed } = await api.run('listTopics', {});
       // That list lacks the leaders to which this node has no link.
       const topics =
         api.relayedNodes().length === 0 ? listed : await mapBounded(listed, ({ id }) => findTopic(api, { id }));
-      return { ...ids, brokers, topics: topics.map((topic) => metadataOf(topic, byNode, fullNodes, port)) };
+      return { ...ids, brokers, topics: topics.map((topic) => metadataOf(topic, byNode, keepsUp, port)) };
     }
     const unique = distinct(wanted, ({ name, topicId }) => name || topicId);
     const topics = await mapBounded(unique, async ({ name, topicId }) => {
@@ -71,7 +71,7 @@ export const METADATA_HANDLERS: Handlers<'Metadata' | 'DescribeCluster'> = check
         const ref = !name && topicId !== NO_UUID ? { id: topicIdOf(topicId) } : { name: validName(name ?? '') };
         const topic = await (name && allowAutoTopicCreation ? findOrCreate(name, call) : expectTopic(api, ref));
         if (topic === undefined) throw new Refusal('UNKNOWN_TOPIC_OR_PARTITION');
-        return metadataOf(topic, byNode, fullNodes, port);
+        return metadataOf(topic, byNode, keepsUp, port);
       });
       return { name, topicId, ...result };
     });
@@ -89,15 +89,16 @@ export const METADATA_HANDLERS: Handlers<'Metadata' | 'DescribeCluster'> = check
 });
 
 /** The shared broker is listed once for each replica, so that tools count the replicas correctly. */
-function metadataOf(topic: TopicInfo, byNode: KafkaCluster['byNode'], fullNodes: readonly string[], port: KafkaPort) {
+function metadataOf(topic: TopicInfo, byNode: KafkaCluster['byNode'], keepsUp: KeepsUp, port: KafkaPort) {
   const { brokerIdOf } = port;
   const standIn = port.brokerFor(undefined);
   const brokerOf = (node: string): KafkaBroker | undefined => byNode.get(node) ?? standIn;
   const identity = { name: topic.name, topicId: uuidOf(topic.id) };
   if (isClosedForRestore(topic)) return { ...identity, ...NO_LEADER };
   const partitions = topic.partitions.map(({ partition, leader = '' }) => {
-    // A follower with a full disk takes no records. A leader is in sync by definition.
-    const isInSync = (node: string): boolean => byNode.has(node) && (node === leader || !fullNodes.includes(node));
+    // A leader is in sync by definition.
+    const isInSync = (node: string): boolean =>
+      byNode.has(node) && (node === leader || keepsUp(topic.id, partition, node));
     const replicas = shownReplicas(topic, partition, isInSync);
     return {
       ...(brokerOf(leader) === undefined && NO_LEADER),

@@ -1,0 +1,69 @@
+/** `logdrive cluster can-stop`. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { countOf } from '../../src/base/format.ts';
+import { describePartition } from '../../src/base/replica-text.ts';
+import { type Client, LogError, type StopCheck } from '../../src/client/index.ts';
+import { CLIENT_FLAGS, type Command, type Invocation } from '../cli/command.ts';
+import { EXIT_OTHER, ExitError } from '../cli/exit.ts';
+import { withClient } from '../cli/open-client.ts';
+import { renderDocument } from '../cli/render.ts';
+
+const POLL_MS = 500;
+/** The table format lists at most this many partitions. */
+const LINES_MAX = 20;
+
+export const clusterCanStop: Command = {
+  flags: {
+    ...CLIENT_FLAGS,
+    wait: { kind: 'switch', description: 'Wait until the nodes can be stopped, unless waiting cannot help.' },
+  },
+  examples: [['$0 cluster can-stop n2 --wait', 'return as soon as the cluster can do without n2']],
+  run: (invocation) =>
+    withClient(invocation, async (client) => {
+      const nodes = [...new Set(invocation.list('node'))];
+      const check = await (invocation.isOn('wait')
+        ? awaitedCheck(invocation, client, nodes)
+        : client.admin.canStop(nodes));
+      invocation.terminal.out.writeText(renderDocument(invocation.output, check, () => describeCheck(check, nodes)));
+      if (!check.canStop) throw new ExitError(EXIT_OTHER);
+    }),
+};
+
+/** Repeats the check through elections and restarts, until its answer is yes, or a no that will last. */
+async function awaitedCheck({ terminal }: Invocation, { admin }: Client, nodes: readonly string[]): Promise<StopCheck> {
+  let shown: string | undefined;
+  const showWait = (cause: string): void => {
+    if (cause !== shown) terminal.info(`Waiting: ${cause}`);
+    shown = cause;
+  };
+  for (; ; await sleep(POLL_MS)) {
+    try {
+      const check = await admin.canStop(nodes);
+      const [first] = check.atRisk;
+      if (first === undefined || first.isLasting) return check;
+      showWait(`${describePartition(first)}: ${first.reason}`);
+    } catch (error) {
+      if (!LogError.is(error) || !error.retriable) throw error;
+      showWait(error.message);
+    }
+  }
+}
+
+function describeCheck(check: StopCheck, nodes: readonly string[]): string {
+  const { canStop, atRisk, atRiskCount, singleReplicaTopics } = check;
+  const names = nodes.join(', ');
+  const lines = [
+    canStop
+      ? `Yes: without ${names}, every replicated partition keeps a majority that is up to date.`
+      : `No: without ${names}, ${countOf(atRiskCount, 'partition')} would lack a majority that is up to date.`,
+    ...atRisk.slice(0, LINES_MAX).map((risk) => `  ${describePartition(risk)}: ${risk.reason}`),
+  ];
+  if (atRiskCount > LINES_MAX) lines.push(`  and ${countOf(atRiskCount - LINES_MAX, 'other partition')}`);
+  if (atRisk.some(({ isLasting }) => isLasting)) {
+    lines.push('Waiting does not help. Stop fewer nodes, or add nodes and replicas with `logdrive cluster replicas`.');
+  }
+  if (singleReplicaTopics.length > 0) {
+    lines.push(`These topics have one replica, and are unavailable meanwhile: ${singleReplicaTopics.join(', ')}`);
+  }
+  return `${lines.join('\n')}\n`;
+}

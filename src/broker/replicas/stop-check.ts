@@ -1,0 +1,54 @@
+/**
+ * Decides whether nodes can be stopped. A replica counts toward a majority only if two sides vouch for it in the same
+ * term: its leader has it up to date, and its own node knows of no fault. Whatever is unknown does not count.
+ */
+import { hasQuorum } from '../../partition/index.ts';
+import { type PartitionAtRisk, REPLICA_ROWS_MAX, type StopCheck } from '../../protocol/index.ts';
+import type { ReplicaState } from './calls.ts';
+import type { NamedGroup } from './groups.ts';
+
+/** The replicas of each node that has answered, by group. */
+export type Survey = ReadonlyMap<string, ReadonlyMap<number, ReplicaState>>;
+
+export function checkStop(groups: readonly NamedGroup[], survey: Survey, without: readonly string[]): StopCheck {
+  const single = groups.filter(isSingleReplica).filter(({ replicas }) => without.includes(replicas[0]!));
+  const atRisk = groups
+    .filter((group) => !isSingleReplica(group))
+    .flatMap((group) => riskOf(group, survey, without) ?? [])
+    .sort((a, b) => Number(b.isLasting) - Number(a.isLasting));
+  return {
+    canStop: atRisk.length === 0,
+    atRisk: atRisk.slice(0, REPLICA_ROWS_MAX),
+    atRiskCount: atRisk.length,
+    singleReplicaTopics: [...new Set(single.map(({ name }) => name.topic!))],
+  };
+}
+
+/** The catalog is never exempt, and neither is a partition that is getting a second replica, which needs both. */
+function isSingleReplica({ name, replicas, isMoving }: NamedGroup): boolean {
+  return name.topic !== undefined && replicas.length === 1 && !isMoving;
+}
+
+function riskOf(group: NamedGroup, survey: Survey, without: readonly string[]): PartitionAtRisk | undefined {
+  const { groupId, name, replicas, isMoving } = group;
+  const staying = replicas.filter((node) => !without.includes(node));
+  if (2 * staying.length <= replicas.length) {
+    const reason = `Only ${staying.length} of its ${replicas.length} replicas would remain.`;
+    return { ...name, reason, isLasting: !isMoving };
+  }
+  const states = [...survey.values()].flatMap((states) => states.get(groupId) ?? []);
+  const { term, led } = states.filter(({ led }) => led !== undefined).sort((a, b) => b.term - a.term)[0] ?? {};
+  if (led === undefined) return { ...name, reason: 'It has no leader that answers.', isLasting: false };
+  const faultOf = (node: string): string | undefined => {
+    const state = survey.get(node)?.get(groupId);
+    if (without.includes(node)) return 'would be stopped';
+    if (!survey.has(node)) return 'does not answer';
+    if (state === undefined) return 'has a replica that is stopped or not open yet';
+    if (state.fault !== undefined) return state.fault;
+    return state.term === term && led.upToDate.includes(node) ? undefined : 'is behind';
+  };
+  if (hasQuorum({ ...led, learners: [] }, (node) => faultOf(node) === undefined)) return undefined;
+  const voters = [...new Set([...led.voters, ...led.votersOutgoing])].sort();
+  const faults = voters.filter((node) => faultOf(node) !== undefined).map((node) => `${node} ${faultOf(node)}`);
+  return { ...name, reason: `${faults.join(', and ')}.`, isLasting: false };
+}

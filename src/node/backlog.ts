@@ -1,0 +1,57 @@
+/**
+ * The health check `backlog`. Orchestrators stop the next node as soon as this one is ready, and commits then depend on
+ * this node. So after a start, each replica must first store what was committed when it first heard from a leader.
+ *
+ * The node serves requests meanwhile. Once it has been ready, this check stays ok: a node that falls behind later is
+ * still better than none, and its leaders report the lag.
+ */
+import type { Gossip } from '../cluster/index.ts';
+import type { CatalogPartition } from '../machines/index.ts';
+import type { NodeContext } from './context.ts';
+
+export interface BacklogParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host' | 'routes'> {
+  readonly gossip: Pick<Gossip, 'hasReported'>;
+}
+
+/** A replica without progress for this long is not waited for. */
+const PROGRESS_MS = 30_000;
+/** How long to wait for other nodes to report which partitions they lead. */
+const REPORTS_MS = 1_000;
+
+export class Backlog {
+  readonly #parts: BacklogParts;
+  /** The time of the first count. */
+  #sinceMs: number | undefined;
+  #wasReady = false;
+
+  constructor(parts: BacklogParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * The number of replicas that readiness waits for. The catalog must be current, and the logs on the disk open.
+   * @param isOtherwiseReady All other checks that count are ok.
+   */
+  count(isOtherwiseReady: boolean): number {
+    if (this.#wasReady) return 0;
+    const { nodeId, env, host } = this.#parts;
+    const nowMs = env.clock.monotonicMs();
+    this.#sinceMs ??= nowMs;
+    const placed = host.diskHealth.isFull ? [] : host.catalog.topics().flatMap(({ partitions }) => partitions);
+    const own = placed.filter(({ replicas }) => replicas.includes(nodeId));
+    const count = own.filter((partition) => this.#isAwaited(partition, this.#sinceMs!, nowMs)).length;
+    this.#wasReady = count === 0 && isOtherwiseReady;
+    return count;
+  }
+
+  #isAwaited({ groupId, replicas }: CatalogPartition, sinceMs: number, nowMs: number): boolean {
+    const { nodeId, host, routes, gossip } = this.#parts;
+    const partition = host.get(groupId);
+    if (partition === undefined || partition.catchUp.isDone || partition.status.damage.length > 0) return false;
+    if (routes.leader(groupId) !== undefined) {
+      return nowMs - Math.max(sinceMs, partition.catchUp.progressAtMs ?? 0) < PROGRESS_MS;
+    }
+    // The link to the leader's node may open later than the link to the catalog's leader.
+    return nowMs - sinceMs < REPORTS_MS && replicas.some((node) => node !== nodeId && !gossip.hasReported(node));
+  }
+}

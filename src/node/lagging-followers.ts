@@ -1,0 +1,98 @@
+/**
+ * Which followers lag, as their leaders have last reported. Every node measures the partitions that it leads, and sends
+ * the result with its status. A follower cannot tell by itself that its link is slow, because the news of later commits
+ * waits behind the entries, whereas a status travels with the heartbeats.
+ */
+import { Background } from '../base/background.ts';
+import { groupBy } from '../base/group-by.ts';
+import { mapBounded } from '../base/map-bounded.ts';
+import type { CallTypes } from '../cluster/index.ts';
+import type { Lag, Partition } from '../partition/index.ts';
+import { FAR_BEHIND_MS, OUT_OF_SYNC_MS } from '../protocol/index.ts';
+import type { NodeContext } from './context.ts';
+import type { Watchlist } from './watchlists.ts';
+
+export interface GroupLag extends Lag {
+  readonly groupId: number;
+}
+
+export interface LaggingFollowersParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host' | 'routes'> {
+  /** The report of this node has changed. */
+  onChange(): void;
+}
+
+type Report = readonly CallTypes['laggingFollower'][];
+
+const PERIOD_MS = 500;
+
+export class LaggingFollowers {
+  readonly #parts: LaggingFollowersParts;
+  readonly #watchlist: Watchlist<Partition>;
+  readonly #measuring: Background;
+  /** The last report of each leader, this node included. */
+  readonly #reports = new Map<string, Report>();
+  /** The groups in which a follower is out of sync, by leader and then by follower. */
+  readonly #outOfSync = new Map<string, ReadonlyMap<string, ReadonlySet<number>>>();
+  #dueMs = 0;
+
+  constructor(parts: LaggingFollowersParts) {
+    this.#parts = parts;
+    this.#watchlist = parts.host.watchlists.create();
+    this.#measuring = new Background(parts.env.logger, 'measuring the lag of followers failed; retrying');
+  }
+
+  tick(): void {
+    const { nodeId, env, onChange } = this.#parts;
+    const nowMs = env.clock.monotonicMs();
+    if (nowMs < this.#dueMs) return;
+    this.#dueMs = nowMs + PERIOD_MS;
+    this.#measuring.run(async () => {
+      const report = reportOf(await this.measure());
+      if (JSON.stringify(report) === JSON.stringify(this.report)) return;
+      this.learn(nodeId, report);
+      onChange();
+    });
+  }
+
+  /** Measures the followers that lack committed entries in the partitions that this node leads. */
+  async measure(): Promise<readonly GroupLag[]> {
+    const partitions = this.#watchlist.keep(({ followerLag }) => followerLag.isAnyBehind);
+    const lags = await mapBounded(partitions, async ({ groupId, followerLag }) =>
+      (await followerLag.measure()).map((lag) => ({ groupId, ...lag })),
+    );
+    return lags.flat();
+  }
+
+  /** The report of this node. */
+  get report(): Report {
+    return this.#reports.get(this.#parts.nodeId) ?? [];
+  }
+
+  /** Replaces the last report of a leader. */
+  learn(leader: string, report: Report): void {
+    const { nodeId, host } = this.#parts;
+    const ownGroups = (rows: Report = []): readonly number[] => rows.find(({ node }) => node === nodeId)?.behind ?? [];
+    for (const groupId of ownGroups(this.#reports.get(leader))) host.get(groupId)?.lagReported(leader, false);
+    for (const groupId of ownGroups(report)) host.get(groupId)?.lagReported(leader, true);
+    this.#reports.set(leader, report);
+    this.#outOfSync.set(leader, new Map(report.map(({ node, outOfSync }) => [node, new Set(outOfSync)])));
+  }
+
+  /** Whether the leader of a group has reported a lag of at least OUT_OF_SYNC_MS for this node. */
+  isOutOfSync(groupId: number, node: string): boolean {
+    const leader = this.#parts.routes.leader(groupId);
+    return leader !== undefined && this.#outOfSync.get(leader)?.get(node)?.has(groupId) === true;
+  }
+}
+
+function reportOf(lags: readonly GroupLag[]): Report {
+  const farBehind = lags.filter(({ lagMs }) => lagMs >= FAR_BEHIND_MS);
+  return Array.from(
+    groupBy(farBehind, ({ node }) => node),
+    ([node, rows]) => ({
+      node,
+      behind: rows.map(({ groupId }) => groupId),
+      outOfSync: rows.filter(({ lagMs }) => lagMs >= OUT_OF_SYNC_MS).map(({ groupId }) => groupId),
+    }),
+  );
+}

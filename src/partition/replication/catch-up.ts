@@ -1,0 +1,44 @@
+/**
+ * Whether a replica has caught up since it was opened. Its target is the commit index in the first append or snapshot of
+ * a leader; a heartbeat tells only how much the replica has acknowledged. The target never moves, so a replica reaches
+ * it however fast the log grows, and whoever leads.
+ */
+import type { Log } from '../../../storage/index.ts';
+import type { Clock } from '../../base/env.ts';
+import type { LogIndex, Message, Raft } from '../../raft/index.ts';
+
+export class CatchUp {
+  readonly #raft: Raft;
+  readonly #log: Pick<Log, 'flushed'>;
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  #target: LogIndex | undefined;
+  #isDone = false;
+  /** The commit index at the last progress, and the time of that progress. */
+  #progress: { readonly commit: LogIndex; readonly atMs: number } | undefined;
+
+  constructor(raft: Raft, log: Pick<Log, 'flushed'>, clock: Pick<Clock, 'monotonicMs'>) {
+    this.#raft = raft;
+    this.#log = log;
+    this.#clock = clock;
+  }
+
+  get isDone(): boolean {
+    const { role, commit } = this.#raft;
+    this.#isDone ||= role === 'leader' || Math.min(commit, this.#log.flushed.index) >= (this.#target ?? Infinity);
+    return this.#isDone;
+  }
+
+  /** When the replica first heard from a leader, or last received committed entries. Undefined before that. */
+  get progressAtMs(): number | undefined {
+    return this.#progress?.atMs;
+  }
+
+  /** To be called after a message was stepped into the core. */
+  onReceived(message: Message): void {
+    if (this.#isDone) return;
+    const { leader, term, commit } = this.#raft;
+    if (message.from !== leader || message.term !== term) return;
+    if (message.kind === 'append' || message.kind === 'snapshot') this.#target ??= message.commit;
+    if (!this.isDone && commit !== this.#progress?.commit) this.#progress = { commit, atMs: this.#clock.monotonicMs() };
+  }
+}

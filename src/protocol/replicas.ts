@@ -1,0 +1,55 @@
+/** The lag of followers, and whether nodes can be stopped. */
+
+/** A follower with this much lag is far behind, so its node reads from other replicas. */
+export const FAR_BEHIND_MS = 1_000;
+/** A follower with this much lag is out of sync, as with Kafka's default of `replica.lag.time.max.ms`. */
+export const OUT_OF_SYNC_MS = 30_000;
+/** The longest list of partitions or replicas in a result. All followers of a topic with five replicas fit. */
+export const REPLICA_ROWS_MAX = 1_024;
+
+/** How far a node is behind the leaders of its partitions. */
+export interface NodeLag {
+  readonly node: string;
+  /** The committed records that the node has not stored. */
+  readonly records: number;
+  /** The age of the oldest committed entry that the node has not stored. */
+  readonly lagMs: number;
+  /** The node may lack more, because a leader has had no answer from it, or could not be asked. */
+  readonly isLowerBound: boolean;
+}
+
+/** Names a partition. Both fields are absent for the catalog. */
+export interface PartitionName {
+  readonly topic?: string | undefined;
+  readonly partition?: number | undefined;
+}
+
+/** The lag of one replica. */
+export interface ReplicaLag extends PartitionName, NodeLag {}
+
+export interface ReplicaLagList {
+  /** One row for each member, with the sum of its records and the highest of its times. */
+  readonly nodes: readonly NodeLag[];
+  /** The followers that lack committed entries, with the highest `lagMs` first; at most 1,024. */
+  readonly followers: readonly ReplicaLag[];
+  /** The partitions whose lag is unknown, because no leader of 0.10.0 or later answered; at most 1,024. */
+  readonly unmeasured: readonly PartitionName[];
+}
+
+/** A partition that would lack a majority of sound replicas. */
+export interface PartitionAtRisk extends PartitionName {
+  /** One sentence that says which replicas do not count, and why. */
+  readonly reason: string;
+  /** Waiting cannot help, because the partition has too few replicas on other nodes. */
+  readonly isLasting: boolean;
+}
+
+export interface StopCheck {
+  /** Without the nodes, every partition keeps a majority that is up to date and has a full vote. */
+  readonly canStop: boolean;
+  /** The partitions that do not, with the lasting ones first; at most 1,024. */
+  readonly atRisk: readonly PartitionAtRisk[];
+  readonly atRiskCount: number;
+  /** The topics with a partition whose only replica is on one of the nodes. They do not affect `canStop`. */
+  readonly singleReplicaTopics: readonly string[];
+}
