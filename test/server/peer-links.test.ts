@@ -1,5 +1,5 @@
 /** Links between nodes: messages, questions, and what happens when one ends. */
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { encodeCall } from '../../src/cluster/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { PING_MS } from '../../src/server/peers/link.ts';
@@ -32,6 +32,20 @@ describe('two nodes', () => {
     await until('all arrived', () => first.handler.messages.length === 100 && second.handler.messages.length === 100);
     const texts = second.handler.messages.map(({ groupId, bytes }) => `${groupId}:${Buffer.from(bytes)}`);
     expect(texts).toEqual(Array.from({ length: 100 }, (_, i) => `${i}:a${i}!`));
+  });
+
+  test('count the bytes of each lane on both sides of a link', async () => {
+    const [first, second] = await pair();
+    const spies = [first, second].map(({ world }) => vi.spyOn(world.metrics, 'add'));
+    first.links.send('n2', 'bulk', 1, [Buffer.alloc(100_000)]);
+    second.links.send('n1', 'bulk', 1, [Buffer.alloc(100_000)]);
+    await until('both arrived', () => [first, second].every(({ handler }) => handler.messages.length === 1));
+    for (const name of ['logdrive_peer_bytes_sent_total', 'logdrive_peer_bytes_received_total']) {
+      for (const { mock } of spies) {
+        const calls = mock.calls.filter(([counted, , labels]) => counted === name && labels?.lane === 'bulk');
+        expect(calls.reduce((sum, [, bytes]) => sum + bytes!, 0)).toBeGreaterThan(100_000);
+      }
+    }
   });
 
   test('connect even if the dialing node has an outdated address', {

@@ -29,6 +29,7 @@ const BATCH_FRAME_BYTES = 1024 * 1024;
 /** How much of a tick the bulk lane of one peer may use. Node.js would read 2 MiB of a follower's backlog at once. */
 const SLICE_MS = 10;
 
+const LABELS = { control: { lane: 'control' }, bulk: { lane: 'bulk' } } as const;
 const NO_CRC: Crc32c = () => 0;
 
 export interface PeerSocketHandler {
@@ -58,7 +59,6 @@ export class PeerSocket {
   /** Raft messages of this tick, heads and bodies, not framed yet. */
   #messages: Uint8Array[] = [];
   #messageBytes = 0;
-  readonly #labels: { readonly lane: Lane };
   #isBatchDue = false;
   #isClosed = false;
   /** The time spent on the frames of this tick, if it has had any. */
@@ -70,7 +70,6 @@ export class PeerSocket {
 
   constructor(name: Lane, socket: Socket, context: PeerSocketContext, handler: PeerSocketHandler) {
     this.name = name;
-    this.#labels = { lane: name };
     this.#socket = socket;
     this.#context = context;
     this.#handler = handler;
@@ -177,7 +176,7 @@ export class PeerSocket {
     const head = encodePeerHead(kind, this.#nextSequence, body, crc32c);
     this.#nextSequence = (this.#nextSequence + 1) >>> 0;
     const bytes = body.reduce((sum, chunk) => sum + chunk.byteLength, PEER_HEAD_BYTES + 1);
-    this.#context.metrics.add('logdrive_peer_bytes_sent_total', bytes, this.#labels);
+    this.#context.metrics.add('logdrive_peer_bytes_sent_total', bytes, LABELS[this.name]);
     return [head, ...body];
   }
 
@@ -192,7 +191,7 @@ export class PeerSocket {
         if (this.name === 'bulk') this.#charge(clock.monotonicMs() - beganMs);
         return !this.#isClosed && !this.#socket.isPaused();
       });
-      metrics.add('logdrive_peer_bytes_received_total', bytes, this.#labels);
+      metrics.add('logdrive_peer_bytes_received_total', bytes, LABELS[this.name]);
       if (bytes < chunk.length && !this.#isClosed) this.#socket.unshift(chunk.subarray(bytes));
     } catch (error) {
       // Only invalid frames close the socket; a failed assertion in a handler must end the process.
