@@ -12,10 +12,13 @@
  * A log whose write found no space makes its node full too, whatever the free space says, since a quota does not show
  * in it. To leave a level, some more space must be free than when it was entered, so that a node does not switch back
  * and forth.
+ *
+ * A log that cannot open a file because too many are open says nothing about the disk. Only that log refuses appends,
+ * and leaderships move to other nodes.
  */
 import type { TimerHandle } from '../base/env.ts';
 import { usedFraction } from '../base/shares.ts';
-import { type DiskSpace, isTemporary, type Partition } from '../partition/index.ts';
+import { type DiskSpace, isOutOfHandles, isTemporary, type Partition } from '../partition/index.ts';
 import { NODE_INFLIGHT_BYTES_MAX } from '../protocol/index.ts';
 import type { BrokerDependencies, BrokerOptions } from './options.ts';
 import { SlowDiskDetector } from './slow-disk.ts';
@@ -40,6 +43,8 @@ export interface DiskHealthParts {
   /** Called when isFitToLead changed. */
   onChange(): void;
 }
+
+export type IsRetried = (error: Error) => boolean;
 
 /** Work that failed and is tried again. */
 interface Retry {
@@ -67,6 +72,8 @@ export class DiskHealth implements DiskSpace {
   #isMeasuring = false;
   /** Open logs whose last write found no space. */
   readonly #fullLogs = new Set<number>();
+  /** Open logs whose last write found no free file handle. */
+  readonly #logsOutOfFiles = new Set<number>();
   /** The work that is being retried, by group. The tasks of one group run one at a time. */
   readonly #retries = new Map<number, Retry>();
   /** Groups without a leader at the last measurement. */
@@ -87,6 +94,11 @@ export class DiskHealth implements DiskSpace {
 
   get isFull(): boolean {
     return this.#level === 'full';
+  }
+
+  /** Whether a log waits for a free file handle to write. */
+  get isOutOfFiles(): boolean {
+    return this.#logsOutOfFiles.size > 0;
   }
 
   /** The disk space at the last measurement. */
@@ -124,12 +136,12 @@ export class DiskHealth implements DiskSpace {
   }
 
   get isFitToLead(): boolean {
-    return !this.isFull && !this.flushes.isSlow;
+    return !this.isFull && !this.isOutOfFiles && !this.flushes.isSlow;
   }
 
   /** The disk is slow, but it has space and completes its flushes. */
   get isOnlySlow(): boolean {
-    return !this.isFull && this.flushes.isSlow && !this.flushes.isOverdue;
+    return !this.isFull && !this.isOutOfFiles && this.flushes.isSlow && !this.flushes.isOverdue;
   }
 
   /** Describes the free space for the health checks. */
@@ -232,22 +244,32 @@ export class DiskHealth implements DiskSpace {
     for (const partition of partitions()) partition.diskChanged();
   }
 
-  /** An open log found no space for a write (`cause`), or can write again. */
+  /** An open log found no space or no file handle for a write (`cause`), or can write again. */
   logChanged(groupId: number, isFull: boolean, cause: Error | undefined): void {
     const { logger } = this.#parts.dependencies.env;
+    const isOutOfFiles = isFull && isOutOfHandles(cause);
+    this.#setOutOfFiles(groupId, isOutOfFiles);
+    if (isFull && !isOutOfFiles) this.#fullLogs.add(groupId);
+    else this.#fullLogs.delete(groupId);
     if (isFull) {
-      this.#fullLogs.add(groupId);
       // The next tick measures again, because producers must not use up what was reserved for trims.
       this.#dueMs = 0;
       logger.warn({ group: groupId, err: cause }, 'cannot write to a log; retrying');
     } else {
-      this.#fullLogs.delete(groupId);
       logger.info({ group: groupId }, 'a log is writable again');
     }
   }
 
   logClosed(groupId: number): void {
     this.#fullLogs.delete(groupId);
+    this.#setOutOfFiles(groupId, false);
+  }
+
+  #setOutOfFiles(groupId: number, isOut: boolean): void {
+    const before = this.isOutOfFiles;
+    if (isOut) this.#logsOutOfFiles.add(groupId);
+    else this.#logsOutOfFiles.delete(groupId);
+    if (this.isOutOfFiles !== before) this.#parts.onChange();
   }
 
   /** Why the log of a group cannot be created, opened or removed at the moment. Undefined: no such work waits. */
@@ -258,14 +280,19 @@ export class DiskHealth implements DiskSpace {
   /**
    * Creates, opens or removes a log, and repeats that while the disk has no space for it. Only an attempt can show that
    * it has, since neither a quota nor a read-only file system shows in the free space. Resolves when `work` is done or
-   * cancelled; rejects if it fails for another reason.
+   * cancelled; rejects if it fails with an error that is not retried.
    */
-  async retry(groupId: number, work: () => Promise<void>, isCancelled: () => boolean): Promise<void> {
+  async retry(
+    groupId: number,
+    work: () => Promise<void>,
+    isCancelled: () => boolean,
+    isRetried: IsRetried = isTemporary,
+  ): Promise<void> {
     const { logger } = this.#parts.dependencies.env;
     const retry: Retry = { cause: undefined, pause: undefined };
     try {
       for (;;) {
-        const cause = await lackOfSpace(work);
+        const cause = await failureOf(work, isRetried);
         if (cause === undefined || isCancelled()) break;
         if (!this.#retries.has(groupId)) {
           logger.warn({ group: groupId, err: cause }, 'cannot create, open or remove a log; retrying');
@@ -302,12 +329,12 @@ export class DiskHealth implements DiskSpace {
   }
 }
 
-async function lackOfSpace(work: () => Promise<void>): Promise<Error | undefined> {
+async function failureOf(work: () => Promise<void>, isRetried: IsRetried): Promise<Error | undefined> {
   try {
     await work();
     return undefined;
   } catch (error) {
-    if (isTemporary(error)) return error;
+    if (error instanceof Error && isRetried(error)) return error;
     throw error;
   }
 }

@@ -61,6 +61,13 @@ export class StorageError extends Error {
   }
 }
 
+/** Files that nothing needs any more could not be deleted. That loses nothing, whatever the cause was. */
+export class RemovalError extends StorageError {
+  constructor(error: StorageError) {
+    super(error.code, error.message, { cause: error.cause });
+  }
+}
+
 export function isStorageError(error: unknown, code?: StorageErrorCode): error is StorageError {
   return error instanceof StorageError && (code === undefined || error.code === code);
 }
@@ -109,9 +116,9 @@ export function isOutOfHandles(error: unknown): boolean {
   return code === 'EMFILE' || code === 'ENFILE';
 }
 
-/** Nothing was done, for a temporary reason (no space, or no free file handle). The caller may repeat it later. */
+/** The caller may repeat its work later: there was no space or no free file handle, or obsolete files have stayed. */
 export function isTransient(error: unknown): error is StorageError {
-  return error instanceof StorageError && (error.code === 'FULL' || isOutOfHandles(error));
+  return isStorageError(error) && (error.code === 'FULL' || isOutOfHandles(error) || error instanceof RemovalError);
 }
 
 function codeOf(error: unknown): string | undefined {

@@ -216,7 +216,7 @@ export class GroupCommit implements JournalMember {
   assertOpen(): void {
     if (this.#failure !== undefined) throw this.#failure;
     if (this.#isFull)
-      throw new StorageError('FULL', 'the disk accepts no writes at present', { file: this.#segments.active.path });
+      throw new StorageError('FULL', 'the log accepts no writes at present', { file: this.#segments.active.path });
   }
 
   accept(entries: readonly LogEntry[]): void {

@@ -5,6 +5,7 @@
  * and remove that standing. The caller therefore awaits finish() first.
  */
 import { type Disk, joinPath, parentPath } from '../disk/disk.ts';
+import { isStorageError, RemovalError } from '../disk/errors.ts';
 import { Semaphore } from '../disk/semaphore.ts';
 import type { GroupId } from '../types.ts';
 
@@ -33,8 +34,13 @@ export class RemovedLogs {
     });
   }
 
+  /** A directory that cannot be deleted does not hold up the others. @throws the first failure. */
   async finishAll(isStopping?: () => boolean): Promise<void> {
-    for (const groupId of this.#unfinished.keys()) await this.finish(groupId, isStopping);
+    const errors: unknown[] = [];
+    for (const groupId of this.#unfinished.keys()) {
+      await this.finish(groupId, isStopping).catch((error: unknown) => errors.push(error));
+    }
+    if (errors.length > 0) throw errors[0];
   }
 }
 
@@ -51,11 +57,15 @@ export async function removeTree(
   if ((await disk.stat(path)) === undefined) return true;
   for (const { name } of await disk.list(path)) {
     await deletions.run(async () => {
-      if (!isStopping()) await disk.remove(joinPath(path, name));
+      if (!isStopping()) await disk.remove(joinPath(path, name)).catch(throwAsRemoval);
     });
     if (isStopping()) return false;
   }
-  await disk.removeDirectory(path);
+  await disk.removeDirectory(path).catch(throwAsRemoval);
   await disk.syncDirectory(parentPath(path));
   return true;
+}
+
+function throwAsRemoval(error: unknown): never {
+  throw isStorageError(error) ? new RemovalError(error) : error;
 }

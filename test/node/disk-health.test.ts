@@ -156,6 +156,22 @@ describe('a node with a full disk', () => {
   });
 });
 
+test.each(['writes again', 'is closed'])('a log without a file handle is no full disk, until it %s', async (end) => {
+  const { health, changes, lines, metrics, run } = bench();
+  // A log that was blocked while it opened is first reported without a cause.
+  health.logChanged(7, true, undefined);
+  health.logChanged(7, true, new StorageError('FULL', 'open failed', { cause: { code: 'EMFILE' } }));
+  await run(2_000);
+  expect(health).toMatchObject({ isFull: false, isOutOfFiles: true, isFitToLead: false });
+  expect([metrics.get('logdrive_disk_space_level'), lines.filter(({ level }) => level === 'error')]).toEqual([
+    undefined,
+    [],
+  ]);
+  if (end === 'is closed') health.logClosed(7);
+  else health.logChanged(7, false, undefined);
+  expect([health.isFitToLead, changes.length]).toEqual([true, 2]);
+});
+
 describe('work on the files of a log', () => {
   const failure = (code: 'FULL' | 'IO', errno: string): StorageError =>
     new StorageError(code, `open failed: ${errno}`, { cause: Object.assign(new Error(errno), { code: errno }) });

@@ -1,5 +1,5 @@
 /** Partitions that come and go while the node is busy with them. */
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { CALLS, encodeCall, readAnswer } from '../../src/cluster/index.ts';
 import type { Catalog } from '../../src/machines/catalog/catalog.ts';
 import { DiskHealth } from '../../src/node/disk-health.ts';
@@ -216,9 +216,76 @@ test('a log of a deleted topic is looked for again when it could not be looked f
   await made.host.settled();
   made.directory.groups = groups;
   expect(await made.directory.groups()).toEqual([0, 1]);
-  made.command(create('u'));
-  await made.host.settled();
-  expect(await made.directory.groups()).toEqual([0, 2]);
+  await made.time.advance(2_100);
+  expect(await made.directory.groups()).toEqual([0]);
+});
+
+describe('a removal that fails', () => {
+  const logsOn = async (disk: Disk): Promise<string[]> => (await disk.list('/data/logs')).map(({ name }) => name);
+  const reportsOf = ({ lines }: Bench): LogLine[] => lines.filter(({ level }) => level === 'warn' || level === 'error');
+
+  async function withObstacle(obstacle: string): Promise<{ disk: FaultyDisk; made: Bench }> {
+    const disk = new FaultyDisk();
+    const made = await bench(disk);
+    made.command(create('t'), create('u'));
+    await made.host.settled();
+    disk.isImmutable = (path) => path.includes(obstacle);
+    made.command(remove('t'), remove('u'));
+    await made.time.advance(5_000);
+    return { disk, made };
+  }
+
+  test.each(['0000000001.removed/', 'standing/0000000001'])(
+    'at %s is logged once, is retried, and stops no partition',
+    async (obstacle) => {
+      const { disk, made } = await withObstacle(obstacle);
+      expect([await logsOn(disk), made.host.broken]).toEqual([['0000000000', '0000000001.removed'], []]);
+      expect(reportsOf(made)).toMatchObject([{ message: 'cannot create, open or remove a log; retrying' }]);
+      disk.isImmutable = () => false;
+      await made.time.advance(600);
+      expect([await logsOn(disk), await made.directory.groups()]).toEqual([['0000000000'], [0]]);
+    },
+  );
+
+  test('is retried by the next process, and does not hold up the other removals', async () => {
+    const { disk, made: before } = await withObstacle('.removed/');
+    await before.stop();
+    disk.isImmutable = (path) => path.includes('0000000001.removed/');
+    const made = await bench(disk);
+    await made.time.advance(5_000);
+    expect([await logsOn(disk), reportsOf(made).length]).toEqual([['0000000000', '0000000001.removed'], 1]);
+    disk.isImmutable = () => false;
+    await made.time.advance(2_100);
+    expect(await logsOn(disk)).toEqual(['0000000000']);
+  });
+
+  test.each(['.new', '.removed', '.lost.removed'])('of a leftover %s only delays the next log', async (suffix) => {
+    const disk = new FaultyDisk();
+    const made = await bench(disk);
+    await disk.makeDirectory(`/data/logs/0000000001${suffix}`);
+    await (await disk.open(`/data/logs/0000000001${suffix}/manifest`, 'create')).close();
+    disk.isImmutable = () => true;
+    made.command(create('t'));
+    await made.time.advance(2_000);
+    expect([made.host.opening, made.host.broken]).toEqual([[1], []]);
+    disk.isImmutable = () => false;
+    await made.time.advance(600);
+    expect([made.host.get(1)?.groupId, await logsOn(disk)]).toEqual([1, ['0000000000', '0000000001']]);
+  });
+});
+
+test('a topic whose opening fails after its deletion does not stay stopped', async () => {
+  const { host, directory, command } = await bench();
+  command(create('t'), { kind: 'raise-level', level: 10 });
+  await host.settled();
+  directory.acceptEnd = () => Promise.reject(new Error('the disk failed'));
+  await host.get(1)!.close();
+  vi.spyOn(host, 'get').mockReturnValueOnce(undefined);
+  const accepting = host.acceptEnd(1);
+  command(remove('t'));
+  await expect(accepting).rejects.toMatchObject({ code: 'STORAGE_CORRUPT' });
+  await host.settled();
+  expect([host.broken, await directory.groups()]).toEqual([[], [0]]);
 });
 
 test('a deleted topic is removed even if its log does not close cleanly', async () => {

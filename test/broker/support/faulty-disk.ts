@@ -19,6 +19,8 @@ export class FaultyDisk extends WrappedDisk {
   isBroken: (path: string) => boolean = () => false;
   /** Whether closing this file reports an error. The file is closed anyway, as with close(2). */
   failsToClose: (path: string) => boolean = () => false;
+  /** Whether deleting this file is not permitted. */
+  isImmutable: (path: string) => boolean = () => false;
   /** Whether reading these bytes fails. */
   isUnreadable: (path: string, from: number, to: number) => boolean = () => false;
 
@@ -54,6 +56,7 @@ export class FaultyDisk extends WrappedDisk {
 
   override async remove(path: string): Promise<void> {
     this.change('unlink', path);
+    if (this.isImmutable(path)) throw failure('EPERM', 'unlink', path);
     return super.remove(path);
   }
 
@@ -118,7 +121,10 @@ class FaultyFile extends WrappedFile {
   }
 }
 
-function failure(code: 'ENOSPC' | 'EROFS' | 'EIO', action: string, file: string): StorageError {
+function failure(code: 'ENOSPC' | 'EROFS' | 'EIO' | 'EPERM', action: string, file: string): StorageError {
   const cause = Object.assign(new Error(code), { code });
-  return new StorageError(code === 'EIO' ? 'IO' : 'FULL', `${action} failed: ${code}`, { file, cause });
+  return new StorageError(code === 'EIO' || code === 'EPERM' ? 'IO' : 'FULL', `${action} failed: ${code}`, {
+    file,
+    cause,
+  });
 }
