@@ -4,7 +4,7 @@
  */
 
 import type { MeasureNode } from '../api/index.ts';
-import type { Clock, TimerHandle, Timers } from '../base/env.ts';
+import type { Clock, Logger, TimerHandle, Timers } from '../base/env.ts';
 import type { MetricName } from '../base/metrics.ts';
 import { type NodeOverview, SERIES_POINTS_MAX, type SeriesName } from '../protocol/index.ts';
 import type { MetricValue, PrometheusMetrics } from './prometheus.ts';
@@ -68,7 +68,11 @@ export class History implements MeasureNode {
 
   /** @param onPoint Called for each point, before the metrics are read. */
   constructor(
-    env: { readonly timers: Pick<Timers, 'every'>; readonly clock: Pick<Clock, 'monotonicMs'> },
+    env: {
+      readonly timers: Pick<Timers, 'every'>;
+      readonly clock: Pick<Clock, 'monotonicMs'>;
+      readonly logger: Pick<Logger, 'warn'>;
+    },
     metrics: Pick<PrometheusMetrics, 'read'>,
     onPoint: (seconds: number) => void,
   ) {
@@ -76,7 +80,9 @@ export class History implements MeasureNode {
     this.#readAtMs = env.clock.monotonicMs();
     this.#metrics = metrics;
     this.#onPoint = onPoint;
-    this.#timer = env.timers.every(POINT_MS, () => void this.add());
+    this.#timer = env.timers.every(POINT_MS, () => {
+      this.add().catch((error: unknown) => env.logger.warn({ err: error }, 'a point of the charts is missing'));
+    });
   }
 
   /** Adds a point for the last 10 seconds. */

@@ -31,11 +31,16 @@ export function spareMemoryBytes(): number {
   return Math.min(USABLE_SHARE * containerBytes - residentBytes(), freemem()) / 3;
 }
 
-function residentBytes(): number {
+/** Undefined while the process has no free file descriptor, which the reading needs. */
+export function readResidentBytes(): number | undefined {
   try {
     return process.memoryUsage.rss();
   } catch {
-    // Reading it needs a free file descriptor. The peak needs none, and is an upper bound.
-    return process.resourceUsage().maxRSS * 1024;
+    return undefined;
   }
+}
+
+/** The peak needs no file descriptor, and is an upper bound. */
+function residentBytes(): number {
+  return readResidentBytes() ?? process.resourceUsage().maxRSS * 1024;
 }

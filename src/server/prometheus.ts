@@ -3,11 +3,13 @@
  * so that two brokers in one process, and a host application with metrics of its own, do not meet. The facts of the
  * process (memory, processor time, lost log lines) are read at each scrape.
  */
+import { getHeapStatistics } from 'node:v8';
 import { Counter, Gauge, type Metric, Registry } from 'prom-client';
 import { METRICS, type MetricLabels, type MetricName, type Metrics } from '../base/metrics.ts';
 import { ERROR_TABLE } from '../protocol/index.ts';
 import { Histogram } from './histogram.ts';
 import { droppedLogLines } from './log-sink.ts';
+import { readResidentBytes } from './memory-gauge.ts';
 
 const FACES = ['ws', 'http'];
 const NO_LABELS: MetricLabels = {};
@@ -160,10 +162,11 @@ export class PrometheusMetrics implements Metrics {
   }
 
   #readProcess(): void {
-    const { heapUsed, rss } = process.memoryUsage();
+    const residentBytes = readResidentBytes();
     const { user, system } = process.cpuUsage();
-    this.set('logdrive_heap_bytes', heapUsed);
-    this.set('logdrive_resident_memory_bytes', rss);
+    this.set('logdrive_heap_bytes', getHeapStatistics().used_heap_size);
+    if (residentBytes === undefined) this.#gauges.get('logdrive_resident_memory_bytes')?.remove();
+    else this.set('logdrive_resident_memory_bytes', residentBytes);
     this.setRows('logdrive_cpu_seconds_total', [{ labels: {}, value: (user + system) / 1e6 }]);
     this.setRows('logdrive_log_lines_lost_total', [{ labels: {}, value: droppedLogLines() }]);
   }

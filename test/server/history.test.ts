@@ -1,11 +1,12 @@
 /** The points of the charts, from real metrics. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { History } from '../../src/server/history.ts';
 import { PrometheusMetrics } from '../../src/server/prometheus.ts';
 
 const metrics = new PrometheusMetrics({ node: 'n1', version: '1' });
 let nowMs = 0;
-const env = { timers: { every: () => ({ cancel: () => undefined }) }, clock: { monotonicMs: () => nowMs } };
+const every = vi.fn((_periodMs: number, _call: () => void) => ({ cancel: () => undefined }));
+const env = { timers: { every }, clock: { monotonicMs: () => nowMs }, logger: { warn: vi.fn() } };
 const history = new History(env, metrics, () => undefined);
 
 async function add(afterMs = 10_000): Promise<void> {
@@ -55,4 +56,12 @@ test('the outcomes of appends cover the last minute', async () => {
   expect(history.facts().appends).toEqual({ total: 5, failed: [{ code: 'STORAGE_FULL', count: 4 }] });
   await add();
   expect(history.facts().appends).toEqual({ total: 0, failed: [] });
+});
+
+test('a reading that fails in the timer is logged, and does not end the process', async () => {
+  const error = new Error('too many open files');
+  new History(env, { read: () => Promise.reject(error) }, () => undefined);
+  every.mock.lastCall![1]();
+  await new Promise(setImmediate);
+  expect(env.logger.warn).toHaveBeenCalledWith({ err: error }, 'a point of the charts is missing');
 });

@@ -1,6 +1,6 @@
 /** What a scrape shows right after a start, and of what is gone. */
 import { Histogram, Registry } from 'prom-client';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { METRICS } from '../../src/base/metrics.ts';
 import { PrometheusMetrics } from '../../src/server/prometheus.ts';
 
@@ -47,4 +47,16 @@ test('a removed node has no series, and they restart if its metrics return', asy
   metrics.forget({ peer: 'n3' });
   expect(await linesOf(metrics, 'peer="n3"')).toEqual([]);
   expect(await linesOf(metrics, 'lost_acks')).toEqual(['logdrive_raft_lost_acks_total{peer="n2"} 2']);
+});
+
+test('without a free file descriptor, a scrape lacks only the resident memory', async () => {
+  const metrics = new PrometheusMetrics({ node: 'n1', version: '1' });
+  expect(await linesOf(metrics, 'logdrive_resident_memory_bytes')).toHaveLength(1);
+  const fail = (): never => {
+    throw Object.assign(new Error('EMFILE'), { code: 'EMFILE' });
+  };
+  vi.spyOn(process.memoryUsage, 'rss').mockImplementation(fail);
+  onTestFinished(() => void vi.restoreAllMocks());
+  expect(await linesOf(metrics, 'logdrive_resident_memory_bytes')).toEqual([]);
+  expect(await linesOf(metrics, 'logdrive_heap_bytes')).toEqual([expect.stringMatching(/ [1-9]\d+$/)]);
 });
