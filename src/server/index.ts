@@ -4,6 +4,7 @@ export { type Config, ConfigError, type ConfigInput, configOf } from '../config/
 export type { AdminFileContent } from './admin-file.ts';
 export { createLogger, type LoggerOptions } from './logger.ts';
 export { nodeEnv } from './node-env.ts';
+export { readOpenFilesLimit } from './open-files.ts';
 export { NodeServer, type ServerOptions, type ServerStatus, startServer } from './server.ts';
 export { VERSION } from './version.ts';
 export type { InProcessSocket } from './websocket/in-process.ts';

@@ -99,6 +99,8 @@ function afterBytes(chunks: readonly Uint8Array[], count: number): Uint8Array[] 
   return rest;
 }
 
+let openFiles = 0;
+
 class NodeFile implements File {
   readonly #path: string;
   readonly #fd: number;
@@ -109,6 +111,7 @@ class NodeFile implements File {
     this.#path = path;
     this.#fd = fd;
     this.#isSynchronous = isSynchronous;
+    openFiles += 1;
   }
 
   async bytes(): Promise<number> {
@@ -150,12 +153,18 @@ class NodeFile implements File {
   }
 
   async close(): Promise<void> {
+    openFiles -= 1;
     await call<void>('close', this.#path, (done) => fs.close(this.#fd, (error) => done(error ?? null, undefined)));
   }
 }
 
 export class NodeDisk implements Disk {
   readonly #fileOwner: FileOwner | undefined;
+
+  /** The number of files that are open on all disks of this process. */
+  static get openFiles(): number {
+    return openFiles;
+  }
 
   /** @param fileOwner Gets the new files and the lock, but no directories. Only root can name another user. */
   constructor(fileOwner?: FileOwner) {

@@ -4,6 +4,8 @@ import { type Finding, failure, ok, warning } from './finding.ts';
 /** A node needs up to 128 files for reads, two per partition and one per connection. */
 const OPEN_FILES_MIN = 512;
 const OPEN_FILES_GOOD = 4_096;
+/** Enough for the default of `limits.connectionsMax`, so that the node does not warn at its start. */
+const OPEN_FILES_ADVISED = 65_536;
 const MiB = 1024 * 1024;
 const MEMORY_GOOD_BYTES = 512 * MiB;
 /** Flushes use up to three threads; reads need at least one more. */
@@ -17,18 +19,12 @@ const NODE_TESTED: readonly number[] = [20, 22, 24, 26];
 export function checkOpenFiles({ softLimit }: { readonly softLimit: number | undefined }): Finding {
   const check = 'open files';
   if (softLimit === undefined) return ok(check, 'no known limit');
-  const remedy = `raise the limit (ulimit -n, LimitNOFILE) to ${OPEN_FILES_GOOD}`;
+  const remedy = `raise the limit (ulimit -n, LimitNOFILE) to ${OPEN_FILES_ADVISED}`;
   const advice = `a node needs two files per partition and one per connection: ${remedy}`;
   if (softLimit < OPEN_FILES_MIN) return failure(check, `at most ${softLimit}`, advice);
   return softLimit < OPEN_FILES_GOOD
     ? warning(check, `at most ${softLimit}`, advice)
     : ok(check, `at most ${softLimit}`);
-}
-
-/** Reads the soft limit from the text of /proc/self/limits. */
-export function openFilesOf(limits: string): number | undefined {
-  const soft = /^Max open files\s+(\S+)/m.exec(limits)?.[1];
-  return soft === undefined || soft === 'unlimited' ? undefined : Number(soft);
 }
 
 export interface MemoryReadings {

@@ -4,12 +4,13 @@ import { mkdtemp, readFile, realpath, rm, stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
+import { readOpenFilesLimit } from '../../../src/server/index.ts';
 import { type File, inspectJournal, isStorageError, NodeDisk } from '../../../storage/index.ts';
 import { type FileSystemReadings, mountOf, type SpaceReadings } from './file-system-check.ts';
 import type { FlushFailure, FlushReadings, FlushTimes, Medium } from './flush-check.ts';
 import { fillFile, percentile, type Samples, timeWrites } from './flush-timing.ts';
 import type { JournalReadings } from './journal-check.ts';
-import { type MemoryReadings, memoryLimitOf, openFilesOf } from './limits-check.ts';
+import { type MemoryReadings, memoryLimitOf } from './limits-check.ts';
 import type { ClockReadings, EventLoopReadings } from './timing-check.ts';
 
 export interface Readings {
@@ -45,7 +46,7 @@ export async function takeReadings(directory: string, durationMs: number): Promi
     journal: await readJournalFiles(disk, directory),
     clock,
     eventLoop,
-    openFiles: { softLimit: openFilesOf((await readText('/proc/self/limits')) ?? '') },
+    openFiles: { softLimit: readOpenFilesLimit() },
     memory: await readMemory(),
     runtime: {
       version: process.version,

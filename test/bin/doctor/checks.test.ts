@@ -5,15 +5,10 @@ import { checkFileSystem, checkSpace, mountOf } from '../../../bin/commands/doct
 import { checkFlush, type FlushReadings } from '../../../bin/commands/doctor/flush-check.ts';
 import { percentile, timeWrites } from '../../../bin/commands/doctor/flush-timing.ts';
 import { checkJournal } from '../../../bin/commands/doctor/journal-check.ts';
-import {
-  checkMemory,
-  checkOpenFiles,
-  checkRuntime,
-  memoryLimitOf,
-  openFilesOf,
-} from '../../../bin/commands/doctor/limits-check.ts';
+import { checkMemory, checkOpenFiles, checkRuntime, memoryLimitOf } from '../../../bin/commands/doctor/limits-check.ts';
 import { type Readings, takeReadings } from '../../../bin/commands/doctor/readings.ts';
 import { checkClock, checkEventLoop, proposeTimeouts } from '../../../bin/commands/doctor/timing-check.ts';
+import { openFilesOf } from '../../../src/server/open-files.ts';
 
 const MiB = 2 ** 20;
 const GiB = 2 ** 30;

@@ -7,6 +7,7 @@ import { crc32cPortable } from '../../../src/protocol/index.ts';
 import { Health } from '../../../src/server/http/health.ts';
 import { HttpListener } from '../../../src/server/http/listener.ts';
 import { PrometheusMetrics } from '../../../src/server/prometheus.ts';
+import { ConnectionLimit } from '../../../src/server/socket/connection-limit.ts';
 import { PartialMessageLimit } from '../../../src/server/socket/partial-message-limit.ts';
 import { RequestSlices } from '../../../src/server/socket/request-slices.ts';
 import type { UnknownCallers } from '../../../src/server/socket/unknown-callers.ts';
@@ -90,7 +91,8 @@ export async function openListener(env: Env, options: TestListenerOptions = {}):
       ? undefined
       : await Certificates.open(realWorld().env, metrics, { key: 'tls.dir', dir, ports: ['client'] });
   const ports = { listen, certificates, acceptsPlain };
-  const http = new HttpListener(world, halfSent, { ...ports, origin, connectionsMax, ...limits });
+  const connectionLimit = new ConnectionLimit(env.timers, metrics, connectionsMax, { connectionsMax: Infinity });
+  const http = new HttpListener(world, halfSent, { ...ports, origin, connectionLimit, ...limits });
   await http.listen((...upgrade) => ws.onUpgrade(...upgrade));
   const close = async (): Promise<void> => {
     ws.close();
