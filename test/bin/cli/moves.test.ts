@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
-import { describeMove, ProgressBar } from '../../../bin/cli/moves.ts';
+import { describeMove, ProgressBar, waitForMoves } from '../../../bin/cli/moves.ts';
+import type { Terminal } from '../../../bin/cli/terminal.ts';
+import type { Client } from '../../../src/client/index.ts';
 
 test('the progress bar follows the bytes, and stays while they are unknown or grow', () => {
   const bar = new ProgressBar();
@@ -18,6 +20,24 @@ test('the progress bar counts the moves of empty partitions', () => {
   const bar = new ProgressBar();
   bar.next({ movesLeft: 4, bytesLeft: 0 });
   expect(bar.next({ movesLeft: 3, bytesLeft: 0 })).toBe('[#####---------------]  25 %');
+});
+
+test('the wait for an emptied node ends once it is empty and the remaining moves cannot begin', async () => {
+  const waitsFor = 'No node that is up has room.';
+  const statuses = [
+    { waitsFor, moves: [], nodes: [{ node: 'n5', replicas: 1 }] },
+    { waitsFor, moves: [{ from: 'n5' }], nodes: [{ node: 'n5', replicas: 0 }] },
+    { moves: [], nodes: [{ node: 'n5', replicas: 0 }] },
+    { waitsFor, moves: [], nodes: [{ node: 'n5', replicas: 0 }] },
+    { isDone: true, moves: [], nodes: [] },
+  ];
+  const wait = (emptied?: string): Promise<unknown> => {
+    const left = [...statuses];
+    const client = { admin: { describeBalance: async () => left.shift() } } as unknown as Client;
+    return waitForMoves(client, { clearProgress: () => undefined } as Terminal, emptied);
+  };
+  expect(await wait('n5')).toBe(statuses[3]);
+  expect(await wait()).toBe(statuses[4]);
 });
 
 test('a move has a percentage only if its sizes are known', () => {

@@ -1,6 +1,6 @@
 /**
- * Whole nodes in this process, changed with the commands of the manual. Each node has its disk in memory, so a node that
- * is killed also loses its disk. A machine keeps its addresses, and each new node on it gets a new id.
+ * Whole nodes in this process, changed with the commands of the manual. Each node has its disk in memory, so a node
+ * that is killed also loses its disk. A machine keeps its addresses, and each new node on it gets a new id.
  */
 import { type Broker, createBroker } from '../../../src/index.ts';
 import { logdriveOk } from '../../support/command.ts';
