@@ -27,7 +27,10 @@ export const clusterReplicas: Command = {
     'dry-run': { kind: 'switch', description: 'List the topics that have fewer replicas, and change nothing.' },
     ...WAIT_FLAG,
   },
-  examples: [['$0 cluster replicas 3 --wait', 'after a cluster has grown from one node to three']],
+  examples: [
+    ['$0 cluster replicas 3 --wait', 'after a cluster has grown from one node to three'],
+    ['$0 cluster replicas 5 --wait', 'survive the loss of any two nodes'],
+  ],
   run: async (invocation) => {
     const { terminal, output } = invocation;
     const count = parseCount('<count>', invocation.argument('count'), 1);
