@@ -333,22 +333,29 @@ export class RemoteReader implements Reader {
 
   async next(bytesMax: number, onWaiting?: () => void, reserve?: Reserve): Promise<ReadResult> {
     for (;;) {
-      if (this.#isClosed) throw closedReader();
-      this.#last = await this.#unlessClosed(this.#ask(this.#position, bytesMax, seenIn(this.#last)));
-      const reserving = this.#last.batches.length > 0 && !this.#isStreamReader ? reserve?.() : undefined;
-      if (reserving !== undefined) {
-        // The records are requested again.
-        this.#last = { ...this.#last, batches: [] };
-        await reserving;
-        continue;
-      }
-      if (this.#last.batches.length > 0) {
-        this.#position = this.#last.nextOffset;
-        return this.#last;
-      }
-      if (this.#isStreamReader) this.#position = this.#last.nextOffset;
-      onWaiting?.();
+      const result = await this.poll(bytesMax, onWaiting, reserve);
+      if (result !== undefined) return result;
     }
+  }
+
+  /** Like next(), but makes a single request. Returns undefined if that request delivers no records. */
+  async poll(bytesMax: number, onWaiting?: () => void, reserve?: Reserve): Promise<ReadResult | undefined> {
+    if (this.#isClosed) throw closedReader();
+    this.#last = await this.#unlessClosed(this.#ask(this.#position, bytesMax, seenIn(this.#last)));
+    const reserving = this.#last.batches.length > 0 && !this.#isStreamReader ? reserve?.() : undefined;
+    if (reserving !== undefined) {
+      // The records are requested again.
+      this.#last = { ...this.#last, batches: [] };
+      await reserving;
+      return undefined;
+    }
+    if (this.#last.batches.length > 0) {
+      this.#position = this.#last.nextOffset;
+      return this.#last;
+    }
+    if (this.#isStreamReader) this.#position = this.#last.nextOffset;
+    onWaiting?.();
+    return undefined;
   }
 
   follow(): undefined {

@@ -10,7 +10,11 @@ import { RemoteLog } from './remote-log.ts';
 const READS_PER_PEER = 64;
 const POLL_MS = 2_000;
 
-export type ForwardedRead = ReadRequest & Pick<CallOf<'read'>, 'unlessStranded' | 'isPoll'>;
+export interface ForwardedRead extends ReadRequest, Pick<CallOf<'read'>, 'unlessStranded' | 'isPoll'> {
+  /** Only this leader is asked, because the node's own replica lags. */
+  readonly leader?: string | undefined;
+}
+
 type Forward = (route: Route, request: ForwardedRead, caller?: Caller) => Promise<ReadResult>;
 
 export class RemoteReads {

@@ -9,6 +9,7 @@
  * All waits are limited. A level that is not reached in time is refused, and never lowered silently.
  */
 
+import { SharedRounds } from '../base/shared-rounds.ts';
 import { sleep } from '../base/sleep.ts';
 import { withDeadline } from '../base/waits.ts';
 import { type AnswerOf, ask, type CallOf, type CallSender } from '../cluster/index.ts';
@@ -47,9 +48,7 @@ const EPOCH_LIMIT = 0x8000_0000;
 
 export class ReadLevels {
   readonly #parts: ReadLevelsParts;
-  /** The request for the catalog's read index that is in flight, and the one that starts after it. */
-  #catalogRound: Promise<number> | undefined;
-  #nextCatalogRound: Promise<number> | undefined;
+  readonly #catalogRounds = new SharedRounds<number, AnswerOf<'read-index'>>();
 
   constructor(parts: ReadLevelsParts) {
     this.#parts = parts;
@@ -126,7 +125,8 @@ export class ReadLevels {
   async catchUpWithCatalog(): Promise<void> {
     const { env, host, routes, lag } = this.#parts;
     await routes.waitForLeader(CATALOG_GROUP, CATALOG_WAIT_MS);
-    const index = await this.#catalogIndex();
+    const call = { groupId: CATALOG_GROUP, mayLease: false };
+    const { index } = await this.#catalogRounds.join(CATALOG_GROUP, () => this.#ask(call, READ_LEVEL_MS));
     const catalog = host.get(CATALOG_GROUP);
     if (catalog !== undefined) await waitApplied(env.timers, catalog, index, CATALOG_WAIT_MS);
     if ((catalog?.reads.appliedIndex ?? 0) < index)
@@ -135,32 +135,19 @@ export class ReadLevels {
     await lag.wait();
   }
 
-  /** The catalog's read index, from a request that starts after this call. Calls during a request share the next. */
-  #catalogIndex(): Promise<number> {
-    if (this.#nextCatalogRound !== undefined) return this.#nextCatalogRound;
-    const begin = (): Promise<number> => {
-      this.#nextCatalogRound = undefined;
-      this.#catalogRound = this.#ask({ groupId: CATALOG_GROUP, mayLease: false }, READ_LEVEL_MS)
-        .then(({ index }) => index)
-        .finally(() => {
-          this.#catalogRound = undefined;
-        });
-      return this.#catalogRound;
-    };
-    if (this.#catalogRound === undefined) return begin();
-    this.#nextCatalogRound = this.#catalogRound.then(begin, begin);
-    return this.#nextCatalogRound;
-  }
-
   /**
    * Confirms the read index on the leader itself.
    * @throws LogError NOT_LEADER if it does not lead, or is replaced before the confirmation.
    */
   async readIndexHere({ groupId, mayLease }: CallOf<'read-index'>): Promise<AnswerOf<'read-index'>> {
     const partition = this.#parts.host.get(groupId);
-    const outcome = await partition?.readIndex(mayLease);
-    if (partition === undefined || outcome?.kind !== 'confirmed') throw new LogError('NOT_LEADER');
+    if (partition === undefined) throw new LogError('NOT_LEADER');
+    const { appliedIndex, earliest: earliestBefore, tail: tailBefore } = partition.reads;
+    const outcome = await partition.readIndex(mayLease);
+    if (outcome.kind !== 'confirmed') throw new LogError('NOT_LEADER');
     const { index, term, level } = outcome;
+    // A reader at 'latest' then gets the records that were committed during the round.
+    if (appliedIndex >= index) return { index, term, level, earliest: earliestBefore, tail: tailBefore };
     // A tail that is too low would be reported as a loss of records.
     if (partition.reads.appliedIndex < index)
       await waitApplied(this.#parts.env.timers, partition, index, READ_LEVEL_MS);

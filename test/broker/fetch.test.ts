@@ -125,7 +125,7 @@ describe('a read that waits', () => {
     expect(await cluster.wait(read(cluster, 'n1', 1, 30_000, giveUp.signal), 100)).toMatchObject({ batches: [] });
   });
 
-  test('for an offset that only the leader has so far gets it later, or reports the lag', async () => {
+  test('for an offset that only the leader has so far gets it later, or is served by the leader', async () => {
     const cluster = await started(THREE);
     const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }));
     const leader = partitions[0]!.leader!;
@@ -135,11 +135,7 @@ describe('a read that waits', () => {
     const held: (() => void)[] = [];
     cluster.network.node(late)!.handler.onMessage = (...args) => void held.push(() => onMessage(...args));
     await append(cluster, leader, 'a');
-    const failure = failureOf(read(cluster, late, 1, 0));
-    await cluster.time.advance(1_900);
-    expect(failure.code).toBeUndefined();
-    await cluster.time.advance(200);
-    expect(failure.code).toBe('NOT_YET');
+    expect(await cluster.wait(read(cluster, late, 1, 0), 150)).toMatchObject({ nextOffset: 1, node: leader });
     const waiting = read(cluster, late, 1, 5_000);
     await cluster.time.advance(20);
     for (const deliver of held.splice(0)) deliver();

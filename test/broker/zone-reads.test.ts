@@ -50,3 +50,19 @@ test.each(Object.entries(FAULTS))('a subscription continues while the replica in
   await cluster.append();
   expect((await cluster.wait(reader.next(1_000), 60_000)).nextOffset).toBe(2);
 });
+
+test.each([0, 4_000])('a read skips the replica in the zone when that has lagged for %i ms', async (lagMs) => {
+  const { cluster, near, forwarder } = await zoned();
+  const { network } = cluster;
+  const carry = network.carry.bind(network);
+  network.carry = (from, to, lane, ...rest) => {
+    if (to !== near || lane !== 'bulk') carry(from, to, lane, ...rest);
+  };
+  await cluster.append();
+  await cluster.time.advance(lagMs);
+  const request = { ...WHERE, start: { kind: 'latest' }, waitMs: 0, level: 'any' } as const;
+  expect(await cluster.wait(cluster.broker(forwarder).read(request))).toMatchObject({ fromOffset: 2, node: 'n1' });
+  if (lagMs === 0) return;
+  const page = await cluster.wait(cluster.broker(forwarder).read({ ...request, start: { kind: 'earliest' } }));
+  expect(page).toMatchObject({ nextOffset: 2, tail: 2 });
+});

@@ -465,13 +465,13 @@ export class PartitionReader {
     });
   }
 
-  /** Whether a better node has the reader's next records. Only a replica that has caught up answers this request. */
+  /** Whether a better node has the reader's next records. A lagging replica leaves this request to its leader. */
   async #canReturn(current: Connection, preference: NodePreference): Promise<boolean> {
     const better = await this.#host.pool.findBetter(current, preference);
     if (better === undefined) return false;
     const where = { topic: { id: this.#ref.topicId }, partition: this.partition, stream: this.stream };
     const { body } = await better.request({ kind: 'tail', ...where, level: 'linearizable' }, 'background');
-    return body.kind === 'tail' && body.earliest <= (this.#received ?? 0);
+    return body.kind === 'tail' && body.node === better.nodeId && body.earliest <= (this.#received ?? 0);
   }
 
   /** The request is linearizable, because a replica may not have the latest appends of this application. */

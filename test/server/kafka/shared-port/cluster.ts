@@ -15,7 +15,7 @@ export const DISK_BYTES: number = 2 ** 40;
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 const kafkaPortOf = (id: string) => 9_100 + Number(id.slice(1));
-const addressOf = (id: string) => `127.0.0.1:${4_500 + Number(id.slice(1))}`;
+export const addressOf = (id: string): string => `127.0.0.1:${4_500 + Number(id.slice(1))}`;
 
 export class SharedCluster {
   readonly ids: readonly string[];
@@ -67,6 +67,11 @@ export class SharedCluster {
   }
 
   async startNode(id: string): Promise<void> {
+    await (await this.launchNode(id)).ready({ signal: AbortSignal.timeout(20_000) });
+  }
+
+  /** Starts a node without waiting until it is ready. */
+  async launchNode(id: string): Promise<NodeServer> {
     const peers = Object.fromEntries(this.ids.map((each) => [each, `${each}.invalid:4438`]));
     const kafka = { sharedListen: `127.0.0.1:${kafkaPortOf(id)}`, sharedAdvertise: '127.0.0.1:9100' };
     const own = { nodeId: id, listen: addressOf(id), kafka: { ...this.#config.kafka, ...kafka } };
@@ -91,7 +96,7 @@ export class SharedCluster {
     const server = new NodeServer({ ...config, peers: this.ids.length > 1 ? peers : {} }, { ...env, timers }, options);
     await server.start();
     this.servers.set(id, server);
-    await server.ready({ signal: AbortSignal.timeout(20_000) });
+    return server;
   }
 
   async kill(id: string): Promise<void> {

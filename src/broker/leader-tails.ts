@@ -1,0 +1,123 @@
+/**
+ * Keeps a replica's tail from being taken for the end of the log. While a leader is reachable:
+ *
+ *   - 'latest' and 'last' count from a tail that the leader has confirmed after the call;
+ *   - a replica that is far behind reports such a tail with every read;
+ *   - the leader serves a read whose start the replica does not reach within a moment.
+ *
+ * Other reads ask no leader. Without a reachable leader, the replica serves what it has. One query waits for a leader,
+ * and later ones do not wait again until the replica has had a leader.
+ */
+import { onLogError } from '../base/background.ts';
+import { SharedRounds } from '../base/shared-rounds.ts';
+import { type NodeContext, notYet, type ReadLevels, type Route, waitPast } from '../node/index.ts';
+import type { Replica } from '../partition/index.ts';
+import { LogError, READ_LEVEL_MS, type ReadLevel } from '../protocol/index.ts';
+import type { ReadRequest } from './api.ts';
+import type { ReadSource } from './readers.ts';
+
+interface LeaderTailsParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host' | 'peers' | 'routes'> {
+  readonly levels: ReadLevels;
+}
+
+export interface Reached {
+  readonly level: ReadLevel;
+  /** Undefined if the read needs no leader, or if none is reachable. */
+  readonly leaderTail: number | undefined;
+}
+
+/** How long a read waits for a follower, which usually learns of a commit a moment after the client. */
+const USUAL_LAG_MS = 100;
+
+export class LeaderTails {
+  readonly #parts: LeaderTailsParts;
+  readonly #rounds = new SharedRounds<Replica, number | undefined>();
+  /** The term in which the last query of a replica has failed. */
+  readonly #failedTerms = new WeakMap<Replica, number>();
+  #hasAnyFailed = false;
+
+  constructor(parts: LeaderTailsParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * Waits until the replica can serve the start of a read at the wanted level.
+   * @throws LogError NOT_YET if the replica lags, or another error of ReadLevels.reach().
+   */
+  async reach(
+    source: ReadSource,
+    request: Pick<ReadRequest, 'start' | 'level' | 'token' | 'signal'>,
+    waitMs: number,
+  ): Promise<Reached> {
+    const { levels } = this.#parts;
+    const { route, partition } = source;
+    const { start, token } = request;
+    const isConfirmed = request.level === 'linearizable' || request.level === 'lease';
+    const isFromTail = start.kind === 'latest' || start.kind === 'last';
+    levels.check(route, request);
+    if (partition.isFarBehind && this.leaderOf(route) !== undefined) {
+      const lacksToken = token !== undefined && token.offset >= partition.reads.tail;
+      if (isConfirmed || isFromTail || lacksToken) throw notYet(partition, token?.offset);
+    }
+    const level = await levels.reach(source, request, waitMs, request.signal);
+    if (isConfirmed) return { level, leaderTail: undefined };
+    const leaderTail = isFromTail || partition.isFarBehind ? await this.#leaderTail(source) : undefined;
+    const needed = (isFromTail ? leaderTail : undefined) ?? (start.kind === 'offset' ? start.offset : 0);
+    if (needed > partition.reads.tail && (isFromTail || this.leaderOf(route) !== undefined)) {
+      const lagMs = partition.isFarBehind ? 0 : USUAL_LAG_MS;
+      await waitPast(this.#parts.env.timers, partition, needed - 1, lagMs, undefined);
+      if (needed > partition.reads.tail) throw notYet(partition, needed - 1);
+    }
+    return { level, leaderTail };
+  }
+
+  /** Runs `here`, or `there` if the replica lags. Both are repeated once, because the leader may just have failed. */
+  async hereOrAtLeader<T>(route: Route, here: () => Promise<T>, there: (leader: string) => Promise<T>): Promise<T> {
+    for (let isLast = false; ; isLast = true) {
+      try {
+        return await here();
+      } catch (error) {
+        const leader = LogError.is(error) && error.code === 'NOT_YET' ? this.leaderOf(route) : undefined;
+        if (leader === undefined) throw error;
+        try {
+          return await there(leader);
+        } catch (failure) {
+          if (isLast || !LogError.is(failure) || !failure.retriable) throw failure;
+        }
+      }
+    }
+  }
+
+  /** The other node that leads the partition, if this node reaches it. Reads that go only there cannot circle. */
+  leaderOf({ partition: { groupId } }: Route): string | undefined {
+    const { nodeId, host, peers, routes } = this.#parts;
+    const replica = host.get(groupId);
+    // An open replica notices a silent leader before the link closes.
+    const leader = replica === undefined ? routes.leader(groupId) : replica.leader;
+    return leader !== undefined && leader !== nodeId && peers.isUp(leader) ? leader : undefined;
+  }
+
+  /** Returns a tail that covers every record acknowledged before the call, or undefined without a leader. */
+  #leaderTail(source: ReadSource): Promise<number | undefined> {
+    const { env, levels } = this.#parts;
+    const { route, partition } = source;
+    return this.#rounds.join(partition, async () => {
+      if (this.#isWithoutLeader(source)) return undefined;
+      const deadlineMs = env.clock.monotonicMs() + READ_LEVEL_MS;
+      const answer = await levels.confirmedIndex(route, false, deadlineMs).catch(onLogError(() => undefined));
+      this.#hasAnyFailed ||= answer === undefined;
+      if (answer === undefined) this.#failedTerms.set(partition, partition.term);
+      else this.#failedTerms.delete(partition);
+      return answer?.tail;
+    });
+  }
+
+  /** Whether waiting for a leader is known to be useless. */
+  #isWithoutLeader({ route, partition }: ReadSource): boolean {
+    if (partition.role === 'leader' || this.leaderOf(route) !== undefined) return false;
+    if (this.#failedTerms.get(partition) === partition.term) return true;
+    // A node that has just started may still be opening its links.
+    const mayBeStarting = partition.isFarBehind && !this.#hasAnyFailed;
+    return !mayBeStarting && !this.#parts.routes.mayReachLeader(route.partition);
+  }
+}

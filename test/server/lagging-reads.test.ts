@@ -1,0 +1,293 @@
+/** Reads through a follower that lacks acknowledged records, on every interface, with and without a leader. */
+// @module-tag slow
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Fetch } from '../../src/broker/fetch.ts';
+import { type Client, connect, utf8 } from '../../src/client/index.ts';
+import { ReadLevels } from '../../src/node/read-levels.ts';
+import { logdriveOk } from '../support/command.ts';
+import { addressOf, SharedCluster, sleep } from './kafka/shared-port/cluster.ts';
+import { fetchFrom, searchRequest } from './kafka/support/requests.ts';
+
+afterEach(() => void vi.restoreAllMocks());
+
+const ALL = ['a', 'b', 'c', 'd'];
+const RECORDS = '/v1/topics/events/records';
+
+/** The topic `events` has the records `a` and `b` of the stream `room`. n1 leads it, and the readers use n3. */
+class Scene {
+  readonly cluster: SharedCluster;
+  /** The deliveries on the bulk connections to n3, while they are held back. */
+  #held: (() => void)[] | undefined;
+
+  static async start(): Promise<Scene> {
+    const scene = new Scene(await SharedCluster.start(3));
+    const { admin } = scene.cluster.client;
+    await admin.createTopic({ name: 'events', streams: true });
+    await admin.transferLeader('events', 0, 'n1');
+    await scene.append('a', 'b');
+    await sleep(500);
+    return scene;
+  }
+
+  constructor(cluster: SharedCluster) {
+    this.cluster = cluster;
+    const { network } = cluster;
+    const carry = network.carry.bind(network);
+    network.carry = (from, to, lane, ...rest) => {
+      const deliver = (): void => carry(from, to, lane, ...rest);
+      if (this.#held !== undefined && from === 'n1' && to === 'n3' && lane === 'bulk') this.#held.push(deliver);
+      else deliver();
+    };
+  }
+
+  /** n3 gets heartbeats and small responses from n1, but no entries. */
+  holdEntries(): void {
+    this.#held = [];
+  }
+
+  releaseEntries(): void {
+    const held = this.#held!;
+    this.#held = undefined;
+    for (const deliver of held) deliver();
+  }
+
+  async append(...values: string[]): Promise<void> {
+    for (const value of values) await this.cluster.client.topic('events', utf8).stream('room').append(value);
+  }
+
+  async client(): Promise<Client> {
+    const client = await connect(addressOf('n3'), { discover: false, reconnect: false });
+    onTestFinished(() => client.close());
+    return client;
+  }
+
+  request(path: string, init: RequestInit = {}): Promise<Response> {
+    return fetch(`http://${addressOf('n3')}${path}`, init);
+  }
+
+  async page(path: string): Promise<{ values: string[]; nextOffset: number; tail: number; node: string }> {
+    const response = await this.request(path);
+    expect(response.status).toBe(200);
+    const { records, ...facts } = await response.json();
+    return { ...facts, values: records.map(({ value }: { value: string }) => value) };
+  }
+
+  /** Opens an event stream. @returns a function that waits for the value of its first record. */
+  async events(path: string, headers: Record<string, string> = {}): Promise<() => Promise<string>> {
+    const response = await this.request(path, { headers: { accept: 'text/event-stream', ...headers } });
+    expect(response.status).toBe(200);
+    return async () => {
+      let text = '';
+      for await (const chunk of response.body!) {
+        text += Buffer.from(chunk).toString();
+        const value = /"value":"(\w+)"/.exec(text)?.[1];
+        if (value !== undefined) return value;
+      }
+      return text;
+    };
+  }
+
+  async consume(...flags: string[]): Promise<string[]> {
+    const words = ['consume', 'events', '--server', addressOf('n3'), ...flags];
+    return (await logdriveOk(words)).stdout.toString().split('\n').slice(0, -1);
+  }
+}
+
+async function valuesOf(records: AsyncIterable<{ readonly value: string }>, count = Infinity): Promise<string[]> {
+  const values: string[] = [];
+  for await (const { value } of records) if (values.push(value) === count) break;
+  return values;
+}
+
+async function timed(work: () => Promise<unknown>): Promise<number> {
+  const startMs = Date.now();
+  await work();
+  return Date.now() - startMs;
+}
+
+/** Each of these leaves n3 without the records `c` and `d`. */
+const LAGS = {
+  async 'after a restart'(scene: Scene) {
+    await scene.cluster.kill('n3');
+    await scene.append('c', 'd');
+    scene.holdEntries();
+    await scene.cluster.startNode('n3');
+  },
+  async 'behind a slow link'(scene: Scene) {
+    scene.holdEntries();
+    await scene.append('c', 'd');
+    await sleep(4_000);
+  },
+};
+
+async function lagging(lag: (scene: Scene) => Promise<void>): Promise<Scene> {
+  const scene = await Scene.start();
+  await lag(scene);
+  return scene;
+}
+
+describe.each(Object.entries(LAGS))('a follower that lags %s', (_, lag) => {
+  test('reports the end of the log to the client and the command line', async () => {
+    const scene = await lagging(lag);
+    const topic = (await scene.client()).topic('events', utf8);
+    expect(await topic.read({ from: 'latest' })).toMatchObject({ records: [], nextOffset: 4 });
+    expect(await topic.read({ from: { last: 1 } })).toMatchObject({ records: [{ value: 'd' }] });
+    expect(await topic.read()).toMatchObject({ node: 'n3', nextOffset: 2, appliedOffset: 2, tail: 4 });
+    expect([(await topic.tail()).offset, (await topic.tail(0, { level: 'any' })).offset]).toEqual([4, 4]);
+    expect(await valuesOf(topic.subscribe({ to: 'tail' }))).toEqual(ALL);
+    expect(await valuesOf(topic.subscribe({ from: { last: 3 }, to: 'tail' }))).toEqual(['b', 'c', 'd']);
+    expect(await valuesOf(topic.subscribe({ to: { timestamp: Date.now() } }))).toEqual(ALL);
+    expect(await scene.consume('-e')).toEqual(ALL);
+    expect(await scene.consume('-o', '-1', '--count', '1')).toEqual(['d']);
+
+    const whole = topic.subscribe();
+    const reading = valuesOf(whole);
+    await whole.caughtUp();
+    expect(whole.position.get(0)).toBe(4);
+    await whole.close();
+    expect(await reading).toEqual(ALL);
+  });
+
+  test('starts subscriptions and new groups at the end of the log', async () => {
+    const scene = await lagging(lag);
+    const topic = (await scene.client()).topic('events', utf8);
+    const [plain, group] = [topic.subscribe({ from: 'latest' }), topic.subscribe({ from: 'latest', group: 'new' })];
+    await Promise.all([plain.started(), group.started()]);
+    await group.save();
+    expect((await scene.cluster.client.admin.describeGroup('new')).partitions).toMatchObject([{ next: 4 }]);
+    const followed = [
+      await scene.events(`${RECORDS}?offset=latest`),
+      await scene.events(`${RECORDS}?offset=4`),
+      await scene.events('/v1/topics/events/streams/room?from=latest'),
+    ];
+    await scene.append('e');
+    expect(await Promise.all([valuesOf(plain, 1), valuesOf(group, 1)])).toEqual([['e'], ['e']]);
+    expect(await Promise.all(followed.map((first) => first()))).toEqual(['e', 'e', 'e']);
+  });
+
+  test('serves pages over HTTP that it does not have yet', async () => {
+    const scene = await lagging(lag);
+    expect(await scene.page(`${RECORDS}?offset=latest`)).toMatchObject({ values: [], nextOffset: 4 });
+    expect(await scene.page(`${RECORDS}?last=1`)).toMatchObject({ values: ['d'] });
+    expect(await scene.page(`${RECORDS}?offset=2`)).toMatchObject({ values: ['c', 'd'] });
+    expect(await scene.page(`${RECORDS}?offset=3`)).toMatchObject({ values: ['d'] });
+    expect(await scene.page(`${RECORDS}?timestamp=${Date.now()}`)).toMatchObject({ nextOffset: 4 });
+    // The Python client reads up to the tail with this request.
+    expect(await scene.page(`${RECORDS}?level=linearizable`)).toMatchObject({ values: ALL, tail: 4 });
+    expect(await scene.page('/v1/topics/events/streams/room')).toMatchObject({ values: ALL });
+    const lines = await scene.request(`${RECORDS}?offset=latest`, { headers: { accept: 'application/x-ndjson' } });
+    expect([await lines.text(), lines.headers.get('logdrive-next-offset')]).toEqual(['', '4']);
+    expect((await scene.request(`${RECORDS}?offset=5`)).status).toBe(400);
+  });
+
+  test("reports the leader's high watermark on Kafka's shared port", async () => {
+    const scene = await lagging(lag);
+    using wire = scene.cluster.connect('n3');
+    expect(await fetchFrom(wire, 'events', 0)).toMatchObject({ values: ['a', 'b'], highWatermark: 4 });
+    expect(await fetchFrom(wire, 'events', 2)).toMatchObject({ values: ['c', 'd'], highWatermark: 4 });
+    const listed = await wire.ask('ListOffsets', searchRequest('events', -1));
+    expect(listed.topics[0].partitions[0].offset).toBe(4);
+  });
+
+  test('serves a subscription from its own replica again when it has caught up', async () => {
+    const scene = await lagging(lag);
+    const subscription = (await scene.client()).topic('events', utf8).subscribe({ from: { offset: 3 } });
+    const reading = valuesOf(subscription, 3);
+    await subscription.started();
+    await scene.append('e');
+    scene.releaseEntries();
+    await sleep(6_000);
+    const [polls, queries] = [vi.spyOn(Fetch.prototype, 'readHere'), vi.spyOn(ReadLevels.prototype, 'confirmedIndex')];
+    await sleep(6_000);
+    expect([polls.mock.calls.length, queries.mock.calls.length]).toEqual([0, 0]);
+    await scene.append('f');
+    expect(await reading).toEqual(['d', 'e', 'f']);
+  });
+
+  test('serves what it has when the majority is lost, and waits for a leader at most once', async () => {
+    const scene = await lagging(lag);
+    const topic = (await scene.client()).topic('events', utf8);
+    await topic.read();
+    const cutting = scene.cluster.cut('n3', ['n1', 'n2']);
+    const readLast = async () => expect(await scene.page(`${RECORDS}?last=1`)).toMatchObject({ values: ['b'] });
+    expect(await timed(readLast)).toBeLessThan(3_500);
+    await cutting;
+    const othersMs = await timed(async () => {
+      await readLast();
+      expect(await topic.read({ from: 'latest' })).toMatchObject({ nextOffset: 2, tail: 2 });
+      expect(await valuesOf(topic.subscribe({ from: { last: 2 } }), 2)).toEqual(['a', 'b']);
+      expect((await topic.tail(0, { level: 'any' })).offset).toBe(2);
+      expect(await (await scene.events(`${RECORDS}?last=1`))()).toBe('b');
+    });
+    expect(othersMs).toBeLessThan(500);
+  });
+});
+
+test('a follower whose lag is not reported yet resolves starts at the leader, and serves later offsets', async () => {
+  const scene = await Scene.start();
+  const topic = (await scene.client()).topic('events', utf8);
+  scene.holdEntries();
+  await scene.append('c', 'd');
+  const [latest, last, later, subscribed] = await Promise.all([
+    scene.page(`${RECORDS}?offset=latest`),
+    scene.page(`${RECORDS}?last=1`),
+    scene.page(`${RECORDS}?offset=3`),
+    valuesOf(topic.subscribe({ from: { offset: 3 } }), 1),
+  ]);
+  expect([latest.nextOffset, last.values, later.values, subscribed]).toEqual([4, ['d'], ['d'], ['d']]);
+});
+
+test('a Durable Stream is read to its end through a lagging follower', async () => {
+  const scene = await Scene.start();
+  const path = '/v1/stream/notes';
+  const headers = { 'content-type': 'text/plain' };
+  expect((await scene.request(path, { method: 'PUT', headers, body: 'a' })).status).toBe(201);
+  const { admin } = scene.cluster.client;
+  for (const { partition } of (await admin.describeTopic('streams')).partitions) {
+    await admin.transferLeader('streams', partition, 'n1');
+  }
+  await sleep(500);
+  scene.holdEntries();
+  const url = `http://${addressOf('n1')}${path}`;
+  const end = (await fetch(url, { method: 'POST', headers, body: 'b' })).headers.get('stream-next-offset');
+  await sleep(4_000);
+  expect(await (await scene.request(path)).text()).toBe('ab');
+  expect((await scene.request(`${path}?offset=now`)).headers.get('stream-next-offset')).toBe(end);
+});
+
+test('a burst of readers shares its queries, and other reads of a follower in step ask no leader', async () => {
+  const scene = await Scene.start();
+  const topic = (await scene.client()).topic('events', utf8);
+  const queries = vi.spyOn(ReadLevels.prototype, 'confirmedIndex');
+  const forwarded = vi.spyOn(Fetch.prototype, 'onForwarded');
+  await Promise.all([topic.read(), topic.read({ from: { offset: 2 } }), valuesOf(topic.subscribe(), 2)]);
+  expect(queries).not.toHaveBeenCalled();
+  const readers = Array.from({ length: 200 }, () => topic.subscribe({ from: 'latest' }));
+  await Promise.all(readers.map((reader) => reader.started()));
+  expect(queries).toHaveBeenCalledTimes(2);
+  expect(forwarded).not.toHaveBeenCalled();
+});
+
+test('a node that restarts without a majority waits for a leader only once', async () => {
+  const scene = await Scene.start();
+  const { cluster } = scene;
+  await Promise.all(cluster.ids.map((id) => cluster.kill(id)));
+  await cluster.launchNode('n3');
+  // During its first seconds, a node holds all requests until its catalog is current.
+  await sleep(3_000);
+  expect(await timed(() => scene.page(`${RECORDS}?last=1`))).toBeLessThan(2_100);
+  const laterMs = await timed(async () => {
+    expect(await scene.page(RECORDS)).toMatchObject({ values: ['a', 'b'] });
+    await scene.page('/v1/topics/orders/records?offset=latest');
+  });
+  expect(laterMs).toBeLessThan(50);
+});
+
+test('a read at the latest record outlasts an election', async () => {
+  const scene = await Scene.start();
+  scene.holdEntries();
+  await scene.append('c', 'd');
+  const killing = scene.cluster.kill('n1');
+  expect(await scene.page(`${RECORDS}?offset=latest`)).toMatchObject({ nextOffset: 4 });
+  await killing;
+});
