@@ -32,6 +32,7 @@ const REAL_TIME: readonly string[] = [
   'test/releases/compression.test.ts',
   'test/releases/programs.test.ts',
   'test/releases/shared-groups.test.ts',
+  'test/releases/stored-records.test.ts',
   'test/releases/types.test.ts',
   'test/server/http-examples.test.ts',
   'test/storage/lock.test.ts',
