@@ -116,6 +116,11 @@ export class Progress {
     return this.#isSuspect ? 0 : this.#match;
   }
 
+  /** The first entry that the follower lacks. While the leader probes, the follower may lack earlier ones too. */
+  get firstMissing(): LogIndex {
+    return (this.#state === 'probe' ? this.#probePrevious : this.#match) + 1;
+  }
+
   get standing(): PeerStanding {
     if (this.#isRejoining) return 'rejoining';
     return this.#hasLostAcks ? 'lost' : 'sound';

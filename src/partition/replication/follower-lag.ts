@@ -13,7 +13,7 @@ export interface Lag {
   readonly node: NodeId;
   readonly records: number;
   readonly lagMs: number;
-  /** The follower may lack more, for example because it has not answered this leader yet. */
+  /** The follower may lack more, for example because it has acknowledged nothing to this leader yet. */
   readonly isLowerBound: boolean;
 }
 
@@ -38,7 +38,8 @@ export class FollowerLag {
 
   /** Whether this replica leads, and another voter lacks a committed entry. */
   get isAnyBehind(): boolean {
-    return this.#parts.raft.membership.voters.some((node) => this.#firstMissing(node) !== undefined);
+    const { raft } = this.#parts;
+    return raft.membership.voters.some((node) => raft.firstMissingOf(node) !== undefined);
   }
 
   /** Returns the voters that lack a committed entry. Learners are left out, because no commit depends on them. */
@@ -49,7 +50,7 @@ export class FollowerLag {
 
   async #lagOf(node: NodeId): Promise<Lag | undefined> {
     const { raft, log, reads, clock } = this.#parts;
-    const missing = this.#firstMissing(node);
+    const missing = raft.firstMissingOf(node);
     if (missing === undefined) return undefined;
     const isUnanswered = raft.progressOf(node)?.match === 0;
     const position = await this.#positionOf(node, Math.min(Math.max(missing, log.firstIndex), log.lastIndex));
@@ -60,14 +61,6 @@ export class FollowerLag {
       lagMs: Math.max(0, Math.floor(clock.nowMs() - appendTimeMs)),
       isLowerBound: isUnanswered || index !== missing,
     };
-  }
-
-  /** A follower that has acknowledged nothing in this term lacks at least the first entry of the term. */
-  #firstMissing(node: NodeId): LogIndex | undefined {
-    const { raft } = this.#parts;
-    const match = raft.progressOf(node)?.match;
-    const missing = match === 0 ? raft.firstIndexOfTerm : match && match + 1;
-    return missing !== undefined && missing <= raft.commit ? missing : undefined;
   }
 
   /** Returns undefined if the entry is trimmed or cannot be read. Replication reports the cause when it needs the entry. */
