@@ -13,7 +13,7 @@ export function describeLag({ records, lagMs, isLowerBound }: Omit<NodeLag, 'nod
   return `${isLowerBound ? 'at least ' : ''}${countOf(records, 'record')} (${formatAge(lagMs)})`;
 }
 
-/** Describes the lag of one partition's followers, such as `n3: 4,000 records (37s)`. @param list The lag of its topic. */
+/** Picks one partition from the lag of its topic, and returns a text such as `n3: 4,000 records (37s)`. */
 export function describeFollowers({ followers, unmeasured }: ReplicaLagList, partition: number): string {
   if (unmeasured.some((name) => name.partition === partition)) return 'unknown';
   const lags = followers.filter((lag) => lag.partition === partition && describeLag(lag) !== 'none');

@@ -925,7 +925,7 @@ export class ClientAdmin implements Admin {
 
   async replicaLag(options?: AdminCallOptions & { readonly topic?: string | undefined }): Promise<ReplicaLagList> {
     const { topic, ...rest } = options ?? {};
-    return await this.#run('replicaLag', { topic }, rest);
+    return await this.#run('replicaLag', topic === undefined ? {} : { topic }, rest);
   }
 
   async canStop(nodes: readonly string[], options?: AdminCallOptions): Promise<StopCheck> {

@@ -48,8 +48,10 @@ export class Backlog {
     const { nodeId, host, routes, gossip } = this.#parts;
     const partition = host.get(groupId);
     if (partition === undefined || partition.catchUp.isDone || partition.status.damage.length > 0) return false;
-    if (routes.leader(groupId) !== undefined) {
-      return nowMs - Math.max(sinceMs, partition.catchUp.progressAtMs ?? 0) < PROGRESS_MS;
+    const { progressAtMs } = partition.catchUp;
+    // A replica that has heard from a leader is also awaited through the election of the next one.
+    if (progressAtMs !== undefined || routes.leader(groupId) !== undefined) {
+      return nowMs - Math.max(sinceMs, progressAtMs ?? 0) < PROGRESS_MS;
     }
     // The link to the leader's node may open later than the link to the catalog's leader.
     return nowMs - sinceMs < REPORTS_MS && replicas.some((node) => node !== nodeId && !gossip.hasReported(node));

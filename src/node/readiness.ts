@@ -6,6 +6,7 @@
  * with them everything that still works.
  */
 
+import { countOf } from '../base/format.ts';
 import { describeLinkError, type Peers } from '../cluster/index.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
 import { type DataDirectory, describeLoss, describeLostEntry } from '../partition/index.ts';
@@ -137,7 +138,7 @@ export class Readiness {
 
   #backlogCheck(isOtherwiseReady: boolean): HealthCheck {
     const count = this.#hasOpened ? this.#backlog.count(isOtherwiseReady) : 0;
-    const detail = `waits for ${count} replicas to catch up with their leaders`;
+    const detail = `waits for ${countOf(count, 'replica')} to catch up`;
     return { name: 'backlog', isOk: count === 0, isServing: true, detail };
   }
 

@@ -18,6 +18,7 @@ tests:
       - { series: 'logdrive_check_ok{job="a", instance="n1", check="recovered"}', values: '1x20 1 stale _ 0 0 1x40' }
       - { series: 'logdrive_check_ok{job="a", instance="n2", check="leaders"}', values: '1x20 0 0 1x50' }
       - { series: 'logdrive_raft_peer_up{job="a", instance="n2", peer="n1"}', values: '1x20 0 0 0 1x50' }
+      - { series: 'logdrive_follower_lag_seconds{job="a", instance="n2", peer="n1"}', values: '0x20 60 120 180 200 90 0x48' }
       - { series: 'logdrive_raft_leader_changes_total{job="a", instance="n1"}', values: '900x21 stale _ 0 40 80x40' }
       - { series: 'logdrive_raft_leader_changes_total{job="a", instance="n2"}', values: '900x20 940 940 940 980x50' }
       - { series: 'logdrive_wal_damage_total{job="a", instance="n1"}', values: '7x21 stale _ 0x42' }
@@ -107,6 +108,25 @@ tests:
           - { labels: '{alertname="LogdriveCheckFails", instance="n2", check="disk"}', value: 1 }
           - { labels: '{alertname="LogdriveDiskAlmostFull", instance="n1"}', value: 1 }
           - { labels: '{alertname="LogdriveDiskFull", instance="n2"}', value: 1 }
+          - { labels: '{alertname="LogdriveNodeUnreachable", peer="n4"}', value: 1 }
+
+  # n3 is fetching its backlog after a start, and n4 is down.
+  - name: a node that lags
+    interval: 1m
+    input_series:
+      - { series: 'logdrive_follower_lag_seconds{job="a", instance="n1", peer="n2"}', values: '20x20' }
+      - { series: 'logdrive_follower_lag_seconds{job="a", instance="n1", peer="n3"}', values: '900x20' }
+      - { series: 'logdrive_follower_lag_seconds{job="a", instance="n1", peer="n4"}', values: '0+60x20' }
+      - { series: 'logdrive_raft_peer_up{job="a", instance="n1", peer="n2"}', values: '1x20' }
+      - { series: 'logdrive_raft_peer_up{job="a", instance="n1", peer="n3"}', values: '1x20' }
+      - { series: 'logdrive_raft_peer_up{job="a", instance="n1", peer="n4"}', values: '0x20' }
+      - { series: 'logdrive_ready{job="a", instance="n3"}', values: '0x20' }
+      - { series: 'logdrive_check_ok{job="a", instance="n3", check="backlog"}', values: '0x20' }
+    promql_expr_test:
+      - expr: count by (alertname, peer) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="LogdriveFollowerLags", peer="n3"}', value: 1 }
           - { labels: '{alertname="LogdriveNodeUnreachable", peer="n4"}', value: 1 }
 
   - name: damage that is repaired, damage that is not, and a stopped partition

@@ -11,7 +11,10 @@ afterEach(crashAll);
 
 const isReady = (cluster: Growing, id: string) => cluster.broker(id).readiness().every(isPassed);
 const failing = (cluster: Growing, id: string) =>
-  cluster.broker(id).readiness().flatMap((check) => (isPassed(check) ? [] : check.name));
+  cluster
+    .broker(id)
+    .readiness()
+    .flatMap((check) => (isPassed(check) ? [] : check.name));
 
 /** The records of partition 0 that the node's own replica has applied. */
 async function tailOn(cluster: Growing, id: string): Promise<number> {
@@ -51,6 +54,14 @@ test('later appends and a change of leader do not move the target, and a ready n
   await scene.appendLarge(20);
   await cluster.time.advance(5_000);
   expect(isReady(cluster, 'n3')).toBe(true);
+});
+
+test('a node is not ready during the election after a crash of its leader', async () => {
+  const { cluster } = await returned();
+  await cluster.time.advance(1_000);
+  await cluster.crash('n1');
+  await cluster.until(() => isReady(cluster, 'n3'), 'n3 is ready');
+  expect(await tailOn(cluster, 'n3')).toBe(20);
 });
 
 test('a node waits for as long as its replica makes progress', async () => {

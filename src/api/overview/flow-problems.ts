@@ -1,4 +1,4 @@
-/** The problems that make records late: unavailable topics, lagging nodes, failing appends, and groups that do not read. */
+/** The problems that make records late: unavailable topics, lagging nodes, failing appends and late groups. */
 import { countOf, formatAge, formatShare } from '../../base/format.ts';
 import { describeLag, describePartition } from '../../base/replica-text.ts';
 import type { GroupLag } from '../../features/groups/index.ts';

@@ -1,4 +1,4 @@
-/** A node's part of the check whether nodes can be stopped: the state of its replicas, and of the followers of its groups. */
+/** A node's part of the check whether nodes can be stopped: the state of its replicas and of their followers. */
 import { sleep } from '../../base/sleep.ts';
 import type { NodeContext } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
@@ -12,8 +12,8 @@ export interface OwnStatesParts extends Pick<NodeContext, 'nodeId' | 'env' | 'ho
 const POLL_MS = 20;
 
 /**
- * A follower is up to date if it stores, within FAR_BEHIND_MS, everything that is committed now. This rule needs no wall
- * clock, and a steady load cannot keep a healthy follower from meeting it.
+ * A follower is up to date if it stores, within FAR_BEHIND_MS, everything that is committed now. This rule needs no
+ * wall clock, and a steady load cannot keep a healthy follower from meeting it.
  */
 export async function ownStates(parts: OwnStatesParts, without: readonly string[]): Promise<readonly ReplicaState[]> {
   const { nodeId, env, host, peers } = parts;

@@ -1,7 +1,7 @@
 /**
- * Whether a replica has caught up since it was opened. Its target is the commit index in the first append or snapshot of
- * a leader; a heartbeat tells only how much the replica has acknowledged. The target never moves, so a replica reaches
- * it however fast the log grows, and whoever leads.
+ * Whether a replica has caught up since it was opened. Its target is the commit index in the first append or snapshot
+ * of a leader; a heartbeat tells only how much the replica has acknowledged. The target never moves, so a replica
+ * reaches it however fast the log grows, and whoever leads.
  */
 import type { Log } from '../../../storage/index.ts';
 import type { Clock } from '../../base/env.ts';
@@ -13,8 +13,10 @@ export class CatchUp {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   #target: LogIndex | undefined;
   #isDone = false;
-  /** The commit index at the last progress, and the time of that progress. */
-  #progress: { readonly commit: LogIndex; readonly atMs: number } | undefined;
+  #progressAtMs: number | undefined;
+  /** How far the replica was at its last progress. */
+  #commit: LogIndex | undefined;
+  #snapshotBytes = 0;
 
   constructor(raft: Raft, log: Pick<Log, 'flushed'>, clock: Pick<Clock, 'monotonicMs'>) {
     this.#raft = raft;
@@ -28,9 +30,9 @@ export class CatchUp {
     return this.#isDone;
   }
 
-  /** When the replica first heard from a leader, or last received committed entries. Undefined before that. */
+  /** When the replica first heard from a leader, or last made progress. Undefined before that. */
   get progressAtMs(): number | undefined {
-    return this.#progress?.atMs;
+    return this.#progressAtMs;
   }
 
   /** To be called after a message was stepped into the core. */
@@ -39,6 +41,15 @@ export class CatchUp {
     const { leader, term, commit } = this.#raft;
     if (message.from !== leader || message.term !== term) return;
     if (message.kind === 'append' || message.kind === 'snapshot') this.#target ??= message.commit;
-    if (!this.isDone && commit !== this.#progress?.commit) this.#progress = { commit, atMs: this.#clock.monotonicMs() };
+    if (this.isDone || commit === this.#commit) return;
+    this.#commit = commit;
+    this.#progressAtMs = this.#clock.monotonicMs();
+  }
+
+  /** A snapshot that arrives in chunks is progress too. One that fails and begins again is not. */
+  onSnapshotBytes(bytes: number): void {
+    if (bytes <= this.#snapshotBytes) return;
+    this.#snapshotBytes = bytes;
+    this.#progressAtMs = this.#clock.monotonicMs();
   }
 }

@@ -1,7 +1,7 @@
 /**
  * The leader's measure of how far each follower is behind: the committed records that the follower has not stored, and
- * the age of the oldest entry that it lacks. Both come from the header of that entry, so they survive a change of leader.
- * Measuring sends no message and gives the core no input, so an idle partition stays quiescent.
+ * the age of the oldest entry that it lacks. Both come from the header of that entry, so they survive a change of
+ * leader. Measuring sends no message and gives the core no input, so an idle partition stays quiescent.
  */
 import { type EntryHeader, isStorageError, type Log } from '../../../storage/index.ts';
 import type { Clock } from '../../base/env.ts';
@@ -29,7 +29,7 @@ type Position = Pick<EntryHeader, 'index' | 'baseOffset' | 'appendTimeMs'>;
 
 export class FollowerLag {
   readonly #parts: FollowerLagParts;
-  /** The last missing entry that was looked up for each follower. A follower that stands still costs no further read. */
+  /** The entry that was last looked up for each follower, so that one that stands still costs no further read. */
   #found: Map<NodeId, Position> | undefined;
 
   constructor(parts: FollowerLagParts) {
@@ -63,7 +63,7 @@ export class FollowerLag {
     };
   }
 
-  /** Returns undefined if the entry is trimmed or cannot be read. Replication reports the cause when it needs the entry. */
+  /** Returns undefined if the entry is trimmed or unreadable. Replication reports the cause when it needs the entry. */
   async #positionOf(node: NodeId, index: LogIndex): Promise<Position | undefined> {
     const { log, cache } = this.#parts;
     const known = this.#found?.get(node);

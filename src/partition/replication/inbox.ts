@@ -63,6 +63,11 @@ export class Inbox {
     });
   }
 
+  /** How many bytes have arrived of a snapshot that comes in chunks. */
+  get snapshotBytes(): number {
+    return this.#chunks.storedBytes;
+  }
+
   /** The log was replaced by a snapshot. */
   installed(): void {
     this.#chunks.installed();

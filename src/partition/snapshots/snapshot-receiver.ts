@@ -37,6 +37,11 @@ export class SnapshotReceiver {
     this.#parts = parts;
   }
 
+  /** How many bytes of the offered snapshot are stored. */
+  get storedBytes(): number {
+    return this.#have;
+  }
+
   onOffer(from: NodeId, offer: SnapshotOffer): void {
     if (!this.#isFromLeader(from, offer.term) || this.#work !== undefined) return;
     if (!this.#parts.raft.needsSnapshot(offer.point)) {

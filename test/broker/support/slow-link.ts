@@ -1,11 +1,12 @@
 /** A follower whose entries arrive slowly, while its heartbeats and small calls arrive in time. */
+import type { BrokerOptions } from '../../../src/api/index.ts';
 import { Growing } from './growth.ts';
 
 const SMALL_BYTES = 4_096;
 
 export class LaggingCluster {
   /** The rate of the bulk connections to each slow node. */
-  readonly bytesPerSecond = new Map<string, number>();
+  readonly bytesPerSecond: Map<string, number> = new Map();
   readonly cluster: Growing;
 
   /** Nodes with a topic "t", whose partitions n1 leads. */
@@ -51,7 +52,7 @@ export function threeNodes(partitions = 1): Promise<LaggingCluster> {
   return LaggingCluster.of(3, { partitions, replicas: 3 }, () => OPTIONS);
 }
 
-export const OPTIONS = {
+export const OPTIONS: Partial<BrokerOptions> = {
   appendBytesMax: 110_000,
   inflightBytesMax: 400_000,
   timing: { electionTicksMin: 20, electionTicksMax: 40, heartbeatTicks: 4, quiesceTicks: 100 },

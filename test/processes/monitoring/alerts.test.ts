@@ -11,6 +11,7 @@ import { Command } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
 import { freePorts } from '../../support/free-ports.ts';
 import { Mirror, Region } from '../../tools/mirror/support.ts';
+import { SlowLinks } from '../support/slow-links.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { FAULTS, FLAGS, LIMITS, type Scene, WITHOUT_FAULT } from './support/faults.ts';
 import { HAS_PROMETHEUS, Prometheus } from './support/prometheus.ts';
@@ -65,13 +66,14 @@ describe.skipIf(!HAS_PROMETHEUS)('with Prometheus', { concurrent: true }, () => 
   }
 
   async function withScene(job: string, nodes: number, use: (scene: Scene) => Promise<void>): Promise<void> {
-    await using cluster = await TestCluster.create({ nodes, flags: FLAGS });
+    using links = new SlowLinks('n3');
+    await using cluster = await TestCluster.create({ nodes, flags: FLAGS, route: links.route });
     await using _scraping = await prometheus.scrape(job, cluster.servers.split(','));
     await using client = await connect(cluster.servers, { requestTimeoutMs: 60_000, connectTimeoutMs: 30_000 });
     await client.admin.ensureTopic({ name: 'orders' });
     await client.topic('orders', utf8).append({ value: 'first' });
     await untilSilent(job, cluster);
-    await use({ cluster, client });
+    await use({ cluster, client, links });
   }
 
   // The scaled rules show that the silence does not depend on the test being shorter than a `for`: each condition ends

@@ -8,11 +8,13 @@ import { tmpdir } from 'node:os';
 import { type Client, utf8 } from '../../../../src/client/index.ts';
 import { testCertificates } from '../../../support/certificates.ts';
 import { eventually } from '../../../support/eventually.ts';
+import type { SlowLinks } from '../../support/slow-links.ts';
 import type { TestCluster } from '../../support/test-cluster.ts';
 
 /** Limits in the expressions of alerts, and what replaces them in the test. */
 export const LIMITS: Readonly<Record<string, readonly [string, string]>> = {
   LogdriveScrubLate: ['> 14 * 86400', '> 5'],
+  LogdriveFollowerLags: ['> 30', '> 5'],
   LogdriveMirrorBehind: ['<= 60', '<= 3'],
   LogdriveBackupStale: ['<= 900', '<= 3'],
   LogdriveQueueStalled: ['600 and 600', '10 and 10'],
@@ -35,6 +37,8 @@ export interface Scene {
   /** Healthy, and without an alert. It has the topic `orders` with one record. */
   readonly cluster: TestCluster;
   readonly client: Client;
+  /** The links of n3. */
+  readonly links: SlowLinks;
 }
 
 export interface Fault {
@@ -123,6 +127,17 @@ export const FAULTS: readonly Fault[] = [
       // The call gets no result before the test ends.
       void Promise.allSettled([admin.run('commitBatch', { ...batch, from: 0, next: 1 })]);
     },
+  },
+  {
+    name: 'the links of a follower are slow',
+    nodes: 3,
+    raises: ['LogdriveFollowerLags'],
+    mayRaise: ['LogdriveElections'],
+    async cause({ client, links }) {
+      await client.admin.drainNode('n3');
+      links.bytesPerSecond = 20_000;
+    },
+    repeat: ({ client }) => client.topic('orders').append({ value: Buffer.alloc(30_000) }),
   },
   {
     name: 'leaders pause again and again',
