@@ -1,10 +1,10 @@
 /** The lag of followers and `cluster can-stop` in a cluster with a node of 0.9.0. */
 import { expect, test } from 'vitest';
 import { connect } from '../../src/client/index.ts';
-import { TestCluster } from './support/test-cluster.ts';
 import { logdrive } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased } from '../support/released.ts';
+import { TestCluster } from './support/test-cluster.ts';
 
 test.runIf(hasReleased)('an older node makes can-stop fail by its name, and its partitions unmeasured', async () => {
   await using cluster = await TestCluster.create({ released: { n3: '0.9.0' } });

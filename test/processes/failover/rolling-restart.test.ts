@@ -42,7 +42,6 @@ test.skipIf(executablePath === undefined)('a lagging node shows everywhere, and 
     await page.goto(`http://${n1.address}/console/#/${screen}`);
     await page.getByText(new RegExp(`^(n3: )?${LAG}$`)).waitFor();
     await expectUsable(page);
-    if (process.env.SHOTS) await page.screenshot({ path: `/tmp/shot-${screen.slice(0, 5)}.png` });
   }
 
   const waiting = new Command(['cluster', 'can-stop', 'n2', '--wait', '-s', n1.address]);
