@@ -27,6 +27,10 @@ function streamsIn(batch: Uint8Array, indexes?: readonly number[]): readonly str
   return [...names];
 }
 
+export function outOfFiles(): LogError {
+  return overloaded('The leader of the partition has too many open files: raise its limit (ulimit -n).');
+}
+
 /** Converts a partition's outcome into an answer, or throws the corresponding error. */
 export function answerOf(
   outcome: AppendOutcome,
@@ -41,6 +45,7 @@ export function answerOf(
     case 'not-leader':
       throw new LogError('NOT_LEADER');
     case 'overloaded':
+      if (outcome.isOutOfFiles === true) throw outOfFiles();
       if (outcome.isDiskBehind === true) throw overloaded('too many bytes wait for the disk of the leader');
       throw overloaded('more bytes of this partition would wait for a majority than raft.uncommittedBytesMax allows');
     case 'full':

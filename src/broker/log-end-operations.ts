@@ -7,7 +7,7 @@
  */
 import { CATALOG_GROUP } from '../machines/index.ts';
 import type { NodeContext } from '../node/index.ts';
-import { entriesIn, type FoundEnd, isStorageError, UnacceptedLoss } from '../partition/index.ts';
+import { entriesIn, type FoundEnd, isOutOfHandles, isStorageError, UnacceptedLoss } from '../partition/index.ts';
 import { type FieldsOf, type LogEndInfo, type LogEndList, LogError } from '../protocol/index.ts';
 
 export class LogEndOperations {
@@ -56,10 +56,8 @@ export class LogEndOperations {
     } catch (cause) {
       if (!isStorageError(cause)) throw cause;
       const what = `Accepting the end of log ${log} failed: ${cause.message}.`;
-      throw new LogError(cause.code === 'FULL' ? 'STORAGE_FULL' : 'STORAGE_CORRUPT', what, {
-        cause,
-        outcome: 'unknown',
-      });
+      const code = cause.code === 'FULL' ? 'STORAGE_FULL' : 'STORAGE_CORRUPT';
+      throw new LogError(isOutOfHandles(cause) ? 'OVERLOADED' : code, what, { cause, outcome: 'unknown' });
     }
     const { state, nextOffset } = end;
     env.logger.warn({ group: log, lostEntries, nextOffset }, 'an administrator has accepted the end of a log');

@@ -12,6 +12,7 @@ import {
 import { type NodeContext, waitApplied } from '../node/index.ts';
 import type { Partition } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
+import { outOfFiles } from './append-errors.ts';
 import { type FeatureLevelParts, mustRaise, pendingInitialLevel } from './feature-level.ts';
 import { expectAppended } from './leader-requests.ts';
 import { Placement } from './placement.ts';
@@ -102,6 +103,7 @@ export class TopicLeader {
     const outcome = await partition.snapshots.take();
     // This node is stopping or the topic is being deleted, so the caller must look for the leader again.
     if (outcome.kind === 'closed') throw new LogError('NOT_LEADER');
+    if (outcome.kind === 'out-of-files') throw outOfFiles();
     if (outcome.kind === 'full') throw new LogError('STORAGE_FULL');
     if (outcome.kind === 'damaged') {
       throw new LogError('STORAGE_CORRUPT', `No snapshot is taken of a damaged log: ${outcome.what}`);

@@ -5,7 +5,7 @@ import type { ClusterInfo, Overview } from '../client/browser.ts';
 
 const SIGNS = { good: '●', fair: '▲', bad: '✖' } as const;
 /** While one of these checks fails, the node refuses appends. */
-const APPEND_CHECKS = ['disk', 'flushes'];
+const APPEND_CHECKS = ['disk', 'flushes', 'files'];
 
 interface StatusProps {
   readonly node: ClusterInfo['nodes'][number];

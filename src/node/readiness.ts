@@ -55,7 +55,7 @@ export class Readiness {
 
   checks(): readonly HealthCheck[] {
     const { directory, peers, host } = this.#parts;
-    const { isFull, spaceDetail, flushes } = host.diskHealth;
+    const { isFull, isOutOfFiles, spaceDetail, flushes } = host.diskHealth;
     const { clusterId } = directory;
     const linkError = describeLinkError(peers.list);
     const groups = [...host.open()];
@@ -82,6 +82,15 @@ export class Readiness {
       { name: 'partitions', isOk: true, detail: damageReport(host) ?? 'no damage known' },
       { name: 'disk', isOk: !isFull, isCounted: false, code: 'STORAGE_FULL', detail: spaceDetail },
       { name: 'flushes', isOk: !flushes.isStalled, isCounted: false, code: 'OVERLOADED', detail: flushes.detail },
+      {
+        name: 'files',
+        isOk: !isOutOfFiles,
+        isCounted: false,
+        code: 'OVERLOADED',
+        detail: isOutOfFiles
+          ? 'too many are open for a log to write; raise the limit (ulimit -n)'
+          : 'no log waits for one',
+      },
     ];
   }
 

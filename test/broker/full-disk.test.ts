@@ -1,7 +1,8 @@
 /** Full disks in a cluster: which nodes accept appends, which wait, and automatic recovery (F38, W23). */
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { BrokerOptions } from '../../src/api/index.ts';
 import { crc32cPortable, encodeRecordBatch, type JobSettlement, LogError } from '../../src/protocol/index.ts';
+import { diskError } from '../../storage/disk/errors.ts';
 import { foundClustersAt } from '../support/initial-level.ts';
 import { endLater, killAll } from './support/endings.ts';
 import { FaultyDisk, type SpaceCall } from './support/faulty-disk.ts';
@@ -498,4 +499,25 @@ test('a change that frees space is accepted on full disks, even if it raises the
   const broker = cluster.broker('n1');
   await cluster.wait(broker.run('setRetention', { topic: 't', maxRecords: 1, keepOmitted: true }));
   expect((await broker.run('listTopics', {})).topics[0]!.retention).toEqual({ maxRecords: 1 });
+});
+
+test('a leader that cannot open files says so, reports no full disk, and resumes', async () => {
+  const filling = await start();
+  const { cluster, disks } = filling;
+  const cause = Object.assign(new Error('EMFILE'), { code: 'EMFILE' });
+  const spies = [...disks.values()].map((disk) => {
+    const open = disk.open.bind(disk);
+    return vi
+      .spyOn(disk, 'open')
+      .mockImplementation((path, mode) =>
+        mode === 'create' ? Promise.reject(diskError(cause, 'open to write', path)) : open(path, mode),
+      );
+  });
+  const results = new Set<string>();
+  for (let i = 0; i < 30; i += 1) results.add(await append(filling, 'n1'));
+  expect([results.has('OVERLOADED none'), results.has('STORAGE_FULL none')]).toEqual([true, false]);
+  const failed = IDS.flatMap((id) => cluster.broker(id).readiness()).flatMap(({ name, isOk }) => (isOk ? [] : name));
+  expect([failed.includes('files'), failed.includes('disk')]).toEqual([true, false]);
+  for (const spy of spies) spy.mockRestore();
+  await acksAgainWithin(filling, 'n1', RESUME_MS);
 });

@@ -23,7 +23,7 @@ import {
 import { runInChunks } from '../../base/chunks.ts';
 import type { Timers } from '../../base/env.ts';
 import type { FrozenState, StateMachine } from '../../machines/index.ts';
-import { isFatal } from '../state/disk-failure.ts';
+import { isFatal, isOutOfHandles } from '../state/disk-failure.ts';
 import { PartitionState } from '../state/partition-state.ts';
 import { surplusSnapshots } from './surplus.ts';
 
@@ -58,6 +58,7 @@ export type SnapshotOutcome =
    */
   | { readonly kind: 'closed' }
   | { readonly kind: 'full' }
+  | { readonly kind: 'out-of-files' }
   /** The end of the log is damaged, and must be repaired before it is sealed. */
   | { readonly kind: 'damaged'; readonly what: string };
 
@@ -136,6 +137,7 @@ export class Snapshots {
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
       if (error.code === 'CLOSED' || isFatal(error)) return { kind: 'closed' };
+      if (isOutOfHandles(error)) return { kind: 'out-of-files' };
       if (error.code === 'FULL') return { kind: 'full' };
       if (error.code !== 'CORRUPT') throw error;
       return { kind: 'damaged', what: error.message };
