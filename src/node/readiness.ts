@@ -88,8 +88,8 @@ export class Readiness {
         isCounted: false,
         code: 'OVERLOADED',
         detail: isOutOfFiles
-          ? 'too many are open for a log to write; raise the limit (ulimit -n)'
-          : 'no log waits for one',
+          ? 'a log cannot write, because too many files are open; raise the limit (ulimit -n)'
+          : 'logs can open their files',
       },
     ];
   }

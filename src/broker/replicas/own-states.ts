@@ -51,5 +51,6 @@ function faultOf({ host, isDraining }: OwnStatesParts, { status, rejoining }: Pa
   if (rejoining.isInDoubt) return 'has no full vote until the end of its log is confirmed';
   if (status.damage.length > 0) return 'has damaged entries';
   if (host.diskHealth.isFull) return 'has a full disk';
+  if (host.diskHealth.isOutOfFiles) return 'has too many open files';
   return host.diskHealth.flushes.isStalled ? 'has a stalled disk' : undefined;
 }
