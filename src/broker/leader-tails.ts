@@ -116,8 +116,9 @@ export class LeaderTails {
   #isWithoutLeader({ route, partition }: ReadSource): boolean {
     if (partition.role === 'leader' || this.leaderOf(route) !== undefined) return false;
     if (this.#failedTerms.get(partition) === partition.term) return true;
+    const { peers, routes } = this.#parts;
     // A node that has just started may still be opening its links.
-    const mayBeStarting = partition.isFarBehind && !this.#hasAnyFailed;
-    return !mayBeStarting && !this.#parts.routes.mayReachLeader(route.partition);
+    const mayBeStarting = !this.#hasAnyFailed && peers.list.some(({ diskUuid }) => diskUuid === undefined);
+    return !mayBeStarting && !routes.mayReachLeader(route.partition);
   }
 }

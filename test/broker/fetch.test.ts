@@ -181,6 +181,27 @@ describe('an offset past the tail', () => {
 });
 
 describe('start positions', () => {
+  test('latest does not skip a record that is committed while the leader confirms its tail', async () => {
+    const cluster = await started(THREE);
+    await append(cluster, 'n1', 'a');
+    const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }));
+    const leader = partitions[0]!.leader!;
+    // A busy leader handles the replies to its round and to the append in one tick.
+    const { handler } = cluster.network.node(leader)!;
+    const { onMessage } = handler;
+    const held: (() => void)[] = [];
+    handler.onMessage = (...args) => void held.push(() => onMessage(...args));
+    const request = { topic: { name: 't' }, partition: 0, start: { kind: 'latest' }, level: 'any' } as const;
+    const subscribing = cluster.broker(leader).subscribe(request);
+    await cluster.time.advance(1);
+    cluster.time.add(20, undefined, () => {
+      handler.onMessage = onMessage;
+      for (const deliver of held) deliver();
+    });
+    await append(cluster, leader, 'b');
+    expect((await cluster.wait(subscribing)).position).toBe(1);
+  });
+
   test('earliest, latest, last and timestamps resolve to the right offsets', async () => {
     const cluster = await started(['n1']);
     const times: number[] = [];

@@ -204,6 +204,18 @@ describe.each(Object.entries(LAGS))('a follower that lags %s', (_, lag) => {
     expect(await reading).toEqual(['d', 'e', 'f']);
   });
 
+  test('keeps a subscription open while pages from the leader time out', async () => {
+    const scene = await lagging(lag);
+    const subscription = (await scene.client()).topic('events', utf8).subscribe({ from: 'latest' });
+    await subscription.started();
+    const large = 'e'.repeat(100_000);
+    await scene.append(large);
+    const reading = valuesOf(subscription, 1);
+    await sleep(20_000);
+    scene.releaseEntries();
+    expect(await reading).toEqual([large]);
+  });
+
   test('serves what it has when the majority is lost, and waits for a leader at most once', async () => {
     const scene = await lagging(lag);
     const topic = (await scene.client()).topic('events', utf8);
@@ -281,6 +293,29 @@ test('a node that restarts without a majority waits for a leader only once', asy
     await scene.page('/v1/topics/orders/records?offset=latest');
   });
   expect(laterMs).toBeLessThan(50);
+});
+
+test('a node that has just started waits for its links to the leader', async () => {
+  const scene = await Scene.start();
+  const { cluster } = scene;
+  await cluster.kill('n3');
+  await scene.append('c', 'd');
+  await cluster.cut('n3', ['n1', 'n2']);
+  await cluster.launchNode('n3');
+  await sleep(3_000);
+  const reading = scene.page(`${RECORDS}?offset=latest`);
+  await sleep(300);
+  cluster.network.cut.clear();
+  expect(await reading).toMatchObject({ nextOffset: 4 });
+});
+
+test('a follower that reaches a majority, but not the leader, waits for the leader only once', async () => {
+  const scene = await Scene.start();
+  await scene.cluster.cut('n3', ['n1']);
+  await sleep(3_000);
+  const readLast = async () => expect(await scene.page(`${RECORDS}?last=1`)).toMatchObject({ values: ['b'] });
+  expect(await timed(readLast)).toBeLessThan(2_100);
+  expect(await timed(readLast)).toBeLessThan(50);
 });
 
 test('a read at the latest record outlasts an election', async () => {
