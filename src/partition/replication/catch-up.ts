@@ -37,7 +37,7 @@ export class CatchUp {
 
   /** To be called after a message was stepped into the core. */
   onReceived(message: Message): void {
-    if (this.#isDone) return;
+    if (this.isDone) return;
     const { leader, term, commit } = this.#raft;
     if (message.from !== leader || message.term !== term) return;
     if (message.kind === 'append' || message.kind === 'snapshot') this.#target ??= message.commit;
