@@ -1,12 +1,29 @@
 /**
  * The reader of a subscription that begins on a lagging replica. It polls with bounded reads, which report the leader's
- * tail and get from the leader what the replica lacks. When the replica has caught up, a LocalReader takes over.
+ * tail. When the replica has caught up, a LocalReader takes over.
+ *
+ * Records from the leader share a link with the replica's entries. So only a few readers of a node poll beyond their
+ * replica's tail at a time, and the others wait for the replica.
  */
 import { onLogError } from '../base/background.ts';
+import type { Timers } from '../base/env.ts';
+import { sleep } from '../base/sleep.ts';
 import type { Reader, ReadResult, ReadStamp, Reserve, TakeShared } from './api.ts';
 import type { RemoteReader } from './readers.ts';
 
+const REMOTE_POLLS_MAX = 8;
+/** The pause of a reader that may not poll. */
+const PAUSE_MS = 500;
+
+/** What the readers of one node share. */
+export interface CatchUpReaders {
+  readonly timers: Timers;
+  remotePolls: number;
+}
+
 export interface LaggingReplica {
+  /** Whether the replica is far behind, and has not reached this offset. */
+  isFarBelow(offset: number): boolean;
   isStranded(): boolean;
   /** Returns a reader that continues after `polling`, or undefined while the replica lags. */
   takeOver(polling: Reader): Promise<Reader | undefined>;
@@ -15,10 +32,12 @@ export interface LaggingReplica {
 export class CatchUpReader implements Reader {
   readonly #polling: RemoteReader;
   readonly #replica: LaggingReplica;
+  readonly #shared: CatchUpReaders;
   #reader: Reader;
   #isClosed = false;
 
-  constructor(polling: RemoteReader, replica: LaggingReplica) {
+  constructor(polling: RemoteReader, replica: LaggingReplica, shared: CatchUpReaders) {
+    this.#shared = shared;
     this.#polling = polling;
     this.#replica = replica;
     this.#reader = polling;
@@ -57,11 +76,27 @@ export class CatchUpReader implements Reader {
       const local = await this.#replica.takeOver(this.#polling);
       if (local !== undefined && !this.#isClosed) this.#reader = local;
       else {
-        const result = await this.#polling.poll(bytesMax, onWaiting, reserve).catch(unlessTimeout);
+        const result = await this.#poll(bytesMax, onWaiting, reserve).catch(unlessTimeout);
         if (result !== undefined) return result;
       }
     }
     return await this.#reader.next(bytesMax, onWaiting, reserve);
+  }
+
+  async #poll(bytesMax: number, onWaiting?: () => void, reserve?: Reserve): Promise<ReadResult | undefined> {
+    const poll = (): Promise<ReadResult | undefined> => this.#polling.poll(bytesMax, onWaiting, reserve);
+    if (this.#isClosed || !this.#replica.isFarBelow(this.position)) return await poll();
+    if (this.#shared.remotePolls >= REMOTE_POLLS_MAX) {
+      onWaiting?.();
+      await sleep(this.#shared.timers, PAUSE_MS);
+      return undefined;
+    }
+    this.#shared.remotePolls += 1;
+    try {
+      return await poll();
+    } finally {
+      this.#shared.remotePolls -= 1;
+    }
   }
 
   follow(take: TakeShared): Promise<void> | undefined {

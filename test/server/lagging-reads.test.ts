@@ -134,16 +134,24 @@ describe.each(Object.entries(LAGS))('a follower that lags %s', (_, lag) => {
     expect(await topic.read({ from: { last: 1 } })).toMatchObject({ records: [{ value: 'd' }] });
     expect(await topic.read()).toMatchObject({ node: 'n3', nextOffset: 2, appliedOffset: 2, tail: 4 });
     expect([(await topic.tail()).offset, (await topic.tail(0, { level: 'any' })).offset]).toEqual([4, 4]);
-    expect(await valuesOf(topic.subscribe({ to: 'tail' }))).toEqual(ALL);
-    expect(await valuesOf(topic.subscribe({ from: { last: 3 }, to: 'tail' }))).toEqual(['b', 'c', 'd']);
-    expect(await valuesOf(topic.subscribe({ to: { timestamp: Date.now() } }))).toEqual(ALL);
-    expect(await scene.consume('-e')).toEqual(ALL);
+    expect(await valuesOf(topic.subscribe({ from: { last: 1 }, to: 'tail' }))).toEqual(['d']);
     expect(await scene.consume('-o', '-1', '--count', '1')).toEqual(['d']);
 
     const whole = topic.subscribe();
     const reading = valuesOf(whole);
-    await whole.caughtUp();
-    expect(whole.position.get(0)).toBe(4);
+    const ends = Promise.all([
+      whole.caughtUp().then(() => whole.position.get(0)),
+      valuesOf(topic.subscribe({ to: 'tail' })),
+      valuesOf(topic.subscribe({ to: { timestamp: Date.now() } })),
+      scene.consume('-e'),
+    ]);
+    await sleep(1_000);
+    // These readers have reached the replica's tail, and leave its link to the entries.
+    const forwarded = vi.spyOn(Fetch.prototype, 'onForwarded');
+    await sleep(5_000);
+    expect(forwarded).not.toHaveBeenCalled();
+    scene.releaseEntries();
+    expect(await ends).toEqual([4, ALL, ALL, ALL]);
     await whole.close();
     expect(await reading).toEqual(ALL);
   });
@@ -211,7 +219,7 @@ describe.each(Object.entries(LAGS))('a follower that lags %s', (_, lag) => {
     const large = 'e'.repeat(100_000);
     await scene.append(large);
     const reading = valuesOf(subscription, 1);
-    await sleep(20_000);
+    await sleep(70_000);
     scene.releaseEntries();
     expect(await reading).toEqual([large]);
   });
@@ -247,6 +255,29 @@ test('a follower whose lag is not reported yet resolves starts at the leader, an
     valuesOf(topic.subscribe({ from: { offset: 3 } }), 1),
   ]);
   expect([latest.nextOffset, last.values, later.values, subscribed]).toEqual([4, ['d'], ['d'], ['d']]);
+});
+
+test('a follower that is far behind fetches small pages for a few subscriptions, and lets the others wait', async () => {
+  const scene = await lagging(LAGS['behind a slow link']);
+  const topic = (await scene.client()).topic('events', utf8);
+  const readers = Array.from({ length: 20 }, () => topic.subscribe({ from: 'latest' }));
+  const forwarded = vi.spyOn(Fetch.prototype, 'onForwarded');
+  await Promise.all(readers.map((reader) => reader.started()));
+  const large = 'e'.repeat(100_000);
+  await scene.append(large);
+  await sleep(20_000);
+  const polls = forwarded.mock.calls.flatMap(([{ start, bytesMax }]) => (start.kind === 'offset' ? [bytesMax] : []));
+  expect(polls).toEqual(Array.from({ length: 8 }, () => 64 * 1024));
+  scene.releaseEntries();
+  expect(await Promise.all(readers.map((reader) => valuesOf(reader, 1)))).toEqual(readers.map(() => [large]));
+});
+
+test('a read at the tail of a follower that is far behind gets the next records from the replica', async () => {
+  const scene = await lagging(LAGS['behind a slow link']);
+  const reading = scene.page(`${RECORDS}?offset=2&limit=1`);
+  await sleep(500);
+  scene.releaseEntries();
+  expect(await reading).toMatchObject({ node: 'n3', values: ['c'], tail: 4 });
 });
 
 test('a Durable Stream is read to its end through a lagging follower', async () => {
