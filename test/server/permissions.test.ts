@@ -79,6 +79,7 @@ const FIELDS = {
   id: 'n1',
   peerAddress: '127.0.0.1:1',
   node: 'none',
+  nodes: ['none'],
   by: 'none',
   log: 1,
   lostEntries: 0,
