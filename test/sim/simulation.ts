@@ -95,6 +95,7 @@ export interface Report {
 
 const START_MS = 10_000;
 const RECOVERY_MS = 40_000;
+const CONCLUSION_MS = 600_000;
 const STEP_MS = 20;
 const LEADS = 'leads a partition';
 /** Each of their records has to be handled. */
@@ -291,6 +292,7 @@ class Simulation {
     this.#checkReplicas();
     for (const { run } of this.#workloads) run.check?.();
     const { compacted, forgotten, ...verdict } = this.#checkClients();
+    this.#concludeWorkloads();
     if (this.#plan.nodeFailure !== undefined) {
       this.#startClient(NODE_FAILURE, failOneNode, this.#plan.nodeFailure);
       this.#until(() => this.#clientsAtWork === 0, 'clients continue without one node', NODE_FAILURE_MS);
@@ -342,6 +344,14 @@ class Simulation {
       if (run.prepare !== undefined) this.#startClient(name, run.prepare, random);
     }
     this.#until(() => this.#clientsAtWork === 0, 'the workloads are prepared', START_MS);
+  }
+
+  #concludeWorkloads(): void {
+    for (const { name, random, run } of this.#workloads) {
+      if (run.conclude === undefined) continue;
+      this.#startClient(name, run.conclude, random);
+      this.#until(() => this.#clientsAtWork === 0, `the workload ${name} concludes`, CONCLUSION_MS);
+    }
   }
 
   #startClients(): void {

@@ -34,11 +34,22 @@ export class Contact {
   hasReached(from: string, to: string, sinceMs: number): boolean {
     this.#sample();
     const { nodes, network } = this.#cluster;
-    const works = (part: string): boolean => (this.#failedMs.get(part) ?? Number.POSITIVE_INFINITY) < sinceMs;
-    const reaches = (a: string, b: string): boolean => nodes.has(a) && [a, `${a}>${b}`, `${b}>${a}`].every(works);
-    if (from === to) return works(from);
+    const reaches = (a: string, b: string): boolean =>
+      nodes.has(a) && this.#haveWorked([a, `${a}>${b}`, `${b}>${a}`], sinceMs);
+    if (from === to) return this.#haveWorked([from], sinceMs);
     const relays = [...nodes.keys()].filter((id) => id !== network.staleNode);
     return reaches(from, to) || relays.some((relay) => reaches(from, relay) && reaches(relay, to));
+  }
+
+  /** Whether both nodes have been running since that time, with a working link between them. */
+  haveTalked(a: string, b: string, sinceMs: number): boolean {
+    this.#sample();
+    const parts = a === b ? [a] : [a, b, `${a}>${b}`, `${b}>${a}`];
+    return [a, b].every((id) => this.#cluster.nodes.has(id)) && this.#haveWorked(parts, sinceMs);
+  }
+
+  #haveWorked(parts: readonly string[], sinceMs: number): boolean {
+    return parts.every((part) => (this.#failedMs.get(part) ?? Number.POSITIVE_INFINITY) < sinceMs);
   }
 
   #sample(): void {

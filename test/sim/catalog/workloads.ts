@@ -7,8 +7,8 @@ import { NodeCalls } from './node-calls.ts';
 import { runRaces } from './races.ts';
 import { SCENARIOS, type ScenarioRun } from './scenarios.ts';
 
-/** Workloads that restart nodes or move replicas. */
-const DISRUPTIVE = ['delayed', 'outbox', 'balancing'];
+/** Workloads that restart nodes, move replicas or slow links down. */
+const DISRUPTIVE = ['delayed', 'outbox', 'balancing', 'slow-follower', 'long-absence'];
 /** The scenarios create users before the faults begin. */
 const USERS_LEVEL = 4;
 

@@ -16,6 +16,7 @@ import { HISTORY_MUTANTS } from './list/history.ts';
 import { JOB_MUTANTS } from './list/jobs.ts';
 import { JOURNAL_MUTANTS, TESTED_JOURNAL_MUTANTS } from './list/journal.ts';
 import { KAFKA_MUTANTS } from './list/kafka.ts';
+import { LAG_MUTANTS } from './list/lag.ts';
 import { TESTED_LATER_MUTANTS } from './list/later.ts';
 import { LEVEL_MUTANTS } from './list/levels.ts';
 import { LOG_END_MUTANTS, TESTED_LOG_END_MUTANTS } from './list/log-end.ts';
@@ -80,6 +81,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...BALANCING_MUTANTS,
   ...LEVEL_MUTANTS,
   ...READ_MUTANTS,
+  ...LAG_MUTANTS,
   ...PARTITION_MUTANTS,
   ...BROKER_MUTANTS,
   ...CATALOG_MUTANTS,

@@ -3,6 +3,7 @@ import { CATALOG_WORKLOADS } from '../catalog/workloads.ts';
 import { DELAYED } from '../delayed/workload.ts';
 import { MALFORMED_JSON } from '../groups/malformed-json.ts';
 import { KAFKA } from '../kafka/workload.ts';
+import { LAG_WORKLOADS } from '../lag/workloads.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
 import { TRANSFERS } from '../transfers/workload.ts';
@@ -22,4 +23,5 @@ export const WORKLOADS: readonly Workload[] = [
   KAFKA,
   PLAIN_SIZES,
   TRANSFERS,
+  ...LAG_WORKLOADS,
 ];

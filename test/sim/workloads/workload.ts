@@ -64,4 +64,6 @@ export interface WorkloadRun {
   run(client: SimClient): Promise<void>;
   /** The final check, after all replicas have converged. @throws Violation */
   check?(): void;
+  /** Runs after all checks, when every node is healthy and no other client is left. It has ten simulated minutes. */
+  conclude?(client: SimClient): Promise<void>;
 }

@@ -149,6 +149,7 @@ export class SimCluster {
       blockedUntilMs: (from, to) => network.blockedUntilMs(from, to),
       isStale: (node) => node === network.staleNode,
       isStalled: (groupId) => network.stalledGroups.has(groupId),
+      bulkBytesPerMs: (node) => network.slowNodes.get(node),
       forged: (from, to, groupId, bytes) => this.forge?.(from, to, groupId, bytes) ?? bytes,
       onMessage: (from, to, groupId, bytes) =>
         scheduler.fold(bytes.length ^ (groupId * 31) ^ (from.length + to.length)),

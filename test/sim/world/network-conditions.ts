@@ -19,6 +19,8 @@ export class NetworkConditions {
   staleNode: string | undefined;
   /** The groups whose followers receive no entries. */
   readonly stalledGroups: Set<number> = new Set();
+  /** The nodes with slow links: how many bytes per millisecond each peer's bulk lane carries to them. */
+  readonly slowNodes: Map<string, number> = new Map();
   /** Probability that a packet is lost and repeated. */
   loss = 0;
   /** Maximum random delay in addition to the latency, ms. */
@@ -80,6 +82,7 @@ export class NetworkConditions {
     this.#lastingCuts.clear();
     this.staleNode = undefined;
     this.stalledGroups.clear();
+    this.slowNodes.clear();
     this.loss = 0;
     this.jitterMs = 0;
   }

@@ -25,6 +25,8 @@ export interface PeerNetworkOptions {
   isStale?(node: string): boolean;
   /** Whether the entries of this group are kept from all its followers. */
   isStalled?(groupId: number): boolean;
+  /** The rate of the bulk lanes to this node; undefined: it has no limit. */
+  bulkBytesPerMs?(node: string): number | undefined;
   /** Whether the next message for the bulk lane uses the control lane, as small ones do beside a bulk load. */
   takesFastLane?(): boolean;
   onMessage?(from: string, to: string, groupId: number, bytes: Uint8Array): void;
@@ -123,10 +125,12 @@ export class PeerNetwork {
     const receiver = this.#nodes.get(to);
     // A process that exits within an event still runs that event's promise callbacks, which a real one does not.
     if (from.process.isOver || end === undefined || receiver === undefined) return;
-    const { latencyMs, blockedUntilMs, isCut } = this.options;
+    const { latencyMs, blockedUntilMs, bulkBytesPerMs, isCut } = this.options;
     const sender = from.process.name;
     const { nowMs } = receiver.process.scheduler;
-    const atMs = Math.max(nowMs + latencyMs(sender, to), blockedUntilMs(sender, to), end.laneFreeMs[lane]);
+    const beginsMs = Math.max(nowMs + latencyMs(sender, to), blockedUntilMs(sender, to), end.laneFreeMs[lane]);
+    const bytesPerMs = lane === 'bulk' ? bulkBytesPerMs?.(to) : undefined;
+    const atMs = beginsMs + (bytesPerMs === undefined ? 0 : bytes / bytesPerMs);
     end.laneFreeMs[lane] = atMs;
     end.queuedBytes[lane] += bytes;
     receiver.process.in(atMs - nowMs, 'message', () => {
@@ -243,7 +247,9 @@ export class SimPeers implements Peers {
     // Copied, because processes do not share memory.
     const bytes = Buffer.concat(chunks);
     const from = this.process.name;
-    const used = lane === 'bulk' && this.#network.options.takesFastLane?.() ? 'control' : lane;
+    // A group that fills a link keeps the bulk lane (src/server/peers/fast-lane.ts), so nothing evades the limit.
+    const mayOvertake = lane === 'bulk' && this.#network.options.bulkBytesPerMs?.(to) === undefined;
+    const used = mayOvertake && this.#network.options.takesFastLane?.() ? 'control' : lane;
     this.#network.carry(this, to, used, bytes.length, (peers) => {
       this.#network.options.onMessage?.(from, to, groupId, bytes);
       peers.handler.onMessage(from, groupId, this.#network.options.forged(from, to, groupId, bytes));
