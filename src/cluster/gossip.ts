@@ -58,8 +58,6 @@ export class Gossip {
   readonly #full = new Map<string, boolean>();
   /** Peers whose messages failed with INTERNAL, such as nodes of another version; logged once for each link. */
   readonly #incompatible = new Set<string>();
-  /** Peers that have listed all groups that they lead. */
-  readonly #reported = new Set<string>();
   #dueMs = 0;
   /** Whether the next tick sends a status, and the groups that this node leads since the last one. */
   #hasNews = false;
@@ -89,13 +87,7 @@ export class Gossip {
     return this.#full.get(peer);
   }
 
-  /** Whether the peer has listed all groups that it leads, since its link opened. */
-  hasReported(peer: string): boolean {
-    return this.#reported.has(peer);
-  }
-
   peerDown(peer: string): void {
-    this.#reported.delete(peer);
     this.#parts.onLagging(peer, []);
     // The peer may have space again once it is back.
     if (this.#full.has(peer)) this.#full.set(peer, false);
@@ -145,7 +137,6 @@ export class Gossip {
         timeoutMs: CALL_TIMEOUT_MS,
       });
       this.learnFrom(peer, { ...head, isNews: true });
-      if (call.isNews !== true) this.#reported.add(peer);
       this.#endUnlisted(peer, known, head.leads);
       this.relayed.learn(peer, head.relayed);
     } catch (error) {

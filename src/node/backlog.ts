@@ -5,18 +5,14 @@
  * The node serves requests meanwhile. Once it has been ready, this check stays ok: a node that falls behind later is
  * still better than none, and its leaders report the lag.
  */
-import type { Gossip } from '../cluster/index.ts';
-import type { CatalogPartition } from '../machines/index.ts';
 import type { NodeContext } from './context.ts';
 
-export interface BacklogParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host' | 'routes'> {
-  readonly gossip: Pick<Gossip, 'hasReported'>;
-}
+export type BacklogParts = Pick<NodeContext, 'nodeId' | 'env' | 'host' | 'routes'>;
 
 /** A replica without progress for this long is not waited for. */
 const PROGRESS_MS = 30_000;
-/** How long to wait for other nodes to report which partitions they lead. */
-const REPORTS_MS = 1_000;
+/** How long a replica waits to learn of a leader. A link to a node with a new address takes up to five seconds. */
+const LEADER_MS = 10_000;
 
 export class Backlog {
   readonly #parts: BacklogParts;
@@ -37,23 +33,21 @@ export class Backlog {
     const { nodeId, env, host } = this.#parts;
     const nowMs = env.clock.monotonicMs();
     this.#sinceMs ??= nowMs;
+    const sinceMs = this.#sinceMs;
     const placed = host.diskHealth.isFull ? [] : host.catalog.topics().flatMap(({ partitions }) => partitions);
     const own = placed.filter(({ replicas }) => replicas.includes(nodeId));
-    const count = own.filter((partition) => this.#isAwaited(partition, this.#sinceMs!, nowMs)).length;
+    const count = own.filter(({ groupId }) => this.#isAwaited(groupId, sinceMs, nowMs)).length;
     this.#wasReady = count === 0 && isOtherwiseReady;
     return count;
   }
 
-  #isAwaited({ groupId, replicas }: CatalogPartition, sinceMs: number, nowMs: number): boolean {
-    const { nodeId, host, routes, gossip } = this.#parts;
+  #isAwaited(groupId: number, sinceMs: number, nowMs: number): boolean {
+    const { host, routes } = this.#parts;
     const partition = host.get(groupId);
     if (partition === undefined || partition.catchUp.isDone || partition.status.damage.length > 0) return false;
     const { progressAtMs } = partition.catchUp;
     // A replica that has heard from a leader is also awaited through the election of the next one.
-    if (progressAtMs !== undefined || routes.leader(groupId) !== undefined) {
-      return nowMs - Math.max(sinceMs, progressAtMs ?? 0) < PROGRESS_MS;
-    }
-    // The link to the leader's node may open later than the link to the catalog's leader.
-    return nowMs - sinceMs < REPORTS_MS && replicas.some((node) => node !== nodeId && !gossip.hasReported(node));
+    if (progressAtMs === undefined && routes.leader(groupId) === undefined) return nowMs - sinceMs < LEADER_MS;
+    return nowMs - Math.max(sinceMs, progressAtMs ?? 0) < PROGRESS_MS;
   }
 }

@@ -86,6 +86,7 @@ test.each<[string, (cluster: Growing) => unknown]>([
   await cluster.time.advance(5_000);
   await cause(cluster);
   expect((await reasons(cluster, 'n2')).t).toBe(`n2 would be stopped, and n3 ${fault}.`);
+  if (fault === 'has a full disk') expect(await warningsAtStop(cluster, 'n2')).toHaveLength(1);
 });
 
 test('five nodes can spare two, unless a topic has three replicas; single replicas are listed separately', async () => {
@@ -112,6 +113,15 @@ test('the only node of a cluster cannot stop, and logs no warning', async () => 
   expect(await warningsAtStop(cluster, 'n1')).toEqual([]);
 });
 
+test('a node cannot stop while the link between the others is down', async () => {
+  const { cluster } = await threeNodes();
+  cluster.cut.add('n2>n3');
+  cluster.disconnect('n2', 'n3');
+  await cluster.time.advance(10_000);
+  expect((await reasons(cluster, 'n1')).t).toBe('n1 would be stopped, and links are down among n2, n3.');
+  expect(await reasons(cluster, 'n3')).toEqual({});
+});
+
 test('a node that is cut off says no', async () => {
   const { cluster } = await threeNodes();
   for (const id of ['n2', 'n3']) cluster.cut.add(`${id}>n1`).add(`n1>${id}`);
@@ -131,7 +141,7 @@ describe('the rule', () => {
   const leader = { ...follower, led: { voters, votersOutgoing: [], upToDate: voters } };
   const reasonOf = (states: Record<string, ReplicaState | undefined>) => {
     const all = Object.entries({ a: leader, b: follower, c: follower, ...states });
-    const survey = new Map(all.map(([node, state]) => [node, new Map(state && [[1, state]])]));
+    const survey = new Map(all.map(([node, state]) => [node, { states: state ? [state] : [], linked: voters }]));
     return checkStop([group], survey, ['b']).atRisk[0]?.reason;
   };
 

@@ -101,12 +101,22 @@ test('a node does not take a leader whose link opens late for no leader', async 
   scene.bytesPerSecond.set(absent, 200_000);
   cluster.cut.add(`${leader}>${absent}`);
   await cluster.start(absent, OPTIONS);
-  cluster.time.add(500, undefined, () => {
+  cluster.time.add(5_000, undefined, () => {
     cluster.cut.clear();
     cluster.connect(leader, absent);
   });
   await cluster.until(() => isReady(cluster, absent), 'the node is ready');
   expect(await tailOn(cluster, absent)).toBe(20);
+});
+
+test('a partition without a majority delays readiness by ten seconds', async () => {
+  const { cluster } = await threeNodes();
+  await cluster.createTopic('weak', { partitions: 3, replicas: 2 });
+  await cluster.crash('n2');
+  await cluster.stop('n3');
+  await cluster.start('n3', OPTIONS);
+  await cluster.until(() => failing(cluster, 'n3').join() === 'backlog', 'n3 serves');
+  await cluster.until(() => isReady(cluster, 'n3'), 'n3 is ready', 10_100);
 });
 
 test('a node without a backlog is ready within a few round trips', async () => {

@@ -254,8 +254,8 @@ function expectAnswer(permission: Permission, user: string, code: string, fields
   const isOnStream = fields.stream !== undefined && ON_STREAMS.includes(permission);
   const others = [...(needsNamesOnly ? ['names', 'own'] : []), ...(isOnStream ? ['own'] : [])];
   const isAllowed = ['admin', ...ALLOWED[permission], ...others].includes(user);
-  // An operation for administrators, or on a schedule, is refused before its topic is looked at.
-  const checksTopic = permission !== 'admin' && permission !== 'schedule' && 'topic' in fields;
+  // An operation for administrators or monitors, or on a schedule, is refused before its topic is looked at.
+  const checksTopic = !['admin', 'monitor', 'schedule'].includes(permission) && 'topic' in fields;
   const isHidden = permission === 'use' ? user === 'names' && namesTopics : checksTopic && BLIND.includes(user);
   if (isAllowed) expect(['FORBIDDEN', 'UNAUTHENTICATED'], `${user}: ${code}`).not.toContain(code);
   else expect(code, user).toBe(isHidden ? 'TOPIC_NOT_FOUND' : 'FORBIDDEN');

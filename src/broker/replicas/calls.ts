@@ -1,5 +1,15 @@
 /** The calls between nodes about the state of replicas. Nodes before 0.10.0 refuse them with UNSUPPORTED. */
-import { type CallTable, defineCalls, having, isCount, isFlag, isText, listOf, optional } from '../../cluster/index.ts';
+import {
+  type AnswerOf,
+  type CallTable,
+  defineCalls,
+  having,
+  isCount,
+  isFlag,
+  isText,
+  listOf,
+  optional,
+} from '../../cluster/index.ts';
 import type { GroupLag } from '../../node/index.ts';
 
 /** What a node knows of one of its open replicas. */
@@ -33,13 +43,18 @@ const ROWS = {
     answer: { led: 'count[]', lags: 'groupLag[]' },
     isRepeatable: true,
   },
-  // The leader of a group does not wait for the nodes in `without`.
-  replicas: { fields: { without: 'text[]' }, answer: { states: 'replicaState[]' }, isRepeatable: true },
+  // The leader of a group does not wait for the nodes in `without`. `linked` lists the peers that the node reaches.
+  replicas: {
+    fields: { without: 'text[]' },
+    answer: { states: 'replicaState[]', linked: 'text[]' },
+    isRepeatable: true,
+  },
 } as const;
 
 const isNodes = listOf(isText);
 
 export type ReplicaCalls = CallTable<typeof ROWS, Types>;
+export type NodeStates = AnswerOf<'replicas', ReplicaCalls>;
 export const REPLICA_CALLS: ReplicaCalls = defineCalls(ROWS, {
   groupLag: having<GroupLag>({
     groupId: isCount,

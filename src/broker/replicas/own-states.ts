@@ -3,7 +3,7 @@ import { sleep } from '../../base/sleep.ts';
 import type { NodeContext } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
 import { FAR_BEHIND_MS } from '../../protocol/index.ts';
-import type { LedGroup, ReplicaState } from './calls.ts';
+import type { LedGroup, NodeStates } from './calls.ts';
 
 export interface OwnStatesParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host' | 'peers'> {
   isDraining(): boolean;
@@ -15,7 +15,7 @@ const POLL_MS = 20;
  * A follower is up to date if it stores, within FAR_BEHIND_MS, everything that is committed now. This rule needs no
  * wall clock, and a steady load cannot keep a healthy follower from meeting it.
  */
-export async function ownStates(parts: OwnStatesParts, without: readonly string[]): Promise<readonly ReplicaState[]> {
+export async function ownStates(parts: OwnStatesParts, without: readonly string[]): Promise<NodeStates> {
   const { nodeId, env, host, peers } = parts;
   const commits = new Map<Partition, number>();
   for (const partition of host.open()) if (partition.isReadyLeader) commits.set(partition, partition.status.commit);
@@ -36,12 +36,13 @@ export async function ownStates(parts: OwnStatesParts, without: readonly string[
     const upToDate = [...new Set([...voters, ...votersOutgoing])].filter((node) => isUpToDate(partition, node));
     return { voters, votersOutgoing, upToDate };
   };
-  return Array.from(host.open(), (partition) => ({
+  const states = Array.from(host.open(), (partition) => ({
     groupId: partition.groupId,
     term: partition.term,
     fault: faultOf(parts, partition),
     led: partition.isReadyLeader ? ledOf(partition) : undefined,
   }));
+  return { states, linked: peers.list.filter(({ isUp }) => isUp).map(({ id }) => id) };
 }
 
 /** Returns what the leader cannot see, or not while the partition is idle. */

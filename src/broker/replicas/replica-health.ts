@@ -23,6 +23,8 @@ import { checkStop } from './stop-check.ts';
 export interface ReplicaHealthParts extends NodeContext, OwnStatesParts {
   readonly levels: ReadLevels;
   readonly followers: LaggingFollowers;
+  /** Whether a peer has reported that it has no space for appends. */
+  isFull(peer: string): boolean;
 }
 
 type Lags = AnswerOf<'lags', ReplicaCalls>;
@@ -32,7 +34,7 @@ const ANSWER_MS = 2_000;
 export class ReplicaHealth {
   readonly calls: CallServer = serveCalls(REPLICA_CALLS, {
     lags: () => this.#ownLags(),
-    replicas: async ({ without }) => ({ states: await ownStates(this.#parts, without) }),
+    replicas: ({ without }) => ownStates(this.#parts, without),
   });
   readonly #parts: ReplicaHealthParts;
 
@@ -76,7 +78,7 @@ export class ReplicaHealth {
     const isCurrent = await catchUp(this.#parts);
     const unknown = nodes.find((node) => host.catalog.node(node) === undefined);
     if (unknown !== undefined) throw nodeNotFound(host.catalog, unknown);
-    const [states, { answers, older }] = await Promise.all([
+    const [own, { answers, older }] = await Promise.all([
       ownStates(this.#parts, nodes),
       this.#askOthers('replicas', { without: nodes }, FAR_BEHIND_MS + ANSWER_MS),
     ]);
@@ -85,11 +87,7 @@ export class ReplicaHealth {
       const remedy = 'restart the nodes as described under "Restarts with older nodes" in docs/upgrading.md';
       throw new LogError('UNSUPPORTED', `${what}: ${remedy}.`, { details: { obstacle: 'old' } });
     }
-    answers.set(nodeId, { states });
-    const survey = new Map(
-      Array.from(answers, ([node, answer]) => [node, new Map(answer.states.map((state) => [state.groupId, state]))]),
-    );
-    const check = checkStop(allGroups(host.catalog), survey, nodes);
+    const check = checkStop(allGroups(host.catalog), answers.set(nodeId, own), nodes);
     // A stale catalog may lack a topic that is at risk.
     if (check.canStop && !isCurrent) throw routes.noLeader(UNCONFIRMED);
     return check;
@@ -97,22 +95,22 @@ export class ReplicaHealth {
 
   /**
    * Logs a warning if a partition has a majority only with this node. Call it before the leaderships are transferred.
-   * Unlike canStop(), it warns only of what is known, and waits for no follower, so that it does not delay a shutdown.
+   * Unlike canStop(), it waits for no follower, and stays silent when a whole cluster shuts down at once.
    */
   async warnIfNeeded(): Promise<void> {
-    const { nodeId, env, host, peers } = this.#parts;
-    const up = new Set(peers.list.filter(({ isUp }) => isUp).map(({ id }) => id));
+    const { nodeId, env, host, peers, isFull } = this.#parts;
+    const writable = new Set(peers.list.filter(({ id, isUp }) => isUp && !isFull(id)).map(({ id }) => id));
     const measured = await this.#lags();
     const needing = allGroups(host.catalog).filter(({ groupId, replicas }) => {
       const behind = (measured.get(groupId) ?? []).filter(({ lagMs }) => lagMs >= FAR_BEHIND_MS);
-      const isSound = (node: string): boolean => up.has(node) && !behind.some((lag) => lag.node === node);
+      const isSound = (node: string): boolean => writable.has(node) && !behind.some((lag) => lag.node === node);
       const others = replicas.filter(isSound).length;
-      return replicas.length > 2 && replicas.includes(nodeId) && others === Math.floor(replicas.length / 2);
+      return replicas.length > 1 && replicas.includes(nodeId) && others === Math.floor(replicas.length / 2);
     });
     if (needing[0] === undefined) return;
     env.logger.warn(
       { partitions: needing.length, example: describePartition(needing[0].name) },
-      'this node stops while other replicas are down or behind, so appends will wait; run `logdrive cluster can-stop` first',
+      'this node stops while a majority depends on it, so appends will wait; run `logdrive cluster can-stop` first',
     );
   }
 

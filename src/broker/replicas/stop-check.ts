@@ -1,16 +1,30 @@
 /**
  * Decides whether nodes can be stopped. A replica counts toward a majority only if two sides vouch for it in the same
- * term: its leader has it up to date, and its own node knows of no fault. Whatever is unknown does not count.
+ * term: its leader has it up to date, and its own node knows of no fault. Whatever is unknown does not count. One
+ * of those replicas must also reach the others, because it may have to become their leader.
  */
 import { hasQuorum } from '../../partition/index.ts';
 import { type PartitionAtRisk, REPLICA_ROWS_MAX, type StopCheck } from '../../protocol/index.ts';
-import type { ReplicaState } from './calls.ts';
+import type { NodeStates, ReplicaState } from './calls.ts';
 import type { NamedGroup } from './groups.ts';
 
-/** The replicas of each node that has answered, by group. */
-export type Survey = ReadonlyMap<string, ReadonlyMap<number, ReplicaState>>;
+/** The answer of each node, with its replicas by group. */
+type Survey = ReadonlyMap<
+  string,
+  { readonly states: ReadonlyMap<number, ReplicaState>; readonly linked: readonly string[] }
+>;
 
-export function checkStop(groups: readonly NamedGroup[], survey: Survey, without: readonly string[]): StopCheck {
+export function checkStop(
+  groups: readonly NamedGroup[],
+  answers: ReadonlyMap<string, NodeStates>,
+  without: readonly string[],
+): StopCheck {
+  const survey: Survey = new Map(
+    Array.from(answers, ([node, { states, linked }]) => [
+      node,
+      { states: new Map(states.map((state) => [state.groupId, state])), linked },
+    ]),
+  );
   const single = groups.filter(isSingleReplica).filter(({ replicas }) => without.includes(replicas[0]!));
   const atRisk = groups
     .filter((group) => !isSingleReplica(group))
@@ -36,19 +50,25 @@ function riskOf(group: NamedGroup, survey: Survey, without: readonly string[]): 
     const reason = `Only ${staying.length} of its ${replicas.length} replicas would remain.`;
     return { ...name, reason, isLasting: !isMoving };
   }
-  const states = [...survey.values()].flatMap((states) => states.get(groupId) ?? []);
+  const states = [...survey.values()].flatMap(({ states }) => states.get(groupId) ?? []);
   const { term, led } = states.filter(({ led }) => led !== undefined).sort((a, b) => b.term - a.term)[0] ?? {};
   if (led === undefined) return { ...name, reason: 'It has no leader that answers.', isLasting: false };
   const faultOf = (node: string): string | undefined => {
-    const state = survey.get(node)?.get(groupId);
+    const state = survey.get(node)?.states.get(groupId);
     if (without.includes(node)) return 'would be stopped';
     if (!survey.has(node)) return 'does not answer';
     if (state === undefined) return 'has a replica that is stopped or not open yet';
     if (state.fault !== undefined) return state.fault;
     return state.term === term && led.upToDate.includes(node) ? undefined : 'is behind';
   };
-  if (hasQuorum({ ...led, learners: [] }, (node) => faultOf(node) === undefined)) return undefined;
   const voters = [...new Set([...led.voters, ...led.votersOutgoing])].sort();
-  const faults = voters.filter((node) => faultOf(node) !== undefined).map((node) => `${node} ${faultOf(node)}`);
+  const sound = voters.filter((node) => faultOf(node) === undefined);
+  const isMajority = (nodes: readonly string[]): boolean =>
+    hasQuorum({ ...led, learners: [] }, (node) => nodes.includes(node));
+  const reachedBy = (from: string): readonly string[] =>
+    sound.filter((node) => node === from || survey.get(from)?.linked.includes(node));
+  if (sound.some((node) => isMajority(reachedBy(node)))) return undefined;
+  const faults = voters.filter((node) => !sound.includes(node)).map((node) => `${node} ${faultOf(node)}`);
+  if (isMajority(sound)) faults.push(`links are down among ${sound.join(', ')}`);
   return { ...name, reason: `${faults.join(', and ')}.`, isLasting: false };
 }

@@ -76,7 +76,7 @@ test('`topic ls` counts the records of partitions on other nodes', async () => {
 
 test('an emptied node is filled again by a run, which the dry run foretells', async () => {
   expect(await run('cluster drain n4 --replicas --wait')).toContain('n4 has no replicas.');
-  expect(await run('cluster info')).toMatch(/^n4 +yes +emptied .* c +0 +0 B +\d+%$/m);
+  expect(await run('cluster info')).toMatch(/^n4 +yes +emptied .* c +0 +0 B +\d+% +none$/m);
   await run('cluster drain n4 --off');
   const plan = JSON.parse(await run('cluster balance --dry-run --output json'));
   expect(await run('cluster balance --dry-run')).toMatch(
