@@ -4,8 +4,8 @@
  *
  * - Internal topics have five replicas while some topic has at least five, and five members are not emptied. Otherwise
  *   they have three, or one on each member of a smaller cluster.
- * - Related topics, such as the steps and dead letters of a queue, rise with the topic that they serve. Only a user
- *   lowers them.
+ * - Related topics, such as the steps and dead letters of a queue, rise with the topic that they serve. They keep
+ *   their replicas when that topic is reduced, unless a node cannot otherwise be vacated.
  */
 import { type Catalog, type CatalogTopic, isGivingUp, isInternalName, replicasWanted } from '../machines/index.ts';
 import { MIRROR_STATE_TOPIC, stepsTopicOf } from '../protocol/index.ts';
@@ -39,15 +39,24 @@ export function internalReplicas(catalog: Catalog): number {
   return needsMax ? INTERNAL_REPLICAS_MAX : defaultReplicas(catalog);
 }
 
-/** Whether a topic is internal and has more replicas than the default. Those never keep a node from being vacated. */
-export function hasExtraReplicas(topic: CatalogTopic): boolean {
-  return factorOf(topic) > REPLICAS_DEFAULT && isInternalName(topic.name);
+/**
+ * The topics whose replicas beyond the default never keep a node from being vacated: internal topics, and related
+ * topics with more replicas than every topic that they serve.
+ */
+export function topicsWithExtraReplicas(catalog: Catalog): ReadonlySet<CatalogTopic> {
+  const servedFactors = new Map<string, number>();
+  for (const topic of catalog.topics()) {
+    for (const name of relatedNames(catalog, topic))
+      servedFactors.set(name, Math.max(factorOf(topic), servedFactors.get(name) ?? 0));
+  }
+  const needed = ({ name }: CatalogTopic): number => (isInternalName(name) ? 0 : (servedFactors.get(name) ?? Infinity));
+  return new Set(catalog.topics().filter((topic) => factorOf(topic) > Math.max(REPLICAS_DEFAULT, needed(topic))));
 }
 
 /** The internal topics that should lose replicas. */
 export function surplusTopics(catalog: Catalog): readonly CatalogTopic[] {
-  const replicas = internalReplicas(catalog);
-  return catalog.topics().filter((topic) => hasExtraReplicas(topic) && factorOf(topic) > replicas);
+  const replicas = Math.max(REPLICAS_DEFAULT, internalReplicas(catalog));
+  return catalog.topics().filter((topic) => isInternalName(topic.name) && factorOf(topic) > replicas);
 }
 
 /** The internal and related topics that should get more replicas without a further request. */

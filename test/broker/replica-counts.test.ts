@@ -189,3 +189,15 @@ describe('the related topics', () => {
     expect(await factors(cluster, MIRROR_STATE_TOPIC)).toEqual([5]);
   });
 });
+
+test('the steps of a queue that was reduced keep their replicas, until they would keep a node from being emptied', async () => {
+  const cluster = await five();
+  await cluster.run('createQueue', { topic: 't', queue: 'a', history: true });
+  await cluster.done();
+  await cluster.run('reduceReplicas', { topic: 't', replicas: 3 });
+  await cluster.time.advance(QUIET_MS);
+  expect(await factors(cluster, 't', 't.steps')).toEqual([3, 5]);
+  await cluster.run('emptyNode', { node: 'n5' });
+  expect(await factors(cluster, 't', 't.steps')).toEqual([3, 4]);
+  expect((await cluster.replicas('t.steps')).flat()).not.toContain('n5');
+});

@@ -19,7 +19,7 @@ import { type Context, type Feature, handlersOf, type OperationHandlers } from '
 import { mustRaise, seemsBlocked } from '../feature-level.ts';
 import { failAsUnknown } from '../leader-requests.ts';
 import { nodeNotFound } from '../nodes.ts';
-import { REPLICAS_DEFAULT } from '../replica-counts.ts';
+import { REPLICAS_DEFAULT, topicsWithExtraReplicas } from '../replica-counts.ts';
 import { Balancer } from './balancer.ts';
 import { Inventories, type InventoriesParts } from './inventory.ts';
 import { describePlan, describeStatus } from './progress.ts';
@@ -149,9 +149,10 @@ export class Balancing implements Feature {
     if (others.every(({ isDrained }) => isDrained)) {
       throw invalid(`Node "${id}" cannot be emptied: no other node would be left to lead.`);
     }
-    for (const { name, partitions } of host.catalog.topics()) {
-      // An internal topic gives up its replicas beyond the default.
-      if (isInternalName(name) && others.length >= REPLICAS_DEFAULT) continue;
+    const reducible = topicsWithExtraReplicas(host.catalog);
+    for (const topic of host.catalog.topics()) {
+      const { name, partitions } = topic;
+      if ((reducible.has(topic) || isInternalName(name)) && others.length >= REPLICAS_DEFAULT) continue;
       const placed = partitions.find(({ replicas }) => replicas.includes(id) && replicas.length > others.length);
       if (placed === undefined) continue;
       const lack = `topic "${name}" has ${placed.replicas.length} replicas, and ${others.length} nodes would be left`;

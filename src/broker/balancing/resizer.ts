@@ -12,11 +12,11 @@ import type { Context } from '../feature.ts';
 import {
   dueRaises,
   factorOf,
-  hasExtraReplicas,
   internalReplicas,
   memberCount,
   type Resize,
   surplusTopics,
+  topicsWithExtraReplicas,
 } from '../replica-counts.ts';
 import type { Inventories } from './inventory.ts';
 
@@ -57,11 +57,12 @@ export class Resizer {
     }
   }
 
-  /** Takes one replica from each internal topic that cannot otherwise move these partitions off their nodes. */
+  /** Takes one replica from each topic with extra replicas that cannot otherwise move these partitions away. */
   async release(strandedGroups: readonly number[]): Promise<void> {
     const { catalog } = this.#context.host;
-    const stranded = new Set(strandedGroups.flatMap((groupId) => catalog.topicOfGroup(groupId) ?? []));
-    for (const topic of [...stranded].filter(hasExtraReplicas)) {
+    const stranded = new Set(strandedGroups.map((groupId) => catalog.topicOfGroup(groupId)));
+    for (const topic of topicsWithExtraReplicas(catalog)) {
+      if (!stranded.has(topic)) continue;
       await this.#lower({ name: topic.name, replicas: Math.min(factorOf(topic) - 1, memberCount(catalog)) });
     }
   }

@@ -13,7 +13,7 @@ import {
   replicasAfterMove,
   replicasWanted,
 } from '../../machines/index.ts';
-import { hasExtraReplicas } from '../replica-counts.ts';
+import { topicsWithExtraReplicas } from '../replica-counts.ts';
 import type { Inventory } from './inventory.ts';
 
 export interface Survey extends Plan {
@@ -37,7 +37,7 @@ export function* survey(
     for (const { groupId, bytes } of logs) sizes.set(groupId, Math.max(bytes, sizes.get(groupId) ?? 0));
     if (logs.length > LOGS_WITHOUT_PAUSE) yield;
   }
-  return { ...(yield* plan(nodes, planPartitions(topics, sizes), isRun)), sizes };
+  return { ...(yield* plan(nodes, planPartitions(topics, topicsWithExtraReplicas(catalog), sizes), isRun)), sizes };
 }
 
 /** Describes a node for the planner. */
@@ -59,7 +59,11 @@ function planNode(member: CatalogMember, inventory: Inventory | undefined): Plan
   };
 }
 
-function* planPartitions(topics: readonly CatalogTopic[], sizes: ReadonlyMap<number, number>): Iterable<PlanPartition> {
+function* planPartitions(
+  topics: readonly CatalogTopic[],
+  reducible: ReadonlySet<CatalogTopic>,
+  sizes: ReadonlyMap<number, number>,
+): Iterable<PlanPartition> {
   for (const topic of topics) {
     for (const placed of topic.partitions) {
       yield {
@@ -69,7 +73,7 @@ function* planPartitions(topics: readonly CatalogTopic[], sizes: ReadonlyMap<num
         replicasWanted: replicasWanted(placed, topic),
         bytes: sizes.get(placed.groupId) ?? 0,
         isMoving: !isMovable(placed),
-        avoidsEmptied: hasExtraReplicas(topic),
+        avoidsEmptied: reducible.has(topic),
       };
     }
   }
