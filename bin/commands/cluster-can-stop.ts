@@ -54,13 +54,13 @@ function describeCheck(check: StopCheck, nodes: readonly string[]): string {
   const names = nodes.join(', ');
   const lines = [
     canStop
-      ? `Yes: without ${names}, every replicated partition keeps a majority that is up to date.`
-      : `No: without ${names}, ${countOf(atRiskCount, 'partition')} would lack a majority that is up to date.`,
+      ? `Yes: every replicated partition keeps an up-to-date majority without ${names}.`
+      : `No: ${countOf(atRiskCount, 'partition')} would lack an up-to-date majority without ${names}.`,
     ...atRisk.slice(0, LINES_MAX).map((risk) => `  ${describePartition(risk)}: ${risk.reason}`),
   ];
   if (atRiskCount > LINES_MAX) lines.push(`  and ${countOf(atRiskCount - LINES_MAX, 'other partition')}`);
   if (atRisk.some(({ isLasting }) => isLasting)) {
-    lines.push('Waiting does not help. Stop fewer nodes, or add nodes and replicas with `logdrive cluster replicas`.');
+    lines.push('Waiting does not help. Add replicas with `logdrive topic replicas`, add nodes, or stop fewer nodes.');
   }
   if (singleReplicaTopics.length > 0) {
     lines.push(`These topics have one replica, and are unavailable meanwhile: ${singleReplicaTopics.join(', ')}`);

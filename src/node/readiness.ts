@@ -148,7 +148,7 @@ export class Readiness {
   #backlogCheck(isOtherwiseReady: boolean): HealthCheck {
     const count = this.#hasOpened ? this.#backlog.count(isOtherwiseReady) : 0;
     const detail = `waits for ${countOf(count, 'replica')} to catch up`;
-    return { name: 'backlog', isOk: count === 0, isServing: true, detail };
+    return { name: 'backlog', isOk: count === 0, isServing: true, code: 'NOT_YET', detail };
   }
 
   #logs(): HealthCheck {

@@ -25,7 +25,7 @@ test('`cluster can-stop` says yes, and lists topics with one replica separately'
   expect(await run(node!)).toMatchObject({
     code: 0,
     stdout:
-      `Yes: without ${node}, every replicated partition keeps a majority that is up to date.\n` +
+      `Yes: every replicated partition keeps an up-to-date majority without ${node}.\n` +
       'These topics have one replica, and are unavailable meanwhile: lone\n',
   });
 });
@@ -37,7 +37,7 @@ test('`cluster can-stop` names the partitions at risk, and --wait returns once t
   await eventually(() => waiting.stderr.includes('n3 does not answer'), { what: 'the command to wait' });
   const { code, stdout } = await run('n2');
   expect(code).toBe(1);
-  expect(stdout).toMatch(/^No: without n2, 25 partitions would lack a majority that is up to date.\n {2}the catalog: /);
+  expect(stdout).toMatch(/^No: 25 partitions would lack an up-to-date majority without n2.\n {2}the catalog: /);
   expect(stdout).toMatch(/partition 18 of orders: .*\n {2}and 5 other partitions\n$/);
   expect(JSON.parse((await run('n2', '--output', 'json')).stdout)).toMatchObject({ canStop: false, atRiskCount: 25 });
   await cluster.startNode('n3');
