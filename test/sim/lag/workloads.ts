@@ -31,6 +31,9 @@ export const LAG_WORKLOADS: readonly Workload[] = [
         let isDone = false;
         const lagging = slowLink(it, topic, () => it.sleep(FINAL_LAG_MS)).then(() => (isDone = true));
         await Promise.all([lagging, appendAndRead(it, topic, () => isDone)]);
+        // The run continues only when the slow link has delivered what it holds.
+        const hasCaughtUp = (id: string): boolean => (topic.replicaOn(id)?.reads.tail ?? 0) >= topic.ackedEnd;
+        await it.waitFor(() => topic.replicas.every(hasCaughtUp), Number.POSITIVE_INFINITY);
       },
     }),
   },

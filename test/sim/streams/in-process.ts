@@ -53,7 +53,8 @@ async function readReplica(
   { stream, share, bytesMax }: { readonly stream: string; readonly share: number; readonly bytesMax: number },
 ): Promise<void> {
   const partition = partitionOf(stream);
-  const { earliest, tail, node } = await api.tail(TOPIC, partition, { level: 'any' });
+  // A replica that is far behind reports the leader's tail, which may include deletions that it has not applied.
+  const { earliest, appliedOffset: tail, node } = await api.tail(TOPIC, partition, { level: 'any' });
   const from = earliest + Math.floor((tail - earliest) * share);
   const start = { kind: 'offset', offset: from } as const;
   const result = await api.read({ topic: TOPIC, partition, start, stream, bytesMax, waitMs: 0, level: 'any' });
