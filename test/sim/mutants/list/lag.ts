@@ -20,7 +20,13 @@ export const LAG_MUTANTS: readonly Mutant[] = [
     id: 'ready-in-an-election',
     mistake: 'A node that is catching up becomes ready while its partition changes its leader.',
     alone: ['long-absence'],
-    edits: [{ file: 'src/node/backlog.ts', from: 'if (progressAtMs !== undefined || routes', to: 'if (routes' }],
+    edits: [
+      {
+        file: 'src/node/backlog.ts',
+        from: 'const { progressAtMs } = partition.catchUp;',
+        to: 'const { progressAtMs } = partition.catchUp; if (routes.leader(groupId) === undefined) return false;',
+      },
+    ],
   },
   {
     id: 'can-stop-ignores-lag',
