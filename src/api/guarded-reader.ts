@@ -44,6 +44,10 @@ export class GuardedReader implements Reader {
     return this.#reader.tail;
   }
 
+  get leaderTail(): number | undefined {
+    return this.#reader.leaderTail;
+  }
+
   get restsAt(): number | undefined {
     return this.#reader.restsAt;
   }

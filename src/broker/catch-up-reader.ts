@@ -11,7 +11,7 @@ import { sleep } from '../base/sleep.ts';
 import type { Reader, ReadResult, ReadStamp, Reserve, TakeShared } from './api.ts';
 import type { RemoteReader } from './readers.ts';
 
-const REMOTE_POLLS_MAX = 8;
+export const REMOTE_POLLS_MAX = 8;
 /** The pause of a reader that may not poll. */
 const PAUSE_MS = 500;
 
@@ -19,6 +19,8 @@ const PAUSE_MS = 500;
 export interface CatchUpReaders {
   readonly timers: Timers;
   remotePolls: number;
+  /** The readers that are opening, or have not been taken over yet. */
+  polling: number;
 }
 
 export interface LaggingReplica {
@@ -26,17 +28,33 @@ export interface LaggingReplica {
   isFarBelow(offset: number): boolean;
   isStranded(): boolean;
   /** Returns a reader that continues after `polling`, or undefined while the replica lags. */
-  takeOver(polling: Reader): Promise<Reader | undefined>;
+  takeOver(polling: Reader, hasMoved: boolean): Promise<Reader | undefined>;
 }
 
 export class CatchUpReader implements Reader {
   readonly #polling: RemoteReader;
   readonly #replica: LaggingReplica;
   readonly #shared: CatchUpReaders;
+  readonly #startOffset: number;
   #reader: Reader;
   #isClosed = false;
 
-  constructor(polling: RemoteReader, replica: LaggingReplica, shared: CatchUpReaders) {
+  static async open(
+    begin: () => Promise<RemoteReader>,
+    replica: LaggingReplica,
+    shared: CatchUpReaders,
+  ): Promise<Reader> {
+    shared.polling += 1;
+    try {
+      return new CatchUpReader(await begin(), replica, shared);
+    } catch (error) {
+      shared.polling -= 1;
+      throw error;
+    }
+  }
+
+  private constructor(polling: RemoteReader, replica: LaggingReplica, shared: CatchUpReaders) {
+    this.#startOffset = polling.position;
     this.#shared = shared;
     this.#polling = polling;
     this.#replica = replica;
@@ -59,6 +77,10 @@ export class CatchUpReader implements Reader {
     return this.#reader.tail;
   }
 
+  get leaderTail(): number | undefined {
+    return this.#reader.leaderTail;
+  }
+
   get restsAt(): number | undefined {
     return this.#reader.restsAt;
   }
@@ -73,9 +95,11 @@ export class CatchUpReader implements Reader {
 
   async next(bytesMax: number, onWaiting?: () => void, reserve?: Reserve): Promise<ReadResult> {
     while (this.#reader === this.#polling) {
-      const local = await this.#replica.takeOver(this.#polling);
-      if (local !== undefined && !this.#isClosed) this.#reader = local;
-      else {
+      const local = await this.#replica.takeOver(this.#polling, this.position > this.#startOffset);
+      if (local !== undefined && !this.#isClosed) {
+        this.#reader = local;
+        this.#shared.polling -= 1;
+      } else {
         const result = await this.#poll(bytesMax, onWaiting, reserve).catch(unlessTimeout);
         if (result !== undefined) return result;
       }
@@ -104,6 +128,7 @@ export class CatchUpReader implements Reader {
   }
 
   close(): void {
+    if (!this.#isClosed && this.#reader === this.#polling) this.#shared.polling -= 1;
     this.#isClosed = true;
     this.#reader.close();
   }

@@ -9,7 +9,7 @@
  * and later ones do not wait again until the replica has had a leader.
  */
 import { onLogError } from '../base/background.ts';
-import { SharedRounds } from '../base/shared-rounds.ts';
+import { endOfTick } from '../base/waits.ts';
 import { type NodeContext, notYet, type ReadLevels, type Route, waitPast } from '../node/index.ts';
 import type { Replica } from '../partition/index.ts';
 import { LogError, READ_LEVEL_MS, type ReadLevel } from '../protocol/index.ts';
@@ -31,7 +31,8 @@ const USUAL_LAG_MS = 100;
 
 export class LeaderTails {
   readonly #parts: LeaderTailsParts;
-  readonly #rounds = new SharedRounds<Replica, number | undefined>();
+  /** The followers that have sent a query in this event-loop tick, and the query that their later readers share. */
+  readonly #ticks = new Map<Replica, { readonly ended: Promise<unknown>; shared?: Promise<number | undefined> }>();
   /** The term in which the last query of a replica has failed. */
   readonly #failedTerms = new WeakMap<Replica, number>();
   #hasAnyFailed = false;
@@ -46,7 +47,7 @@ export class LeaderTails {
    */
   async reach(
     source: ReadSource,
-    request: Pick<ReadRequest, 'start' | 'level' | 'token' | 'signal'>,
+    request: Pick<ReadRequest, 'start' | 'stream' | 'level' | 'token' | 'signal'>,
     waitMs: number,
   ): Promise<Reached> {
     const { levels } = this.#parts;
@@ -57,7 +58,9 @@ export class LeaderTails {
     levels.check(route, request);
     if (partition.isFarBehind && this.leaderOf(route) !== undefined) {
       const lacksToken = token !== undefined && token.offset >= partition.reads.tail;
-      if (isConfirmed || isFromTail || lacksToken) throw notYet(partition, token?.offset);
+      // The stream may have been deleted or trimmed in the records that the replica lacks.
+      const beginsStream = start.kind === 'earliest' && request.stream !== undefined;
+      if (isConfirmed || isFromTail || lacksToken || beginsStream) throw notYet(partition, token?.offset);
     }
     const level = await levels.reach(source, request, waitMs, request.signal);
     if (isConfirmed) return { level, leaderTail: undefined };
@@ -97,19 +100,36 @@ export class LeaderTails {
     return leader !== undefined && leader !== nodeId && peers.isUp(leader) ? leader : undefined;
   }
 
-  /** Returns a tail that covers every record acknowledged before the call, or undefined without a leader. */
+  /**
+   * Returns a tail that covers every record acknowledged before the call, or undefined without a leader. No query waits
+   * for an earlier one, because its tail would then cover a record that the caller appends right after the call.
+   */
   #leaderTail(source: ReadSource): Promise<number | undefined> {
+    const { partition } = source;
+    const tick = this.#ticks.get(partition);
+    if (tick !== undefined) {
+      tick.shared ??= tick.ended.then(() => this.#query(source));
+      return tick.shared;
+    }
+    // A leader shares the rounds that confirm it.
+    if (partition.role !== 'leader') {
+      this.#ticks.set(partition, {
+        ended: endOfTick(this.#parts.env.timers).then(() => this.#ticks.delete(partition)),
+      });
+    }
+    return this.#query(source);
+  }
+
+  async #query(source: ReadSource): Promise<number | undefined> {
     const { env, levels } = this.#parts;
     const { route, partition } = source;
-    return this.#rounds.join(partition, async () => {
-      if (this.#isWithoutLeader(source)) return undefined;
-      const deadlineMs = env.clock.monotonicMs() + READ_LEVEL_MS;
-      const answer = await levels.confirmedIndex(route, false, deadlineMs).catch(onLogError(() => undefined));
-      this.#hasAnyFailed ||= answer === undefined;
-      if (answer === undefined) this.#failedTerms.set(partition, partition.term);
-      else this.#failedTerms.delete(partition);
-      return answer?.tail;
-    });
+    if (this.#isWithoutLeader(source)) return undefined;
+    const deadlineMs = env.clock.monotonicMs() + READ_LEVEL_MS;
+    const answer = await levels.confirmedIndex(route, false, deadlineMs).catch(onLogError(() => undefined));
+    this.#hasAnyFailed ||= answer === undefined;
+    if (answer === undefined) this.#failedTerms.set(partition, partition.term);
+    else this.#failedTerms.delete(partition);
+    return answer?.tail;
   }
 
   /** Whether waiting for a leader is known to be useless. */

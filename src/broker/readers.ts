@@ -115,6 +115,10 @@ export class LocalReader implements Reader, Follower {
     return this.#source.partition.reads.tail;
   }
 
+  get leaderTail(): number | undefined {
+    return this.#source.partition.leaderTail;
+  }
+
   get restsAt(): number | undefined {
     // A queued follower has a record below the tail to read.
     const isResting = this.#take === undefined ? this.#resume !== undefined : this.#isAtTail;

@@ -90,6 +90,8 @@ export interface CallTypes {
   readonly laggingFollower: {
     readonly node: string;
     readonly behind: readonly number[];
+    /** The sender's tail of each group in `behind`. */
+    readonly tails: readonly number[];
     readonly outOfSync: readonly number[];
   };
   readonly groupStatus: {
@@ -151,6 +153,7 @@ export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
   laggingFollower: having<CallTypes['laggingFollower']>({
     node: isText,
     behind: listOf(isCount),
+    tails: listOf(isCount),
     outOfSync: listOf(isCount),
   }),
   groupStatus: having<CallTypes['groupStatus']>({

@@ -42,12 +42,12 @@ export class LaggingFollowers {
   }
 
   tick(): void {
-    const { nodeId, env, onChange } = this.#parts;
+    const { nodeId, env, host, onChange } = this.#parts;
     const nowMs = env.clock.monotonicMs();
     if (nowMs < this.#dueMs) return;
     this.#dueMs = nowMs + PERIOD_MS;
     this.#measuring.run(async () => {
-      const report = reportOf(await this.measure());
+      const report = reportOf(await this.measure(), (groupId) => host.get(groupId)?.reads.tail ?? 0);
       if (JSON.stringify(report) === JSON.stringify(this.report)) return;
       this.learn(nodeId, report);
       onChange();
@@ -71,9 +71,11 @@ export class LaggingFollowers {
   /** Replaces the last report of a leader. */
   learn(leader: string, report: Report): void {
     const { nodeId, host } = this.#parts;
-    const ownGroups = (rows: Report = []): readonly number[] => rows.find(({ node }) => node === nodeId)?.behind ?? [];
-    for (const groupId of ownGroups(this.#reports.get(leader))) host.get(groupId)?.lagReported(leader, false);
-    for (const groupId of ownGroups(report)) host.get(groupId)?.lagReported(leader, true);
+    const isOwn = ({ node }: Report[number]): boolean => node === nodeId;
+    const withdrawn = this.#reports.get(leader)?.find(isOwn)?.behind ?? [];
+    const { behind = [], tails = [] } = report.find(isOwn) ?? {};
+    for (const groupId of withdrawn) host.get(groupId)?.lagReported(leader, undefined);
+    for (const [at, groupId] of behind.entries()) host.get(groupId)?.lagReported(leader, tails[at]);
     this.#reports.set(leader, report);
     this.#outOfSync.set(leader, new Map(report.map(({ node, outOfSync }) => [node, new Set(outOfSync)])));
   }
@@ -85,13 +87,14 @@ export class LaggingFollowers {
   }
 }
 
-function reportOf(lags: readonly GroupLag[]): Report {
+function reportOf(lags: readonly GroupLag[], tailOf: (groupId: number) => number): Report {
   const farBehind = lags.filter(({ lagMs }) => lagMs >= FAR_BEHIND_MS);
   return Array.from(
     groupBy(farBehind, ({ node }) => node),
     ([node, rows]) => ({
       node,
       behind: rows.map(({ groupId }) => groupId),
+      tails: rows.map(({ groupId }) => tailOf(groupId)),
       outOfSync: rows.filter(({ lagMs }) => lagMs >= OUT_OF_SYNC_MS).map(({ groupId }) => groupId),
     }),
   );

@@ -9,7 +9,6 @@
  * All waits are limited. A level that is not reached in time is refused, and never lowered silently.
  */
 
-import { SharedRounds } from '../base/shared-rounds.ts';
 import { sleep } from '../base/sleep.ts';
 import { withDeadline } from '../base/waits.ts';
 import { type AnswerOf, ask, type CallOf, type CallSender } from '../cluster/index.ts';
@@ -48,7 +47,9 @@ const EPOCH_LIMIT = 0x8000_0000;
 
 export class ReadLevels {
   readonly #parts: ReadLevelsParts;
-  readonly #catalogRounds = new SharedRounds<number, AnswerOf<'read-index'>>();
+  /** The request for the catalog's read index that is in flight, and the one that starts after it. */
+  #catalogRound: Promise<number> | undefined;
+  #nextCatalogRound: Promise<number> | undefined;
 
   constructor(parts: ReadLevelsParts) {
     this.#parts = parts;
@@ -125,14 +126,30 @@ export class ReadLevels {
   async catchUpWithCatalog(): Promise<void> {
     const { env, host, routes, lag } = this.#parts;
     await routes.waitForLeader(CATALOG_GROUP, CATALOG_WAIT_MS);
-    const call = { groupId: CATALOG_GROUP, mayLease: false };
-    const { index } = await this.#catalogRounds.join(CATALOG_GROUP, () => this.#ask(call, READ_LEVEL_MS));
+    const index = await this.#catalogIndex();
     const catalog = host.get(CATALOG_GROUP);
     if (catalog !== undefined) await waitApplied(env.timers, catalog, index, CATALOG_WAIT_MS);
     if ((catalog?.reads.appliedIndex ?? 0) < index)
       throw new LogError('NOT_YET', 'The catalog on this node lags behind. Try again.');
     // A later change may have been announced while the read index was on its way.
     await lag.wait();
+  }
+
+  /** The catalog's read index, from a request that starts after this call. Calls during a request share the next. */
+  #catalogIndex(): Promise<number> {
+    if (this.#nextCatalogRound !== undefined) return this.#nextCatalogRound;
+    const begin = (): Promise<number> => {
+      this.#nextCatalogRound = undefined;
+      this.#catalogRound = this.#ask({ groupId: CATALOG_GROUP, mayLease: false }, READ_LEVEL_MS)
+        .then(({ index }) => index)
+        .finally(() => {
+          this.#catalogRound = undefined;
+        });
+      return this.#catalogRound;
+    };
+    if (this.#catalogRound === undefined) return begin();
+    this.#nextCatalogRound = this.#catalogRound.then(begin, begin);
+    return this.#nextCatalogRound;
   }
 
   /**
@@ -142,12 +159,13 @@ export class ReadLevels {
   async readIndexHere({ groupId, mayLease }: CallOf<'read-index'>): Promise<AnswerOf<'read-index'>> {
     const partition = this.#parts.host.get(groupId);
     if (partition === undefined) throw new LogError('NOT_LEADER');
-    const { appliedIndex, earliest: earliestBefore, tail: tailBefore } = partition.reads;
+    const wasReady = partition.isReadyLeader;
+    const before = { earliest: partition.reads.earliest, tail: partition.reads.tail };
     const outcome = await partition.readIndex(mayLease);
     if (outcome.kind !== 'confirmed') throw new LogError('NOT_LEADER');
     const { index, term, level } = outcome;
-    // A reader at 'latest' then gets the records that were committed during the round.
-    if (appliedIndex >= index) return { index, term, level, earliest: earliestBefore, tail: tailBefore };
+    // That tail has every record acknowledged before the request, and a reader at 'latest' gets all later ones.
+    if (wasReady) return { index, term, level, ...before };
     // A tail that is too low would be reported as a loss of records.
     if (partition.reads.appliedIndex < index)
       await waitApplied(this.#parts.env.timers, partition, index, READ_LEVEL_MS);

@@ -357,3 +357,60 @@ test('a read at the latest record outlasts an election', async () => {
   expect(await scene.page(`${RECORDS}?offset=latest`)).toMatchObject({ nextOffset: 4 });
   await killing;
 });
+
+test('a running subscription learns the end of the log when its replica falls behind', async () => {
+  const scene = await Scene.start();
+  const subscription = (await scene.client()).topic('events', utf8).subscribe();
+  const reading = valuesOf(subscription, 4);
+  await subscription.caughtUp();
+  await LAGS['behind a slow link'](scene);
+  await sleep(15_000);
+  expect(await Promise.race([subscription.caughtUp(), sleep(3_000).then(() => 'waiting')])).toBe('waiting');
+  scene.releaseEntries();
+  expect(await reading).toEqual(ALL);
+});
+
+test.each(['n1', 'n3'])('readers at the latest record get an append that follows their calls on %s', async (node) => {
+  await Scene.start();
+  await using client = await connect(addressOf(node), { discover: false });
+  const topic = client.topic('events', utf8);
+  await topic.stream('room').append('warm');
+  const subscribed = [1, 2, 3].map(() => valuesOf(topic.subscribe({ from: 'latest' }), 1));
+  const pages = [1, 2].map(() => topic.read({ from: 'latest', waitMs: 1_000 }));
+  await topic.stream('room').append('x');
+  expect((await Promise.all(pages)).map(({ records }) => records.length)).toEqual([1, 1]);
+  expect(await Promise.all(subscribed)).toEqual([['x'], ['x'], ['x']]);
+});
+
+test('clients that know other nodes do not queue on a follower that is far behind', async () => {
+  const scene = await lagging(LAGS['behind a slow link']);
+  const clients = await Promise.all(Array.from({ length: 45 }, () => connect(scene.cluster.ids.map(addressOf))));
+  onTestFinished(async () => void (await Promise.all(clients.map((client) => client.close()))));
+  const reading = clients.map((client) => valuesOf(client.topic('events', utf8).subscribe({ from: { offset: 4 } }), 1));
+  await sleep(3_000);
+  await scene.append('e');
+  expect(await Promise.all(reading)).toEqual(clients.map(() => ['e']));
+});
+
+test('a follower that is far behind does not serve a stream that was deleted meanwhile', async () => {
+  const scene = await Scene.start();
+  scene.holdEntries();
+  await scene.cluster.client.topic('events', utf8).stream('room').delete();
+  await scene.append('new');
+  await sleep(4_000);
+  expect(await valuesOf((await scene.client()).topic('events', utf8).stream('room').read(), 1)).toEqual(['new']);
+});
+
+test("a restarted follower without a link to the leader reads for Kafka's clients from another follower", async () => {
+  const scene = await Scene.start();
+  const { cluster } = scene;
+  await cluster.kill('n3');
+  await scene.append('c', 'd');
+  await cluster.cut('n3', ['n1']);
+  await cluster.launchNode('n3');
+  await sleep(8_000);
+  using wire = cluster.connect('n3');
+  await fetchFrom(wire, 'events', 0);
+  await sleep(300);
+  expect(await fetchFrom(wire, 'events', 2)).toMatchObject({ values: ['c', 'd'], highWatermark: 4 });
+});

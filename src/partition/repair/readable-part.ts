@@ -24,6 +24,8 @@ export interface Replica {
   readonly role: RaftStatus['role'];
   /** The replica has not caught up since it was opened, or its leader reports that it is far behind. */
   readonly isFarBehind: boolean;
+  /** The tail of the leader, as long as that leader reports this replica as far behind. */
+  readonly leaderTail?: number | undefined;
 }
 
 const READ_BYTES = 1024 * 1024;

@@ -81,6 +81,8 @@ export class Subscription {
   #wake: (() => void) | undefined;
   #isCaughtUp = false;
   #sentTail = 0;
+  /** The tail in the last POSITION, which is the leader's while the replica is far behind. */
+  #lastShownTail = 0;
   /** What the client expects next. */
   #sentPosition = 0;
   #sentStamp: ReadStamp | undefined;
@@ -155,6 +157,8 @@ export class Subscription {
     }
     const { restsAt, earliest, tail } = reader;
     if (this.#wake !== undefined && tail !== this.#sentTail) this.#sendPosition(reader);
+    else if (this.#shownTail(reader) > Math.max(tail, this.#lastShownTail))
+      this.#sendPosition(reader, this.#sentPosition);
     // An idle reader is updated rarely, as there may be thousands: when its position is in the older half of the log.
     else if (restsAt !== undefined && this.#sentPosition < (earliest + tail) / 2) this.#sendPosition(reader, restsAt);
   }
@@ -251,18 +255,24 @@ export class Subscription {
     return term !== this.#sentStamp?.term || lineage !== this.#sentStamp.lineage;
   }
 
+  /** The reader of a stream gets no records of other streams, so it might never reach the leader's tail. */
+  #shownTail({ tail, leaderTail = 0 }: Reader): number {
+    return this.isOfStream ? tail : Math.max(tail, leaderTail);
+  }
+
   #sendPosition(reader: Reader, position: number = reader.position): void {
     const { tail, earliest, topicId } = reader;
     this.#sentTail = tail;
+    this.#lastShownTail = this.#shownTail(reader);
     this.#sentPosition = position;
     this.#sentStamp = reader.stamp();
     this.#isCaughtUp = position >= tail;
     this.#host.send(this.#channel, {
       kind: 'position',
       offset: position,
-      tail,
+      tail: this.#lastShownTail,
       earliest,
-      caughtUp: this.#isCaughtUp,
+      caughtUp: position >= this.#lastShownTail,
       topicId,
       ...this.#sentStamp,
     });

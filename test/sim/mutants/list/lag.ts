@@ -71,8 +71,8 @@ export const LAG_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/partition/partition.ts',
-        from: 'if (isFarBehind) this.#behindOf = leader;',
-        to: 'if (isFarBehind) return;',
+        from: 'if (tail !== undefined) this.#behindOf = { leader, tail };',
+        to: 'if (tail !== undefined) return;',
       },
     ],
   },
