@@ -35,7 +35,7 @@ export function balanceIfKnown({ admin }: Client): Promise<BalanceStatus | undef
 }
 
 /**
- * Resolves when no replica is moving or waiting to move, whoever asked for it.
+ * Resolves when no replica is moving or waiting to move, including the moves that others have requested.
  * @param emptied Once this node has no replica, moves that cannot begin are not awaited.
  */
 export async function waitForMoves({ admin }: Client, terminal: Terminal, emptied?: string): Promise<BalanceStatus> {

@@ -42,7 +42,8 @@ export class LeaderTails {
   }
 
   /**
-   * Waits until the replica can serve the start of a read at the wanted level.
+   * Waits until the replica can serve the start of a read at the wanted level. The start 'latest' may remain beyond the
+   * replica's tail, and the caller then continues at `leaderTail`.
    * @throws LogError NOT_YET if the replica lags, or another error of ReadLevels.reach().
    */
   async reach(
@@ -69,7 +70,7 @@ export class LeaderTails {
     if (needed > partition.reads.tail && (isFromTail || this.leaderOf(route) !== undefined)) {
       const lagMs = partition.isFarBehind ? 0 : USUAL_LAG_MS;
       await waitPast(this.#parts.env.timers, partition, needed - 1, lagMs, undefined);
-      if (needed > partition.reads.tail) throw notYet(partition, needed - 1);
+      if (needed > partition.reads.tail && start.kind !== 'latest') throw notYet(partition, needed - 1);
     }
     return { level, leaderTail };
   }

@@ -61,6 +61,12 @@ class Scene {
     return client;
   }
 
+  async clientsOfAllNodes(): Promise<Client[]> {
+    const clients = await Promise.all(Array.from({ length: 45 }, () => connect(this.cluster.ids.map(addressOf))));
+    onTestFinished(async () => void (await Promise.all(clients.map((client) => client.close()))));
+    return clients;
+  }
+
   request(path: string, init: RequestInit = {}): Promise<Response> {
     return fetch(`http://${addressOf('n3')}${path}`, init);
   }
@@ -95,7 +101,11 @@ class Scene {
 
 async function valuesOf(records: AsyncIterable<{ readonly value: string }>, count = Infinity): Promise<string[]> {
   const values: string[] = [];
-  for await (const { value } of records) if (values.push(value) === count) break;
+  const read = async (): Promise<void> => {
+    for await (const { value } of records) if (values.push(value) === count) break;
+  };
+  // Virtual time would run forever for a reader that stalls.
+  await Promise.race([read(), sleep(300_000)]);
   return values;
 }
 
@@ -384,12 +394,39 @@ test.each(['n1', 'n3'])('readers at the latest record get an append that follows
 
 test('clients that know other nodes do not queue on a follower that is far behind', async () => {
   const scene = await lagging(LAGS['behind a slow link']);
-  const clients = await Promise.all(Array.from({ length: 45 }, () => connect(scene.cluster.ids.map(addressOf))));
-  onTestFinished(async () => void (await Promise.all(clients.map((client) => client.close()))));
+  const clients = await scene.clientsOfAllNodes();
   const reading = clients.map((client) => valuesOf(client.topic('events', utf8).subscribe({ from: { offset: 4 } }), 1));
   await sleep(3_000);
   await scene.append('e');
   expect(await Promise.all(reading)).toEqual(clients.map(() => ['e']));
+});
+
+test('readers that need current records leave a follower that is far behind', async () => {
+  const scene = await lagging(LAGS['after a restart']);
+  const { token } = await scene.cluster.client.topic('events', utf8).append({ key: 'other', value: 'e' });
+  for (const client of await scene.clientsOfAllNodes()) {
+    const topic = client.topic('events', utf8);
+    expect(await valuesOf(topic.stream('room').read(), 4)).toEqual(ALL);
+    expect(await valuesOf(topic.subscribe({ level: 'linearizable' }), 4)).toEqual(ALL);
+    expect(await valuesOf(topic.subscribe({ from: { offset: 2 }, level: 'linearizable' }), 2)).toEqual(['c', 'd']);
+    expect(await valuesOf(topic.subscribe({ tokens: [token!] }), 4)).toEqual(ALL);
+  }
+});
+
+test('readers at the latest record get a following append on a follower whose lag is not reported yet', async () => {
+  const scene = await Scene.start();
+  const topic = (await scene.client()).topic('events', utf8);
+  await topic.stream('room').append('warm');
+  await sleep(100);
+  scene.holdEntries();
+  await scene.append('c');
+  const subscribed = valuesOf(topic.subscribe({ from: 'latest' }), 1);
+  const page = topic.read({ from: 'latest', waitMs: 3_000 });
+  await topic.stream('room').append('x');
+  await sleep(300);
+  scene.releaseEntries();
+  expect(await page).toMatchObject({ records: [{ value: 'x' }] });
+  expect(await subscribed).toEqual(['x']);
 });
 
 test('a follower that is far behind does not serve a stream that was deleted meanwhile', async () => {

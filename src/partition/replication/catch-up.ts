@@ -1,7 +1,7 @@
 /**
  * Whether a replica has caught up since it was opened. Its target is the commit index in the first append or snapshot
  * of a leader; a heartbeat tells only how much the replica has acknowledged. The target never moves, so a replica
- * reaches it however fast the log grows, and whoever leads.
+ * reaches it however fast the log grows, and whichever node leads.
  */
 import type { Log } from '../../../storage/index.ts';
 import type { Clock } from '../../base/env.ts';

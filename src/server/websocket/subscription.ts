@@ -81,8 +81,8 @@ export class Subscription {
   #wake: (() => void) | undefined;
   #isCaughtUp = false;
   #sentTail = 0;
-  /** The tail in the last POSITION, which is the leader's while the replica is far behind. */
-  #lastShownTail = 0;
+  /** The leader's tail, if the last POSITION has shown it instead of the replica's. */
+  #sentTailAhead: number | undefined;
   /** What the client expects next. */
   #sentPosition = 0;
   #sentStamp: ReadStamp | undefined;
@@ -157,8 +157,7 @@ export class Subscription {
     }
     const { restsAt, earliest, tail } = reader;
     if (this.#wake !== undefined && tail !== this.#sentTail) this.#sendPosition(reader);
-    else if (this.#shownTail(reader) > Math.max(tail, this.#lastShownTail))
-      this.#sendPosition(reader, this.#sentPosition);
+    else if (this.#tailAhead(reader) !== this.#sentTailAhead) this.#sendPosition(reader, this.#sentPosition);
     // An idle reader is updated rarely, as there may be thousands: when its position is in the older half of the log.
     else if (restsAt !== undefined && this.#sentPosition < (earliest + tail) / 2) this.#sendPosition(reader, restsAt);
   }
@@ -255,24 +254,25 @@ export class Subscription {
     return term !== this.#sentStamp?.term || lineage !== this.#sentStamp.lineage;
   }
 
-  /** The reader of a stream gets no records of other streams, so it might never reach the leader's tail. */
-  #shownTail({ tail, leaderTail = 0 }: Reader): number {
-    return this.isOfStream ? tail : Math.max(tail, leaderTail);
+  /** The leader's tail, if the replica lags. The reader of a stream skips records, and might never reach that tail. */
+  #tailAhead({ tail, leaderTail = 0 }: Reader): number | undefined {
+    return leaderTail > tail && !this.isOfStream ? leaderTail : undefined;
   }
 
   #sendPosition(reader: Reader, position: number = reader.position): void {
     const { tail, earliest, topicId } = reader;
     this.#sentTail = tail;
-    this.#lastShownTail = this.#shownTail(reader);
+    this.#sentTailAhead = this.#tailAhead(reader);
+    const shownTail = this.#sentTailAhead ?? tail;
     this.#sentPosition = position;
     this.#sentStamp = reader.stamp();
     this.#isCaughtUp = position >= tail;
     this.#host.send(this.#channel, {
       kind: 'position',
       offset: position,
-      tail: this.#lastShownTail,
+      tail: shownTail,
       earliest,
-      caughtUp: position >= this.#lastShownTail,
+      caughtUp: position >= shownTail,
       topicId,
       ...this.#sentStamp,
     });
