@@ -413,6 +413,14 @@ test('readers that need current records leave a follower that is far behind', as
   }
 });
 
+test('a linearizable subscription waits briefly for a follower that is far behind', async () => {
+  const scene = await lagging(LAGS['after a restart']);
+  const reading = valuesOf((await scene.client()).topic('events', utf8).subscribe({ level: 'linearizable' }), 4);
+  await sleep(500);
+  scene.releaseEntries();
+  expect(await reading).toEqual(ALL);
+});
+
 test('readers at the latest record get a following append on a follower whose lag is not reported yet', async () => {
   const scene = await Scene.start();
   const topic = (await scene.client()).topic('events', utf8);
