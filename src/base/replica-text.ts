@@ -1,6 +1,7 @@
 /** Describes replicas and their lag in the same words for the command line, the console and the log. */
-import { FAR_BEHIND_MS, type NodeLag, type PartitionName, type ReplicaLagList } from '../protocol/index.ts';
+import type { NodeLag, PartitionName, ReplicaLagList } from '../protocol/index.ts';
 import { countOf, formatAge } from './format.ts';
+import { FAR_BEHIND_MS } from './replica-limits.ts';
 
 /** Returns `partition 3 of orders`, or `the catalog`. */
 export function describePartition({ topic, partition }: PartitionName): string {

@@ -6,9 +6,9 @@
 import { Background } from '../base/background.ts';
 import { groupBy } from '../base/group-by.ts';
 import { mapBounded } from '../base/map-bounded.ts';
+import { FAR_BEHIND_MS, OUT_OF_SYNC_MS } from '../base/replica-limits.ts';
 import type { CallTypes } from '../cluster/index.ts';
 import type { Lag, Partition } from '../partition/index.ts';
-import { FAR_BEHIND_MS, OUT_OF_SYNC_MS } from '../protocol/index.ts';
 import type { NodeContext } from './context.ts';
 import type { Watchlist } from './watchlists.ts';
 

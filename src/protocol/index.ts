@@ -36,7 +36,7 @@ export * from './read-token.ts';
 export * from './record-batch.ts';
 export * from './record-batch-builder.ts';
 export * from './records.ts';
-export * from './replicas.ts';
+export type * from './replicas.ts';
 export * from './small-bytes.ts';
 export type * from './stored-schedules.ts';
 export * from './streams.ts';

@@ -1,8 +1,9 @@
 /** A node's part of the check whether nodes can be stopped: the state of its replicas and of their followers. */
+
+import { FAR_BEHIND_MS } from '../../base/replica-limits.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { NodeContext } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
-import { FAR_BEHIND_MS } from '../../protocol/index.ts';
 import type { LedGroup, NodeStates } from './calls.ts';
 
 export interface OwnStatesParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host' | 'peers'> {

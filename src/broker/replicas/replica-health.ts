@@ -1,18 +1,11 @@
 /** The operations on the state of replicas. Each asks all nodes at the time of the request, and stores nothing. */
 import { onLogError } from '../../base/background.ts';
 import { groupBy } from '../../base/group-by.ts';
+import { FAR_BEHIND_MS, REPLICA_ROWS_MAX } from '../../base/replica-limits.ts';
 import { describePartition } from '../../base/replica-text.ts';
 import { type AnswerOf, type CallOf, type CallServer, sendCall, serveCalls } from '../../cluster/index.ts';
 import type { GroupLag, LaggingFollowers, NodeContext, ReadLevels } from '../../node/index.ts';
-import {
-  FAR_BEHIND_MS,
-  type FieldsOf,
-  LogError,
-  type NodeLag,
-  REPLICA_ROWS_MAX,
-  type ReplicaLagList,
-  type StopCheck,
-} from '../../protocol/index.ts';
+import { type FieldsOf, LogError, type NodeLag, type ReplicaLagList, type StopCheck } from '../../protocol/index.ts';
 import { catchUp, UNCONFIRMED } from '../catalog-sync.ts';
 import { nodeNotFound } from '../nodes.ts';
 import { REPLICA_CALLS, type ReplicaCalls } from './calls.ts';

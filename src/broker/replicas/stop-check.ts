@@ -3,8 +3,10 @@
  * term: its leader has it up to date, and its own node knows of no fault. Whatever is unknown does not count. One
  * of those replicas must also reach the others, because it may have to become their leader.
  */
+
+import { REPLICA_ROWS_MAX } from '../../base/replica-limits.ts';
 import { hasQuorum } from '../../partition/index.ts';
-import { type PartitionAtRisk, REPLICA_ROWS_MAX, type StopCheck } from '../../protocol/index.ts';
+import type { PartitionAtRisk, StopCheck } from '../../protocol/index.ts';
 import type { NodeStates, ReplicaState } from './calls.ts';
 import type { NamedGroup } from './groups.ts';
 
