@@ -183,7 +183,7 @@ export function forJobAt<T>(index: number, check: () => T): T {
   }
 }
 
-export function withJobIndex(error: LogError, index: number): LogError {
+function withJobIndex(error: LogError, index: number): LogError {
   return new LogError(error.code, error.message, { details: { ...error.details, records: String(index) } });
 }
 
