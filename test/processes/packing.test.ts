@@ -63,7 +63,7 @@ test('three nodes pack, show both sizes, serve every reader, and repair a flippe
       expect(storedBytes).toBeGreaterThan(LINES.join('').length);
       expect(diskBytes).toBeLessThan(storedBytes! / 3);
       const info = await logdriveOk(['topic', 'info', 'lines', '-s', cluster.servers]);
-      expect(info.stdout.toString()).toMatch(/SIZE +ON DISK\n.* ok +[\d.]+ \w+ +[\d.]+ \w+\n/);
+      expect(info.stdout.toString()).toMatch(/SIZE +ON DISK +LAG\n.* ok +[\d.]+ \w+ +[\d.]+ \w+ +none\n/);
       const leader = await cluster.leaderOf('lines');
       const metrics = await (await fetch(`http://${leader.address}/metrics`)).text();
       const gauge = (name: string): number =>
