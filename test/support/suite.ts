@@ -26,7 +26,7 @@ export function isLongFile(path: string): boolean {
 
 /** Whether a file tries more in the long suite. */
 export function isScaled(path: string): boolean {
-  return /^import .*\/support\/amount\.ts';$/m.test(readFileSync(path, 'utf8'));
+  return /^import .*\/support\/(amount|pairwise)\.ts';$/m.test(readFileSync(path, 'utf8'));
 }
 
 /** Whether this run takes a file as part of the long suite. */
