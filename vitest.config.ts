@@ -7,9 +7,11 @@
  * the files of one stage of .ci/run: see test/support/stages.ts.
  *
  * With TEST_SCALE, which `npm run test:long` sets, the long suite runs instead: the files `*.long.test.ts`, and the
- * files that use test/support/amount.ts, which then try more. Files `*.whole.test.ts` cannot be scaled down.
+ * files that use test/support/amount.ts or pairwise.ts, which then try more. Files `*.whole.test.ts` cannot be scaled
+ * down.
  */
 
+import { execFileSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { IS_LONG, IS_WHOLE } from './test/support/amount.ts';
@@ -22,8 +24,20 @@ import { hasSlowTests, isLongFile, isSlowFile, runsLong, SUITE } from './test/su
 // Commands that tests start must not inherit the keys, endpoints or roles of this machine.
 for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name];
 
-/** Simulated nodes allocate many short-lived objects, so they get a large young generation, as in `npm run sim`. */
-const execArgv = ['--max-semi-space-size=64', '--min-semi-space-size=32'];
+/** Without this flag, every 64 MiB of buffers start a full collection of the worker's heap. Node.js 20 lacks it. */
+const BUFFERS = '--external-memory-accounted-in-global-limit';
+/** Simulated nodes get the garbage collection of `npm run sim`. test/sim/node.sh explains the flags. */
+const execArgv = [
+  '--max-semi-space-size=64',
+  '--min-semi-space-size=32',
+  '--initial-old-space-size=384',
+  '--no-memory-reducer',
+  '--no-allocation-site-pretenuring',
+  '--single-threaded-gc',
+  '--no-flush-bytecode',
+  '--use-largepages=silent',
+  ...(execFileSync(process.execPath, ['--v8-options']).includes(BUFFERS) ? [BUFFERS] : []),
+];
 
 const usesProcesses = (path: string): boolean => path.startsWith('test/processes/') && needsRealTime(path);
 /** The simulator has its own clock. */
