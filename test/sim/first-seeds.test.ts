@@ -1,4 +1,4 @@
-/** The seed of `npm test`. The gate also runs those of gate-seeds.ts. */
+/** The seed of `npm test`, which is a cheap one. The gate also runs those of gate-seeds.ts. */
 import { testSeed } from './seeds.ts';
 
-testSeed(1);
+testSeed(28072);

@@ -1,4 +1,5 @@
 /** A restore into the cluster of the backup, while its applications run. */
+// @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { type Client, type Job, json, utf8 } from '../../../src/client/index.ts';
