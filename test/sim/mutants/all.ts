@@ -1,4 +1,4 @@
-/** All mutants, in the order of results.md. */
+/** All mutants, in the order of ledger.jsonl. */
 import { ATTEMPT_MUTANTS } from './list/attempts.ts';
 import { BALANCING_MUTANTS, TESTED_BALANCING_MUTANTS } from './list/balancing.ts';
 import { BROKER_MUTANTS } from './list/broker.ts';

@@ -3,6 +3,7 @@
  * or the limits are reached. The seed that failed must pass without the mistake, or it proves nothing.
  */
 import { spawn } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
@@ -15,6 +16,7 @@ import type { Mode, SeedReport } from './worker.ts';
 export interface Limits {
   readonly firstSeed: number;
   readonly seeds: number;
+  /** CPU time after which no further seed begins. */
   readonly minutes: number;
   /** Only seeds that have these kinds of faults and clients switched on; undefined: all. */
   readonly kinds?: string | undefined;
@@ -31,12 +33,11 @@ type Ending = Extract<Verdict, { kind: 'found' }> | { readonly kind: 'survived' 
 /** The endings without a mutant, by bundle, kind of run and seed. One seed often finds several mutants. */
 const baselines = new Map<string, Ending>();
 
-/** Creates the folder for simulateMutant(), with the unchanged simulator. The caller removes it. */
+/** Creates the folder for simulateMutant(). The caller removes it. */
 export async function createFolder(root: string): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'logdrive-mutants-'));
   // The bundle does not contain packages: Node.js looks for them from the folder of the bundle.
   await symlink(join(root, 'node_modules'), join(folder, 'node_modules'));
-  await bundle(root, join(folder, 'unchanged.mjs'), undefined);
   return folder;
 }
 
@@ -91,6 +92,7 @@ export async function simulateMutant(
     // The bundler does not check names, and the code around the mistake may have changed.
     if (verdict.failure.includes('ReferenceError')) throw new Error(`${mutant.id} does not run: ${verdict.failure}`);
     const unchanged = join(folder, 'unchanged.mjs');
+    if (!existsSync(unchanged)) await bundle(root, unchanged, undefined);
     const key = `${unchanged} ${modeOf(mutant)} ${verdict.seed}`;
     const without =
       baselines.get(key) ?? (await run(unchanged, mutant, { ...limits, firstSeed: verdict.seed, seeds: 1 }));
@@ -130,12 +132,11 @@ function run(
     let last: SeedReport | undefined;
     let errorOutput = '';
     let isOutOfTime = false;
-    const startedMs = Date.now();
     const nextSeed = (): number => (last === undefined ? firstSeed : last.seed + 1);
     createInterface({ input: child.stdout }).on('line', (line) => {
       last = JSON.parse(line) as SeedReport;
       if (last.isSkipped === false) onPassed?.();
-      if (last.failure !== undefined || Date.now() - startedMs < minutes * 60_000) return;
+      if (last.failure !== undefined || last.cpuMs < minutes * 60_000) return;
       isOutOfTime = true;
       child.kill('SIGKILL');
     });

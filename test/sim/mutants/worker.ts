@@ -26,11 +26,14 @@ export interface SeedReport {
   readonly seed: number;
   readonly isSkipped?: boolean;
   readonly failure?: string;
+  /** CPU time of the process so far. */
+  readonly cpuMs: number;
 }
 
 /** Synchronous, because process.exit() drops what a stream still holds. */
-function report(line: SeedReport): void {
-  writeSync(1, `${JSON.stringify(line)}\n`);
+function report(line: Omit<SeedReport, 'cpuMs'>): void {
+  const { user, system } = process.cpuUsage();
+  writeSync(1, `${JSON.stringify({ ...line, cpuMs: (user + system) / 1000 })}\n`);
 }
 
 function describeError(error: unknown): string {
