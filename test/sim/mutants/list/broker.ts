@@ -20,6 +20,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
         to: 'const isSafe = true;',
       },
     ],
+    alone: [],
   },
   {
     id: 'merged-calls-share-an-ack',
@@ -48,5 +49,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
         to: 'if (attempt.deadlineMs > 0) return',
       },
     ],
+    alone: [],
   },
 ];

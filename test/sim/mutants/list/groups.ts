@@ -16,6 +16,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
         to: 'if (row.wanted !== wanted) this.#grant(group, { ...row, wanted }, index);',
       },
     ],
+    alone: ['groups'],
   },
   {
     id: 'saves-not-fenced',
@@ -27,6 +28,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
         to: 'known.owner === undefined && grant < 0',
       },
     ],
+    alone: ['groups'],
   },
   {
     id: 'earlier-instance-wins',
@@ -43,6 +45,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
         to: 'if (reader === this.reader && handled === undefined) handled = offset;',
       },
     ],
+    alone: ['groups'],
   },
   {
     id: 'failed-batch-passed',

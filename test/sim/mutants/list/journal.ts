@@ -15,6 +15,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
         to: '    this.#bytesInFlight = bytes;\n    this.#report(queued, bytes);\n',
       },
     ],
+    alone: [],
   },
   {
     id: 'journal-released-early',

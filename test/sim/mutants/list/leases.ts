@@ -10,6 +10,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     id: 'lease-before-its-record',
     mistake: 'A lease that joins the round of an append also covers the next offset, which has no record yet.',
     edits: [{ file: 'src/features/queues/leader/dispatch/dispatcher.ts', from: 'wake(tail);', to: 'wake(tail + 1);' }],
+    alone: ['queues'],
   },
   {
     id: 'returned-job-loses-its-place',
@@ -22,6 +23,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     edits: [
       { file: LEADER, from: 'this.#settle(request, poll.settings,', to: 'this.#settle({ settle: [] }, poll.settings,' },
     ],
+    alone: ['queues'],
   },
   {
     id: 'lease-follows-the-setting',

@@ -6,6 +6,7 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
     id: 'torn-end-without-doubt',
     mistake: 'Recovery cuts torn bytes without recording a doubt.',
     edits: [{ file: 'storage/log/recovery.ts', from: 'return tornBytes > 0 &&', to: 'return false &&' }],
+    alone: ['torn-blackout'],
   },
   {
     id: 'witness-ignored',
@@ -40,6 +41,7 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
         to: "provenLoss(end, witnessed));\nelse if (await disk.stat(joinPath(directory, 'doubt'))) await disk.remove(joinPath(directory, 'doubt'));",
       },
     ],
+    alone: ['torn-blackout'],
   },
   {
     id: 'vote-hides-doubt',
@@ -47,6 +49,7 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
     edits: [
       { file: 'src/raft/election.ts', from: 'return granted && isDoubtfulFor(state, last) ?', to: 'return false ?' },
     ],
+    alone: ['torn-blackout'],
   },
   {
     id: 'own-doubt-ignored',
@@ -58,11 +61,13 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
         to: '[]',
       },
     ],
+    alone: ['torn-blackout'],
   },
   {
     id: 'doubt-ends-in-same-term',
     mistake: 'An entry of the term in which the log lost its end removes the doubt.',
     edits: [{ file: 'src/raft/doubt.ts', from: 'log.lastTerm <= doubtTerm', to: 'log.lastTerm < doubtTerm' }],
+    alone: ['torn-blackout'],
   },
   {
     id: 'doubt-ends-without-entry',
@@ -74,11 +79,13 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
         to: '',
       },
     ],
+    alone: ['torn-blackout'],
   },
   {
     id: 'all-doubts-subtracted',
     mistake: 'No doubtful vote counts, even if more than a minority is in doubt.',
     edits: [{ file: 'src/raft/doubt.ts', from: 'Math.max(0, minority - knownLosses)', to: 'half.length' }],
+    alone: ['torn-blackout'],
   },
   {
     id: 'known-loss-ignored',
@@ -89,6 +96,7 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
     id: 'witness-only-at-shutdown',
     mistake: 'The witness is not written while the node runs.',
     edits: [{ file: 'src/node/log-ends.ts', from: 'if (!this.#isSaving) void this.saveWitness();', to: '' }],
+    alone: ['torn-blackout'],
   },
   {
     id: 'last-leader-waits',
@@ -105,6 +113,7 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
         to: 'return false &&',
       },
     ],
+    alone: ['more-replicas'],
   },
   {
     id: 'old-damage-report-counts',

@@ -56,6 +56,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
         to: 'if (from < 0) this.#entries.pop();',
       },
     ],
+    alone: [],
   },
   {
     id: 'uncommitted-membership-in-snapshot',

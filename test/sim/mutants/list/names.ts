@@ -10,6 +10,7 @@ export const NAME_MUTANTS: readonly Mutant[] = [
     id: 'name-not-unique',
     mistake: 'A named job is appended although its name is taken.',
     edits: [{ file: 'src/features/queues/enqueue.ts', from: "undefined : 'new'", to: 'undefined : undefined' }],
+    alone: ['named-jobs'],
   },
   {
     id: 'name-taken-after-search',
@@ -20,21 +21,25 @@ export const NAME_MUTANTS: readonly Mutant[] = [
     id: 'job-not-deferred',
     mistake: 'The leader ignores the due time of a job.',
     edits: [{ file: MARKED, from: 'await this.#defer(jobs);', to: '' }],
+    alone: ['named-jobs'],
   },
   {
     id: 'job-not-replaced',
     mistake: 'A job stays in its queue after another has taken its name.',
     edits: [{ file: MARKED, from: 'if (!isNewest) replaced.add(other);', to: '' }],
+    alone: ['named-jobs'],
   },
   {
     id: 'newest-job-replaced',
     mistake: 'The newest job of a name is dropped with its predecessors.',
     edits: [{ file: MARKED, from: 'let isNewest = true;', to: 'let isNewest = false;' }],
+    alone: ['named-jobs'],
   },
   {
     id: 'concurrency-counts-leases-only',
     mistake: 'Jobs that are being dispatched, or were dropped while running, do not count toward `concurrency`.',
     edits: [{ file: DISPATCHER, from: ' - this.#reserved;', to: ';' }],
+    alone: ['named-jobs'],
   },
   {
     id: 'concurrency-not-imported',
@@ -43,6 +48,7 @@ export const NAME_MUTANTS: readonly Mutant[] = [
       { file: 'src/tools/state/queue-import.ts', from: 'expiresAfterMs: _,', to: 'expiresAfterMs: _, concurrency,' },
     ],
     regions: ['named-jobs'],
+    alone: ['named-jobs'],
   },
 ];
 

@@ -51,6 +51,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
         to: "return { kind: 'new' };",
       },
     ],
+    alone: [],
   },
   {
     id: 'sequence-gap-taken',
@@ -62,6 +63,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
         to: "if (sequence >= nextSequence) return { kind: 'new' };",
       },
     ],
+    alone: [],
   },
   {
     id: 'dedupe-not-in-snapshot',

@@ -16,6 +16,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     id: 'settled-under-any-grant',
     mistake: 'A worker can settle a job that it has lost.',
     edits: [{ file: QUEUE, from: 'if (record?.grant === grant && ', to: 'if (record !== undefined && ' }],
+    alone: ['queues'],
   },
   {
     id: 'name-freed-under-any-grant',
@@ -50,6 +51,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
         to: '(settled.catch(() => undefined), [[], ...(await Promise.all([dispatching, released, storing]))])',
       },
     ],
+    alone: ['queues'],
   },
   {
     id: 'relayed-before-acknowledged',
@@ -61,6 +63,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
         to: 'void append(); const result = { baseOffset: 0, isDuplicate: false };',
       },
     ],
+    alone: ['queues'],
   },
   {
     id: 'order-forgotten-at-failover',
@@ -83,6 +86,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     id: 'run-now-needs-an-answer',
     mistake: '`runJob()` ends the delay of a job only if the job has an answer.',
     edits: [{ file: 'src/features/queues/job-operations.ts', from: 'isForced: true', to: 'isForced: false' }],
+    alone: ['on-call'],
   },
   {
     id: 'priorities-ignored',

@@ -31,6 +31,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
         to: 'const untilMs = this.#clock.monotonicMs() + message.promiseMs',
       },
     ],
+    alone: ['leases'],
   },
   {
     id: 'shared-frame-of-another-channel',

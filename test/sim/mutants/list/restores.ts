@@ -7,6 +7,7 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
     mistake: 'Other callers can read a topic whose restore has not finished.',
     edits: [{ file: 'src/api/guard.ts', from: 'if (!this.#isRestore) ', to: 'if (false) ' }],
     regions: ['restore', 'live-restore'],
+    alone: ['queues'],
   },
   {
     id: 'restore-opens-jobs-first',
@@ -15,6 +16,7 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
       { file: 'src/tools/backup/restore.ts', from: 'relatedFirst(copies)', to: 'relatedFirst(copies).reverse()' },
     ],
     regions: ['restore', 'live-restore'],
+    alone: ['queues'],
   },
   {
     id: 'renamed-jobs-lose-options',

@@ -19,6 +19,7 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
     id: 'no-wait-for-votes',
     mistake: 'Rival candidates start a new term while the deciding votes are being stored.',
     edits: [{ file: ELECTION, from: 'return state.voteWaitTicks > 0;', to: 'return false;' }],
+    alone: ['lasting-slow-disks'],
   },
   {
     id: 'leader-outruns-its-disk',
@@ -30,11 +31,13 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
         to: 'false',
       },
     ],
+    alone: ['bulk-load'],
   },
   {
     id: 'follower-outruns-its-disk',
     mistake: 'A follower accepts a full window for each partition, however much waits for its disk.',
     edits: [{ file: 'src/partition/replication/inbox.ts', from: '!eligibility.hasBacklogRoom(bytes)', to: 'false' }],
+    alone: ['bulk-load'],
   },
 ];
 

@@ -26,6 +26,7 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
         to: 'if (last?.to === part) continue;',
       },
     ],
+    alone: ['streams'],
   },
   {
     id: 'cached-batch-overreaches',
@@ -37,6 +38,7 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
         to: 'offset > slot.item.nextOffset',
       },
     ],
+    alone: ['streams'],
   },
   {
     id: 'refused-by-uncommitted',
