@@ -5,7 +5,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { laneOf } from '../partition/index.ts';
+import { slotOf } from '../partition/index.ts';
 import type { ProducerTuple } from '../protocol/index.ts';
 
 /** Matches two small 64-bit numbers, the first not 0. A random id matches with a probability of 2^-56. */
@@ -24,8 +24,8 @@ export function isClusterProducer(producer: ProducerTuple | undefined): boolean 
 }
 
 /** Whether the producer publishes committed transactions. Such a producer is also one of the cluster's. */
-export function isLaneProducer(producer: ProducerTuple | undefined): boolean {
-  return producer !== undefined && laneOf(producer.id) !== undefined;
+export function isSlotProducer(producer: ProducerTuple | undefined): boolean {
+  return producer !== undefined && slotOf(producer.id) !== undefined;
 }
 
 /** Returns the producer with an id that is unique to the scope. */

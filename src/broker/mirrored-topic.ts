@@ -3,7 +3,7 @@ import { type CatalogTopic, mirrorOf } from '../machines/index.ts';
 import { LogError } from '../protocol/index.ts';
 import { beingRestored, isBeingRestored } from '../protocol/restores.ts';
 import type { AppendRequest } from './api.ts';
-import { isLaneProducer } from './cluster-producers.ts';
+import { isSlotProducer } from './cluster-producers.ts';
 
 /**
  * Only its mirror may write to a copy, so that both topics have the same offsets.
@@ -48,7 +48,7 @@ export function expectAppender(
   topic: CatalogTopic,
   { mirrorEpoch, isFence, producer }: Partial<Pick<AppendRequest, 'mirrorEpoch' | 'isFence' | 'producer'>>,
 ): void {
-  if (topic.demotion !== undefined && mirrorOf(topic) === undefined && isLaneProducer(producer)) return;
+  if (topic.demotion !== undefined && mirrorOf(topic) === undefined && isSlotProducer(producer)) return;
   if (isFence !== true || topic.demotion === undefined) expectWriter(topic, mirrorEpoch);
 }
 

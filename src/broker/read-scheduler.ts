@@ -9,7 +9,7 @@
  * An append needs several ticks: for its request, the disk, the followers and its response. Pending appends may finish
  * before the next slice starts, or each of these ticks would include a slice.
  *
- * Readers that keep up with a stream have a lane of their own without pauses. Their work grows with the appends, so
+ * Readers that keep up with a stream have a queue of their own without pauses. Their work grows with the appends, so
  * giving way to appends would only make them fall behind, out of the cache.
  */
 import type { Env } from '../base/env.ts';

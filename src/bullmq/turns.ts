@@ -1,6 +1,6 @@
 /** Orders the calls of a process, merges those that wait together, and bounds how many run at once. */
 
-const LANES = 64;
+const BOUNDED_CALLS_MAX = 64;
 
 interface Group {
   readonly kind: string | symbol;
@@ -13,12 +13,12 @@ export class Turns {
   readonly #last = new Map<string, Promise<unknown>>();
   /** The last turn of each key, while calls of share() can join it. */
   readonly #groups = new Map<string, Group>();
-  #lane = 0;
+  #boundedKey = 0;
 
   /** Runs only a few such calls at a time, so that thousands of them do not overload a node. */
   bounded<T>(work: () => Promise<T>): Promise<T> {
-    this.#lane = (this.#lane + 1) % LANES;
-    return this.run(String(this.#lane), work);
+    this.#boundedKey = (this.#boundedKey + 1) % BOUNDED_CALLS_MAX;
+    return this.run(String(this.#boundedKey), work);
   }
 
   /**

@@ -25,8 +25,8 @@ function hashOfStripes(view: DataView, end: number): number {
   return rotated(a, 1) + rotated(b, 7) + rotated(c, 12) + rotated(d, 18);
 }
 
-function round(lane: number, word: number): number {
-  return Math.imul(rotated(lane + Math.imul(word, P2), 13), P1);
+function round(sum: number, word: number): number {
+  return Math.imul(rotated(sum + Math.imul(word, P2), 13), P1);
 }
 
 function rotated(value: number, bits: number): number {

@@ -2,10 +2,10 @@
  * The chain: a running 64-bit checksum over all entries of a log. Equal chains at equal indexes mean equal histories.
  * So a reader or a peer detects a replaced, lost or reordered entry even if each entry's own checksum is right.
  *
- * Algorithm "chain64-1": the previous chain is the state (two 32-bit lanes). Each little-endian 32-bit word w of the
- * covered bytes goes into both lanes, lane = rotl((lane ^ w) * odd constant), with other constants per lane; at the end
- * the lanes are mixed with each other. Every step is a bijection of the state, so two states never merge on equal
- * input, and a difference in one word always changes both lanes. It detects accidents, not attacks. 32-bit integer
+ * Algorithm "chain64-1": the previous chain is the state (two 32-bit halves). Each little-endian 32-bit word w of the
+ * covered bytes goes into both halves, half = rotl((half ^ w) * odd constant), with other constants per half; at the
+ * end the halves are mixed with each other. Every step is a bijection of the state, so two states never merge on equal
+ * input, and a difference in one word always changes both halves. It detects accidents, not attacks. 32-bit integer
  * operations need no BigInt; 21 words take about 40 ns.
  */
 import type { ChainSum } from '../types.ts';
@@ -40,8 +40,8 @@ export function chainAfter(previous: ChainSum, bytes: Uint8Array, start: number,
   return { high: a >>> 0, low: b >>> 0 };
 }
 
-function mix(lane: number): number {
-  let h = lane ^ (lane >>> 16);
+function mix(half: number): number {
+  let h = half ^ (half >>> 16);
   h = Math.imul(h, 0x85ebca6b);
   h ^= h >>> 13;
   h = Math.imul(h, 0xc2b2ae35);

@@ -43,12 +43,12 @@ describe.each([
   });
 });
 
-test('a reader of a stream takes the live lane after a read that reached the tail, and only then', async () => {
-  const lanes: string[] = [];
-  const lane = (name: string, read: () => unknown): unknown => lanes.push(name) && read();
+test('a reader of a stream takes the live queue after a read that reached the tail, and only then', async () => {
+  const queues: string[] = [];
+  const queue = (name: string, read: () => unknown): unknown => queues.push(name) && read();
   const scheduler = {
-    run: (_client: unknown, read: () => unknown) => lane('shared', read),
-    runLive: (read: () => unknown) => lane('live', read),
+    run: (_client: unknown, read: () => unknown) => queue('shared', read),
+    runLive: (read: () => unknown) => queue('live', read),
   };
   const reads = { tail: 5, watchStream: (_name: unknown, _offset: number, wake: () => void) => queueMicrotask(wake) };
   const source = { partition: { reads } } as unknown as ReadSource;
@@ -58,5 +58,5 @@ test('a reader of a stream takes the live lane after a read that reached the tai
   const caller = { name: 'c', address: '', protocol: 'in-process', inflightBytes: 0 } as const;
   const reader = new LocalReader(local, source, 2, 'any', caller, 'room');
   for (let count = 0; count < 4; count += 1) await reader.next(100);
-  expect(lanes).toEqual(['shared', 'shared', 'live', 'shared']);
+  expect(queues).toEqual(['shared', 'shared', 'live', 'shared']);
 });

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/byte-fields.ts';
-import { clusterProducerId, isClusterProducer, isLaneProducer } from '../../src/broker/cluster-producers.ts';
-import { laneProducer } from '../../src/partition/state/lane-producers.ts';
+import { clusterProducerId, isClusterProducer, isSlotProducer } from '../../src/broker/cluster-producers.ts';
 import { PRODUCER_EXPIRY_MS, ProducerTable } from '../../src/partition/state/producer-table.ts';
+import { slotProducer } from '../../src/partition/state/slot-producers.ts';
 import type { EntryHeader } from '../../storage/index.ts';
 import { atOnce } from './support/state-bytes.ts';
 
@@ -234,9 +234,9 @@ describe('a fence', () => {
   });
 });
 
-test('the latest producer of a lane never expires, and its predecessor expires a week after it was replaced', () => {
-  const first = { ...laneProducer(7, 1, 2 ** 32 - 1), sequence: 0 };
-  const second = { ...laneProducer(7, 1, 2 ** 32), sequence: 0 };
+test('the latest producer of a slot never expires, and its predecessor expires a week after it was replaced', () => {
+  const first = { ...slotProducer(7, 1, 2 ** 32 - 1), sequence: 0 };
+  const second = { ...slotProducer(7, 1, 2 ** 32), sequence: 0 };
   const after = (weeks: number) => ({ sequence: 0, appendTimeMs: weeks * PRODUCER_EXPIRY_MS });
   expect(applied(first, after(9)).check(first, 1).kind).toBe('known');
 
@@ -253,13 +253,13 @@ test('the latest producer of a lane never expires, and its predecessor expires a
   expect(kinds()).toEqual(['new', 'known']);
 });
 
-test('the senders of dead letters are no lanes, and expire as in earlier releases', () => {
+test('the senders of dead letters are no slots, and expire as in earlier releases', () => {
   const hashes = Array.from({ length: 8 }, (_, n) => 2 ** 39 + n * 2 ** 36);
   for (const queueId of [0, 2 ** 38, ...hashes]) {
     const sender = { id: clusterProducerId(7, queueId), epoch: 0, sequence: 0 };
     const table = applied(sender, { sequence: 0, appendTimeMs: 2 * PRODUCER_EXPIRY_MS });
-    expect([isLaneProducer(sender), table.check(sender, 1).kind]).toEqual([false, 'new']);
+    expect([isSlotProducer(sender), table.check(sender, 1).kind]).toEqual([false, 'new']);
   }
-  const lane = { ...laneProducer(7, 1_023, 2 ** 41), sequence: 0 };
-  expect([lane.id, isClusterProducer(lane)]).toEqual(['000000000000000700000073ff000200', true]);
+  const slot = { ...slotProducer(7, 1_023, 2 ** 41), sequence: 0 };
+  expect([slot.id, isClusterProducer(slot)]).toEqual(['000000000000000700000073ff000200', true]);
 });

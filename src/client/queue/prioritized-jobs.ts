@@ -15,7 +15,7 @@ import { type QueueRef, TakenJobs, type Taker } from './taken-jobs.ts';
 
 const JOBS_PER_TURN = 9;
 
-interface Lane<V, K> {
+interface Tier<V, K> {
   readonly jobs: TakenJobs<V, K>;
   /** The jobs of earlier queues that have started while this one had jobs, less those that its turns have used. */
   credit: number;
@@ -28,7 +28,7 @@ export class PrioritizedJobs<V, K> {
   readonly #taker: Taker;
   readonly #isStrict: boolean;
   readonly #changes = new Changes();
-  readonly #lanes: readonly Lane<V, K>[];
+  readonly #tiers: readonly Tier<V, K>[];
   #ref: QueueRef<V, K>;
 
   constructor(host: StreamHost, refs: readonly QueueRef<V, K>[], taker: Taker, isStrict: boolean) {
@@ -36,13 +36,13 @@ export class PrioritizedJobs<V, K> {
     this.#taker = taker;
     this.#isStrict = isStrict;
     this.#ref = refs[0]!;
-    this.#lanes = refs.map((ref, at) => {
+    this.#tiers = refs.map((ref, at) => {
       const sharing = {
         changes: this.#changes,
-        quota: () => this.#onRequest(this.#lanes[at]!),
-        onSkipped: () => this.#count(this.#lanes[at]!),
+        quota: () => this.#onRequest(this.#tiers[at]!),
+        onSkipped: () => this.#count(this.#tiers[at]!),
       };
-      const freeSlots = (): number => taker.freeSlots() - this.#convertingBeside(this.#lanes[at]!);
+      const freeSlots = (): number => taker.freeSlots() - this.#convertingBeside(this.#tiers[at]!);
       const ownTaker = { ...taker, freeSlots, ahead: () => 0 };
       return { jobs: new TakenJobs(host, ref, ownTaker, sharing), credit: 0, isHeldBack: false };
     });
@@ -59,48 +59,48 @@ export class PrioritizedJobs<V, K> {
       if (this.#ready === undefined) await this.#changes.until(() => this.#ready !== undefined);
       const pause = this.#host.slicer.next();
       if (pause !== undefined) await pause;
-      const lane = this.#ready;
-      if (lane === undefined) continue;
-      this.#ref = lane.jobs.ref;
-      if (lane.jobs.isOver) {
+      const tier = this.#ready;
+      if (tier === undefined) continue;
+      this.#ref = tier.jobs.ref;
+      if (tier.jobs.isOver) {
         this.end();
         // This throws if the queue has failed.
-        return await lane.jobs.next();
+        return await tier.jobs.next();
       }
-      const job = lane.jobs.beginNext();
+      const job = tier.jobs.beginNext();
       if (job === undefined) continue;
-      this.#count(lane);
+      this.#count(tier);
       return job;
     }
   }
 
   /** The queue that has ended, or whose job can start now. */
-  get #ready(): Lane<V, K> | undefined {
-    const over = this.#lanes.find(({ jobs }) => jobs.isOver);
+  get #ready(): Tier<V, K> | undefined {
+    const over = this.#tiers.find(({ jobs }) => jobs.isOver);
     if (over !== undefined || this.#taker.freeSlots() <= 0) return over;
-    const ready = this.#lanes.filter(({ jobs }) => jobs.hasBuffered);
+    const ready = this.#tiers.filter(({ jobs }) => jobs.hasBuffered);
     return ready.find(({ credit }) => credit >= JOBS_PER_TURN) ?? ready[0];
   }
 
   /** The slots that the other queues occupy with jobs whose values are being converted. */
-  #convertingBeside(own: Lane<V, K>): number {
-    return this.#lanes.reduce((sum, lane) => sum + (lane === own ? 0 : lane.jobs.converting), 0);
+  #convertingBeside(own: Tier<V, K>): number {
+    return this.#tiers.reduce((sum, tier) => sum + (tier === own ? 0 : tier.jobs.converting), 0);
   }
 
-  #count(started: Lane<V, K>): void {
+  #count(started: Tier<V, K>): void {
     if (this.#isStrict) return;
     started.credit = Math.max(0, started.credit - JOBS_PER_TURN);
-    for (const lane of this.#lanes.slice(this.#lanes.indexOf(started) + 1)) {
-      lane.credit = lane.jobs.mayHaveJobs ? lane.credit + 1 : 0;
+    for (const tier of this.#tiers.slice(this.#tiers.indexOf(started) + 1)) {
+      tier.credit = tier.jobs.mayHaveJobs ? tier.credit + 1 : 0;
     }
   }
 
   /** Returns the quota of a queue that is about to request jobs. What it has learned may also unblock the others. */
-  #onRequest(asking: Lane<V, K>): number {
-    for (const lane of this.#lanes) {
-      if (lane === asking || !lane.isHeldBack || this.#quotaOf(lane) === 0) continue;
-      lane.isHeldBack = false;
-      lane.jobs.changed();
+  #onRequest(asking: Tier<V, K>): number {
+    for (const tier of this.#tiers) {
+      if (tier === asking || !tier.isHeldBack || this.#quotaOf(tier) === 0) continue;
+      tier.isHeldBack = false;
+      tier.jobs.changed();
     }
     const quota = this.#quotaOf(asking);
     asking.isHeldBack = quota === 0;
@@ -108,15 +108,15 @@ export class PrioritizedJobs<V, K> {
   }
 
   /** How many jobs the queue may request now. */
-  #quotaOf(lane: Lane<V, K>): number {
-    const busy = this.#lanes.filter(({ jobs }) => jobs.mayHaveJobs);
+  #quotaOf(tier: Tier<V, K>): number {
+    const busy = this.#tiers.filter(({ jobs }) => jobs.mayHaveJobs);
     // A queue that is converting a value has a slot for its turn, and holds back no other queue for it.
     const first = busy.find(({ credit, jobs }) => credit >= JOBS_PER_TURN && jobs.converting === 0) ?? busy[0];
     if (first === undefined) return Number.POSITIVE_INFINITY;
-    if (first === lane && first !== busy[0]) return Math.floor(lane.credit / JOBS_PER_TURN);
+    if (first === tier && first !== busy[0]) return Math.floor(tier.credit / JOBS_PER_TURN);
     // An empty queue before all busy ones keeps its long polls, so that its next job is noticed at once.
     const isFirst =
-      first === lane || (!busy.includes(lane) && this.#lanes.indexOf(lane) < this.#lanes.indexOf(busy[0]!));
+      first === tier || (!busy.includes(tier) && this.#tiers.indexOf(tier) < this.#tiers.indexOf(busy[0]!));
     return isFirst ? Number.POSITIVE_INFINITY : 0;
   }
 
@@ -125,37 +125,37 @@ export class PrioritizedJobs<V, K> {
   }
 
   changed(): void {
-    for (const { jobs } of this.#lanes) jobs.changed();
+    for (const { jobs } of this.#tiers) jobs.changed();
   }
 
   setPaused(isPaused: boolean): void {
-    for (const { jobs } of this.#lanes) jobs.setPaused(isPaused);
+    for (const { jobs } of this.#tiers) jobs.setPaused(isPaused);
   }
 
   end(): void {
-    for (const { jobs } of this.#lanes) jobs.end();
+    for (const { jobs } of this.#tiers) jobs.end();
   }
 
   limit(ending: Ending): void {
-    for (const { jobs } of this.#lanes) jobs.limit(ending);
+    for (const { jobs } of this.#tiers) jobs.limit(ending);
   }
 
   get isStopped(): boolean {
-    return this.#lanes.some(({ jobs }) => jobs.isStopped);
+    return this.#tiers.some(({ jobs }) => jobs.isStopped);
   }
 
   get isTimeOver(): boolean {
-    return this.#lanes.some(({ jobs }) => jobs.isTimeOver);
+    return this.#tiers.some(({ jobs }) => jobs.isTimeOver);
   }
 
   /** Every queue gets to return its jobs, even if another one fails to. */
   async leave(): Promise<void> {
-    for (const result of await Promise.allSettled(this.#lanes.map(({ jobs }) => jobs.leave()))) {
+    for (const result of await Promise.allSettled(this.#tiers.map(({ jobs }) => jobs.leave()))) {
       if (result.status === 'rejected') throw result.reason;
     }
   }
 
   stop(why: LogError): void {
-    for (const { jobs } of this.#lanes) jobs.stop(why);
+    for (const { jobs } of this.#tiers) jobs.stop(why);
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Decides when each stored schedule takes its next step. Waiting schedules are in one heap, so an idle leader only
- * compares one time per tick. Due schedules wait in one lane per topic, and the lanes take turns.
+ * compares one time per tick. Due schedules wait in one run queue per topic, and the run queues take turns.
  */
 import { DueQueue } from '../../base/due-queue.ts';
 import { Fifo } from '../../base/fifo.ts';
@@ -13,7 +13,7 @@ export interface Turn {
 
 export interface AgendaParts {
   nowMs(): number;
-  laneOf(name: string): number;
+  runQueueOf(name: string): number;
   /** It must not reject, except for a bug. */
   take(turn: Turn): Promise<void>;
 }
@@ -24,14 +24,14 @@ interface Alarm {
   readonly order: number;
 }
 
-interface Lane {
+interface RunQueue {
   readonly turns: Fifo<Turn>;
   running: number;
 }
 
 /** The steps in progress. A topic that answers slowly can occupy only a part of them. */
 const RUNNING_MAX = 256;
-const RUNNING_PER_LANE_MAX = 64;
+const RUNNING_PER_TOPIC_MAX = 64;
 /** How many alarms leave the heap at a time. */
 const ALARMS_AT_ONCE = 100;
 /** The heap is rebuilt when its outdated alarms outnumber the others by this many. */
@@ -43,10 +43,10 @@ export class Agenda {
   #heapSize = 0;
   /** The alarms of the heap that still count. */
   readonly #alarms = new Map<string, Alarm>();
-  readonly #lanes = new Map<number, Lane>();
-  /** The lanes that have a turn and may start it, in round-robin order. */
+  readonly #runQueues = new Map<number, RunQueue>();
+  /** The run queues that have a turn and may start it, in round-robin order. */
   readonly #ready = new Set<number>();
-  /** The names that wait in a lane. */
+  /** The names that wait in a run queue. */
   readonly #queued = new Set<string>();
   #running = 0;
   #order = 0;
@@ -77,11 +77,11 @@ export class Agenda {
   serve(alarmsMax: number = ALARMS_AT_ONCE): void {
     if (this.#isEnded) return;
     this.#queueDue(alarmsMax);
-    // A set visits what is added during the loop, so each lane returns after the others.
+    // A set visits what is added during the loop, so each run queue returns after the others.
     for (const key of this.#ready) {
       if (this.#running >= RUNNING_MAX) return;
       this.#ready.delete(key);
-      this.#start(key, this.#lanes.get(key)!);
+      this.#start(key, this.#runQueues.get(key)!);
     }
   }
 
@@ -101,30 +101,30 @@ export class Agenda {
       this.#alarms.delete(name);
       if (this.#queued.has(name)) continue;
       this.#queued.add(name);
-      const key = this.#parts.laneOf(name);
-      const lane = this.#lanes.get(key) ?? { turns: new Fifo<Turn>(), running: 0 };
-      lane.turns.push({ name, joinedMs });
-      this.#lanes.set(key, lane);
-      this.#laneChanged(key, lane);
+      const key = this.#parts.runQueueOf(name);
+      const runQueue = this.#runQueues.get(key) ?? { turns: new Fifo<Turn>(), running: 0 };
+      runQueue.turns.push({ name, joinedMs });
+      this.#runQueues.set(key, runQueue);
+      this.#runQueueChanged(key, runQueue);
     }
   }
 
-  #start(key: number, lane: Lane): void {
-    const turn = lane.turns.shift()!;
+  #start(key: number, runQueue: RunQueue): void {
+    const turn = runQueue.turns.shift()!;
     this.#queued.delete(turn.name);
     this.#running += 1;
-    lane.running += 1;
-    this.#laneChanged(key, lane);
+    runQueue.running += 1;
+    this.#runQueueChanged(key, runQueue);
     void this.#parts.take(turn).then(() => {
       this.#running -= 1;
-      lane.running -= 1;
-      this.#laneChanged(key, lane);
+      runQueue.running -= 1;
+      this.#runQueueChanged(key, runQueue);
       this.serve();
     });
   }
 
-  #laneChanged(key: number, { turns, running }: Lane): void {
-    if (turns.length > 0 && running < RUNNING_PER_LANE_MAX) this.#ready.add(key);
-    if (turns.length + running === 0) this.#lanes.delete(key);
+  #runQueueChanged(key: number, { turns, running }: RunQueue): void {
+    if (turns.length > 0 && running < RUNNING_PER_TOPIC_MAX) this.#ready.add(key);
+    if (turns.length + running === 0) this.#runQueues.delete(key);
   }
 }

@@ -15,7 +15,7 @@ import type { Rows } from './rows.ts';
 import { type Outcome, Runs } from './runs.ts';
 
 const ROWS_PER_CHUNK = 2_000;
-/** How many due schedules a tick moves into their lanes. */
+/** How many due schedules a tick moves into their run queues. */
 const ALARMS_PER_TICK = 5_000;
 /** The least time between two passes over all schedules, and between two reports of the gauges. */
 const PASS_MS = 1_000;
@@ -40,7 +40,7 @@ export class Runner {
     this.#passes = new Background(context.env.logger, 'the stored schedules were not examined');
     this.#agenda = new Agenda({
       nowMs: () => context.env.clock.nowMs(),
-      laneOf: (name) => rows.table.rows.get(name)?.definition.groupId ?? 0,
+      runQueueOf: (name) => rows.table.rows.get(name)?.definition.groupId ?? 0,
       take: (turn) => rows.exclusively(turn.name, () => this.#take(turn)),
     });
   }

@@ -1,11 +1,11 @@
 /**
  * The commits that the leader of a home is running. A commit has five steps:
  *
- *   1. Store: the home stores the commit with a lane and a serial. Its batches and positions no longer change.
- *   2. Hold: the group's coordinator checks the consumer, and stores its verdict under that lane and serial.
- *   3. Publish: each target gets its batch from the producer of the lane, with the serial as its epoch.
+ *   1. Store: the home stores the commit with a slot and a serial. Its batches and positions no longer change.
+ *   2. Hold: the group's coordinator checks the consumer, and stores its verdict under that slot and serial.
+ *   3. Publish: each target gets its batch from the producer of the slot, with the serial as its epoch.
  *   4. Settle: the coordinator saves the positions. Until then, it hands their partitions to nobody.
- *   5. Finish: the home frees the lane and the parcel.
+ *   5. Finish: the home frees the slot and the parcel.
  *
  * After any failure, this leader or the next one repeats steps 2 to 5. The coordinator repeats its verdict, and the
  * targets find duplicates. Both ignore an earlier serial, so a delayed request does no harm.
@@ -15,7 +15,7 @@ import { sleep } from '../../base/sleep.ts';
 import type { Context } from '../../broker/feature.ts';
 import type { Claim, CommitId, HoldResult } from '../../machines/index.ts';
 import type { Home } from './home.ts';
-import { type Commit, LANES, type Part } from './machine/index.ts';
+import { type Commit, type Part, SLOTS } from './machine/index.ts';
 import { Publisher } from './publisher.ts';
 
 /** The coordinators of groups. */
@@ -53,9 +53,9 @@ export class Commits {
 
   /** Runs steps 2 to 5. @returns undefined if this leader cannot tell the result. */
   async complete(commit: Commit): Promise<HoldResult | undefined> {
-    const { lane, serial, claim, parts } = commit;
+    const { slot, serial, claim, parts } = commit;
     const home = this.#home;
-    const id = { lane: home.partition * LANES + lane, serial };
+    const id = { slot: home.partition * SLOTS + slot, serial };
     const run: RunningCommit = { commit, startedMs: this.#context.env.clock.monotonicMs(), failures: new Map() };
     this.running.add(run);
     const held = await this.#insist(run, 'coordinator', () => this.#positions.hold(id, claim));
@@ -67,7 +67,7 @@ export class Commits {
     if (held === undefined || home.isEnded) return undefined;
     home.uncache(commit.index);
     // The client need not wait, because its next command follows this one in the log.
-    void this.#insist(run, 'home', () => home.propose({ kind: 'finish', lane, serial }));
+    void this.#insist(run, 'home', () => home.propose({ kind: 'finish', slot, serial }));
     return held.isSuperseded ? undefined : held;
   }
 

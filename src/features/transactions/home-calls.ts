@@ -77,8 +77,8 @@ export function homeCallsOf(
       await leader.home.confirm();
       return { transactions: transactionsOf(context, leader) };
     },
-    drop: async ({ partition, dropTopicId, ...id }) => ({
-      records: await dropStalled(context, leaderOf(partition), id, dropTopicId),
+    drop: async ({ partition, lane, serial, dropTopicId }) => ({
+      records: await dropStalled(context, leaderOf(partition), { slot: lane, serial }, dropTopicId),
     }),
   });
   return { topic, server, requests: new LeaderRequests(context, server, CALLS) };

@@ -2,14 +2,14 @@
 import type { Claim } from '../../machines/index.ts';
 import type { Commits } from './commits.ts';
 import type { Home } from './home.ts';
-import { type Content, LANES } from './machine/index.ts';
+import { type Content, SLOTS } from './machine/index.ts';
 
 /** A home whose unfinished transactions keep this much of its log begins no further transaction. */
 export const HOME_BYTES_MAX: number = 4 * 1024 * 1024 * 1024;
 
-/** Whether step 1 has to wait, so that no input, target or group takes all lanes while it is stalled. */
+/** Whether step 1 has to wait, so that no input, target or group takes all slots while it is stalled. */
 export function awaitsRoom(home: Home, { running }: Pick<Commits, 'running'>, { claim, parts }: Content): boolean {
-  if (home.keptBytes > HOME_BYTES_MAX || home.machine.commits.size === LANES) return true;
+  if (home.keptBytes > HOME_BYTES_MAX || home.machine.commits.size === SLOTS) return true;
   for (const other of home.proposed) if (other.kind === 'commit' && isSameInput(claim, other.claim)) return true;
   const targets = new Set<unknown>(parts.map(({ target }) => target));
   for (const { commit, failures } of running) {

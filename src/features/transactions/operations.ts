@@ -16,7 +16,7 @@ import {
   type TransactionList,
 } from '../../protocol/index.ts';
 import type { HomeCalls } from './home-calls.ts';
-import { LANES } from './machine/index.ts';
+import { SLOTS } from './machine/index.ts';
 import { nameOfCommit, parseCommit } from './status.ts';
 
 /** The holds of all coordinators. */
@@ -46,8 +46,8 @@ export class TransactionOperations {
     );
     const known = homes.answers.flatMap(({ head }) => head.transactions).sort((a, b) => b.ageMs! - a.ageMs!);
     const running = new Set(known.map(({ commit }) => commit));
-    const hasAnswered = ({ lane }: GroupHold): boolean =>
-      !homes.missing.some(({ partition }) => partition === Math.floor(lane / LANES));
+    const hasAnswered = ({ slot }: GroupHold): boolean =>
+      !homes.missing.some(({ partition }) => partition === Math.floor(slot / SLOTS));
     const suspects = new Set(
       before.answers
         .filter(hasAnswered)
@@ -64,15 +64,15 @@ export class TransactionOperations {
   }
 
   async resolveTransaction({ commit, drop }: FieldsOf<'resolveTransaction'>): Promise<ResultOf<'resolveTransaction'>> {
-    const { lane, serial } = parseCommit(commit);
-    const home = (await this.#sources())[Math.floor(lane / LANES)];
+    const { slot, serial } = parseCommit(commit);
+    const home = (await this.#sources())[Math.floor(slot / SLOTS)];
     if (home === undefined) throw noCommit(commit);
     if (drop === undefined) {
-      await this.#keepers.dropHold({ lane, serial, group: await this.#groupOfLost(commit) });
+      await this.#keepers.dropHold({ slot, serial, group: await this.#groupOfLost(commit) });
       return { records: 0 };
     }
     const dropTopicId = this.#context.routes.topic({ name: drop }).id;
-    const call = { partition: home.partition, lane: lane % LANES, serial, dropTopicId };
+    const call = { partition: home.partition, lane: slot % SLOTS, serial, dropTopicId };
     return (await this.#homes.requests.send(home.groupId, 'drop', call, this.#deadlineMs)).head;
   }
 

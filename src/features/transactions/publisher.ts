@@ -4,7 +4,7 @@
  */
 import type { Caller } from '../../broker/api.ts';
 import type { Context } from '../../broker/feature.ts';
-import { laneProducer } from '../../partition/index.ts';
+import { slotProducer } from '../../partition/index.ts';
 import { LogError } from '../../protocol/index.ts';
 import { Allowance } from './allowance.ts';
 import type { Home } from './home.ts';
@@ -40,7 +40,7 @@ export class Publisher {
   /** Whether the target was deleted, or an operator has given up its part. Only `drop` replaces a stored commit. */
   #isDropped(commit: Commit, target: number): boolean {
     if (this.#context.host.catalog.isDeleted(target)) return true;
-    const stored = this.#home.machine.commits.get(commit.lane);
+    const stored = this.#home.machine.commits.get(commit.slot);
     return (
       stored !== commit && stored?.serial === commit.serial && stored.parts.every((part) => part.target !== target)
     );
@@ -48,7 +48,7 @@ export class Publisher {
 
   async #append(commit: Commit, part: Part): Promise<void> {
     if (this.#home.isEnded) throw new LogError('NOT_LEADER');
-    const { lane, serial } = commit;
+    const { slot, serial } = commit;
     const batch = await this.#home.read(commit, part);
     const { host, produce, usages } = this.#context;
     const topic = host.catalog.topicOfGroup(part.target);
@@ -57,7 +57,7 @@ export class Publisher {
       topic: { id: topic.id },
       partition: host.catalog.partitionOf(part.target)!.partition,
       batch,
-      producer: { sequence: 0, ...laneProducer(this.#home.groupId, lane, serial) },
+      producer: { sequence: 0, ...slotProducer(this.#home.groupId, slot, serial) },
       redirect: false,
       isAnywhere: true,
       timeoutMs: APPEND_MS,

@@ -12,18 +12,18 @@ import { stalledRunsOf } from './status.ts';
 export async function dropStalled(
   context: Context,
   leader: TransactionLeader,
-  { lane, serial }: CommitId,
+  { slot, serial }: CommitId,
   topicId: number,
 ): Promise<number> {
   const { home } = leader;
   await home.confirm();
-  const run = stalledRunsOf(context, leader).find(({ commit }) => commit.lane === lane && commit.serial === serial);
-  const parts = (home.machine.commits.get(lane)?.parts ?? []).filter(
+  const run = stalledRunsOf(context, leader).find(({ commit }) => commit.slot === slot && commit.serial === serial);
+  const parts = (home.machine.commits.get(slot)?.parts ?? []).filter(
     ({ target }) => run?.failures.has(target) && context.host.catalog.topicOfGroup(target)?.id === topicId,
   );
   if (parts.length === 0) {
     throw new LogError('NOT_FOUND', 'That commit is not stalled at that topic.');
   }
-  await home.propose({ kind: 'drop', lane, serial, targets: parts.map(({ target }) => target) });
+  await home.propose({ kind: 'drop', slot, serial, targets: parts.map(({ target }) => target) });
   return parts.reduce((sum, { count }) => sum + count, 0);
 }

@@ -6,20 +6,20 @@ import { LogError, type TransactionInfo } from '../../protocol/index.ts';
 import type { Party, RunningCommit } from './commits.ts';
 import type { TransactionLeader } from './leader.ts';
 import { HOME_BYTES_MAX } from './limits.ts';
-import { type Content, LANES } from './machine/index.ts';
+import { type Content, SLOTS } from './machine/index.ts';
 
 /** A commit of this age counts as stalled while one of its steps fails. An election takes less time. */
 const STALLED_MS = 10_000;
 
-/** @param id Its lane counts across all homes, as it does for coordinators. */
-export function nameOfCommit({ lane, serial }: CommitId): string {
-  return `${lane}-${serial}`;
+/** @param id Its slot counts across all homes, as it does for coordinators. */
+export function nameOfCommit({ slot, serial }: CommitId): string {
+  return `${slot}-${serial}`;
 }
 
 /** @throws LogError INVALID */
 export function parseCommit(name: string): CommitId {
-  const [, lane, serial] = /^(\d{1,9})-(\d{1,15})$/.exec(name) ?? [];
-  if (lane !== undefined) return { lane: Number(lane), serial: Number(serial) };
+  const [, slot, serial] = /^(\d{1,9})-(\d{1,15})$/.exec(name) ?? [];
+  if (slot !== undefined) return { slot: Number(slot), serial: Number(serial) };
   throw new LogError('INVALID', 'commit must be two numbers with a hyphen, as logdrive transaction ls shows it.');
 }
 
@@ -35,10 +35,10 @@ export function describeCommit(context: Context, { home }: TransactionLeader, ru
   const { commit, startedMs, failures } = run;
   const [failure] = isStalled(context, run) ? failures : [];
   // The stored commit lacks the parts that an operator has dropped.
-  const stored = home.machine.commits.get(commit.lane);
+  const stored = home.machine.commits.get(commit.slot);
   return {
     state: failure === undefined ? 'committing' : 'stalled',
-    commit: nameOfCommit({ lane: home.partition * LANES + commit.lane, serial: commit.serial }),
+    commit: nameOfCommit({ slot: home.partition * SLOTS + commit.slot, serial: commit.serial }),
     ...describeContent(context, stored?.serial === commit.serial ? stored : commit),
     ageMs: Math.floor(context.env.clock.monotonicMs() - startedMs),
     cause: failure && causeOf(context, ...failure),

@@ -3,14 +3,14 @@
  * deleted and set again, but each time it leaves a hole at its front. The search for the oldest row would then pass up
  * to a hundred thousand holes for every applied entry. So the order is a linked list.
  *
- * The latest row of each lane of transactions is outside that order, so it never expires and is never evicted: a
+ * The latest row of each slot of transactions is outside that order, so it never expires and is never evicted: a
  * commit can stall for any time, and the next leader of its home then publishes all its batches again.
  *
  * Rows are never changed, only replaced.
  */
 
 import { type BatchWindow, batchesIn } from './batch-window.ts';
-import { laneOf } from './lane-producers.ts';
+import { slotOf } from './slot-producers.ts';
 
 /** The state of one producer after one entry. */
 export interface ProducerRow {
@@ -32,7 +32,7 @@ interface Link {
 
 export class ProducerRows {
   readonly #links = new Map<string, Link>();
-  #lanes: Map<string, ProducerRow> | undefined;
+  #slots: Map<string, ProducerRow> | undefined;
   #oldest: Link | undefined;
   #newest: Link | undefined;
   /** The number of batches in all rows, from which the size of a snapshot follows. */
@@ -53,21 +53,21 @@ export class ProducerRows {
   }
 
   get(id: string): ProducerRow | undefined {
-    const ofLane = this.#lanes?.get(laneOf(id) ?? '');
-    return ofLane?.id === id ? ofLane : this.#links.get(id)?.row;
+    const ofSlot = this.#slots?.get(slotOf(id) ?? '');
+    return ofSlot?.id === id ? ofSlot : this.#links.get(id)?.row;
   }
 
   /** Replaces the row with the same id, and makes it the newest. */
   put(row: ProducerRow): void {
-    const lane = laneOf(row.id);
-    if (lane === undefined || row.id < (this.#lanes?.get(lane)?.id ?? '')) this.#putInOrder(row);
-    else this.#putOfLane(lane, row);
+    const slot = slotOf(row.id);
+    if (slot === undefined || row.id < (this.#slots?.get(slot)?.id ?? '')) this.#putInOrder(row);
+    else this.#putOfSlot(slot, row);
   }
 
-  #putOfLane(lane: string, row: ProducerRow): void {
-    this.#lanes ??= new Map();
-    const before = this.#lanes.get(lane);
-    this.#lanes.set(lane, row);
+  #putOfSlot(slot: string, row: ProducerRow): void {
+    this.#slots ??= new Map();
+    const before = this.#slots.get(slot);
+    this.#slots.set(slot, row);
     this.#batches += batchesIn(row.batches);
     if (before === undefined) return;
     this.#batches -= batchesIn(before.batches);
@@ -100,7 +100,7 @@ export class ProducerRows {
     this.#unlink(link);
   }
 
-  /** The current rows: those of lanes, and then the others, oldest first. */
+  /** The current rows: those of slots, and then the others, oldest first. */
   list(): ProducerRow[] {
     const rows = new Array<ProducerRow>(this.size);
     let at = 0;
@@ -108,7 +108,7 @@ export class ProducerRows {
       rows[at] = link.row;
       at += 1;
     }
-    return this.#lanes === undefined ? rows : [...this.#lanes.values()].concat(rows);
+    return this.#slots === undefined ? rows : [...this.#slots.values()].concat(rows);
   }
 
   #unlink(link: Link): void {

@@ -12,7 +12,8 @@ import { Led, TOPIC } from './support/led.ts';
 
 const ROW = { topicId: TOPIC, partition: 0, next: 5, term: 0, note: '', grant: 0, from: 0 };
 const CLAIM: Claim = { group: 'g', consumer: 'a', rows: [ROW] };
-const ID = { group: 'g', lane: 3, serial: 10 };
+/** Commands have the field `slot`, and requests have `lane`. */
+const ID = { group: 'g', slot: 3, lane: 3, serial: 10 };
 const hold = (led: Led, more = {}) => led.wait(led.ask({ kind: 'hold', ...ID, claim: CLAIM, ...more }));
 const settle = (led: Led, more = {}) => led.wait(led.ask({ kind: 'settle', ...ID, ...more }));
 const positionIn = (machine: Coordinator) => rowOf(machine.group('g')!, ROW)?.position?.next;
@@ -31,7 +32,7 @@ test('nothing else changes a held position or its group, also after a snapshot',
   const apply = (command: CoordinatorCommand) =>
     machine.apply(encodeCommand(command), { index: 9, appendTimeMs: 9 }).kind;
   const group = 'g';
-  expect(apply({ kind: 'hold', ...ID, lane: 4, verdict: 'held', claim })).toBe('held');
+  expect(apply({ kind: 'hold', ...ID, slot: 4, verdict: 'held', claim })).toBe('held');
   apply({ kind: 'remove', group, consumers: ['a'] });
   expect(apply({ kind: 'save', group, consumer: '', rows: [{ ...ROW, ifWas: undefined }] })).toBe('held');
   expect(apply({ kind: 'delete-positions', group, rows: [ROW] })).toBe('held');

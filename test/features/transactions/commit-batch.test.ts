@@ -172,7 +172,7 @@ test('removes spent parcels after a minute, and not after each commit', async ()
   expect(await segments()).toEqual([]);
 });
 
-test('a stalled commit takes one lane, blocks no other target, and survives a restart of all nodes', async () => {
+test('a stalled commit takes one slot, blocks no other target, and survives a restart of all nodes', async () => {
   const cluster = await withTopics(THREE);
   await cluster.createTopic('lone', { replicas: 1 });
   const down = (await leaderOf(cluster, 'lone'))!;

@@ -10,7 +10,7 @@ import {
   COMMAND,
   type Command,
   type Content,
-  LANES,
+  SLOTS,
   TransactionMachine,
 } from '../../../src/features/transactions/machine/index.ts';
 import { Publisher } from '../../../src/features/transactions/publisher.ts';
@@ -27,7 +27,7 @@ const ROW = { topicId: 1, partition: 2, next: 9, term: 3, grant: 4, from: 6 };
 const CLAIM = { group: 'g', consumer: 'c', rows: [ROW] };
 const COMMIT = { kind: 'commit', parts: [HEAD], claim: CLAIM } as const;
 const OF_OTHER_GROUP = { ...COMMIT, claim: { ...CLAIM, group: 'other' } };
-const FINISH = { kind: 'finish', lane: 0, serial: 1_000 } as const;
+const FINISH = { kind: 'finish', slot: 0, serial: 1_000 } as const;
 
 function led(keptBytes = 0) {
   const [time, machine] = [new SimTime(), new TransactionMachine()];
@@ -70,7 +70,7 @@ test('a batch for a deleted target is not committed without its output', () => {
   expect(awaitsTopic(context, { ...COMMIT, parts: [HEAD, { ...HEAD, target: DELETED }] })).toBe(true);
 });
 
-test('the retry of a batch that is still being proposed takes no lane', async () => {
+test('the retry of a batch that is still being proposed takes no slot', async () => {
   const { home, delays } = led();
   const proposed = home.propose(COMMIT);
   expect([delays(COMMIT), delays(OF_OTHER_GROUP)]).toEqual([true, false]);
@@ -86,7 +86,7 @@ test('a snapshot is encoded in chunks', () => {
 
 test('publishing has bounded memory, and retries take none from first attempts', async () => {
   const { time, counts, publisher } = led();
-  const commit = { lane: 0, serial: 1, index: 1, parts: [], claim: CLAIM };
+  const commit = { slot: 0, serial: 1, index: 1, parts: [], claim: CLAIM };
   const part = { ...HEAD, bytes: MIB, at: 0 };
   for (const isRetry of [true, false]) for (let n = 0; n < 50; n += 1) void publisher.publish(commit, part, isRetry);
   await time.advance(1);
@@ -95,7 +95,7 @@ test('publishing has bounded memory, and retries take none from first attempts',
 
 test.each([false, true])('topics that hang delay no batch for another topic (retries: %s)', async (isRetry) => {
   const { time, counts, publisher } = led();
-  const commit = { lane: 0, serial: 1, index: 1, parts: [], claim: CLAIM };
+  const commit = { slot: 0, serial: 1, index: 1, parts: [], claim: CLAIM };
   const part = { ...HEAD, bytes: 4 * MIB, at: 0 };
   for (let n = 0; n < 30; n += 1) void publisher.publish(commit, { ...part, target: 10 + (n % 3) }, isRetry);
   await time.advance(1);
@@ -120,16 +120,16 @@ test('a target that accepts batches again delays no commit while the rest is pub
   expect([commits.running.size, awaitsRoom(home, commits, COMMIT)]).toEqual([1, false]);
 });
 
-test('without a free lane, a commit waits before its records are stored', () => {
+test('without a free slot, a commit waits before its records are stored', () => {
   const { delays, apply } = led();
-  for (let n = 1; n < LANES; n += 1) apply(COMMIT);
+  for (let n = 1; n < SLOTS; n += 1) apply(COMMIT);
   expect(delays(COMMIT)).toBe(false);
   apply(COMMIT);
   expect(delays(COMMIT)).toBe(true);
 });
 
 test('drop keeps its bytes', () => {
-  const bytes = encode(COMMAND, { kind: 'drop', lane: 1, serial: 2, targets: [3] });
+  const bytes = encode(COMMAND, { kind: 'drop', slot: 1, serial: 2, targets: [3] });
   expect(Buffer.from(bytes).toString('hex')).toBe('0300000000000000010000000000000002000000010000000000000003');
 });
 
@@ -139,7 +139,7 @@ test('commands and states keep their bytes, also on a replica that starts from a
     COMMIT,
     { ...OF_OTHER_GROUP, parts: [HEAD, { ...HEAD, target: 6 }] },
     FINISH,
-    { kind: 'drop', lane: 1, serial: 1_000, targets: [HEAD.target] },
+    { kind: 'drop', slot: 1, serial: 1_000, targets: [HEAD.target] },
   ];
   const { machine, apply } = led();
   const lines = commands.map((command, at) => {

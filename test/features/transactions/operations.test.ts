@@ -91,7 +91,7 @@ test('resolve clears a hold whose commit is lost, and the group repeats its inpu
 
 test('a commit that ends during a list is not lost', async () => {
   await billing.commit(BOTH);
-  const hold = { group: 'billing', lane: 0, serial: 1 };
+  const hold = { group: 'billing', slot: 0, serial: 1 };
   vi.spyOn(Groups.prototype, 'listHolds').mockResolvedValueOnce({ answers: [hold], missing: [] });
   expect(await listed()).toEqual([]);
 });
@@ -105,7 +105,7 @@ test('a list names the partitions that it could not ask', async () => {
 test('a list that asks the coordinators twice names a missing one once', async () => {
   await billing.commit(BOTH);
   vi.spyOn(Groups.prototype, 'listHolds').mockImplementation(async () => ({
-    answers: [{ group: 'billing', lane: 0, serial: 1 }],
+    answers: [{ group: 'billing', slot: 0, serial: 1 }],
     missing: [{ partition: 3, reason: 'no leader' }],
   }));
   expect((await billing.run('listTransactions', {})).missing).toHaveLength(1);

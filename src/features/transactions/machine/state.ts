@@ -1,5 +1,5 @@
 /**
- * The snapshot of a partition of `.transactions`: a version byte, and then the serials of the lanes and the running
+ * The snapshot of a partition of `.transactions`: a version byte, and then the serials of the slots and the running
  * commits. Each list begins with its length (u32).
  */
 import { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';

@@ -18,7 +18,7 @@ import {
   type Status,
 } from '../wire/errors.ts';
 import type { Requests, Responses } from '../wire/messages.ts';
-import { AppendLanes } from './append-lanes.ts';
+import { AppendSequencers } from './append-sequencers.ts';
 import { producerOf, storedForm } from './batches.ts';
 
 export const APPEND_RATES: readonly QuotaRate[] = ['requestsPerSecond', 'appendBytesPerSecond'];
@@ -69,7 +69,7 @@ export const PRODUCER_HANDLERS: Handlers<'InitProducerId'> = checked({
 /** The appends of one connection. */
 export class Producers {
   readonly #pipelines = new Map<string, Pipeline>();
-  readonly #lanes = new AppendLanes();
+  readonly #sequencers = new AppendSequencers();
   #inFlight = 0;
   #awaitsWindow = false;
   /** The uncompressed size of the appends that the present request has begun. */
@@ -149,7 +149,7 @@ export class Producers {
       const request = { topic, partition: index, batch, arrival, producer, shortSequence, redirect };
       const { baseOffset = -1, recordCount } = await (redirect
         ? call.api.append(request)
-        : this.#lanes.append(sent.key, leader, { request, call, mayRetry: sent.mayRetry }));
+        : this.#sequencers.append(sent.key, leader, { request, call, mayRetry: sent.mayRetry }));
       pipeline?.succeed(producer!);
       call.metrics.observe('logdrive_append_seconds', (call.env.clock.monotonicMs() - startMs) / 1_000, FACE);
       call.metrics.add('logdrive_append_records_total', recordCount, FACE);

@@ -2,10 +2,10 @@
  * Decides when a connection may read the rest of a request. The connection reserves the request's size, and pauses
  * until that fits. Closing it instead would let producers evict each other forever, and repeat their records.
  *
- * The reservations of a lane never exceed its capacity. Together, the lanes stay below NODE_HALF_SENT_BYTES_MAX, which
+ * A size class never reserves more than its capacity. Together, the classes stay below NODE_HALF_SENT_BYTES_MAX, which
  * still counts every byte. A request that makes no progress loses its reservation to one that waits.
  *
- * The requests for a stuck partition keep their reservations, and can fill a lane. A lane therefore has spare
+ * The requests for a stuck partition keep their reservations, and can fill a class. A class therefore has spare
  * capacity, in which each topic can have one request that skips the queue.
  */
 import assert from 'node:assert';
@@ -16,7 +16,7 @@ import { ORDINARY_REQUEST_BYTES_MAX, REQUEST_BYTES_MAX } from './buffers.ts';
 const TICK_MS = 250;
 const MiB = 1024 * 1024;
 
-interface LaneRules {
+interface SizeClassRules {
   readonly requestBytesMax: number;
   readonly capacityBytes: number;
   readonly spareBytes: number;
@@ -28,8 +28,8 @@ interface LaneRules {
   readonly evicts: boolean;
 }
 
-/** A request takes the first lane that allows its size, so that a few large requests hold up no small requests. */
-const LANES: readonly LaneRules[] = [
+/** A request takes the first class that allows its size, so that a few large requests hold up no small requests. */
+const SIZE_CLASSES: readonly SizeClassRules[] = [
   // By default, Java's client and librdkafka send about 1 MiB at most.
   { requestBytesMax: 2 * MiB, capacityBytes: 48 * MiB, spareBytes: 16 * MiB, idleTicksMax: 2, evicts: false },
   {
@@ -74,20 +74,20 @@ interface Claim {
 }
 
 export class RequestBudget {
-  readonly #lanes: readonly Lane[];
+  readonly #classes: readonly SizeClass[];
 
   constructor(timers: Timers) {
-    this.#lanes = LANES.map((rules) => new Lane(timers, rules));
+    this.#classes = SIZE_CLASSES.map((rules) => new SizeClass(timers, rules));
   }
 
   reserve(bytes: number, sender: Sender): Reservation {
-    return this.#lanes.find((lane) => lane.allows(bytes))!.reserve(bytes, sender);
+    return this.#classes.find((each) => each.allows(bytes))!.reserve(bytes, sender);
   }
 }
 
-class Lane {
+class SizeClass {
   readonly #timers: Timers;
-  readonly #rules: LaneRules;
+  readonly #rules: SizeClassRules;
   readonly #waiting: Claim[] = [];
   /** The granted claims, with the timers that check their progress. */
   readonly #granted = new Map<Claim, TimerHandle>();
@@ -97,7 +97,7 @@ class Lane {
   #reservedBytes = 0;
   #isNewestNext = false;
 
-  constructor(timers: Timers, rules: LaneRules) {
+  constructor(timers: Timers, rules: SizeClassRules) {
     this.#timers = timers;
     this.#rules = rules;
   }
@@ -107,7 +107,7 @@ class Lane {
   }
 
   reserve(bytes: number, sender: Sender): Reservation {
-    assert(bytes <= this.#rules.capacityBytes, 'a request fits into its empty lane');
+    assert(bytes <= this.#rules.capacityBytes, 'a request fits into its empty class');
     let claim: Claim;
     const granted = new Promise<void>((grant) => {
       claim = { bytes, sender, grant };
@@ -172,7 +172,7 @@ class Lane {
     } else if (wasGranted) this.#reservedBytes -= claim.bytes;
     assert(
       this.#granted.size > 0 || this.#reservedBytes + this.#spareBytes === 0,
-      'an empty lane has nothing reserved',
+      'an empty class has nothing reserved',
     );
     this.#grantWaiting();
   }

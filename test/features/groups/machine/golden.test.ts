@@ -70,11 +70,11 @@ const row = { topicId: 7, partition: 0, next: 2 ** 50 + 1, term: 4, grant: 3, fr
 const claim = { group: 'billing', consumer: 'c1', rows: [row] };
 const nextClaim = { ...claim, rows: [{ ...row, from: row.next, next: row.next + 1 }] };
 const OF_TRANSACTIONS: readonly CoordinatorCommand[] = [
-  { kind: 'hold', lane: 1_024, serial: 2 ** 40, verdict: 'held', claim },
-  { kind: 'settle', group: 'billing', lane: 1_024, serial: 2 ** 40 },
-  { kind: 'hold', lane: 0, serial: 1, verdict: 'gone', claim: nextClaim },
-  { kind: 'hold', lane: 2, serial: 1, verdict: 'held', claim },
-  { kind: 'hold', lane: 1, serial: 1, verdict: 'held', claim: nextClaim },
+  { kind: 'hold', slot: 1_024, serial: 2 ** 40, verdict: 'held', claim },
+  { kind: 'settle', group: 'billing', slot: 1_024, serial: 2 ** 40 },
+  { kind: 'hold', slot: 0, serial: 1, verdict: 'gone', claim: nextClaim },
+  { kind: 'hold', slot: 2, serial: 1, verdict: 'held', claim },
+  { kind: 'hold', slot: 1, serial: 1, verdict: 'held', claim: nextClaim },
 ];
 
 function hexOf(bytes: Uint8Array): string {
@@ -113,14 +113,14 @@ test.each([
 });
 
 test('drop-hold keeps its bytes', () => {
-  const bytes = encodeCommand({ kind: 'drop-hold', group: 'g', lane: 1, serial: 2 });
+  const bytes = encodeCommand({ kind: 'drop-hold', group: 'g', slot: 1, serial: 2 });
   expect(Buffer.from(bytes).toString('hex')).toBe('0e000000016700000000000000010000000000000002');
 });
 
-test('drop-hold saves nothing, and the next commit of a lane ends a lost hold in the same way', () => {
-  const lost = encodeCommand({ kind: 'hold', lane: 1, serial: 1, verdict: 'held', claim });
-  const drop = encodeCommand({ kind: 'drop-hold', group: claim.group, lane: 1, serial: 1 });
-  const next = encodeCommand({ kind: 'hold', lane: 1, serial: 2, verdict: 'held', claim: { ...claim, group: 'g' } });
+test('drop-hold saves nothing, and the next commit of a slot ends a lost hold in the same way', () => {
+  const lost = encodeCommand({ kind: 'hold', slot: 1, serial: 1, verdict: 'held', claim });
+  const drop = encodeCommand({ kind: 'drop-hold', group: claim.group, slot: 1, serial: 1 });
+  const next = encodeCommand({ kind: 'hold', slot: 1, serial: 2, verdict: 'held', claim: { ...claim, group: 'g' } });
   const leave = encodeCommand({ kind: 'remove', group: claim.group, consumers: ['c1', 'c2'] });
   // The group has no saved position, so only the hold keeps it.
   const held = [...COMMANDS.slice(0, 3).map(encodeCommand), lost, leave];

@@ -65,7 +65,7 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
     id: 'priorities-reversed',
     mistake: 'Among the jobs with a priority, the lowest starts first.',
     edits: [
-      { file: `${LEADER}/dispatch/priority-lanes.ts`, from: 'b.priority - a.priority', to: 'a.priority - b.priority' },
+      { file: `${LEADER}/dispatch/priority-tiers.ts`, from: 'b.priority - a.priority', to: 'a.priority - b.priority' },
     ],
   },
   {

@@ -92,7 +92,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     id: 'low-priority-starves',
     mistake: 'A queue earns no turns from the jobs of earlier queues.',
-    edits: [{ file: PRIORITIES, from: 'lane.credit + 1 : 0', to: '0 : 0' }],
+    edits: [{ file: PRIORITIES, from: 'tier.credit + 1 : 0', to: '0 : 0' }],
   },
   ...LEASE_MUTANTS,
 ];

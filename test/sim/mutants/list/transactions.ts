@@ -26,10 +26,10 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     ...TRANSFERS,
   },
   {
-    id: 'lane-keeps-its-serial',
-    mistake: 'The next commit of a lane has the same serial, and passes for a repeat.',
+    id: 'slot-keeps-its-serial',
+    mistake: 'The next commit of a slot has the same serial, and passes for a repeat.',
     edits: [
-      edit(MACHINE, 'Math.max((this.#serials[lane] ?? 0) + 1, appendTimeMs)', 'this.#serials[lane] ?? appendTimeMs'),
+      edit(MACHINE, 'Math.max((this.#serials[slot] ?? 0) + 1, appendTimeMs)', 'this.#serials[slot] ?? appendTimeMs'),
     ],
     ...TRANSFERS,
   },
@@ -41,7 +41,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'commit-is-published-twice',
-    mistake: "A commit is published without its lane's producer, so a repeat is stored again.",
+    mistake: "A commit is published without its slot's producer, so a repeat is stored again.",
     edits: [edit(`${FEATURE}/publisher.ts`, 'producer: { sequence', 'unused: { sequence')],
     ...TRANSFERS,
   },
@@ -93,7 +93,7 @@ export const TESTED_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'demoted-target-refuses-its-part',
     mistake: 'A demoted target refuses the records of a running commit.',
-    edits: [edit('src/broker/mirrored-topic.ts', '&& isLaneProducer(producer)', '&& false')],
+    edits: [edit('src/broker/mirrored-topic.ts', '&& isSlotProducer(producer)', '&& false')],
     test: 'test/features/transactions/targets.test.ts',
   },
   {
@@ -109,9 +109,9 @@ export const TESTED_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
     test: 'test/features/transactions/targets.test.ts',
   },
   {
-    id: 'lane-producer-expires',
-    mistake: 'A target forgets the producer of a lane like any other.',
-    edits: [edit('src/partition/state/producer-rows.ts', 'lane === undefined ||', 'true ||')],
+    id: 'slot-producer-expires',
+    mistake: 'A target forgets the producer of a slot like any other.',
+    edits: [edit('src/partition/state/producer-rows.ts', 'slot === undefined ||', 'true ||')],
     test: 'test/partition/producer-table.test.ts',
   },
   {

@@ -2,7 +2,7 @@
  * The records that a queue could dispatch next: retries that are due, and new records in log order. This is the
  * leader's memory and only a hint, because applying a `take` command checks what is really free.
  *
- * Jobs with a priority above 0 wait in PriorityLanes instead, and precede all others. Next come the *unstarted* jobs,
+ * Jobs with a priority above 0 wait in PriorityTiers instead, and precede all others. Next come the *unstarted* jobs,
  * which have had their turn in vain. They keep their place, so that prefetching does not change the order.
  */
 import { type Due, DueQueue } from '../../../../base/due-queue.ts';
@@ -18,7 +18,7 @@ import {
 } from '../../machine/index.ts';
 import type { Block } from './blockers.ts';
 import type { OffsetOfTime } from './due-order.ts';
-import { type LaneJob, PriorityLanes } from './priority-lanes.ts';
+import { PriorityTiers, type TierJob } from './priority-tiers.ts';
 
 export type MayTake = (offset: number) => boolean;
 
@@ -37,7 +37,7 @@ export interface CandidatesParts {
 /** Decides whether a worker gets a job. If not, the caller is responsible for the job. */
 export type IsWanted = (offset: number, record: OpenRecord) => boolean;
 
-/** Where a job of an ordered queue has waited for its key: among the key's records, or in a lane. */
+/** Where a job of an ordered queue has waited for its key: among the key's records, or in a tier. */
 export type Origin = 'record' | 'deferred';
 
 /** One page of the keys that have unfinished jobs. */
@@ -56,14 +56,14 @@ const WINDOW_MS = 10_000;
 const JOBS_AT_ONCE = 2_000;
 
 export class Candidates {
-  protected readonly lanes: PriorityLanes;
+  protected readonly tiers: PriorityTiers;
   protected isEnded = false;
   readonly #parts: CandidatesParts;
   /** The retry that has the turn, but that the last caller could not take. There is at most one. */
   readonly #declined = new Fifo<number>();
   /** Retries that were left out of a response. They have not had their turn, so they go first. */
   readonly #leftOut = new Fifo<number>();
-  /** Jobs without a lane that found no handler, or did not fit into a response. `order` is their offset. */
+  /** Jobs without a tier that found no handler, or did not fit into a response. `order` is their offset. */
   readonly #unstarted = new DueQueue<Due>();
   /** The unstarted jobs with a priority that an earlier leader has left, youngest first, until they are loaded. */
   readonly #unloaded: number[] = [];
@@ -80,34 +80,34 @@ export class Candidates {
   #lookup: { readonly offset: number; readonly untilMs: number } | undefined;
   /** The new records below this offset have been chosen or dispatched. */
   #cursor = 0;
-  /** Whether lane 0 has the next turn among the retries. */
-  #favorsLane = false;
+  /** Whether tier 0 has the next turn among the retries. */
+  #favorsTier = false;
   /** Whether the first load may still find a job with a priority. */
   #mayMissUrgent: boolean;
   #isFiling = false;
   /** The time at which due jobs were last promoted. */
   #promotedMs = 0;
-  /** The time up to which jobs in the lanes count as due. */
+  /** The time up to which jobs in the tiers count as due. */
   #filedMs = 0;
 
   constructor(parts: CandidatesParts) {
     this.#parts = parts;
-    this.lanes = new PriorityLanes({
+    this.tiers = new PriorityTiers({
       keyOf: (offset) => this.turnKeyOf(offset),
       holdsKey: (offset) => this.holdsKey(offset),
-      isCurrent: (offset, priority) => this.isInLane(offset, priority),
+      isCurrent: (offset, priority) => this.isInTier(offset, priority),
       mayStart: (offset, keyHash) => this.mayStart(offset, keyHash),
     });
     const queue = parts.queue();
     this.#mayMissUrgent = parts.hasOptions?.() === true || queue?.hasStandings === true;
     for (const [offset, record] of queue?.open ?? []) {
       if (record.worker !== undefined) continue;
-      const lane = queue?.priorityOf(offset) || undefined;
+      const tier = queue?.priorityOf(offset) || undefined;
       if (isUnstarted(record)) {
-        if (lane === undefined) this.#unstarted.push({ dueMs: 0, order: offset });
+        if (tier === undefined) this.#unstarted.push({ dueMs: 0, order: offset });
         else this.#unloaded.push(offset);
-      } else if (lane !== undefined && record.dueMs === 0) this.lanes.putBack(offset, lane);
-      else this.#addDelayed(offset, record.dueMs, lane);
+      } else if (tier !== undefined && record.dueMs === 0) this.tiers.putBack(offset, tier);
+      else this.#addDelayed(offset, record.dueMs, tier);
     }
     this.#unloaded.sort((a, b) => b - a);
   }
@@ -119,7 +119,7 @@ export class Candidates {
 
   /** Adds a job that has had its turn without starting, in front of the others of its priority. */
   addUnstarted(offset: number): void {
-    if (!this.putBackInLane(offset)) this.#unstarted.push({ dueMs: 0, order: offset });
+    if (!this.putBackInTier(offset)) this.#unstarted.push({ dueMs: 0, order: offset });
   }
 
   /** What a leased job was before, if it can be that again without holding its key. See the settlement `unlease`. */
@@ -143,12 +143,12 @@ export class Candidates {
     const { offset: seen = 0, untilMs = 0 } = this.#lookup ?? {};
     const knownUntilMs = offset < seen ? untilMs : this.#knownUntilMs;
     if (dueMs >= knownUntilMs && queue?.postponed.has(offset) === true) return;
-    const lane = this.laneOf(offset);
-    if (dueMs !== 0) this.#addDelayed(offset, dueMs, lane);
-    else if (lane === undefined) this.#returned.push(offset);
+    const tier = this.tierOf(offset);
+    if (dueMs !== 0) this.#addDelayed(offset, dueMs, tier);
+    else if (tier === undefined) this.#returned.push(offset);
     // An open job was returned or lost, and keeps its place.
-    else if (queue?.open.has(offset) === true) this.lanes.putBack(offset, lane);
-    else this.lanes.arrivalsOf(lane).add(offset, this.#dueSinceOf(offset));
+    else if (queue?.open.has(offset) === true) this.tiers.putBack(offset, tier);
+    else this.tiers.arrivalsOf(tier).add(offset, this.#dueSinceOf(offset));
   }
 
   /** 0 if only the log on disk knows it. */
@@ -157,9 +157,9 @@ export class Candidates {
     return dueMs || readyMs || (this.#parts.cachedAppendTimeOf(offset) ?? 0);
   }
 
-  #addDelayed(offset: number, dueMs: number, lane: number | undefined): void {
-    if (lane === undefined) this.#delayed.push({ dueMs, order: offset });
-    else this.lanes.arrivalsOf(lane).addDelayed(offset, dueMs);
+  #addDelayed(offset: number, dueMs: number, tier: number | undefined): void {
+    if (tier === undefined) this.#delayed.push({ dueMs, order: offset });
+    else this.tiers.arrivalsOf(tier).addDelayed(offset, dueMs);
   }
 
   /** Whether the job is parked, and waits among the new records of its key. Otherwise it is like a due retry. */
@@ -177,30 +177,30 @@ export class Candidates {
     return [];
   }
 
-  /** The priority of the lane in which a job waits. Undefined if it waits in the lists of this class. */
-  protected laneOf(offset: number): number | undefined {
+  /** The priority of the tier in which a job waits. Undefined if it waits in the lists of this class. */
+  protected tierOf(offset: number): number | undefined {
     const queue = this.#parts.queue();
     return (queue?.isDispatched(offset) === true && queue.priorityOf(offset)) || undefined;
   }
 
-  /** Puts a chosen job back in front of its lane. @returns false if it has no lane. */
-  protected putBackInLane(offset: number): boolean {
-    const lane = this.laneOf(offset);
-    if (lane !== undefined) this.lanes.putBack(offset, lane);
-    return lane !== undefined;
+  /** Puts a chosen job back in front of its tier. @returns false if it has no tier. */
+  protected putBackInTier(offset: number): boolean {
+    const tier = this.tierOf(offset);
+    if (tier !== undefined) this.tiers.putBack(offset, tier);
+    return tier !== undefined;
   }
 
-  /** See LaneParts.isCurrent(). A job that belongs elsewhere by now is moved there. */
-  protected isInLane(offset: number, priority: number): boolean {
+  /** See TierParts.isCurrent(). A job that belongs elsewhere by now is moved there. */
+  protected isInTier(offset: number, priority: number): boolean {
     const record = this.#parts.queue()?.find(offset);
     if (record === undefined || !isFree(record)) return false;
     const isDue = record.dueMs <= this.#filedMs;
-    if (isDue && this.laneOf(offset) === priority) return true;
+    if (isDue && this.tierOf(offset) === priority) return true;
     this.#place(offset, isDue ? 0 : record.dueMs);
     return false;
   }
 
-  /** See LaneParts.keyOf(). */
+  /** See TierParts.keyOf(). */
   protected turnKeyOf(_offset: number): number {
     return 0;
   }
@@ -224,11 +224,11 @@ export class Candidates {
   }
 
   /** The next job with a priority above 0, or else an unstarted one. While that is unknown, no other job may start. */
-  nextUrgent(): LaneJob | 'unknown' | undefined {
-    return this.#mayMissUrgent ? 'unknown' : (this.lanes.next(1) ?? this.#nextUnstarted());
+  nextUrgent(): TierJob | 'unknown' | undefined {
+    return this.#mayMissUrgent ? 'unknown' : (this.tiers.next(1) ?? this.#nextUnstarted());
   }
 
-  #nextUnstarted(): LaneJob | undefined {
+  #nextUnstarted(): TierJob | undefined {
     const queue = this.#parts.queue();
     while (queue !== undefined && this.hasKeys && this.#unstarted.first !== undefined) {
       const offset = this.#unstarted.first.order;
@@ -244,7 +244,7 @@ export class Candidates {
   }
 
   /** Takes the job that nextUrgent() has just found. @returns whether it is chosen. */
-  takeUrgent(job: LaneJob, isWanted: IsWanted): boolean {
+  takeUrgent(job: TierJob, isWanted: IsWanted): boolean {
     job.take();
     const record = this.#parts.queue()!.find(job.offset);
     return record === undefined || isWanted(job.offset, record);
@@ -254,8 +254,8 @@ export class Candidates {
   get nextDueMs(): number | undefined {
     if (this.freeCount > 0) return 0;
     const dueMs = this.#delayed.first?.dueMs;
-    if (this.lanes.isUnused) return dueMs;
-    const firstMs = Math.min(dueMs ?? Number.POSITIVE_INFINITY, this.lanes.nextDueMs);
+    if (this.tiers.isUnused) return dueMs;
+    const firstMs = Math.min(dueMs ?? Number.POSITIVE_INFINITY, this.tiers.nextDueMs);
     return Number.isFinite(firstMs) ? firstMs : undefined;
   }
 
@@ -293,7 +293,7 @@ export class Candidates {
 
   protected get freeCount(): number {
     const listed = this.#declined.length + this.#leftOut.length + this.#unstarted.length + this.#returned.length;
-    return listed + this.dueCount + this.lanes.count(this.concurrency);
+    return listed + this.dueCount + this.tiers.count(this.concurrency);
   }
 
   protected get declined(): number | undefined {
@@ -301,7 +301,7 @@ export class Candidates {
   }
 
   protected addLeftOut(offset: number): void {
-    if (!this.putBackInLane(offset)) this.#leftOut.push(offset);
+    if (!this.putBackInTier(offset)) this.#leftOut.push(offset);
   }
 
   protected get dueCount(): number {
@@ -352,20 +352,20 @@ export class Candidates {
    */
   takeRetry(nowMs: number, isWanted: IsWanted, mayTake?: MayTake): number | undefined {
     for (let left = JOBS_AT_ONCE; left > 0; left -= 1) {
-      const laned = this.#favorsLane ? this.#takeFromLanes(mayTake) : undefined;
-      const free = laned === undefined ? this.#takeFree() : undefined;
-      const offset = laned ?? free ?? this.#takeFromLanes(mayTake);
+      const tiered = this.#favorsTier ? this.#takeFromTiers(mayTake) : undefined;
+      const free = tiered === undefined ? this.#takeFree() : undefined;
+      const offset = tiered ?? free ?? this.#takeFromTiers(mayTake);
       if (offset === undefined) return undefined;
-      const favoredLane = this.#favorsLane;
-      this.#favorsLane = free !== undefined;
+      const favoredTier = this.#favorsTier;
+      this.#favorsTier = free !== undefined;
       const queue = this.#parts.queue();
       const record = queue?.find(offset);
       if (record === undefined ? queue?.isDispatched(offset) !== false : !isFree(record)) continue;
       // It was postponed meanwhile.
       if (record !== undefined && record.dueMs > nowMs) this.add(offset, record.dueMs);
-      else if (free !== undefined && this.laneOf(offset) !== undefined) this.#place(offset, 0);
+      else if (free !== undefined && this.tierOf(offset) !== undefined) this.#place(offset, 0);
       else if (free !== undefined && mayTake?.(offset) === false) {
-        this.#favorsLane = favoredLane;
+        this.#favorsTier = favoredTier;
         this.#declined.push(offset);
         return undefined;
       } else if (record === undefined || isWanted(offset, record)) return offset;
@@ -373,8 +373,8 @@ export class Candidates {
     return undefined;
   }
 
-  #takeFromLanes(mayTake: MayTake | undefined): number | undefined {
-    const job = this.lanes.next(0);
+  #takeFromTiers(mayTake: MayTake | undefined): number | undefined {
+    const job = this.tiers.next(0);
     if (job === undefined || job === 'unknown' || mayTake?.(job.offset) === false) return undefined;
     job.take();
     return job.offset;
@@ -420,7 +420,7 @@ export class Candidates {
     for (const offset of offsets) {
       if (isDispatched(offset)) continue;
       if (isAnyLeased) this.addUnstarted(offset);
-      else if (!this.putBackInLane(offset)) this.add(offset);
+      else if (!this.putBackInTier(offset)) this.add(offset);
     }
   }
 
@@ -460,7 +460,7 @@ export class Candidates {
 
   /** Reports that the due jobs of these keys may have become free. */
   wakeKeys(keyHashes: readonly number[]): void {
-    for (const keyHash of keyHashes) this.lanes.wake(keyHash);
+    for (const keyHash of keyHashes) this.tiers.wake(keyHash);
   }
 
   /** Whether so many jobs are open that no new one may be dispatched. */
@@ -498,18 +498,18 @@ export class Candidates {
   #file(nowMs: number): void {
     this.#filedMs = nowMs;
     // Filing fixes the order, so it waits for the whole first load.
-    if (this.lanes.isUnused || !this.hasKeys || this.#mayMissUrgent) return;
-    this.lanes.file(nowMs);
-    if (!this.#isFiling && this.lanes.isFiling) void this.#fileRest();
+    if (this.tiers.isUnused || !this.hasKeys || this.#mayMissUrgent) return;
+    this.tiers.file(nowMs);
+    if (!this.#isFiling && this.tiers.isFiling) void this.#fileRest();
   }
 
   /** Lower priorities wait until the due jobs are filed, so that must not depend on how often workers ask. */
   async #fileRest(): Promise<void> {
     this.#isFiling = true;
-    while (this.lanes.isFiling && !this.isEnded) {
-      await this.lanes.locate(this.#parts.offsetOfTime);
+    while (this.tiers.isFiling && !this.isEnded) {
+      await this.tiers.locate(this.#parts.offsetOfTime);
       await this.#parts.nextTick();
-      this.lanes.file(this.#filedMs);
+      this.tiers.file(this.#filedMs);
       this.#parts.found([]);
     }
     this.#isFiling = false;
@@ -540,10 +540,10 @@ export class Candidates {
       if (left === 0) return offset;
       left -= 1;
       if (timeMs === 0 && this.isParkedRecord(offset)) continue;
-      const lane = this.laneOf(offset);
+      const tier = this.tierOf(offset);
       this.#loadUnstarted(offset);
-      if (lane !== undefined && timeMs === 0) this.lanes.arrivalsOf(lane).add(offset, readyMs);
-      else this.#addDelayed(offset, timeMs, lane);
+      if (tier !== undefined && timeMs === 0) this.tiers.arrivalsOf(tier).add(offset, readyMs);
+      else this.#addDelayed(offset, timeMs, tier);
     }
     this.#loadUnstarted(Number.POSITIVE_INFINITY);
     return undefined;
@@ -552,8 +552,8 @@ export class Candidates {
   #loadUnstarted(before: number): void {
     while ((this.#unloaded.at(-1) ?? before) < before) {
       const offset = this.#unloaded.pop()!;
-      const lane = this.laneOf(offset);
-      if (lane !== undefined) this.lanes.arrivalsOf(lane).add(offset, this.#parts.queue()?.find(offset)?.readyMs ?? 0);
+      const tier = this.tierOf(offset);
+      if (tier !== undefined) this.tiers.arrivalsOf(tier).add(offset, this.#parts.queue()?.find(offset)?.readyMs ?? 0);
     }
   }
 

@@ -6,7 +6,7 @@
  * With ordering, the next record of a key is dispatched when the previous one is settled. With a concurrency limit, it
  * is dispatched while fewer records of its key are leased. Applying a `take` command checks both again.
  *
- * A job with a delay or a priority is outside the order of its key until it is due. It then waits in a lane, even with
+ * A job with a delay or a priority is outside the order of its key until it is due. It then waits in a tier, even with
  * priority 0. It follows the job that has the key, and precedes the key's records. Once it is chosen, it has the key
  * like any other job, and the next leader inherits it. So a job that is not due needs no memory here.
  *
@@ -34,7 +34,7 @@ import {
   type MayTake,
   type Origin,
 } from '../dispatch/candidates.ts';
-import type { LaneJob } from '../dispatch/priority-lanes.ts';
+import type { TierJob } from '../dispatch/priority-tiers.ts';
 import { neverDispatched } from '../jobs/job-state.ts';
 import { unsettledPage } from '../jobs/jobs.ts';
 import { QUEUE_LIMITS, type QueueLimits } from '../limits.ts';
@@ -103,7 +103,7 @@ export class KeyedCandidates extends Candidates {
   /** Keys without jobs that a slow rate still throttles. In the index, they would keep other keys out for hours. */
   readonly #resting = new Map<number, KeyState>();
   #nowMs = 0;
-  /** Due jobs that a cut holds back. In their lane, they could hide an older job that another partition waits for. */
+  /** Due jobs that a cut holds back. In their tier, they could hide an older job that another partition waits for. */
   readonly #behindCuts: number[] = [];
   readonly #inherited: InheritedJobs;
   readonly #redriven: RedrivenJobs;
@@ -255,7 +255,7 @@ export class KeyedCandidates extends Candidates {
 
   /** The due job that gets the key next. */
   #firstDeferred({ keyHash }: KeyState): number | undefined {
-    return this.lanes.firstOf(keyHash).find((offset) => this.#awaitsKey(offset));
+    return this.tiers.firstOf(keyHash).find((offset) => this.#awaitsKey(offset));
   }
 
   #blockOfRetry(offset: number): Block | undefined {
@@ -376,7 +376,7 @@ export class KeyedCandidates extends Candidates {
 
   override priorityBehind(offset: number): number {
     const keyHash = this.#keyHashOf(offset);
-    return keyHash === 0 || this.#parts.rules.perKey === 0 ? 0 : this.lanes.priorityOf(keyHash);
+    return keyHash === 0 || this.#parts.rules.perKey === 0 ? 0 : this.tiers.priorityOf(keyHash);
   }
 
   override addReopened(offset: number): void {
@@ -422,7 +422,7 @@ export class KeyedCandidates extends Candidates {
   }
 
   /** A returned job that has given up its key waits among the new records. It still precedes younger unstarted jobs. */
-  override nextUrgent(): LaneJob | 'unknown' | undefined {
+  override nextUrgent(): TierJob | 'unknown' | undefined {
     let next = super.nextUrgent();
     if (typeof next !== 'object' || next.priority > 0 || !this.#parts.rules.isOrdered) return next;
     const before = next.offset;
@@ -433,7 +433,7 @@ export class KeyedCandidates extends Candidates {
     return next;
   }
 
-  override takeUrgent(job: LaneJob, isWanted: IsWanted): boolean {
+  override takeUrgent(job: TierJob, isWanted: IsWanted): boolean {
     if (this.isParkedRecord(job.offset)) {
       job.take();
       return this.takeNew(1, undefined, (offset) => offset === job.offset).length > 0;
@@ -450,10 +450,10 @@ export class KeyedCandidates extends Candidates {
   override tryChoose(offset: number): boolean {
     // An older job may have been redriven since this one was set aside.
     if (this.#holdBack(offset)) return false;
-    const isLaned = this.laneOf(offset) !== undefined;
-    const isBlocked = isLaned ? !this.mayStart(offset, this.turnKeyOf(offset)) : this.isKeyBlocked(offset);
+    const hasTier = this.tierOf(offset) !== undefined;
+    const isBlocked = hasTier ? !this.mayStart(offset, this.turnKeyOf(offset)) : this.isKeyBlocked(offset);
     if (!isBlocked) this.#chooseRetry(offset);
-    else if (!this.putBackInLane(offset)) this.addDue(offset);
+    else if (!this.putBackInTier(offset)) this.addDue(offset);
     return !isBlocked;
   }
 
@@ -465,7 +465,7 @@ export class KeyedCandidates extends Candidates {
 
   /** Whether a retry without a priority may have a slot of the key. */
   #mayRetry(key: KeyState, offset: number | undefined): boolean {
-    if (!this.#hasCapacity(key) || this.#yieldToLanes(key, 1)) return false;
+    if (!this.#hasCapacity(key) || this.#yieldToTiers(key, 1)) return false;
     return this.#isUnstarted(offset) || !this.#yieldToNew(key);
   }
 
@@ -482,12 +482,12 @@ export class KeyedCandidates extends Candidates {
     return this.#parts.queue()?.isDeferred(offset) === true && this.#keyHashOf(offset) !== 0;
   }
 
-  protected override laneOf(offset: number): number | undefined {
-    return super.laneOf(offset) ?? (this.#awaitsKey(offset) ? 0 : undefined);
+  protected override tierOf(offset: number): number | undefined {
+    return super.tierOf(offset) ?? (this.#awaitsKey(offset) ? 0 : undefined);
   }
 
-  protected override isInLane(offset: number, priority: number): boolean {
-    if (!super.isInLane(offset, priority)) return false;
+  protected override isInTier(offset: number, priority: number): boolean {
+    if (!super.isInTier(offset, priority)) return false;
     if (!this.#awaitsKey(offset) || this.#parts.cuts?.holds(this.#keyHashOf(offset), offset) !== true) return true;
     this.#behindCuts.push(offset);
     return false;
@@ -558,12 +558,12 @@ export class KeyedCandidates extends Candidates {
   override takeNew(max: number, _tail?: number, mayTake?: MayTake): readonly WantedRange[] {
     const queue = this.#parts.queue();
     // A due job that is not filed yet may precede the records of its key.
-    if (queue === undefined || max <= 0 || this.lanes.isFiling || this.#inherited.isLoading) return [];
+    if (queue === undefined || max <= 0 || this.tiers.isFiling || this.#inherited.isLoading) return [];
     const chosen: WantedRange[] = [];
     for (const key of this.#takesTurns || this.#mayBeUnreadable ? this.#next() : this.#inLogOrder(queue)) {
       const offset = this.#index.firstOf(key, queue);
       if (offset === undefined || !this.#mayDispatch(key, queue) || this.#yieldToRetry(key)) continue;
-      if (this.#yieldToLanes(key, 0) || this.#awaitsClaim(key)) continue;
+      if (this.#yieldToTiers(key, 0) || this.#awaitsClaim(key)) continue;
       if (this.#exceededSize(key, queue) !== undefined) {
         this.#overLimit.add(key);
         continue;
@@ -639,7 +639,7 @@ export class KeyedCandidates extends Candidates {
       key.chosen -= 1;
       this.#touched.add(key);
       // Until now, a leased job has counted twice toward the limit of its key.
-      this.lanes.wake(key.keyHash);
+      this.tiers.wake(key.keyHash);
       const isNew = this.#isNew(offset);
       if (!isNew) this.#index.forget(offset);
       // The job before it was settled.
@@ -649,7 +649,7 @@ export class KeyedCandidates extends Candidates {
       // A job that has turned out to be gone must not cost its key a whole interval.
       if (isSlowRate(this.#parts.rules.ratePerKey)) this.#refund(key, offset);
       if (isAnyLeased) this.#keepTurn(key, offset, !isNew);
-      else if (!isNew && this.putBackInLane(offset)) this.#release(key.keyHash);
+      else if (!isNew && this.putBackInTier(offset)) this.#release(key.keyHash);
       else if (!isNew) this.add(offset);
     }
     // Records are put back in reverse, which restores their order.
@@ -678,7 +678,7 @@ export class KeyedCandidates extends Candidates {
     if (key.throttledUntilMs === 0 || key.throttledBy !== offset) return;
     key.throttledUntilMs = 0;
     this.#throttled.splice(this.#throttled.lastIndexOf(key), 1);
-    this.lanes.wake(key.keyHash);
+    this.tiers.wake(key.keyHash);
   }
 
   override settling(ranges: readonly OffsetRange[]): () => void {
@@ -741,7 +741,7 @@ export class KeyedCandidates extends Candidates {
   }
 
   override tick(mayBeUnblocked: boolean, nowMs: number): void {
-    for (const offset of mayBeUnblocked ? this.#behindCuts.splice(0) : []) this.putBackInLane(offset);
+    for (const offset of mayBeUnblocked ? this.#behindCuts.splice(0) : []) this.putBackInTier(offset);
     super.tick(mayBeUnblocked, nowMs);
     this.#unthrottle(nowMs);
     const queue = this.#parts.queue();
@@ -785,11 +785,11 @@ export class KeyedCandidates extends Candidates {
       if (this.isEnded) break;
       this.#resumeInherited(keyHash);
     }
-    for (const keyHash of this.lanes.keyHashes()) {
+    for (const keyHash of this.tiers.keyHashes()) {
       if (visits % SWEPT_AT_ONCE === 0) await this.#parts.nextTick();
       visits += 1;
       if (this.isEnded) break;
-      this.lanes.wake(keyHash);
+      this.tiers.wake(keyHash);
     }
     this.#isSweeping = false;
     this.#parts.found([]);
@@ -799,7 +799,7 @@ export class KeyedCandidates extends Candidates {
     // The state may have been forgotten since the check was scheduled. The key may even have a new one.
     if (this.#keys.get(key.keyHash) !== key) return;
     this.#resumeInherited(key.keyHash);
-    this.lanes.wake(key.keyHash);
+    this.tiers.wake(key.keyHash);
     // This also removes dropped and trimmed records from the index, which must not wait until the key has capacity.
     const hasNew = this.#index.firstOf(key, queue) !== undefined;
     this.#index.passed.noteShrunk(key);
@@ -957,9 +957,9 @@ export class KeyedCandidates extends Candidates {
     return true;
   }
 
-  /** Leaves the key's slot to a job that waits in a lane with at least this priority. @returns whether it did. */
-  #yieldToLanes(key: KeyState, priorityMin: number): boolean {
-    const isClaimed = this.lanes.claims(key.keyHash, priorityMin);
+  /** Leaves the key's slot to a job that waits in a tier with at least this priority. @returns whether it did. */
+  #yieldToTiers(key: KeyState, priorityMin: number): boolean {
+    const isClaimed = this.tiers.claims(key.keyHash, priorityMin);
     // The next tick offers the key again, in case that job is dropped meanwhile.
     if (isClaimed) this.#touched.add(key);
     return isClaimed;
@@ -967,7 +967,7 @@ export class KeyedCandidates extends Candidates {
 
   /** Whether the due job that gets the key next is claiming it from other partitions. */
   #awaitsClaim(key: KeyState): boolean {
-    const first = this.lanes.isUnused ? undefined : this.#firstDeferred(key);
+    const first = this.tiers.isUnused ? undefined : this.#firstDeferred(key);
     return first !== undefined && this.#parts.claims?.has(first) === true;
   }
 
@@ -1000,7 +1000,7 @@ export class KeyedCandidates extends Candidates {
       this.#resting.delete(key.keyHash);
       this.#touched.add(key);
       this.#markReady(key);
-      this.lanes.wake(key.keyHash);
+      this.tiers.wake(key.keyHash);
     }
     const latestMs = nowMs + 1_000 / (this.#parts.rules.ratePerKey ?? 1);
     if ((this.#throttled[0]?.throttledUntilMs ?? 0) <= latestMs) return;
@@ -1011,7 +1011,7 @@ export class KeyedCandidates extends Candidates {
   /** Called when a record of the key was settled or lost its lease. */
   #release(keyHash: number): void {
     this.#resumeInherited(keyHash);
-    this.lanes.wake(keyHash);
+    this.tiers.wake(keyHash);
     const key = this.#keys.get(keyHash);
     if (key === undefined) return;
     this.#touched.add(key);

@@ -1,7 +1,7 @@
 /**
- * Keeps the appends of one connection to the shared port in order. Each partition has a lane, whose appends overlap
- * while they go to one leader. After a failure the lane sends nothing until all its appends in flight have ended. It
- * then retries the failed appends one at a time, because independent retries could overtake each other.
+ * Keeps the appends of one connection to the shared port in order. Each partition has a sequencer, whose appends
+ * overlap while they go to one leader. After a failure the sequencer sends nothing until all its appends in flight have
+ * ended. It then retries the failed appends one at a time, because independent retries could overtake each other.
  *
  * An append with an unknown outcome is retried only if it has sequence numbers. Otherwise the client decides.
  */
@@ -13,7 +13,7 @@ import type { Call } from '../call.ts';
 
 const RETRY_MS = 50;
 
-export interface LaneAppend {
+export interface SequencerAppend {
   readonly request: AppendRequest;
   readonly call: Pick<Call, 'api' | 'env'>;
   /** Whether the client still waits for long enough. */
@@ -21,7 +21,7 @@ export interface LaneAppend {
 }
 
 interface PendingAppend {
-  readonly append: LaneAppend;
+  readonly append: SequencerAppend;
   /** The error of the first try. */
   error: unknown;
   isCharged: boolean;
@@ -29,18 +29,20 @@ interface PendingAppend {
   reject(error: unknown): void;
 }
 
-export class AppendLanes {
-  readonly #lanes = new Map<string, Lane>();
+export class AppendSequencers {
+  readonly #sequencers = new Map<string, Sequencer>();
 
   /** @param key Identifies the partition. */
-  append(key: string, leader: string | undefined, append: LaneAppend): Promise<AppendResult> {
-    const lane = this.#lanes.get(key) ?? new Lane(leader, () => this.#lanes.delete(key));
-    this.#lanes.set(key, lane);
-    return new Promise((resolve, reject) => lane.add({ append, error: undefined, isCharged: false, resolve, reject }));
+  append(key: string, leader: string | undefined, append: SequencerAppend): Promise<AppendResult> {
+    const sequencer = this.#sequencers.get(key) ?? new Sequencer(leader, () => this.#sequencers.delete(key));
+    this.#sequencers.set(key, sequencer);
+    return new Promise((resolve, reject) =>
+      sequencer.add({ append, error: undefined, isCharged: false, resolve, reject }),
+    );
   }
 }
 
-class Lane {
+class Sequencer {
   /** The appends without a result, in their order. */
   readonly #pending = new Set<PendingAppend>();
   readonly #onEmpty: () => void;
@@ -105,7 +107,7 @@ class Lane {
       this.#leader = (await api.ledPartition(request.topic, request.partition, 'append', 'any')).leader;
       if (!mayRetry()) break;
       if (this.#leader === undefined) continue;
-      assert(this.#inFlight === 0, 'a retry is alone in its lane');
+      assert(this.#inFlight === 0, 'a retry is alone in its sequencer');
       const { isCharged } = pending;
       pending.isCharged = true;
       try {

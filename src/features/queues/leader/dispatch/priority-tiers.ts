@@ -1,27 +1,27 @@
 /**
- * The due jobs that do not wait in log order, in one lane per priority. A lane is served only if no job of a higher one
- * may start. Within a lane, keys take turns, and the jobs of a key keep the order in which they became due.
+ * The due jobs that do not wait in log order, in one tier per priority. A tier is served only if no job of a higher one
+ * may start. Within a tier, keys take turns, and the jobs of a key keep the order in which they became due.
  *
- * A job first arrives in its lane, and is filed under its key later, a limited number at a time. While a lane may have
- * an unfiled job that could start, the next job is unknown, and lower lanes wait.
+ * A job first arrives in its tier, and is filed under its key later, a limited number at a time. While a tier may have
+ * an unfiled job that could start, the next job is unknown, and lower tiers wait.
  */
 import { type Due, DueQueue } from '../../../../base/due-queue.ts';
 import { Fifo } from '../../../../base/fifo.ts';
 import { DueOrder, type OffsetOfTime } from './due-order.ts';
 
-export interface LaneParts {
+export interface TierParts {
   /** The hash of the key that the job takes turns under. Jobs without a key, or without key rules, have 0. */
   keyOf(offset: number): number;
   /** Whether the other jobs of its key wait until the job is settled. */
   holdsKey(offset: number): boolean;
-  /** Whether the job still waits in this lane. A job may be in the lanes more than once. */
+  /** Whether the job still waits in this tier. A job may be in the tiers more than once. */
   isCurrent(offset: number, priority: number): boolean;
   /** Whether the rules of its key let the job start. Once they may, wake() must be called. */
   mayStart(offset: number, keyHash: number): boolean;
 }
 
 /** A job that next() has found. */
-export interface LaneJob {
+export interface TierJob {
   readonly offset: number;
   readonly priority: number;
   /** Removes the job, and ends the turn of its key. Nothing may change in between. */
@@ -31,14 +31,14 @@ export interface LaneJob {
 /** How many jobs are filed, and how many outdated jobs and blocked keys are passed over, per call of file(). */
 const FILED_AT_ONCE = 2_000;
 const PASSED_AT_ONCE = 5_000;
-/** No more jobs are filed while this many keys wait for their turn in a lane. */
+/** No more jobs are filed while this many keys wait for their turn in a tier. */
 const TURNS_MAX = 100_000;
 
-/** The filed jobs of one key in one lane. */
+/** The filed jobs of one key in one tier. */
 class KeyJobs {
   readonly keyHash: number;
   size = 0;
-  /** Whether the key is in the turns of its lane. */
+  /** Whether the key is in the turns of its tier. */
   isQueued = false;
   /** The jobs that go first: those that hold the key, and then those that were put back, each in log order. */
   #front: DueQueue<Due> | undefined;
@@ -67,7 +67,7 @@ class KeyJobs {
   }
 }
 
-class Lane {
+class Tier {
   readonly priority: number;
   /** Unfiled jobs that have had their turn in vain: they were left out of a response, returned or lost. */
   readonly putBack = new Fifo<number>();
@@ -116,42 +116,42 @@ class Lane {
   }
 }
 
-export class PriorityLanes {
-  readonly #parts: LaneParts;
+export class PriorityTiers {
+  readonly #parts: TierParts;
   /** Highest priority first. */
-  #lanes: readonly Lane[] = [];
+  #tiers: readonly Tier[] = [];
   #passesLeft = PASSED_AT_ONCE;
   /** The time of the last call of file(). Jobs that became due later are not looked for. */
   #filedMs = 0;
 
-  constructor(parts: LaneParts) {
+  constructor(parts: TierParts) {
     this.#parts = parts;
   }
 
   /** Whether no job was ever added, as in most queues. */
   get isUnused(): boolean {
-    return this.#lanes.length === 0;
+    return this.#tiers.length === 0;
   }
 
   /** Where the jobs of a priority are added, unless they have had their turn. */
   arrivalsOf(priority: number): Pick<DueOrder, 'add' | 'addDelayed'> {
-    return this.#laneOf(priority).arrived;
+    return this.#tierOf(priority).arrived;
   }
 
   /** Adds a job that has had its turn in vain, in front of the others of its priority. */
   putBack(offset: number, priority: number): void {
-    this.#laneOf(priority).putBack.push(offset);
+    this.#tierOf(priority).putBack.push(offset);
   }
 
   /** The earliest due time of a delayed job, or Infinity. */
   get nextDueMs(): number {
-    return Math.min(...this.#lanes.map(({ arrived }) => arrived.nextDueMs));
+    return Math.min(...this.#tiers.map(({ arrived }) => arrived.nextDueMs));
   }
 
   /** An estimate of how many jobs could start. @param perKey How many jobs of a key may run at a time. */
   count(perKey: number): number {
     let count = 0;
-    for (const { putBack, arrived, byKey, filed, owed, turns } of this.#lanes) {
+    for (const { putBack, arrived, byKey, filed, owed, turns } of this.#tiers) {
       const ofKeys = (owed.length + turns.length) * perKey + (byKey.get(0)?.size ?? 0);
       count += putBack.length + arrived.readyCount + Math.min(filed, ofKeys);
     }
@@ -163,14 +163,14 @@ export class PriorityLanes {
     this.#filedMs = nowMs;
     this.#passesLeft = PASSED_AT_ONCE;
     let left = FILED_AT_ONCE;
-    for (const lane of this.#lanes) {
-      for (; left > 0 && lane.putBack.length > 0; left -= 1) this.#file(lane, lane.putBack.shift()!, true);
-      for (; left > 0 && !lane.isFull; left -= 1) {
-        const offset = lane.arrived.shift(nowMs);
+    for (const tier of this.#tiers) {
+      for (; left > 0 && tier.putBack.length > 0; left -= 1) this.#file(tier, tier.putBack.shift()!, true);
+      for (; left > 0 && !tier.isFull; left -= 1) {
+        const offset = tier.arrived.shift(nowMs);
         if (offset === undefined) break;
-        this.#file(lane, offset, false);
+        this.#file(tier, offset, false);
       }
-      if (lane.hasUnfiled(nowMs)) return;
+      if (tier.hasUnfiled(nowMs)) return;
     }
   }
 
@@ -184,45 +184,45 @@ export class PriorityLanes {
     await this.#firstUnfiled?.arrived.locate(this.#filedMs, offsetOfTime);
   }
 
-  get #firstUnfiled(): Lane | undefined {
-    return this.#lanes.find((lane) => lane.hasUnfiled(this.#filedMs));
+  get #firstUnfiled(): Tier | undefined {
+    return this.#tiers.find((tier) => tier.hasUnfiled(this.#filedMs));
   }
 
-  #file(lane: Lane, offset: number, isPutBack: boolean): void {
+  #file(tier: Tier, offset: number, isPutBack: boolean): void {
     const keyHash = this.#parts.keyOf(offset);
-    const jobs = lane.byKey.get(keyHash) ?? new KeyJobs(keyHash);
-    lane.byKey.set(keyHash, jobs);
+    const jobs = tier.byKey.get(keyHash) ?? new KeyJobs(keyHash);
+    tier.byKey.set(keyHash, jobs);
     jobs.push(offset, this.#parts.holdsKey(offset), isPutBack);
-    lane.filed += 1;
-    lane.enqueue(jobs);
-    if (isPutBack) lane.owed.push({ dueMs: 0, order: offset, jobs });
+    tier.filed += 1;
+    tier.enqueue(jobs);
+    if (isPutBack) tier.owed.push({ dueMs: 0, order: offset, jobs });
   }
 
   /** Finds the job that is to start next, among those with at least this priority. */
-  next(priorityMin: number): LaneJob | 'unknown' | undefined {
-    for (const lane of this.#lanes) {
-      if (lane.priority < priorityMin) break;
-      if (lane.putBack.length > 0) return 'unknown';
-      for (let jobs = lane.current; jobs !== undefined; jobs = lane.current) {
-        const found = jobs.size === 0 ? undefined : this.#startable(jobs.keyHash, lane.priority);
-        if (found !== undefined) return found === 'unknown' ? found : jobOf(found, lane);
+  next(priorityMin: number): TierJob | 'unknown' | undefined {
+    for (const tier of this.#tiers) {
+      if (tier.priority < priorityMin) break;
+      if (tier.putBack.length > 0) return 'unknown';
+      for (let jobs = tier.current; jobs !== undefined; jobs = tier.current) {
+        const found = jobs.size === 0 ? undefined : this.#startable(jobs.keyHash, tier.priority);
+        if (found !== undefined) return found === 'unknown' ? found : jobOf(found, tier);
         if (this.#passesLeft === 0) return 'unknown';
         this.#passesLeft -= 1;
-        lane.endTurn();
+        tier.endTurn();
       }
-      if (lane.hasUnfiled(this.#filedMs)) return 'unknown';
+      if (tier.hasUnfiled(this.#filedMs)) return 'unknown';
     }
     return undefined;
   }
 
   /** Gives a key a turn again, because one of its jobs may be able to start. */
   wake(keyHash: number): void {
-    for (const lane of this.#lanes) lane.enqueue(lane.byKey.get(keyHash));
+    for (const tier of this.#tiers) tier.enqueue(tier.byKey.get(keyHash));
   }
 
   /** The keys that have filed jobs. */
   *keyHashes(): Generator<number> {
-    for (const { byKey } of this.#lanes) yield* byKey.keys();
+    for (const { byKey } of this.#tiers) yield* byKey.keys();
   }
 
   /** Whether a job of the key with at least this priority may start. If so, other jobs must leave it the key's slot. */
@@ -234,55 +234,55 @@ export class PriorityLanes {
 
   /** The highest priority at which a job of the key may be waiting, or 0. */
   priorityOf(keyHash: number): number {
-    return this.#lanes.find((lane) => lane.byKey.has(keyHash) || lane.hasUnfiled(this.#filedMs))?.priority ?? 0;
+    return this.#tiers.find((tier) => tier.byKey.has(keyHash) || tier.hasUnfiled(this.#filedMs))?.priority ?? 0;
   }
 
-  /** The first filed job of each lane of a key, highest priority first. Some may be outdated. */
+  /** The first filed job of each tier of a key, highest priority first. Some may be outdated. */
   firstOf(keyHash: number): readonly number[] {
-    return this.#lanes.flatMap(({ byKey }) => byKey.get(keyHash)?.first ?? []);
+    return this.#tiers.flatMap(({ byKey }) => byKey.get(keyHash)?.first ?? []);
   }
 
-  /** The highest lane in which the first job of a key may start. Outdated jobs are removed on the way. */
+  /** The highest tier in which the first job of a key may start. Outdated jobs are removed on the way. */
   #startable(keyHash: number, priorityMin: number): Place | 'unknown' | undefined {
-    for (const lane of this.#lanes) {
-      if (lane.priority < priorityMin) break;
-      const jobs = lane.byKey.get(keyHash);
+    for (const tier of this.#tiers) {
+      if (tier.priority < priorityMin) break;
+      const jobs = tier.byKey.get(keyHash);
       if (jobs === undefined) continue;
       while (jobs.size > 0) {
         if (this.#passesLeft === 0) return 'unknown';
-        if (this.#parts.isCurrent(jobs.first!, lane.priority)) break;
+        if (this.#parts.isCurrent(jobs.first!, tier.priority)) break;
         this.#passesLeft -= 1;
-        lane.removeFirst(jobs);
+        tier.removeFirst(jobs);
       }
-      if (jobs.size > 0 && this.#parts.mayStart(jobs.first!, keyHash)) return { lane, jobs };
+      if (jobs.size > 0 && this.#parts.mayStart(jobs.first!, keyHash)) return { tier, jobs };
     }
     return undefined;
   }
 
-  #laneOf(priority: number): Lane {
-    let lane = this.#lanes.find((each) => each.priority === priority);
-    if (lane === undefined) {
-      lane = new Lane(priority);
-      this.#lanes = [...this.#lanes, lane].sort((a, b) => b.priority - a.priority);
+  #tierOf(priority: number): Tier {
+    let tier = this.#tiers.find((each) => each.priority === priority);
+    if (tier === undefined) {
+      tier = new Tier(priority);
+      this.#tiers = [...this.#tiers, tier].sort((a, b) => b.priority - a.priority);
     }
-    return lane;
+    return tier;
   }
 }
 
 interface Place {
-  readonly lane: Lane;
+  readonly tier: Tier;
   readonly jobs: KeyJobs;
 }
 
-/** @param turn The lane in which the key has the turn. It is lower if the key was not woken in time. */
-function jobOf({ lane, jobs }: Place, turn: Lane): LaneJob {
+/** @param turn The tier in which the key has the turn. It is lower if the key was not woken in time. */
+function jobOf({ tier, jobs }: Place, turn: Tier): TierJob {
   return {
     offset: jobs.first!,
-    priority: lane.priority,
+    priority: tier.priority,
     take() {
-      lane.removeFirst(jobs);
-      if (lane === turn) lane.endTurn();
-      lane.enqueue(jobs);
+      tier.removeFirst(jobs);
+      if (tier === turn) tier.endTurn();
+      tier.enqueue(jobs);
     },
   };
 }
