@@ -21,10 +21,10 @@ const RATIO_MIN = 1.25;
 const RATIO_MAX = 32;
 
 /** Whether the compressed form of a batch should replace the plain form. */
-export function isWorthKeeping({ plain, compressed, recordsCrc, isUsual }: Arrival): boolean {
+export function isWorthKeeping({ plain, compressed, recordsCrc, isPortable }: Arrival): boolean {
   const ratio = plain.length / compressed.length;
   const isInRange = plain.length - compressed.length >= SAVED_BYTES_MIN && ratio >= RATIO_MIN && ratio <= RATIO_MAX;
-  return isUsual && isInRange && recordsCrcOf(plain, crc32c) === recordsCrc;
+  return isPortable && isInRange && recordsCrcOf(plain, crc32c) === recordsCrc;
 }
 
 export function isCompressed({ header, payload }: Entry): boolean {

@@ -17,23 +17,23 @@ export interface Arrival {
   /** The checksum of the records as they were expanded. */
   readonly recordsCrc: number;
   /** The decoder of every consumer can read `compressed`, and finds the same records. */
-  readonly isUsual: boolean;
+  readonly isPortable: boolean;
 }
 
 /** Verifies and expands the batch of a producer. @throws LogError CRC, or as decompress() */
 export function arrivalOf(compressed: Uint8Array, bytesMax: number, crc32c: Crc32c): Arrival {
   verifyBatch(compressed, crc32c);
-  let isUsual = true;
+  let isPortable = true;
   const plain = expanded(compressed, bytesMax, crc32c, () => {
-    isUsual = false;
+    isPortable = false;
   });
-  return { plain, compressed, recordsCrc: recordsCrcOf(plain, crc32c), isUsual };
+  return { plain, compressed, recordsCrc: recordsCrcOf(plain, crc32c), isPortable };
 }
 
 /** The caller has verified `compressed`. @throws LogError as decompress() */
-export function expanded(compressed: Uint8Array, bytesMax: number, crc32c: Crc32c, onUnusual?: () => void): Buffer {
+export function expanded(compressed: Uint8Array, bytesMax: number, crc32c: Crc32c, onNonPortable?: () => void): Buffer {
   const body = bufferOf(compressed).subarray(BATCH_OVERHEAD_BYTES);
-  return withRecords(compressed, 0, decompress(codecIn(compressed), body, bytesMax, onUnusual), crc32c);
+  return withRecords(compressed, 0, decompress(codecIn(compressed), body, bytesMax, onNonPortable), crc32c);
 }
 
 /** Copies `compressed` with the header of its plain form. The producer's checksum is adjusted, and never recomputed. */

@@ -3,7 +3,7 @@
  * linear in input and output. The JavaScript libraries for Snappy and LZ4 promise neither.
  *
  * These decoders accept more than the decoders of consumers may, such as trailing bytes or a wrong checksum of an LZ4
- * frame. They report such data as unusual, so that it is never passed on.
+ * frame. They report such data as not portable, so that it is never passed on.
  */
 import zlib from 'node:zlib';
 import { LogError } from './errors.ts';
@@ -29,8 +29,8 @@ const STEP_BYTES = 8;
 let scratch = Buffer.alloc(0);
 
 /** Version 1 with independent blocks, the only frames that Java reads. */
-const LZ4_USUAL_FLAGS = { mask: 0xe3, value: 0x60 } as const;
-const SNAPPY_USUAL_VERSIONS = 0x1_0000_0001n;
+const LZ4_PORTABLE_FLAGS = { mask: 0xe3, value: 0x60 } as const;
+const SNAPPY_PORTABLE_VERSIONS = 0x1_0000_0001n;
 /** The default limit of streaming decoders. */
 const ZSTD_WINDOW_BYTES_MAX = 2 ** 27;
 const GZIP_HEADER_BYTES = 10;
@@ -52,27 +52,27 @@ export function provideZstd(decoder: ZstdDecoder): void {
 
 /**
  * The result is valid only until the next call.
- * @param onUnusual Called if another decoder might refuse these bytes, or find more in them.
+ * @param onNonPortable Called if another decoder might refuse these bytes, or find more in them.
  * @throws LogError TOO_LARGE, INVALID, UNSUPPORTED
  */
-export function decompress(codec: number, bytes: Buffer, bytesMax: number, onUnusual?: () => void): Uint8Array {
+export function decompress(codec: number, bytes: Buffer, bytesMax: number, onNonPortable?: () => void): Uint8Array {
   switch (codec) {
     case CODECS.gzip:
-      return readGzip(bytes, bytesMax, onUnusual);
+      return readGzip(bytes, bytesMax, onNonPortable);
     case CODECS.snappy:
-      return readSnappy(new Expansion(bytes, bytesMax, onUnusual));
+      return readSnappy(new Expansion(bytes, bytesMax, onNonPortable));
     case CODECS.lz4:
-      return readLz4(new Expansion(bytes, bytesMax, onUnusual));
+      return readLz4(new Expansion(bytes, bytesMax, onNonPortable));
     case CODECS.zstd:
-      return readZstd(bytes, bytesMax, onUnusual);
+      return readZstd(bytes, bytesMax, onNonPortable);
     default:
       throw new LogError('UNSUPPORTED', `There is no compression codec ${codec}.`);
   }
 }
 
-function readGzip(bytes: Buffer, bytesMax: number, onUnusual?: () => void): Uint8Array {
-  const plain = withZlib(zlib.gunzipSync, bytes, bytesMax, onUnusual);
-  if (onUnusual !== undefined && !isOneGzipMember(bytes, plain.length)) onUnusual();
+function readGzip(bytes: Buffer, bytesMax: number, onNonPortable?: () => void): Uint8Array {
+  const plain = withZlib(zlib.gunzipSync, bytes, bytesMax, onNonPortable);
+  if (onNonPortable !== undefined && !isOneGzipMember(bytes, plain.length)) onNonPortable();
   return plain;
 }
 
@@ -84,9 +84,9 @@ function isOneGzipMember(bytes: Buffer, plainBytes: number): boolean {
   return zlib.inflateRawSync(start, { finishFlush: zlib.constants.Z_SYNC_FLUSH }).length > 0;
 }
 
-function readZstd(bytes: Buffer, bytesMax: number, onUnusual?: () => void): Uint8Array {
+function readZstd(bytes: Buffer, bytesMax: number, onNonPortable?: () => void): Uint8Array {
   const plain = decodeZstd(bytes, bytesMax);
-  if (onUnusual !== undefined && !isUsualZstd(bytes, plain)) onUnusual();
+  if (onNonPortable !== undefined && !isPortableZstd(bytes, plain)) onNonPortable();
   return plain;
 }
 
@@ -99,7 +99,7 @@ function decodeZstd(bytes: Buffer, bytesMax: number): Uint8Array {
 }
 
 /** Node.js decodes a stream, and the provided decoder a whole frame. Each overlooks faults that the other refuses. */
-function isUsualZstd(bytes: Buffer, plain: Uint8Array): boolean {
+function isPortableZstd(bytes: Buffer, plain: Uint8Array): boolean {
   const frame = zstdFrameOf(bytes);
   if (frame === undefined) return false;
   const { contentBytes = plain.length, windowBytes = plain.length } = frame;
@@ -129,12 +129,12 @@ class Expansion {
   filled = 0;
   /** Where the output of the current block begins. */
   blockStart = 0;
-  readonly onUnusual: (() => void) | undefined;
+  readonly onNonPortable: (() => void) | undefined;
   readonly #bytesMax: number;
   #output: Buffer;
 
-  constructor(input: Buffer, bytesMax: number, onUnusual?: () => void) {
-    this.onUnusual = onUnusual;
+  constructor(input: Buffer, bytesMax: number, onNonPortable?: () => void) {
+    this.onNonPortable = onNonPortable;
     this.input = input;
     this.#bytesMax = bytesMax;
     this.#output = scratch.subarray(0, bytesMax);
@@ -169,7 +169,7 @@ class Expansion {
   /** The copy may overlap its source, which repeats it. */
   copy(distance: number, length: number): void {
     if (distance === 0 || distance > this.filled) throw malformed();
-    if (distance > this.filled - this.blockStart) this.onUnusual?.();
+    if (distance > this.filled - this.blockStart) this.onNonPortable?.();
     const to = this.#reserve(length);
     const output = this.#output;
     for (let at = to; at < to + length; at++) output[at] = output[at - distance]!;
@@ -231,7 +231,7 @@ function readSnappy(data: Expansion): Uint8Array {
   const { input } = data;
   if (input.subarray(0, SNAPPY_MAGIC.length).equals(SNAPPY_MAGIC)) {
     data.skip(SNAPPY_HEADER_BYTES);
-    if (input.readBigUInt64BE(SNAPPY_MAGIC.length) !== SNAPPY_USUAL_VERSIONS) data.onUnusual?.();
+    if (input.readBigUInt64BE(SNAPPY_MAGIC.length) !== SNAPPY_PORTABLE_VERSIONS) data.onNonPortable?.();
   } else readSnappyBlock(data, input.length);
   while (data.at < input.length) {
     const size = input.readUInt32BE(data.skip(4));
@@ -247,7 +247,7 @@ function readSnappyBlock(data: Expansion, end: number): void {
   for (let byte = 0x80, scale = 1; byte >= 0x80; scale *= 0x80) {
     byte = data.byte();
     outputEnd += (byte & 0x7f) * scale;
-    if (scale > 2 ** 28) data.onUnusual?.();
+    if (scale > 2 ** 28) data.onNonPortable?.();
   }
   while (data.at < end) {
     const tag = data.byte();
@@ -257,16 +257,17 @@ function readSnappyBlock(data: Expansion, end: number): void {
     else data.copy(data.littleEndian(kind === 2 ? 2 : 4), 1 + rest);
   }
   if (data.at !== end || data.filled !== outputEnd) throw malformed();
-  if (data.filled === data.blockStart) data.onUnusual?.();
+  if (data.filled === data.blockStart) data.onNonPortable?.();
 }
 
 function readLz4(data: Expansion): Uint8Array {
-  const { input, onUnusual } = data;
+  const { input, onNonPortable } = data;
   const [magic, flags, sizeCode] = [data.littleEndian(4), data.byte(), data.byte()];
   if (magic !== LZ4_MAGIC || flags & LZ4_FLAGS.dictionary) throw malformed();
   const contentBytes = flags & LZ4_FLAGS.contentSize ? Number(input.readBigUInt64LE(data.skip(8))) : undefined;
   const headerChecksum = (xxhash32(input.subarray(4, data.at)) >>> 8) & 0xff;
-  if (data.byte() !== headerChecksum || (flags & LZ4_USUAL_FLAGS.mask) !== LZ4_USUAL_FLAGS.value) onUnusual?.();
+  if (data.byte() !== headerChecksum || (flags & LZ4_PORTABLE_FLAGS.mask) !== LZ4_PORTABLE_FLAGS.value)
+    onNonPortable?.();
   // The valid codes are 0x40 for 64 KiB to 0x70 for 4 MiB.
   const blockBytesMax = (sizeCode & 0xcf) === 0x40 ? 256 << (sizeCode >> 3) : 0;
   for (let size = data.littleEndian(4); size !== 0; size = data.littleEndian(4)) {
@@ -275,11 +276,11 @@ function readLz4(data: Expansion): Uint8Array {
     if (size >= LZ4_UNCOMPRESSED) data.literal(size - LZ4_UNCOMPRESSED);
     else readLz4Block(data, start + size);
     const bytes = data.filled - data.blockStart;
-    if (bytes === 0 || Math.max(bytes, data.at - start) > blockBytesMax) onUnusual?.();
+    if (bytes === 0 || Math.max(bytes, data.at - start) > blockBytesMax) onNonPortable?.();
     if (flags & LZ4_FLAGS.blockChecksums) readLz4Checksum(data, input.subarray(start, data.at));
   }
   const checksumBytes = flags & LZ4_FLAGS.contentChecksum ? 4 : 0;
-  if (data.at + checksumBytes !== input.length || (contentBytes ?? data.filled) !== data.filled) onUnusual?.();
+  if (data.at + checksumBytes !== input.length || (contentBytes ?? data.filled) !== data.filled) onNonPortable?.();
   else if (checksumBytes > 0) readLz4Checksum(data, data.output);
   return data.output;
 }
@@ -287,7 +288,7 @@ function readLz4(data: Expansion): Uint8Array {
 /** The batch has a checksum of its own, so this one matters only to other decoders. */
 function readLz4Checksum(data: Expansion, covered: Uint8Array): void {
   const checksum = data.littleEndian(4);
-  if (data.onUnusual !== undefined && checksum !== xxhash32(covered)) data.onUnusual();
+  if (data.onNonPortable !== undefined && checksum !== xxhash32(covered)) data.onNonPortable();
 }
 
 /** Each token has the length of a literal, and that of the copy which follows it except at the end of the block. */
@@ -300,7 +301,7 @@ function readLz4Block(data: Expansion, end: number): void {
     literals = readLz4Length(data, token >> 4);
     data.literal(literals);
     if (data.at >= end) {
-      if (token & 15) data.onUnusual?.();
+      if (token & 15) data.onNonPortable?.();
       break;
     }
     const distance = data.littleEndian(2);
@@ -308,7 +309,7 @@ function readLz4Block(data: Expansion, end: number): void {
     data.copy(distance, copied);
   }
   // The format demands five literals at the end, and no copy that begins in the last twelve bytes.
-  if (literals < 5 || literals + copied < 12) data.onUnusual?.();
+  if (literals < 5 || literals + copied < 12) data.onNonPortable?.();
   if (data.at !== end) throw malformed();
 }
 

@@ -13,7 +13,7 @@
 import { sleep } from '../../base/sleep.ts';
 import { expectCurrentCatalog } from '../../broker/catalog-sync.ts';
 import type { Context } from '../../broker/feature.ts';
-import { acceptsStaging, type CatalogTopic } from '../../machines/index.ts';
+import { admitsNewCommits, type CatalogTopic } from '../../machines/index.ts';
 import { LogError } from '../../protocol/index.ts';
 import type { Home } from './home.ts';
 import type { Content } from './machine/index.ts';
@@ -47,7 +47,7 @@ export class TargetGate {
     const { catalog } = this.#context.host;
     const isReady = (target: number): boolean => {
       const topic = catalog.topicOfGroup(target);
-      return topic === undefined ? catalog.isDeleted(target) : acceptsStaging(topic);
+      return topic === undefined ? catalog.isDeleted(target) : admitsNewCommits(topic);
     };
     return this.#hasCaughtUp && parts.every(({ target }) => isReady(target));
   }
@@ -60,7 +60,7 @@ export class TargetGate {
     const flagged = parts.map(async ({ target }) => {
       if (!catalog.hasAssigned(target)) throw new LogError('NOT_YET', 'The catalog on this node lags behind.');
       const topic = catalog.topicOfGroup(target);
-      if (topic !== undefined && !acceptsStaging(topic)) await this.#flag(topic);
+      if (topic !== undefined && !admitsNewCommits(topic)) await this.#flag(topic);
     });
     await Promise.all(flagged);
   }

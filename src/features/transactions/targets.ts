@@ -20,7 +20,7 @@ export function expectNoStreams({ name, streams, wasSwitched }: CatalogTopic): v
   throw new LogError('INVALID', what, { details: { topic: name } });
 }
 
-/** If the topic gained partitions, a job's name would belong to another partition than its staged batch. */
+/** If the topic gained partitions, a job's name would belong to another partition than its stored batch. */
 export function expectNoJobNames({ name: topic }: CatalogTopic, batch: Uint8Array): void {
   if (!mayHaveOptions(batch) && !mayHaveMarks(batch)) return;
   for (const record of decodeRecords(batch)) {

@@ -23,7 +23,7 @@ export function applyToTarget(
     case 'flag-target':
       return (topic.streams ?? topic.wasSwitched) ? 'invalid' : { ...topic, transactionTarget: {} };
     case 'drain-target':
-      return acceptsStaging(topic) ? { ...topic, transactionTarget: { drainIndex: index } } : 'exists';
+      return admitsNewCommits(topic) ? { ...topic, transactionTarget: { drainIndex: index } } : 'exists';
     case 'clear-target':
       return flag?.drainIndex === command.drainIndex ? { ...topic, transactionTarget: undefined } : 'changed';
     default:
@@ -31,7 +31,7 @@ export function applyToTarget(
   }
 }
 
-/** Whether a home may store further batches for the topic. */
-export function acceptsStaging({ transactionTarget }: CatalogTopic): boolean {
+/** Whether a home may begin a commit that appends to the topic: it has the flag, and is not being drained. */
+export function admitsNewCommits({ transactionTarget }: CatalogTopic): boolean {
   return transactionTarget !== undefined && transactionTarget.drainIndex === undefined;
 }
