@@ -533,7 +533,6 @@ export type WelcomeMessage = MessageOf<'welcome'>;
 export type AppendMessage = MessageOf<'append'>;
 export type AppendLaterMessage = MessageOf<'appendLater'>;
 export type AckMessage = MessageOf<'ack'>;
-export type NackMessage = MessageOf<'nack'>;
 export type SubscribeMessage = MessageOf<'subscribe'>;
 export type DataMessage = MessageOf<'data'>;
 export type CreditMessage = MessageOf<'credit'>;

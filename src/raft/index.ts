@@ -2,7 +2,6 @@
  * The interface of the Raft core. The core is synchronous and pure: no clock, disk, socket or payload, and
  * no randomness except the function in its options.
  */
-export * from './describe.ts';
 export * from './invariants.ts';
 export * from './membership.ts';
 export type * from './options.ts';

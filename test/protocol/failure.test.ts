@@ -11,10 +11,12 @@ import {
   type Failure,
   failureOf,
   LogError,
-  type NackMessage,
+  type Message,
 } from '../../src/protocol/index.ts';
 import { expectPrototypesUntouched } from './support/fuzz.ts';
 import { PROTO } from './support/proto-file.ts';
+
+type NackMessage = Extract<Message, { kind: 'nack' }>;
 
 const Nack = protobuf.loadSync(PROTO).lookupType('logdrive.v1.Nack');
 const CODES = Object.keys(ERROR_TABLE) as ErrorCode[];

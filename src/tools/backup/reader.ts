@@ -393,8 +393,3 @@ export async function withBackup<T>(
     await file.close();
   }
 }
-
-/** Reads and verifies a whole backup. @throws BackupError also if the end block is missing. */
-export function verifyBackup(path: string, files?: Files): Promise<WholeBackup> {
-  return withBackup(path, files, async ({ backup }) => backup);
-}

@@ -1,8 +1,8 @@
 /** Assembles the OpenAPI document. */
 import { STATUS_CODES } from 'node:http';
-import { PERMISSIONS } from '../../../src/protocol/descriptions.ts';
 import { PROBLEM_TYPE } from '../../../src/server/http/problem.ts';
 import { VERSION } from '../../../src/server/version.ts';
+import { PERMISSIONS } from '../permissions.ts';
 import { type Content, type Endpoint, endpointsOf } from './endpoints.ts';
 import type { Schemas } from './schemas.ts';
 

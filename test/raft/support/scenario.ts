@@ -10,8 +10,9 @@
  * after its leader's last message. A leader sends heartbeats every 4 ticks and steps down after 40 ticks without
  * replies.
  */
-import { describeMessage, describeRaft, type NodeId, type RaftOptions } from '../../../src/raft/index.ts';
+import type { NodeId, RaftOptions } from '../../../src/raft/index.ts';
 import { Cluster } from './cluster.ts';
+import { describeMessage, describeRaft } from './describe.ts';
 import type { SimNode } from './sim-node.ts';
 
 /** Rewrites the output of every command of `text`. */

@@ -4,9 +4,6 @@
  */
 import {
   checkInvariants,
-  describeMembership,
-  describeMessage,
-  describeReady,
   type EntryId,
   type LogIndex,
   type Membership,
@@ -21,6 +18,7 @@ import {
   type Ready,
   type SendRequest,
 } from '../../../src/raft/index.ts';
+import { describeMembership, describeMessage, describeReady } from './describe.ts';
 import type { Oracle } from './oracle.ts';
 import { SimDisk, type StoredEntry } from './sim-disk.ts';
 

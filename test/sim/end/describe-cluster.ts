@@ -1,6 +1,6 @@
 /** The state and the latest log lines of all nodes, for the report of a failed run. */
 import { LogError } from '../../../src/protocol/index.ts';
-import { describeRaft } from '../../../src/raft/index.ts';
+import { describeRaft } from '../../raft/support/describe.ts';
 import type { View } from '../invariants/view.ts';
 import type { SimCluster } from '../world/cluster.ts';
 import type { LogLine } from '../world/process.ts';

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { checkHistory, decodeHistory, encodeHistory, RULES } from '../../../src/tools/crash-lab/history/index.ts';
+import { checkHistory, encodeHistory, RULES } from '../../../src/tools/crash-lab/history/index.ts';
 import { BAD_HISTORIES } from './bad-histories.ts';
+import { decodeHistory } from './decode-history.ts';
 
 const namesOf = (events: Parameters<typeof checkHistory>[0]): string[] => [
   ...new Set(checkHistory(events).anomalies.map(({ name }) => name)),

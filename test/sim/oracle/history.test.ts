@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import {
   checkHistory,
-  decodeHistory,
   encodeEvent,
   encodeHeader,
   encodeHistory,
@@ -9,6 +8,7 @@ import {
   Recorder,
 } from '../../../src/tools/crash-lab/history/index.ts';
 import { amount } from '../../support/amount.ts';
+import { decodeHistory } from './decode-history.ts';
 
 function history(): HistoryEvent[] {
   const recorder = new Recorder();

@@ -6,10 +6,11 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { encodeRecordBatch, LogError, patchBatch } from '../../../src/protocol/index.ts';
 import type { BackupPlan, Block } from '../../../src/tools/backup/format.ts';
-import { BackupError, readBlocks, verifyBackup } from '../../../src/tools/backup/reader.ts';
+import { BackupError, readBlocks } from '../../../src/tools/backup/reader.ts';
 import { savePartition } from '../../../src/tools/backup/save-partition.ts';
 import { BackupWriter, partialOf } from '../../../src/tools/backup/writer.ts';
 import { crc32c } from '../../../storage/index.ts';
+import { verifyBackup } from './support/verify-backup.ts';
 
 const GOLDEN = fileURLToPath(new URL('../../golden/backup/backup.v1.hex', import.meta.url));
 let directory: string;

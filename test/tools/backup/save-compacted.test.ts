@@ -9,11 +9,12 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { decodeRecords, encodeRecordBatch, LogError, patchBatch } from '../../../src/protocol/index.ts';
 import { thinBatch } from '../../../src/protocol/thin-batch.ts';
-import { BackupFile, verifyBackup } from '../../../src/tools/backup/reader.ts';
+import { BackupFile } from '../../../src/tools/backup/reader.ts';
 import { saveCompacted } from '../../../src/tools/backup/save-compacted.ts';
 import { BackupWriter } from '../../../src/tools/backup/writer.ts';
 import { crc32c } from '../../../storage/index.ts';
 import { Prng } from '../../raft/support/prng.ts';
+import { verifyBackup } from './support/verify-backup.ts';
 
 type Source = Parameters<typeof saveCompacted>[0];
 

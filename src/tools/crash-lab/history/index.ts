@@ -13,5 +13,5 @@ export {
   type Producer,
   type Sighting,
 } from './history.ts';
-export { decodeHistory, encodeEvent, encodeHeader, encodeHistory } from './history-file.ts';
+export { encodeEvent, encodeHeader, encodeHistory } from './history-file.ts';
 export { Recorder } from './recorder.ts';

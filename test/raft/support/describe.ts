@@ -3,9 +3,17 @@
  * range [first .. last], and absent fields are left out. The scenario files contain this text, so change it only on
  * purpose.
  */
-import type { Progress } from './progress.ts';
-import type { Inspectable } from './state.ts';
-import type { EntryId, EntryMeta, Heartbeat, HeartbeatReply, Membership, Message, Ready } from './types.ts';
+import type { Progress } from '../../../src/raft/progress.ts';
+import type { Inspectable } from '../../../src/raft/state.ts';
+import type {
+  EntryId,
+  EntryMeta,
+  Heartbeat,
+  HeartbeatReply,
+  Membership,
+  Message,
+  Ready,
+} from '../../../src/raft/types.ts';
 
 function entry({ index, term }: EntryId): string {
   return `${index}@${term}`;
