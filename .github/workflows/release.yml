@@ -33,6 +33,7 @@ jobs:
     with:
       tiers: advisory
       node: '24'
+      scale: '1'
 
   packages:
     needs: test

@@ -78,7 +78,7 @@ test('the workflows are valid', (context) => {
   );
 });
 
-test('each stage is a job: the gate for a push, all at night, and all but fresh seeds before a release', () => {
+test('each stage is a job: the gate for a push, all at night, and no release waits for a random seed', () => {
   const jobsOf = (name: string) => parse(readFileSync(`${WORKFLOWS}/${name}.yml`, 'utf8')).jobs;
   const stagesOf = (job: { with: { tiers: string } }): string[] => {
     const env = { ...process.env, TIERS: job.with.tiers, GITHUB_OUTPUT: '/dev/stdout' };
@@ -92,8 +92,9 @@ test('each stage is a job: the gate for a push, all at night, and all but fresh 
   const all = table.match(/^[a-z-]+/gm)!;
   expect(stagesOf(jobsOf('gate').test)).toEqual(table.match(/^[a-z-]+(?= +gate )/gm));
   expect(stagesOf(jobsOf('nightly').test)).toEqual(all);
-  expect(stagesOf(jobsOf('release').test)).toEqual(all.filter((stage) => stage !== 'fresh-seeds'));
-  expect(stagesOf(jobsOf('release').advisory)).toEqual(['fresh-seeds']);
+  const searches = ['random', 'seed-ranges', 'fresh-seeds'];
+  expect(stagesOf(jobsOf('release').test)).toEqual(all.filter((stage) => !searches.includes(stage)));
+  expect(stagesOf(jobsOf('release').advisory)).toEqual(searches);
 });
 
 test('the image follows the packages, which follow the tests on every supported Node.js', () => {

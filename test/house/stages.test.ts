@@ -5,9 +5,8 @@ import { filesOf, LISTED, stageOf, TEST_FILES } from '../support/stages.ts';
 import { isLongFile } from '../support/suite.ts';
 import { readSources } from './sources.ts';
 
-const TIERS = new Map(
-  [...readFileSync('.ci/stages', 'utf8').matchAll(/^([a-z-]+) +(\S+)/gm)].map(([, stage, tier]) => [stage!, tier!]),
-);
+const ROWS = [...readFileSync('.ci/stages', 'utf8').matchAll(/^([a-z-]+) +(\S+) +(\S+)/gm)];
+const TIERS = new Map(ROWS.map(([, stage, tier]) => [stage!, tier!]));
 /** The stages for which .ci/run has a command other than the slow tests. */
 const OWN_COMMANDS = [...readFileSync('.ci/run', 'utf8').matchAll(/^ +([a-z-]+)\) /gm)].map(([, stage]) => stage!);
 
@@ -19,24 +18,19 @@ test('each test file belongs to one stage, and each stage has test files or a co
   expect([...owners, 'random'].filter((stage) => filesOf(stage).length === 0)).toEqual([]);
   expect([...TIERS.keys()]).toEqual(expect.arrayContaining(OWN_COMMANDS));
   expect(new Set(TIERS.values())).toEqual(new Set(['gate', 'all', 'advisory']));
+  expect(new Set(ROWS.map(([, , , pace]) => pace))).toEqual(new Set(['computes', 'waits', 'measures']));
 });
 
 test('the gate has no file of the long suite, whose deadlines depend on the machine', () => {
   expect(TEST_FILES.filter((path) => isLongFile(path) && TIERS.get(stageOf(path)) === 'gate')).toEqual([]);
 });
 
-test('a stage whose tests name a Markdown file is marked as reading Markdown', { tags: 'slow' }, () => {
-  const sources = new Map(readSources(['test', 'bench', 'bin/build']).map((file) => [file.path, file]));
-  const others = [...readFileSync('.ci/stages', 'utf8').matchAll(/^([a-z-]+) +\S+ +no /gm)].map(([, stage]) => stage!);
-  expect(others).toContain('lint');
-  const readers = others.flatMap((stage) => {
-    const used = new Set(filesOf(stage));
-    for (const path of used) for (const next of sources.get(path)?.imports ?? []) used.add(next);
-    return [...used]
-      .filter((path) => /[\w}]\.md['`]/.test(sources.get(path)?.code ?? ''))
-      .map((path) => `${stage}: ${path}`);
-  });
-  expect(readers).toEqual([]);
+test('.ci/install-tools installs each Debian package that the crash lab asks for', () => {
+  const asked = readSources(['src/tools/crash-lab'])
+    .flatMap(({ code }) => [...code.matchAll(/\(Debian: ([^)]+)\)/g)])
+    .flatMap(([, names]) => names!.split(', '));
+  expect(asked).toContain('xfsprogs');
+  expect(readFileSync('.ci/debian-packages', 'utf8').match(/^[^#\s]+/gm)).toEqual(expect.arrayContaining(asked));
 });
 
 test('each listed path selects a file for its stage', () => {

@@ -19,6 +19,7 @@ const REAL_TIME: readonly string[] = [
   'test/crash-lab/namespaces.test.ts',
   'test/deploy/',
   'test/house/api-docs.test.ts',
+  'test/house/ci-run.test.ts',
   'test/house/openapi.test.ts',
   'test/kafka/',
   'test/processes/',

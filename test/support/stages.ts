@@ -2,7 +2,7 @@
  * Assigns each test file to a stage of .ci/stages. TEST_STAGE, which .ci/run sets, selects the files of one stage.
  *
  * Two stages also run parts of files that belong to others: `fast` runs the tests that are not slow, and `random` runs
- * the files that use amount.ts again, with more rounds.
+ * the files that use amount.ts or pairwise.ts again, with more rounds.
  */
 import { readdirSync } from 'node:fs';
 import { needsRealTime } from './real-time.ts';
@@ -42,6 +42,7 @@ export const LISTED: Readonly<Record<string, readonly string[]>> = {
     'test/processes/one-node.',
     'test/processes/proxies.',
   ],
+  'seed-ranges': ['test/sim/seeds.long.', 'test/sim/more-seeds.long.'],
   failover: ['test/processes/failover/'],
   integrations: ['test/processes/migrating/', 'test/processes/openapi-', 'test/server/durable-streams-suite.'],
   sockets: ['test/bullmq/oracle/gate.'],

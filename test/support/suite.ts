@@ -19,6 +19,13 @@ export const SLOW_FOLDERS: readonly string[] = ['test/contract', 'test/kafka', '
 /** Exceptions to SLOW_FOLDERS: `npm test` kills a real leader while clients write. */
 const FAST_FILES: readonly string[] = ['test/processes/faults.test.ts'];
 
+const TEXTS = new Map<string, string>();
+
+function textOf(path: string): string {
+  if (!TEXTS.has(path)) TEXTS.set(path, readFileSync(path, 'utf8'));
+  return TEXTS.get(path)!;
+}
+
 /** Whether only the long suite runs a file. Here and below, `path` is relative to the repository. */
 export function isLongFile(path: string): boolean {
   return /\.(long|whole)\.test\.ts$/.test(path);
@@ -26,7 +33,7 @@ export function isLongFile(path: string): boolean {
 
 /** Whether a file tries more in the long suite. */
 export function isScaled(path: string): boolean {
-  return /^import .*\/support\/(amount|pairwise)\.ts';$/m.test(readFileSync(path, 'utf8'));
+  return /^import .*\/support\/(amount|pairwise)\.ts';$/m.test(textOf(path));
 }
 
 /** Whether this run takes a file as part of the long suite. */
@@ -36,14 +43,14 @@ export function runsLong(path: string): boolean {
 
 /** Whether a file has any slow test. Loading the others only to find none would take minutes. */
 export function hasSlowTests(path: string): boolean {
-  return isSlowFile(path) || /\btags\b.*'slow'/.test(readFileSync(path, 'utf8'));
+  return isSlowFile(path) || /\btags\b.*'slow'/.test(textOf(path));
 }
 
 /** Whether all tests of a file are slow. */
 export function isSlowFile(path: string): boolean {
   if (isLongFile(path)) return true;
   if (SLOW_FOLDERS.some((folder) => path.startsWith(`${folder}/`)) && !FAST_FILES.includes(path)) return true;
-  return /^\/\/ @module-tag slow$/m.test(readFileSync(path, 'utf8'));
+  return /^\/\/ @module-tag slow$/m.test(textOf(path));
 }
 
 /**
