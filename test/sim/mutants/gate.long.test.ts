@@ -1,18 +1,16 @@
 /** The gate's seeds find mutants that only a rare workload or fault exposes. */
-import { rm } from 'node:fs/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { GATE_SEEDS, MUTANT_SEEDS } from '../gate-seeds.ts';
 import { Plan } from '../plan.ts';
 import { MUTANTS } from './all.ts';
-import { createFolder, simulateMutant } from './simulate-mutant.ts';
+import { MutantSimulator } from './simulate-mutant.ts';
 
-const root = process.cwd();
-let folder: string;
+let simulator: MutantSimulator;
 
-beforeAll(async () => {
-  folder = await createFolder(root);
+beforeAll(() => {
+  simulator = new MutantSimulator(process.cwd());
 });
-afterAll(() => rm(folder, { recursive: true }));
+afterAll(() => simulator.close());
 
 test.each([
   ['late-votes-discarded', 'lasting-slow-disks'],
@@ -24,7 +22,7 @@ test.each([
   expect(GATE_SEEDS).toEqual(expect.arrayContaining([...MUTANT_SEEDS]));
   for (const seed of GATE_SEEDS.filter((seed) => new Plan({ seed }).kinds.includes(kind))) {
     const limits = { firstSeed: seed, seeds: 1, minutes: 1 };
-    if ((await simulateMutant(root, folder, mutant, limits, onRealFailure)).kind === 'found') return;
+    if ((await simulator.simulate(mutant, limits, onRealFailure)).kind === 'found') return;
   }
   expect.unreachable(
     `Add the seed that \`npm run mutants -- --only ${id} --with ${kind}\` finds to both lists of gate-seeds.ts`,

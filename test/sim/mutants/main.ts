@@ -4,12 +4,11 @@
  * Exit code 1: at least one of the mutants that ran was not found.
  */
 import { execFileSync } from 'node:child_process';
-import { rm } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
 import { MUTANTS, TESTED_MUTANTS } from './all.ts';
 import { type Finding, LEDGER, readLedger, record, summaryOf } from './ledger.ts';
 import type { Mutant, TestedMutant } from './mutant.ts';
-import { createFolder, simulateMutant } from './simulate-mutant.ts';
+import { MutantSimulator } from './simulate-mutant.ts';
 import { sliceOfDay } from './slice.ts';
 import { MutantTester } from './test-mutant.ts';
 
@@ -33,11 +32,14 @@ if (values.slice !== undefined && !/^[1-9]\d*$/.test(values.slice)) {
   process.stderr.write(`--slice takes a number of mutants, not ${values.slice}\n`);
   process.exit(2);
 }
-const named = values.only?.split(',') ?? ALL.map(({ id }) => id);
+/** The mutants of --only, each with the seed that follows its id. */
+const only = new Map(values.only?.split(',').map((word) => word.split(':') as [id: string, seed: string | undefined]));
+const firstSeeds = [...only.values(), values.seed].filter((seed) => seed !== undefined);
+const named = values.only === undefined ? ALL.map(({ id }) => id) : [...only.keys()];
 const wanted = values.slice === undefined ? named : sliceOfDay(named, Number(values.slice), Date.now());
 const unknown = named.filter((id) => !ALL.some((mutant) => mutant.id === id));
-if (unknown.length > 0 || !(Number(values.seed ?? 1) >= 1) || !(limits.seeds >= 1) || !(limits.minutes > 0)) {
-  const given = [...unknown, values.seed ?? 1, values.seeds, values.minutes].join(', ');
+if (unknown.length > 0 || ![...firstSeeds, values.seeds].every((text) => Number(text) >= 1) || !(limits.minutes > 0)) {
+  const given = [...unknown, ...firstSeeds, values.seeds, values.minutes].join(', ');
   process.stderr.write(`unknown mutant, or a limit that is not a positive number: ${given}\n`);
   process.exit(2);
 }
@@ -47,7 +49,7 @@ const commit = codeState();
 const recorded = new Map(readLedger(LEDGER).map((finding) => [finding.id, finding]));
 const chosen = ALL.filter(({ id }) => isWanted(id));
 const missed: string[] = [];
-const folder = await createFolder(root);
+const simulator = new MutantSimulator(root);
 const tester = new MutantTester(root, values.title === undefined ? undefined : new RegExp(values.title));
 try {
   for (const mutant of chosen) {
@@ -60,7 +62,7 @@ try {
   }
 } finally {
   await tester.close();
-  await rm(folder, { recursive: true });
+  await simulator.close();
 }
 
 const rest = missed.length === 0 ? '' : `; not found: ${missed.join(',')}`;
@@ -82,8 +84,8 @@ function isWanted(id: string): boolean {
 
 async function findBySeed(mutant: Mutant): Promise<Finding | undefined> {
   // The recorded seed still draws the kinds that the mutant needs, even if its history has changed.
-  const firstSeed = Number(values.seed ?? recorded.get(mutant.id)?.seed ?? 1);
-  const verdict = await simulateMutant(root, folder, mutant, { ...limits, firstSeed }, (seed, failure) => {
+  const firstSeed = Number(only.get(mutant.id) ?? values.seed ?? recorded.get(mutant.id)?.seed ?? 1);
+  const verdict = await simulator.simulate(mutant, { ...limits, firstSeed }, (seed, failure) => {
     process.stderr.write(`seed ${seed} also fails without ${mutant.id}: ${failure}\n`);
   });
   if (verdict.kind === 'survived') return print(mutant, `SURVIVED (seeds run: ${verdict.seeds})`);
