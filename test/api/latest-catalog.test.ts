@@ -5,6 +5,7 @@ import { type BrokerApi, ReadScheduler } from '../../src/api/index.ts';
 import { Partition } from '../../src/partition/index.ts';
 import { takeJobs } from '../../src/server/http/take.ts';
 import { TakeLatencies } from '../../src/server/http/take-latencies.ts';
+import { withoutCatalogReports } from '../broker/support/catalog-reports.ts';
 import { append, failure, started, THREE } from '../broker/support/clients.ts';
 import { crashAll } from '../broker/support/endings.ts';
 import { batchOf, type SimCluster } from '../broker/support/sim-cluster.ts';
@@ -222,6 +223,7 @@ test('a node that is cut off does not call a new topic, partition or queue missi
 });
 
 test("a partition's leader catches up with the catalog before it refuses a forwarded append", async () => {
+  withoutCatalogReports();
   const cluster = await started(THREE);
   const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
   const [entry, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];

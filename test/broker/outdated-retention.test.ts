@@ -4,6 +4,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Streams } from '../../src/features/streams/streams.ts';
 import { stepsTopicOf } from '../../src/protocol/index.ts';
 import { appendTo, recordsOf, textOf } from '../features/queues/dead-letters/support/queue-cluster.ts';
+import { withoutCatalogReports } from './support/catalog-reports.ts';
 import { started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 
@@ -16,6 +17,7 @@ test.each([
   ['maxAgeMs', 10_000, 15_000],
   ['streamIdleMs', 60_000, 125_000],
 ])('a leader removes nothing by an outdated %s', async (limit, shortMs, cutOffMs) => {
+  withoutCatalogReports();
   const cluster = await started(THREE);
   const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
   const [current, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];
