@@ -2,6 +2,7 @@
 /** A node whose catalog is behind gives no final answer from it. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { type BrokerApi, ReadScheduler } from '../../src/api/index.ts';
+import { Produce } from '../../src/broker/produce.ts';
 import { Partition } from '../../src/partition/index.ts';
 import { takeJobs } from '../../src/server/http/take.ts';
 import { TakeLatencies } from '../../src/server/http/take-latencies.ts';
@@ -222,8 +223,14 @@ test('a node that is cut off does not call a new topic, partition or queue missi
   expect(await cluster.wait(requests[0]!())).toMatchObject({ taken: [] });
 });
 
-test("a partition's leader catches up with the catalog before it refuses a forwarded append", async () => {
+test.each(['current', '0.4.0'])('a stale leader accepts an append that a %s node forwards', async (version) => {
   withoutCatalogReports();
+  // A node of 0.4.0 sends no index of its catalog, so the leader must catch up before it refuses the append.
+  const { onForwarded } = Produce.prototype;
+  using _ = vi.spyOn(Produce.prototype, 'onForwarded').mockImplementation(function (this: Produce, head, bytes) {
+    const { catalogIndex: _index, ...earlier } = head;
+    return onForwarded.call(this, version === '0.4.0' ? earlier : head, bytes);
+  });
   const cluster = await started(THREE);
   const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
   const [entry, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];
