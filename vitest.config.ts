@@ -24,20 +24,15 @@ import { hasSlowTests, isLongFile, isSlowFile, runsLong, SUITE } from './test/su
 // Commands that tests start must not inherit the keys, endpoints or roles of this machine.
 for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name];
 
-/** Without this flag, every 64 MiB of buffers start a full collection of the worker's heap. Node.js 20 lacks it. */
-const BUFFERS = '--external-memory-accounted-in-global-limit';
-/** Simulated nodes get the garbage collection of `npm run sim`. test/sim/node.sh explains the flags. */
-const execArgv = [
-  '--max-semi-space-size=64',
-  '--min-semi-space-size=32',
-  '--initial-old-space-size=384',
-  '--no-memory-reducer',
-  '--no-allocation-site-pretenuring',
-  '--single-threaded-gc',
-  '--no-flush-bytecode',
-  '--use-largepages=silent',
-  ...(execFileSync(process.execPath, ['--v8-options']).includes(BUFFERS) ? [BUFFERS] : []),
-];
+/** Simulated nodes get the settings for memory that `npm run sim` has. */
+const PRINT = 'JSON.stringify([process.execArgv.slice(0, -2), process.env.GLIBC_TUNABLES])';
+const [execArgv, GLIBC_TUNABLES]: [string[], string] = JSON.parse(
+  execFileSync('sh', ['test/sim/node.sh', '--print', PRINT], {
+    env: { ...process.env, NODE: process.execPath },
+    encoding: 'utf8',
+  }),
+);
+const simulating = { execArgv, env: { GLIBC_TUNABLES } };
 
 const usesProcesses = (path: string): boolean => path.startsWith('test/processes/') && needsRealTime(path);
 /** The simulator has its own clock. */
@@ -55,7 +50,7 @@ const runsAlone = (path: string): boolean => ALONE.includes(path);
 const runsSeeds = (path: string): boolean => /^test\/sim\/.*seeds\.test\.ts$/.test(path);
 
 const setupFiles = SUITE === undefined ? [] : ['test/support/capture-stderr.ts'];
-const onVirtualTime = { setupFiles: ['test/support/virtual-time.ts', ...setupFiles], execArgv };
+const onVirtualTime = { setupFiles: ['test/support/virtual-time.ts', ...setupFiles], ...simulating };
 const onRealTime = { setupFiles: ['test/support/hang-detector.ts', ...setupFiles] };
 
 function project(name: string, include: string[], options: TestProjectInlineConfiguration['test'] = {}) {
@@ -102,7 +97,7 @@ function usualProjects(files: string[]) {
       'sim',
       chosen.filter((path) => isSimulator(path) && !runsSeeds(path)),
     ),
-    project('seeds', chosen.filter(runsSeeds), { execArgv, isolate: true }),
+    project('seeds', chosen.filter(runsSeeds), { ...simulating, isolate: true }),
     project('cluster', chosen.filter(usesProcesses), onRealTime),
   ];
 }
