@@ -13,27 +13,27 @@ const documents = [
   ),
 ];
 
+const proseOf = (path: string): string => readFileSync(join(ROOT, path), 'utf8').replace(/^```[\s\S]*?^```/gm, '');
+
 /** Anchors as GitHub makes them: lower case, blanks as dashes, only letters and digits. */
-function anchorsOf(text: string): Set<string> {
-  const headings = text.replace(/^```[\s\S]*?^```/gm, '').matchAll(/^#+ +(.*)$/gm);
-  return new Set(
-    [...headings].map(([, title]) =>
-      title!
-        .toLowerCase()
-        .replace(/[^\p{L}\p{N}\s_-]/gu, '')
-        .replace(/\s/g, '-'),
-    ),
+function anchorsOf(path: string): string[] {
+  return [...proseOf(path).matchAll(/^#+ +(.*)$/gm)].map(([, title]) =>
+    title!
+      .toLowerCase()
+      .replace(/[^\p{L}\p{N}\s_-]/gu, '')
+      .replace(/\s/g, '-'),
   );
 }
 
+const ANCHORS = new Map(documents.map((path) => [path, anchorsOf(path)]));
+
 function brokenLinks(path: string): string[] {
-  const text = readFileSync(join(ROOT, path), 'utf8').replace(/^```[\s\S]*?^```/gm, '');
-  return [...text.matchAll(/\]\(([^)\s]+)\)/g)].flatMap(([, link]) => {
+  return [...proseOf(path).matchAll(/\]\(([^)\s]+)\)/g)].flatMap(([, link]) => {
     if (/^[a-z]+:/.test(link!)) return [];
     const [file, anchor] = link!.split('#') as [string, string | undefined];
     const target = file === '' ? path : normalize(join(dirname(path), file));
     if (!existsSync(join(ROOT, target))) return [`${path}: ${link}`];
-    const isHeading = anchor === undefined || anchorsOf(readFileSync(join(ROOT, target), 'utf8')).has(anchor);
+    const isHeading = anchor === undefined || ANCHORS.get(target)?.includes(anchor);
     return isHeading ? [] : [`${path}: ${link}`];
   });
 }

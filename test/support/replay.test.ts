@@ -12,8 +12,7 @@ const FILES = ['test/client/groups/without-majority.test.ts', 'test/server/token
 async function traceOf(variables: Readonly<Record<string, string>>): Promise<string[]> {
   const dir = await mkdtemp(join(tmpdir(), 'logdrive-trace-'));
   onTestFinished(() => rm(dir, { recursive: true }));
-  // With TEST_SUITE, the inner run would replace the compiled sources that this run uses.
-  const env = { PATH: process.env.PATH, TEST_TRACE: join(dir, 'trace'), ...variables };
+  const env = { PATH: process.env.PATH, TEST_SUITE: 'all', TEST_TRACE: join(dir, 'trace'), ...variables };
   await promisify(execFile)(process.execPath, ['node_modules/vitest/vitest.mjs', 'run', '--maxWorkers=1', ...FILES], {
     env,
   });
