@@ -763,7 +763,7 @@ describe('a mirror', () => {
     expect(await run(us.broker, 2 * DAY_MS)).toHaveLength(1);
     const added = await enqueue(us, 'added', 29 * DAY_MS);
     await carry(us.broker, us.client);
-    await copy(us, eu, ['mails']);
+    await copy(us, eu, ['mails'], { stateMs: 200 });
     await eu.promote();
     expect(await enqueue(eu, 'late', 0)).toEqual({ id: late.id, isNew: false });
     expect(await enqueue(eu, 'added', 0)).toEqual({ id: added.id, isNew: false });

@@ -8,6 +8,9 @@ import { type Finished, logdrive } from '../../support/command.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
 import { copy, Death, intercepted, Mirror, QUICK, Region, until, withoutDemotions } from './support.ts';
 
+/** For mirrors that run for seconds. */
+const SLOWLY = { pollMs: 250 };
+
 let eu: Region;
 let us: Region;
 let lines: string[];
@@ -21,7 +24,7 @@ afterEach(() => Promise.all([eu, us].map((region) => region[Symbol.asyncDispose]
 function run(parts: Partial<SwitchParts> = {}): Promise<Switched> {
   const log = (line: string): void => void lines.push(line);
   const sides = { source: eu.client, target: us.client, topics: ['*'], timeoutMs: 5_000 };
-  return switchOver({ env: nodePlatform, intervals: QUICK, ...sides, log, warn: log, ...parts });
+  return switchOver({ env: nodePlatform, intervals: { ...QUICK, pollMs: 100 }, ...sides, log, warn: log, ...parts });
 }
 
 function reinstate(...flags: readonly string[]): Promise<Finished> {
@@ -67,7 +70,7 @@ describe('a switch', () => {
       }
     };
     const refused = expect(produce()).rejects.toThrow('was demoted by a switch');
-    expect(await run()).toMatchObject({ missed: [], changed: [] });
+    expect(await run({ intervals: QUICK })).toMatchObject({ missed: [], changed: [] });
     await refused;
     expect(ids.length).toBeGreaterThan(0);
     expect([await us.values('orders'), await us.delayedIds('orders')]).toEqual([values, ids.sort()]);
@@ -76,10 +79,10 @@ describe('a switch', () => {
   test('delivers steady reminders once, there and back, without copying the topic again', async () => {
     const { id } = await eu.admin.describeTopic('orders');
     const values = await remindSteadily();
-    await using _mirror = new Mirror(eu, us);
+    await using _mirror = new Mirror(eu, us, SLOWLY);
     await run();
     await sleep(1_000);
-    await using _back = new Mirror(us, eu);
+    await using _back = new Mirror(us, eu, SLOWLY);
     await run({ source: us.client, target: eu.client });
     expect((await eu.values('orders')).length).toBeLessThan(values.length);
     await sleep(12_000);
@@ -90,14 +93,14 @@ describe('a switch', () => {
     await eu.admin.createTopic({ name: 'other' });
     await prepare('other');
     const prepared = await prepare();
-    await using _mirror = new Mirror(eu, us);
+    await using _mirror = new Mirror(eu, us, SLOWLY);
     const switched = run({ topics: ['orders'] });
     await until('the demotion', () => demotionIn(eu));
     await sleep(2_000);
     await prepared.commit();
     await switched;
     await until('the record', async () => (await us.values('orders')).length > 0);
-    await using _back = new Mirror(us, eu);
+    await using _back = new Mirror(us, eu, SLOWLY);
     await run({ source: us.client, target: eu.client });
     await sleep(3_000);
     expect(await eu.values('orders')).toEqual(['paid']);
@@ -105,14 +108,14 @@ describe('a switch', () => {
 
   test('reinstates its topics if it gives up', async () => {
     const { id } = await prepare();
-    await using _mirror = new Mirror(eu, us);
+    await using _mirror = new Mirror(eu, us, SLOWLY);
     await expect(run()).rejects.toThrow(`without a verdict, such as ${id}`);
     expect([lines.at(-1), await demotionIn(eu)]).toEqual(['reinstated 1 topic in the source', undefined]);
   });
 
   test('leaves its topics demoted if it gives up after somebody else has promoted them', async () => {
     await prepare();
-    await using _mirror = new Mirror(eu, us);
+    await using _mirror = new Mirror(eu, us, SLOWLY);
     await expect(run({ source: preceding('setDemotion', eu.client, () => us.promote()) })).rejects.toThrow('verdict');
     expect([lines.at(-1), await demotionIn(eu)]).toEqual([expect.stringContaining('stay demoted'), 'switch']);
   });

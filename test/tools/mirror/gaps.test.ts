@@ -148,7 +148,8 @@ test.each([false, true])(
     }
     await eu.admin.enableStreams('chats');
     await chats.stream('room 0').append('new');
-    await using _mirror = new Mirror(eu, us);
+    // Each partition waits for a round of its own.
+    await using _mirror = new Mirror(eu, us, { stateMs: 200 });
     const boundsIn = async ({ admin }: typeof eu): Promise<string> =>
       (await admin.describeTopic('chats')).partitions.map((one) => [one.earliest, one.streamsFrom, one.tail]).join(' ');
     await until('the switch', async () => (await boundsIn(us)) === (await boundsIn(eu)));

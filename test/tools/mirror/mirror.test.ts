@@ -12,6 +12,8 @@ import { eventually } from '../../support/eventually.ts';
 import { freePorts } from '../../support/free-ports.ts';
 
 const HOUR_MS = 3_600_000;
+/** For checks that send requests, and may have to wait for the next round of a mirror. */
+const POLL_MS = 250;
 let [eu, us]: TestBroker[] = [];
 let [source, target]: Client[] = [];
 
@@ -117,7 +119,7 @@ async function copied(topic: string, { partition = 0, from = source!, to = targe
     const [original, copy] = await Promise.all([from, to].map((client) => endsOf(client, topic, partition)));
     return original !== undefined && JSON.stringify(original) === JSON.stringify(copy);
   };
-  await eventually(isCopied, { what: `the copy of ${topic}/${partition}`, timeoutMs: 40_000 });
+  await eventually(isCopied, { what: `the copy of ${topic}/${partition}`, timeoutMs: 40_000, pollMs: POLL_MS });
 }
 
 /** Resolves when a complete round of state has begun after the call. */
@@ -127,7 +129,7 @@ async function stateCopied(topic: string, to: Client): Promise<void> {
     const [row] = await readStatus({ env: nodePlatform, intervals: INTERVALS, target: to, topics: [topic] });
     return (row?.stateAtMs ?? 0) >= sinceMs;
   };
-  await eventually(isCopied, { what: `the state of ${topic}`, timeoutMs: 40_000 });
+  await eventually(isCopied, { what: `the state of ${topic}`, timeoutMs: 40_000, pollMs: POLL_MS });
 }
 
 /**
@@ -140,17 +142,18 @@ function statusWithState(topic: string): Promise<readonly object[]> {
     const rows: readonly { readonly stateAtMs: number | null }[] = JSON.parse(stdout.toString());
     return typeof rows[0]?.stateAtMs === 'number' && rows;
   };
-  return eventually(read, { what: `a report of the state of ${topic}`, timeoutMs: 30_000 });
+  return eventually(read, { what: `a report of the state of ${topic}`, timeoutMs: 30_000, pollMs: POLL_MS });
 }
 
 test('is equal to its source, however often the mirror is killed, and with a second one that takes over', async () => {
   await source!.admin.createTopic({ name: 'killed' });
-  let isOver = false;
+  let [isOver, isCopying] = [false, (): boolean => false];
   const writing = (async () => {
     const producer = source!.topic('killed', utf8).producer({ maxBatchRecords: 7 });
     for (let at = 0; !isOver; at += 1) {
       await producer.send({ key: `k${at % 10}`, value: `v${at}`, headers: { at: String(at) } });
-      if (at % 50 === 0) await sleep(1);
+      // Each mirror waits a second for the lock of the killed one. A short backlog is enough for that time.
+      if (at % 50 === 0) await sleep(isCopying() ? 1 : 100);
     }
     await producer.close();
   })();
@@ -160,7 +163,8 @@ test('is equal to its source, however often the mirror is killed, and with a sec
   };
   for (let at = 0; at < 5; at += 1) {
     const before = await tail();
-    await using _mirror = new QuickMirror('killed');
+    await using mirror = new QuickMirror('killed');
+    isCopying = () => mirror.log.includes('copying from');
     await eventually(async () => (await tail()) > before, { what: 'the next records' });
     await sleep(at * 7);
   }
@@ -206,7 +210,7 @@ test('follows settings, new partitions, trims, and what retention deleted while 
   expect(await recordsOf(target!, 'followed')).toEqual(await recordsOf(source!, 'followed'));
   await source!.admin.deleteTopic('followed');
   await eventually(() => mirror.log.includes('gone in the source; the copy stays'), { what: 'a line about it' });
-  await eventually(async () => !(await hasLag()), { what: 'the end of its lag' });
+  await eventually(async () => !(await hasLag()), { what: 'the end of its lag', pollMs: POLL_MS });
   expect(await recordsOf(target!, 'followed')).toHaveLength(20);
 });
 

@@ -187,7 +187,7 @@ describe.runIf(hasReleased)('earlier releases', () => {
     await copy(eu, us, ['orders']);
     await eu.append('orders', 'd', 'e');
     await eu.admin.trim('orders', 4);
-    await using _mirror = new Mirror(eu, us);
+    await using _mirror = new Mirror(eu, us, { stateMs: 500 });
     await until('the trim', async () => (await us.client.topic('orders').tail()).earliest === 4);
     const sides = { source: eu.client, target: us.client, topics: ['*'], timeoutMs: 60_000 };
     await switchOver({ env: nodePlatform, intervals: QUICK, ...sides, log: () => {}, warn: () => {} });

@@ -183,6 +183,9 @@ describe('a failure that persists stays in the status', () => {
     }
   }
 
+  /** A round waits for half of this time while a request of a partition hangs. */
+  const STATE_MS = 1_000;
+
   const isAppend: Matcher = (method, [topic]) => method === 'append' && topic === 'orders';
 
   async function requestRound(): Promise<void> {
@@ -197,7 +200,7 @@ describe('a failure that persists stays in the status', () => {
 
   test('while a topic is adopted again after a refused append', async () => {
     const failure = new Failure('FORBIDDEN', isAppend);
-    await using mirror = new Mirror(eu, us, { target: failure.of });
+    await using mirror = new Mirror(eu, us, { target: failure.of, stateMs: STATE_MS });
     using _failure = failure;
     await rowWith('It fails.');
     failure.hang();
@@ -210,11 +213,11 @@ describe('a failure that persists stays in the status', () => {
   test('while the next mirror makes its first attempt', async () => {
     const failure = new Failure('TIMEOUT', isAppend);
     {
-      await using _first = new Mirror(eu, us, { target: failure.of });
+      await using _first = new Mirror(eu, us, { target: failure.of, stateMs: STATE_MS });
       await rowWith('It fails.');
     }
     failure.hang();
-    await using mirror = new Mirror(eu, us, { target: failure.of });
+    await using mirror = new Mirror(eu, us, { target: failure.of, stateMs: STATE_MS });
     using _failure = failure;
     await until('another attempt', () => failure.hung > 0);
     await laterReport(mirror);
@@ -226,7 +229,7 @@ describe('a failure that persists stays in the status', () => {
     await copy(eu, us, ['orders', 'orders.dead']);
     await eu.admin.trim('orders', 1);
     const failure = new Failure('FORBIDDEN', (method) => method === 'trim');
-    await using mirror = new Mirror(eu, us, { target: failure.of });
+    await using mirror = new Mirror(eu, us, { target: failure.of, stateMs: STATE_MS });
     using _failure = failure;
     await rowWith('It fails.');
     failure.hang();

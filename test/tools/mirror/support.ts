@@ -121,6 +121,8 @@ export interface MirrorOptions {
   readonly topics?: readonly string[];
   readonly requestTimeoutMs?: number;
   readonly stateMs?: number;
+  /** A test that waits for seconds saves most of its work with a longer interval. */
+  readonly pollMs?: number;
   readonly env?: MirrorEnv;
   /** The platform of the mirror's client for the target. */
   readonly platform?: Platform;
@@ -146,7 +148,7 @@ export class Mirror implements AsyncDisposable {
     this.#clients = [source, target];
     const parts = {
       env: options.env ?? nodePlatform,
-      intervals: { ...QUICK, stateMs: options.stateMs ?? QUICK.stateMs },
+      intervals: { ...QUICK, stateMs: options.stateMs ?? QUICK.stateMs, pollMs: options.pollMs ?? QUICK.pollMs },
       source: options.source?.(source) ?? source,
       target: options.target?.(target) ?? target,
       sourceName: 'source',
