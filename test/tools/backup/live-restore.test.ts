@@ -67,7 +67,7 @@ async function firstOffsetOf(client: Client, topic = 'orders'): Promise<number |
 test.each(['exists', 'is missing'])(
   "the manual's service survives a restore, and ends at a drain while its topic %s",
   async (state) => {
-    await using scene = await Scene.start();
+    await using scene = await Scene.startOneCluster();
     await saveShop(scene);
     const client = scene.eu.client();
     const offsets: number[] = [];
@@ -89,7 +89,7 @@ test.each(['exists', 'is missing'])(
 
 describe('a topic under restore', () => {
   test('makes workers, groups, readers and producers wait, also across the death of the restore', async () => {
-    await using scene = await Scene.start();
+    await using scene = await Scene.startOneCluster();
     const { orders, handler, waiting, effects } = await saveShop(scene);
     const { closed } = orders.work(handler);
     await sleep(15_000);
@@ -110,7 +110,7 @@ describe('a topic under restore', () => {
   });
 
   test('is shown, is neither saved nor promoted as a mirror, and can be abandoned', async () => {
-    await using scene = await Scene.start();
+    await using scene = await Scene.startOneCluster();
     await saveShop(scene);
     await deleteShop(scene);
     await dieAt(scene, 'promoteTopic');
@@ -129,7 +129,7 @@ describe('a topic under restore', () => {
   });
 
   test('does not hold up the other topics of a consumer', async () => {
-    await using scene = await Scene.start();
+    await using scene = await Scene.startOneCluster();
     const { source } = scene;
     await saveShop(scene);
     await deleteShop(scene);
@@ -147,7 +147,7 @@ describe('a topic under restore', () => {
   });
 
   test('keeps the worker of an empty topic that it replaces, however often the application creates that', async () => {
-    await using scene = await Scene.start();
+    await using scene = await Scene.startOneCluster();
     const { handler, waiting, effects } = await saveShop(scene);
     await deleteShop(scene);
     const orders = await scene.source.queue('orders');
@@ -164,7 +164,7 @@ describe('a topic under restore', () => {
 });
 
 test.each(['dies', 'stalls'])('a restore that %s before any change is resumed', { tags: 'slow' }, async (how) => {
-  await using scene = await Scene.start();
+  await using scene = await Scene.startOneCluster();
   const { admin } = scene.source;
   const { orders, handler, waiting, effects } = await saveShop(scene);
   const topics = ['orders', 'orders.steps', 'orders.dead'];
@@ -199,7 +199,7 @@ test.each(['dies', 'stalls'])('a restore that %s before any change is resumed', 
 test.each([['orders'], ['orders', 'other']])(
   'queues and groups expire from the end of a restore (%#)',
   async (...topics) => {
-    await using scene = await Scene.start();
+    await using scene = await Scene.startOneCluster();
     const { admin } = scene.source;
     const expiry = { expiresAfterMs: 10_000 };
     await scene.source.queue('orders', expiry);
@@ -219,7 +219,7 @@ test.each([['orders'], ['orders', 'other']])(
 );
 
 test('a group that also reads a live topic keeps its expiry', async () => {
-  await using scene = await Scene.start();
+  await using scene = await Scene.startOneCluster();
   const { admin } = scene.source;
   for (const topic of ['orders', 'other']) {
     await admin.createTopic({ name: topic });
@@ -234,7 +234,7 @@ test('a group that also reads a live topic keeps its expiry', async () => {
 });
 
 test('a restore warns if its backup has left out the steps', async () => {
-  await using scene = await Scene.start();
+  await using scene = await Scene.startOneCluster();
   await scene.source.queue('orders');
   await scene.save('backup', { topics: ['orders'] });
   await deleteShop(scene);
@@ -243,7 +243,7 @@ test('a restore warns if its backup has left out the steps', async () => {
 });
 
 test('a restore is not resumed past an open topic that may lack its delayed records', async () => {
-  await using scene = await Scene.start();
+  await using scene = await Scene.startOneCluster();
   const { source } = scene;
   await source.queue('orders');
   const records = Array.from({ length: 4 }, () => ({ value: new Uint8Array(900_000) }));
@@ -260,7 +260,7 @@ test('a restore is not resumed past an open topic that may lack its delayed reco
 });
 
 test('a restore that was taken over opens nothing', async () => {
-  await using scene = await Scene.start();
+  await using scene = await Scene.startOneCluster();
   await saveShop(scene);
   await deleteShop(scene);
   let second: Promise<void> | undefined;
@@ -274,7 +274,7 @@ test('a restore that was taken over opens nothing', async () => {
 
 describe('related topics', () => {
   test('that still exist stay as they are', async () => {
-    await using scene = await Scene.start();
+    await using scene = await Scene.startOneCluster();
     await saveShop(scene);
     await scene.source.admin.deleteTopic('orders');
     expect((await restore(scene)).topics).toMatchObject([{ name: 'orders' }]);
@@ -285,7 +285,7 @@ describe('related topics', () => {
   test.each(['changed', 'recreated', 'restored and changed'])(
     'with steps that were %s leave the queue paused',
     async (how) => {
-      await using scene = await Scene.start();
+      await using scene = await Scene.startOneCluster();
       const { admin } = scene.source;
       const { handler } = await saveShop(scene);
       if (how !== 'changed') await deleteShop(scene);
@@ -305,7 +305,7 @@ describe('related topics', () => {
   );
 
   test('that are empty keep their queues', async () => {
-    await using scene = await Scene.start();
+    await using scene = await Scene.startOneCluster();
     const { admin } = scene.source;
     await saveShop(scene);
     await deleteShop(scene);
@@ -316,7 +316,7 @@ describe('related topics', () => {
   });
 
   test('can still be named in a command of their own afterward', async () => {
-    await using scene = await Scene.start();
+    await using scene = await Scene.startOneCluster();
     await saveShop(scene);
     await deleteShop(scene);
     expect((await restore(scene)).topics).toHaveLength(3);
@@ -327,7 +327,7 @@ describe('related topics', () => {
 
 describe('--as', () => {
   test('restores paused jobs with their steps, names and dead letters, and leaves the live topics alone', async () => {
-    await using scene = await Scene.start();
+    await using scene = await Scene.startOneCluster();
     const { source } = scene;
     const { admin } = source;
     const { orders, handler, waiting, effects } = await saveShop(scene);
@@ -364,7 +364,7 @@ describe('--as', () => {
   });
 
   test.each([true, false])('runs no job that a later one has replaced (streams: %s)', async (streams) => {
-    await using scene = await Scene.start();
+    await using scene = await Scene.startOneCluster();
     const { source } = scene;
     await source.admin.createTopic({ name: 'orders', streams });
     await source.admin.ensureQueue({ topic: 'orders', name: 'mails', paused: true });
@@ -383,7 +383,7 @@ describe('--as', () => {
   });
 
   test('gives a shared dead-letter topic a name of its own', async () => {
-    await using scene = await Scene.start();
+    await using scene = await Scene.startOneCluster();
     await scene.source.queue('orders', { deadLetters: 'failures' });
     await scene.save();
     const { topics } = await restore(scene, { as: 'old' });
@@ -399,7 +399,7 @@ describe('--as', () => {
     [['orders'], 'a b', '--as: '],
     [['orders'], 'other', '"other" already exists'],
   ])('refuses the topics %j as %s', async (topics, as, message) => {
-    await using scene = await Scene.start();
+    await using scene = await Scene.startOneCluster();
     for (const name of ['orders', 'other']) await scene.source.admin.createTopic({ name });
     await scene.save();
     await expect(restore(scene, { topics, as })).rejects.toThrow(message);

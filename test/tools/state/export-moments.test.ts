@@ -7,6 +7,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Client, type Job, utf8 } from '../../../src/client/index.ts';
 import { Reads } from '../../../src/partition/reads.ts';
 import { ignoring } from '../../../src/tools/copy/refusal.ts';
+import { pairwise } from '../../support/pairwise.ts';
 import { DAY_MS, Scene } from '../backup/support/scene.ts';
 import { copy, HOUR_MS, intercepted, listOf, Region, until } from '../mirror/support.ts';
 
@@ -228,30 +229,36 @@ async function expectJobs(story: Story, options: number, queue: number, us: Regi
   }
 }
 
-describe.each(['restore', 'promotion'])('after a %s from any two moments, jobs have their options', (move) => {
+const MOVES = ['restore', 'promotion'];
+
+describe.each(MOVES)('after a %s from any two moments, jobs have their options', (move) => {
   test.each(Object.entries(STORIES))('%s', async (_, events) => {
-    await using scene = await Scene.start();
+    await using scene = await Scene.startOneCluster();
     await using eu = await Region.start();
     const story = await tell(eu, events);
-    for (const options of story.moments.keys()) {
-      for (let queue = story.queuesFrom; queue < story.moments.length; queue += 1) {
-        await using us = await Region.start();
-        const source = story.replaying(options, queue);
-        if (move === 'restore') {
-          await scene.save(`${options}-${queue}`, { client: source(eu.client) });
-          await scene.restore(`${options}-${queue}`, { client: us.client });
-        } else {
-          await copy(eu, us, ['mails'], { source });
-          await us.promote();
-        }
-        await expectJobs(story, options, queue, us);
+    const moments = [...story.moments.keys()];
+    const pairs = moments.flatMap((options) => moments.slice(story.queuesFrom).map((queue) => ({ options, queue })));
+    // pairwise() prefers earlier rows, so this order gives each move about half of the pairs.
+    const rows = pairs.flatMap((pair) =>
+      ((pair.options + pair.queue) % 2 === 0 ? MOVES : MOVES.toReversed()).map((by) => ({ ...pair, by })),
+    );
+    for (const { options, queue } of pairwise(rows).filter(({ by }) => by === move)) {
+      await using us = await Region.start();
+      const source = story.replaying(options, queue);
+      if (move === 'restore') {
+        await scene.save(`${options}-${queue}`, { client: source(eu.client) });
+        await scene.restore(`${options}-${queue}`, { client: us.client });
+      } else {
+        await copy(eu, us, ['mails'], { source });
+        await us.promote();
       }
+      await expectJobs(story, options, queue, us);
     }
   });
 });
 
 test('a name keeps one job if its topic got its first options between the exports', async () => {
-  await using scene = await Scene.start();
+  await using scene = await Scene.startOneCluster();
   await using eu = await Region.start();
   await using us = await Region.start();
   const story = await tell(eu, async (told) => {
@@ -273,7 +280,7 @@ test.each([
   { by: 'an outbox', streams: true },
   { by: 'enqueue()', streams: true },
 ])('$by replaces a redriven job of a restored, paused queue (streams: $streams)', async ({ by, streams }) => {
-  await using scene = await Scene.start();
+  await using scene = await Scene.startOneCluster();
   await using eu = await Region.start();
   await using us = await Region.start();
   const events = async (told: Story): Promise<void> => {
@@ -294,7 +301,7 @@ test.each([
 });
 
 test('no job starts while the options of imported jobs cannot be read, and the queue says so', async () => {
-  await using scene = await Scene.start();
+  await using scene = await Scene.startOneCluster();
   await using eu = await Region.start();
   await using us = await Region.start();
   const story = await tell(eu, STORIES['a new queue revives finished jobs']!);

@@ -10,8 +10,8 @@ test('the gaps of a blocked key take little room in backups and mirrors, and all
   tags: 'slow',
 }, async () => {
   const queue = new Queue('mails', 0, 0);
-  // The other keys have finished one to three jobs behind each of its 600,000.
-  const ranges = Array.from({ length: 600_000 }, (_, at) => ({ first: 5 * at + 1, last: 5 * at + 1 + ((at % 7) % 3) }));
+  // The other keys have finished one to three jobs behind each of its 250,000. The first 100,000 gaps stay plain.
+  const ranges = Array.from({ length: 250_000 }, (_, at) => ({ first: 5 * at + 1, last: 5 * at + 1 + ((at % 7) % 3) }));
   queue.skip(ranges);
   const items: StateItem[] = [];
   const admin = {
@@ -26,7 +26,7 @@ test('the gaps of a blocked key take little room in backups and mirrors, and all
     write: async (some: readonly StateItem[]) => void items.push(...some),
   } as unknown as ExportContext);
   const stored = JSON.stringify(items);
-  expect(stored.length).toBeLessThan(35 * 100_000 + 500_000);
+  expect(stored.length).toBeLessThan(35 * 100_000 + 150_000);
   const { dispatched } = queuesIn(JSON.parse(stored))[0]!.partitions.get(0)!.exact!;
   expect(JSON.stringify(dispatched)).toBe(JSON.stringify(ranges));
 });

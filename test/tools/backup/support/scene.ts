@@ -39,6 +39,12 @@ export class Scene implements AsyncDisposable {
     return new Scene(await testBroker(), await testBroker());
   }
 
+  /** The source is also the target. */
+  static async startOneCluster(): Promise<Scene> {
+    const broker = await testBroker();
+    return new Scene(broker, broker);
+  }
+
   pathOf(name: string): string {
     return join(this.#directory, name);
   }
