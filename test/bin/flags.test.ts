@@ -1,8 +1,9 @@
 /** Every flag of every command goes through the real parser. The commands themselves do not run. */
 // @module-tag slow
 import { describe, expect, test, vi } from 'vitest';
-import { type Command, type Flag, GLOBAL_FLAGS, type Invocation } from '../../bin/cli/command.ts';
+import { type Command, type Flag, type Flags, GLOBAL_FLAGS, type Invocation } from '../../bin/cli/command.ts';
 import { COMMANDS, type LazyCommand } from '../../bin/command-list.ts';
+import { IS_LONG } from '../support/amount.ts';
 import { type Finished, logdrive } from '../support/command.ts';
 
 interface Row {
@@ -21,6 +22,9 @@ async function rowsOf({ name, usage, load, children = [] }: LazyCommand, parents
 const ROWS = (await Promise.all(COMMANDS.map((lazy) => rowsOf(lazy)))).flat();
 const ON = ['--#', '--# true', '--#=true', '--#=TRUE', '--#=yes', '--#=on', '--#=1'];
 const OFF = ['--no-#', '--# false', '--#=false', '--#=No', '--#=no', '--#=off', '--#=0'];
+const FORMS = [...ON, ...OFF];
+
+const flagsOf = ({ command }: Row): Flags => ({ ...GLOBAL_FLAGS, ...command.flags });
 
 async function parse(
   { words, command }: Row,
@@ -35,23 +39,27 @@ async function parse(
 }
 
 describe.each(ROWS)('$name', (row) => {
-  const flags = { ...GLOBAL_FLAGS, ...row.command.flags };
+  const flags = flagsOf(row);
   const named = (kind: Flag['kind']): string[] => Object.keys(flags).filter((name) => flags[name]!.kind === kind);
   const written = (form: string, name: string): string[] => form.replace('#', name).split(' ');
 
   test('a switch is on or off as written, or refused', async () => {
     const switches = named('switch');
-    for (const form of [...ON, ...OFF]) {
-      const { got, stderr } = await parse(
-        row,
-        switches.flatMap((name) => written(form, name)),
-      );
-      expect(stderr, form).toBe('');
+    // Each switch of a line has another form. Every command gets each form, and turns each switch on and off. The first
+    // command that has a switch also writes that switch in each form.
+    const isFirst = switches.some((name) => ROWS.find((other) => flagsOf(other)[name]?.kind === 'switch') === row);
+    const step = IS_LONG || isFirst ? 1 : Math.min(switches.length, ON.length);
+    for (let first = 0; first < FORMS.length; first += step) {
+      const formOf = (name: string): string => FORMS[(first + switches.indexOf(name)) % FORMS.length]!;
+      const words = switches.flatMap((name) => written(formOf(name), name));
+      const { got, stderr } = await parse(row, words);
+      const line = words.join(' ');
+      expect(stderr, line).toBe('');
       expect(
         switches.filter((name) => got!.isOn(name)),
-        form,
-      ).toEqual(ON.includes(form) ? switches : []);
-      expect(got!.terminal.isVerbose, form).toBe(ON.includes(form));
+        line,
+      ).toEqual(switches.filter((name) => ON.includes(formOf(name))));
+      expect(got!.terminal.isVerbose, line).toBe(ON.includes(formOf('verbose')));
     }
     const shorts = switches.filter((name) => flags[name]!.short !== undefined);
     const { got } = await parse(
