@@ -4,6 +4,7 @@
  *
  * Invariant: a party with waiting work also has running work, whose end starts the next.
  */
+import assert from 'node:assert';
 import { Fifo } from '../../base/fifo.ts';
 
 interface Account {
@@ -42,11 +43,12 @@ export class Allowance {
   #startNext(account: Account): void {
     const { waiting } = account;
     for (let next = waiting.peek(); next !== undefined; next = waiting.peek()) {
-      if (account.used >= this.#reserve && this.#used + next.cost > this.#max) return;
+      if (account.used >= this.#reserve && this.#used + next.cost > this.#max) break;
       this.#used += next.cost;
       account.used += next.cost;
       waiting.shift();
       next.start();
     }
+    assert(waiting.length === 0 || account.used > 0, 'a party with waiting work has running work');
   }
 }

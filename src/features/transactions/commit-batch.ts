@@ -2,6 +2,7 @@
  * The operation `commitBatch`, on any node: the whole transaction of a consumer in one request. A repeat finds
  * that the position has moved, and appends nothing.
  */
+import assert from 'node:assert';
 import type { Context } from '../../broker/feature.ts';
 import { allowForms } from '../../broker/job-record.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
@@ -47,6 +48,8 @@ export async function commitBatch(
     count: readBatchHeader(batch).recordCount,
     bytes: batch.length,
   }));
+  // A target would take a second batch of the commit for a repeat of the first.
+  assert(new Set(parts.map(({ target }) => target)).size === parts.length, 'each target of a commit has one part');
   const claim = { group, consumer, rows: [{ topicId, partition, next, term, grant, from }] };
   const sender = { inflightBytes: 0 };
   admission.admit(sender, bytes, internal.id);

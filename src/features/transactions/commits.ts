@@ -10,6 +10,7 @@
  * After any failure, this leader or the next one repeats steps 2 to 5. The coordinator repeats its verdict, and the
  * targets find duplicates. Both ignore an earlier serial, so a delayed request does no harm.
  */
+import assert from 'node:assert';
 import { Backoff } from '../../base/backoff.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Context } from '../../broker/feature.ts';
@@ -65,6 +66,7 @@ export class Commits {
     }
     this.running.delete(run);
     if (held === undefined || home.isEnded) return undefined;
+    assert(run.failures.size === 0, 'a commit finishes only after all its steps have succeeded');
     home.uncache(commit.index);
     // The client need not wait, because its next command follows this one in the log.
     void this.#insist(run, 'home', () => home.propose({ kind: 'finish', slot, serial }));

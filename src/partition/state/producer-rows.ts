@@ -9,6 +9,7 @@
  * Rows are never changed, only replaced.
  */
 
+import assert from 'node:assert';
 import { type BatchWindow, batchesIn } from './batch-window.ts';
 import { slotOf } from './slot-producers.ts';
 
@@ -95,6 +96,9 @@ export class ProducerRows {
   removeOldest(): void {
     const link = this.#oldest;
     if (link === undefined) return;
+    const slot = slotOf(link.row.id);
+    if (slot !== undefined)
+      assert(link.row.id < (this.#slots?.get(slot)?.id ?? ''), 'the latest producer of a slot is never removed');
     this.#links.delete(link.row.id);
     this.#batches -= batchesIn(link.row.batches);
     this.#unlink(link);

@@ -8,6 +8,8 @@
  * The senders of dead letters share the reserved ids. The second half of their ids is either a hash from 2^39 on, or a
  * log index, which stays far below the 481 billion at which the slots begin.
  */
+import assert from 'node:assert';
+
 const SLOT_ID = /^0{8}(?!0{8})[0-9a-f]{8}0{6}7/;
 const ERA_DIGITS = 6;
 const EPOCHS = 2 ** 32;
@@ -18,6 +20,7 @@ export function slotProducer(
   serial: number,
 ): { readonly id: string; readonly epoch: number } {
   const id = `${hex(home, 16)}0000007${hex(slot, 3)}${hex(Math.floor(serial / EPOCHS), ERA_DIGITS)}`;
+  assert(id.length === 32 && slotOf(id) !== undefined, 'targets recognize the producer of a slot');
   return { id, epoch: serial % EPOCHS };
 }
 
