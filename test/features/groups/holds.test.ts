@@ -53,6 +53,7 @@ test('the owner cannot save a held position, and its successor waits for it', as
   expect(encodeMachine(led.machine)[0]).toBe(1);
   await hold(led, { claim: { ...CLAIM, rows: [row] } });
   expect(encodeMachine(led.machine)[0]).toBe(3);
+  expect(await led.wait(led.ask({ kind: 'list-holds' }))).toEqual([{ group: 'g', lane: 3, serial: 10 }]);
   await expect(led.wait(led.ask({ kind: 'save', group: 'g', consumer: 'a', rows: [row] }))).rejects.toMatchObject({
     code: 'NOT_YET',
   });
