@@ -12,7 +12,7 @@ import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
 import { FAILOVER_MUTANTS } from './list/failover.ts';
 import { FORK_MUTANTS, TESTED_FORK_MUTANTS } from './list/forks.ts';
 import { GROUP_MUTANTS, TESTED_GROUP_MUTANTS } from './list/groups.ts';
-import { HISTORY_MUTANTS } from './list/history.ts';
+import { HISTORY_MUTANTS, TESTED_HISTORY_MUTANTS } from './list/history.ts';
 import { JOB_MUTANTS } from './list/jobs.ts';
 import { JOURNAL_MUTANTS, TESTED_JOURNAL_MUTANTS } from './list/journal.ts';
 import { KAFKA_MUTANTS } from './list/kafka.ts';
@@ -20,10 +20,10 @@ import { LAG_MUTANTS } from './list/lag.ts';
 import { TESTED_LATER_MUTANTS } from './list/later.ts';
 import { LEVEL_MUTANTS } from './list/levels.ts';
 import { LOG_END_MUTANTS, TESTED_LOG_END_MUTANTS } from './list/log-end.ts';
-import { MEMBERSHIP_MUTANTS } from './list/membership.ts';
+import { MEMBERSHIP_MUTANTS, TESTED_MEMBERSHIP_MUTANTS } from './list/membership.ts';
 import { NAME_MUTANTS, TESTED_NAME_MUTANTS } from './list/names.ts';
-import { OPEN_JOB_MUTANTS } from './list/open-jobs.ts';
-import { OPTION_MUTANTS } from './list/options.ts';
+import { OPEN_JOB_MUTANTS, TESTED_OPEN_JOB_MUTANTS } from './list/open-jobs.ts';
+import { OPTION_MUTANTS, TESTED_OPTION_MUTANTS } from './list/options.ts';
 import { PARTITION_MUTANTS } from './list/partition.ts';
 import { PROVEN_LOSS_MUTANTS, TESTED_PROVEN_LOSS_MUTANTS } from './list/proven-loss.ts';
 import { QUEUE_MUTANTS, TESTED_QUEUE_MUTANTS } from './list/queues.ts';
@@ -32,7 +32,7 @@ import { READ_MUTANTS } from './list/reads.ts';
 import { RECLAIMING_MUTANTS, TESTED_RECLAIMING_MUTANTS } from './list/reclaiming.ts';
 import { REGION_MUTANTS, TESTED_REGION_MUTANTS } from './list/regions.ts';
 import { REPOSITORY_MUTANTS, TESTED_REPOSITORY_MUTANTS } from './list/repository.ts';
-import { RESTORE_MUTANTS } from './list/restores.ts';
+import { RESTORE_MUTANTS, TESTED_RESTORE_MUTANTS } from './list/restores.ts';
 import { SLOW_DISK_MUTANTS, TESTED_SLOW_DISK_MUTANTS } from './list/slow-disks.ts';
 import { STORAGE_MUTANTS } from './list/storage.ts';
 import { STORED_SCHEDULE_MUTANTS, TESTED_STORED_SCHEDULE_MUTANTS } from './list/stored-schedules.ts';
@@ -64,6 +64,11 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_STORED_SCHEDULE_MUTANTS,
   ...TESTED_STREAM_MUTANTS,
   ...TESTED_TRANSACTION_MUTANTS,
+  ...TESTED_MEMBERSHIP_MUTANTS,
+  ...TESTED_OPEN_JOB_MUTANTS,
+  ...TESTED_OPTION_MUTANTS,
+  ...TESTED_RESTORE_MUTANTS,
+  ...TESTED_HISTORY_MUTANTS,
 ];
 
 /** Those that a seed of the simulator has to find. */

@@ -1,5 +1,5 @@
 /** Mistakes in the outcomes, results and history of jobs. */
-import type { Mutant } from '../mutant.ts';
+import type { Mutant, TestedMutant } from '../mutant.ts';
 
 export const HISTORY_MUTANTS: readonly Mutant[] = [
   {
@@ -16,18 +16,6 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
         file: 'src/features/queues/machine/queue.ts',
         from: 'if (this.outcomes.isTracked) this.#noteTrimmed(logStart, carried);',
         to: '',
-      },
-    ],
-    alone: ['job-history'],
-  },
-  {
-    id: 'history-recorded-early',
-    mistake: 'A pending row is removed before its history is written.',
-    edits: [
-      {
-        file: 'src/features/queues/leader/history-writer.ts',
-        from: 'await appendToStreams(',
-        to: "await this.#log.propose({ kind: 'recorded', queue, before }); await appendToStreams(",
       },
     ],
     alone: ['job-history'],
@@ -88,19 +76,6 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     alone: ['job-history'],
   },
   {
-    id: 'pending-history-not-exported',
-    mistake: 'An export neither waits for pending history nor carries it.',
-    edits: [
-      {
-        file: 'src/features/queues/leader/export/job-export.ts',
-        from: '...(finished.length > 0 && { finished }),',
-        to: '',
-      },
-    ],
-    regions: [],
-    alone: ['job-history'],
-  },
-  {
     id: 'kept-name-expires',
     mistake: 'A free name is forgotten after a day, although its job is kept.',
     edits: [
@@ -122,5 +97,32 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     id: 'kept-attempts-expire',
     mistake: 'The attempts of a dead job are removed by age.',
     edits: [{ file: 'src/features/queues/kept-attempts.ts', from: "set(stream, 'needed')", to: 'get(stream)' }],
+  },
+];
+
+export const TESTED_HISTORY_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'history-recorded-early',
+    mistake: 'A pending row is removed before its history is written.',
+    edits: [
+      {
+        file: 'src/features/queues/leader/history-writer.ts',
+        from: 'await appendToStreams(',
+        to: "await this.#log.propose({ kind: 'recorded', queue, before }); await appendToStreams(",
+      },
+    ],
+    test: 'test/features/queues/history.test.ts',
+  },
+  {
+    id: 'pending-history-not-exported',
+    mistake: 'An export neither waits for pending history nor carries it.',
+    edits: [
+      {
+        file: 'src/features/queues/leader/export/job-export.ts',
+        from: '...(finished.length > 0 && { finished }),',
+        to: '',
+      },
+    ],
+    test: 'test/tools/state/state.test.ts',
   },
 ];

@@ -7,12 +7,6 @@ const CLIENT = 'src/client/queue/partition-jobs.ts';
 
 export const LEASE_MUTANTS: readonly Mutant[] = [
   {
-    id: 'lease-before-its-record',
-    mistake: 'A lease that joins the round of an append also covers the next offset, which has no record yet.',
-    edits: [{ file: 'src/features/queues/leader/dispatch/dispatcher.ts', from: 'wake(tail);', to: 'wake(tail + 1);' }],
-    alone: ['queues'],
-  },
-  {
     id: 'returned-job-loses-its-place',
     mistake: 'A job that a worker has returned unstarted takes turns with newer jobs, like a retry.',
     edits: [{ file: LEADER, from: "isFree && intent.kind === 'surplus'", to: 'false' }],
@@ -66,5 +60,11 @@ export const TESTED_LEASE_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A request above the limit of a worker loses its free handlers instead of its prefetching.',
     edits: [{ file: 'src/protocol/leases.ts', from: 'Math.max(0, ahead - excess)', to: 'ahead' }],
     test: 'test/protocol/job-demand.test.ts',
+  },
+  {
+    id: 'lease-before-its-record',
+    mistake: 'A lease that joins the round of an append also covers the next offset, which has no record yet.',
+    edits: [{ file: 'src/features/queues/leader/dispatch/dispatcher.ts', from: 'wake(tail);', to: 'wake(tail + 1);' }],
+    test: 'test/features/queues/rounds.test.ts',
   },
 ];

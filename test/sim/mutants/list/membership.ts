@@ -1,5 +1,5 @@
 /** Mistakes in membership changes. */
-import type { Mutant } from '../mutant.ts';
+import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const QUORUM = 'src/raft/quorum.ts';
 const RECONFIGURATION = 'src/raft/reconfiguration.ts';
@@ -47,18 +47,6 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    id: 'membership-kept-after-cut',
-    mistake: 'A membership stays in force after its entry was truncated.',
-    edits: [
-      {
-        file: MEMBERSHIPS,
-        from: 'while (this.#entries.length > 1 && this.#last.index >= from) this.#entries.pop();',
-        to: 'if (from < 0) this.#entries.pop();',
-      },
-    ],
-    alone: [],
-  },
-  {
     id: 'uncommitted-membership-in-snapshot',
     mistake: 'A snapshot contains the current membership although it is not committed.',
     edits: [
@@ -79,5 +67,20 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
         to: 'return this.#isCurrent || groupId >= 0;',
       },
     ],
+  },
+];
+
+export const TESTED_MEMBERSHIP_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'membership-kept-after-cut',
+    mistake: 'A membership stays in force after its entry was truncated.',
+    edits: [
+      {
+        file: MEMBERSHIPS,
+        from: 'while (this.#entries.length > 1 && this.#last.index >= from) this.#entries.pop();',
+        to: 'if (from < 0) this.#entries.pop();',
+      },
+    ],
+    test: 'test/raft/membership.test.ts',
   },
 ];

@@ -36,12 +36,6 @@ export const NAME_MUTANTS: readonly Mutant[] = [
     alone: ['named-jobs'],
   },
   {
-    id: 'concurrency-counts-leases-only',
-    mistake: 'Jobs that are being dispatched, or were dropped while running, do not count toward `concurrency`.',
-    edits: [{ file: DISPATCHER, from: ' - this.#reserved;', to: ';' }],
-    alone: ['named-jobs'],
-  },
-  {
     id: 'concurrency-not-imported',
     mistake: 'A restored or promoted queue loses its `concurrency`.',
     edits: [
@@ -72,5 +66,11 @@ export const TESTED_NAME_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A queue defers jobs before its import has said which ones were dropped.',
     edits: [{ file: MARKED, from: 'this.isActive && !this.mayImport;', to: 'this.isActive;' }],
     test: 'test/tools/copy/marked-jobs.test.ts',
+  },
+  {
+    id: 'concurrency-counts-leases-only',
+    mistake: 'Jobs that are being dispatched, or were dropped while running, do not count toward `concurrency`.',
+    edits: [{ file: DISPATCHER, from: ' - this.#reserved;', to: ';' }],
+    test: 'test/features/queues/concurrency.test.ts',
   },
 ];

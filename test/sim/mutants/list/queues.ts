@@ -77,12 +77,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    id: 'redriven-out-of-order',
-    mistake: 'A redriven job does not join the order of its key, so later jobs overtake it.',
-    edits: [{ file: KEYED, from: 'this.#inherited.inherit(offset, job.keyHash);', to: 'void job;' }],
-    alone: ['job-options'],
-  },
-  {
     id: 'run-now-needs-an-answer',
     mistake: '`runJob()` ends the delay of a job only if the job has an answer.',
     edits: [{ file: 'src/features/queues/job-operations.ts', from: 'isForced: true', to: 'isForced: false' }],
@@ -157,4 +151,10 @@ export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
     edits: [{ file: QUEUE, from: 'this.removed.add(job);', to: 'void job;' }],
   },
   ...TESTED_LEASE_MUTANTS,
+  {
+    id: 'redriven-out-of-order',
+    mistake: 'A redriven job does not join the order of its key, so later jobs overtake it.',
+    edits: [{ file: KEYED, from: 'this.#inherited.inherit(offset, job.keyHash);', to: 'void job;' }],
+    test: 'test/features/queues/keys.test.ts',
+  },
 ];

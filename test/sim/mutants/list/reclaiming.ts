@@ -7,12 +7,6 @@ const TEST = 'test/features/queues/steps-retention.test.ts';
 
 export const RECLAIMING_MUTANTS: readonly Mutant[] = [
   {
-    id: 'relocation-keeps-last-step',
-    mistake: 'A relocation copies only the last step of a job.',
-    edits: [{ file: RELOCATION, from: 'it.keepsLastOnly && copy', to: 'copy' }],
-    alone: ['steps'],
-  },
-  {
     id: 'limits-remove-steps',
     mistake: 'A limit on age or count removes the steps of unfinished jobs.',
     edits: [
@@ -33,5 +27,11 @@ export const TESTED_RECLAIMING_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A relocation puts its copies behind a record that was appended meanwhile, or revives a deleted stream.',
     edits: [{ file: RELOCATION, from: 'undefined, { ifVersion })', to: 'undefined, {})' }],
     test: TEST,
+  },
+  {
+    id: 'relocation-keeps-last-step',
+    mistake: 'A relocation copies only the last step of a job.',
+    edits: [{ file: RELOCATION, from: 'it.keepsLastOnly && copy', to: 'copy' }],
+    test: 'test/features/queues/steps-retention.test.ts',
   },
 ];

@@ -5,15 +5,6 @@ const REPOSITORY = 'src/tools/backup/repository';
 
 export const REPOSITORY_MUTANTS: readonly Mutant[] = [
   {
-    id: 'base-expires-with-old-chain',
-    mistake: 'A base is removed with the chain that it has replaced.',
-    edits: [
-      { file: `${REPOSITORY}/removal.ts`, from: 'successor.chain.base?.file === name', to: 'number >= keptFrom' },
-    ],
-    regions: ['restore', 'repository'],
-    alone: ['groups'],
-  },
-  {
     id: 'section-spans-topics',
     mistake: 'The index assigns the batches of a topic to the topic before it.',
     edits: [
@@ -37,6 +28,14 @@ export const TESTED_REPOSITORY_MUTANTS: readonly TestedMutant[] = [
         from: 'parent?.pieces',
         to: 'previous?.end.index?.state.flatMap(([, pieces]) => pieces)',
       },
+    ],
+    test: 'test/tools/backup/repository-bases.test.ts',
+  },
+  {
+    id: 'base-expires-with-old-chain',
+    mistake: 'A base is removed with the chain that it has replaced.',
+    edits: [
+      { file: `${REPOSITORY}/removal.ts`, from: 'successor.chain.base?.file === name', to: 'number >= keptFrom' },
     ],
     test: 'test/tools/backup/repository-bases.test.ts',
   },

@@ -1,5 +1,5 @@
 /** Mistakes in restores into a cluster that is in use. */
-import type { Mutant } from '../mutant.ts';
+import type { Mutant, TestedMutant } from '../mutant.ts';
 
 export const RESTORE_MUTANTS: readonly Mutant[] = [
   {
@@ -18,6 +18,9 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
     regions: ['restore', 'live-restore'],
     alone: ['queues'],
   },
+];
+
+export const TESTED_RESTORE_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'renamed-jobs-lose-options',
     mistake: 'The options of jobs that are restored under another name stay bound to the saved name.',
@@ -28,7 +31,6 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
         to: 'optionsHeaderOf(options, saved,',
       },
     ],
-    regions: ['restore', 'live-restore'],
-    alone: ['job-options'],
+    test: 'test/tools/backup/live-restore.test.ts',
   },
 ];

@@ -22,18 +22,6 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
     alone: ['lasting-slow-disks'],
   },
   {
-    id: 'leader-outruns-its-disk',
-    mistake: 'A leader accepts whatever its followers commit, however much waits for its own disk.',
-    edits: [
-      {
-        file: 'src/partition/replication/append-queue.ts',
-        from: '!this.#parts.hasBacklogRoom(this.#roundBytes + bytes)',
-        to: 'false',
-      },
-    ],
-    alone: ['bulk-load'],
-  },
-  {
     id: 'follower-outruns-its-disk',
     mistake: 'A follower accepts a full window for each partition, however much waits for its disk.',
     edits: [{ file: 'src/partition/replication/inbox.ts', from: '!eligibility.hasBacklogRoom(bytes)', to: 'false' }],
@@ -115,5 +103,17 @@ export const TESTED_SLOW_DISK_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A frame that is larger than the window never starts.',
     test: WINDOW_TEST,
     edits: [{ file: WINDOW, from: '=== 0) return true;', to: '=== 0) return bytes <= this.#windowBytes;' }],
+  },
+  {
+    id: 'leader-outruns-its-disk',
+    mistake: 'A leader accepts whatever its followers commit, however much waits for its own disk.',
+    edits: [
+      {
+        file: 'src/partition/replication/append-queue.ts',
+        from: '!this.#parts.hasBacklogRoom(this.#roundBytes + bytes)',
+        to: 'false',
+      },
+    ],
+    test: 'test/broker/throttled-disk.test.ts',
   },
 ];
