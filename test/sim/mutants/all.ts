@@ -1,7 +1,7 @@
 /** All mutants, in the order of ledger.jsonl. */
 import { ATTEMPT_MUTANTS } from './list/attempts.ts';
 import { BALANCING_MUTANTS, TESTED_BALANCING_MUTANTS } from './list/balancing.ts';
-import { BROKER_MUTANTS } from './list/broker.ts';
+import { BROKER_MUTANTS, TESTED_BROKER_MUTANTS } from './list/broker.ts';
 import { CATALOG_MUTANTS, TESTED_CATALOG_MUTANTS } from './list/catalog.ts';
 import { COMPACTION_MUTANTS } from './list/compaction.ts';
 import { COMPRESSION_MUTANTS } from './list/compression.ts';
@@ -28,7 +28,7 @@ import { PARTITION_MUTANTS } from './list/partition.ts';
 import { PROVEN_LOSS_MUTANTS, TESTED_PROVEN_LOSS_MUTANTS } from './list/proven-loss.ts';
 import { QUEUE_MUTANTS, TESTED_QUEUE_MUTANTS } from './list/queues.ts';
 import { RAFT_MUTANTS } from './list/raft.ts';
-import { READ_MUTANTS } from './list/reads.ts';
+import { READ_MUTANTS, TESTED_READ_MUTANTS } from './list/reads.ts';
 import { RECLAIMING_MUTANTS, TESTED_RECLAIMING_MUTANTS } from './list/reclaiming.ts';
 import { REGION_MUTANTS, TESTED_REGION_MUTANTS } from './list/regions.ts';
 import { REPOSITORY_MUTANTS, TESTED_REPOSITORY_MUTANTS } from './list/repository.ts';
@@ -64,6 +64,8 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_STORED_SCHEDULE_MUTANTS,
   ...TESTED_STREAM_MUTANTS,
   ...TESTED_TRANSACTION_MUTANTS,
+  ...TESTED_BROKER_MUTANTS,
+  ...TESTED_READ_MUTANTS,
   ...TESTED_MEMBERSHIP_MUTANTS,
   ...TESTED_OPEN_JOB_MUTANTS,
   ...TESTED_OPTION_MUTANTS,

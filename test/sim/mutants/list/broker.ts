@@ -1,5 +1,5 @@
 /** Mistakes towards clients: appends that are forwarded twice, failures with a wrong outcome. */
-import type { Mutant } from '../mutant.ts';
+import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const PRODUCE = 'src/broker/produce.ts';
 
@@ -39,6 +39,9 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+];
+
+export const TESTED_BROKER_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'timeout-reported-as-refused',
     mistake: 'An append that timed out is reported as surely not done.',
@@ -49,6 +52,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
         to: 'if (attempt.deadlineMs > 0) return',
       },
     ],
-    alone: [],
+    test: 'test/broker/broker.test.ts',
   },
 ];

@@ -39,30 +39,6 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     alone: ['job-history'],
   },
   {
-    id: 'eviction-without-equal-parts',
-    mistake: 'A busy queue evicts the older results of a quiet queue.',
-    edits: [
-      {
-        file: 'src/features/queues/history/eviction.ts',
-        from: 'Math.floor(this.#streamsMax / hosted.length)',
-        to: '0',
-      },
-    ],
-    alone: ['job-history'],
-  },
-  {
-    id: 'eviction-of-unfinished-jobs',
-    mistake: 'The eviction of history deletes the steps of an unfinished job.',
-    edits: [
-      {
-        file: 'src/features/queues/history/eviction.ts',
-        from: 'if (finished.has(offset)) selected.add(stream);',
-        to: 'selected.add(stream);',
-      },
-    ],
-    alone: ['job-history'],
-  },
-  {
     id: 'drops-not-exported',
     mistake: 'A backup or mirror does not carry which jobs were dropped.',
     edits: [
@@ -124,5 +100,29 @@ export const TESTED_HISTORY_MUTANTS: readonly TestedMutant[] = [
       },
     ],
     test: 'test/tools/state/state.test.ts',
+  },
+  {
+    id: 'eviction-without-equal-parts',
+    mistake: 'A busy queue evicts the older results of a quiet queue.',
+    edits: [
+      {
+        file: 'src/features/queues/history/eviction.ts',
+        from: 'Math.floor(this.#streamsMax / hosted.length)',
+        to: '0',
+      },
+    ],
+    test: 'test/features/queues/shared-limits.test.ts',
+  },
+  {
+    id: 'eviction-of-unfinished-jobs',
+    mistake: 'The eviction of history deletes the steps of an unfinished job.',
+    edits: [
+      {
+        file: 'src/features/queues/history/eviction.ts',
+        from: 'if (finished.has(offset)) selected.add(stream);',
+        to: 'selected.add(stream);',
+      },
+    ],
+    test: 'test/features/queues/shared-limits.test.ts',
   },
 ];

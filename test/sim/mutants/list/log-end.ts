@@ -3,12 +3,6 @@ import type { Mutant, TestedMutant } from '../mutant.ts';
 
 export const LOG_END_MUTANTS: readonly Mutant[] = [
   {
-    id: 'torn-end-without-doubt',
-    mistake: 'Recovery cuts torn bytes without recording a doubt.',
-    edits: [{ file: 'storage/log/recovery.ts', from: 'return tornBytes > 0 &&', to: 'return false &&' }],
-    alone: ['torn-blackout'],
-  },
-  {
     id: 'witness-ignored',
     mistake: 'A log that is shorter than its witness raises no doubt.',
     edits: [{ file: 'storage/log/recovery.ts', from: 'if (witnessed !== undefined &&', to: 'if (false &&' }],
@@ -178,5 +172,11 @@ export const TESTED_LOG_END_MUTANTS: readonly TestedMutant[] = [
     mistake: 'Outdated slots remain when an unreadable witness is rewritten.',
     edits: [{ file: 'storage/log/witness.ts', from: 'count: Math.floor(bytes / SLOT_BYTES)', to: 'count: 0' }],
     test: 'test/storage/witness.test.ts',
+  },
+  {
+    id: 'torn-end-without-doubt',
+    mistake: 'Recovery cuts torn bytes without recording a doubt.',
+    edits: [{ file: 'storage/log/recovery.ts', from: 'return tornBytes > 0 &&', to: 'return false &&' }],
+    test: 'test/broker/log-end.test.ts',
   },
 ];

@@ -13,12 +13,6 @@ const SENDER = 'src/broker/delivery.ts';
 
 export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
-    id: 'settled-under-any-grant',
-    mistake: 'A worker can settle a job that it has lost.',
-    edits: [{ file: QUEUE, from: 'if (record?.grant === grant && ', to: 'if (record !== undefined && ' }],
-    alone: ['queues'],
-  },
-  {
     id: 'name-freed-under-any-grant',
     mistake: 'A worker frees the name of a job that it has lost.',
     edits: [
@@ -49,18 +43,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
         file: LEADER,
         from: 'await Promise.all([settled, dispatching, released, storing])',
         to: '(settled.catch(() => undefined), [[], ...(await Promise.all([dispatching, released, storing]))])',
-      },
-    ],
-    alone: ['queues'],
-  },
-  {
-    id: 'relayed-before-acknowledged',
-    mistake: 'Rejected records are settled before the topic of the dead letters has them.',
-    edits: [
-      {
-        file: SENDER,
-        from: 'const result = await append();',
-        to: 'void append(); const result = { baseOffset: 0, isDuplicate: false };',
       },
     ],
     alone: ['queues'],
@@ -156,5 +138,23 @@ export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A redriven job does not join the order of its key, so later jobs overtake it.',
     edits: [{ file: KEYED, from: 'this.#inherited.inherit(offset, job.keyHash);', to: 'void job;' }],
     test: 'test/features/queues/keys.test.ts',
+  },
+  {
+    id: 'settled-under-any-grant',
+    mistake: 'A worker can settle a job that it has lost.',
+    edits: [{ file: QUEUE, from: 'if (record?.grant === grant && ', to: 'if (record !== undefined && ' }],
+    test: 'test/features/queues/machine/queues.test.ts',
+  },
+  {
+    id: 'relayed-before-acknowledged',
+    mistake: 'Rejected records are settled before the topic of the dead letters has them.',
+    edits: [
+      {
+        file: SENDER,
+        from: 'const result = await append();',
+        to: 'void append(); const result = { baseOffset: 0, isDuplicate: false };',
+      },
+    ],
+    test: 'test/features/queues/dead-letters/exactly-once.test.ts',
   },
 ];

@@ -1,5 +1,5 @@
 /** Mistakes in linearizable reads, lease reads, and the reads that are shared at the tail. */
-import type { Mutant } from '../mutant.ts';
+import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const LEASE = 'src/partition/lease.ts';
 const READ_INDEX = 'src/partition/read-index.ts';
@@ -22,18 +22,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
     edits: [{ file: READ_INDEX, from: ' || raft.confirmedRound < round.number) return;', to: ') return;' }],
   },
   {
-    id: 'lease-from-answer',
-    mistake: "The lease begins when a voter's answer arrives, not when the heartbeat was sent.",
-    edits: [
-      {
-        file: LEASE,
-        from: 'const untilMs = sentMs + message.promiseMs',
-        to: 'const untilMs = this.#clock.monotonicMs() + message.promiseMs',
-      },
-    ],
-    alone: ['leases'],
-  },
-  {
     id: 'shared-frame-of-another-channel',
     mistake: 'A subscription at the tail sends the frame that another one has built, whatever its channel.',
     edits: [
@@ -43,5 +31,20 @@ export const READ_MUTANTS: readonly Mutant[] = [
         to: '[...frames.values()][0];',
       },
     ],
+  },
+];
+
+export const TESTED_READ_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'lease-from-answer',
+    mistake: "The lease begins when a voter's answer arrives, not when the heartbeat was sent.",
+    edits: [
+      {
+        file: LEASE,
+        from: 'const untilMs = sentMs + message.promiseMs',
+        to: 'const untilMs = this.#clock.monotonicMs() + message.promiseMs',
+      },
+    ],
+    test: 'test/partition/lease.test.ts',
   },
 ];

@@ -5,12 +5,6 @@ const RUNS = 'src/features/stored-schedules/runs.ts';
 const CRASHES = 'test/features/stored-schedules/crashes.test.ts';
 
 export const STORED_SCHEDULE_MUTANTS: readonly Mutant[] = [
-  {
-    id: 'stored-run-lost',
-    mistake: 'A run of a stored schedule whose outcome is unknown counts as done, although its record never arrived.',
-    edits: [{ file: RUNS, from: 'if (hasArrived) return', to: 'if (true) return' }],
-    alone: ['stored-schedules'],
-  },
 ];
 
 /** Few seeds lose a leader between the append of a run and its outcome. */
@@ -39,5 +33,11 @@ export const TESTED_STORED_SCHEDULE_MUTANTS: readonly TestedMutant[] = [
       },
     ],
     test: 'test/tools/mirror/stored-schedules.test.ts',
+  },
+  {
+    id: 'stored-run-lost',
+    mistake: 'A run of a stored schedule whose outcome is unknown counts as done, although its record never arrived.',
+    edits: [{ file: RUNS, from: 'if (hasArrived) return', to: 'if (true) return' }],
+    test: 'test/features/stored-schedules/crashes.test.ts',
   },
 ];
