@@ -51,12 +51,6 @@ export const FORK_MUTANTS: readonly Mutant[] = [
     losses: ['queues'],
   },
   {
-    id: 'offline-loss-starts-no-timeline',
-    mistake: '`wal accept-end` does not record the fork.',
-    edits: [{ file: 'storage/tools/accept-end.ts', from: '{ acceptDoubt, ', to: '{ removeDoubt as acceptDoubt, ' }],
-    losses: ['queues'],
-  },
-  {
     id: 'sender-trusts-its-state',
     mistake: 'A new leader continues the stored sequence, so its dead letters count as duplicates of lost ones.',
     edits: [
@@ -305,5 +299,11 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A node forwards a read, and ignores a loss that its own catalog does not show yet.',
     edits: [{ file: 'src/broker/fetch.ts', from: 'hasLaterLoss(head.lineage, known)', to: 'false' }],
     test: LOSS_TEST,
+  },
+  {
+    id: 'offline-loss-starts-no-timeline',
+    mistake: '`wal accept-end` does not record the fork.',
+    edits: [{ file: 'storage/tools/accept-end.ts', from: '{ acceptDoubt, ', to: '{ removeDoubt as acceptDoubt, ' }],
+    test: 'test/broker/loss-timeline.test.ts',
   },
 ];
