@@ -206,14 +206,6 @@ export const TESTED_REGION_MUTANTS: readonly TestedMutant[] = [
     test: 'test/tools/backup/hold.test.ts',
   },
   {
-    id: 'failed-commit-has-no-effect',
-    mistake: 'A writer removes its data file after a commit that failed, although that may take effect late.',
-    edits: [
-      { file: `${REPOSITORY}/repository-writer.ts`, from: '<= number) throw error;', to: '<= number) return false;' },
-    ],
-    test: 'test/tools/backup/repository.test.ts',
-  },
-  {
     id: 'increment-misses-tombstone',
     mistake: 'An increment continues a compacted topic although tombstones have expired since its parent.',
     edits: [{ file: 'src/tools/backup/increment.ts', from: 'throw new StaleParentError(planned);', to: 'return;' }],
@@ -230,5 +222,13 @@ export const TESTED_REGION_MUTANTS: readonly TestedMutant[] = [
       },
     ],
     test: 'test/tools/backup/repository.test.ts',
+  },
+  {
+    id: 'failed-commit-has-no-effect',
+    mistake: 'A writer removes its data file after a commit that failed, although that may take effect late.',
+    edits: [
+      { file: `${REPOSITORY}/repository-writer.ts`, from: '<= number) throw error;', to: '<= number) return false;' },
+    ],
+    test: 'test/tools/backup/late-commit.test.ts',
   },
 ];
