@@ -1,7 +1,7 @@
 /** All mutants, in the order of ledger.jsonl. */
 import { ATTEMPT_MUTANTS } from './list/attempts.ts';
 import { BALANCING_MUTANTS, TESTED_BALANCING_MUTANTS } from './list/balancing.ts';
-import { BROKER_MUTANTS, TESTED_BROKER_MUTANTS } from './list/broker.ts';
+import { BROKER_MUTANTS } from './list/broker.ts';
 import { CATALOG_MUTANTS, TESTED_CATALOG_MUTANTS } from './list/catalog.ts';
 import { COMPACTION_MUTANTS } from './list/compaction.ts';
 import { COMPRESSION_MUTANTS } from './list/compression.ts';
@@ -64,7 +64,6 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_STORED_SCHEDULE_MUTANTS,
   ...TESTED_STREAM_MUTANTS,
   ...TESTED_TRANSACTION_MUTANTS,
-  ...TESTED_BROKER_MUTANTS,
   ...TESTED_READ_MUTANTS,
   ...TESTED_MEMBERSHIP_MUTANTS,
   ...TESTED_OPEN_JOB_MUTANTS,

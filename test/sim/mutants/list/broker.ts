@@ -1,5 +1,5 @@
 /** Mistakes towards clients: appends that are forwarded twice, failures with a wrong outcome. */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+import type { Mutant } from '../mutant.ts';
 
 const PRODUCE = 'src/broker/produce.ts';
 
@@ -39,9 +39,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
-];
-
-export const TESTED_BROKER_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'timeout-reported-as-refused',
     mistake: 'An append that timed out is reported as surely not done.',
@@ -52,6 +49,6 @@ export const TESTED_BROKER_MUTANTS: readonly TestedMutant[] = [
         to: 'if (attempt.deadlineMs > 0) return',
       },
     ],
-    test: 'test/broker/broker.test.ts',
+    alone: ['in-process', 'leader-cut-off'],
   },
 ];
