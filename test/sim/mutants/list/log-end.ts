@@ -146,12 +146,6 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
     mistake: 'A damaged slot of the witness raises no doubt.',
     edits: [{ file: 'storage/log/witness.ts', from: 'isDamaged: logs.size + free < count', to: 'isDamaged: false' }],
   },
-  {
-    id: 'torn-end-without-doubt',
-    mistake: 'Recovery cuts torn bytes without recording a doubt.',
-    edits: [{ file: 'storage/log/recovery.ts', from: 'return tornBytes > 0 &&', to: 'return false &&' }],
-    alone: ['end-damage'],
-  },
 ];
 
 export const TESTED_LOG_END_MUTANTS: readonly TestedMutant[] = [
@@ -178,5 +172,11 @@ export const TESTED_LOG_END_MUTANTS: readonly TestedMutant[] = [
     mistake: 'Outdated slots remain when an unreadable witness is rewritten.',
     edits: [{ file: 'storage/log/witness.ts', from: 'count: Math.floor(bytes / SLOT_BYTES)', to: 'count: 0' }],
     test: 'test/storage/witness.test.ts',
+  },
+  {
+    id: 'torn-end-without-doubt',
+    mistake: 'Recovery cuts torn bytes without recording a doubt.',
+    edits: [{ file: 'storage/log/recovery.ts', from: 'return tornBytes > 0 &&', to: 'return false &&' }],
+    test: 'test/broker/log-end.test.ts',
   },
 ];
