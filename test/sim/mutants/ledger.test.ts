@@ -3,11 +3,22 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { MUTANTS, TESTED_MUTANTS } from './all.ts';
-import { type Finding, readLedger, record, summaryOf, unrecorded } from './ledger.ts';
+import { type Finding, LEDGER, readLedger, record, summaryOf, unrecorded } from './ledger.ts';
 
 const commit = 'a1b2c3d';
 const bySeeds: Finding[] = MUTANTS.map(({ id }) => ({ id, foundBy: 'safety', seed: 1, commit }));
 const byTests: Finding[] = TESTED_MUTANTS.map(({ id, test }) => ({ id, foundBy: test, commit }));
+
+test('every mutant has a recorded finding', () => {
+  const ids = unrecorded(readLedger(LEDGER));
+  expect(ids, `To record a finding: npm run mutants -- --record --only ${ids.join(',')}`).toEqual([]);
+});
+
+test('the ledger has at most one line per mutant, and no other line', () => {
+  const existing = new Set([...MUTANTS, ...TESTED_MUTANTS].map(({ id }) => id));
+  const surplus = readLedger(LEDGER).filter(({ id }) => !existing.delete(id));
+  expect(surplus, `Delete these lines from ${LEDGER}`).toEqual([]);
+});
 
 test('a finding counts only if it comes from a seed, or from the test file that its mutant names', () => {
   const [simulated, tested] = [bySeeds[0]!, byTests[0]!];
