@@ -1,4 +1,5 @@
+/** The seeds after those of seeds.long.test.ts, on another processor. */
 import { amount, firstSeed } from '../support/amount.ts';
-import { testRange } from './seeds.ts';
+import { FIRST_RANGE_SEEDS, testRange } from './seeds.ts';
 
-testRange(firstSeed(1_001), amount(0, 200));
+testRange(firstSeed() + FIRST_RANGE_SEEDS, amount(0, 200));

@@ -8,10 +8,14 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
+import { amount } from '../support/amount.ts';
 import { addTally, NO_TALLY, tallyOf } from './ledger.ts';
 import type { RegressionSeed } from './regression-seeds.ts';
 import type * as Simulator from './run-seed.ts';
 import type { Report, SimulationOptions } from './simulation.ts';
+
+/** The length of the range of seeds.long.test.ts. */
+export const FIRST_RANGE_SEEDS: number = 12 + amount(0, 250);
 
 const TIMEOUT_MS = 7_200_000;
 /** The number of seeds in which each kind of fault must take effect at least once. */
@@ -91,7 +95,8 @@ export function testSeeds(title: string, seeds: readonly number[], required: rea
 
     test('have the same history when they run again', { timeout: TIMEOUT_MS }, async () => {
       for (const report of reports.slice(0, Math.ceil(count / 10))) {
-        expect(await run({ seed: report.seed })).toEqual(report);
+        const options = { seed: report.seed };
+        expect(await run(options), simulator.replayCommand(options)).toEqual(report);
       }
       expect(new Set(reports.map(({ traceHash }) => traceHash)).size).toBe(reports.length);
     });
@@ -124,7 +129,8 @@ export function testRegionSeeds(from: number, count: number): void {
     });
 
     test('have the same history when they run again', { timeout: TIMEOUT_MS }, async () => {
-      expect(await run({ seed: from, regions: true })).toEqual(reports[0]);
+      const options = { seed: from, regions: true };
+      expect(await run(options), simulator.replayCommand(options)).toEqual(reports[0]);
     });
   });
 }

@@ -4,7 +4,7 @@
  */
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
-import { amount, STRIDE } from '../support/amount.ts';
+import { amount, firstSeed, STRIDE } from '../support/amount.ts';
 import { type Call, ModelDisk } from '../support/model-disk.ts';
 import { seededRandom } from '../support/model-tree.ts';
 import { HANG_MS } from '../support/real-time.ts';
@@ -14,6 +14,7 @@ import { Promises, recoveredOf } from './support/promises.ts';
 
 /** States tried for each power cut. */
 const SEEDS = amount(1, 10);
+const FROM = firstSeed(0);
 const SEGMENT_BYTES = 16 * 1024;
 
 const SMALL = { payloadBytes: 300 };
@@ -95,7 +96,7 @@ describe('power failures', () => {
       const promises = new Promises();
       const { disk, isDone } = await runUntil(n, promises);
       if (isDone) break;
-      for (let seed = 0; seed < SEEDS; seed++) {
+      for (let seed = FROM; seed < FROM + SEEDS; seed++) {
         const story = `stopped at call ${n}, survival ${seed}`;
         const survivor = disk.afterCrash(n * 1_000 + seed);
         await assertKept(survivor.afterCrash(0), promises, story);
@@ -117,7 +118,7 @@ describe('power failures', () => {
         },
       });
       await Promise.race([openLog(restarted, { segmentBytes: SEGMENT_BYTES }), restarted.stopped]);
-      for (let seed = 0; seed < SEEDS; seed++) {
+      for (let seed = FROM; seed < FROM + SEEDS; seed++) {
         await assertKept(restarted.afterCrash(n + seed), promises, `killed at call ${n}, power cut in the next start`);
       }
       await assertKept(disk.afterKill(), promises, `killed at call ${n}`);

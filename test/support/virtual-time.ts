@@ -12,6 +12,10 @@ import { loop, network, refusals, reseed } from './virtual/install.ts';
 import { prngOf } from './virtual/randomness.ts';
 
 const { TEST_SEED = '1', TEST_STALL_MS, TEST_TRACE } = process.env;
+/** The variables that decide what a test tries. Setting TEST_SEED to its default would change some first seeds. */
+const VARIABLES = ['TEST_SEED', 'TEST_SCALE'].flatMap((name) =>
+  name in process.env ? `${name}=${process.env[name]}` : [],
+);
 /** The stall comes before one of this many first timers, more often an early one. A shorter test stalls at its end. */
 const STALL_TIMERS = 256;
 
@@ -27,7 +31,7 @@ reseed(TEST_SEED);
 beforeEach(({ task, onTestFailed, onTestFinished }) => {
   const seed = `${TEST_SEED} ${task.id}`;
   reseed(seed);
-  onTestFailed(() => console.error(`To repeat: TEST_SEED=${TEST_SEED} npx vitest run ${task.file.name}`));
+  onTestFailed(() => console.error(['To repeat:', ...VARIABLES, 'npx vitest run', task.file.name].join(' ')));
   if (TEST_STALL_MS === undefined && TEST_TRACE === undefined) return;
 
   const stallAt = Math.floor(STALL_TIMERS ** prngOf(seed).next());

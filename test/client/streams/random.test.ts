@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { type Client, utf8 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { randomBelow } from '../../protocol/support/fuzz.ts';
-import { amount } from '../../support/amount.ts';
+import { amount, firstSeed } from '../../support/amount.ts';
 
 /** What a stream has. Undefined: there is none. */
 interface Known {
@@ -140,7 +140,7 @@ class Run {
   }
 }
 
-test.each(Array.from({ length: amount(3, 100) }, (_, seed) => seed))(
+test.each(Array.from({ length: amount(3, 100) }, (_, at) => firstSeed(0) + at))(
   'streams agree with a model, seed %i',
   async (seed) => {
     const broker = await testBroker({ listen: true, nodes: seed % 2 === 0 ? 1 : 3 });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { fold, unfold } from '../../../storage/log/fold.ts';
 import { FRAME_MAGIC, frameSeed } from '../../../storage/log/frame.ts';
-import { amount } from '../../support/amount.ts';
+import { amount, firstSeed } from '../../support/amount.ts';
 import { ModelDisk } from '../../support/model-disk.ts';
 import { seededRandom } from '../../support/model-tree.ts';
 import { appendSegment, FIRST, isSameBytes, open } from './fixture.ts';
@@ -27,7 +27,7 @@ describe('folding', () => {
   test('is reversible for any bytes, in both directions', () => {
     const rounds = amount(1_500, 300_000);
     let changed = 0;
-    for (let seed = 1; seed <= rounds; seed++) {
+    for (let seed = firstSeed(); seed < firstSeed() + rounds; seed++) {
       const random = seededRandom(seed);
       const below = (limit: number): number => Math.floor(random() * limit);
       const { bytes, firstHeader } = randomBlock(below);
