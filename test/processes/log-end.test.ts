@@ -71,7 +71,7 @@ test('`cluster accept-end` ends the wait of running nodes', async () => {
 });
 
 test('`cluster accept-end` shows the loss of a catalog, and needs a confirmation and the data directory', async () => {
-  await using cluster = await TestCluster.create({ nodes: 1 });
+  await using cluster = await TestCluster.create({ isNear: true, nodes: 1 });
   await append(cluster, ['n1'], 'a');
   const node = cluster.node('n1');
   await node.drain();
@@ -88,7 +88,7 @@ test('`cluster accept-end` shows the loss of a catalog, and needs a confirmation
 });
 
 test('a job at the offset of a lost one inherits neither its id, steps, answers nor result', async () => {
-  await using cluster = await TestCluster.create({ nodes: 1 });
+  await using cluster = await TestCluster.create({ isNear: true, nodes: 1 });
   const node = cluster.node('n1');
   const run = async (value: string): Promise<{ id: string; key: string; result: unknown }> => {
     await using client = await connect(node.address);
@@ -145,7 +145,7 @@ test('`cluster info` explains a waiting catalog, and `wal accept-end` ends the w
 });
 
 test.runIf(hasReleased)('a loss after which 0.5.0 has continued does not stop the next upgrade', async () => {
-  await using cluster = await TestCluster.create({ nodes: 1, released: { n1: '0.5.0' } });
+  await using cluster = await TestCluster.create({ isNear: true, nodes: 1, released: { n1: '0.5.0' } });
   const { executable } = await Released.build('0.5.0');
   const node = cluster.node('n1');
   for (const value of ['a', 'vanishes']) await append(cluster, ['n1'], value);

@@ -6,7 +6,7 @@ import { hasReleased } from '../support/released.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
 test.runIf(hasReleased)('a node of 0.3.0 holds back balancing, is removed the old way, and then it works', async () => {
-  await using cluster = await TestCluster.create({ nodes: 4, released: { n3: '0.3.0' } });
+  await using cluster = await TestCluster.create({ isNear: true, nodes: 4, released: { n3: '0.3.0' } });
   const { address } = cluster.node('n1');
   await using client = await connect(address, { discover: false });
   const send = async (method: string, path: string): Promise<Record<string, unknown>> =>

@@ -7,7 +7,7 @@ import { hasReleased } from '../support/released.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
 test.runIf(hasReleased)('an older node makes can-stop fail by its name, and its partitions unmeasured', async () => {
-  await using cluster = await TestCluster.create({ released: { n3: '0.9.0' } });
+  await using cluster = await TestCluster.create({ isNear: true, released: { n3: '0.9.0' } });
   await using client = await connect(cluster.node('n1').address, { discover: false });
   await client.admin.ensureTopic({ name: 'orders' });
   await eventually(

@@ -6,7 +6,7 @@ import { hasReleased } from '../support/released.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
 test.skipIf(!hasReleased)('fails on an old and on a new node, and stores nothing', async () => {
-  await using cluster = await TestCluster.create({ released: { n3: '0.8.0' } });
+  await using cluster = await TestCluster.create({ isNear: true, released: { n3: '0.8.0' } });
   for (const group of ['n3', 'n1']) {
     const options = { discover: false, connectTimeoutMs: HANG_MS, requestTimeoutMs: HANG_MS };
     await using client = await connect(cluster.node(group).address, options);

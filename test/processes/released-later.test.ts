@@ -13,7 +13,7 @@ const TOPICS = ['a', 'b', 'c', 'd'];
 test.runIf(hasReleased)(
   'records are accepted, canceled and delivered beside a node of 0.3.0, and routed after',
   async () => {
-    await using cluster = await TestCluster.create({ released: { n3: '0.3.0' } });
+    await using cluster = await TestCluster.create({ isNear: true, released: { n3: '0.3.0' } });
     await using client = await connect(cluster.servers.split(','));
     await using released = await connect(cluster.node('n3').address, { discover: false });
     const recordsOf = async (topic: string): Promise<readonly string[]> => {

@@ -48,9 +48,9 @@ test.runIf(hasReleased)("today's consumers share a topic in a group of a node of
 });
 
 test.runIf(hasReleased)("a node of 0.3.0 forwards appends in a cluster of today's nodes", async () => {
-  await using cluster = await TestCluster.create({ released: { n3: '0.3.0' } });
+  await using cluster = await TestCluster.create({ isNear: true, released: { n3: '0.3.0' } });
   await using client = await connect(cluster.node('n3').address, { discover: false });
-  await client.admin.createTopic({ name: 'orders', partitions: 3 });
+  await client.admin.ensureTopic({ name: 'orders', partitions: 3 });
   const orders = client.topic('orders', utf8);
   for (const partition of [0, 1, 2]) {
     await orders.append({ value: `to ${partition}`, partition });
@@ -60,9 +60,9 @@ test.runIf(hasReleased)("a node of 0.3.0 forwards appends in a cluster of today'
 });
 
 test.runIf(hasReleased)('conditions and producer headers on a stream hold when a node of 0.3.0 leads it', async () => {
-  await using cluster = await TestCluster.create({ released: { n3: '0.3.0' }, flags: STEADY_LEADERS });
+  await using cluster = await TestCluster.create({ isNear: true, released: { n3: '0.3.0' }, flags: STEADY_LEADERS });
   await using client = await connect(cluster.servers.split(','));
-  await client.admin.createTopic({ name: 'chats', streams: true });
+  await client.admin.ensureTopic({ name: 'chats', streams: true });
   await underLeader(client, 'chats', 'n3', async (attempt) => {
     const send = async (method: string, headers: Record<string, string>): Promise<{ status: number; text: string }> => {
       const url = `http://${cluster.node('n1').address}/v1/topics/chats/streams/chat-${attempt}`;

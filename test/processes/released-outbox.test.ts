@@ -19,7 +19,7 @@ async function expectOrders(client: Client, expected: readonly string[]): Promis
 }
 
 test.runIf(hasReleased)('an upgraded node knows the refs and open transactions of 0.3.0', async () => {
-  await using cluster = await TestCluster.create({ nodes: 1, released: { n1: '0.3.0' } });
+  await using cluster = await TestCluster.create({ isNear: true, nodes: 1, released: { n1: '0.3.0' } });
   await using client = await connect(cluster.servers);
   await client.admin.ensureTopic({ name: 'orders' });
   expect(await (await prepare(client, 'checkout', 'a')).commit()).toBe('pending');
@@ -61,7 +61,7 @@ test.runIf(hasReleased)('transactions commit beside a node of 0.3.0, and while a
 });
 
 test.runIf(hasReleased)('a leader of 0.3.0 continues what an upgraded one began, and hands it back', async () => {
-  await using cluster = await TestCluster.create({ nodes: 1, released: { n1: '0.3.0' } });
+  await using cluster = await TestCluster.create({ isNear: true, nodes: 1, released: { n1: '0.3.0' } });
   await using client = await connect(cluster.servers);
   await client.admin.ensureTopic({ name: 'orders' });
   const node = cluster.node('n1');

@@ -7,7 +7,7 @@ import { STEADY_LEADERS, TestCluster } from './support/test-cluster.ts';
 import { makeLeader, underLeader } from './support/under-leader.ts';
 
 test.runIf(hasReleased)('queues are changed, created again and redriven beside a node of 0.3.0', async () => {
-  await using cluster = await TestCluster.create({ released: { n3: '0.3.0' }, flags: STEADY_LEADERS });
+  await using cluster = await TestCluster.create({ isNear: true, released: { n3: '0.3.0' }, flags: STEADY_LEADERS });
   await using client = await connect(cluster.node('n1').address, { discover: false });
   const { admin } = client;
   const orders = client.topic('orders', utf8);

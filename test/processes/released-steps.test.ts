@@ -13,7 +13,7 @@ async function postponed({ admin }: Client): Promise<JobInfo[]> {
 }
 
 test.runIf(hasReleased)('jobs wait and continue through a node of 0.3.0, and with a worker of 0.3.0', async () => {
-  await using cluster = await TestCluster.create({ released: { n3: '0.3.0' } });
+  await using cluster = await TestCluster.create({ isNear: true, released: { n3: '0.3.0' } });
   await using client = await connect(cluster.node('n3').address, { discover: false });
   await client.admin.ensureTopic({ name: 'orders', partitions: 3 });
   await client.admin.ensureQueue({ topic: 'orders', name: 'ship', steps: true });
@@ -22,11 +22,11 @@ test.runIf(hasReleased)('jobs wait and continue through a node of 0.3.0, and wit
     await makeLeader(client, 'orders', partition, node);
     await orders.append({ value: 'book', partition });
   }
-  const results: unknown[] = [];
+  const results = new Map<string, unknown>();
   const handler = async (job: Job<string, string>): Promise<void> => {
     const result = await job.step('quote', () => [Buffer.from('hi'), new Map([['a', 1]])]);
     await job.waitFor('approval');
-    results.push(result);
+    results.set(job.id, result);
   };
   const worker = orders.queue('ship').work(handler);
   await eventually(async () => (await postponed(client)).length === 3, { what: 'all jobs wait' });
@@ -39,8 +39,8 @@ test.runIf(hasReleased)('jobs wait and continue through a node of 0.3.0, and wit
   await using old = await released.connect(cluster.servers.split(','));
   old.topic('orders', released.utf8).queue('ship').work(handler);
   for (const { job } of jobs) await orders.queue('ship').answer(job, 'approval', true);
-  await eventually(() => results.length === 3, { what: 'all jobs continue' });
-  expect(results).toStrictEqual(jobs.map(() => [Uint8Array.of(104, 105), {}]));
+  await eventually(() => results.size === 3, { what: 'all jobs continue' });
+  expect([...results.values()]).toStrictEqual(jobs.map(() => [Uint8Array.of(104, 105), {}]));
 });
 
 test.runIf(hasReleased)('sleeps and timeouts work on a node of 0.3.0, which refuses a late answer', async () => {

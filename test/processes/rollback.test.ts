@@ -8,7 +8,7 @@ import { TestCluster } from './support/test-cluster.ts';
 
 test.runIf(hasReleased)('nodes can go back to 0.4.0 until `cluster upgrade`', async () => {
   const { executable } = await Released.build('0.4.0');
-  await using cluster = await TestCluster.create({ released: { n3: '0.4.0' } });
+  await using cluster = await TestCluster.create({ isNear: true, released: { n3: '0.4.0' } });
   const n1 = cluster.node('n1');
   const words = (command: string): string[] => ['cluster', command, '-s', n1.address];
   const heading = async (): Promise<string> => `${(await logdriveOk(words('info'))).stdout}`.split('\n')[0]!;

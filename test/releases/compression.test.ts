@@ -13,7 +13,7 @@ import { freePorts } from '../support/free-ports.ts';
 import { hasReleased, Released } from '../support/released.ts';
 
 test.runIf(hasReleased)('batches stay compressed only after the upgrade of the whole cluster', async () => {
-  await using cluster = await TestCluster.create({ released: { n3: '0.8.0' } });
+  await using cluster = await TestCluster.create({ isNear: true, released: { n3: '0.8.0' } });
   const [n1, n2, n3] = [cluster.node('n1'), cluster.node('n2'), cluster.node('n3')];
   const kafkaAddress = `127.0.0.1:${(await freePorts(1))[0]}`;
   await n1.drain();

@@ -13,12 +13,12 @@ import { hasReleased } from '../support/released.ts';
 const QUIET = { logLevel: logLevel.NOTHING, retry: { retries: 1_000, maxRetryTime: 500 } };
 
 test.runIf(hasReleased)('a rolling upgrade from 0.7.0 ends with the listener on', async () => {
-  await using cluster = await TestCluster.create({ released: { n1: '0.7.0', n2: '0.7.0', n3: '0.7.0' } });
+  await using cluster = await TestCluster.create({ isNear: true, released: { n1: '0.7.0', n2: '0.7.0', n3: '0.7.0' } });
   await using client = await connect(cluster.nodes.map(({ address }) => address));
   const brokers = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
   const doctor = async () =>
     `${(await logdrive(['doctor', '--duration', '100ms', '--data-dir', cluster.nodes[0]!.dataDir])).stdout}`;
-  await client.admin.createTopic({ name: 'orders' });
+  await client.admin.ensureTopic({ name: 'orders' });
   for (const [at, node] of cluster.nodes.entries()) {
     await client.topic('orders', utf8).append({ value: `before ${node.id}` });
     if (at === 0) await client.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 1 }]);
@@ -42,10 +42,13 @@ test.runIf(hasReleased)('a rolling upgrade from 0.7.0 ends with the listener on'
 test.runIf(hasReleased)(
   'after a rolling upgrade from 0.8.0, the shared port opens with `cluster upgrade`',
   async () => {
-    await using cluster = await TestCluster.create({ released: { n1: '0.8.0', n2: '0.8.0', n3: '0.8.0' } });
+    await using cluster = await TestCluster.create({
+      isNear: true,
+      released: { n1: '0.8.0', n2: '0.8.0', n3: '0.8.0' },
+    });
     await using client = await connect(cluster.nodes.map(({ address }) => address));
     const brokers = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
-    await client.admin.createTopic({ name: 'orders', partitions: 3 });
+    await client.admin.ensureTopic({ name: 'orders', partitions: 3 });
     for (const value of ['read', 'unread']) await client.topic('orders', utf8).append({ value, partition: 0 });
     await client.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 1 }]);
     for (const [at, node] of cluster.nodes.entries()) {
@@ -78,7 +81,7 @@ test.runIf(hasReleased).each([
   ['0.3.0', 'scram-sha-256'],
   ['0.7.0', 'scram-sha-512'],
 ] as const)('a token of %s works with %s', async (version, mechanism) => {
-  await using cluster = await TestCluster.create({ nodes: 1, released: { n1: version } });
+  await using cluster = await TestCluster.create({ isNear: true, nodes: 1, released: { n1: version } });
   await using certificates = await testCertificates({ n1: '127.0.0.1' });
   const [node, address] = [cluster.node('n1'), `127.0.0.1:${(await freePorts(1))[0]}`];
   const client = await connect(node.address);

@@ -8,7 +8,7 @@ import { hasReleased, Released } from '../support/released.ts';
 
 test.runIf(hasReleased)('records, names, delays and results of 0.5.0 survive a kill and an upgrade', async () => {
   const release = await Released.build('0.5.0');
-  await using cluster = await TestCluster.create({ released: { n1: '0.5.0', n2: '0.5.0', n3: '0.5.0' } });
+  await using cluster = await TestCluster.create({ isNear: true, released: { n1: '0.5.0', n2: '0.5.0', n3: '0.5.0' } });
   const addresses = cluster.nodes.map(({ address }) => address);
   await using old = await (await release.client()).connect(addresses);
   await old.admin.ensureTopic({ name: 'orders' });

@@ -312,8 +312,12 @@ describe.runIf(hasReleased).each(VERSIONS)('with %s, a program', (version) => {
   testPrograms(programsOf(version), async () => (await Released.build(version)).client());
 
   test("gets from its command line what it gets from today's", async () => {
-    const { executable } = await Released.build(version);
+    const release = await Released.build(version);
+    const { executable } = release;
+    // The first two releases can only run as processes, which take ten times the processor time.
+    const run = VERSIONS.indexOf(version) < 2 ? undefined : await release.commandLine();
     const released = async (words: readonly string[], stdin = ''): Promise<string> => {
+      if (run !== undefined) return `${(await logdriveOk([...words, '-s', address], { run, stdin })).stdout}`;
       const running = promisify(execFile)(process.execPath, [executable, ...words, '-s', address]);
       running.child.stdin!.end(stdin);
       return (await running).stdout;

@@ -69,7 +69,7 @@ function askLeader(client: Client, topic: string, node: string, ask: () => Promi
 }
 
 async function fill(client: Client, wire: Wire): Promise<void> {
-  for (const name of ['views', 'large', 'orders', 'invoices']) await client.admin.createTopic({ name });
+  for (const name of ['views', 'large', 'orders', 'invoices']) await client.admin.ensureTopic({ name });
   expect(await new TopicAdmin(wire, 'prices').create(SETTINGS)).toMatchObject({ errorCode: 0 });
   const large = batchOf([LARGE], { id: 1, attributes: CODECS.gzip, transform: (records) => gzipSync(records) });
   const batches = {

@@ -15,7 +15,7 @@ export interface TestClusterOptions {
   readonly start?: boolean;
   /** Variables of every node. */
   readonly env?: Readonly<Record<string, string>>;
-  /** True: the nodes run within the process of the test. */
+  /** True: today's nodes run within the process of the test. */
   readonly isNear?: boolean;
   /** Nodes that first run a released version, such as `{ n3: '0.3.0' }`. Starting one again upgrades it. */
   readonly released?: Readonly<Record<string, Version>>;

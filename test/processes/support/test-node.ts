@@ -5,6 +5,8 @@ import { LOGDRIVE } from './command-line.ts';
 
 /** The longest delay of a timer. */
 const NEVER_MS = 2 ** 31 - 1;
+/** Frequent polls take the processor from the nodes that are starting. */
+const READY_POLL_MS = 100;
 
 export class TestNode extends NodeProcess {
   constructor(options: Omit<NodeProcessOptions, 'executable'>) {
@@ -24,7 +26,8 @@ export class TestNode extends NodeProcess {
   override async ready(timeoutMs?: number): Promise<void> {
     if (hasDeadlines()) return super.ready(timeoutMs);
     // With a timeout of zero, it checks once.
-    await eventually(() => !this.isRunning || super.ready(0).then(() => true), { what: `${this.id} to be ready` });
+    const isOver = () => !this.isRunning || super.ready(0).then(() => true);
+    await eventually(isOver, { what: `${this.id} to be ready`, pollMs: READY_POLL_MS });
     if (!this.isRunning) throw new Error(`${this.id} has ended; its log: ${this.log.slice(-4_000)}`);
   }
 }
