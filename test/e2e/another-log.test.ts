@@ -5,6 +5,7 @@ import { utf8 } from '../../src/client/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import { PartitionCopy } from '../../src/tools/mirror/partition-copy.ts';
 import { logdriveOk } from '../support/command.ts';
+import { eventually } from '../support/eventually.ts';
 import { foundClustersAt } from '../support/initial-level.ts';
 import { Mirror, Region, until } from '../tools/mirror/support.ts';
 import { ReplaceableNode } from './support/replaceable-node.ts';
@@ -83,11 +84,12 @@ test('it stays stopped after compaction removes the record that differs, until t
   await until('the copy', async () => (await us.values('orders')).includes('doomed'));
   await node.loseFrom('doomed', 'x', 'y');
   await mirror.logged('has records that its source does not have');
-  await until('compaction', async () => {
+  const hasCompacted = async (): Promise<boolean> => {
     await node.append('y');
     await node.client.admin.snapshot('orders', 0);
     return (await orders.read()).records.every(({ value }) => value !== 'x');
-  });
+  };
+  await eventually(hasCompacted, { what: 'compaction', timeoutMs: 40_000, pollMs: 500 });
   using follow = vi.spyOn(PartitionCopy.prototype, 'follow');
   await until('a whole retry', () => follow.mock.calls.length > 1);
   expect(await us.values('orders')).toEqual(['kept', 'doomed']);

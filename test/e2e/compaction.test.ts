@@ -9,6 +9,8 @@ const KEYS = 20;
 const ROUNDS = 200;
 /** Several times the cache of a node, so that reads use the disk. */
 const VALUE_BYTES = 800;
+/** Each poll reads the whole topic, and a node checks only this often whether a pass is due. */
+const POLL_MS = 2_000;
 
 let cluster: LiveCluster;
 let client: Client;
@@ -105,7 +107,7 @@ describe('a compacted topic', () => {
           const read = await readOver(id);
           return isSmall(read.records) && read;
         },
-        { what: `${id} to have compacted`, timeoutMs: 30_000, pollMs: 250 },
+        { what: `${id} to have compacted`, timeoutMs: 30_000, pollMs: POLL_MS },
       );
       expect(wasFlagged).toBe(true);
       expect(latest(records)).toEqual(expected);
@@ -136,7 +138,7 @@ describe('a compacted topic', () => {
     await eventually(async () => isSmall((await readOver('n1')).records), {
       what: 'n1 to have compacted what is new',
       timeoutMs: 30_000,
-      pollMs: 250,
+      pollMs: POLL_MS,
     });
     await cluster.startNode('n3');
     await cluster.ready();
@@ -147,7 +149,7 @@ describe('a compacted topic', () => {
         const read = await readOver('n3');
         return read.records.at(-1)?.value === 'done' && read;
       },
-      { what: 'n3 to catch up', timeoutMs: 30_000, pollMs: 100 },
+      { what: 'n3 to catch up', timeoutMs: 30_000, pollMs: 1_000 },
     );
     expect(latest(records)).toEqual(expected);
     await within(reading, { what: 'the reader that stayed', timeoutMs: 15_000 });

@@ -15,11 +15,12 @@ async function open(servers: string | string[], options: ConnectOptions = {}, wa
   return client;
 }
 
+const MOVES = 'returns at another address';
 const FAILURES: Record<string, (cluster: FrontedCluster) => unknown> = {
   'is killed': (cluster) => cluster.set('n1', 'killed'),
   hangs: (cluster) => cluster.set('n1', 'hung'),
   'is cut off': (cluster) => cluster.set('n1', 'cut off'),
-  'returns at another address': (cluster) => cluster.move('n1'),
+  [MOVES]: (cluster) => cluster.move('n1'),
   'returns with an unknown CA': (cluster) => cluster.set('n1', 'untrusted'),
 };
 
@@ -83,7 +84,7 @@ const WORK: Record<
 test.each([...Object.keys(FAILURES).map((failure) => ['busy', failure]), ['idle', 'hangs'], ['idle', 'is cut off']])(
   '%s clients continue in time when their node %s',
   async (load, failure) => {
-    const cluster = await FrontedCluster.start();
+    const cluster = await FrontedCluster.start(failure === MOVES ? ['n1'] : []);
     const healthy = await open(cluster.address('n2'), { discover: false });
     for (const name of ['orders', 'own']) await healthy.admin.createTopic({ name, partitions: 3 });
     const cells = [];
@@ -127,7 +128,7 @@ test.each([...Object.keys(FAILURES).map((failure) => ['busy', failure]), ['idle'
 );
 
 test('a client follows its nodes when all move within seconds, and forgets the addresses that it had discovered', async () => {
-  const cluster = await FrontedCluster.start();
+  const cluster = await FrontedCluster.start(IDS);
   const former = IDS.map((id) => cluster.address(id));
   const clients = [await open(former), await open(former.toReversed()), await open(former[0]!)];
   await clients[0]!.admin.createTopic({ name: 'orders' });

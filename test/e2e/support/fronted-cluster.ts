@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { type Broker, createBroker } from '../../../src/index.ts';
 import { freePorts } from '../../support/free-ports.ts';
+import { withSparseReserve } from './sparse-reserve.ts';
 
 export const IDS: readonly string[] = ['n1', 'n2', 'n3'];
 
@@ -21,6 +22,7 @@ interface Node {
   readonly id: string;
   readonly port: number;
   readonly peerPort: number;
+  readonly isMovable: boolean;
   state: NodeState;
   /** The port of its relay for clients, which it announces. */
   front: number;
@@ -39,11 +41,12 @@ export class FrontedCluster {
   readonly #links = new Set<Link>();
   readonly #closers: (() => unknown)[] = [];
 
-  private constructor(ports: readonly number[], directory: string) {
+  private constructor(ports: readonly number[], directory: string, movable: readonly string[]) {
     this.#nodes = IDS.map((id, at) => ({
       id,
       port: ports[at]!,
       peerPort: ports[at + 3]!,
+      isMovable: movable.includes(id),
       state: 'up',
       front: 0,
       broker: undefined,
@@ -51,8 +54,10 @@ export class FrontedCluster {
     this.#directory = directory;
   }
 
-  static async start(): Promise<FrontedCluster> {
-    const cluster = new FrontedCluster(await freePorts(6), await mkdtemp(join(tmpdir(), 'logdrive-fronted-')));
+  /** @param movable The nodes that move() may restart. The others keep their logs in memory. */
+  static async start(movable: readonly string[] = []): Promise<FrontedCluster> {
+    const directory = await mkdtemp(join(tmpdir(), 'logdrive-fronted-'));
+    const cluster = new FrontedCluster(await freePorts(6), directory, movable);
     onTestFinished(() => cluster.#stop());
     await Promise.all(cluster.#nodes.map((node) => cluster.#start(node)));
     return cluster;
@@ -97,6 +102,7 @@ export class FrontedCluster {
   /** Restarts a node at a new address. The old one stays silent, as that of a deleted machine does. */
   async move(id: string): Promise<void> {
     const node = this.#node(id);
+    if (!node.isMovable) throw new Error(`${id} would lose its logs: name it in start()`);
     await node.broker!.drain();
     await node.broker!.stop();
     await this.#start(node);
@@ -113,7 +119,7 @@ export class FrontedCluster {
     for (const peer of this.#nodes) peers[peer.id] = `127.0.0.1:${await this.#relay(() => [peer, node])}`;
     node.broker = await createBroker({
       nodeId: node.id,
-      dataDir: join(this.#directory, node.id),
+      ...(node.isMovable ? { dataDir: withSparseReserve(join(this.#directory, node.id)) } : { storage: 'memory' }),
       listen: `127.0.0.1:${node.port}`,
       advertise: this.address(node.id),
       peerListen: `127.0.0.1:${node.peerPort}`,

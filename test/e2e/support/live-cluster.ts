@@ -10,6 +10,7 @@ import { type Broker, type BrokerConfig, createBroker } from '../../../src/index
 import { eventually, hasDeadlines } from '../../support/eventually.ts';
 import { freePorts } from '../../support/free-ports.ts';
 import { HANG_MS } from '../../support/real-time.ts';
+import { withSparseReserve } from './sparse-reserve.ts';
 
 export interface LiveClusterOptions {
   readonly nodes: readonly string[];
@@ -56,6 +57,7 @@ export class LiveCluster {
         log: { level: 'silent' },
       },
     ]);
+    if (storage === 'disk') for (const id of nodes) withSparseReserve(join(directory, id));
     const cluster = new LiveCluster(new Map(configs), directory);
     try {
       await Promise.all(nodes.map((id) => cluster.startNode(id)));

@@ -6,6 +6,7 @@ import { type Client, connect, utf8 } from '../../../src/client/index.ts';
 import { createBroker } from '../../../src/index.ts';
 import { listedSegments } from '../../../src/tools/crash-lab/files.ts';
 import { logdriveOk } from '../../support/command.ts';
+import { withSparseReserve } from './sparse-reserve.ts';
 
 type Broker = Awaited<ReturnType<typeof createBroker>>;
 
@@ -39,7 +40,7 @@ export class ReplaceableNode implements AsyncDisposable {
   saveImage(): void {
     cpSync(this.#data, this.#image, {
       recursive: true,
-      filter: (path) => !/lock|sock/i.test(path.slice(this.#data.length)),
+      filter: (path) => !/lock|sock|reserve/i.test(path.slice(this.#data.length)),
     });
   }
 
@@ -75,7 +76,7 @@ export class ReplaceableNode implements AsyncDisposable {
 
   async #start(listen: string): Promise<void> {
     this.#broker = await createBroker({
-      dataDir: this.#data,
+      dataDir: withSparseReserve(this.#data),
       listen,
       peerListen: '127.0.0.1:0',
       log: { level: 'silent' },
