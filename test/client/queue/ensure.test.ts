@@ -331,7 +331,7 @@ describe('the queue', () => {
     expect(await mails.result({ name: 'sync' })).toEqual([null, 3]);
   });
 
-  test('stands for its topic, codec and rule of names in outboxes and schedules', async () => {
+  test('stands for its topic, codec and rule of names in outboxes and schedules', { tags: 'slow' }, async () => {
     const { broker, client } = await start();
     await client.admin.ensureTopic({ name: 'mails', streams: true });
     const mails = await client.queue<{ from: string }>('mails');
