@@ -184,7 +184,7 @@ describe.each([4, 40])('with %i segments', (segments) => {
       const { cluster, disk, append, restart } = await filled(segments, {
         compaction: { tombstoneRetentionMs: 60_000 },
       });
-      await restart({ compactionLagMsMax: 30_000, compactionBytesPerSecond: 64 * BYTES_PER_SECOND });
+      await restart({ tickMs: 100, compactionLagMsMax: 30_000, compactionBytesPerSecond: 64 * BYTES_PER_SECOND });
       for (let second = 0; second < 240; second++) {
         if (second === 120) disk.reset();
         await cluster.wait(append({ [`key ${second}`]: value }));

@@ -12,6 +12,12 @@ afterEach(killAll);
 const RESERVE = { space: { warnBelowBytes: 1, warnBelowPercent: 1, rejectBelowBytes: 1, rejectBelowPercent: 1 } };
 /** Long enough for two attempts to lower a factor. */
 const QUIET_MS = 22_000;
+/** Idle partitions rest, as they do by default, so that the quiet times cost little. */
+const TIMING = { electionTicksMin: 20, electionTicksMax: 40, heartbeatTicks: 4, quiesceTicks: 100 };
+
+function start(nodes: number, topic: { readonly replicas?: number }, options = {}): Promise<Growing> {
+  return Growing.of(nodes, topic, () => ({ timing: TIMING, ...options }));
+}
 
 /** The replicas of the internal topic `.schedules`, which the first call creates. */
 async function internal(cluster: Growing): Promise<readonly string[]> {
@@ -27,7 +33,7 @@ async function factors(cluster: Growing, ...topics: string[]): Promise<number[]>
 
 /** Five nodes, with five replicas of "t" and of the internal topic. */
 async function five(): Promise<Growing> {
-  const cluster = await Growing.of(5, { replicas: 5 }, () => RESERVE);
+  const cluster = await start(5, { replicas: 5 }, RESERVE);
   expect(await internal(cluster)).toHaveLength(5);
   return cluster;
 }
@@ -45,21 +51,21 @@ describe('an internal topic', () => {
     [5, 5],
     [6, 5],
   ])('beside a topic that is raised to %i replicas has %i once the moves are done', async (replicas, expected) => {
-    const cluster = await Growing.of(6, {});
+    const cluster = await start(6, {});
     expect(await internal(cluster)).toHaveLength(3);
     await cluster.run('setReplicas', { topic: 't', replicas });
     expect(await factors(cluster, SCHEDULES_TOPIC)).toEqual([expected]);
   });
 
   test('counts as a pending move as soon as a topic is created with five replicas', async () => {
-    const cluster = await Growing.of(5, {});
+    const cluster = await start(5, {});
     await internal(cluster);
     await cluster.createTopic('large', { replicas: 5 });
     expect(await factors(cluster, SCHEDULES_TOPIC)).toEqual([5]);
   });
 
   test('that is first used while two nodes are down gets five replicas', async () => {
-    const cluster = await Growing.of(5, { replicas: 5 });
+    const cluster = await start(5, { replicas: 5 });
     for (const id of ['n4', 'n5']) cluster.kill(id);
     await cluster.time.advance(2_000);
     expect(await internal(cluster)).toHaveLength(5);
@@ -75,7 +81,7 @@ describe('an internal topic', () => {
     await cluster.run('deleteTopic', { topic: 't' });
     await cluster.time.advance(QUIET_MS);
     expect(await factors(cluster, SCHEDULES_TOPIC)).toEqual([5]);
-    await cluster.start('n5');
+    await cluster.start('n5', { timing: TIMING });
     await cluster.time.advance(12_000);
     expect(await factors(cluster, SCHEDULES_TOPIC)).toEqual([3]);
   });
@@ -94,7 +100,7 @@ describe('an internal topic', () => {
 
   test('never raises the feature level, and does not block a removal at the lowest level', async () => {
     foundClustersAt(0);
-    const cluster = await Growing.of(5, {});
+    const cluster = await start(5, {});
     await internal(cluster);
     const { featureLevel } = cluster.broker('n1').cluster();
     await cluster.run('setReplicas', { topic: 't', replicas: 5 });
@@ -134,7 +140,7 @@ describe('an internal topic', () => {
     ['emptyNode', 'down'],
   ] as const)('does not delay %s while the only spare node is %s, and gets its replica back', async (call, state) => {
     const cluster = await five();
-    await cluster.add('n6', RESERVE);
+    await cluster.add('n6', { ...RESERVE, timing: TIMING });
     await cluster.run('moveReplica', { topic: 't', partition: 0, from: 'n5', to: 'n6' });
     await cluster.done();
     if (state === 'full') cluster.setFull('n6', true);
@@ -148,7 +154,7 @@ describe('an internal topic', () => {
     expect(entries()).toBe(0);
     expect(await internal(cluster)).toEqual(['n1', 'n2', 'n3', 'n4']);
     if (state === 'full') cluster.setFull('n6', false);
-    else await cluster.start('n6', { bootstrap: false });
+    else await cluster.start('n6', { bootstrap: false, timing: TIMING });
     await cluster.done();
     expect(await internal(cluster)).toEqual(['n1', 'n2', 'n3', 'n4', 'n6']);
   });
@@ -156,7 +162,7 @@ describe('an internal topic', () => {
 
 describe('the related topics', () => {
   test('rise with their queue, and only a user lowers them', async () => {
-    const cluster = await Growing.of(5, {});
+    const cluster = await start(5, {});
     await cluster.run('createQueue', { topic: 't', queue: 'a', history: true });
     await cluster.createTopic('failed', { replicas: 1 });
     await cluster.run('createQueue', { topic: 't', queue: 'b', deadLetters: 'failed' });
@@ -172,7 +178,7 @@ describe('the related topics', () => {
   });
 
   test('that are created later get the factor of their queue, unless they were given another one', async () => {
-    const cluster = await Growing.of(5, { replicas: 5 });
+    const cluster = await start(5, { replicas: 5 });
     await cluster.run('createQueue', { topic: 't', queue: 'a', history: true });
     await cluster.createTopic('failed', { replicas: 1 });
     await cluster.run('createQueue', { topic: 't', queue: 'b', deadLetters: 'failed' });
@@ -182,7 +188,7 @@ describe('the related topics', () => {
   });
 
   test("include the state of a copy's mirror", async () => {
-    const cluster = await Growing.of(5, { replicas: 5 });
+    const cluster = await start(5, { replicas: 5 });
     await cluster.createTopic(MIRROR_STATE_TOPIC);
     expect(await factors(cluster, MIRROR_STATE_TOPIC)).toEqual([3]);
     await cluster.run('setMirror', { topic: 't', mirror: { source: 'eu', clusterId: 'c', topicId: 1, epoch: 1 } });

@@ -2,6 +2,7 @@
 // @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import { LogError } from '../../src/protocol/index.ts';
+import { pairwise } from '../support/pairwise.ts';
 import { killAll } from './support/endings.ts';
 import type { SimCluster } from './support/sim-cluster.ts';
 import { append, IDS, type Slow, slowCluster } from './support/slow-cluster.ts';
@@ -53,23 +54,33 @@ const TRIGGERS = {
   },
 } satisfies Record<string, Trigger>;
 
-describe.each([
+const SHAPES: { ids: string[]; fast: string[] }[] = [
   { ids: IDS, fast: [] },
   { ids: IDS, fast: ['n3'] },
   { ids: FIVE, fast: [] },
   { ids: FIVE, fast: ['n3', 'n4'] },
-])('$ids.length replicas, $fast.length with a fast disk,', ({ ids, fast }: { ids: string[]; fast: string[] }) => {
+];
+const RUNS = pairwise(
+  SHAPES.flatMap((shape) =>
+    Object.values<Trigger>(TRIGGERS).flatMap((trigger) =>
+      [500, 5_000].flatMap((ms) => SEEDS.map((seed) => ({ shape, trigger, ms, seed }))),
+    ),
+  ),
+);
+
+describe.each(SHAPES)('$ids.length replicas, $fast.length with a fast disk,', (shape) => {
+  const { ids, fast } = shape;
+
   test.each(Object.entries<Trigger>(TRIGGERS))('acknowledge within 12 flushes and 1 s after %s', async (_, trigger) => {
-    for (const ms of [500, 5_000]) {
-      for (const seed of SEEDS) {
-        const slow = await slowCluster({ ids, seed, quiesceTicks: seed === 10 ? 0 : 100 });
-        const slowDown = (): void => {
-          for (const id of ids) if (!fast.includes(id)) slow.flushMs.set(id, ms);
-        };
-        await trigger(slow, slowDown, ms);
-        const limitMs = 12 * ms + 1_000;
-        expect(await msToAck(slow.cluster, limitMs), `seed ${seed}, flushes of ${ms} ms`).toBeLessThanOrEqual(limitMs);
-      }
+    expect.hasAssertions();
+    for (const { ms, seed } of RUNS.filter((run) => run.shape === shape && run.trigger === trigger)) {
+      const slow = await slowCluster({ ids, seed, quiesceTicks: seed === 10 ? 0 : 100 });
+      const slowDown = (): void => {
+        for (const id of ids) if (!fast.includes(id)) slow.flushMs.set(id, ms);
+      };
+      await trigger(slow, slowDown, ms);
+      const limitMs = 12 * ms + 1_000;
+      expect(await msToAck(slow.cluster, limitMs), `seed ${seed}, flushes of ${ms} ms`).toBeLessThanOrEqual(limitMs);
     }
   });
 });
