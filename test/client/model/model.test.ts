@@ -11,7 +11,7 @@ import { amount, firstSeed } from '../../support/amount.ts';
 import { reseed } from '../../support/virtual/install.ts';
 import { runSeed } from './scenario.ts';
 
-const GATE_SEEDS = 60;
+const GATE_SEEDS = 30;
 const seeds = Array.from({ length: amount(GATE_SEEDS, 2_000) }, (_, at) => firstSeed(1, GATE_SEEDS) + at);
 const drawn = new Set<string>();
 

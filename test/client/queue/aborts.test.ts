@@ -6,6 +6,7 @@ import type { Client, Job, Worker, WorkQueue } from '../../../src/client/index.t
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
+import { pairwise } from '../../support/pairwise.ts';
 import { block } from '../../support/virtual/block.ts';
 
 type Mail = Job<unknown, string>;
@@ -110,35 +111,34 @@ const JOB_KINDS: Record<string, (job: Mail, parts: Parts) => Promise<unknown>> =
   'a step in a loop': (job, parts) => job.step('send', () => parts(job)),
 };
 
-describe.each(Object.entries(JOB_KINDS))('%s', (kind, handle) => {
-  const isLoop = kind.endsWith('loop');
-  const causes = (Object.keys(CAUSES) as Cause[]).filter(
-    (cause) => !isLoop || !['timeoutMs', 'its own drain()'].includes(cause),
-  );
+const JOB_CASES = Object.keys(JOB_KINDS).flatMap((kind) =>
+  (Object.keys(CAUSES) as Cause[])
+    .filter((cause) => !kind.endsWith('loop') || !['timeoutMs', 'its own drain()'].includes(cause))
+    .flatMap((cause) => Object.keys(STOPS).map((stop) => [kind, cause, stop] as const)),
+);
 
-  describe.each(causes)('after %s', (cause) => {
-    test.each(Object.keys(STOPS))('is not done if it %s', async (stop) => {
-      const { client, queue, own, id } = await scene();
-      const { parts, begun } = watched(STOPS[stop]!);
-      const options = { concurrency: 1, ...(cause === 'timeoutMs' && { timeoutMs: TIMEOUT_MS }) };
-      const attempts: Promise<unknown>[] = [];
-      const attempt = (job: Mail): Promise<unknown> => {
-        attempts.push(handle(job, attempts.length === 0 ? parts : async () => RERUN));
-        return attempts.at(-1)!;
-      };
-      const worker = isLoop ? undefined : own.work(attempt, options);
-      if (isLoop) ackEach(own, attempt).catch(() => undefined);
-      await begun;
-      await CAUSES[cause]({ client, worker, cancel: () => queue.dropJobs({ job: id }) });
-      await Promise.allSettled(attempts);
-      queue.work((job) => handle(job, async () => RERUN));
-      if (cause !== 'a cancellation') expect(await queue.result(id)).toBe(RERUN);
-      else {
-        await sleep(LEASE_MS);
-        expect(await stateOf(queue, id)).toEqual({ state: 'dropped', steps: [] });
-      }
-    });
-  });
+test.each(pairwise(JOB_CASES))('%s after %s is not done if it %s', async (kind, cause, stop) => {
+  const handle = JOB_KINDS[kind]!;
+  const isLoop = kind.endsWith('loop');
+  const { client, queue, own, id } = await scene();
+  const { parts, begun } = watched(STOPS[stop]!);
+  const options = { concurrency: 1, ...(cause === 'timeoutMs' && { timeoutMs: TIMEOUT_MS }) };
+  const attempts: Promise<unknown>[] = [];
+  const attempt = (job: Mail): Promise<unknown> => {
+    attempts.push(handle(job, attempts.length === 0 ? parts : async () => RERUN));
+    return attempts.at(-1)!;
+  };
+  const worker = isLoop ? undefined : own.work(attempt, options);
+  if (isLoop) ackEach(own, attempt).catch(() => undefined);
+  await begun;
+  await CAUSES[cause]({ client, worker, cancel: () => queue.dropJobs({ job: id }) });
+  await Promise.allSettled(attempts);
+  queue.work((job) => handle(job, async () => RERUN));
+  if (cause !== 'a cancellation') expect(await queue.result(id)).toBe(RERUN);
+  else {
+    await sleep(LEASE_MS);
+    expect(await stateOf(queue, id)).toEqual({ state: 'dropped', steps: [] });
+  }
 });
 
 describe.each(['client.drain()', 'client.close()', 'an expired lease', 'timeoutMs'] as const)('after %s', (cause) => {

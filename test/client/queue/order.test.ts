@@ -19,13 +19,13 @@ async function scene(options: QueueOptions, roundTripMs: number, backlog: Backlo
   const { keyOf, priorityOf = () => 0, bytes = 0 } = backlog;
   const broker = await listeningBroker();
   const near = await broker.client().queue<string>('updates', options);
-  for (let at = 0; at < count; at += 1) {
-    await near.enqueue({
-      key: keyOf(at),
-      value: `${at}`.padEnd(bytes),
-      ...(priorityOf(at) && { priority: priorityOf(at) }),
-    });
-  }
+  const jobs = Array.from({ length: count }, (_, at) => ({
+    key: keyOf(at),
+    value: `${at}`.padEnd(bytes),
+    ...(priorityOf(at) && { priority: priorityOf(at) }),
+  }));
+  if (bytes === 0) await near.enqueue(jobs);
+  else for (const job of jobs) await near.enqueue(job);
   const { client, sent } = distantClient(broker, roundTripMs);
   const started: StartedJob[] = [];
   const handle = async ({ offset }: Job<string, unknown>): Promise<void> => {
