@@ -12,6 +12,9 @@ import { HANG_MS } from '../support/real-time.ts';
 import { openLog } from '../support/storage-fixture.ts';
 import { PromisedLog } from './support/promised-log.ts';
 import { Promises, type Recovered, recoveredOf } from './support/promises.ts';
+import { shareScanBuffers } from './support/shared-scan-buffers.ts';
+
+shareScanBuffers();
 
 /** The number of states in `npm test`. */
 const TRIED = 2_000;

@@ -8,6 +8,9 @@ import type { Log, LogEntry } from '../../storage/index.ts';
 import { isStorageError } from '../../storage/index.ts';
 import { ModelDisk } from '../support/model-disk.ts';
 import { describeEntries, nextEntries, type Opened, openLog, readAll } from '../support/storage-fixture.ts';
+import { shareScanBuffers } from './support/shared-scan-buffers.ts';
+
+shareScanBuffers();
 
 const SEGMENT_BYTES = 16 * 1024;
 const FRAMES = [2, 4, 2];

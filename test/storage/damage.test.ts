@@ -10,6 +10,9 @@ import { IS_LONG, STRIDE } from '../support/amount.ts';
 import { ModelDisk } from '../support/model-disk.ts';
 import { HANG_MS } from '../support/real-time.ts';
 import { bytesOf, describeEntries, nextEntries, type Opened, openLog, readAll } from '../support/storage-fixture.ts';
+import { shareScanBuffers } from './support/shared-scan-buffers.ts';
+
+shareScanBuffers();
 
 const SEGMENT_BYTES = 16 * 1024;
 const TIMEOUT_MS = IS_LONG ? 3_600_000 : HANG_MS;

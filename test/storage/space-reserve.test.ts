@@ -57,12 +57,10 @@ test('it is filled once, in parts that hold up no other flush, and again after i
   expect([await reserve.ensure(), await size()]).toEqual([true, 8 * MiB]);
 });
 
-test('it uses at most 1% of a disk, and little of a nearly full one', { tags: 'slow' }, async () => {
+test('it uses at most 1% of a disk, and little of a nearly full one', async () => {
   const small = await made(200 * MiB, 8 * MiB);
   expect([await small.reserve.ensure(), await small.size()]).toEqual([true, 2 * MiB]);
   const full = await made(1_000 * MiB, 8 * MiB);
-  const other = await full.disk.open('/data/other', 'create');
-  const chunk = Array.from({ length: 100 }, () => new Uint8Array(MiB));
-  for (let at = 0; at < 990; at += 99) await other.write(at * MiB, chunk.slice(1));
+  full.disk.space = async () => ({ freeBytes: 10 * MiB, totalBytes: 1_000 * MiB });
   expect([await full.reserve.ensure(), await full.size()]).toEqual([true, MiB / 2]);
 });
