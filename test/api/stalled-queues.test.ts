@@ -3,13 +3,22 @@ import { describe, expect, test } from 'vitest';
 import { problemsOf } from '../../src/api/overview/problems.ts';
 import { type Client, utf8 } from '../../src/client/index.ts';
 import { mergeStalls, type QueueUse } from '../../src/features/queues/index.ts';
-import { type TestBroker, testBroker } from '../../src/testing/index.ts';
+import { type Broker, createBroker } from '../../src/index.ts';
+import { SharedCluster } from '../server/kafka/shared-port/cluster.ts';
 
 const fail = (): Promise<never> => Promise.reject(new Error('no mail server'));
 
+/** The nodes tick seldom, because these tests let many idle minutes pass. */
+const raft = { tickMs: 1_000, heartbeatMs: 1_000, electionMsMin: 5_000, electionMsMax: 10_000 };
+
+async function startSlowNode(): Promise<Broker> {
+  const broker = await createBroker({ storage: 'memory', listen: false, log: { level: 'error' }, raft });
+  await broker.ready();
+  return broker;
+}
+
 /** Creates the queue `send` with one job in the first of three partitions. */
-async function withJob(broker: TestBroker, maxDeliveries = 100): Promise<Client> {
-  const client = broker.client();
+async function withJob(client: Client, maxDeliveries = 100): Promise<Client> {
   await client.admin.createTopic({ name: 'mails', partitions: 3 });
   await client.admin.ensureQueue({ topic: 'mails', name: 'send', maxDeliveries, backoffMs: [30_000] });
   await client.topic('mails', utf8).append({ value: 'bad', partition: 0 });
@@ -24,8 +33,8 @@ async function stallsAfter(minutes: number, { admin }: Client): Promise<string[]
 
 describe('the overview', { tags: 'slow' }, () => {
   test('names a queue whose jobs have had no worker for ten minutes, but no paused or empty one', async () => {
-    await using broker = await testBroker();
-    const client = await withJob(broker);
+    await using broker = await startSlowNode();
+    const client = await withJob(broker.client());
     await client.admin.ensureQueue({ topic: 'mails', name: 'paused', paused: true });
     await client.admin.ensureQueue({ topic: 'mails', name: 'empty', from: 'latest' });
     expect(await stallsAfter(9.75, client)).toEqual([]);
@@ -39,8 +48,7 @@ describe('the overview', { tags: 'slow' }, () => {
   });
 
   test('names a queue whose attempts have failed for ten minutes, until one succeeds on any node', async () => {
-    await using broker = await testBroker({ nodes: 3 });
-    const client = await withJob(broker);
+    const client = await withJob((await SharedCluster.start(3, { raft })).client);
     const mails = client.topic('mails', utf8);
     mails.queue('send').work(({ value }) => (value === 'bad' ? fail() : undefined), { onFailed: () => undefined });
     expect(await stallsAfter(9.75, client)).toEqual([]);
@@ -51,8 +59,8 @@ describe('the overview', { tags: 'slow' }, () => {
   });
 
   test('counts a retry that is due as a waiting job, and drops the problem when the queue is paused', async () => {
-    await using broker = await testBroker();
-    const client = await withJob(broker);
+    await using broker = await startSlowNode();
+    const client = await withJob(broker.client());
     const other = broker.client();
     other
       .topic('mails')
@@ -66,8 +74,8 @@ describe('the overview', { tags: 'slow' }, () => {
   });
 
   test('counts expired leases as failed attempts', async () => {
-    await using broker = await testBroker();
-    const client = await withJob(broker);
+    await using broker = await startSlowNode();
+    const client = await withJob(broker.client());
     for (let crash = 0; crash < 2; crash++) {
       const dying = broker.client();
       dying
@@ -81,8 +89,8 @@ describe('the overview', { tags: 'slow' }, () => {
   });
 
   test('forgets the failures ten minutes after the last job has died', async () => {
-    await using broker = await testBroker();
-    const client = await withJob(broker, 23);
+    await using broker = await startSlowNode();
+    const client = await withJob(broker.client(), 23);
     client
       .topic('mails')
       .queue('send')

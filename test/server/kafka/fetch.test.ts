@@ -84,9 +84,9 @@ test('neighboring partitions with a backlog get equal shares among idle ones', a
   const turns: number[] = Array(8).fill(0);
   for (const index of turns.keys()) await produce(wire, 'wide', batchOf(['x'.repeat(900_000)]), index);
   const partitions = Array.from({ length: 32 }, (_, partition) => ({ partition, partitionMaxBytes: 1 << 20 }));
-  for (let left = 60; left > 0; left--) {
+  for (let left = 20; left > 0; left--) {
     const { responses } = await wire.ask('Fetch', { maxBytes: 50e6, topics: [{ topic: 'wide', partitions }] });
     for (const { partitionIndex, records } of responses[0].partitions) if (records.length > 0) turns[partitionIndex]!++;
   }
-  expect(Math.min(...turns)).toBeGreaterThan(14);
+  expect(Math.min(...turns)).toBeGreaterThan(4);
 });

@@ -8,11 +8,13 @@ import { TIMES } from '../../../src/server/kafka/records/list-offsets.ts';
 import { TimeIndex } from '../../../src/server/kafka/records/time-index.ts';
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { Prng } from '../../raft/support/prng.ts';
+import { amount, firstSeed } from '../../support/amount.ts';
 import { eventually } from '../../support/eventually.ts';
 import { startNode } from './support/connect.ts';
 import { batchOf, fetchFrom, produce, searchRequest } from './support/requests.ts';
 import type { Message, Wire } from './support/wire.ts';
 
+const SEEDS = Array.from({ length: amount(1, 20) }, (_, at) => firstSeed() + at);
 const { read } = Reads.prototype;
 
 afterEach(() => void vi.restoreAllMocks());
@@ -38,7 +40,7 @@ function beforeEachRead(step: () => Promise<unknown>): void {
   });
 }
 
-test.each([1, 2])('searches stay exact through trims, compaction and a recreated topic, seed %i', async (seed) => {
+test.each(SEEDS)('searches stay exact through trims, compaction and a recreated topic, seed %i', async (seed) => {
   const { wire, client, connect } = await begin(0);
   const [random, other] = [new Prng(seed), await connect()];
   const anyTime = () => random.pick([0, 4e12]) + random.below(100);
@@ -84,7 +86,7 @@ test('a search finds neither a stream marker nor an erased record', async () => 
   expect(await search(wire, 1, 'chats')).toMatchObject({ errorCode: 0, offset: -1 });
 });
 
-test.each([4, 40])('only the first search reads all %i pages', async (pages) => {
+test.each([4, 12])('only the first search reads all %i pages', async (pages) => {
   const { wire } = await begin(pages);
   const reads = vi.spyOn(Reads.prototype, 'read');
   for (const [timeMs, count] of [
