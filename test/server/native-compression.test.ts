@@ -72,7 +72,9 @@ test.each(CODECS)('%s batches stay compressed up to the subscriber, whose buffer
   expect(records[0]).toStrictEqual((await topic.read({ from: 'earliest' })).records[0]);
 });
 
-test('a subscriber with a small buffer reads the compressed batches behind a hole of compaction', async () => {
+test('a subscriber with a small buffer reads the compressed batches behind a hole of compaction', {
+  tags: 'slow',
+}, async () => {
   const client = await clientWithTopic(await openNode());
   const topic = client.topic('orders');
   for (let at = 0; at < 700; at++) await topic.append({ key: Buffer.of(0), value: Buffer.of(1) });
@@ -90,7 +92,7 @@ test('a subscriber with a small buffer reads the compressed batches behind a hol
   expect(offsets).toEqual(Array.from({ length: 61 }, (_, at) => 700 + at));
 });
 
-test('retention by bytes keeps the same records with and without compression', async () => {
+test('retention by bytes keeps the same records with and without compression', { tags: 'slow' }, async () => {
   const earliestWith = async (codec: 'none' | 'gzip'): Promise<number> => {
     const limits = { recordBytesMax: 32_768, batchBytesMax: 65_536 };
     const client = await clientWithTopic(await openNode({ wal: { segmentBytes: 65_536 }, limits }));

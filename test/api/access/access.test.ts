@@ -129,7 +129,7 @@ describe('a change that names a version', () => {
     await run('setUser', { user: 'shop', ifVersion: 'new' });
   });
 
-  test('replaces nothing that another leader has changed meanwhile', async () => {
+  test('replaces nothing that another leader has changed meanwhile', { tags: 'slow' }, async () => {
     await run('setUser', { user: 'shop', read: ['a'] });
     const ifVersion = await versionOf('shop');
     const old = cluster.broker('n1').cluster().catalogLeader!;
