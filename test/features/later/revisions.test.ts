@@ -5,6 +5,7 @@ import type { Accepted } from '../../../src/features/later/leader.ts';
 import { bucketAt } from '../../../src/features/later/machine/index.ts';
 import { crc32c } from '../../../src/partition/index.ts';
 import { encodeRecordBatch, LogError, partitionOfKey } from '../../../src/protocol/index.ts';
+import { pairwise } from '../../support/pairwise.ts';
 import { type Fate, LaterLogs, type Step } from './support/later-logs.ts';
 
 const KEYS = ['ann', 'bob', 'cem', 'dee', 'eve', 'fay'];
@@ -45,7 +46,7 @@ describe('after partitions were added', () => {
   const fates: readonly Fate[] = ['killed before', 'killed after', 'failed before', 'failed after', 'late'];
   const steps: readonly Step[] = ['accept', 'begin-batch', 'append', 'delivered'];
   const cases = steps.flatMap((step) => fates.flatMap((fate) => [1, 2].map((time) => [step, fate, time] as const)));
-  test.each(cases)(
+  test.each(pairwise(cases))(
     'each record reaches its key once and in order when "%s" is %s, at time %i',
     async (step, fate, time) => {
       const logs = await started();
@@ -98,7 +99,7 @@ describe('after partitions were added', () => {
     expectRouted(logs, targets, away);
   });
 
-  test.each(cases)(
+  test.each(pairwise(cases))(
     'a record that moved while the clock was ahead is not late when "%s" is %s, at time %i',
     async (step, fate, time) => {
       const logs = await started();

@@ -82,9 +82,13 @@ export class LaterLogs {
   outbox!: OutboxLeader;
   /** The batches of `.later`. */
   readonly #batches: Uint8Array[] = [];
+  /** The batch of each record. */
+  readonly #batchOf: Uint8Array[] = [];
   /** When each record was appended. */
   readonly #times: number[] = [];
   readonly #streams = new Map<string, { offsets: number[]; isDeleted: boolean }>();
+  /** The hashes of the stream names. A leader looks up each minute of 90 days, and nearly all are absent. */
+  readonly #hashes = new Set<number>();
   #appends = 0;
   #earliest = 0;
   #appendTimeMs = 0;
@@ -287,9 +291,13 @@ export class LaterLogs {
       const offsets = isDeleted || known === undefined || known.isDeleted ? [] : known.offsets;
       offsets.push(record.offset);
       this.#streams.set(stream, { offsets, isDeleted });
+      this.#hashes.add(hashOf(record.key!));
     }
     this.#appendTimeMs = Math.max(this.#appendTimeMs, this.nowMs);
-    for (let left = count; left > 0; left -= 1) this.#times.push(this.#appendTimeMs);
+    for (let left = count; left > 0; left -= 1) {
+      this.#times.push(this.#appendTimeMs);
+      this.#batchOf.push(batch);
+    }
     return appended(offset, this.#next(), undefined, this.#appendTimeMs);
   }
 
@@ -352,6 +360,7 @@ export class LaterLogs {
       offsetOfTime: async (timeMs) => ({ kind: 'offset', offset: logs.#times.filter((atMs) => atMs < timeMs).length }),
       streamRow: (name) => {
         logs.lookups += 1;
+        if (!logs.#hashes.has(hashOf(name))) return undefined;
         const row = logs.#streams.get(textOf(name));
         const [first, last] = [row?.offsets[0] ?? 0, row?.offsets.at(-1) ?? 0];
         if (last < logs.#earliest) return undefined;
@@ -365,7 +374,7 @@ export class LaterLogs {
         return found;
       },
       read: async (offset) => {
-        const batch = logs.#batches.findLast((bytes) => readBatchHeader(bytes).baseOffset <= offset)!;
+        const batch = logs.#batchOf[Math.min(offset, logs.#tail - 1)]!;
         const { baseOffset, recordCount } = readBatchHeader(batch);
         const nextOffset = baseOffset + recordCount;
         return { kind: 'batches', batches: [batch], appendTimes: [1], nextOffset, isCompacted: false };
@@ -374,7 +383,12 @@ export class LaterLogs {
   }
 }
 
-/** Without a copy: it is called for each minute of a year. */
+function hashOf(name: Uint8Array): number {
+  let hash = 0;
+  for (let at = 0; at < name.length; at += 1) hash = (31 * hash + name[at]!) & 0xff_ffff;
+  return hash;
+}
+
 function textOf({ buffer, byteOffset, length }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, length).toString('latin1');
 }
