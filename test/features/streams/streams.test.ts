@@ -13,6 +13,7 @@ import { failure, PRODUCER, started, THREE } from '../../broker/support/clients.
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
+import { COARSE_TICKS } from '../support/node-options.ts';
 
 afterEach(crashAll);
 
@@ -45,8 +46,8 @@ class Chats {
     this.cluster = cluster;
   }
 
-  static async made(ids: readonly string[] = THREE): Promise<Chats> {
-    const cluster = await started(ids, { streamSpan: 64 });
+  static async made(ids: readonly string[] = THREE, options = {}): Promise<Chats> {
+    const cluster = await started(ids, { streamSpan: 64, ...options });
     await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'chats', streams: true }));
     return new Chats(cluster);
   }
@@ -327,7 +328,7 @@ describe('a reader whose stream rests for longer than retention keeps records', 
     ['of a node without one', false],
   ])('misses nothing, %s', { tags: 'slow' }, async (_, hasReplica) => {
     const nodes = [...THREE, 'n4'];
-    const chats = await Chats.made(nodes);
+    const chats = await Chats.made(nodes, COARSE_TICKS);
     const { cluster } = chats;
     const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 'chats' }));
     const on = nodes.find((node) => partitions[0]!.replicas.includes(node) === hasReplica)!;
@@ -604,7 +605,7 @@ test('a topic without streams has none, and one with them keeps its partitions',
 test('a stream is deleted when it was idle for as long as the topic says, and not when it is in use', {
   tags: 'slow',
 }, async () => {
-  const chats = await Chats.made();
+  const chats = await Chats.made(THREE, COARSE_TICKS);
   const broker = chats.cluster.broker('n1');
   const rows = Array.from({ length: 250 }, (_, at): Row => [`s${at}`, 'old']);
   await chats.cluster.wait(chats.append([...rows, ['used', 'old'], ['closed', 'old'], ['closed', CLOSE]]));
@@ -624,7 +625,7 @@ test('a stream is deleted when it was idle for as long as the topic says, and no
 });
 
 test('idle streams are deleted although a trim has removed many others', { tags: 'slow' }, async () => {
-  const cluster = await started(['n1']);
+  const cluster = await started(['n1'], COARSE_TICKS);
   const broker = cluster.broker('n1');
   await cluster.wait(broker.run('createTopic', { name: 'chats', streams: true }));
   const create = async (prefix: string, count: number): Promise<void> => {
@@ -646,9 +647,9 @@ test('idle streams are deleted although a trim has removed many others', { tags:
 });
 
 test('no Durable Stream ends by a clock that is wrong for a while', { tags: 'slow' }, async () => {
-  const cluster = await started(['n1'], { durableStreamsTopic: 'chats' });
+  const cluster = await started(['n1'], { ...COARSE_TICKS, durableStreamsTopic: 'chats' });
   await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'chats', streams: true }));
-  const texts = { [MARKER_HEADER]: 'create', 'stream-ttl': '3600' };
+  const texts = { [MARKER_HEADER]: 'create', 'stream-ttl': '600' };
   const headers = Object.entries(texts).map(([key, value]) => ({ key, value: Buffer.from(value) }));
   const record = { key: Buffer.from('a'), value: Buffer.alloc(0), headers };
   const batch = encodeRecordBatch([record], { nowMs: 1, crc32c: crc32cPortable });
@@ -662,12 +663,12 @@ test('no Durable Stream ends by a clock that is wrong for a while', { tags: 'slo
   await cluster.time.advance(180_000);
   life.skewMs = 0;
   expect(await count()).toBe(1);
-  await cluster.time.advance(3_800_000);
+  await cluster.time.advance(800_000);
   expect(await count()).toBe(0);
 });
 
 test('each Durable Stream ends in its time, among thousands that do not end', { tags: 'slow' }, async () => {
-  const cluster = await started(['n1'], { durableStreamsTopic: 'chats' });
+  const cluster = await started(['n1'], { ...COARSE_TICKS, durableStreamsTopic: 'chats' });
   const broker = cluster.broker('n1');
   await cluster.wait(broker.run('createTopic', { name: 'chats', streams: true }));
   const create = async (...streams: readonly (readonly [name: string, ttlSeconds: number])[]): Promise<void> => {
@@ -692,7 +693,7 @@ test('each Durable Stream ends in its time, among thousands that do not end', { 
   });
   onTestFinished(() => onDamage.mockRestore());
   // Programs can append such a record too, with any text as its time.
-  await create(['short', 60], ['long', 3_600], ['wrong', Number.NaN], ['damaged', 60]);
+  await create(['short', 60], ['long', 600], ['wrong', Number.NaN], ['damaged', 60]);
   const rows = Array.from({ length: 2_500 }, (_, at): Row => [`s${at}`, 'stays']);
   await cluster.wait(
     broker.append({
@@ -708,7 +709,7 @@ test('each Durable Stream ends in its time, among thousands that do not end', { 
   await create(['new', 60]);
   await cluster.time.advance(200_000);
   expect([await isThere('new'), await isThere('long')]).toEqual([false, true]);
-  await cluster.time.advance(3_400_000);
+  await cluster.time.advance(400_000);
   expect([await isThere('long'), await isThere('s0')]).toEqual([false, true]);
   onDamage.mockRestore();
   await cluster.time.advance(200_000);
@@ -720,7 +721,7 @@ test.each([
   // The list of streams leaves such a one out.
   ['its last record could not be read', { listed: [] }, 3_800_000],
 ])('a Durable Stream ends that a search has missed since %s', { tags: 'slow' }, async (_, page, withinMs) => {
-  const cluster = await started(['n1'], { durableStreamsTopic: 'chats' });
+  const cluster = await started(['n1'], { ...COARSE_TICKS, durableStreamsTopic: 'chats' });
   const broker = cluster.broker('n1');
   const missing = vi.spyOn(Reads.prototype, 'newestStreams').mockResolvedValue(page);
   onTestFinished(() => missing.mockRestore());

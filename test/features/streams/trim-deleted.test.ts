@@ -7,12 +7,14 @@ import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.t
 import { setDemotion } from '../../../src/tools/copy/demotion.ts';
 import { eventually } from '../../support/eventually.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
+import { COARSE_TICKS, startNodesWith } from '../support/node-options.ts';
 
 const DAY = 86_400_000;
 /** The topic of the Durable Streams. */
 const TOPIC = 'streams';
 
 async function start(retention: RetentionSpec = { trimDeleted: true }, options: TestBrokerOptions = {}) {
+  startNodesWith(COARSE_TICKS);
   const broker = await testBroker(options);
   onTestFinished(() => broker.stop());
   const client = broker.client();

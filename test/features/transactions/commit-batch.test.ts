@@ -16,6 +16,7 @@ import { failure, leaderOf, started, THREE, valuesOn } from '../../broker/suppor
 import { crashAll } from '../../broker/support/endings.ts';
 import { holding } from '../../broker/support/holding.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
+import { COARSE_TICKS } from '../support/node-options.ts';
 
 afterEach(crashAll);
 afterEach(() => void vi.restoreAllMocks());
@@ -25,7 +26,7 @@ const value = Buffer.from('v');
 const key = Buffer.from('k');
 
 async function withTopics(ids: readonly string[] = ['n1'], options = {}): Promise<SimCluster> {
-  const cluster = await started(ids, options);
+  const cluster = await started(ids, { ...COARSE_TICKS, ...options });
   for (const topic of ['in', 'out']) await cluster.createTopic(topic);
   return cluster;
 }

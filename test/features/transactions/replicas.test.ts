@@ -7,12 +7,13 @@ import { killAll } from '../../broker/support/endings.ts';
 import { damageFile, fileBytes } from '../../broker/support/files.ts';
 import { Growing } from '../../broker/support/growth.ts';
 import { holding } from '../../broker/support/holding.ts';
+import { COARSE_TICKS } from '../support/node-options.ts';
 import { stallCommits } from './support/stalls.ts';
 
 afterEach(killAll);
 
 const KIB = 1024;
-const SMALL_SEGMENTS = { segmentBytes: 64 * KIB, batchBytesMax: 32 * KIB };
+const OPTIONS = { ...COARSE_TICKS, segmentBytes: 64 * KIB, batchBytesMax: 32 * KIB };
 
 /** Stalls a commit between refused ones, which fill several segments before and after its parcel. */
 async function staged(cluster: Growing) {
@@ -46,9 +47,9 @@ async function staged(cluster: Growing) {
 }
 
 test('a stalled commit finishes after its only node was replaced', async () => {
-  const cluster = await Growing.of(1, { replicas: 1 }, () => SMALL_SEGMENTS);
+  const cluster = await Growing.of(1, { replicas: 1 }, () => OPTIONS);
   const { expectCommit } = await staged(cluster);
-  await cluster.add('n2', SMALL_SEGMENTS);
+  await cluster.add('n2', OPTIONS);
   await cluster.run('replaceNode', { node: 'n1', by: 'n2' });
   await cluster.until(() => cluster.stateOf('n1', 'n2') === undefined, 'n1 is removed');
   await cluster.crash('n1');
@@ -56,9 +57,9 @@ test('a stalled commit finishes after its only node was replaced', async () => {
 });
 
 test('a stalled commit finishes on the nodes by which its cluster has grown', async () => {
-  const cluster = await Growing.of(1, { replicas: 1 }, () => SMALL_SEGMENTS);
+  const cluster = await Growing.of(1, { replicas: 1 }, () => OPTIONS);
   const { expectCommit } = await staged(cluster);
-  for (const id of ['n2', 'n3']) await cluster.add(id, SMALL_SEGMENTS);
+  for (const id of ['n2', 'n3']) await cluster.add(id, OPTIONS);
   await cluster.run('moveReplica', { topic: 't', partition: 0, from: 'n1', to: 'n2' });
   await cluster.time.advance(5_000);
   await cluster.done();
@@ -68,11 +69,11 @@ test('a stalled commit finishes on the nodes by which its cluster has grown', as
 });
 
 test('a parcel that is damaged on the leader of its home is repaired and published', async () => {
-  const cluster = await Growing.of(3, {}, () => SMALL_SEGMENTS);
+  const cluster = await Growing.of(3, {}, () => OPTIONS);
   const { expectCommit } = await staged(cluster);
   // The next leader does not have the parcel in its cache.
   for (const id of THREE) await cluster.stop(id);
-  for (const id of THREE) await cluster.start(id, SMALL_SEGMENTS);
+  for (const id of THREE) await cluster.start(id, OPTIONS);
   await cluster.time.advance(15_000);
   const leader = THREE.find((id) => cluster.node(id).metrics.get('logdrive_transactions_stalled') === 1)!;
   const paths = await cluster.wait(holding(cluster.node(leader).disk, 'staged 1.', '/data/logs'));

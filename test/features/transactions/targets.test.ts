@@ -5,12 +5,13 @@ import { TargetGate } from '../../../src/features/transactions/target-gate.ts';
 import { decodeRecords } from '../../../src/protocol/index.ts';
 import { THREE } from '../../broker/support/clients.ts';
 import { killAll } from '../../broker/support/endings.ts';
+import { COARSE_TICKS } from '../support/node-options.ts';
 import { Billing, BOTH } from './support/billing.ts';
 
 let billing: Billing;
 
 beforeEach(async () => {
-  billing = await Billing.start();
+  billing = await Billing.start(COARSE_TICKS);
 });
 afterEach(killAll);
 

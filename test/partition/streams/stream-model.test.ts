@@ -86,7 +86,7 @@ class World {
     const isSwitched = this.below(2) === 0;
     const fetchEntry = async (index: number): Promise<Supply | undefined> =>
       this.arePeersUp ? { entry: this.entries[index - 1]!, isCommitted: index <= this.committed } : undefined;
-    const options = { disk: this.disk, fetchEntry, streamSpan: 4, cacheBytesMax: 0 };
+    const options = { disk: this.disk, fetchEntry, streamSpan: 4, cacheBytesMax: 0, segmentBytes: 64 * 1024 };
     this.replica = await Replica.open({ ...options, ...(!isSwitched && { streamsFrom: 0 }) });
     // Reads take time, so that the steps overlap with a rebuild.
     const open = this.disk.open.bind(this.disk);
