@@ -7,6 +7,7 @@ import { JOB_OPTION_NAMES } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
+import { COARSE_TICKS, startNodesWith } from '../support/node-options.ts';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -33,6 +34,7 @@ interface Row {
 }
 
 async function sceneOf(row: Row) {
+  startNodesWith(COARSE_TICKS);
   const broker = await testBroker();
   onTestFinished(() => broker.stop());
   const client = broker.client();
@@ -106,16 +108,17 @@ const COLUMNS = {
     expect(ran).toEqual(['new']);
   },
   async delay({ add, work, pass, ran }: Scene) {
-    await add({ value: 'in a year', afterMs: 365 * DAY_MS });
+    // Only a job can wait for more than 90 days.
+    await add({ value: 'in 100 days', afterMs: 100 * DAY_MS });
     await add({ value: 'in a month', at: new Date(Date.now() + 30 * DAY_MS) });
     await add({ value: 'now' });
     await work();
     await pass(25 * DAY_MS);
     expect(ran).toEqual(['now']);
-    await pass(335 * DAY_MS);
+    await pass(70 * DAY_MS);
     expect(ran).toEqual(['now', 'in a month']);
     await pass(6 * DAY_MS);
-    expect(ran).toEqual(['now', 'in a month', 'in a year']);
+    expect(ran).toEqual(['now', 'in a month', 'in 100 days']);
   },
   async priority({ add, work, ran }: Scene) {
     for (const priority of [0, 1, 31, 7]) await add({ value: `${priority}`, priority });
@@ -321,17 +324,18 @@ describe('a job with options', () => {
     expect(ran).toEqual(['reminder']);
   });
 
-  test.each([{ maxAgeMs: DAY_MS }, { maxRecords: 10 }, { settled: true }, { maxBytes: 1024 * 1024 }])(
+  test.each([{ maxAgeMs: DAY_MS }, { maxRecords: 10 }, { settled: true }, { maxBytes: 64 * 1024 }])(
     'outlives the finished traffic that the retention %o removes',
     async (retention) => {
+      startNodesWith({ segmentBytes: 1024 * 1024, batchBytesMax: 512 * 1024, recordBytesMax: 256 * 1024 });
       const { mails, add, work, pass, ran } = await sceneOf({ topic: { retention } });
       await add(reminder);
       await work();
       // A size limit removes only full segments.
-      const value = 'x'.repeat('maxBytes' in retention ? 1_000_000 : 1);
-      for (let job = 0; job < 72; job += 1) {
-        await add({ value });
-        await pass(HOUR_MS);
+      const value = 'x'.repeat('maxBytes' in retention ? 16_000 : 1);
+      for (let round = 0; round < 12; round += 1) {
+        for (let job = 0; job < 6; job += 1) await add({ value });
+        await pass(6 * HOUR_MS);
       }
       expect((await mails.tail()).earliest).toBeGreaterThan(30);
       expect(await add(reminder)).toMatchObject({ isNew: false });

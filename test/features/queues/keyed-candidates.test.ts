@@ -2,6 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import type { KeyRules } from '../../../src/features/queues/leader/keys/key-rules.ts';
 import { KeyedCandidates, type KeyedParts } from '../../../src/features/queues/leader/keys/keyed-candidates.ts';
+import { QUEUE_LIMITS } from '../../../src/features/queues/leader/limits.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import type { WantedRange } from '../../../src/features/queues/machine/types.ts';
 import {
@@ -14,6 +15,7 @@ import {
 
 const GIVEN = 99;
 const RECORDS = 2 * GIVEN + 2;
+const LIMITS = { ...QUEUE_LIMITS, indexed: 400_000 };
 
 /** @param keys The keys of the records in the log. A word after a space makes the record a marker. */
 function batchesOf(keys: readonly string[], from: number): readonly Uint8Array[] {
@@ -44,6 +46,7 @@ async function candidatesOf(
   };
   const candidates: KeyedCandidates = new KeyedCandidates({
     rules,
+    limits: LIMITS,
     reads: reads as unknown as KeyedParts['reads'],
     nextTick: async () => atYield(candidates),
     queue: () => queue,
@@ -274,7 +277,7 @@ test('a sweep that has yielded does not forget the new state of a key', async ()
 
 describe('keys without jobs do not fill the index', { tags: 'slow' }, () => {
   /** So many keys stop the read-ahead. */
-  const KEYS = 160_000;
+  const KEYS = LIMITS.indexed / 25;
 
   test('after their streams were deleted', async () => {
     const keys = Array.from({ length: KEYS }, (_, at) => `${at} delete`);
@@ -330,7 +333,7 @@ test('a dead job that is redriven and dropped at the same time does not block it
 
 test.each(['postponed', 'running'])('dropped jobs behind a %s job leave the index', { tags: 'slow' }, async (state) => {
   /** So many records fill the index. */
-  const FLOOD = 4_000_000;
+  const FLOOD = LIMITS.indexed;
   const BATCH = 1_000;
   const [flood] = batchesOf(new Array<string>(BATCH).fill('a'), 0);
   const [other] = batchesOf(['b'], 0);
@@ -342,6 +345,7 @@ test.each(['postponed', 'running'])('dropped jobs behind a %s job leave the inde
   const queue = new Queue('q', 0, 0);
   const candidates = new KeyedCandidates({
     rules: { isOrdered: true, perKey: 1 },
+    limits: LIMITS,
     reads: { tail: FLOOD + 1, earliest: 0, markersFrom: 0, read } as unknown as KeyedParts['reads'],
     nextTick: async () => undefined,
     queue: () => queue,

@@ -6,6 +6,7 @@ import { countOf } from '../../../src/features/queues/machine/index.ts';
 import { DROPPED_RANGES_MAX } from '../../../src/features/queues/machine/outcomes.ts';
 import { type JobBlocker, type JobSettlement, QUEUES_PER_TOPIC_MAX } from '../../../src/protocol/index.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
+import { COARSE_TICKS } from '../support/node-options.ts';
 import { appendTo, describeQueue, PLACE } from './dead-letters/support/queue-cluster.ts';
 import { A, B, changeLeader, leaderOf, take, withQueue } from './workers.ts';
 
@@ -15,9 +16,9 @@ const ACK: Outcome = { how: 'ack' };
 const POSTPONE: Outcome = { how: 'return', delayMs: DAY_MS };
 const REJECT: Outcome = { how: 'reject', reason: 'broken' };
 
-function queueWith(settings: object, limits: Partial<QueueLimits> = {}): Promise<SimCluster> {
+function queueWith(settings: object, limits: Partial<QueueLimits> = {}, nodes = ['n1']): Promise<SimCluster> {
   const queueLimits = new Map([['mails', limits]]);
-  return withQueue(0, { holdMs: 600_000, ...settings }, { queueLimits });
+  return withQueue(0, { holdMs: 600_000, ...settings }, { ...COARSE_TICKS, queueLimits }, nodes);
 }
 
 /** Appends one batch. Each letter is the key and the value of a job. */
@@ -148,7 +149,7 @@ describe('the read-ahead', () => {
 
 describe('open jobs', () => {
   test('a key whose jobs keep running leaves the others a reserve, and keeps its own leases', async () => {
-    const cluster = await queueWith({ share: 'key' }, { open: 20 });
+    const cluster = await queueWith({ share: 'key' }, { open: 20 }, ['n1', 'n2', 'n3']);
     await append(cluster, 'a'.repeat(30));
     const { taken: held } = await cluster.wait(take(cluster, A, { max: 30, waitMs: 500 }));
     expect(countOf(held)).toBe(20);

@@ -6,11 +6,13 @@ import { Reads } from '../../../src/partition/reads.ts';
 import { encodeRecordBatch, type FieldsOf, type OperationName } from '../../../src/protocol/index.ts';
 import { started, THREE } from '../../broker/support/clients.ts';
 import { damageFile, fileBytes, segmentsOf } from '../../broker/support/files.ts';
+import { COARSE_TICKS } from '../support/node-options.ts';
 import { holdersOf } from './stored-text.ts';
 import { A, acked, leaderOf, take } from './workers.ts';
 
 const KIB = 1024;
 const OPTIONS = {
+  ...COARSE_TICKS,
   segmentBytes: 64 * KIB,
   batchBytesMax: 32 * KIB,
   eraseMs: 2_000,

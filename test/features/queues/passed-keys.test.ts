@@ -16,6 +16,8 @@ class Partition {
   readonly keys: string[] = [];
   readonly queue = new Queue('q', 0, 0);
   readonly candidates: KeyedCandidates;
+  /** The offset below which all jobs of a key are settled. */
+  readonly #settledBelow = new Map<string, number>();
 
   constructor(indexed: number, rules: KeyRules = { isOrdered: true, perKey: 1 }) {
     const { keys, queue } = this;
@@ -70,7 +72,11 @@ class Partition {
 
   /** The offset of the oldest unsettled job of a key, or -1. */
   oldestOf(key: string): number {
-    return this.keys.findIndex((other, offset) => other === key && !this.queue.isSettled(offset));
+    const { keys, queue } = this;
+    let offset = keys.indexOf(key, this.#settledBelow.get(key));
+    while (offset >= 0 && queue.isSettled(offset)) offset = keys.indexOf(key, offset + 1);
+    this.#settledBelow.set(key, offset < 0 ? keys.length : offset);
+    return offset;
   }
 }
 

@@ -4,7 +4,9 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../../src/broker/topics.ts';
 import { Reads } from '../../../src/partition/reads.ts';
 import { partitionOfKey } from '../../../src/protocol/index.ts';
+import { THREE } from '../../broker/support/clients.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
+import { COARSE_TICKS } from '../support/node-options.ts';
 import { appendTo } from './dead-letters/support/queue-cluster.ts';
 import { enqueue, jobsIn, PLACE, poll, runAll, settle, type TestJob } from './enqueued-jobs.ts';
 import { B, changeLeader, withQueue } from './workers.ts';
@@ -16,6 +18,8 @@ const urgent = (value: string, priority = 1): TestJob => [value, { priority }];
 const many = (count: number, jobOf: (at: number) => TestJob): TestJob[] =>
   Array.from({ length: count }, (_, at) => jobOf(at));
 const order = async (cluster: SimCluster, options = {}): Promise<string[]> => (await runAll(cluster, options)).flat();
+/** A backlog is replicated only if another node is to lead. */
+const nodesFor = (isNew: boolean): readonly string[] => (isNew ? THREE : ['n1']);
 
 describe.each(RULES)('with %o', (settings) => {
   const JOBS = ['a 0', urgent('b 1'), urgent('c 31', 31), urgent('d 1'), 'e 0', urgent('f 31', 31)];
@@ -30,7 +34,7 @@ describe.each(RULES)('with %o', (settings) => {
 
   describe.each([false, true])('equal priorities start as they became due (new leader: %s)', (isNew) => {
     test('whether they were returned, delayed, retried or redriven', async () => {
-      const cluster = await withQueue(0, { ...settings, backoffMs: [3_000] });
+      const cluster = await withQueue(0, { ...settings, backoffMs: [3_000] }, COARSE_TICKS);
       await enqueue(cluster, [urgent('a redriven'), urgent('b retried'), urgent('c returned')]);
       await settle(cluster, (await poll(cluster, { max: 1 })).taken, { how: 'reject' });
       await settle(cluster, (await poll(cluster, { max: 1 })).taken, { how: 'return', delayMs: 3_000 });
@@ -48,8 +52,9 @@ describe.each(RULES)('with %o', (settings) => {
     });
 
     test('in a backlog that takes several turns to load', async () => {
-      const cluster = await withQueue(0, settings);
-      const backlog = (name: string) => many(2_500, (at) => urgent(`${name}${at}`));
+      const cluster = await withQueue(0, settings, COARSE_TICKS, nodesFor(isNew));
+      // A turn files 2,000 jobs.
+      const backlog = (name: string) => many(2_100, (at) => urgent(`${name}${at}`));
       const delayed = many(50, (at) => [`delayed${at}`, { priority: 1, afterMs: 5_000 - at }]);
       await enqueue(cluster, [...delayed, ...backlog('before')]);
       await cluster.time.advance(6_000);
@@ -73,9 +78,9 @@ describe.each(RULES)('with %o', (settings) => {
   });
 
   test.each([false, true])('an urgent job overtakes a backlog of every kind (new leader: %s)', async (isNew) => {
-    const cluster = await withQueue(0, settings, { keyIndexMax: 1_000 });
+    const cluster = await withQueue(0, settings, { keyIndexMax: 1_000 }, nodesFor(isNew));
     const kinds = [{}, { priority: 1 }, { afterMs: 100 }];
-    await enqueue(cluster, [...many(15_000, (at) => [`k${at % 5_000} x`, kinds[at % 3]!])]);
+    await enqueue(cluster, [...many(6_600, (at) => [`k${at % 2_200} x`, kinds[at % 3]!])]);
     await cluster.time.advance(500);
     await enqueue(cluster, [urgent('z urgent', 2)]);
     if (isNew) await changeLeader(cluster);
@@ -86,7 +91,7 @@ describe.each(RULES)('with %o', (settings) => {
   });
 
   test('a job keeps its priority through a retry, a sleep, a lost lease, a redrive and new leaders', async () => {
-    const cluster = await withQueue(0, { ...settings, backoffMs: [100] });
+    const cluster = await withQueue(0, { ...settings, backoffMs: [100] }, COARSE_TICKS);
     await enqueue(cluster, [...many(3, (at) => urgent(`k${at} x`)), urgent('z urgent', 2)]);
     const next = async () => {
       await cluster.time.advance(300);
@@ -160,7 +165,7 @@ describe("with order: 'key'", () => {
   test.each([false, true])(
     'a reminder blocks nothing, then follows the started job (new leader: %s)',
     async (isNew) => {
-      const cluster = await withQueue(0, { order: 'key', backoffMs: [8_000] });
+      const cluster = await withQueue(0, { order: 'key', backoffMs: [8_000] }, COARSE_TICKS);
       await enqueue(cluster, [['a reminder', { afterMs: 3_000 }], 'a 1', 'a 2']);
       if (isNew) await changeLeader(cluster);
       const first = await poll(cluster);
@@ -225,7 +230,7 @@ describe("with order: 'key'", () => {
     });
 
     test.each([false, true])('a reminder blocks nothing, and never overlaps (new leaders: %s)', async (isNew) => {
-      const cluster = await withQueue(0, { order: 'key', holdMs: 600_000 });
+      const cluster = await withQueue(0, { order: 'key', holdMs: 600_000 }, COARSE_TICKS);
       const run = cluster.broker('n1').run.bind(cluster.broker('n1'));
       const elect = async (): Promise<void> => {
         const { partitions } = await cluster.wait(run('describeTopic', { topic: 'mails' }));

@@ -6,11 +6,13 @@ import { type QueueSpec, utf8 } from '../../../src/client/index.ts';
 import { SlowSlots } from '../../../src/features/queues/slow-slots.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
+import { COARSE_TICKS, startNodesWith } from '../support/node-options.ts';
 
 const INTERVAL_MS = 20_000;
 const RATE = 1_000 / INTERVAL_MS;
 
 async function setUp(settings: Partial<QueueSpec>, partitions: number, options: TestBrokerOptions = {}) {
+  startNodesWith(COARSE_TICKS);
   const broker = await testBroker(options);
   onTestFinished(() => broker.stop());
   const client = broker.client();

@@ -7,11 +7,13 @@ import { MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
+import { COARSE_TICKS, startNodesWith } from '../support/node-options.ts';
 
 const DAY = 86_400_000;
 
 /** A queue whose jobs charge once. Some values then make a job sleep, wait, die or keep running. */
 async function shop({ retention, nodes, queue }: { retention?: RetentionSpec; nodes?: 3; queue?: object } = {}) {
+  startNodesWith(COARSE_TICKS);
   const broker = await testBroker({ nodes: nodes ?? 1 });
   onTestFinished(() => broker.stop());
   const client = broker.client();
@@ -45,7 +47,7 @@ async function shop({ retention, nodes, queue }: { retention?: RetentionSpec; no
   /** Completes some jobs on each of these days. */
   const pass = async (days: number, kind = 'plain') => {
     for (let day = 0; day < days; day += 1) {
-      await orders.appendBatch(Array.from({ length: 20 }, () => ({ value: kind })));
+      await orders.appendBatch(Array.from({ length: kind === 'plain' ? 8 : 20 }, () => ({ value: kind })));
       await broker.idle();
       await broker.advance(DAY);
     }
@@ -191,7 +193,11 @@ test('steps that exceed a batch survive an interrupted relocation, each once', a
   await eventually(() => interruptions > 0, { what: 'the interruption', timeoutMs: 120_000 });
   expect((await stream.info()).records).toBeGreaterThan(records);
   expect((await it.admin.getJob('orders', 'ship', id)).steps).toEqual(before);
-  await eventually(async () => (await it.steps()).earliest >= offset, { what: 'the trim', timeoutMs: 120_000 });
+  await eventually(async () => (await it.steps()).earliest >= offset, {
+    what: 'the trim',
+    timeoutMs: 120_000,
+    pollMs: 500,
+  });
   expect((await it.admin.getJob('orders', 'ship', id)).steps).toEqual(before);
   expect([interruptions, (await stream.info()).records]).toEqual([1, records]);
   await it.queue.answer(id, 'boss', 1);

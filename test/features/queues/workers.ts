@@ -7,8 +7,13 @@ import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 export const A: string = 'a'.repeat(32);
 export const B: string = 'b'.repeat(32);
 
-export async function withQueue(records: number, settings = {}, options = {}): Promise<SimCluster> {
-  const cluster = await started(THREE, options);
+export async function withQueue(
+  records: number,
+  settings = {},
+  options = {},
+  nodes: readonly string[] = THREE,
+): Promise<SimCluster> {
+  const cluster = await started(nodes, options);
   await cluster.createTopic('mails');
   const values = Array.from({ length: records }, (_, at) => `m${at}`);
   if (records > 0) await cluster.wait(append(cluster, 'mails', values));

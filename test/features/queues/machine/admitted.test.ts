@@ -404,7 +404,9 @@ test.each([1, 2, 3, 4])('names follow a model, and a restored replica stays equa
   expect(log.rows).toEqual([]);
 });
 
-test('without retention, the oldest replaced jobs are forgotten once every queue has passed them', () => {
+test('without retention, the oldest replaced jobs are forgotten once every queue has passed them', {
+  tags: 'slow',
+}, () => {
   const log = new Log('send', 'slow');
   const runs = 1_000_010;
   const before = 2 * runs;
@@ -430,7 +432,7 @@ describe('the table', () => {
     return writer.finish();
   };
 
-  test('follows a map while it grows and shrinks, and leaves a frozen copy alone', () => {
+  test('follows a map while it grows and shrinks, and leaves a frozen copy alone', { tags: 'slow' }, () => {
     const random = new Prng(7);
     // Many hashes share their shard and their tag.
     const nameOf = (offset: number): NameHash => [offset % 3, Math.imul(offset >> 4, 0x9e3779b1) >>> 0, 0, offset];

@@ -66,7 +66,7 @@ test('the gaps of a key that has been blocked for a million jobs take a bit per 
   tags: 'slow',
 }, () => {
   const set = new OffsetSet();
-  for (let offset = 1; offset < 2_000_000; offset += 2) set.add({ first: offset, last: offset });
+  set.addAll(Array.from({ length: 1_000_000 }, (_, at) => ({ first: 2 * at + 1, last: 2 * at + 1 })));
   const writer = new ByteWriter();
   atOnce(set.encode(writer, 0));
   const bytes = writer.finish();
