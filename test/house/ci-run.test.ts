@@ -43,11 +43,13 @@ const FILES = {
   'test/unit/slow.test.ts': `${SLOW}import './fixture.ts'; // before`,
   'test/unit/fixture.ts': "import '../common.ts';\n// See docs/other.md.\nread(join(ROOT, 'test', 'golden', before));",
   'test/common.ts': 'before',
-  'test/processes/run.test.ts': `import '../common.ts'; run('app.mjs', 'npm', 'sim'); read(\`docs/recipes/\${before}.md\`);`,
+  'test/processes/run.test.ts': `import '../common.ts'; run('app.mjs', scripts['sim']); read(\`docs/recipes/\${before}.md\`);`,
   'test/processes/app.mjs': "read('node_modules/logdrive/docs/guide.md', before);",
   'test/house/openapi.test.ts': `${SLOW}before`,
   'test/python/test_client.py': 'before',
   'test/python/conftest.py': 'before',
+  'test/kafka/driver.py': 'before',
+  'bench/run.ts': 'before',
 };
 
 function repository(stages = TIERS) {
@@ -108,8 +110,10 @@ test('--resume runs only the stages without a pass, and other runs trust no reco
 test('a release needs the result of a search, and keeps a failed one with its random seed', () => {
   const { run, verdicts } = repository();
   expect(run(['virtual', 'commands'], { DURING: '[ -z "$TEST_SEED" ]' }).code).toBe(0);
-  expect(run(['--status']).code).toBe(1);
-  const [, seed] = /began at (\d+)/.exec(run(['--resume'], { DURING: 'echo began at $TEST_SEED; exit 1' }).stdout)!;
+  expect(run(['--resume'], { DURING: 'exit 137' })).toMatchObject({ code: 1, ran: ['random'] });
+  expect(run(['--status']).code, 'after a crashed runner').toBe(1);
+  const DURING = 'echo began at $TEST_SEED; echo 0 passed, 1 failed; exit 1';
+  const [, seed] = /began at (\d+)/.exec(run(['--resume'], { DURING }).stdout)!;
   expect(Number(seed)).toBeGreaterThanOrEqual(3_000_000);
   expect(verdicts()).toBe('ok,ok,FAILED');
   expect(run(['--status'])).toMatchObject({
@@ -148,6 +152,8 @@ test('an edit voids lint, types, fast, and only those other stages that it can a
     ['a fast test', 'test/unit/fast.test.ts', ''],
     ['a test in Python', 'test/python/test_client.py', 'python'],
     ["Python's fixtures", 'test/python/conftest.py', 'python'],
+    ['a program that ruff checks', 'test/kafka/driver.py', 'python'],
+    ['a benchmark, which tests start from dist', 'bench/run.ts', others],
     ['a module of fast tests', 'test/unit/only-fast.ts', ''],
     ['an imported module', 'test/unit/fixture.ts', 'virtual'],
     ['a module that another one imports', 'test/common.ts', 'virtual commands'],

@@ -45,11 +45,11 @@ const EMPTY_ZSTD = Buffer.from('28b52ffd2000010000', 'hex');
 /** Two blocks that each repeat a byte 1,000 times. */
 const zstdRuns = (window: string) => Buffer.from(`28b52ffd00${window}421f0007431f0007`, 'hex');
 
-async function isUsual(codec: CodecName, bytes: Buffer): Promise<boolean> {
+async function isPortable(codec: CodecName, bytes: Buffer): Promise<boolean> {
   await loadZstd();
-  const onUnusual = vi.fn();
-  decompress(CODECS[codec], bytes, 1 << 20, onUnusual);
-  return onUnusual.mock.calls.length === 0;
+  const onNonPortable = vi.fn();
+  decompress(CODECS[codec], bytes, 1 << 20, onNonPortable);
+  return onNonPortable.mock.calls.length === 0;
 }
 
 describe('the bundled decoder of zstd', () => {
@@ -83,17 +83,20 @@ describe.runIf('zstdDecompressSync' in zlib)('the zstd decoder of Node.js', { ta
     ['an empty compressed block', `0058${RUNS}050000`, false],
     ['a copy from beyond its window', `0000${RUNS}450000000154000b00af0d`, false],
   ])('finds a frame with %s usual only if the bundled decoder agrees', async (_, hex, expected) => {
-    const [frame, onUnusual] = [Buffer.from(`28b52ffd${hex}`, 'hex'), vi.fn()];
-    const plain = native.decompress(CODECS.zstd, frame, 1 << 20, onUnusual);
+    const [frame, onNonPortable] = [Buffer.from(`28b52ffd${hex}`, 'hex'), vi.fn()];
+    const plain = native.decompress(CODECS.zstd, frame, 1 << 20, onNonPortable);
     const agrees = await loadZstd()
       .then(() => Buffer.compare(plain, decompress(CODECS.zstd, frame, 1 << 20)) === 0)
       .catch(() => false);
-    expect({ agrees, isUsual: onUnusual.mock.calls.length === 0 }).toEqual({ agrees: expected, isUsual: expected });
+    expect({ agrees, isPortable: onNonPortable.mock.calls.length === 0 }).toEqual({
+      agrees: expected,
+      isPortable: expected,
+    });
   });
 });
 
 test.each(CODEC_NAMES)('a frame of %s is usual, and needs room for its whole output', async (codec) => {
-  expect(await isUsual(codec, FRAMES[codec])).toBe(true);
+  expect(await isPortable(codec, FRAMES[codec])).toBe(true);
   expect(PLAIN.equals(decompress(CODECS[codec], FRAMES[codec], PLAIN.length))).toBe(true);
   expect(() => decompress(CODECS[codec], FRAMES[codec], PLAIN.length - 1)).toThrow('decompresses to more than');
 });
@@ -104,7 +107,7 @@ test.each<[CodecName, string, Buffer]>([
   ['lz4', 'large blocks', lz4([0x60, 0x70], LONG_RUN)],
   ['zstd', 'repeated bytes', zstdRuns('08')],
 ])('%s with %s is usual', async (codec, _, bytes) => {
-  expect(await isUsual(codec, bytes)).toBe(true);
+  expect(await isPortable(codec, bytes)).toBe(true);
 });
 
 test.each<[CodecName, string, Buffer]>([
@@ -133,5 +136,5 @@ test.each<[CodecName, string, Buffer]>([
   ['zstd', 'a window that this decoder does not check', zstdRuns('00')],
   ['zstd', 'a block that expands beyond 128 KiB', Buffer.from('28b52ffd0058421f00074d0000000154000234ffff04', 'hex')],
 ])('%s with %s is expanded, and unusual', async (codec, _, bytes) => {
-  expect(await isUsual(codec, bytes)).toBe(false);
+  expect(await isPortable(codec, bytes)).toBe(false);
 });

@@ -3,7 +3,7 @@
  *
  * 1. `lint`, `types` and `fast` depend on every file.
  * 2. A test file counts only for the stages that run it.
- * 3. Another file in test or bench, or a Markdown page, counts for the stages whose tests name it or its folder, also
+ * 3. Another file in test, or a Markdown page, counts for the stages whose tests name the file or its folder, also
  *    through other files. An import is such a name. What the configuration of vitest names counts for every stage.
  * 4. Everything else counts for every stage, except for the pages that no test names.
  * 5. Comments of the product count only for a stage with tests of test/house, which derive the manual from them.
@@ -14,15 +14,16 @@ import { filesOf } from './stages.ts';
 
 const WHOLE_STAGES: readonly string[] = ['lint', 'types', 'fast'];
 const TEST_FILE = /\.test\.ts$|^test\/python\/test_\w+\.py$/;
-const SUPPORT_CODE = /^(test|bench)\/.*\.([cm]?[jt]s|tsx|py|sh)$/;
+const SUPPORT_CODE = /^test\/.*\.([cm]?[jt]s|tsx|py|sh)$/;
 /** A test passes only the name of such a program to the helper that starts it. */
 const PROGRAM = /\/support\/[^/]+\.[cm]js$/;
-const PRODUCT_CODE = /^(src|storage|bin)\/.*\.(c?ts|tsx)$/;
+const PRODUCT_CODE = /^(src|storage|bin|bench)\/.*\.(c?ts|tsx)$/;
 /** A word with a slash, which may continue with an expression, or a string that is a file's name. */
 const PATH = /(?<![\w@.-])[\w@.-]*\/[\w@./-]*(\$?\{)?|(?<=['"`])[\w.-]+\.\w+(?=['"`])/g;
 /** A string of one word. It names a folder only in a line that builds a path. */
 const WORD = /(?<=['"`])[\w:-]+(?=['"`])/g;
 const BUILDS_PATH = /^.*(\b(join|resolve|readdir\w*|URL|Path)\(| \/ ").*$/gm;
+const USES_SCRIPTS = /'npm'|\bscripts[.[]/;
 /** A comment that has its lines to itself. */
 const COMMENT = /^ *(\/\/( .*)?|\/\*((?!\*\/)[\s\S])*\*\/)\n/gm;
 
@@ -67,7 +68,8 @@ export class StageInputs {
   }
 
   #testsOf(stage: string): string[] {
-    if (stage.startsWith('python')) return this.#files.filter((path) => path.startsWith('test/python/'));
+    // ruff checks the Python programs of other tests too.
+    if (stage.startsWith('python')) return this.#files.filter((path) => /^test\/(python\/|.*\.py$)/.test(path));
     return stage === 'fresh-seeds' ? ['test/sim/main.ts', 'test/sim/node.sh'] : filesOf(stage);
   }
 
@@ -89,12 +91,12 @@ export class StageInputs {
     return reached;
   }
 
-  /** A name may be relative to any folder above the file. A file that calls npm also names what its scripts do. */
+  /** A name may be relative to any folder above the file. A file that uses npm's scripts names what they name. */
   #namesIn(path: string): readonly string[] {
     const known = this.#names.get(path);
     if (known !== undefined) return known;
     const code = readFileSync(path, 'utf8').replace(COMMENT, '');
-    const scripts = code.includes("'npm'") ? code.match(WORD)!.map((word) => this.#scripts.get(word) ?? '') : [];
+    const scripts = USES_SCRIPTS.test(code) ? code.match(WORD)!.map((word) => this.#scripts.get(word) ?? '') : [];
     const words = wordsOf([code, ...scripts].join('\n'));
     const folders = path.split('/').map((_, depth, parts) => parts.slice(0, depth).join('/'));
     const names = [...words]
@@ -106,7 +108,7 @@ export class StageInputs {
 }
 
 const isPage = (path: string): boolean => path.endsWith('.md');
-const isSupport = (path: string): boolean => /^(test|bench)\//.test(path) || isPage(path);
+const isSupport = (path: string): boolean => path.startsWith('test/') || isPage(path);
 
 /** A path that ends with an expression, such as `docs/${page}.md`, stands for its folder. */
 function wordsOf(text: string): Set<string> {
