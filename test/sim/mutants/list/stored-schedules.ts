@@ -4,8 +4,7 @@ import type { Mutant, TestedMutant } from '../mutant.ts';
 const RUNS = 'src/features/stored-schedules/runs.ts';
 const CRASHES = 'test/features/stored-schedules/crashes.test.ts';
 
-export const STORED_SCHEDULE_MUTANTS: readonly Mutant[] = [
-];
+export const STORED_SCHEDULE_MUTANTS: readonly Mutant[] = [];
 
 /** Few seeds lose a leader between the append of a run and its outcome. */
 export const TESTED_STORED_SCHEDULE_MUTANTS: readonly TestedMutant[] = [
