@@ -1,4 +1,5 @@
 /** A node that lags, or a damaged record before a cursor, does not change whether the cursor is valid. */
+// @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
 import type { ReadResult } from '../../src/api/index.ts';
 import { ReadLevels } from '../../src/node/read-levels.ts';

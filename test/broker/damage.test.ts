@@ -2,6 +2,7 @@
  * Damaged bytes on one or all replicas, or in a log's tail, are never served or truncated, but repaired from a peer
  * (P10).
  */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import { LogError } from '../../src/protocol/index.ts';
 import { crashAll, endLater } from './support/endings.ts';
@@ -62,7 +63,7 @@ describe('damage in a sealed segment', () => {
   test.each([
     ['a payload', 20_000],
     ['another payload', 50_001],
-  ])('of %s on one replica is repaired from a peer on read, byte for byte', { tags: 'slow' }, async (_, position) => {
+  ])('of %s on one replica is repaired from a peer on read, byte for byte', async (_, position) => {
     const cluster = await filled();
     const path = await firstSegment(cluster, 'n2');
     const before = await contents(cluster, 'n2', path);
@@ -76,7 +77,7 @@ describe('damage in a sealed segment', () => {
   test.each([
     ['two replicas', THREE.slice(1)],
     ['every replica', THREE],
-  ])('at different positions on %s is repaired', { tags: 'slow' }, async (_, struck) => {
+  ])('at different positions on %s is repaired', async (_, struck) => {
     const cluster = await filled();
     const before = new Map<string, Uint8Array>();
     for (const [at, id] of struck.entries()) {
@@ -123,7 +124,7 @@ describe('damage at the end of a log, which a replica needs in order to vote', (
     return { path, bytes: (await cluster.node(id).disk.stat(path))!.bytes };
   }
 
-  test('on one replica is repaired from its peers before it votes', { tags: 'slow' }, async () => {
+  test('on one replica is repaired from its peers before it votes', async () => {
     const cluster = await filled();
     await cluster.crash('n2');
     const { path } = await lastSegment(cluster, 'n2');
@@ -138,9 +139,7 @@ describe('damage at the end of a log, which a replica needs in order to vote', (
     );
   });
 
-  test('that all peers have trimmed makes the replica restart from their snapshot', {
-    tags: 'slow',
-  }, async () => {
+  test('that all peers have trimmed makes the replica restart from their snapshot', async () => {
     const cluster = await filled();
     await cluster.crash('n2');
     await flip(cluster, 'n2', (await lastSegment(cluster, 'n2')).path, 8_000);
@@ -163,9 +162,7 @@ describe('damage at the end of a log, which a replica needs in order to vote', (
     await fill(cluster);
   });
 
-  test('at different positions on every replica is repaired, although none can lead at first', {
-    tags: 'slow',
-  }, async () => {
+  test('at different positions on every replica is repaired, although none can lead at first', async () => {
     const cluster = await filled();
     for (const id of THREE) await cluster.crash(id);
     for (const [at, id] of THREE.entries())

@@ -1,4 +1,5 @@
 /** Readers and waiting reads, with complete brokers. */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Reader, ReadResult } from '../../src/api/index.ts';
 import { LogError, type StartAt } from '../../src/protocol/index.ts';

@@ -1,4 +1,5 @@
 /** Full disks in a cluster: which nodes accept appends, which wait, and automatic recovery (F38, W23). */
+// @module-tag slow
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { BrokerOptions } from '../../src/api/index.ts';
 import { crc32cPortable, encodeRecordBatch, type JobSettlement, LogError } from '../../src/protocol/index.ts';
@@ -80,9 +81,7 @@ async function expectWhole(filling: Filling): Promise<void> {
 }
 
 describe('free space below the threshold', () => {
-  test('on the leader moves its leaderships to nodes with space, and appends continue there', {
-    tags: 'slow',
-  }, async () => {
+  test('on the leader moves its leaderships to nodes with space, and appends continue there', async () => {
     const filling = await start();
     const leader = (await leaderOf(filling, 'n1'))!;
     const other = IDS.find((id) => id !== leader)!;
@@ -102,9 +101,7 @@ describe('free space below the threshold', () => {
     await expectWhole(filling);
   });
 
-  test('on a majority acknowledges nothing, serves reads, and recovers without an operator', {
-    tags: 'slow',
-  }, async () => {
+  test('on a majority acknowledges nothing, serves reads, and recovers without an operator', async () => {
     const filling = await start();
     const [roomy, ...full] = IDS as [string, string, string];
     for (const id of full) filling.disks.get(id)!.freeBytes = MiB;
@@ -118,7 +115,7 @@ describe('free space below the threshold', () => {
     await expectWhole(filling);
   });
 
-  test('on every node refuses only appends, and recovers without an operator', { tags: 'slow' }, async () => {
+  test('on every node refuses only appends, and recovers without an operator', async () => {
     const filling = await start();
     const { cluster, disks } = filling;
     for (const disk of disks.values()) disk.freeBytes = MiB;
@@ -136,9 +133,7 @@ describe('free space below the threshold', () => {
     expect(await acksAgainWithin(filling, 'n1', RESUME_MS)).toBeLessThan(RESUME_MS);
   });
 
-  test('on every node does not keep workers from their jobs, and dead letters wait for room', {
-    tags: 'slow',
-  }, async () => {
+  test('on every node does not keep workers from their jobs, and dead letters wait for room', async () => {
     const filling = await start();
     const { cluster, disks } = filling;
     const broker = cluster.broker('n1');
@@ -164,7 +159,7 @@ describe('free space below the threshold', () => {
     expect(await state()).toMatchObject([{ held: 0, leaving: 0, firstOpen: 5 }]);
   });
 
-  test('on every node does not leave a partition without a leader when its leader dies', { tags: 'slow' }, async () => {
+  test('on every node does not leave a partition without a leader when its leader dies', async () => {
     const filling = await start();
     const { cluster, disks } = filling;
     for (const disk of disks.values()) disk.freeBytes = MiB;
@@ -179,7 +174,7 @@ describe('free space below the threshold', () => {
     await acksAgainWithin(filling, two, RESUME_MS);
   });
 
-  test('on a follower does not stop the group, and it catches up afterwards', { tags: 'slow' }, async () => {
+  test('on a follower does not stop the group, and it catches up afterwards', async () => {
     const filling = await start();
     const leader = (await leaderOf(filling, 'n1'))!;
     const follower = IDS.find((id) => id !== leader)!;
@@ -213,7 +208,7 @@ describe('disks without a free byte', () => {
     ['a trim', 'trim', { topic: 't', partition: 0, before: 2 }],
     ['a shorter retention', 'setRetention', { topic: 't', ...shorter }],
     ['the deletion of a topic', 'deleteTopic', { topic: 't' }],
-  ] as const)('accept %s on every node while appends are waiting', { tags: 'slow' }, async (_, operation, fields) => {
+  ] as const)('accept %s on every node while appends are waiting', async (_, operation, fields) => {
     const filling = await start();
     const { cluster, disks } = filling;
     for (const disk of disks.values()) takeLastByte(disk);
@@ -233,7 +228,7 @@ describe('disks without a free byte', () => {
         disk.freeBytes = MiB;
       },
     ],
-  ])('%s on a majority accept a trim while appends are waiting', { tags: 'slow' }, async (_, fill) => {
+  ])('%s on a majority accept a trim while appends are waiting', async (_, fill) => {
     const filling = await start();
     const { cluster, disks } = filling;
     const leader = (await leaderOf(filling, 'n1'))!;
@@ -257,7 +252,7 @@ describe('disks without a free byte', () => {
         disk.freeBytes = MiB;
       },
     ],
-  ])('%s accept the end of a stream, but no other record', { tags: 'slow' }, async (_, fill) => {
+  ])('%s accept the end of a stream, but no other record', async (_, fill) => {
     const { cluster, disks } = await start();
     const broker = cluster.broker('n1');
     await cluster.wait(broker.run('createTopic', { name: 'chats', streams: true }));
@@ -277,7 +272,7 @@ describe('disks without a free byte', () => {
     await expect(say('a')).rejects.toMatchObject({ code: 'STORAGE_FULL', outcome: 'none' });
   });
 
-  test('trim by age after the leader of the catalog has died', { tags: 'slow' }, async () => {
+  test('trim by age after the leader of the catalog has died', async () => {
     const { cluster, disks } = await start();
     const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
     const leader = IDS.find((id) => id !== catalogLeader)!;
@@ -301,7 +296,7 @@ describe('disks without a free byte', () => {
         disk.freeBytes = MiB;
       },
     ],
-  ])('%s trim their only replica by age while the catalog changes', { tags: 'slow' }, async (_, fill) => {
+  ])('%s trim their only replica by age while the catalog changes', async (_, fill) => {
     const { cluster, disks } = await start();
     const broker = cluster.broker('n1');
     await cluster.wait(broker.run('createTopic', { name: 'one', replicas: 1, retention: { maxAgeMs: 20_000 } }));
@@ -353,7 +348,7 @@ const CALLS: readonly (readonly [string, (call: SpaceCall, path: string) => bool
   ['a snapshot', (call, path) => call !== 'rename' && path.includes('/snapshot-')],
 ];
 
-test('a full node knows the leaders of its idle groups all the time', { tags: 'slow' }, async () => {
+test('a full node knows the leaders of its idle groups all the time', async () => {
   const filling = await start({ electionTicksMin: 20, electionTicksMax: 40, heartbeatTicks: 4, quiesceTicks: 50 });
   const { cluster } = filling;
   const leader = (await leaderOf(filling, 'n1'))!;
@@ -376,7 +371,6 @@ test('a full node knows the leaders of its idle groups all the time', { tags: 's
 describe('a disk that refuses writes although it reports free space, as with a quota', () => {
   test.each(CALLS)(
     'in %s on the leader: appends continue, nothing is lost, and the node recovers',
-    { tags: 'slow' },
     async (_, isMeant) => {
       const filling = await start();
       const { cluster, disks } = filling;
@@ -409,32 +403,26 @@ describe('a disk that refuses writes although it reports free space, as with a q
   test.each([
     ['a majority', IDS.slice(0, 2)],
     ['every node', IDS],
-  ])(
-    'on %s: appends are refused, reads continue, and appends work again when there is space',
-    { tags: 'slow' },
-    async (_, full) => {
-      const filling = await start();
-      const { cluster, disks } = filling;
-      for (const id of full) {
-        disks.get(id)!.isOutOfRoom = (call, path) => path.includes('/logs/0000000001') && call !== 'create';
-      }
-      const first = await append(filling, 'n1');
-      await cluster.time.advance(3_000);
-      expect(first === 'acked').toBe(false);
-      // A node with free space becomes leader, but finds no majority for appends.
-      expect(await append(filling, 'n1')).toBe(full.length < IDS.length ? 'NO_LEADER none' : 'STORAGE_FULL none');
-      for (const id of IDS) expect(await readToTail(filling.cluster, id)).toBe(5);
-      for (const disk of disks.values()) disk.isOutOfRoom = () => false;
-      expect(await acksAgainWithin(filling, 'n1', RESUME_MS)).toBeLessThan(RESUME_MS);
-      await expectWhole(filling);
-    },
-  );
+  ])('on %s: appends are refused, reads continue, and appends work again when there is space', async (_, full) => {
+    const filling = await start();
+    const { cluster, disks } = filling;
+    for (const id of full) {
+      disks.get(id)!.isOutOfRoom = (call, path) => path.includes('/logs/0000000001') && call !== 'create';
+    }
+    const first = await append(filling, 'n1');
+    await cluster.time.advance(3_000);
+    expect(first === 'acked').toBe(false);
+    // A node with free space becomes leader, but finds no majority for appends.
+    expect(await append(filling, 'n1')).toBe(full.length < IDS.length ? 'NO_LEADER none' : 'STORAGE_FULL none');
+    for (const id of IDS) expect(await readToTail(filling.cluster, id)).toBe(5);
+    for (const disk of disks.values()) disk.isOutOfRoom = () => false;
+    expect(await acksAgainWithin(filling, 'n1', RESUME_MS)).toBeLessThan(RESUME_MS);
+    await expectWhole(filling);
+  });
 });
 
 describe('a file system that becomes read-only', () => {
-  test('on the leader: leaderships move, its reads continue, and it recovers without an operator', {
-    tags: 'slow',
-  }, async () => {
+  test('on the leader: leaderships move, its reads continue, and it recovers without an operator', async () => {
     const filling = await start();
     const { cluster, disks } = filling;
     const leader = (await leaderOf(filling, 'n1'))!;
@@ -458,26 +446,20 @@ describe('a file system that becomes read-only', () => {
   test.each([
     ['a majority', IDS.slice(0, 2)],
     ['every node', IDS],
-  ])(
-    'on %s: appends are refused, reads continue, and the nodes recover without an operator',
-    { tags: 'slow' },
-    async (_, struck) => {
-      const filling = await start();
-      const { cluster, disks } = filling;
-      for (const id of struck) disks.get(id)!.isReadOnly = true;
-      expect(await append(filling, 'n1')).not.toBe('acked');
-      await cluster.time.advance(10_000);
-      expect(await append(filling, 'n1')).toMatch(/STORAGE_FULL none|NO_LEADER none/);
-      for (const id of IDS) expect(await readToTail(filling.cluster, id)).toBe(5);
-      for (const disk of disks.values()) disk.isReadOnly = false;
-      expect(await acksAgainWithin(filling, 'n1', RESUME_MS)).toBeLessThan(RESUME_MS);
-      await expectWhole(filling);
-    },
-  );
+  ])('on %s: appends are refused, reads continue, and the nodes recover without an operator', async (_, struck) => {
+    const filling = await start();
+    const { cluster, disks } = filling;
+    for (const id of struck) disks.get(id)!.isReadOnly = true;
+    expect(await append(filling, 'n1')).not.toBe('acked');
+    await cluster.time.advance(10_000);
+    expect(await append(filling, 'n1')).toMatch(/STORAGE_FULL none|NO_LEADER none/);
+    for (const id of IDS) expect(await readToTail(filling.cluster, id)).toBe(5);
+    for (const disk of disks.values()) disk.isReadOnly = false;
+    expect(await acksAgainWithin(filling, 'n1', RESUME_MS)).toBeLessThan(RESUME_MS);
+    await expectWhole(filling);
+  });
 
-  test('does not block a shutdown, and acknowledged records survive the restart', {
-    tags: 'slow',
-  }, async () => {
+  test('does not block a shutdown, and acknowledged records survive the restart', async () => {
     const filling = await start();
     const { cluster, disks } = filling;
     for (const disk of disks.values()) disk.isReadOnly = true;

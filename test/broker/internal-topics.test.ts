@@ -1,4 +1,5 @@
 /** Internal topics: a state machine on every replica, and a leader object on the leader. */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import { mustRaise } from '../../src/broker/feature-level.ts';
 import { encodeCall } from '../../src/cluster/index.ts';

@@ -1,4 +1,5 @@
 /** An accepted loss starts a timeline before its log opens. */
+// @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
 import { Topics } from '../../src/broker/topics.ts';
 import { followsLoss, LogError, seenIn } from '../../src/protocol/index.ts';

@@ -1,4 +1,5 @@
 /** Appends that a node may merge have the same results as those that it may not. */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import type { AppendRequest } from '../../src/api/index.ts';
 import { crc32cPortable as crc32c, encodeRecordBatch, type LogError } from '../../src/protocol/index.ts';

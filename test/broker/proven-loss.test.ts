@@ -1,4 +1,5 @@
 /** A node loses the end of a log, and its witness proves that. */
+// @module-tag slow
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { ReadLevels } from '../../src/node/index.ts';
 import { Rejoining } from '../../src/partition/repair/rejoining.ts';
@@ -231,29 +232,25 @@ test('new dead letters are not taken for duplicates of lost ones', async () => {
   expect(await valuesOn(cluster, 'n1', 'dead')).toEqual(['0:paid', '1:shipped']);
 });
 
-test.each([1, 2])(
-  'a group of %i delivers new dead letters after more segments and a restart',
-  { tags: 'slow' },
-  async (voters) => {
-    const ids = THREE.slice(0, voters);
-    // Two voters commit past the lost entries before their doubt ends, as they can under load.
-    const unchecked = vi.spyOn(Rejoining.prototype, 'check').mockReturnValue();
-    onTestFinished(() => unchecked.mockRestore());
-    const cluster = await withLostLetter(ids);
-    if (voters === 1) await accept(cluster);
-    for (let job = 0; job < 8; job += 1) await finish(cluster, 'x'.repeat(40_000), 'ack');
-    unchecked.mockRestore();
-    await finish(cluster, 'packed', 'ack');
-    for (const id of ids) await cluster.stop(id);
-    for (const id of ids) await cluster.start(id);
-    await cluster.time.advance(4_000);
-    await finish(cluster, 'shipped', 'reject');
-    expect(await valuesOn(cluster, 'n1', 'dead')).toEqual(['0:paid', '1:shipped']);
-    // After a rollback to 0.8.0, senders would change their epochs only because of this file.
-    const files = await cluster.node('n1').disk.list('/data/logs/0000000001');
-    expect(files.filter(({ name }) => name.startsWith('accepted-'))).toHaveLength(1);
-  },
-);
+test.each([1, 2])('a group of %i delivers new dead letters after more segments and a restart', async (voters) => {
+  const ids = THREE.slice(0, voters);
+  // Two voters commit past the lost entries before their doubt ends, as they can under load.
+  const unchecked = vi.spyOn(Rejoining.prototype, 'check').mockReturnValue();
+  onTestFinished(() => unchecked.mockRestore());
+  const cluster = await withLostLetter(ids);
+  if (voters === 1) await accept(cluster);
+  for (let job = 0; job < 8; job += 1) await finish(cluster, 'x'.repeat(40_000), 'ack');
+  unchecked.mockRestore();
+  await finish(cluster, 'packed', 'ack');
+  for (const id of ids) await cluster.stop(id);
+  for (const id of ids) await cluster.start(id);
+  await cluster.time.advance(4_000);
+  await finish(cluster, 'shipped', 'reject');
+  expect(await valuesOn(cluster, 'n1', 'dead')).toEqual(['0:paid', '1:shipped']);
+  // After a rollback to 0.8.0, senders would change their epochs only because of this file.
+  const files = await cluster.node('n1').disk.list('/data/logs/0000000001');
+  expect(files.filter(({ name }) => name.startsWith('accepted-'))).toHaveLength(1);
+});
 
 test('new dead letters and delayed records also arrive after a loss that nothing proves', async () => {
   const cluster = new SimCluster(['n1']);
@@ -285,7 +282,7 @@ test('new dead letters and delayed records also arrive after a loss that nothing
   expect((await valuesOn(cluster, 'n1', 'dead')).slice(3)).toEqual(['3:paid later', '4:shipped', '5:shipped later']);
 });
 
-test('two of three voters that accept a loss deliver new dead letters', { tags: 'slow' }, async () => {
+test('two of three voters that accept a loss deliver new dead letters', async () => {
   const cluster = await withLostLetter(THREE, ['n1', 'n2']);
   for (const id of ['n1', 'n2']) await accept(cluster, {}, cluster.broker(id));
   await cluster.time.advance(4_000);
@@ -293,7 +290,7 @@ test('two of three voters that accept a loss deliver new dead letters', { tags: 
   expect(await valuesOn(cluster, 'n1', 'dead')).toEqual(['0:paid', '1:shipped']);
 });
 
-test('without a loss, a node deletes a log that has moved away while it was down', { tags: 'slow' }, async () => {
+test('without a loss, a node deletes a log that has moved away while it was down', async () => {
   const cluster = await started([...THREE, 'n4']);
   await cluster.createTopic('t', { replicas: 3 });
   await append(cluster, 'n1', 'paid');

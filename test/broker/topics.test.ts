@@ -1,4 +1,5 @@
 /** The life cycle of topics, and the visibility of catalog changes on the node that handled them. */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import type { LogError } from '../../src/protocol/index.ts';
 import { append, failure, started, THREE, valuesOn } from './support/clients.ts';
@@ -67,7 +68,7 @@ describe('topics', () => {
     expect((await cluster.wait(failure(fewer))).message).toMatch(/has 3 partitions, and none can be removed/);
   });
 
-  test('leaders are spread over the nodes and return there after a restart', { tags: 'slow' }, async () => {
+  test('leaders are spread over the nodes and return there after a restart', async () => {
     const cluster = await started(THREE);
     await cluster.createTopic('t', { partitions: 6 });
     const spread = async (): Promise<number[]> => {
@@ -124,9 +125,7 @@ describe('topics', () => {
     expect(values.at(-1)).toMatch(/^59:59-/);
   });
 
-  test('changed retention applies to existing records, even in idle partitions, and can be extended', {
-    tags: 'slow',
-  }, async () => {
+  test('changed retention applies to existing records, even in idle partitions, and can be extended', async () => {
     const timing = { electionTicksMin: 20, electionTicksMax: 40, heartbeatTicks: 4, quiesceTicks: 50 };
     const cluster = await started(THREE, { segmentBytes: 65_536, timing });
     await cluster.createTopic('t');

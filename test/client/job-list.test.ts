@@ -1,4 +1,5 @@
 /** What the client does with the options of jobs: lists, lookups with a key, outboxes, schedules and older nodes. */
+// @module-tag slow
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Connection } from '../../src/client/connection/connection.ts';
 import { type Codec, type Job, LogError, type NewJob, PartlyEnqueued, Reject, utf8 } from '../../src/client/index.ts';

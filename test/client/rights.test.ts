@@ -1,4 +1,5 @@
 /** The client library for users with few rights: what it requests by itself must not need more. */
+// @module-tag slow
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect, json, LogError, utf8 } from '../../src/client/index.ts';
 import { configOf } from '../../src/config/config.ts';

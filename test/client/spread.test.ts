@@ -1,4 +1,5 @@
 /** Which node a subscription reads from when its client knows several addresses. */
+// @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Connection } from '../../src/client/connection/connection.ts';
@@ -167,7 +168,7 @@ describe('a subscription whose node has restarted', () => {
     expect(await it.world.run(take(subscription, 7))).toEqual([...values(2), 'new']);
   });
 
-  test('returns to a real node that has missed records', { tags: 'slow' }, async () => {
+  test('returns to a real node that has missed records', async () => {
     await using broker = await testBroker({ nodes: 3 });
     const subscribing = vi.spyOn(Connection.prototype, 'subscribe');
     onTestFinished(() => subscribing.mockRestore());

@@ -1,4 +1,5 @@
 /** The commands of the balancing level, and what that level changes for the older ones. */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import {
   Catalog,

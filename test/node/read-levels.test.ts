@@ -1,4 +1,5 @@
 /** Reads at the four levels, through whole brokers: what each may answer, and what it refuses rather than answer. */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import type { AppendResult, BrokerOptions, ReadResult } from '../../src/api/index.ts';
 import { LogError, type ReadToken, type WantedLevel } from '../../src/protocol/index.ts';
@@ -231,7 +232,7 @@ describe('a lease', () => {
     expect((await cluster.wait(read(cluster, leader, { level: 'lease' }))).tail).toBe(1);
   });
 
-  test('expires on a leader that is cut off before another node can lead', { tags: 'slow' }, async () => {
+  test('expires on a leader that is cut off before another node can lead', async () => {
     const cluster = await started(undefined, LEASES);
     await append(cluster, 'n1', 'a');
     const old = await leaderOf(cluster);

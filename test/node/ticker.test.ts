@@ -1,4 +1,5 @@
 /** An idle node sleeps through ticks, and its timeouts do not change. */
+// @module-tag slow
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { NodeHeartbeats } from '../../src/cluster/node-heartbeats.ts';
 import { Host } from '../../src/node/host.ts';

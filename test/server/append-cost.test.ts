@@ -1,4 +1,5 @@
 /** Counts the promises of a small append. Unlike its CPU time, that figure has no noise. */
+// @module-tag slow
 import { Agent, request } from 'node:http';
 import { promiseHooks } from 'node:v8';
 import { afterEach, beforeEach, expect, test } from 'vitest';

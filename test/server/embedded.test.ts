@@ -1,3 +1,4 @@
+// @module-tag slow
 import fs from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -101,7 +102,7 @@ describe('a broker in this process', () => {
     expect(await valuesFrom(embedded.client(), 1)).toEqual(['over a socket']);
   });
 
-  test('keeps what was appended on disk', { tags: 'slow' }, async () => {
+  test('keeps what was appended on disk', async () => {
     const dataDir = await mkdtemp(join(tmpdir(), 'logdrive-embedded-'));
     closers.push(() => rm(dataDir, { recursive: true, force: true }));
     const first = await broker({ storage: 'disk', dataDir });
@@ -123,7 +124,7 @@ describe('a broker in this process', () => {
     expect(() => embedded.client()).toThrow(expect.objectContaining({ code: 'CLOSED' }));
   });
 
-  test('forgets a client that was closed: a program may open one for every job', { tags: 'slow' }, async () => {
+  test('forgets a client that was closed: a program may open one for every job', async () => {
     setFlagsFromString('--expose-gc');
     const collectGarbage = runInNewContext('gc') as () => void;
     const embedded = await broker();
@@ -139,7 +140,7 @@ describe('a broker in this process', () => {
     expect(closed.filter((client) => client.deref() !== undefined).length).toBeLessThan(5);
   });
 
-  test('says nothing on stderr when a test keeps the process busy', { tags: 'slow' }, async () => {
+  test('says nothing on stderr when a test keeps the process busy', async () => {
     const written = vi.spyOn(fs, 'writeSync');
     closers.push(async () => written.mockRestore());
     const embedded = await broker();

@@ -1,4 +1,5 @@
 /** If-Match, If-None-Match and the producer headers, on the routes of streams and on all others. */
+// @module-tag slow
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { closeAll } from './support/closing.ts';
 import { call, node, startNode } from './support/real-node.ts';
@@ -141,7 +142,7 @@ describe('a producer of a stream', () => {
     expect(await valuesIn(at)).toEqual(['a']);
   });
 
-  test('starts at 0 again after each deletion, whoever creates the stream again', { tags: 'slow' }, async () => {
+  test('starts at 0 again after each deletion, whoever creates the stream again', async () => {
     const at = newStream();
     for (const [round, count] of [8, 2, 10, 1, 9, 9].entries()) {
       const values = Array.from({ length: count }, (_, sequence) => `${round}.${sequence}`);

@@ -1,4 +1,5 @@
 /** Consumer groups and locks over HTTP, on a real node: everything that a program without the client library needs. */
+// @module-tag slow
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { eventually } from '../support/eventually.ts';
 import { closeAll } from './support/closing.ts';
@@ -13,7 +14,7 @@ beforeEach(async () => {
 afterEach(closeAll);
 
 describe('a consumer group', () => {
-  test('reports the records of partitions without a position apart from its lag', { tags: 'slow' }, async () => {
+  test('reports the records of partitions without a position apart from its lag', async () => {
     await call('POST /v1/topics/orders/records?partition=0', { records: [{ value: 'a' }] });
     await call('POST /v1/topics/orders/records?partition=1', { records: [{ value: 'b' }, { value: 'c' }] });
     const gauges = async (): Promise<unknown> => (await metrics()).match(/^logdrive_group_\w+_records.*/gm);
@@ -34,7 +35,7 @@ describe('a consumer group', () => {
     expect(await gauges()).toEqual([`logdrive_group_lag_records${labels} 3`]);
   });
 
-  test('names the partitions that a consumer waits for, on request', { tags: 'slow' }, async () => {
+  test('names the partitions that a consumer waits for, on request', async () => {
     const body = { topics: ['orders'], waitMs: 3_000 };
     await call('POST /v1/groups/billing/consumers/c1', body);
     const member = 'POST /v1/groups/billing/consumers/c2';
@@ -43,7 +44,7 @@ describe('a consumer group', () => {
     expect(json).toMatchObject({ partitions: [], awaited: [{ topic: 'orders', partition: 1 }] });
   });
 
-  test('is joined, read, saved and left', { tags: 'slow' }, async () => {
+  test('is joined, read, saved and left', async () => {
     await call('POST /v1/topics/orders/records?partition=1', { records: [{ value: 'a' }, { value: 'b' }] });
     const member = 'POST /v1/groups/billing/consumers/c1';
     const joined = await call(member, { topics: ['orders'], sessionMs: 9_000 });
@@ -107,7 +108,7 @@ describe('a consumer group', () => {
     expect((await save(6, 5)).status).toBe(204);
   });
 
-  test('forgets a consumer that hangs up while it waits', { tags: 'slow' }, async () => {
+  test('forgets a consumer that hangs up while it waits', async () => {
     const member = 'POST /v1/groups/billing/consumers/c1';
     const fields = { topics: ['orders'], sessionMs: 3_000 };
     await call(member, fields);
@@ -127,7 +128,7 @@ describe('a consumer group', () => {
     await eventually(async () => (await metrics()).includes(ended) || undefined, { what: 'the end of its wait' });
   });
 
-  test('lets a node stop at once while consumers wait', { tags: 'slow' }, async () => {
+  test('lets a node stop at once while consumers wait', async () => {
     const waits = Array.from({ length: 50 }, async (_, at) => {
       const request = `POST /v1/locks/lock-${at}`;
       await call(request, { owner: 'a' });

@@ -1,4 +1,5 @@
 /** Input over HTTP is honored, refused or warned about, but never changed or ignored silently. */
+// @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { closeAll } from './support/closing.ts';
 import { call, node, startNode } from './support/real-node.ts';

@@ -1,4 +1,5 @@
 /** Which partition records go to over HTTP, and what the answer says of several. */
+// @module-tag slow
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { decodeRecords, LogError, partitionOfKey } from '../../src/protocol/index.ts';
 import { closeAll } from './support/closing.ts';

@@ -1,4 +1,5 @@
 /** Streams over HTTP: append with a version, read behind a record, follow as EventSource does. */
+// @module-tag slow
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { closeAll } from './support/closing.ts';
 import { call, node, startNode } from './support/real-node.ts';

@@ -1,4 +1,5 @@
 /** Compressed batches over logdrive's own protocol. Every limit counts their plain size. */
+// @module-tag slow
 import zlib from 'node:zlib';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Admission } from '../../src/broker/admission.ts';
@@ -72,9 +73,7 @@ test.each(CODECS)('%s batches stay compressed up to the subscriber, whose buffer
   expect(records[0]).toStrictEqual((await topic.read({ from: 'earliest' })).records[0]);
 });
 
-test('a subscriber with a small buffer reads the compressed batches behind a hole of compaction', {
-  tags: 'slow',
-}, async () => {
+test('a subscriber with a small buffer reads the compressed batches behind a hole of compaction', async () => {
   const client = await clientWithTopic(await openNode());
   const topic = client.topic('orders');
   for (let at = 0; at < 700; at++) await topic.append({ key: Buffer.of(0), value: Buffer.of(1) });
@@ -92,7 +91,7 @@ test('a subscriber with a small buffer reads the compressed batches behind a hol
   expect(offsets).toEqual(Array.from({ length: 61 }, (_, at) => 700 + at));
 });
 
-test('retention by bytes keeps the same records with and without compression', { tags: 'slow' }, async () => {
+test('retention by bytes keeps the same records with and without compression', async () => {
   const earliestWith = async (codec: 'none' | 'gzip'): Promise<number> => {
     const limits = { recordBytesMax: 32_768, batchBytesMax: 65_536 };
     const client = await clientWithTopic(await openNode({ wal: { segmentBytes: 65_536 }, limits }));

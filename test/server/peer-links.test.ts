@@ -1,4 +1,5 @@
 /** Links between nodes: messages, questions, and what happens when one ends. */
+// @module-tag slow
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { encodeCall } from '../../src/cluster/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
@@ -48,9 +49,7 @@ describe('two nodes', () => {
     }
   });
 
-  test('connect even if the dialing node has an outdated address', {
-    tags: 'slow',
-  }, async () => {
+  test('connect even if the dialing node has an outdated address', async () => {
     const first = await node('n1', { n2: '127.0.0.1:1' });
     const second = await node('n2', { n1: `127.0.0.1:${first.links.port}` });
     for (const { links, handler } of [first, second]) links.attach(handler);
@@ -59,7 +58,7 @@ describe('two nodes', () => {
     await until('it arrived', () => second.handler.messages.length === 1);
   });
 
-  test('report where they listen, which the other one may not know', { tags: 'slow' }, async () => {
+  test('report where they listen, which the other one may not know', async () => {
     const first = await node('n1', { n2: '127.0.0.1:1' });
     const second = await node('n2', { n1: `127.0.0.1:${first.links.port}` });
     second.handler.peerAddress = `127.0.0.1:${second.links.port}`;
@@ -77,7 +76,7 @@ describe('two nodes', () => {
     expect([...first.world.metrics.values.keys()].filter((name) => name.includes('n2'))).toEqual([]);
   });
 
-  test('that dial each other at the same moment get one link, and keep it', { tags: 'slow' }, async () => {
+  test('that dial each other at the same moment get one link, and keep it', async () => {
     const world = handWorld();
     const former = await node('n1', {});
     const { port } = former.links;
@@ -237,9 +236,7 @@ describe('questions', () => {
     expect(Buffer.from(await first.links.call('n2', 'status', [], { timeoutMs: 5_000 })).toString()).toBe('fresh');
   });
 
-  test('thousands may wait, as readers at their tails do, and no kind keeps another one out', {
-    tags: 'slow',
-  }, async () => {
+  test('thousands may wait, as readers at their tails do, and no kind keeps another one out', async () => {
     const [first, second] = await pair();
     const release: (() => void)[] = [];
     second.handler.answer = (method) =>
@@ -257,9 +254,7 @@ describe('questions', () => {
     expect(await ask('read')).toHaveLength(0);
   });
 
-  test('the answers of long polls that end at once leave room for a renewal and for heartbeats', {
-    tags: 'slow',
-  }, async () => {
+  test('the answers of long polls that end at once leave room for a renewal and for heartbeats', async () => {
     const [first, second] = await pair();
     const release: (() => void)[] = [];
     const result = new Uint8Array(16_000);

@@ -1,4 +1,5 @@
 /** The pools of a connection's requests, and of a peer's calls: a full one refuses only its own kind. */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { encodeCall } from '../../src/cluster/index.ts';
 import { BATCH_BYTES_MAX, LogError, type RequestBody } from '../../src/protocol/index.ts';

@@ -1,4 +1,5 @@
 /** A data directory: its identity, its lock, and the creation and removal of logs. */
+// @module-tag slow
 import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -169,7 +170,7 @@ describe('logs', () => {
     await (await openLog(disk)).directory.close();
   });
 
-  test('creation and removal, with a crash at any call, leave a complete log or none', { tags: 'slow' }, async () => {
+  test('creation and removal, with a crash at any call, leave a complete log or none', async () => {
     for (const isRemoval of [false, true]) {
       for (let n = 1; ; n++) {
         const prepared = new ModelDisk();

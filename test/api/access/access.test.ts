@@ -1,4 +1,5 @@
 /** Users and their tokens through the operations of the broker, on simulated nodes. */
+// @module-tag slow
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { isToken } from '../../../src/api/access/tokens.ts';
 import type { FieldsOf, OperationName, ResultOf } from '../../../src/protocol/index.ts';
@@ -129,7 +130,7 @@ describe('a change that names a version', () => {
     await run('setUser', { user: 'shop', ifVersion: 'new' });
   });
 
-  test('replaces nothing that another leader has changed meanwhile', { tags: 'slow' }, async () => {
+  test('replaces nothing that another leader has changed meanwhile', async () => {
     await run('setUser', { user: 'shop', read: ['a'] });
     const ifVersion = await versionOf('shop');
     const old = cluster.broker('n1').cluster().catalogLeader!;

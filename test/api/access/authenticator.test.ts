@@ -1,3 +1,4 @@
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import type { BrokerApi, Credential } from '../../../src/api/index.ts';
 import type { Rights } from '../../../src/protocol/index.ts';
@@ -60,7 +61,7 @@ describe('a token', () => {
     await login(cluster, token);
   });
 
-  test('ends with its expiry, by the clock that a majority of the nodes has', { tags: 'slow' }, async () => {
+  test('ends with its expiry, by the clock that a majority of the nodes has', async () => {
     const cluster = await started(['n1', 'n2', 'n3']);
     const token = await addUser(cluster, 'shop', {}, 60_000);
     const caller = await login(cluster, token);

@@ -1,4 +1,5 @@
 /** Work that recurs with each job or schedule run stays out of the audit and the log. Nothing else does. */
+// @module-tag slow
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, json, utf8 } from '../../../src/client/index.ts';
 import { SCHEDULES_TOPIC } from '../../../src/protocol/index.ts';
@@ -105,9 +106,7 @@ test('the holds of a backup are counted instead of being audited for each topic'
   expect(await audited()).toEqual(['holdRetention', 'holdRetention']);
 });
 
-test("trimming a schedule's old states is routine, but removing its current state is audited", {
-  tags: 'slow',
-}, async () => {
+test("trimming a schedule's old states is routine, but removing its current state is audited", async () => {
   const { broker, client, audited } = await shop();
   const schedule = await client.schedule('report', { everyMs: 1_000 }, () => undefined);
   await broker.advance(70_000, { stepwise: true });

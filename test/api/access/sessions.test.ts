@@ -1,4 +1,5 @@
 /** Sessions of users in browsers, on simulated nodes. */
+// @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { BrokerApi } from '../../../src/api/index.ts';
 import { SESSIONS_PER_USER_MAX, USER_SESSION_MS } from '../../../src/protocol/index.ts';
@@ -44,7 +45,7 @@ test('a session has the rights of its user on every node, for 12 hours', async (
   expect((await login(token)).caller.name).toBe('shop');
 });
 
-test('the list of users says when a token was last used, whichever node received it', { tags: 'slow' }, async () => {
+test('the list of users says when a token was last used, whichever node received it', async () => {
   const lastUse = async (): Promise<number> => {
     const { users } = await cluster.wait(cluster.broker('n1').run('listUsers', { uses: true }));
     return users.find(({ name }) => name === 'shop')!.tokens[0]!.usedAtMs!;
@@ -96,7 +97,7 @@ test('a new session above the limit ends the oldest one', async () => {
   for (const session of [sessions[1]!, sessions.at(-1)!]) expect((await login(session)).caller.name).toBe('shop');
 });
 
-test('the owner of a data directory has sessions on its node alone', { tags: 'slow' }, async () => {
+test('the owner of a data directory has sessions on its node alone', async () => {
   const link = await cluster.wait(cluster.broker('n1').run('createSession', { expiresInMs: 60_000 }));
   expect(await refusal(login(link.token, 'n2'))).toBe('UNAUTHENTICATED');
   const first = await login(link.token);

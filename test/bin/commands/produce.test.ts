@@ -1,4 +1,5 @@
 /** `logdrive produce` reports exactly what is in the log. */
+// @module-tag slow
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { closeAll } from '../../server/support/closing.ts';
 import { node, startNode } from '../../server/support/real-node.ts';
@@ -117,7 +118,7 @@ test('accepts the output of consume --json, and names invalid lines', async () =
   expect(await read(to)).toEqual(records.map((record) => ({ ...record, ...appended })));
 });
 
-test('enqueues a named job once, which the queue commands find and drop', { tags: 'slow' }, async () => {
+test('enqueues a named job once, which the queue commands find and drop', async () => {
   const run = async (words: string, stdin = '') =>
     JSON.parse((await logdriveOk([...words.split(' '), '--output', 'json', ...server], { stdin })).stdout.toString());
   const first = await run('produce mails --create --name order-7', 'a\n');

@@ -1,4 +1,5 @@
 /** A group that is read through streams, which take records before their sink has handled the earlier ones. */
+// @module-tag slow
 import { Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';

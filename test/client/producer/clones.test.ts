@@ -1,4 +1,5 @@
 /** Processes that start from one memory snapshot inherit its producers. The test plays the other clone. */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { randomProducerId } from '../../../src/client/producer/producer-options.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';

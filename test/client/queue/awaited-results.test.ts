@@ -1,4 +1,5 @@
 /** A client that drains while its handlers await the results of jobs that its own workers would have run. */
+// @module-tag slow
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Job, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';

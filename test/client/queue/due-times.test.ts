@@ -1,4 +1,5 @@
 /** Every way to add a job reads its `at` as appendLater() does. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import type { Client, WorkQueue } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';

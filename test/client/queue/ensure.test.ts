@@ -1,4 +1,5 @@
 /** client.queue(): what it creates, what it leaves alone, and the calls of the queue that it returns. */
+// @module-tag slow
 import { describe, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
 import { workerRightsOn } from '../../../bin/cli/rights.ts';
 import { Requests } from '../../../src/client/connection/requests.ts';
@@ -114,7 +115,7 @@ describe('creation', () => {
     expect(await all(client.admin.listTopics({ prefix: 'm' }))).toEqual([]);
   });
 
-  test('keeps unfinished and dead jobs beyond the retention of finished ones', { tags: 'slow' }, async () => {
+  test('keeps unfinished and dead jobs beyond the retention of finished ones', async () => {
     const { broker, client } = await start();
     const mails = await client.queue<string>('mails', { keepFinishedMs: 3_600_000, maxDeliveries: 1 });
     const failing = mails.work((job) => Promise.reject(new Error(job.value)), { onFailed: () => undefined });
@@ -130,28 +131,24 @@ describe('creation', () => {
     expect(values.sort()).toEqual(['dead', 'delayed', 'waiting']);
   });
 
-  test.each([true, false])(
-    'keeps the steps of sleeping and dead jobs (history: %s)',
-    { tags: 'slow' },
-    async (history) => {
-      const { broker, client } = await start();
-      const mails = await client.queue<string>('mails', { keepFinishedMs: 1_000, history });
-      const steps: string[] = [];
-      let isFixed = false;
-      mails.work(async (job) => {
-        await job.step('charge', () => void steps.push(`charge ${job.value}`));
-        if (job.value === 'asleep') await job.sleep('grace', 5 * DAY_MS);
-        else if (!isFixed) return await job.reject('no stamps');
-        steps.push(`send ${job.value}`);
-      });
-      await mails.enqueue([{ value: 'asleep' }, { value: 'dead' }]);
-      for (let day = 0; day < 6; day++) await broker.idle().then(() => broker.advance(DAY_MS));
-      isFixed = true;
-      await mails.redrive();
-      await broker.idle();
-      expect(steps.sort()).toEqual(['charge asleep', 'charge dead', 'send asleep', 'send dead']);
-    },
-  );
+  test.each([true, false])('keeps the steps of sleeping and dead jobs (history: %s)', async (history) => {
+    const { broker, client } = await start();
+    const mails = await client.queue<string>('mails', { keepFinishedMs: 1_000, history });
+    const steps: string[] = [];
+    let isFixed = false;
+    mails.work(async (job) => {
+      await job.step('charge', () => void steps.push(`charge ${job.value}`));
+      if (job.value === 'asleep') await job.sleep('grace', 5 * DAY_MS);
+      else if (!isFixed) return await job.reject('no stamps');
+      steps.push(`send ${job.value}`);
+    });
+    await mails.enqueue([{ value: 'asleep' }, { value: 'dead' }]);
+    for (let day = 0; day < 6; day++) await broker.idle().then(() => broker.advance(DAY_MS));
+    isFixed = true;
+    await mails.redrive();
+    await broker.idle();
+    expect(steps.sort()).toEqual(['charge asleep', 'charge dead', 'send asleep', 'send dead']);
+  });
 });
 
 test('below feature level 12, the defaults are refused, and a queue without them works', async () => {
@@ -331,7 +328,7 @@ describe('the queue', () => {
     expect(await mails.result({ name: 'sync' })).toEqual([null, 3]);
   });
 
-  test('stands for its topic, codec and rule of names in outboxes and schedules', { tags: 'slow' }, async () => {
+  test('stands for its topic, codec and rule of names in outboxes and schedules', async () => {
     const { broker, client } = await start();
     await client.admin.ensureTopic({ name: 'mails', streams: true });
     const mails = await client.queue<{ from: string }>('mails');

@@ -1,4 +1,5 @@
 /** Long jobs, and how an application steers and observes a worker. */
+// @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { type Job, json, nodePlatform, type QueueOptions, type WorkOptions } from '../../../src/client/index.ts';
@@ -6,7 +7,6 @@ import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 
 const QUIET = { onFailed: () => undefined };
-const SLOW = { tags: 'slow' } as const;
 
 async function scene(jobs: number, options: QueueOptions = {}, nodes: 1 | 3 = 1) {
   const broker = await testBroker({ nodes });
@@ -83,7 +83,7 @@ describe('a time limit', () => {
     await started(3);
   });
 
-  test('shows a handler that ignores it to operators until it ends, even if its job is dropped', SLOW, async () => {
+  test('shows a handler that ignores it to operators until it ends, even if its job is dropped', async () => {
     const { client, queue, ids, runs, handler } = await scene(1, {}, 3);
     const shownAfter = async (seconds: number): Promise<unknown[]> => {
       await sleep(seconds * 1_000);
@@ -219,7 +219,7 @@ describe('a worker', () => {
   );
 });
 
-test.each([true, false])('a worker paused from its start keeps its queue (known: %s)', SLOW, async (isKnown) => {
+test.each([true, false])('a worker paused from its start keeps its queue (known: %s)', async (isKnown) => {
   const { broker, client } = await scene(1, { expiresAfterMs: 60_000 });
   const queue = (isKnown ? client : broker.client()).topic('videos', json<number>()).queue('videos');
   await queue.work(() => undefined).pause();
@@ -227,7 +227,7 @@ test.each([true, false])('a worker paused from its start keeps its queue (known:
   expect(await client.admin.describeQueue('videos', 'videos')).toMatchObject({ workers: 1 });
 });
 
-test('a worker keeps a queue that the long job of a more urgent one holds back', SLOW, async () => {
+test('a worker keeps a queue that the long job of a more urgent one holds back', async () => {
   const { client, queue, handler } = await scene(1);
   const bulk = await client.queue<number>('bulk', { expiresAfterMs: 60_000 });
   await bulk.enqueue({ value: 1 });
@@ -236,7 +236,7 @@ test('a worker keeps a queue that the long job of a more urgent one holds back',
   expect(await bulk.counts()).toMatchObject({ waiting: 1, running: 0 });
 });
 
-test('a worker finds and keeps a held-back queue that is created after its start', SLOW, async () => {
+test('a worker finds and keeps a held-back queue that is created after its start', async () => {
   const { client, queue, runs, handler, started } = await scene(1);
   await client.admin.ensureTopic({ name: 'bulk' });
   const bulk = client.topic('bulk', json<number>());
@@ -250,7 +250,7 @@ test('a worker finds and keeps a held-back queue that is created after its start
   expect(runs[1]!.job.value).toBe(7);
 });
 
-test.each([true, false])('a full worker outlasts its deleted queue (recreated: %s)', SLOW, async (isRecreated) => {
+test.each([true, false])('a full worker outlasts its deleted queue (recreated: %s)', async (isRecreated) => {
   const { client, queue, runs, handler, started } = await scene(1);
   const worker = queue.work(handler, { concurrency: 1 });
   await started(1);

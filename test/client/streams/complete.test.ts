@@ -1,4 +1,5 @@
 /** fold() with `complete`: it returns the state of the whole stream, or fails. */
+// @module-tag slow
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { type Client, json, type Stream } from '../../../src/client/index.ts';
 import { MARKER_HEADER, RELOCATED_HEADER } from '../../../src/protocol/index.ts';

@@ -1,4 +1,5 @@
 /** Streams as an application uses them, on nodes within the process. */
+// @module-tag slow
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Client, json, type LogRecord, utf8 } from '../../../src/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
@@ -173,7 +174,7 @@ describe('a stream', () => {
     expect((await one.fold((sum) => sum + 1, 0)).version).toBe('new');
   });
 
-  test('is read at the same time as hundreds of others', { tags: 'slow' }, async () => {
+  test('is read at the same time as hundreds of others', async () => {
     const many = Array.from({ length: 300 }, chat);
     await Promise.all(many.map((one) => one.append(one.name)));
     const impatient = broker.client({ reconnect: false });

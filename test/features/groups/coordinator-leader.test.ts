@@ -1,4 +1,5 @@
 /** The leader's side of the coordinator: sessions, waiting requests, assignments, limits. */
+// @module-tag slow
 
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Coordinator, encodeCommand, type PositionSave } from '../../../src/features/groups/machine/index.ts';
@@ -479,9 +480,7 @@ describe('limits', () => {
     return machine;
   };
 
-  test('a full coordinator takes no new partitions, and continues with those that it has', {
-    tags: 'slow',
-  }, async () => {
+  test('a full coordinator takes no new partitions, and continues with those that it has', async () => {
     const one = led({ machine: filled(COORDINATOR_ROWS_MAX - 6) });
     const { rows } = await one.joined('a');
     await one.wait(one.ask(save([{ grant: rows[0]!.grant }], 'a')));
@@ -498,22 +497,18 @@ describe('limits', () => {
   test.each([
     ['COORDINATOR_ROWS_MAX', COORDINATOR_ROWS_MAX, ''],
     ['COORDINATOR_NOTE_BYTES_MAX', COORDINATOR_NOTE_BYTES_MAX / 4_096, 'n'.repeat(4_096)],
-  ])(
-    'a topic at %s leaves room for locks, and for the groups of other topics',
-    { tags: 'slow' },
-    async (name, count, note) => {
-      const one = led({ machine: filled(count, note) });
-      expect(COORDINATOR_LIMITS.map((limit) => fullestFraction(one.machine, limit))).toContain(1);
-      const refusal = await one.wait(failure(one.ask(save([{ note }]))));
-      expect(refusal).toMatchObject({ code: 'INVALID', message: expect.stringContaining(name) });
-      await one.wait(one.ask(save([{ topicId: 2, note }])));
-      await one.wait(one.sync('a', { group: 'other topic', topicIds: [2] }));
-      const lock = await one.wait(one.sync('a', { group: 'l', isLock: true, topicIds: [] }));
-      expect(lock).toMatchObject({ ahead: 0, rows: [{}] });
-    },
-  );
+  ])('a topic at %s leaves room for locks, and for the groups of other topics', async (name, count, note) => {
+    const one = led({ machine: filled(count, note) });
+    expect(COORDINATOR_LIMITS.map((limit) => fullestFraction(one.machine, limit))).toContain(1);
+    const refusal = await one.wait(failure(one.ask(save([{ note }]))));
+    expect(refusal).toMatchObject({ code: 'INVALID', message: expect.stringContaining(name) });
+    await one.wait(one.ask(save([{ topicId: 2, note }])));
+    await one.wait(one.sync('a', { group: 'other topic', topicIds: [2] }));
+    const lock = await one.wait(one.sync('a', { group: 'l', isLock: true, topicIds: [] }));
+    expect(lock).toMatchObject({ ahead: 0, rows: [{}] });
+  });
 
-  test('notes do not grow beyond their limit, new or replaced', { tags: 'slow' }, async () => {
+  test('notes do not grow beyond their limit, new or replaced', async () => {
     const bytes = 4_096;
     const one = led({ machine: filled(COORDINATOR_NOTE_BYTES_MAX / bytes - 1, 'n'.repeat(bytes)) });
     await one.wait(one.ask(save([{}, { partition: 1 }])));

@@ -1,4 +1,5 @@
 /** Calls that a client has merged have the results and the stored records that they would have one by one. */
+// @module-tag slow
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Connection } from '../../../src/client/connection/connection.ts';
 import { connect, LogError, type NewJob, utf8 } from '../../../src/client/index.ts';

@@ -1,4 +1,5 @@
 /** Which jobs a leader sends to a worker without a free handler, and what it advises that worker. */
+// @module-tag slow
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { JobsLevel } from '../../../src/features/queues/jobs-level.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';

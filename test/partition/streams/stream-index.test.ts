@@ -1,4 +1,5 @@
 /** Compares the stream index with a full log scan, through truncations, trims, restarts and lost files. */
+// @module-tag slow
 import { describe, expect, test, vi } from 'vitest';
 import { MARKS, type Mark } from '../../../src/partition/streams/index-range.ts';
 import { indexOf } from '../../../src/partition/streams/opening.ts';
@@ -45,7 +46,6 @@ function batchOf(records: readonly MarkedRecord[], baseOffset: number): Uint8Arr
 describe('the index', () => {
   test.each(Array.from({ length: amount(TRIED, 500) }, (_, at) => firstSeed(0, TRIED) + at))(
     'agrees with the log after every step, seed %i',
-    { tags: 'slow' },
     async (seed) => {
       const below = randomBelow(seed);
       const disk = new MemoryDisk();
@@ -184,7 +184,7 @@ describe('the index', () => {
   );
 });
 
-test('a long stream has its records counted, its markers listed and its end found', { tags: 'slow' }, async () => {
+test('a long stream has its records counted, its markers listed and its end found', async () => {
   const disk = new MemoryDisk();
   await disk.makeDirectory('/log');
   const [span, records, everyMarker] = [16_384, 40_000, 5_000];
@@ -313,9 +313,7 @@ describe('a deletion in files that are merged after the stream was forgotten', (
 });
 
 describe('a list of streams', () => {
-  test('returns each stream once, and scans the table once for many pages', {
-    tags: 'slow',
-  }, async () => {
+  test('returns each stream once, and scans the table once for many pages', async () => {
     const disk = new MemoryDisk();
     await disk.makeDirectory('/log');
     const below = randomBelow(3);
@@ -353,7 +351,7 @@ describe('a list of streams', () => {
     await index.close();
   });
 
-  test('is not affected by records appended after it began', { tags: 'slow' }, async () => {
+  test('is not affected by records appended after it began', async () => {
     const disk = new MemoryDisk();
     await disk.makeDirectory('/log');
     const below = randomBelow(5);
@@ -385,7 +383,7 @@ describe('a list of streams', () => {
   });
 });
 
-test('positions stay in memory until the disk has space for the index files', { tags: 'slow' }, async () => {
+test('positions stay in memory until the disk has space for the index files', async () => {
   const disk = new MemoryDisk({ capacityBytes: 24 * 65_536 });
   await disk.makeDirectory('/log');
   const batches = Array.from({ length: 16 }, (_, at) =>

@@ -1,4 +1,5 @@
 /** Seeded properties of all that parses a client's bytes: valid input survives, and any other is refused cleanly. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { assignedTopics, encodeAssignment, subscribedTopics } from '../../../src/features/groups/consumer-protocol.ts';
 import { CODECS, decompress } from '../../../src/protocol/decompress.ts';

@@ -1,4 +1,5 @@
 /** Packed segments in a log that is in use. */
+// @module-tag slow
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import {

@@ -1,4 +1,5 @@
 /** Dead letters through the operations of the broker, on simulated nodes. */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import { utf8 } from '../../../../src/client/index.ts';
 import { testBroker } from '../../../../src/testing/index.ts';
@@ -41,9 +42,7 @@ describe('a rejected record', () => {
     expect(headersOf(letters[1]!).map(([key]) => key)).toEqual(['h', 'logdrive-dead']);
   });
 
-  test('arrives also when its queue is deleted at once, and the name is free after that', {
-    tags: 'slow',
-  }, async () => {
+  test('arrives also when its queue is deleted at once, and the name is free after that', async () => {
     const cluster = await started(THREE);
     await createQueue(cluster, 1, { deadLetters: 'letters' });
     await appendTo(cluster, 'mails', valuesFrom(0, 3));
@@ -125,7 +124,7 @@ describe('a dead letter that is sent back', () => {
     expect((await refused({ queue: 'none' })).message).toBe('Queue "none" has no dead letters.');
   });
 
-  test('comes once, even when the leader ends on the way', { tags: 'slow' }, async () => {
+  test('comes once, even when the leader ends on the way', async () => {
     const cluster = await started(THREE);
     await createQueue(cluster);
     await appendTo(cluster, 'mails', valuesFrom(0, 40));
@@ -148,7 +147,7 @@ describe('a dead letter that is sent back', () => {
     expect(await rejectAll(cluster)).toBe(0);
   });
 
-  test('is dead as long as its letter is there', { tags: 'slow' }, async () => {
+  test('is dead as long as its letter is there', async () => {
     const cluster = await started(THREE);
     await createQueue(cluster);
     await appendTo(cluster, 'mails', valuesFrom(0, 3));
@@ -166,9 +165,7 @@ describe('a dead letter that is sent back', () => {
     expect(await dead()).toEqual([]);
   });
 
-  test('is a job again under its id, and can be rejected again, also if its topic has lost the record', {
-    tags: 'slow',
-  }, async () => {
+  test('is a job again under its id, and can be rejected again, also if its topic has lost the record', async () => {
     const cluster = await started(THREE);
     await createQueue(cluster);
     await appendTo(cluster, 'mails', valuesFrom(0, 3));

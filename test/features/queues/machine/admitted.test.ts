@@ -1,4 +1,5 @@
 /** The options and names of a partition's jobs, in the state machine. */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../../../src/base/byte-fields.ts';
 import { nameHashOf } from '../../../../src/features/queues/key-hash.ts';
@@ -404,9 +405,7 @@ test.each([1, 2, 3, 4])('names follow a model, and a restored replica stays equa
   expect(log.rows).toEqual([]);
 });
 
-test('without retention, the oldest replaced jobs are forgotten once every queue has passed them', {
-  tags: 'slow',
-}, () => {
+test('without retention, the oldest replaced jobs are forgotten once every queue has passed them', () => {
   const log = new Log('send', 'slow');
   const runs = 1_000_010;
   const before = 2 * runs;
@@ -432,7 +431,7 @@ describe('the table', () => {
     return writer.finish();
   };
 
-  test('follows a map while it grows and shrinks, and leaves a frozen copy alone', { tags: 'slow' }, () => {
+  test('follows a map while it grows and shrinks, and leaves a frozen copy alone', () => {
     const random = new Prng(7);
     // Many hashes share their shard and their tag.
     const nameOf = (offset: number): NameHash => [offset % 3, Math.imul(offset >> 4, 0x9e3779b1) >>> 0, 0, offset];

@@ -1,3 +1,4 @@
+// @module-tag slow
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { ByteReader, ByteWriter } from '../../../../src/base/byte-fields.ts';
@@ -62,9 +63,7 @@ test('a trim of many gaps does not rewrite a block for each of them', () => {
   expect([dropped.length, unknownBelow, queue.takeTrimmed()]).toEqual([DROPPED_RANGES_MAX, 19_999, gaps]);
 });
 
-test('the gaps of a key that has been blocked for a million jobs take a bit per record in a snapshot', {
-  tags: 'slow',
-}, () => {
+test('the gaps of a key that has been blocked for a million jobs take a bit per record in a snapshot', () => {
   const set = new OffsetSet();
   set.addAll(Array.from({ length: 1_000_000 }, (_, at) => ({ first: 2 * at + 1, last: 2 * at + 1 })));
   const writer = new ByteWriter();
