@@ -199,24 +199,20 @@ describe('a worker', () => {
     expect(reports.sort()).toEqual([ids[0], 'completed']);
   });
 
-  test.each([false, true])(
-    'reports a job that is back after a lost lease, once (election: %s)',
-    SLOW,
-    async (elects) => {
-      const { broker, queue, ids, handler, started } = await scene(1, { holdMs: 1_000 }, 3);
-      const dying = broker.client();
-      (await dying.queue<number>('videos')).work(handler);
-      await started(1);
-      await dying.close();
-      await eventually(async () => (await queue.counts()).waiting === 1, { what: 'the end of the lease' });
-      if (elects) await broker.kill('leader', 'videos');
-      const events: string[] = [];
-      const retryOnce = (job: Job<number, string>): unknown => events.push('run') === 2 && job.retry();
-      queue.work(retryOnce, { onStalled: ({ id }) => events.push(id) });
-      await queue.result(ids[0]!);
-      expect(events).toEqual([ids[0], 'run', 'run']);
-    },
-  );
+  test.each([false, true])('reports a job that is back after a lost lease, once (election: %s)', async (elects) => {
+    const { broker, queue, ids, handler, started } = await scene(1, { holdMs: 1_000 }, 3);
+    const dying = broker.client();
+    (await dying.queue<number>('videos')).work(handler);
+    await started(1);
+    await dying.close();
+    await eventually(async () => (await queue.counts()).waiting === 1, { what: 'the end of the lease' });
+    if (elects) await broker.kill('leader', 'videos');
+    const events: string[] = [];
+    const retryOnce = (job: Job<number, string>): unknown => events.push('run') === 2 && job.retry();
+    queue.work(retryOnce, { onStalled: ({ id }) => events.push(id) });
+    await queue.result(ids[0]!);
+    expect(events).toEqual([ids[0], 'run', 'run']);
+  });
 });
 
 test.each([true, false])('a worker paused from its start keeps its queue (known: %s)', async (isKnown) => {
