@@ -147,13 +147,12 @@ function statusWithState(topic: string): Promise<readonly object[]> {
 
 test('is equal to its source, however often the mirror is killed, and with a second one that takes over', async () => {
   await source!.admin.createTopic({ name: 'killed' });
-  let [isOver, isCopying] = [false, (): boolean => false];
+  let isOver = false;
   const writing = (async () => {
     const producer = source!.topic('killed', utf8).producer({ maxBatchRecords: 7 });
     for (let at = 0; !isOver; at += 1) {
       await producer.send({ key: `k${at % 10}`, value: `v${at}`, headers: { at: String(at) } });
-      // Each mirror waits a second for the lock of the killed one. A short backlog is enough for that time.
-      if (at % 50 === 0) await sleep(isCopying() ? 1 : 100);
+      if (at % 50 === 0) await sleep(1);
     }
     await producer.close();
   })();
@@ -163,8 +162,7 @@ test('is equal to its source, however often the mirror is killed, and with a sec
   };
   for (let at = 0; at < 5; at += 1) {
     const before = await tail();
-    await using mirror = new QuickMirror('killed');
-    isCopying = () => mirror.log.includes('copying from');
+    await using _mirror = new QuickMirror('killed');
     await eventually(async () => (await tail()) > before, { what: 'the next records' });
     await sleep(at * 7);
   }
