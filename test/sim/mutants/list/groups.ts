@@ -39,6 +39,30 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    id: 'saves-not-fenced',
+    mistake: 'A consumer can save positions of a partition that it has lost.',
+    edits: [
+      {
+        file: COORDINATOR,
+        from: 'known.owner !== consumer || known.grant !== grant',
+        to: 'known.owner === undefined && grant < 0',
+      },
+    ],
+    alone: ['groups'],
+  },
+  {
+    id: 'unhandled-saved',
+    mistake: 'A save includes the record that the application still works on.',
+    edits: [
+      {
+        file: OWNED,
+        from: 'if (reader === this.reader && handled !== undefined && offset < handled) handled = offset;',
+        to: 'if (reader === this.reader && handled === undefined) handled = offset;',
+      },
+    ],
+    alone: ['groups'],
+  },
 ];
 
 /** Those that a test finds. */
@@ -87,29 +111,5 @@ export const TESTED_GROUP_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A client relies on its jobs, locks and partitions although no node has confirmed them for a session.',
     test: 'test/client/groups/lock.test.ts',
     edits: [{ file: 'src/client/session.ts', from: 'const SAFE_SHARE = 0.9;', to: 'const SAFE_SHARE = 5;' }],
-  },
-  {
-    id: 'saves-not-fenced',
-    mistake: 'A consumer can save positions of a partition that it has lost.',
-    edits: [
-      {
-        file: COORDINATOR,
-        from: 'known.owner !== consumer || known.grant !== grant',
-        to: 'known.owner === undefined && grant < 0',
-      },
-    ],
-    test: 'test/features/groups/machine/coordinator.test.ts',
-  },
-  {
-    id: 'unhandled-saved',
-    mistake: 'A save includes the record that the application still works on.',
-    edits: [
-      {
-        file: OWNED,
-        from: 'if (reader === this.reader && handled !== undefined && offset < handled) handled = offset;',
-        to: 'if (reader === this.reader && handled === undefined) handled = offset;',
-      },
-    ],
-    test: 'test/client/groups/group-subscription.test.ts',
   },
 ];

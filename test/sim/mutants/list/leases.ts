@@ -23,6 +23,29 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     edits: [{ file: LEADER, from: "jobs.intent.kind === 'surplus'", to: 'false' }],
     alone: ['prioritized-worker'],
   },
+  {
+    id: 'deferred-ack-not-stored',
+    mistake: 'An acknowledgment that has waited for the next job is confirmed, but never proposed.',
+    edits: [
+      { file: LEADER, from: 'this.#settle(request, poll.settings,', to: 'this.#settle({ settle: [] }, poll.settings,' },
+    ],
+    alone: ['queues'],
+  },
+  {
+    id: 'lease-follows-the-setting',
+    mistake: 'A lower `holdMs` shortens the leases that workers already have.',
+    edits: [
+      { file: LEASES, from: 'Math.max(worker.untilMs, nowMs + settings.holdMs)', to: 'nowMs' },
+      { file: LEASES, from: 'isSilent(worker.untilMs, 0, nowMs)', to: 'isSilent(worker.untilMs, holdMs, nowMs)' },
+    ],
+    alone: ['worker-leases'],
+  },
+  {
+    id: 'unlisted-job-always-resent',
+    mistake: 'A worker that restarts under its name gets its jobs again, and no delivery is counted.',
+    edits: [{ file: LEASES, from: 'mayResend === true || !this.#hasLevel', to: 'true' }],
+    alone: ['worker-leases'],
+  },
 ];
 
 export const TESTED_LEASE_MUTANTS: readonly TestedMutant[] = [
@@ -37,29 +60,6 @@ export const TESTED_LEASE_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A lease that joins the round of an append also covers the next offset, which has no record yet.',
     edits: [{ file: 'src/features/queues/leader/dispatch/dispatcher.ts', from: 'wake(tail);', to: 'wake(tail + 1);' }],
     test: 'test/features/queues/rounds.test.ts',
-  },
-  {
-    id: 'unlisted-job-always-resent',
-    mistake: 'A worker that restarts under its name gets its jobs again, and no delivery is counted.',
-    edits: [{ file: LEASES, from: 'mayResend === true || !this.#hasLevel', to: 'true' }],
-    test: 'test/features/queues/leases.test.ts',
-  },
-  {
-    id: 'deferred-ack-not-stored',
-    mistake: 'An acknowledgment that has waited for the next job is confirmed, but never proposed.',
-    edits: [
-      { file: LEADER, from: 'this.#settle(request, poll.settings,', to: 'this.#settle({ settle: [] }, poll.settings,' },
-    ],
-    test: 'test/features/queues/rounds.test.ts',
-  },
-  {
-    id: 'lease-follows-the-setting',
-    mistake: 'A lower `holdMs` shortens the leases that workers already have.',
-    edits: [
-      { file: LEASES, from: 'Math.max(worker.untilMs, nowMs + settings.holdMs)', to: 'nowMs' },
-      { file: LEASES, from: 'isSilent(worker.untilMs, 0, nowMs)', to: 'isSilent(worker.untilMs, holdMs, nowMs)' },
-    ],
-    test: 'test/features/queues/leases.test.ts',
   },
   {
     id: 'lease-duration-forgotten',

@@ -75,6 +75,12 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     edits: [{ file: PRIORITIES, from: 'tier.credit + 1 : 0', to: '0 : 0' }],
   },
   ...LEASE_MUTANTS,
+  {
+    id: 'redriven-out-of-order',
+    mistake: 'A redriven job does not join the order of its key, so later jobs overtake it.',
+    edits: [{ file: KEYED, from: 'this.#inherited.inherit(offset, job.keyHash);', to: 'void job;' }],
+    alone: ['job-options'],
+  },
 ];
 
 export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
@@ -133,12 +139,6 @@ export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
     edits: [{ file: QUEUE, from: 'this.removed.add(job);', to: 'void job;' }],
   },
   ...TESTED_LEASE_MUTANTS,
-  {
-    id: 'redriven-out-of-order',
-    mistake: 'A redriven job does not join the order of its key, so later jobs overtake it.',
-    edits: [{ file: KEYED, from: 'this.#inherited.inherit(offset, job.keyHash);', to: 'void job;' }],
-    test: 'test/features/queues/keys.test.ts',
-  },
   {
     id: 'settled-under-any-grant',
     mistake: 'A worker can settle a job that it has lost.',
