@@ -34,6 +34,6 @@ test.runIf(hasReleased)('nodes can go back to 0.4.0 until `cluster upgrade`', as
   for (const id of ['n2', 'n3']) await restart(id);
   await untilHeading(/level 10, .* is available: run `logdrive cluster upgrade`/);
   await eventually(async () => (await logdrive(words('upgrade'))).code === 0, { what: 'the upgrade' });
-  await untilHeading(/feature level 14, seen by n\d$/);
+  await untilHeading(/feature level 15, seen by n\d$/);
   expect((await orders.read({ level: 'linearizable' })).records).toMatchObject([{ value: 'kept' }]);
 });
