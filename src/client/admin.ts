@@ -117,6 +117,11 @@ interface AdminCallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+interface RunOptions extends AdminCallOptions {
+  /** The record batches that follow the request, for the operations that accept them. */
+  readonly payload?: readonly Uint8Array[];
+}
+
 export interface BalanceOptions extends AdminCallOptions {
   /** Rate limit of each sending node, at least 1 MiB. Default: its `raft.snapshotBytesPerSecond`. */
   readonly bytesPerSecond?: number;
@@ -609,11 +614,7 @@ export interface Admin {
   /** Returns the cluster's problems, the state of each node, and the busiest topics and queues. */
   overview(options?: OverviewOptions): Promise<Overview>;
   /** Runs an operation of the HTTP API by its name, for tools that need one without a method here. */
-  run<Name extends OperationName>(
-    name: Name,
-    fields: FieldsOf<Name>,
-    options?: AdminCallOptions,
-  ): Promise<ResultOf<Name>>;
+  run<Name extends OperationName>(name: Name, fields: FieldsOf<Name>, options?: RunOptions): Promise<ResultOf<Name>>;
 }
 
 export type {
@@ -1310,10 +1311,10 @@ export class ClientAdmin implements Admin {
   async run<Name extends OperationName>(
     name: Name,
     fields: FieldsOf<Name>,
-    options?: AdminCallOptions,
+    options?: RunOptions,
   ): Promise<ResultOf<Name>> {
     if (!isOperation(name)) throw new LogError('INVALID', `There is no operation "${name}".`);
-    return await this.#run(name, fields, options);
+    return await this.#run(name, fields, options, { ...CALL_OPTIONS, payload: true });
   }
 
   async overview(options: OverviewOptions = {}): Promise<Overview> {
@@ -1345,9 +1346,10 @@ export class ClientAdmin implements Admin {
   async #run<Name extends OperationName>(
     name: Name,
     fields: FieldsOf<Name>,
-    options: AdminCallOptions = {},
+    options: RunOptions = {},
+    known: OptionNames<AdminCallOptions> | OptionNames<RunOptions> = CALL_OPTIONS,
   ): Promise<ResultOf<Name>> {
-    checkOptions(`${name}()`, options, CALL_OPTIONS);
+    checkOptions<AdminCallOptions>(`${name}()`, options, known);
     if ('topic' in fields) checkName(readTopicNameProblem(fields.topic as string));
     return await this.#requests.run(name, checkedFields(name, fields), options);
   }

@@ -75,6 +75,7 @@ function whatFailed(failure: Failure): string {
   if (failure.kind === 'schedule-failed') return `A run of schedule "${failure.schedule}" failed`;
   if (failure.kind === 'check-failed') return `A check of outbox "${failure.outbox}" failed`;
   if (failure.kind === 'undecodable') {
+    if (failure.isReference) return `A record is too large for "${failure.parkedIn}", so only its offset was parked`;
     return failure.parkedIn === undefined ? 'A record was skipped' : `A record was parked in "${failure.parkedIn}"`;
   }
   const of = `of queue "${failure.queue}" of topic "${failure.topic}"`;

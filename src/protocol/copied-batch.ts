@@ -26,7 +26,7 @@ export const GAP_OFFSETS_MAX: number = 2 ** 31 - 1;
 /** A copy ends at or below this offset, which leaves as many again for appends after its promotion. */
 const COPY_END_MAX = 2 ** 52;
 const COUNT_AT = BATCH_OVERHEAD_BYTES - 4;
-/** Size limit of a bundle. `limits.batchBytesMax` applies to each of its batches. */
+/** Size limit of a bundle. A single batch may be larger. */
 export const BUNDLE_BYTES_MAX: number = 64 * 1024;
 
 /** The header of one batch, or a summary of a bundle: the size, records and offsets of all its batches. */

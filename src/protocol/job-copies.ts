@@ -23,6 +23,8 @@ export interface ExportedParcel {
   readonly id: number;
   /** Concatenated record batches, if they were requested. */
   readonly batches?: string | undefined;
+  /** The size of the whole parcel, if `batches` has only the chunk from `batchFrom` on. */
+  readonly bytes?: number | undefined;
 }
 
 /** The next parcels of a partition in ascending order. The list is empty after the last one. */

@@ -15,6 +15,10 @@ export const TIME_MS_MAX = 8_640_000_000_000_000;
 export const RECORD_BYTES_MAX: number = 1 * MiB;
 /** One encoded record batch, by default. */
 export const BATCH_BYTES_MAX: number = 4 * MiB;
+/** One batch in a log. A dead letter or a renamed copy of a largest batch has longer headers than its original. */
+export const STORED_BATCH_BYTES_MAX: number = BATCH_BYTES_MAX + 32 * KiB;
+/** What an export with `batchFrom` returns at once. In base64, a largest batch exceeds a response. */
+export const EXPORT_CHUNK_BYTES: number = 2 * MiB;
 /** Records in one batch: bounds what decoding one batch can allocate. */
 export const BATCH_RECORDS_MAX = 100_000;
 export const RECORD_HEADERS_MAX = 64;
@@ -141,6 +145,7 @@ export const PRODUCERS_MAX = 100_000;
 
 assert(RECORD_BYTES_MAX <= BATCH_BYTES_MAX, 'a largest record fits in a batch');
 assert(FRAME_BYTES_MAX > BATCH_BYTES_MAX + FRAME_HEADER_BYTES_MAX, 'a largest batch fits in a frame');
+assert(FRAME_BYTES_MAX > STORED_BATCH_BYTES_MAX + FRAME_HEADER_BYTES_MAX / 2, 'a largest stored batch fits in a frame');
 assert(
   REQUEST_HEADER_BYTES_MAX > GROUP_PARTITIONS_MAX * TOPIC_NAME_BYTES_MAX,
   'a request names all partitions of a consumer',

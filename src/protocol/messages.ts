@@ -192,7 +192,7 @@ export const MESSAGES = {
       failure: [1, 'failure'],
     },
   },
-  // Exactly one field of body is set. Only the operation commitBatch may have a payload.
+  // Exactly one field of body is set. Only commitBatch, importParcel and importLater may have a payload.
   request: {
     frame: { number: 16, sender: 'client', channel: 'connection', payload: 'optional' },
     fields: {

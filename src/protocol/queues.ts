@@ -116,7 +116,7 @@ export interface DeadLetter {
   readonly queue: string;
   /**
    * Why the dead letter has no key and no value: the record was trimmed before it could be moved, its batch is
-   * malformed, or it leaves no room for this header.
+   * malformed, or it is too large with this header.
    */
   readonly missing?: 'trimmed' | 'malformed' | 'too large' | undefined;
   /** The key of the record is the name of its job. */

@@ -17,6 +17,7 @@ import {
   type Topic,
   utf8,
 } from '../../src/index.ts';
+import { crc32cPortable, encodeRecordBatch } from '../../src/protocol/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { examplesOf, runExample } from './support/document-examples.ts';
 
@@ -187,9 +188,13 @@ describe('the example under', () => {
     };
     await client.admin.createTopic({ name: 'orders.failed' });
     await client.topic('orders', utf8).append({ key: 'a tombstone, which also fails', value: '' });
-    const failed = client.topic('orders.failed', json<Order>());
+    const large = { value: Buffer.from(JSON.stringify({ id: 2, rows: 'x'.repeat(1024 * 1024) })) };
+    const appender = await orders.batchAppender(0);
+    const offset = await appender.append(encodeRecordBatch([large], { nowMs: 0, crc32c: crc32cPortable }), 1);
+    const reference = JSON.stringify({ topic: 'orders', partition: 0, offset });
     await example('Giving up on a record', { handle }, async () => {
-      return handled.length === 5 && (await failed.tail()).offset === 2;
+      const { records } = await client.topic('orders.failed', utf8).read();
+      return handled.length === 5 && records.length === 3 && records.some(({ value }) => value === reference);
     });
     expect(handled.sort()).toEqual([0, 1, 3, 4, 5]);
   });

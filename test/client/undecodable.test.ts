@@ -13,6 +13,7 @@ import {
 } from '../../src/client/index.ts';
 import { TimeSlicer } from '../../src/client/time-slicer.ts';
 import { ClientTopic } from '../../src/client/topic.ts';
+import { crc32cPortable, encodeRecordBatch } from '../../src/protocol/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { connect, shareBroker } from './support/shared-broker.ts';
 
@@ -173,6 +174,28 @@ test('a record at the size limit is parked without its origin', async () => {
   await client.topic(name, utf8).append({ value: '{'.repeat(1024 * 1024 - 20) });
   expect(await listOf(LOOPS.records(topic.subscribe({ to: 'tail', onUndecodable: { parkIn } })))).toEqual([]);
   expect((await parked()).map(({ value, headers }) => [value.length, headers])).toEqual([[1024 * 1024 - 20, []]]);
+});
+
+const LARGE = Buffer.alloc(1024 * 1024 + 1, '{');
+const SMALL = Buffer.from('{');
+
+test.each([
+  ['value', { key: SMALL, value: LARGE }, '{'],
+  ['key', { key: LARGE, value: SMALL }, undefined],
+  ['list of headers', { key: SMALL, value: SMALL, headers: Array(65).fill({ key: 'h', value: SMALL }) }, '{'],
+])('a record whose %s exceeds the limit of an append is parked as a reference', async (_, record, key) => {
+  const { client, topic, name, parkIn, parked, events } = await scene([]);
+  const appender = await topic.batchAppender(0);
+  await appender.append(encodeRecordBatch([record], { nowMs: 0, crc32c: crc32cPortable, isStored: true }), 1);
+  await client.topic(name, utf8).append({ value: '1' });
+  expect(await listOf(LOOPS.records(topic.subscribe({ to: 'tail', onUndecodable: { parkIn } })))).toEqual([1]);
+  const place = { topic: name, partition: 0, offset: 0 };
+  const [copy, ...others] = await parked();
+  expect([copy!.key, JSON.parse(copy!.value), others]).toEqual([key ?? `${name}/0/0`, place, []]);
+  expect(copy!.headers.map(({ key, value }) => [key, JSON.parse(Buffer.from(value).toString())])).toEqual([
+    ['logdrive-parked', { ...place, missing: 'too large' }],
+  ]);
+  expect(events).toMatchObject([{ ...place, parkedIn: parkIn, isReference: true }]);
 });
 
 test.each([null, 'park', {}, { parkIn: 'orders' }, { parkIn: 'a b' }, { parkIn: 'x', to: 1 }])(

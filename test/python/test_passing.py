@@ -59,6 +59,26 @@ def test_a_group_parks_them_also_through_an_outage(client, topic, monkeypatch):
     assert origin == {"topic": topic, "partition": 0, "offset": 2, "group": topic}
 
 
+@pytest.mark.parametrize("is_key_refused", [False, True])
+def test_a_record_that_is_too_large_is_parked_as_a_reference(client, monkeypatch, caplog, is_key_refused):
+    topic, parked, append = create_topic(client), create_topic(client), _topics.Topics.append_encoded
+    client.append_batch(topic, [b"{", 1], key="k")
+
+    # HTTP stores no record above its own limit, so the record grows on its way to the node.
+    async def enlarge(self, target, key, fields):
+        is_large = "valueBase64" in fields or (is_key_refused and key == "k")
+        headers = [*fields["headers"], {"key": "padding", "value": "x" * 2**20}]
+        return await append(self, target, key, fields | {"headers": headers} if is_large else fields)
+
+    monkeypatch.setattr(_topics.Topics, "append_encoded", enlarge)
+    assert values(client.read(topic, on_undecodable=ParkIn(parked))) == [1]
+    [copy] = client.read(parked)
+    place = {"topic": topic, "partition": 0, "offset": 0}
+    assert (copy.key, copy.value) == (f"{topic}/0/0" if is_key_refused else "k", place)
+    assert json.loads(copy.headers["logdrive-parked"]) == place | {"missing": "too large"}
+    assert f"Parked only the offset of {topic}/0 at 0" in caplog.text
+
+
 def test_a_reader_stays_at_a_record_that_it_cannot_park(client, topic):
     option = {"on_undecodable": ParkIn(f"{topic}-parked")}
     with fails_with("TOPIC_NOT_FOUND"):

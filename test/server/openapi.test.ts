@@ -54,6 +54,7 @@ test('a node serves the document without checking a token', async () => {
 /** Listing these would break the callers of generated Java clients (test/releases/openapi.test.ts). */
 const UNLISTED: Record<string, string[]> = {
   describeTopic: ['settings'],
+  exportParcels: ['batchFrom'],
   listTopics: ['settings'],
   promoteTopic: ['settings'],
   readRecords: ['nulls'],

@@ -69,6 +69,8 @@ export type ClientEvent =
       readonly partition: number;
       readonly offset: number;
       readonly parkedIn: string | undefined;
+      /** The record did not fit into `parkedIn`, which has only its topic, partition and offset. */
+      readonly isReference?: true;
       readonly error: LogError;
     }
   /** A worker takes no more jobs, because of `error`. */

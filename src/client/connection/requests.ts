@@ -39,7 +39,7 @@ export interface RequestOptions {
   readonly urgency?: 'awaited' | 'background';
   /** To this caller the request is idempotent, whatever the table of operations says. */
   readonly isRepeatable?: boolean;
-  /** The record batches of `commitBatch`. */
+  /** The record batches that follow the request. */
   readonly payload?: readonly Uint8Array[];
 }
 

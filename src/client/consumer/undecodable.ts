@@ -3,6 +3,8 @@
  *
  * No parked record is lost, whatever is killed: the subscription's position passes a record only after the append of
  * its copy was acknowledged. If the process dies in between, the next reader parks the record again.
+ *
+ * A stored record may exceed the limits of an append. It is then parked as a reference, so that it blocks no reader.
  */
 import { sleep } from '../../base/sleep.ts';
 import {
@@ -18,6 +20,7 @@ import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { checkOptions } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { Failures } from '../failures.ts';
+import { utf8 } from '../records/codec.ts';
 import type { UndecodableRecord } from '../records/decode.ts';
 import type { NewRecord } from '../records/record.ts';
 import type { ReaderHost } from './partition-reader.ts';
@@ -50,9 +53,11 @@ export function passOverFor(
   const parkedIn = onUndecodable === 'skip' ? undefined : checkedTarget(onUndecodable, topic);
   return async ({ record, error }, partition, isWanted) => {
     const origin = { topic, partition, offset: record.offset };
-    const isPassed =
-      parkedIn === undefined ? isWanted() : await park(host, parkedIn, record, { ...origin, group }, isWanted);
-    if (isPassed) host.failures.report({ kind: 'undecodable', ...origin, parkedIn, error });
+    const parked =
+      parkedIn === undefined ? undefined : await park(host, parkedIn, record, { ...origin, group }, isWanted);
+    if (parkedIn === undefined ? !isWanted() : parked === undefined) return;
+    const note = parked?.isReference && { isReference: true as const };
+    host.failures.report({ kind: 'undecodable', ...origin, parkedIn, ...note, error });
   };
 }
 
@@ -67,35 +72,54 @@ function checkedTarget(option: { readonly parkIn: string }, source: string): str
   return parkIn;
 }
 
-/** Like reading, this waits out an outage. @returns false if the record was no longer wanted. */
+interface Origin {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+  readonly group?: string | undefined;
+}
+
+interface Copy {
+  readonly record: NewRecord<Uint8Array>;
+  readonly isReference?: true;
+}
+
+/** The forms in which a record can be parked. Each is tried if the previous one is too large. */
+function copiesOf({ key, value, headers }: DecodedRecord, origin: Origin): Copy[] {
+  const { topic, partition, offset } = origin;
+  const own = producerHeaders(headers).filter((header) => header.key !== MARKER_HEADER);
+  const whole = [[...own, { key: PARKED_HEADER, value: JSON.stringify(origin) }], own]
+    .filter(({ length }) => length <= RECORD_HEADERS_MAX)
+    .map((kept): Copy => ({ record: { key, value, headers: kept } }));
+  // In a compacted topic, a record needs a key, and an empty value would delete that key.
+  const reference = {
+    value: utf8.encodeValue(JSON.stringify({ topic, partition, offset })),
+    headers: [{ key: PARKED_HEADER, value: JSON.stringify({ ...origin, missing: 'too large' }) }],
+  };
+  const keys = [key, utf8.encodeValue(`${topic}/${partition}/${offset}`)];
+  return [...whole, ...keys.map((kept): Copy => ({ record: { key: kept, ...reference }, isReference: true }))];
+}
+
+/** Like reading, this waits out an outage. @returns undefined if the record was no longer wanted. */
 async function park(
   host: ParkingHost,
   target: string,
   record: DecodedRecord,
-  origin: {
-    readonly topic: string;
-    readonly partition: number;
-    readonly offset: number;
-    readonly group?: string | undefined;
-  },
+  origin: Origin,
   isWanted: () => boolean,
-): Promise<boolean> {
+): Promise<Copy | undefined> {
   const { platform, settings, hub } = host;
   const { topic, partition, offset } = origin;
   const backoff = new Backoff(platform.random, settings.backoff);
   const sinceMs = platform.clock.monotonicMs();
-  const own = producerHeaders(record.headers).filter(({ key }) => key !== MARKER_HEADER);
-  let headers = [...own, { key: PARKED_HEADER, value: JSON.stringify(origin) }];
-  if (headers.length > RECORD_HEADERS_MAX) headers = own;
+  const copies = copiesOf(record, origin);
   while (isWanted()) {
-    const copy: NewRecord<Uint8Array> = { key: record.key, value: record.value, headers };
     try {
-      await host.appendBytes(target, copy);
-      return true;
+      await host.appendBytes(target, copies[0]!.record);
+      return copies[0];
     } catch (caught) {
       const error = asLogError(caught);
-      // A record at the size limit has no room for its origin.
-      if (error.code === 'TOO_LARGE' && headers !== own) headers = own;
+      if (error.code === 'TOO_LARGE' && copies.length > 1) copies.shift();
       else if (error.retriable && settings.retries) {
         hub.emit({ kind: 'waiting', topic, partition, waitedMs: platform.clock.monotonicMs() - sinceMs, error });
         await sleep(platform.timers, retryDelayMs(backoff, error, settings));
@@ -105,5 +129,5 @@ async function park(
       }
     }
   }
-  return false;
+  return undefined;
 }

@@ -18,8 +18,8 @@ import type { CatalogPartition, CatalogTopic } from '../../machines/index.ts';
 import type { InternalTopic } from '../../node/index.ts';
 import { ROUTING_LEVEL } from '../../protocol/feature-level.ts';
 import {
-  BATCH_BYTES_MAX,
   decodeRecords,
+  EXPORT_CHUNK_BYTES,
   FIELD_CHECKS,
   type FieldsOf,
   type Handlers,
@@ -33,6 +33,7 @@ import {
   OUTBOX_OPERATIONS,
   objectOf,
   parseLaterId,
+  STORED_BATCH_BYTES_MAX,
 } from '../../protocol/index.ts';
 import { LATER_CALLS, type LaterCalls } from './calls.ts';
 import { expectTargetsExist } from './deleted-targets.ts';
@@ -49,8 +50,6 @@ const PAGE = 100;
 const LISTED_BYTES_MAX = 1024 * 1024;
 /** A page has at most this many characters of batches, or a single batch, so that it fits into a response. */
 const PAGE_CHARS_MAX = 3 * 1024 * 1024;
-/** With `batchFrom`, a row has at most this much of its batch. In base64, the largest batch exceeds a response. */
-const CHUNK_BYTES = BATCH_BYTES_MAX / 2;
 const CURSOR = /^(\d+)-(\d+)-(\d+)$/;
 /** The id of a committed batch in a list, and with its due time in an export. */
 const COMMITTED_ID = /^\d{1,16}@\d{1,3}(@\d{1,16})?$/;
@@ -169,7 +168,7 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     }
   }
 
-  /** The source has admitted these batches, so the limits of this cluster apply only when they are due. */
+  /** The source has admitted these batches, so the limits of this cluster do not apply. */
   async importLater(fields: FieldsOf<'importLater'>): Promise<object> {
     const { topic: name, partition, later, topicId, mirrorEpoch } = fields;
     const { routes, topics } = this.#context;
@@ -178,7 +177,7 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     const imported = later.map((given) => checkedImport(given, partition));
     if (imported.length > 0) expectWriter(route.topic, mirrorEpoch);
     for (const { batch } of imported) {
-      checkBatch(route, batch, { batchBytesMax: BATCH_BYTES_MAX }, { wasAdmitted: true });
+      checkBatch(route, batch, { batchBytesMax: STORED_BATCH_BYTES_MAX }, { wasAdmitted: true });
       decodeRecords(batch);
     }
     const timeline = timelineOf(route.topic);
@@ -360,7 +359,7 @@ async function discardBatches(
 }
 
 function base64Of(batch: Uint8Array, from: number | undefined): string {
-  return Buffer.from(from === undefined ? batch : batch.subarray(from, from + CHUNK_BYTES)).toString('base64');
+  return Buffer.from(from === undefined ? batch : batch.subarray(from, from + EXPORT_CHUNK_BYTES)).toString('base64');
 }
 
 /** The first rows whose batches fit into a page, and at least one. */

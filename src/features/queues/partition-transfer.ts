@@ -9,6 +9,7 @@ import { OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
 import {
   type AdmissionExport,
   type AdmissionSpan,
+  EXPORT_CHUNK_BYTES,
   type FieldsOf,
   integerOf,
   LogError,
@@ -47,13 +48,16 @@ export async function importAdmission(context: QueueContext, fields: FieldsOf<'i
 }
 
 export async function exportParcels(context: QueueContext, fields: FieldsOf<'exportParcels'>): Promise<ParcelExport> {
-  const { topic, partition, from = 0, batches: withBatches } = fields;
+  const { topic, partition, from = 0, batches: withBatches, batchFrom } = fields;
+  if (batchFrom !== undefined && withBatches !== true) throw new LogError('INVALID', 'batchFrom needs batches.');
   const groupId = await sourceOf(context, topic, partition);
   if (groupId === undefined) return { parcels: [] };
   const call = { groupId, parcelsFrom: from, withBatches };
   const { head, bytes } = await context.ask(groupId, 'export-parcels', call, deadlineOf(context));
-  const batches = withBatches === true ? Buffer.from(bytes).toString('base64') : undefined;
-  return { parcels: head.ids.map((id) => ({ id, batches })) };
+  const chunk = batchFrom === undefined ? bytes : bytes.subarray(batchFrom, batchFrom + EXPORT_CHUNK_BYTES);
+  const batches = withBatches === true ? Buffer.from(chunk).toString('base64') : undefined;
+  const size = batchFrom === undefined ? {} : { bytes: bytes.length };
+  return { parcels: head.ids.map((id) => ({ id, batches, ...size })) };
 }
 
 export async function importParcel(context: QueueContext, fields: FieldsOf<'importParcel'>): Promise<object> {

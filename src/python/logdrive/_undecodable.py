@@ -2,17 +2,20 @@
 
 No parked record is lost: a reader passes a record only after the append of its copy was acknowledged. If the process
 dies in between, the next reader parks the record again.
+
+A stored record may exceed the limits of an append. It is then parked as a reference, so that it blocks no reader.
 """
 
 from dataclasses import dataclass
 from typing import Literal
 
 from ._errors import LogError, check_text
-from ._records import Json, Record, copy_of, to_json
+from ._records import Json, Key, Record, copy_of, encode_record, to_json
 from ._topics import Topics
 from ._transport import logger
 
 _HEADERS_MAX = 64
+_PARKED_HEADER = "logdrive-parked"
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,6 +26,13 @@ class ParkIn:
 
 
 OnUndecodable = Literal["error", "skip"] | ParkIn
+
+
+@dataclass(frozen=True, slots=True)
+class _Copy:
+    key: Key | None
+    fields: Json
+    is_reference: bool
 
 
 class Screen:
@@ -47,29 +57,42 @@ class Screen:
             logger.warning("Skipped %s, which is not JSON.", where)
             return
         try:
-            await self._park(self._target, record)
+            is_reference = await self._park(self._target, record)
         except LogError as error:
             message = f'Could not park {where} in "{self._target}": {error.message}'
             details = {"topic": record.topic, "partition": record.partition, "offset": record.offset}
             raise LogError(error.code, message, retriable=error.retriable, details=details) from error
-        logger.warning("Parked %s, which is not JSON, in %s.", where, self._target)
+        if is_reference:
+            logger.warning("Parked only the offset of %s, which is not JSON and too large for %s.", where, self._target)
+        else:
+            logger.warning("Parked %s, which is not JSON, in %s.", where, self._target)
 
-    async def _park(self, target: str, record: Record) -> None:
-        copy = copy_of(record)
-        origin: Json = {"topic": record.topic, "partition": record.partition, "offset": record.offset}
-        if self._group is not None:
-            origin["group"] = self._group
-        if len(copy["headers"]) < _HEADERS_MAX:
-            headers = [*copy["headers"], {"key": "logdrive-parked", "value": to_json(origin)}]
+    async def _park(self, target: str, record: Record) -> bool:
+        """Return whether only a reference was parked."""
+        *preferred, smallest = self._copies_of(record)
+        for copy in preferred:
             try:
-                await self._topics.append_encoded(target, record.key, copy | {"headers": headers})
+                await self._topics.append_encoded(target, copy.key, copy.fields)
             except LogError as error:
-                # A record at the size limit has no room for its origin.
                 if error.code != "TOO_LARGE":
                     raise
             else:
-                return
-        await self._topics.append_encoded(target, record.key, copy)
+                return copy.is_reference
+        await self._topics.append_encoded(target, smallest.key, smallest.fields)
+        return smallest.is_reference
+
+    def _copies_of(self, record: Record) -> list[_Copy]:
+        """Return the forms in which a record can be parked. Each is tried if the previous one is too large."""
+        place: Json = {"topic": record.topic, "partition": record.partition, "offset": record.offset}
+        origin = place if self._group is None else place | {"group": self._group}
+        copy = copy_of(record)
+        marked = [*copy["headers"], {"key": _PARKED_HEADER, "value": to_json(origin)}]
+        fitting = [headers for headers in (marked, copy["headers"]) if len(headers) <= _HEADERS_MAX]
+        whole = [_Copy(record.key, copy | {"headers": headers}, is_reference=False) for headers in fitting]
+        # In a compacted topic, a record needs a key, and an empty value would delete that key.
+        header = {_PARKED_HEADER: to_json(origin | {"missing": "too large"})}
+        keys = (record.key, f"{record.topic}/{record.partition}/{record.offset}")
+        return whole + [_Copy(key, encode_record(place, key, header), is_reference=True) for key in keys]
 
 
 def screen_for(topics: Topics, topic: str, option: OnUndecodable, group: str | None = None) -> Screen | None:

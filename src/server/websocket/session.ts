@@ -51,6 +51,8 @@ import { Subscription, type SubscriptionHost } from './subscription.ts';
 export const HELLO_MS = 5_000;
 /** Appends waiting for their answer; their bytes have a cap of their own in the broker. */
 const APPENDS_INFLIGHT_MAX = 16_384;
+/** The operations whose requests may have a payload. */
+const WITH_PAYLOAD: readonly string[] = ['commitBatch', 'importParcel', 'importLater'];
 /** Heartbeats without a message from the client. */
 const SILENT_HEARTBEATS_MAX = 2;
 /** Heartbeats in which the client read nothing of what is queued. Enough for a link of some 100 KB/s. */
@@ -593,7 +595,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   }
 
   #onRequest({ requestId, body }: RequestMessage, payload: Uint8Array): void {
-    if (payload.length > 0 && (body.kind !== 'operation' || body.name !== 'commitBatch'))
+    if (payload.length > 0 && (body.kind !== 'operation' || !WITH_PAYLOAD.includes(body.name)))
       throw new LogError('INVALID', `${payload.length} bytes follow a request that has no payload`);
     const release = this.#pools.admit(body);
     if (typeof release !== 'function') {

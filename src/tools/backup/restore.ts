@@ -195,7 +195,8 @@ async function topicsWithEarlyDelays(restoring: Restoring, targets: readonly Tar
   const infos = new Map(targets.map(({ name, info }) => [name, info]));
   const needsNewIds = new Map<string, boolean>();
   for await (const item of itemsOf(restoring, ({ feature, topic }) => feature === DELAYED && infos.has(topic))) {
-    needsNewIds.set(item.topic, needsNewIds.get(item.topic) === true || !isImportable(item, infos.get(item.topic)!));
+    if (needsNewIds.get(item.topic) === true) continue;
+    needsNewIds.set(item.topic, !(await isImportable(client, item, infos.get(item.topic)!)));
   }
   const names = new Set<string>();
   await concurrently(needsNewIds, async ([name, isRenamed]) => {

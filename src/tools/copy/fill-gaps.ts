@@ -109,7 +109,7 @@ class GapFiller {
     if (this.#builder?.tryAdd(record, 0) !== true) {
       full = this.take();
       const bytesMax = Math.max(BATCH_BYTES, BATCH_OVERHEAD_BYTES + recordBytes(record));
-      this.#builder = new RecordBatchBuilder({ bytesMax, recordsMax: BATCH_RECORDS_MAX });
+      this.#builder = new RecordBatchBuilder({ bytesMax, recordsMax: BATCH_RECORDS_MAX, isStored: true });
       this.#builder.tryAdd(record, 0);
     }
     this.nextOffset += 1;

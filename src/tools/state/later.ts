@@ -11,7 +11,6 @@ import {
   type LaterList,
   LogError,
   partitionOfKey,
-  REQUEST_HEADER_BYTES_MAX,
   readBatchHeader,
 } from '../../protocol/index.ts';
 import { isUnknownField } from '../../protocol/refusals.ts';
@@ -23,6 +22,7 @@ import { ifSameTopic } from '../copy/same-topic.ts';
 import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';
 import type { ItemId, StateItem } from './items.ts';
+import { acceptsPayloads, asPayload, needsPayload } from './large-batches.ts';
 
 export const DELAYED = 'later';
 
@@ -43,8 +43,6 @@ interface PageFields {
 
 /** A request is closed when its batches reach this length. */
 const REQUEST_CHARS = 1024 * 1024;
-/** A larger batch does not fit into a request. */
-const BATCH_CHARS_MAX = REQUEST_HEADER_BYTES_MAX - 4 * 1024;
 
 export const laterState: FeatureState<DelayedValue> = {
   stages: ['activate'],
@@ -91,9 +89,10 @@ export function dueMsOf({ value }: StateItem): number {
 }
 
 /** Whether an import request can carry the item into the topic. Otherwise it is sent as a new batch, with a new id. */
-export function isImportable({ value }: StateItem, { timelines, partitions }: TopicInfo): boolean {
+export async function isImportable(client: Client, { value }: StateItem, topic: TopicInfo): Promise<boolean> {
   const { partition, batch } = value as DelayedValue;
-  return timelines !== undefined && partition < partitions.length && batch.length <= BATCH_CHARS_MAX;
+  if (topic.timelines === undefined || partition >= topic.partitions.length) return false;
+  return !needsPayload(batch) || (await acceptsPayloads(client));
 }
 
 /** The keys of a topic's items in due order. @throws LogError unless all of them could be listed. */
@@ -228,17 +227,15 @@ async function importTopic(context: ImportContext, topic: TopicInfo, items: read
   for (const [partition, ofPartition] of groupBy(items, ({ value }) => value.partition)) {
     // Overdue batches are delivered in the order of their import, so the requests do not overlap.
     for (const request of requestsOf(ofPartition)) {
-      if (request.every((item) => isImportable(item, topic))) {
-        const later = request.map(({ key: id, value: { dueMs, isByKey, batch } }) => ({ id, dueMs, isByKey, batch }));
-        await ifSameTopic(topic.id, (same) =>
-          client.admin.run('importLater', {
-            topic: name,
-            partition,
-            later,
-            ...same,
-            ...(mirrorEpoch && { mirrorEpoch }),
-          }),
-        );
+      // The items of a request have one partition, and a large item has a request of its own.
+      const first = request[0]!;
+      if (await isImportable(client, first, topic)) {
+        const options = needsPayload(first.value.batch) ? asPayload(first.value.batch) : undefined;
+        const later = request.map(({ key: id, value: { dueMs, isByKey, batch } }) => {
+          return { id, dueMs, isByKey, batch: options === undefined ? batch : '' };
+        });
+        const fields = { topic: name, partition, later, ...(mirrorEpoch && { mirrorEpoch }) };
+        await ifSameTopic(topic.id, (same) => client.admin.run('importLater', { ...fields, ...same }, options));
       } else {
         await concurrently(request, ({ value }) => appendWithNewId(client, topic, value));
         renamed.push(...request);

@@ -8,12 +8,15 @@
 
 import { groupBy } from '../../base/group-by.ts';
 import type { Client } from '../../client/index.ts';
-import { OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
-import { recordsOfJobs, splitBatches } from '../../protocol/index.ts';
+import { LARGE_BATCHES_LEVEL, OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
+import { type ExportedParcel, type FieldsOf, LogError, recordsOfJobs, splitBatches } from '../../protocol/index.ts';
+import { isUnknownField } from '../../protocol/refusals.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { prepareForJobs } from '../copy/job-options.ts';
+import { isRefusal } from '../copy/refusal.ts';
 import type { ExportContext, FeatureState } from './feature-state.ts';
 import type { ItemId } from './items.ts';
+import { acceptsPayloads, asPayload, needsPayload } from './large-batches.ts';
 import { QUEUES } from './queue-items.ts';
 
 export const PARCELS = 'parcels';
@@ -37,13 +40,56 @@ export const parcelsState: FeatureState<ParcelValue> = {
         // A slice may be imported before the item of the level.
         await prepareForJobs(client, topic, false, ifCopy);
         for (const { value } of ofTopic) {
-          if (value.batches !== '') await client.admin.run('importParcel', { topic, ...value, ifCopy });
+          if (value.batches !== '') await importParcel(client, { topic, ...value, ifCopy });
         }
       },
     ),
 
   renamed: (value, names) => ({ ...value, batches: names.base64Of(value.batches) }),
 };
+
+async function importParcel(client: Client, fields: FieldsOf<'importParcel'> & ParcelValue): Promise<object> {
+  const { topic, batches } = fields;
+  if (!needsPayload(batches)) return await client.admin.run('importParcel', fields);
+  if (await acceptsPayloads(client)) {
+    return await client.admin.run('importParcel', { ...fields, batches: '' }, asPayload(batches));
+  }
+  const what = `Topic "${topic}" has a waiting job above 3 MiB, which needs feature level ${LARGE_BATCHES_LEVEL}`;
+  throw new LogError('UNSUPPORTED', `${what} in the target. Run: logdrive cluster upgrade`, { details: { topic } });
+}
+
+type ParcelPlace = Pick<FieldsOf<'exportParcels'>, 'topic' | 'partition' | 'from'>;
+
+/** Reads the first parcel from an id on. A parcel that exceeds a response is read in chunks. */
+async function readParcel(admin: Client['admin'], place: ParcelPlace): Promise<ExportedParcel | undefined> {
+  try {
+    return (await admin.run('exportParcels', { ...place, batches: true })).parcels[0];
+  } catch (error) {
+    if (!isRefusal(error, 'TOO_LARGE')) throw error;
+  }
+  try {
+    return (await readInChunks(admin, place)) ?? (await readParcel(admin, place));
+  } catch (cause) {
+    if (!isUnknownField(cause, 'batchFrom')) throw cause;
+    const what = `Topic "${place.topic}" has a waiting job above 3 MiB, which nodes before 0.10.0 cannot export.`;
+    throw new LogError('TOO_LARGE', `${what} Upgrade them.`, { details: { topic: place.topic }, cause });
+  }
+}
+
+/** @returns undefined if the parcel has changed meanwhile. It can only lose records, so its size shows that. */
+async function readInChunks(admin: Client['admin'], place: ParcelPlace): Promise<ExportedParcel | undefined> {
+  const chunkAt = async (batchFrom: number): Promise<ExportedParcel | undefined> =>
+    (await admin.run('exportParcels', { ...place, batches: true, batchFrom })).parcels[0];
+  const first = await chunkAt(0);
+  if (first === undefined) return undefined;
+  let bytes = Buffer.from(first.batches!, 'base64');
+  while (bytes.length < first.bytes!) {
+    const next = await chunkAt(bytes.length);
+    if (next?.id !== first.id || next.bytes !== first.bytes) return undefined;
+    bytes = Buffer.concat([bytes, Buffer.from(next.batches!, 'base64')]);
+  }
+  return { id: first.id, batches: bytes.toString('base64') };
+}
 
 export function isParcel({ feature }: Pick<ItemId, 'feature'>): boolean {
   return feature === PARCELS;
@@ -58,7 +104,7 @@ export async function carriedOffsets({ admin }: Client, topic: string, partition
   const offsets = new Set<number>();
   if (((await admin.cluster()).featureLevel ?? 0) < OPTIONS_LEVEL) return offsets;
   for (let from = 0; ; ) {
-    const [parcel] = (await admin.run('exportParcels', { topic, partition, from, batches: true })).parcels;
+    const parcel = await readParcel(admin, { topic, partition, from });
     if (parcel === undefined) return offsets;
     for (const batch of splitBatches(Buffer.from(parcel.batches ?? '', 'base64'))) {
       for (const { offset } of recordsOfJobs(batch).records) offsets.add(offset);
@@ -84,7 +130,7 @@ export async function exportParcels(
         continue;
       }
       // If the listed parcel was freed meanwhile, this is a later one.
-      const [parcel] = (await admin.run('exportParcels', { topic, partition, from: id, batches: true })).parcels;
+      const parcel = await readParcel(admin, { topic, partition, from: id });
       if (parcel === undefined) return;
       await write([{ ...idOf(parcel.id), value: { partition, batches: parcel.batches } }]);
       from = parcel.id + 1;

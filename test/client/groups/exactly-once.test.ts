@@ -16,6 +16,7 @@ import {
   utf8,
 } from '../../../src/client/index.ts';
 import { Publisher } from '../../../src/features/transactions/publisher.ts';
+import { crc32cPortable, encodeRecordBatch } from '../../../src/protocol/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
@@ -407,7 +408,7 @@ test('the examples of the guide write each invoice, mail and failed order once',
   const stops: (() => Promise<void>)[] = [];
   const process = { once: (_: string, stop: () => Promise<void>) => stops.push(stop) };
   const invoiceOf = (order: number) => {
-    if (order === 4) throw new Error('no price');
+    if (order === 4 || typeof order !== 'number') throw new Error('no price');
     return 10 * order;
   };
   const running = runExample(first!, { connect: () => billing, json, process, invoiceOf, receiptOf: String });
@@ -415,10 +416,15 @@ test('the examples of the guide write each invoice, mail and failed order once',
   await Promise.all([stops[0]!(), running]);
   expect(await valuesOf('mails')).toEqual(['0', '1', '2']);
 
+  const large = { value: Buffer.from(JSON.stringify('x'.repeat(1024 * 1024))) };
+  await (await orders.batchAppender(0)).append(encodeRecordBatch([large], { nowMs: 0, crc32c: crc32cPortable }), 1);
   await orders.appendBatch([{ value: 4 }, { value: 5 }]);
   void runExample(givingUp!, { client, orders, invoices: client.topic('invoices', json()), json, invoiceOf });
   await eventually(async () => (await valuesOf()).length >= 4, { what: 'the last invoice', timeoutMs: 10_000 });
-  expect([await valuesOf(), await valuesOf('orders.failed')]).toEqual([[0, 10, 20, 50], [4]]);
+  expect([await valuesOf(), await valuesOf('orders.failed')]).toEqual([
+    [0, 10, 20, 50],
+    [{ topic: 'orders', partition: 0, offset: 3 }, 4],
+  ]);
 
   await runExample(testing!, { testBroker, json, expect, bill: copy });
 });

@@ -2,6 +2,8 @@
 // @module-tag slow
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { JobsLevel } from '../../../src/features/queues/jobs-level.ts';
+import type { TakenRange } from '../../../src/protocol/index.ts';
+import { append } from '../../broker/support/clients.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
 import { A, B, take, withQueue } from './workers.ts';
@@ -56,4 +58,16 @@ test('below level 7, where every loss counts, workers get no lead time and prefe
   await cluster.wait(take(cluster, A, { max: 0, settle: [{ ...taken[0]!, how: 'retry', delayMs: 0 }] }));
   const answer = await prefetch(cluster, 'n1');
   expect([answer.taken, answer.mayLead]).toMatchObject([[{ first: 1, last: 2 }], undefined]);
+});
+
+test('a resent job waits for the next request if it does not fit into a response with a new job', async () => {
+  const cluster = await withQueue(0, {}, {}, ['n1']);
+  for (const letter of 'ab') await cluster.wait(append(cluster, 'mails', [letter.repeat(2_200_000)]));
+  const lettersOf = async (held: readonly TakenRange[]) => {
+    const { taken, values } = await cluster.wait(take(cluster, A, { held }));
+    return { taken, letters: values.map((value) => value[0]) };
+  };
+  expect((await lettersOf([])).letters).toEqual(['a']);
+  const second = await lettersOf([]);
+  expect([second.letters, (await lettersOf(second.taken)).letters]).toEqual([['b'], ['a']]);
 });

@@ -132,6 +132,8 @@ function operationOf(name: protocol.OperationName, tag: string, { requests, resu
   for (const [field, type] of Object.entries(fields)) {
     // This field describes the payload of a WebSocket request.
     if (name === 'commitBatch' && field === 'outputs') continue;
+    // Only a WebSocket response needs chunks, and a released operation cannot list a later parameter.
+    if (name === 'exportParcels' && field === 'batchFrom') continue;
     const schema = narrowed[`${name}.${field}`] ?? types[type.replace('?', '')]!;
     if (http.split('/').includes(`:${field}`)) parameters.push(path(field, schema));
     else if (http.startsWith('GET '))

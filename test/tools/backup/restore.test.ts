@@ -204,7 +204,8 @@ describe('delayed records', () => {
     expect((await target.topic('reminders', utf8).read()).records.map(({ key }) => key)).toEqual(['bob', 'c', 'f']);
   });
 
-  test('are saved whatever their size, and those that exceed a request get new ids', async () => {
+  test.each([14, 15])('that exceed a request are saved, and get new ids only below level 15 (%i)', async (level) => {
+    foundClustersAt(level);
     await using scene = await Scene.start();
     const { source, target } = scene;
     const at = Date.now() + DAY_MS;
@@ -216,7 +217,8 @@ describe('delayed records', () => {
     await scene.save();
     await scene.restore();
     expect(await waiting(target)).toMatchObject([{ id: before.id }, { records: 4 }, { id: after.id }]);
-    expect(scene.lines).toContainEqual(expect.stringContaining(`such as ${id}.`));
+    expect((await waiting(target))[1]!.id === id).toBe(level === 15);
+    expect(scene.lines.join().includes(`such as ${id}.`)).toBe(level === 14);
     await scene.us.advance(DAY_MS + 60_000);
     const reminders = target.topic('reminders', utf8);
     await eventually(async () => (await reminders.tail()).offset === 6, { what: 'the records' });

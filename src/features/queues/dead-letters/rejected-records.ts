@@ -1,5 +1,6 @@
 /** The rejected records of one queue, as the source for one partition of its dead-letter topic (broker/delivery.ts). */
 
+import { groupBy } from '../../../base/group-by.ts';
 import type { AppendRequest } from '../../../broker/api.ts';
 import { clusterProducerId } from '../../../broker/cluster-producers.ts';
 import {
@@ -12,9 +13,10 @@ import {
 import { expectAppended } from '../../../broker/leader-requests.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import { crc32c } from '../../../partition/index.ts';
-import { JOBS_LEVEL, OPTIONS_LEVEL } from '../../../protocol/feature-level.ts';
+import { JOBS_LEVEL, LARGE_BATCHES_LEVEL, OPTIONS_LEVEL } from '../../../protocol/feature-level.ts';
 import {
   assert,
+  BATCH_BYTES_MAX,
   BATCH_OVERHEAD_BYTES,
   type DecodedRecord,
   encodeRecordBatch,
@@ -24,6 +26,7 @@ import {
   LogError,
   type NewRecord,
   recordBytes,
+  STORED_BATCH_BYTES_MAX,
 } from '../../../protocol/index.ts';
 import { jobSourceOf } from '../job-ids.ts';
 import { keyHashOf } from '../key-hash.ts';
@@ -39,7 +42,7 @@ import {
   REDRIVE,
   rangesOf,
 } from '../machine/index.ts';
-import { deadLetter, type Found, readRecords, redriven } from './letters.ts';
+import { deadLetter, type Found, type Missing, readRecords, redriven } from './letters.ts';
 
 /** The partition whose queues reject records. */
 export interface QueuePartition extends SenderContext {
@@ -57,8 +60,8 @@ export interface LetterBatch {
   readonly offsets: readonly number[];
   /** One letter for each offset, even if its record cannot be read, because sequence numbers count records. */
   readonly letters: readonly NewRecord[];
-  /** The offsets of the records whose letters lack key and value. */
-  readonly missing: readonly number[];
+  /** The records whose letters lack key and value. */
+  readonly missing: readonly { readonly offset: number; readonly cause: Missing }[];
 }
 
 const BATCH_RECORDS_MAX = 5_000;
@@ -141,9 +144,11 @@ export class RejectedRecords implements Source<LetterBatch> {
 
   async complete({ offsets, missing }: LetterBatch, id: BatchId, baseOffset: number | undefined): Promise<void> {
     const { env, catalog } = this.#partition;
-    if (missing.length > 0) {
-      const fields = { ...this.#logFields, records: missing.length, missing: rangesOf(missing) };
-      env.logger.warn(fields, 'records could not be read any more, and were moved without key and value');
+    for (const [cause, records] of groupBy(missing, ({ cause }) => cause)) {
+      const ranges = rangesOf(records.map(({ offset }) => offset));
+      const what = cause === 'too large' ? 'are too large for a dead letter' : 'could not be read any more';
+      const fields = { ...this.#logFields, records: records.length, missing: ranges };
+      env.logger.warn(fields, `records ${what}, and were moved without key and value`);
     }
     const batch = { queue: this.queue, target: this.#target, ...id };
     const copies = baseOffset === undefined ? [] : [{ first: baseOffset, last: baseOffset + offsets.length - 1 }];
@@ -183,7 +188,7 @@ export class RejectedRecords implements Source<LetterBatch> {
 
   /** @param bytesMax The size limit of the batch. Records beyond it are left out, except the first one. */
   async #read(queue: Queue, offsets: readonly number[], bytesMax: number): Promise<LetterBatch> {
-    const { log, batchBytesMax, readCarried, readOriginal } = this.#partition;
+    const { log, readCarried, readOriginal } = this.#partition;
     const stored: Found[] = [];
     let carriedBytes = 0;
     for (const record of await readRecords(log.reads, offsets, bytesMax)) {
@@ -199,19 +204,28 @@ export class RejectedRecords implements Source<LetterBatch> {
       }),
     );
     const letters: NewRecord[] = [];
-    const missing: number[] = [];
+    const missing: LetterBatch['missing'][number][] = [];
     let bytes = BATCH_OVERHEAD_BYTES;
     for (const [at, record] of found.entries()) {
       const offset = offsets[at]!;
       let letter = this.#letterOf(queue, offset, record);
-      const isTooLarge = BATCH_OVERHEAD_BYTES + recordBytes(letter) > batchBytesMax;
+      const isTooLarge = !this.#fits(letter);
       if (isTooLarge) letter = this.#letterOf(queue, offset, 'too large');
       bytes += recordBytes(letter);
       if (at > 0 && bytes > bytesMax) break;
       letters.push(letter);
-      if (isTooLarge || typeof record === 'string') missing.push(offset);
+      if (typeof record === 'string') missing.push({ offset, cause: record });
+      else if (isTooLarge) missing.push({ offset, cause: 'too large' });
     }
     return { offsets: offsets.slice(0, letters.length), letters, missing };
+  }
+
+  /** The record is already stored, so `limits.batchBytesMax` does not apply to its letter. */
+  #fits(letter: NewRecord): boolean {
+    const bytesMax = this.#partition.catalog().level >= LARGE_BATCHES_LEVEL ? STORED_BATCH_BYTES_MAX : BATCH_BYTES_MAX;
+    // The first size is only an upper bound, but it needs no copy.
+    if (BATCH_OVERHEAD_BYTES + recordBytes(letter) <= bytesMax) return true;
+    return encodeRecordBatch([letter], { nowMs: 0, crc32c, isStored: true }).length <= bytesMax;
   }
 
   #letterOf(queue: Queue, offset: number, found: Found): NewRecord {

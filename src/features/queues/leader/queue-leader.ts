@@ -13,6 +13,7 @@ import {
   jobCountsOf,
   LogError,
   type QueuePartitionInfo,
+  READ_BYTES_MAX,
   stepsTopicOf,
   WORKER_JOBS_MAX,
 } from '../../../protocol/index.ts';
@@ -35,6 +36,7 @@ import { isSlowRate, SlotAllocator, type Slots } from '../rate.ts';
 import { SlowSlots } from '../slow-slots.ts';
 import { StallTimer } from '../stalls.ts';
 import { deleteIfUnused } from './across-partitions.ts';
+import { bytesOf } from './carrying/parcel-writer.ts';
 import { DelayGuard } from './dispatch/delay-guard.ts';
 import { type Dispatched, Dispatcher, NOTHING, type Poll } from './dispatch/dispatcher.ts';
 import { Expiry } from './expiry.ts';
@@ -258,7 +260,7 @@ export class QueueLeader {
     // They are awaited together because several of them reject when this node loses the leadership.
     const [fenced, first] = await Promise.all([settled, dispatching, released, storing]);
     let dispatched = first ?? NOTHING;
-    const resent = await this.#dispatcher.resend(missing, bytesMax);
+    const resent = besides(dispatched, await this.#dispatcher.resend(missing, bytesMax));
     worker.unlisted.resent(resent.taken);
     // The request also waits if its missing jobs are unreadable now. Otherwise the worker would ask in a tight loop.
     const hasRoom = recordsMax > ahead && countOf(held) < WORKER_JOBS_MAX;
@@ -630,4 +632,10 @@ export class QueueLeader {
     const { topic, name } = this.#queue;
     return new LogError('QUEUE_NOT_FOUND', `Topic "${topic}" has no queue "${name}".`, { details: { topic } });
   }
+}
+
+/** Resent jobs wait for the next request if they do not fit into one response with the new jobs. */
+function besides(dispatched: Dispatched, resent: Dispatched): Dispatched {
+  if (resent.batches.length === 0 || dispatched.batches.length === 0) return resent;
+  return bytesOf(resent.batches) + bytesOf(dispatched.batches) > READ_BYTES_MAX ? NOTHING : resent;
 }

@@ -19,7 +19,7 @@ export interface PageRequest {
   readonly isPartial: boolean;
 }
 
-/** The size of a page as JSON, which leaves room in a response of 4 MiB. The largest record fits in base64. */
+/** The size of a page as JSON, which leaves room in a response of 4 MiB. A record of 2 MiB fits in base64. */
 const PAGE_BYTES_MAX = 3 * 1024 * 1024;
 /** A page ends early if its reads take this long. */
 const PAGE_MS = 2_000;
@@ -89,7 +89,6 @@ function* formsOf(row: ListedJob, record: FoundRecord): Generator<ListedJob> {
   if (row.record === undefined || record === undefined || LogError.is(record)) return;
   // JSON needs six bytes for a control character.
   yield { ...row, record: wholeRecordOf(record, 'base64') };
-  // Only a producer that builds its own batches can exceed the limits of a record.
   yield withoutRecord(row, { reason: 'is too large for a list' });
 }
 

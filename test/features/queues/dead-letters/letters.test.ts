@@ -9,6 +9,7 @@ import {
   encodeRecordBatch,
   type NewRecord,
   readDeadLetter,
+  STORED_BATCH_BYTES_MAX,
 } from '../../../../src/protocol/index.ts';
 import { aboutOf, headersOf, PLACE, textOf } from './support/queue-cluster.ts';
 import { TwoLogs } from './support/two-logs.ts';
@@ -51,15 +52,22 @@ describe('a dead letter', () => {
     expect(readDeadLetter(stored({ value: Buffer.from('v'), headers }))).toBeUndefined();
   });
 
-  test('has no value when it would be larger than a batch may be', async () => {
+  test.each([
+    [14, BATCH_BYTES_MAX],
+    [15, STORED_BATCH_BYTES_MAX],
+  ])('at feature level %i has no value when it would exceed %i bytes', async (level, bytesMax) => {
     const logs = new TwoLogs();
+    logs.catalog.apply({ kind: 'raise-level', level }, { index: 10, appendTimeMs: 0 });
     logs.reject([Buffer.from('a')]);
-    logs.reject([Buffer.alloc(BATCH_BYTES_MAX - 150)]);
+    logs.reject([Buffer.alloc(bytesMax - 150)]);
     logs.reject([Buffer.from('c')]);
-    logs.reject([Buffer.alloc(BATCH_BYTES_MAX - 1_000, 'd')]);
+    logs.reject([Buffer.alloc(bytesMax - 1_000, 'd')]);
     await logs.run();
     expect(logs.letters.map((letter) => textOf(letter).slice(0, 1))).toEqual(['a', '', 'c', 'd']);
     expect(aboutOf(logs.letters[1]!).missing).toBe('too large');
+    expect(logs.lines.filter(({ level }) => level === 'warn').map(({ message }) => message)).toEqual([
+      'records are too large for a dead letter, and were moved without key and value',
+    ]);
   });
 });
 

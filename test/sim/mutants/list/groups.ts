@@ -34,8 +34,8 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/client/consumer/undecodable.ts',
-        from: 'await host.appendBytes(target, copy);',
-        to: 'host.appendBytes(target, copy).catch(() => undefined);',
+        from: 'await host.appendBytes(target, copies[0]!.record);',
+        to: 'host.appendBytes(target, copies[0]!.record).catch(() => undefined);',
       },
     ],
   },

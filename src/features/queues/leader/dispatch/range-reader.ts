@@ -84,6 +84,8 @@ export class RangeReader {
         if (copy === undefined) erased.push({ first: head, last: head });
         else if (copy === 'unavailable') unavailable.push(head);
         else {
+          isFull = batches.length > 0 && bytes + copy.length > bytesMax;
+          if (isFull) break;
           batches.push(copy);
           bytes += copy.length;
           found.push({ first: head, last: head });

@@ -22,6 +22,7 @@ import {
   patchBatch,
   type QueueSettings,
   readBatchHeader,
+  STORED_BATCH_BYTES_MAX,
 } from '../../../../../src/protocol/index.ts';
 import { SimTime, simEnv } from '../../../../broker/support/sim-env.ts';
 
@@ -215,7 +216,7 @@ export class TwoLogs {
     const isFenced = isFence === true && this.producers.mayFence(given!);
     const producer = isFenced ? nextEpochOf(given!) : given;
     const records = isFenced ? [] : decodeRecords(batch);
-    if (batch.length > BATCH_BYTES_MAX) throw new LogError('TOO_LARGE');
+    if (batch.length > STORED_BATCH_BYTES_MAX) throw new LogError('TOO_LARGE');
     const verdict = this.producers.check(producer!, records.length);
     if (verdict.kind === 'known') return undefined;
     if (verdict.kind === 'gap') throw new LogError('SEQUENCE_GAP');
