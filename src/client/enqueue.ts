@@ -1,4 +1,6 @@
 /** The options of a job as callers give them, and the requests that refer to a job by its name. */
+
+import { base64Of } from '../base/record-json.ts';
 import { momentOf } from '../base/times.ts';
 import {
   checkedJobName,
@@ -10,7 +12,7 @@ import {
 } from '../protocol/index.ts';
 import { checkOptions } from './connection/options.ts';
 import type { Encoder } from './records/codec.ts';
-import { base64Of, type NewRecord, typeNameOf } from './records/record.ts';
+import { type NewRecord, typeNameOf } from './records/record.ts';
 
 /** The options of a job. They are the same in enqueue(), outboxes and schedules, and each works with every other. */
 export interface NewJobOptions {

@@ -446,6 +446,8 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
             payload,
             from,
             crc32c,
+            undefined,
+            info,
           );
           const { earliest, tail, level, node, appliedOffset, term } = body;
           const endOffset = (end && endOffsetIn(received, end, body.node)) ?? body.nextOffset;

@@ -1,11 +1,11 @@
 /** The Access screen: users with their tokens, token issuers, and the audit log. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo } from 'preact/hooks';
+import { textIn } from '../base/record-json.ts';
 import { type Client, type IssuerSettings, LogError, type Rights, type UserInfo } from '../client/browser.ts';
 import { dateTime } from './format.ts';
 import { usePolled } from './polled.ts';
 import { RecordFeed } from './record-feed.ts';
-import { textIn } from './record-text.ts';
 import type { Session } from './session.ts';
 import { Action, Alert, Facts, Heading, Table } from './ui.tsx';
 

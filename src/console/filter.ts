@@ -1,5 +1,6 @@
 /** The filter of a list of records: text to find, or a comparison with a JSON field, such as `customer.id != 7`. */
-import { type Entry, textIn } from './record-text.ts';
+import { textIn } from '../base/record-json.ts';
+import type { Entry } from './record-text.ts';
 
 export type Filter = (record: Entry) => boolean;
 

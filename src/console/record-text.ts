@@ -1,4 +1,5 @@
 /** Formats records as text. Values are never parsed and serialized again, so large numbers keep their digits. */
+import { headerListOf, textIn, withContent } from '../base/record-json.ts';
 import type { LogRecord } from '../client/browser.ts';
 import { counted } from './format.ts';
 
@@ -9,17 +10,12 @@ const PREVIEW_BYTES = 240;
 const HEX_BYTES = 8;
 const HEX_CHARS_PER_BYTE = 5;
 const STRICT = { fatal: true, ignoreBOM: true } as const;
-const TEXT = new TextDecoder('utf-8', STRICT);
 const LOOSE = new TextDecoder();
 
-/** Decodes UTF-8, keeping a byte order mark. Returns undefined for invalid UTF-8. */
-export function textIn(bytes: Uint8Array): string | undefined {
-  return decoded(bytes, TEXT);
-}
-
-function decoded(bytes: Uint8Array, decoder: TextDecoder, options?: TextDecodeOptions): string | undefined {
+/** Like textIn(), for bytes whose last character may be cut, which a streaming decoder holds back. */
+function textInStart(bytes: Uint8Array): string | undefined {
   try {
-    return decoder.decode(bytes, options);
+    return new TextDecoder('utf-8', STRICT).decode(bytes, { stream: true });
   } catch {
     return undefined;
   }
@@ -34,9 +30,7 @@ function isReadable(bytes: Uint8Array): boolean {
 export function preview(bytes: Uint8Array | undefined): string {
   if (bytes === undefined) return '–';
   const part = bytes.subarray(0, PREVIEW_BYTES);
-  // The cut may split a character, which a streaming decoder holds back.
-  const text =
-    part.length < bytes.length ? decoded(part, new TextDecoder('utf-8', STRICT), { stream: true }) : textIn(part);
+  const text = part.length < bytes.length ? textInStart(part) : textIn(part);
   if (text !== undefined && isReadable(part)) return text;
   return `${counted(bytes.length, 'byte')}: ${hexOf(part.subarray(0, HEX_BYTES))}`;
 }
@@ -116,27 +110,13 @@ export function bestView(bytes: Uint8Array): View {
   return /^\s*[[{]/.test(text) && isJson(text) ? 'JSON' : 'Text';
 }
 
-/** Formats a record as `logdrive consume --output json` prints it and `POST .../records` accepts it. */
-export function ndjsonOf({ key, value, headers, topic, partition, offset, timestamp }: Entry): string {
-  const field = (name: string, bytes: Uint8Array): object => {
-    const text = textIn(bytes);
-    return text === undefined ? { [`${name}Base64`]: base64(bytes) } : { [name]: text };
-  };
+/** Formats a record as `POST .../records` and `logdrive produce --json` accept it. */
+export function ndjsonOf(record: Entry): string {
+  const { topic, partition, offset, timestamp, key, headers, isNull } = record;
   return JSON.stringify({
-    topic,
-    partition,
-    offset,
-    timestamp,
-    ...(key !== undefined && field('key', key)),
-    ...field('value', value),
-    ...(headers.length > 0 && {
-      headers: headers.map((header) => ({ key: header.key, ...field('value', header.value) })),
-    }),
+    ...withContent({ topic, partition, offset, timestamp }, record, isNull),
+    // These files have always omitted a missing key, and listed the headers.
+    ...(key === undefined && { key }),
+    headers: headers.length > 0 ? headerListOf(headers) : undefined,
   });
-}
-
-function base64(bytes: Uint8Array): string {
-  let text = '';
-  for (const byte of bytes) text += String.fromCharCode(byte);
-  return btoa(text);
 }

@@ -1,6 +1,7 @@
 /** How the console shows keys and values. */
 import { describe, expect, test } from 'vitest';
-import { parseJson, recordOfJson } from '../../src/base/json.ts';
+import { parseJson } from '../../src/base/json.ts';
+import { recordOfJson } from '../../src/base/record-json.ts';
 import {
   bestView,
   type Entry,
@@ -90,4 +91,11 @@ test('a saved line can be appended as it is', () => {
     ['trace', 55, 102],
     ['trace', 255],
   ]);
+});
+
+test.for([true, false])('a saved record without bytes keeps isNull: %s', (isNull) => {
+  const record = { topic: 't', partition: 0, offset: 7, timestamp: 1, key: undefined, value: bytes(''), headers: [] };
+  expect(ndjsonOf({ ...record, isNull } as Entry)).toBe(
+    `{"topic":"t","partition":0,"offset":7,"timestamp":1,"value":"","isNull":${isNull}}`,
+  );
 });

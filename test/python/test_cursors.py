@@ -1,10 +1,11 @@
 """Saved cursors, and reads that must not continue in another log."""
 
 import asyncio
+import itertools
 
 import pytest
 
-from logdrive import aio
+from logdrive import EMPTY, NULL, NewRecord, aio
 from support.calls import create_topic, fails_with, values
 
 READS = {
@@ -76,3 +77,22 @@ def test_a_deletion_is_null_with_and_without_a_cursor(client, kind):
     value, deletion = next(records), next(records)
     assert (value.is_null, deletion.is_null) == (False, True)
     assert next(READS[kind](client, topic, from_=value.cursor)).is_null
+
+
+def test_copies_of_data_keep_null_and_empty_apart(client):
+    source, appended, committed = (create_topic(client, compaction={"keepsEmpty": True}) for _ in range(3))
+    client.append_batch(source, [NewRecord(NULL, "gone"), NewRecord(EMPTY, "blank"), NewRecord(b"", "unmarked")])
+    for record in client.read(source):
+        client.append(appended, record.data, key=record.key)
+    with client.subscribe(source, group=source) as subscription:
+
+        def forward(batch):
+            for record in batch.records:
+                batch.append(committed, record.data, key=record.key)
+            subscription.drain()
+
+        subscription.run(forward, exactly_once=True)
+    for topic in (appended, committed):
+        records = itertools.islice(client.read(topic, follow=True, timeout_ms=10_000), 3)
+        rows = [(record.key, record.data, record.is_null) for record in records]
+        assert rows == [("gone", b"", True), ("blank", b"", False), ("unmarked", b"", True)]

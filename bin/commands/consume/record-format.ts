@@ -6,7 +6,7 @@
  *   %K key bytes (-1: no key)   %S value bytes   %h headers as k=v,k=v   %% a percent sign   \n \t \r \0 \\ \xHH
  */
 
-import { withContent } from '../../../src/base/json.ts';
+import { withContent } from '../../../src/base/record-json.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import type { LogRecord, TopicInfo } from '../../../src/client/index.ts';
 import { unescapeBytes } from '../../cli/values.ts';
@@ -26,7 +26,7 @@ export const rawFormat: RecordFormat = (record, write) => {
   write(LINE_FEED);
 };
 
-export const jsonFormat: RecordFormat = (record, write) => write(Buffer.from(`${JSON.stringify(jsonOf(record))}\n`));
+export const jsonFormat: RecordFormat = (record, write) => write(jsonLineOf(record));
 
 /**
  * Adds `isNull` on request, because nodes and commands before 0.9.0 refuse that field. A topic with `keepsEmpty` always
@@ -36,10 +36,7 @@ export function jsonFormatOf({ compaction, compactionOptions }: TopicInfo, wants
   const keepsEmpty = compactionOptions?.keepsEmpty === true;
   if (!keepsEmpty && !wantsNulls) return jsonFormat;
   const deletesByEmptyValue = compaction !== undefined && !keepsEmpty;
-  return (record, write) => {
-    const isNull = record.value.length === 0 ? deletesByEmptyValue || record.isNull === true : undefined;
-    write(Buffer.from(`${JSON.stringify({ ...jsonOf(record), isNull })}\n`));
-  };
+  return (record, write) => write(jsonLineOf(record, deletesByEmptyValue || record.isNull === true));
 }
 
 /** Writes a marker as it is stored: with an empty value, and its kind in a header. */
@@ -48,7 +45,7 @@ export function withMarkers(format: RecordFormat): RecordFormat {
 }
 
 /** The document has the same fields as in the HTTP API, so that a line can be posted there. */
-function jsonOf(record: ConsumedRecord): Record<string, unknown> {
+function jsonLineOf(record: ConsumedRecord, isNull?: boolean): Uint8Array {
   const place = {
     topic: record.topic,
     partition: record.partition,
@@ -56,7 +53,7 @@ function jsonOf(record: ConsumedRecord): Record<string, unknown> {
     timestamp: record.timestamp,
     ...(record.appendTime !== undefined && { appendTime: record.appendTime }),
   };
-  return withContent(place, record);
+  return Buffer.from(`${JSON.stringify(withContent(place, record, isNull))}\n`);
 }
 
 function number(of: (record: ConsumedRecord) => number): RecordFormat {

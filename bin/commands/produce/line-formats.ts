@@ -2,8 +2,9 @@
  * Converts lines into records: as text with an optional key, or as JSON in the format of `consume --json`. The whole
  * input can also be one record.
  */
-import { parseJson, recordOfJson } from '../../../src/base/json.ts';
+import { parseJson } from '../../../src/base/json.ts';
 import { isBlankLine, layoutAdvice } from '../../../src/base/json-lines.ts';
+import { recordOfJson } from '../../../src/base/record-json.ts';
 import { epochMs } from '../../../src/base/times.ts';
 import { LogError } from '../../../src/client/index.ts';
 import type { LineFormat, LineRecord } from './line-records.ts';
@@ -125,6 +126,19 @@ export function requiringKeys(format: LineFormat): LineFormat {
     const record = format.recordOf(line, lineNumber);
     if (record === undefined || record.key !== undefined) return record;
     throw new LogError('INVALID', 'it has no key, and the topic is compacted');
+  };
+  return { ...format, recordOf };
+}
+
+/** The format for a compacted topic, which reports the first line that deletes its key without saying so. */
+export function reportingDeletion(format: LineFormat, onDeletion: (lineNumber: number) => void): LineFormat {
+  let hasReported = false;
+  const recordOf = (line: Buffer, lineNumber: number): LineRecord | undefined => {
+    const record = format.recordOf(line, lineNumber);
+    if (hasReported || record?.value.length !== 0 || record.isNull !== undefined) return record;
+    hasReported = true;
+    onDeletion(lineNumber);
+    return record;
   };
   return { ...format, recordOf };
 }

@@ -20,7 +20,7 @@ import { parseCount, parseHeader, unescapeBytes } from '../../cli/values.ts';
 import { withoutByteOrderMark } from './byte-order-mark.ts';
 import { enqueueInput, JOB_FLAGS, jobPlanOf } from './enqueue.ts';
 import { FailFastProducer } from './fail-fast-producer.ts';
-import { jsonFormat, requiringKeys, textFormat } from './line-formats.ts';
+import { jsonFormat, reportingDeletion, requiringKeys, textFormat } from './line-formats.ts';
 import { type LineCounts, type LineFormat, LineRecords } from './line-records.ts';
 
 /** The batch limit exceeds the producer's default, so that batches of short lines also reach the maximum size. */
@@ -155,10 +155,8 @@ async function runProduce(invocation: Invocation, client: Client, plan: Plan, co
     onRejected: (record, line, error) => lines.rejectSent(record, line, error),
     onFailure: (error) => process.stdin.destroy(error as Error),
   });
-  // If no line can have a key, the first one ends the command.
-  const mayHaveKeys = invocation.isOn('json') || invocation.text('key-separator') !== undefined;
   const lines = new LineRecords(records, {
-    format: topic.compaction !== undefined && mayHaveKeys ? requiringKeys(plan.format) : plan.format,
+    format: topic.compaction === undefined ? plan.format : compactedFormatOf(invocation, plan.format),
     recordBytesMax: RECORD_BYTES_MAX,
     onRejected: (error) => reportRejected(invocation, lines.counts, error),
   });
@@ -177,6 +175,16 @@ async function runProduce(invocation: Invocation, client: Client, plan: Plan, co
   invocation.terminal.out.writeText(renderDocument(invocation.output, summary, () => describeSummary(summary)));
   if (isInterrupted) throw new ExitError(EXIT_INTERRUPTED);
   if (summary.rejected > 0) throw new ExitError(EXIT_USAGE);
+}
+
+function compactedFormatOf(invocation: Invocation, format: LineFormat): LineFormat {
+  if (invocation.text('key-separator') !== undefined) return requiringKeys(format);
+  // If no line can have a key, the first one ends the command.
+  if (!invocation.isOn('json')) return format;
+  return reportingDeletion(requiringKeys(format), (lineNumber) => {
+    const what = `line ${lineNumber} has an empty value without isNull; such lines delete their keys`;
+    invocation.terminal.caution(`logdrive: ${what}. To mark null and empty values, use consume --json --nulls`);
+  });
 }
 
 /** @throws LogError TOPIC_NOT_FOUND, unless --create is set. */

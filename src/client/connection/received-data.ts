@@ -8,6 +8,7 @@ import {
   type DataMessage,
   LogError,
   splitBatches,
+  type TopicInfo,
   verifyBatch,
 } from '../../protocol/index.ts';
 
@@ -25,6 +26,8 @@ export interface ReceivedBatch {
   readonly term: number;
   /** The append time in ms since the epoch. */
   readonly appendTime: number | undefined;
+  /** Whether an empty value without a mark is a tombstone. Undefined unless the topic is compacted. */
+  readonly isEmptyNull?: boolean | undefined;
 }
 
 /** @throws LogError CRC for damaged bytes, INVALID for anything that is not the continuation of `position`. */
@@ -34,11 +37,13 @@ export function checkData(
   position: number,
   crc32c: Crc32c,
   expand?: (batch: Uint8Array) => Uint8Array,
+  topic?: TopicInfo,
 ): ReceivedBatch[] {
   if (message.fromOffset !== position) {
     throw discontinuity(`records from offset ${message.fromOffset} came where ${position} was next`, position);
   }
   const mayHaveHoles = message.compacted || message.filtered;
+  const isEmptyNull = topic?.compaction && topic.compactionOptions?.keepsEmpty !== true;
   const received: ReceivedBatch[] = [];
   let expected = position;
   for (const sent of splitBatches(payload)) {
@@ -54,7 +59,7 @@ export function checkData(
     }
     const appendTime = message.appendTimes?.[received.length];
     const bytes = (expand?.(sent) ?? sent) as Bytes;
-    received.push({ bytes, fromOffset: Math.max(expected, baseOffset), nextOffset, term, appendTime });
+    received.push({ bytes, fromOffset: Math.max(expected, baseOffset), nextOffset, term, appendTime, isEmptyNull });
     expected = nextOffset;
   }
   if (mayHaveHoles ? message.nextOffset < expected : message.nextOffset !== expected) {

@@ -663,7 +663,8 @@ export class PartitionReader {
     let batches: ReceivedBatch[];
     try {
       const { crc32c, compression } = this.#host.platform;
-      batches = checkData(message, payload, position, crc32c, compression?.expand);
+      const topic = this.#host.directory.known(this.#ref.topic);
+      batches = checkData(message, payload, position, crc32c, compression?.expand, topic);
       const { end } = this.#options;
       // A tail is known before the first records.
       if (end !== undefined && end !== 'tail') this.#endOffset ??= endOffsetIn(batches, end, this.#connection?.nodeId);

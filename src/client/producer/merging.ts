@@ -50,8 +50,7 @@ export function mergedPayload(kind: MergeKind, payloads: readonly Payload[], { c
   const records: NewRecord[] = [];
   for (const { bytes, job } of payloads) {
     for (const record of decodeRecords(bytes)) {
-      const { key, value, timestampMs, headers } = record;
-      records.push(job ? { key, value, timestampMs, headers: [...headers, enqueueHeaderOf(job)] } : record);
+      records.push(job ? { ...record, headers: [...record.headers, enqueueHeaderOf(job)] } : record);
     }
   }
   const bytes = encodeRecordBatch(records, { nowMs: 0, crc32c, isStored: true });

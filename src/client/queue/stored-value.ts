@@ -6,11 +6,10 @@
  * it does not look: in `$type` beside `$bytes`, and in `$collections` of the outermost object, which has the contents
  * of each Map and Set under the number of its plain object, counted in the order of the JSON text.
  */
+import { base64Of } from '../../base/record-json.ts';
 
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
-/** Limit for the arguments of one call. */
-const CHARS_AT_ONCE = 8_192;
 
 const VIEWS = new Map<string, new (buffer: ArrayBuffer) => ArrayBufferView>(
   Object.entries({
@@ -78,9 +77,9 @@ function plain(value: unknown, walk: Walk): unknown {
   // instanceof would fail for values from another realm, such as that of a test runner.
   const kind = Object.prototype.toString.call(value).slice('[object '.length, -1);
   if (kind === 'Date') return { $date: (value as Date).getTime() };
-  if (kind === 'ArrayBuffer') return { $bytes: base64(new Uint8Array(value as ArrayBuffer)) };
+  if (kind === 'ArrayBuffer') return { $bytes: base64Of(new Uint8Array(value as ArrayBuffer)) };
   if (ArrayBuffer.isView(value)) {
-    const $bytes = base64(new Uint8Array(value.buffer, value.byteOffset, value.byteLength));
+    const $bytes = base64Of(new Uint8Array(value.buffer, value.byteOffset, value.byteLength));
     const $type = OPTIONAL.Buffer?.isBuffer(value) === true ? 'Buffer' : kind;
     return walk.collections === undefined || $type === 'Uint8Array' ? { $bytes } : { $bytes, $type };
   }
@@ -132,12 +131,4 @@ function viewOf(text: string, type = 'Uint8Array'): ArrayBufferView {
 
 function fieldsOf(value: object, change: (name: string, field: unknown) => [string, unknown]): object {
   return Object.fromEntries(Object.entries(value).map(([name, field]) => change(name, field)));
-}
-
-function base64(bytes: Uint8Array): string {
-  let text = '';
-  for (let at = 0; at < bytes.length; at += CHARS_AT_ONCE) {
-    text += String.fromCharCode(...bytes.subarray(at, at + CHARS_AT_ONCE));
-  }
-  return btoa(text);
 }

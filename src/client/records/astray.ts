@@ -2,6 +2,7 @@
 import { isBytes } from '../../protocol/index.ts';
 import type { Platform } from '../connection/platform.ts';
 import type { TopicDirectory } from '../connection/topic-directory.ts';
+import type { NewRecord } from './record.ts';
 
 export interface WarningHost {
   readonly platform: Pick<Platform, 'warn'>;
@@ -15,13 +16,16 @@ const WARNED = new WeakMap<TopicDirectory, Set<string>>();
 export function warnIfAstray(
   host: WarningHost,
   topic: string,
-  given: { readonly value: unknown; readonly topic?: unknown; readonly partition?: number | undefined },
+  given: Pick<NewRecord<unknown>, 'value' | 'isNull' | 'partition'> & { readonly topic?: unknown },
   encoded: Uint8Array,
 ): void {
   if (typeof given.partition === 'number' && typeof given.topic === 'string' && given.topic !== topic) {
     warnOnce(host, topic, 'keeps the partition that it had in another topic. Pass only its key, value and headers.');
   }
-  if (encoded.length > 0 || (given.value ?? '') === '' || isBytes(given.value)) return;
+  if (given.isNull === true && encoded.length > 0) {
+    warnOnce(host, topic, 'has isNull: true, but also a value, which is stored. To store null, omit the value.');
+  }
+  if (encoded.length > 0 || given.isNull !== undefined || (given.value ?? '') === '' || isBytes(given.value)) return;
   host.directory.lookup(topic).then(
     ({ compaction }) =>
       compaction && warnOnce(host, topic, 'deletes its key, because its codec has returned no bytes.'),

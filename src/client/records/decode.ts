@@ -86,13 +86,13 @@ export async function inOrder<T>(values: readonly (T | Promise<T>)[]): Promise<r
  */
 export function decodeRecord<V, K>(
   record: DecodedRecord,
-  { appendTime }: ReceivedBatch,
+  { appendTime, isEmptyNull }: ReceivedBatch,
   topic: string,
   partition: number,
   codec: Decoder<V, K>,
   isJob = false,
 ): LogRecord<V, K> | Promise<LogRecord<V, K>> {
-  const { offset, timestampMs: timestamp, headers, isNull } = record;
+  const { offset, timestampMs: timestamp, headers } = record;
   let key: unknown;
   try {
     key = keyOf(record, codec);
@@ -107,8 +107,13 @@ export function decodeRecord<V, K>(
         : undefined;
     const whole = { topic, partition, offset, timestamp, appendTime, key, value, headers } as LogRecord<V, K>;
     if (marker !== undefined) return { ...whole, marker };
-    if (isNull !== undefined && !isJob) return { ...whole, isNull };
-    if (codec.convertValue === undefined || (record.value.length === 0 && !isJob)) return whole;
+    if (record.value.length === 0 && !isJob) {
+      // Without a mark, an append would turn a kept empty value into a tombstone, and refuse an undefined value.
+      const needsMark = isEmptyNull === false || value === undefined;
+      const isNull = record.isNull ?? (needsMark ? isEmptyNull === true : undefined);
+      return isNull === undefined ? whole : { ...whole, isNull };
+    }
+    if (codec.convertValue === undefined) return whole;
     const converted = codec.convertValue(value as V);
     if (!isPromise(converted)) return { ...whole, value: converted as LogRecord<V, K>['value'] };
     return converted.then(

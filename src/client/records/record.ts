@@ -31,7 +31,7 @@ export interface NewRecord<V, K = Uint8Array> {
   readonly timestamp?: number | undefined;
   /** The partition to append to. Default: by key hash, or round robin without a key. */
   readonly partition?: number | undefined;
-  /** For a value without bytes: true stores null, and false keeps it from deleting its key. */
+  /** For an empty or undefined value, with any codec: true stores null, and false keeps it from deleting its key. */
   readonly isNull?: boolean | undefined;
 }
 
@@ -52,7 +52,7 @@ export interface LogRecord<V, K = Uint8Array> {
   readonly headers: readonly DecodedHeader[];
   /** The kind of a stream's marker, such as `'delete'`. A marker has no value. See the option `markers`. */
   readonly marker?: string;
-  /** True if the value is Kafka's null, which reads as no bytes. */
+  /** For a value without bytes: true if it is null, and false if it deletes no key. Pass it on in a copy. */
   readonly isNull?: boolean;
 }
 
@@ -130,8 +130,7 @@ export function encodeInto<V, K>(
   }
   checkFields(record);
   encodeContent(scratch, record, codec);
-  const { headers, isNull } = record;
-  scratch.isNull = isNull === undefined ? undefined : FIELD_CHECKS.flag(isNull, 'isNull');
+  const { headers } = record;
   const own = headers === undefined || headers === null ? NO_HEADERS : encodeHeaders(headers);
   scratch.ownHeaders = own.length;
   scratch.headers = withTrace(own, settings.baggage);
@@ -143,12 +142,14 @@ export function encodeInto<V, K>(
  * @throws LogError INVALID if the codec fails.
  */
 export function encodeContent<V, K>(scratch: RecordScratch, record: NewRecord<V, K>, codec: Encoder<V, K>): void {
-  const { key } = record;
+  const { key, isNull } = record;
+  scratch.isNull = isNull === undefined ? undefined : FIELD_CHECKS.flag(isNull, 'isNull');
+  const isEncoded = !lacksValue(record);
   try {
-    scratch.value = codec.encodeValue(record.value);
+    scratch.value = isEncoded ? codec.encodeValue(record.value) : NO_BYTES;
     scratch.key =
       key === undefined || key === null ? undefined : (codec.encodeKey?.(key) ?? (key as unknown as Uint8Array));
-    scratch.checked = checkOf(record.value, codec);
+    scratch.checked = isEncoded ? checkOf(record.value, codec) : undefined;
   } catch (cause) {
     throw notEncoded(codec, cause);
   }
@@ -156,6 +157,15 @@ export function encodeContent<V, K>(scratch: RecordScratch, record: NewRecord<V,
   if (!(scratch.key === undefined || isBytes(scratch.key))) {
     throw notBytes('key', scratch.key, codec.contentType);
   }
+}
+
+/**
+ * Whether a record stands for no bytes, whatever its codec would make of its value. With `isNull: false`, null and the
+ * empty string are values like any other, which json() stores as text.
+ */
+export function lacksValue({ value, isNull }: Pick<NewRecord<unknown>, 'value' | 'isNull'>): boolean {
+  if (isNull !== true) return isNull === false && value === undefined;
+  return isBytes(value) ? value.length === 0 : (value ?? '') === '';
 }
 
 function checkOf<V, K>(value: V, codec: Encoder<V, K>): Promise<void> | undefined {
@@ -288,11 +298,4 @@ function encodeHeader(key: string, value: string | Uint8Array): RecordHeader {
     throw new LogError('INVALID', `The value of header "${key}" ${problem}.`);
   }
   throw new LogError('INVALID', `The value of header "${key}" is text or a Uint8Array, not ${typeNameOf(value)}.`);
-}
-
-/** Encodes without Buffer, which browsers lack. */
-export function base64Of(bytes: Uint8Array): string {
-  let text = '';
-  for (const byte of bytes) text += String.fromCharCode(byte);
-  return btoa(text);
 }

@@ -82,6 +82,7 @@ export function contentOf(
   } else if (typeof value === 'string' || isBytes(value)) {
     record.value = typeof value === 'string' ? TEXT.encode(value) : value;
     record.key = key === undefined || key === null ? undefined : TEXT.encode(key as string);
+    record.isNull = given.isNull;
   } else {
     const what = `The value of a scheduled record is a string or a Uint8Array, not ${typeNameOf(value)}.`;
     throw new LogError('INVALID', `${what} For JSON, pass client.topic(name, json()) as the topic.`);

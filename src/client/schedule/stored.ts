@@ -1,10 +1,11 @@
 /** The request that stores a schedule in the cluster. */
+
+import { base64Of } from '../../base/record-json.ts';
 import { type FieldsOf, JOB_OPTION_NAMES, LogError, shown, TIME_MS_MAX } from '../../protocol/index.ts';
 import type { Times } from '../../protocol/schedule/index.ts';
 import { checkOptions, type OptionNames } from '../connection/options.ts';
 import { jobOptionsOf } from '../enqueue.ts';
 import type { WarningHost } from '../records/astray.ts';
-import { base64Of } from '../records/record.ts';
 import { type AnyScheduledRecord, contentOf } from './scheduled-record.ts';
 
 /** The times are those of `schedule()`. */

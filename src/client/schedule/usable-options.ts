@@ -24,8 +24,8 @@ export async function encodeRun(
 ): Promise<EncodedRun> {
   if (JOB_OPTION_NAMES.every((name) => given[name] === undefined)) return await encodeScheduled(host, given);
   const withoutOptions = async (problem: string): Promise<EncodedRun> => {
-    const { topic, key, value, headers } = given;
-    return { ...(await encodeScheduled(host, { topic, key, value, headers })), problem };
+    const { topic, key, value, headers, isNull } = given;
+    return { ...(await encodeScheduled(host, { topic, key, value, headers, isNull })), problem };
   };
   let record: EncodedRecord;
   try {

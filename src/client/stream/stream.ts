@@ -62,6 +62,8 @@ export interface StreamAppendOptions {
   /** Appends only if the stream has this version, and fails with VERSION_CONFLICT otherwise. */
   readonly ifVersion?: StreamVersion | undefined;
   readonly headers?: NewRecord<unknown>['headers'];
+  /** For empty or undefined values, with any codec: true stores null. */
+  readonly isNull?: boolean | undefined;
   /** Closes the stream with these records. */
   readonly close?: boolean;
   readonly signal?: AbortSignal | undefined;
@@ -164,7 +166,13 @@ interface Page {
   readonly batches: readonly ReceivedBatch[];
 }
 
-const APPEND_OPTIONS: OptionNames<StreamAppendOptions> = { ifVersion: true, headers: true, close: true, signal: true };
+const APPEND_OPTIONS: OptionNames<StreamAppendOptions> = {
+  ifVersion: true,
+  headers: true,
+  isNull: true,
+  close: true,
+  signal: true,
+};
 const READ_OPTIONS: OptionNames<StreamReadOptions> = { after: true, from: true, follow: true, signal: true };
 const FOLD_OPTIONS: OptionNames<FoldOptions> = { complete: true, signal: true };
 const READ_BYTES = 1024 * 1024;
@@ -227,11 +235,11 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
 
   async appendBatch(values: readonly In[], options: StreamAppendOptions = {}): Promise<StreamAck> {
     checkOptions('append()', options, APPEND_OPTIONS);
-    const { ifVersion, headers, close = false, signal } = options;
+    const { ifVersion, headers, isNull, close = false, signal } = options;
     if (ifVersion !== undefined && ifVersion !== 'new') integer('ifVersion', ifVersion, 0, Number.MAX_SAFE_INTEGER);
     if (!Array.isArray(values)) throw new LogError('INVALID', `A batch is a list of values, not ${shown(values)}.`);
     if (values.length === 0 && !close) throw new LogError('INVALID', 'There is nothing to append.');
-    const records = values.map((each) => this.#encoded(each, headers));
+    const records = values.map((each) => this.#encoded(each, headers, isNull));
     return await this.#append(close ? [...records, this.#end] : records, { signal, ifVersion });
   }
 
@@ -286,10 +294,10 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     return first.length;
   }
 
-  #encoded(value: In, headers: NewRecord<unknown>['headers']): ReturnType<typeof newScratch> {
+  #encoded(value: In, headers: NewRecord<unknown>['headers'], isNull?: boolean): ReturnType<typeof newScratch> {
     const { pool } = this.#host;
     const scratch = newScratch();
-    encodeInto(scratch, { value, ...(headers !== undefined && { headers }) }, this.#encoder, this.#host);
+    encodeInto(scratch, { value, headers, isNull }, this.#encoder, this.#host);
     scratch.key = this.#key;
     checkRecordBytes(scratch, pool.limits?.recordBytesMax ?? Number.POSITIVE_INFINITY);
     return scratch;

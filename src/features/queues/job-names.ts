@@ -1,5 +1,5 @@
 /** Finds a job by its name and key, on any node. The key, or else the name, selects the leader that knows it. */
-import { fromBase64 } from '../../base/json.ts';
+import { fromBase64 } from '../../base/record-json.ts';
 import { expectCurrentCatalog } from '../../broker/catalog-sync.ts';
 import { withoutEffect } from '../../broker/fetch.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';

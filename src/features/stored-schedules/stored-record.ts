@@ -1,5 +1,5 @@
 /** The record of a stored schedule: its checks, and the batch that a run appends. */
-import { recordOfJson, withContent } from '../../base/json.ts';
+import { recordOfJson, withContent } from '../../base/record-json.ts';
 import { withMoment } from '../../base/times.ts';
 import type { AppendRequest } from '../../broker/api.ts';
 import type { Context } from '../../broker/feature.ts';

@@ -3,7 +3,7 @@
  * every check here. A refusal names the record by its index in the request.
  */
 import { groupBy } from '../../base/group-by.ts';
-import { recordOfJson } from '../../base/json.ts';
+import { recordOfJson } from '../../base/record-json.ts';
 import { withMoment } from '../../base/times.ts';
 import type { Context } from '../../broker/feature.ts';
 import { jobRecord, listedJob } from '../../broker/job-record.ts';

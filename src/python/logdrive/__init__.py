@@ -15,7 +15,7 @@ from ._control import WorkerControl
 from ._errors import LogError
 from ._jobs import Job, Reject, Retry
 from ._new_jobs import NewJob
-from ._records import NewRecord, Record
+from ._records import EMPTY, NULL, NewRecord, Record
 from ._streams import StreamAck
 from ._subscription import Subscription
 from ._topics import Ack, Enqueued
@@ -23,6 +23,8 @@ from ._undecodable import ParkIn
 from ._work_queue import Queue
 
 __all__ = [
+    "EMPTY",
+    "NULL",
     "Ack",
     "Batch",
     "Client",

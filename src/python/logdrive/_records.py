@@ -42,6 +42,20 @@ _DEPTH_MAX = 100
 _UNCOPIED_HEADERS = {"logdrive-job", "logdrive-options", "logdrive-origin", "logdrive-queue", "logdrive.stream"}
 
 
+class _Null(bytes):
+    __slots__ = ()
+
+
+class _Empty(bytes):
+    __slots__ = ()
+
+
+#: The value null, which deletes its key in a compacted topic. It equals b"".
+NULL: bytes = _Null()
+#: An empty value that deletes no key. It equals b"".
+EMPTY: bytes = _Empty()
+
+
 @dataclass(frozen=True, slots=True)
 class NewRecord:
     """An item of `Client.append_batch` that has its own key or headers."""
@@ -88,7 +102,9 @@ class Record:
 
     @property
     def data(self) -> bytes:
-        """The value as it is stored."""
+        """The value as it is stored. Without bytes it may be `NULL` or `EMPTY`, so that a copy keeps its meaning."""
+        if "isNull" in self._fields:
+            return NULL if self.is_null else EMPTY
         content = _get_content(self._fields, "value")
         return content.encode() if isinstance(content, str) else content
 
@@ -178,6 +194,8 @@ def encode_record(value: Any, key: Key | None, headers: Headers | None) -> Json:
     """Build the JSON form of a record. Bytes are stored as they are, any other value as JSON."""
     is_binary = isinstance(value, (bytes, bytearray, memoryview))
     fields: Json = {"valueBase64": b64encode(value).decode()} if is_binary else {"value": to_json(value)}
+    if is_binary and isinstance(value, (_Null, _Empty)):
+        fields["isNull"] = isinstance(value, _Null)
     if key is not None:
         set_content(fields, "key", key)
     if headers:

@@ -6,7 +6,8 @@
 import { type AppendRequest, type AppendResult, type BrokerApi, checkRecordSize } from '../../api/index.ts';
 import type { Env } from '../../base/env.ts';
 import { groupBy } from '../../base/group-by.ts';
-import { parseJson, recordOfJson } from '../../base/json.ts';
+import { parseJson } from '../../base/json.ts';
+import { recordOfJson } from '../../base/record-json.ts';
 import {
   BATCH_RECORDS_MAX,
   type Crc32c,

@@ -2,7 +2,8 @@
  * POST /v1/topics/{t}/jobs. The body is one record, in the forms that the route of records accepts, with its options in
  * the query. Or it is a JSON list of jobs, each with its own options.
  */
-import { parseJson, recordOfJson } from '../../base/json.ts';
+import { parseJson } from '../../base/json.ts';
+import { recordOfJson } from '../../base/record-json.ts';
 import { withMoment } from '../../base/times.ts';
 import {
   checkedJobOptions,

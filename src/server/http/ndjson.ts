@@ -6,8 +6,9 @@
 import { IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
 import type { Env } from '../../base/env.ts';
-import { parseJson, recordOfJson } from '../../base/json.ts';
+import { parseJson } from '../../base/json.ts';
 import { isBlankLine, layoutAdvice } from '../../base/json-lines.ts';
+import { recordOfJson } from '../../base/record-json.ts';
 import { orAfter } from '../../base/waits.ts';
 import {
   BATCH_OVERHEAD_BYTES,

@@ -5,7 +5,7 @@
 
 import type { BrokerApi, Outlet, ReadMemory, ReadResult, ReadScheduler } from '../../api/index.ts';
 import type { Env } from '../../base/env.ts';
-import { withContent } from '../../base/json.ts';
+import { withContent } from '../../base/record-json.ts';
 import {
   type CursorParts,
   checkNames,
@@ -157,9 +157,10 @@ export interface ShownRecord {
 }
 
 /** A record as answers show it. */
-export function shownRecord(record: DecodedRecord, appendTime: number | undefined): ShownRecord {
+export function shownRecord(record: DecodedRecord, appendTime: number | undefined, isNull?: boolean): ShownRecord {
   const { offset, timestampMs: timestamp } = record;
-  return withContent(appendTime === undefined ? { offset, timestamp } : { offset, timestamp, appendTime }, record);
+  const place = appendTime === undefined ? { offset, timestamp } : { offset, timestamp, appendTime };
+  return withContent(place, record, isNull);
 }
 
 /** Adds at most `limit` records from the requested position on. Returns where to continue, and the last one's token. */

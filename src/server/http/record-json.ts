@@ -4,7 +4,7 @@
  * decodeRecords(). A property test compares both.
  */
 import { isUtf8 } from 'node:buffer';
-import { jsonOfHeaders } from '../../base/json.ts';
+import { jsonOfHeaders } from '../../base/record-json.ts';
 import {
   BATCH_OVERHEAD_BYTES,
   Cursor,

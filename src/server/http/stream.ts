@@ -151,7 +151,7 @@ class TopicEvents extends RecordEvents {
   }
 
   protected override eventOf(record: DecodedRecord, appendTime: number | undefined, { partition }: Followed): string {
-    const shown = { partition, ...shownRecord(record, appendTime), isNull: record.isNull };
+    const shown = { partition, ...shownRecord(record, appendTime, record.isNull) };
     return `${this.#id()}data: ${JSON.stringify(shown)}\n\n`;
   }
 

@@ -259,8 +259,8 @@ async function appendWithNewId(client: Client, topic: TopicInfo, delayed: Delaye
   );
   for (const [partition, part] of parts) {
     const placed = part.some(followsKey) ? {} : { partition };
-    const records = part.map(({ key, value, headers, timestampMs }) => {
-      return { key, value, headers, timestamp: timestampMs, ...placed };
+    const records = part.map(({ key, value, headers, isNull, timestampMs }) => {
+      return { key, value, headers, isNull, timestamp: timestampMs, ...placed };
     });
     await client.topic(topic.name).appendLater(records, { at: delayed.dueMs, topicId: topic.id });
   }

@@ -95,6 +95,16 @@ test.for([
   expect(copied.match(/"isNull":\w+/g)).toEqual([`"isNull":${isNull}`, '"isNull":true']);
 });
 
+test('produce --json warns once if an empty value without isNull deletes a key', async () => {
+  await ok('topic create marks --compact --keep-empty');
+  const marked = '{"key":"a","value":"","isNull":true}\n{"key":"b","value":"","isNull":false}\n';
+  const lines = marked + '{"key":"c","value":""}\n'.repeat(2);
+  expect((await ok('produce marks --json', lines)).match(/line \d has an empty value/g)).toEqual([
+    'line 3 has an empty value',
+  ]);
+  expect(await ok('produce no-marks --create --json', lines)).not.toContain('empty value');
+});
+
 test('consume --json retries a description that times out, until it is interrupted', async () => {
   await ok('produce slow --create', 'first\n');
   const describe = vi.spyOn(ClientAdmin.prototype, 'describeTopic');

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { recordOfJson } from '../../src/base/json.ts';
+import { recordOfJson, textIn } from '../../src/base/record-json.ts';
 
 test.for([
   [{ value: { id: 7 } }, 'value must be a string, not an object; to store JSON, send its text as a string'],
@@ -11,4 +11,13 @@ test.for([
   [{ value: '\ud800' }, 'value must be well-formed text'],
 ] as const)('the error for the record %j names the cause', ([json, message]) => {
   expect(() => recordOfJson(json)).toThrow(message);
+});
+
+test.for([
+  [[0xef, 0xbf, 0xbd], '\uFFFD'],
+  [[0xef, 0xbb, 0xbf, 0x61], '\uFEFFa'],
+  // The replacement of this cut character has as many bytes as the character.
+  [[0xf0, 0x9f, 0x98], undefined],
+] as const)('bytes %j are text only if they are valid UTF-8', ([bytes, text]) => {
+  expect(textIn(Uint8Array.from(bytes))).toBe(text);
 });

@@ -1,0 +1,105 @@
+/** Null and empty values keep their meaning through every codec and every entrance of the client. */
+// @module-tag slow
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { z } from 'zod';
+import { type Client, type Codec, json, type LogRecord, type TopicSpec, utf8 } from '../../src/client/index.ts';
+import { testBroker } from '../../src/testing/index.ts';
+import { eventually } from '../support/eventually.ts';
+
+const KEEPS_EMPTY = { compaction: { keepsEmpty: true } };
+/** This schema refuses every value that stands for no bytes. */
+const STRICT = json(z.object({ age: z.number() })) as Codec<unknown, string>;
+
+async function clientWith(topics: Readonly<Record<string, Omit<TopicSpec, 'name'>>>): Promise<Client> {
+  const broker = await testBroker();
+  onTestFinished(() => broker.stop());
+  const client = broker.client();
+  for (const [name, spec] of Object.entries(topics)) await client.admin.createTopic({ name, ...spec });
+  return client;
+}
+
+async function rowsOf(client: Client, topic: string, count: number): Promise<readonly string[]> {
+  const read = async (): Promise<readonly LogRecord<string, string>[]> =>
+    (await client.topic(topic, utf8).read({ from: 'earliest' })).records;
+  await eventually(async () => (await read()).length >= count, { what: `${count} records` });
+  return (await read()).map(({ key, value, isNull }) => `${key}=${isNull ? 'null' : `'${value}'`}`);
+}
+
+test('isNull needs no value that the codec accepts, at any entrance', async () => {
+  const client = await clientWith({ table: KEEPS_EMPTY, jobs: {}, chats: { streams: true } });
+  const table = client.topic('table', STRICT);
+  await using outbox = client.outbox('shop', { check: () => 'commit' });
+  await using producer = table.producer();
+  const expected: string[] = [];
+  for (const record of [
+    { value: undefined, isNull: true },
+    { value: null, isNull: true },
+    { value: '', isNull: true },
+    { value: undefined, isNull: false },
+  ]) {
+    const entrances = {
+      append: (key: string) => table.append({ key, ...record }),
+      producer: (key: string) => producer.send({ key, ...record }),
+      later: (key: string) => table.appendLater({ key, ...record }, { afterMs: 1 }),
+      outbox: async (key: string) => (await outbox.prepare({ topic: table, key, ...record })).commit(),
+      named: async (key: string) =>
+        (await outbox.prepare({ topic: 'table', key, ...(record as never as { value: '' }) })).commit(),
+    };
+    for (const [name, enter] of Object.entries(entrances)) {
+      const key = `${name} ${expected.length}`;
+      await enter(key);
+      expected.push(`${key}=${record.isNull ? 'null' : "''"}`);
+    }
+  }
+  expect((await rowsOf(client, 'table', expected.length)).toSorted()).toEqual(expected.toSorted());
+
+  // Concurrent calls are merged into one batch.
+  const job = { value: undefined, isNull: true, key: 'k', afterMs: 5 };
+  await Promise.all([1, 2, 3].map(() => client.topic('jobs', STRICT).enqueue(job)));
+  expect(await rowsOf(client, 'jobs', 3)).toEqual(['k=null', 'k=null', 'k=null']);
+  await Promise.all(
+    ['a', 'b', 'c'].map((name) => client.topic('chats', STRICT).enqueue({ value: null, isNull: true, name })),
+  );
+  await client.topic('chats', STRICT).stream('d').append(undefined, { isNull: true });
+  expect((await rowsOf(client, 'chats', 4)).toSorted()).toEqual(['a=null', 'b=null', 'c=null', 'd=null']);
+});
+
+test('a value beside isNull is stored, and an undefined value without isNull is refused', async () => {
+  const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => warn.mockRestore());
+  const client = await clientWith({ table: KEEPS_EMPTY });
+  const table = client.topic('table', json());
+  await table.appendBatch([0, 1].map((value) => ({ key: 'a', value, isNull: true })));
+  await table.append({ key: 'b', value: null, isNull: false });
+  await expect(table.append({ key: 'c', value: undefined })).rejects.toMatchObject({ code: 'INVALID' });
+  expect(await rowsOf(client, 'table', 3)).toEqual(["a='0'", "a='1'", "b='null'"]);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('has isNull: true, but also a value')]]);
+});
+
+test.for([
+  ['is compacted', { compaction: {} }, false, 'null'],
+  ['was compacted later', {}, true, "''"],
+  ['is not compacted', {}, false, "''"],
+] as const)(
+  'a batch forwards the records of a topic that %s as it has read them',
+  async ([, spec, isChanged, blank]) => {
+    const client = await clientWith({ source: { ...spec, partitions: 2 }, copy: KEEPS_EMPTY });
+    const records = [
+      { key: 'ann', value: '1' },
+      { key: 'ann', value: '', isNull: true },
+      { key: 'bob', value: '' },
+    ];
+    await client.topic('source', utf8).appendBatch(records.map((record) => ({ ...record, partition: 1 })));
+    if (isChanged) await client.admin.setCompaction('source', {});
+    const topic = client.topic('copy', json());
+    const subscription = client.topic('source', json()).subscribe({ group: 'copier' });
+    const running = subscription.run(
+      ({ records, append }) => {
+        for (const record of records) append({ ...record, topic });
+      },
+      { exactlyOnce: true },
+    );
+    expect(await rowsOf(client, 'copy', 3)).toEqual(["ann='1'", 'ann=null', `bob=${blank}`]);
+    await Promise.all([subscription.drain(), running]);
+  },
+);
