@@ -47,9 +47,11 @@ export function errorDocument(error: unknown): Record<string, unknown> {
   return { code: 'INTERNAL', message, outcome: 'unknown', retriable: false };
 }
 
-function adviceOf({ code, outcome }: LogError, command: string): string {
+function adviceOf({ code, outcome, details }: LogError, command: string): string {
   // The name is usually correct, but the transaction is in another state.
   if (code === 'NOT_FOUND' && command.startsWith('logdrive transaction ')) return 'See logdrive transaction ls.';
+  // A commit holds the group's positions, and no replica lags.
+  if (code === 'NOT_YET' && details.group !== undefined) return 'Try again, and see logdrive transaction ls.';
   // The advice in the table assumes that the operation may have taken effect.
   const isHarmless = outcome === 'none' && (code === 'TIMEOUT' || code === 'ABORTED');
   return isHarmless ? 'Nothing was changed. Try again.' : ERROR_TABLE[code].advice;

@@ -276,7 +276,9 @@ export interface TokenOptions extends AdminCallOptions {
 
 /** The options of `describeGroup()`. */
 export interface DescribeGroupOptions extends AdminCallOptions {
-  /** Adds `process` and `heartbeatAgeMs` to consumers, and `lagMs` to partitions. Nodes up to 0.7.0 omit them. */
+  /**
+   * Adds `process` and `heartbeatAgeMs` to consumers, and `lagMs` and `failure` to partitions. Older nodes omit them.
+   */
   readonly details?: boolean | undefined;
 }
 

@@ -1,7 +1,7 @@
 /**
- * Reports failures that no call of the application receives: those of jobs, batches, schedules, outbox checks, workers
- * and skipped records. They are client events. If nobody listens, they are written to stderr or to the browser's
- * console, so that no failure goes unnoticed.
+ * Reports failures that no call of the application receives: those of jobs, batches, commits, schedules, outbox checks,
+ * workers and skipped records. They are client events. If nobody listens, they are written to stderr or to the
+ * browser's console, so that no failure goes unnoticed.
  */
 import { escapeControls, escapeForTerminal } from '../base/control-characters.ts';
 import { captureError, formatError, summarizeError } from '../base/error-info.ts';
@@ -11,7 +11,16 @@ import type { Platform } from './connection/platform.ts';
 
 export type Failure = Extract<
   ClientEvent,
-  { readonly kind: 'job-failed' | 'worker-ended' | 'schedule-failed' | 'check-failed' | 'undecodable' | 'batch-failed' }
+  {
+    readonly kind:
+      | 'job-failed'
+      | 'worker-ended'
+      | 'schedule-failed'
+      | 'check-failed'
+      | 'undecodable'
+      | 'batch-failed'
+      | 'unsaved';
+  }
 >;
 
 /** An identical line is written at most once in this period. */
@@ -72,6 +81,7 @@ function whereOf(failure: Failure): string {
 
 function whatFailed(failure: Failure): string {
   if (failure.kind === 'batch-failed') return `A batch of topic "${failure.topic}" failed in group "${failure.group}"`;
+  if (failure.kind === 'unsaved') return `A commit of group "${failure.group}" for topic "${failure.topic}" is stalled`;
   if (failure.kind === 'schedule-failed') return `A run of schedule "${failure.schedule}" failed`;
   if (failure.kind === 'check-failed') return `A check of outbox "${failure.outbox}" failed`;
   if (failure.kind === 'undecodable') {

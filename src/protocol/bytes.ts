@@ -30,3 +30,9 @@ export function firstChars(text: string, max: number): string {
   const cut = text.slice(0, max);
   return cut.length < text.length ? cut.replace(/[\uD800-\uDBFF]$/, '') : cut;
 }
+
+/** The whole characters that fit into `max` bytes of UTF-8. The result is a well-formed copy. */
+export function firstBytes(text: string, max: number): string {
+  const bytes = new Uint8Array(max);
+  return new TextDecoder().decode(bytes.subarray(0, new TextEncoder().encodeInto(text, bytes).written));
+}

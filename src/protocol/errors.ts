@@ -197,6 +197,8 @@ export interface ErrorDetails {
   readonly unknownField?: string;
   /** What prevents a feature level: a node that is `old` or `unreachable`, or has it `held`. Not sent over HTTP. */
   readonly obstacle?: string;
+  /** The topic for which a stalled commit waits. */
+  readonly target?: string;
 }
 
 export interface LogErrorOptions {

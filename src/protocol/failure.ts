@@ -45,6 +45,7 @@ export const DETAIL_TYPES: { readonly [Name in keyof Required<ErrorDetails>]: 's
   reason: 'string',
   unknownField: 'string',
   obstacle: 'string',
+  target: 'string',
 };
 const DETAIL_NAMES = Object.keys(DETAIL_TYPES) as (keyof ErrorDetails)[];
 

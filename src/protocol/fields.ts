@@ -11,9 +11,12 @@ import {
   type Rights,
   TOPIC_RIGHTS,
 } from './access.ts';
+import { firstBytes } from './bytes.ts';
 import { LogError } from './errors.ts';
-import type { GrantedPartition, PositionUpdate } from './groups.ts';
+import type { FailingPartition, GrantedPartition, PartitionFailure, PositionUpdate } from './groups.ts';
 import {
+  FAILURE_CODE_BYTES_MAX,
+  FAILURE_MESSAGE_BYTES_MAX,
   GRANTS_MAX,
   GROUP_PARTITIONS_MAX,
   ISSUER_KEYS_MAX,
@@ -22,6 +25,7 @@ import {
   POSITION_NOTE_BYTES_MAX,
   RATE_MIN,
   TOMBSTONE_RETENTION_MS_DEFAULT,
+  TOPIC_NAME_BYTES_MAX,
 } from './limits.ts';
 import { TIMELINES_MAX, type Timeline } from './timelines.ts';
 import type {
@@ -66,6 +70,7 @@ export interface FieldTypes {
   readonly timelines: readonly Timeline[];
   readonly texts: readonly string[];
   readonly grants: readonly GrantedPartition[];
+  readonly failures: readonly FailingPartition[];
   readonly positions: readonly PositionUpdate[];
   readonly quota: Quota;
   /** A list of objects, which the operation checks itself. */
@@ -185,6 +190,11 @@ export const FIELD_CHECKS: {
       const { topic, partition, grant } = objectOf(item, ['topic', 'partition', 'grant'], `each of ${name}`);
       return { ...placeOf(topic, partition, name), grant: integerOf(grant, `${name}.grant`, 0) };
     }),
+  failures: (value, name) =>
+    listOf(value, name, (item) => {
+      const { failure, ...granted } = anyObjectOf(item, `each of ${name}`);
+      return { ...FIELD_CHECKS.grants([granted], name)[0]!, failure: partitionFailureOf(failure, `${name}.failure`) };
+    }),
   positions: (value, name) =>
     listOf(value, name, (item) => {
       const given = objectOf(item, POSITION_MEMBERS, `each of ${name}`);
@@ -261,6 +271,24 @@ function placeOf(topic: unknown, partition: unknown, name: string): { topic: str
   return {
     topic: FIELD_CHECKS.text(topic, `${name}.topic`),
     partition: integerOf(partition, `${name}.partition`, 0),
+  };
+}
+
+/** Long strings are cut, because a refusal would end the consumer's session. */
+function partitionFailureOf(value: unknown, name: string): PartitionFailure {
+  const given = objectOf(value, ['offset', 'attempt', 'code', 'message', 'isStalled', 'target'], name);
+  const cut = (member: string, bytesMax: number): string => {
+    const text = given[member];
+    if (typeof text === 'string') return firstBytes(text, bytesMax);
+    throw new LogError('INVALID', `${name}.${member} must be a string`);
+  };
+  return {
+    offset: integerOf(given.offset, `${name}.offset`, 0),
+    attempt: integerOf(given.attempt, `${name}.attempt`, 1),
+    code: cut('code', FAILURE_CODE_BYTES_MAX),
+    ...(given.message != null && { message: cut('message', FAILURE_MESSAGE_BYTES_MAX) }),
+    ...(FIELD_CHECKS.flag(given.isStalled ?? false, `${name}.isStalled`) && { isStalled: true }),
+    ...(given.target != null && { target: cut('target', TOPIC_NAME_BYTES_MAX) }),
   };
 }
 

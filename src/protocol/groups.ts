@@ -47,6 +47,27 @@ export interface Assignment {
   readonly awaited?: readonly { readonly topic: string; readonly partition: number }[] | undefined;
 }
 
+/** Why a consumer does not advance in a partition. The consumer has chosen the strings, so show them only as text. */
+export interface PartitionFailure {
+  /** The first offset of the batch. */
+  readonly offset: number;
+  /** The attempt of the batch, counted from 1. */
+  readonly attempt: number;
+  /** The error's `code`, or its name if it has no code. */
+  readonly code: string;
+  /** The first 1 KiB of the error's message. Present if the consumer has set `reportMessages`. */
+  readonly message?: string | undefined;
+  /** Whether the batch is waiting for its commit. Otherwise its handler has thrown, or its output was refused. */
+  readonly isStalled?: boolean | undefined;
+  /** The topic for which a stalled commit waits, if that is the cause. */
+  readonly target?: string | undefined;
+}
+
+/** A failure as its consumer reports it. */
+export interface FailingPartition extends GrantedPartition {
+  readonly failure: PartitionFailure;
+}
+
 export interface GroupConsumerInfo {
   readonly consumer: string;
   readonly instance?: string | undefined;
@@ -74,6 +95,8 @@ export interface GroupPartitionInfo {
   readonly lag?: number | undefined;
   /** The age of the oldest unread record by its append time, or 0 without one. Present with `details`, if known. */
   readonly lagMs?: number | undefined;
+  /** Why its consumer does not advance. Present with `details`, if the caller may read the topic. */
+  readonly failure?: PartitionFailure | undefined;
 }
 
 export interface GroupInfo {

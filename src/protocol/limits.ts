@@ -75,6 +75,11 @@ export const REVOKE_MS_MAX: number = 24 * 3_600_000;
 export const GROUP_CONSUMERS_MAX = 1_000;
 /** Partitions in one request of a consumer: of all topics that a group usually reads. */
 export const GROUP_PARTITIONS_MAX = 4_096;
+/** The failing partitions that a consumer reports, and that the coordinator keeps for a group. */
+export const GROUP_FAILURES_MAX = 16;
+/** The code and the message of such a failure. Longer ones are cut. */
+export const FAILURE_CODE_BYTES_MAX = 64;
+export const FAILURE_MESSAGE_BYTES_MAX: number = 1 * KiB;
 /** What a consumer may keep with the position of a partition. */
 export const POSITION_NOTE_BYTES_MAX: number = 4 * KiB;
 /** Consumers and partitions of groups, and bytes of notes, in one of the 16 partitions of the coordinator. */

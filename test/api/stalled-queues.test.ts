@@ -123,6 +123,7 @@ describe('stalled queues', () => {
       topics: [],
       leaderless: [],
       restoring: [],
+      groupFailures: [],
       replicaLag: undefined,
       placement,
       nowMs: 0,

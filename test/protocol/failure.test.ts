@@ -72,6 +72,7 @@ describe('an error between processes', () => {
       reason: 'card declined',
       unknownField: 'partial',
       obstacle: 'old',
+      target: 'mails',
       records: '0,2',
       refusedRecords: '1,3',
       line: 14,

@@ -9,6 +9,7 @@ import {
   mayDescribeTopic,
   mayKnowTopic,
   type OperationsWith,
+  type PartitionFailure,
   type QueueInfo,
   type ResultOf,
   type Rights,
@@ -97,8 +98,21 @@ function visibleGroup(result: GroupInfo, rights: Rights): GroupInfo {
     consumers: result.consumers.map((consumer) => {
       return { ...consumer, topics: consumer.topics.filter((topic) => mayKnowTopic(rights, topic)) };
     }),
-    partitions: result.partitions.filter(({ topic }) => mayDescribeTopic(rights, topic)),
+    partitions: result.partitions
+      .filter(({ topic }) => mayDescribeTopic(rights, topic))
+      .map(({ failure: reported, ...row }) => {
+        const failure = reported && visibleFailure(reported, row.topic, rights);
+        return { ...row, ...(failure && { failure }) };
+      }),
   };
+}
+
+/** An error can quote a record, so it needs the permission `read`. That of a stalled commit names its target. */
+export function visibleFailure(failure: PartitionFailure, topic: string, rights: Rights): PartitionFailure | undefined {
+  if (rights.admin !== true && !isCovered(rights.read, topic)) return undefined;
+  if (failure.target === undefined || mayKnowTopic(rights, failure.target)) return failure;
+  const { message: _, ...rest } = failure;
+  return { ...rest, target: HIDDEN_TOPIC };
 }
 
 function visibleQueue(queue: QueueInfo, rights: Rights): QueueInfo {

@@ -25,7 +25,12 @@ const ROWS = {
     answer: { report: 'topicOverview[]' },
     isRepeatable: true,
   },
-  overview: { fields: { points: 'count' }, answer: { report: 'nodeReport' }, isRepeatable: true },
+  // A node of 0.9.0 would show the failures to any caller, because it passes on the unknown fields of a report.
+  overview: {
+    fields: { points: 'count', withFailures: 'flag?' },
+    answer: { report: 'nodeReport' },
+    isRepeatable: true,
+  },
 } as const;
 
 export type OverviewCalls = CallTable<typeof ROWS, Types>;

@@ -1,7 +1,8 @@
 /** The problems that make records late: unavailable topics, lagging nodes, failing appends and late groups. */
+import { describeFailure } from '../../base/failure-text.ts';
 import { countOf, formatAge, formatShare } from '../../base/format.ts';
 import { describeLag, describePartition } from '../../base/replica-text.ts';
-import type { GroupLag } from '../../features/groups/index.ts';
+import type { GroupFailure, GroupLag } from '../../features/groups/index.ts';
 import { type CatalogTopic, isInternalName } from '../../machines/index.ts';
 import type { ClusterInfo, ErrorCode, Problem, ReplicaLagList } from '../../protocol/index.ts';
 import type { NodeReport } from './node-report.ts';
@@ -10,6 +11,8 @@ import type { NodeReport } from './node-report.ts';
 const UNATTENDED_MS = 15_000;
 /** A group with members is late once a record has waited for this long. */
 const LATE_MS = 60_000;
+/** A batch is a problem from this failed attempt on. Healthy handlers fail now and then. */
+const FAILED_ATTEMPTS = 3;
 /** A follower's lag is a problem from this time on. Less is usual during a burst of appends. */
 const LAGGING_MS = 5_000;
 /** Failed appends are a problem from this share and this number on. */
@@ -65,6 +68,17 @@ export function stalledCommits({ stalledCommits: commits = [] }: NodeReport): re
     const text = `Commit ${commit} of group ${group} has waited ${formatAge(ageMs)} for ${cause}`;
     return { severity: 'error', kind: 'commit-stalled', text, group };
   });
+}
+
+/** Selects one failure for each topic of a group, because one cause often stops all of its partitions. */
+export function lastingFailures(all: readonly GroupFailure[]): readonly GroupFailure[] {
+  const lasting = all.filter(({ failure }) => failure.isStalled === true || failure.attempt >= FAILED_ATTEMPTS);
+  return [...new Map(lasting.map((row) => [`${row.topic} ${row.group}`, row])).values()];
+}
+
+export function failingGroup({ group, topic, partition, failure }: GroupFailure): Problem {
+  const text = `Group ${group} is stuck in partition ${partition} of ${topic}: ${describeFailure(failure)}`;
+  return { severity: 'warning', kind: 'group-failing', text, topic, group };
 }
 
 export function lateGroup({ group, topic, records, lagMs, members }: GroupLag): readonly Problem[] {

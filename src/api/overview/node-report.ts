@@ -1,4 +1,4 @@
-import type { GroupLag } from '../../features/groups/index.ts';
+import type { GroupFailure, GroupLag } from '../../features/groups/index.ts';
 import type { QueueUse } from '../../features/queues/index.ts';
 import type { NodeOverview, TopicOverview, TransactionInfo } from '../../protocol/index.ts';
 import type { ScheduleReport } from './schedule-health.ts';
@@ -14,6 +14,8 @@ export interface NodeReport extends NodeOverview {
   readonly topics: readonly TopicOverview[];
   /** The consumer groups with the highest lag, and those that are late. */
   readonly lags: readonly GroupLag[];
+  /** The lasting failures of groups, one for each topic. Present if the call asks for them. */
+  readonly groupFailures?: readonly GroupFailure[] | undefined;
   readonly queues: readonly QueueUse[];
   /** The oldest stalled commit of each home that the node leads. Nodes up to 0.8.0 have no transactions. */
   readonly stalledCommits?: readonly TransactionInfo[] | undefined;

@@ -29,14 +29,16 @@ import {
   type Problem,
   type QueueCount,
   type ReplicaLagList,
+  type Rights,
   SERIES_POINTS_MAX,
   sumOfCounts,
   type TopicOverview,
 } from '../../protocol/index.ts';
 import { isBeingRestored } from '../../protocol/restores.ts';
+import { visibleFailure } from '../access/visible-results.ts';
 import { CachedResult } from './cached-result.ts';
 import { OVERVIEW_CALLS, type OverviewCalls } from './calls.ts';
-import { lateGroup } from './flow-problems.ts';
+import { lastingFailures, lateGroup } from './flow-problems.ts';
 import type { NodeReport } from './node-report.ts';
 import { placementProblems } from './placement-problems.ts';
 import { problemsOf } from './problems.ts';
@@ -48,7 +50,7 @@ export interface OverviewParts extends NodeContext {
   readonly leaders: Leaders;
   readonly usages: TopicUsages;
   readonly features: {
-    readonly groups: Pick<Groups, 'lags'>;
+    readonly groups: Pick<Groups, 'lags' | 'failures'>;
     readonly queues: Pick<Queues, 'uses'>;
     readonly transactions: Pick<Transactions, 'stalls'>;
   };
@@ -80,7 +82,7 @@ export class Overviews {
   readonly calls: CallServer = serveCalls(OVERVIEW_CALLS, {
     'token-uses': () => ({ report: this.#parts.tokenUses() }),
     'topic-overviews': async ({ ofTopics }) => ({ report: await this.#topicsOf(ofTopics) }),
-    overview: async ({ points }) => ({ report: await this.#report(points) }),
+    overview: async ({ points, withFailures }) => ({ report: await this.#report(points, { withFailures }) }),
   });
   readonly #parts: OverviewParts;
   readonly #facts: CachedResult<Facts>;
@@ -99,7 +101,7 @@ export class Overviews {
     this.#replicaLag = new CachedResult(parts.env.clock, () => parts.replicaLag().catch(onLogError(() => undefined)));
   }
 
-  async overview({ points = 0 }: FieldsOf<'overview'>): Promise<Overview> {
+  async overview({ points = 0 }: FieldsOf<'overview'>, rights: Rights): Promise<Overview> {
     if (points > SERIES_POINTS_MAX) throw new LogError('INVALID', `points is at most ${SERIES_POINTS_MAX}`);
     const { nodeId, env, host, leaders, peers } = this.#parts;
     const cluster = this.#parts.cluster();
@@ -107,7 +109,7 @@ export class Overviews {
       this.#placementProblems.get(),
       this.#replicaLag.get(),
       ...cluster.nodes.map(({ id, isUp }) => {
-        if (id === nodeId) return this.#report(points);
+        if (id === nodeId) return this.#report(points, { withFailures: true });
         return isUp ? this.#reportOf(id, points) : missing(id, 'it is down');
       }),
     ]);
@@ -128,6 +130,12 @@ export class Overviews {
           .topics()
           .filter((topic) => isBeingRestored(topic) || topic.demotion?.reason === 'restore')
           .map(({ name }) => name),
+        groupFailures: reports
+          .flatMap(({ groupFailures = [] }) => groupFailures)
+          .flatMap((row) => {
+            const failure = visibleFailure(row.failure, row.topic, rights);
+            return failure === undefined ? [] : [{ ...row, failure }];
+          }),
         placement,
         replicaLag,
         nowMs: env.clock.nowMs(),
@@ -182,7 +190,8 @@ export class Overviews {
     const { featureLevel = 0, version } = peers.list.find(({ id }) => id === node) ?? {};
     if (featureLevel < OVERVIEW_LEVEL) return missing(node, `version ${version} does not report it: upgrade the node`);
     try {
-      const { head } = await sendCall(peers, node, OVERVIEW_CALLS.overview, { points }, { timeoutMs: ANSWER_MS });
+      const call = { points, withFailures: true };
+      const { head } = await sendCall(peers, node, OVERVIEW_CALLS.overview, call, { timeoutMs: ANSWER_MS });
       return { hasDamage: hasLegacyDamage(head.report), ...head.report };
     } catch (error) {
       if (LogError.is(error)) return missing(node, `it does not answer: ${error.message}`);
@@ -190,8 +199,9 @@ export class Overviews {
     }
   }
 
-  async #report(points: number): Promise<NodeReport> {
-    return { ...(await this.#facts.get()).report, series: this.#parts.measure?.series(points) ?? {} };
+  async #report(points: number, { withFailures }: { readonly withFailures: boolean | undefined }): Promise<NodeReport> {
+    const { groupFailures, ...report } = (await this.#facts.get()).report;
+    return { ...report, ...(withFailures && { groupFailures }), series: this.#parts.measure?.series(points) ?? {} };
   }
 
   async #collectFacts(): Promise<Facts> {
@@ -215,6 +225,7 @@ export class Overviews {
       topics: busiest(topics),
       protectedTopics: this.#parts.protectedTopics,
       lags: lags.filter((lag, at) => at < ROWS_MAX || lateGroup(lag).length > 0).slice(0, 2 * ROWS_MAX),
+      groupFailures: lastingFailures(features.groups.failures()).slice(0, ROWS_MAX),
       queues: mostJobs(await features.queues.uses()),
       stalledCommits: features.transactions.stalls(),
       schedules: schedules && { ...schedules, problems: schedules.problems.slice(0, ROWS_MAX) },
@@ -228,7 +239,8 @@ function missing(node: string, why: string): NodeReport {
   return { node, missing: why, isDiskLow: false, ...nothing };
 }
 
-function publicFields({ protectedTopics: _protected, stalledCommits: _stalled, ...report }: NodeReport): NodeOverview {
+function publicFields(whole: NodeReport): NodeOverview {
+  const { protectedTopics: _protected, stalledCommits: _stalled, groupFailures: _failures, ...report } = whole;
   const { isDiskLow: _, topics: __, lags: ___, queues: ____, schedules: _____, hasDamage: ______, ...node } = report;
   return node;
 }

@@ -1,10 +1,18 @@
 /** Derives the problems of a cluster from the reports of its nodes, as sentences for operators. */
 import type { PeerDescription } from '../../cluster/index.ts';
+import type { GroupFailure } from '../../features/groups/index.ts';
 import { type QueueUse, STALL_REASONS, STALL_SECONDS } from '../../features/queues/index.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import type { ClusterInfo, Problem, ReplicaLagList } from '../../protocol/index.ts';
 import { downReason } from './down-reason.ts';
-import { failingAppends, laggingNodes, lateGroup, stalledCommits, unavailableTopics } from './flow-problems.ts';
+import {
+  failingAppends,
+  failingGroup,
+  laggingNodes,
+  lateGroup,
+  stalledCommits,
+  unavailableTopics,
+} from './flow-problems.ts';
 import type { NodeReport } from './node-report.ts';
 
 interface Facts {
@@ -16,6 +24,8 @@ interface Facts {
   readonly leaderless: readonly { readonly topic: string; readonly partition: number }[];
   /** The topics whose restore has not finished. */
   readonly restoring: readonly string[];
+  /** The failures that the caller may see. */
+  readonly groupFailures: readonly GroupFailure[];
   /** See placement-problems.ts. */
   readonly placement: readonly Problem[];
   /** Undefined on a node that belongs to no cluster. */
@@ -51,7 +61,7 @@ export function problemsOf(facts: Facts): readonly Problem[] {
     ...facts.placement,
     ...consumerProblems(facts),
     ...scheduleProblems(facts),
-    ...facts.reports.flatMap(({ lags }) => lags.flatMap(lateGroup)),
+    ...groupProblems(facts),
   ];
   const sorted = all.sort(bySeverity);
   const listed = [...sorted.slice(0, PROBLEMS_MAX), ...stallProblems(facts)].sort(bySeverity);
@@ -170,6 +180,14 @@ function consumerProblems({ reports, queues }: Facts): readonly Problem[] {
       };
     });
   return [...deadJobs, ...lags];
+}
+
+/** A reported failure replaces the guess at why its group is late. */
+function groupProblems({ reports, groupFailures }: Facts): readonly Problem[] {
+  const unexplained = reports
+    .flatMap(({ lags }) => lags)
+    .filter((lag) => !groupFailures.some(({ group, topic }) => group === lag.group && topic === lag.topic));
+  return [...groupFailures.map(failingGroup), ...unexplained.flatMap(lateGroup)];
 }
 
 /** The queues with the most jobs come first. */

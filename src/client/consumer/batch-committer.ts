@@ -42,6 +42,7 @@ export class BatchCommitter<V, K> {
   }
 
   /**
+   * @param onStall Called each time that the commit has waited for a request timeout.
    * @returns the offset up to which the batch is committed. The handler gets the rest again.
    * @throws the error of the handler, or the refusal of its output.
    */
@@ -50,6 +51,7 @@ export class BatchCommitter<V, K> {
     batch: RunningBatch<V, K>,
     owned: OwnedPartition,
     pending: PendingRecords<V, K>,
+    onStall: (error: LogError) => void,
   ): Promise<number> {
     const { offset, nextOffset, records } = batch;
     const { saved = 0 } = owned;
@@ -64,7 +66,7 @@ export class BatchCommitter<V, K> {
       output.close();
     }
     try {
-      owned.saved = await this.#commit(batch, owned, output);
+      owned.saved = await this.#commit(batch, owned, output, onStall);
       if (output.bytes < this.#refusedBytes * REGROWTH_SHARE) pending.recordsMax *= 2;
       return Math.min(owned.saved, nextOffset);
     } catch (caught) {
@@ -80,9 +82,14 @@ export class BatchCommitter<V, K> {
   }
 
   /** Like reading, this waits out an outage, which must not count as an attempt. @returns the group's position. */
-  async #commit(batch: RunningBatch<V, K>, owned: OwnedPartition, output: BatchOutput): Promise<number> {
+  async #commit(
+    batch: RunningBatch<V, K>,
+    owned: OwnedPartition,
+    output: BatchOutput,
+    onStall: (error: LogError) => void,
+  ): Promise<number> {
     const { host, group, consumer } = this.#parts;
-    const { platform, settings, requests, hub } = host;
+    const { platform, settings, requests, failures } = host;
     const { topic, partition, offset: from, nextOffset: next, signal } = batch;
     const input = { topic, partition, grant: owned.grant, from, next, term: owned.reader.termBefore(next) };
     const { outputs, payload } = await output.build();
@@ -98,7 +105,8 @@ export class BatchCommitter<V, K> {
         const error = asLogError(caught);
         if (error.code === 'POSITION_MOVED') return error.details.offset!;
         if (!error.retriable || !settings.retries) throw error;
-        hub.emit({ kind: 'unsaved', group, topic, waitedMs: platform.clock.monotonicMs() - sinceMs, error });
+        onStall(error);
+        failures.report({ kind: 'unsaved', group, topic, waitedMs: platform.clock.monotonicMs() - sinceMs, error });
         await sleep(platform.timers, retryDelayMs(backoff, error, settings), signal);
       }
     }

@@ -10,6 +10,7 @@ import { orAfter, wait, withDeadline } from '../../base/waits.ts';
 import {
   type AssignedPartition,
   type Assignment,
+  GROUP_FAILURES_MAX,
   type GrantedPartition,
   LogError,
   type PositionUpdate,
@@ -302,6 +303,7 @@ export class GroupMember {
     for (const topic of topics) this.#held.add(topic);
     const fields = { group, consumer: this.id, topics, instance, startedAtMs };
     const draining = seats.filter((seat) => seat.isDraining()).map(({ topic }) => topic);
+    const failures = seats.flatMap((seat) => seat.failures()).slice(0, GROUP_FAILURES_MAX);
     const send = (added: object): Promise<Assignment> =>
       this.#host.requests.run(
         'syncConsumer',
@@ -309,9 +311,11 @@ export class GroupMember {
         { signal, timeoutMs, urgency: 'background' },
       );
     // Each of these fields came with another release.
-    const assignment = await withNewFields({ process: this.#host.platform.processName }, (named) =>
-      withNewFields(draining.length > 0 ? { draining } : {}, (drains) =>
-        withNewFields({ startedAgoMs }, (aged) => send({ ...named, ...drains, ...aged })),
+    const assignment = await withNewFields(failures.length > 0 ? { failures } : {}, (failing) =>
+      withNewFields({ process: this.#host.platform.processName }, (named) =>
+        withNewFields(draining.length > 0 ? { draining } : {}, (drains) =>
+          withNewFields({ startedAgoMs }, (aged) => send({ ...failing, ...named, ...drains, ...aged })),
+        ),
       ),
     );
     if (this.#isOver) return;

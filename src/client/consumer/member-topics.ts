@@ -1,12 +1,13 @@
 /** The topics of a group member: those of its subscriptions, and those that it keeps for a while without one. */
 import type { Clock } from '../../base/env.ts';
-import type { AssignedPartition, LogError } from '../../protocol/index.ts';
+import type { AssignedPartition, FailingPartition, LogError } from '../../protocol/index.ts';
 
 /** A subscription's place in a member. */
 export interface Seat {
   readonly topic: string;
   readonly expiresAfterMs: number | undefined;
   isDraining(): boolean;
+  failures(): readonly FailingPartition[];
   /** @param awaited See Assignment. It is undefined if the group has not rebalanced since a subscription joined. */
   onAssignment(partitions: readonly AssignedPartition[], awaited: readonly number[] | undefined): void;
   /** Called when the session has expired, so that other consumers may own its partitions. */

@@ -1,5 +1,5 @@
 /** A partition that a consumer in a group owns, and the position that the consumer may save for it. */
-import { type AssignedPartition, type GroupPosition, LogError } from '../../protocol/index.ts';
+import { type AssignedPartition, type GroupPosition, LogError, type PartitionFailure } from '../../protocol/index.ts';
 import type { LoopSite } from '../awaiters.ts';
 import type { PartitionReader, ReaderStart } from './partition-reader.ts';
 import type { Savable } from './position-saver.ts';
@@ -32,6 +32,8 @@ export class OwnedPartition implements Savable {
   saved: number | undefined;
   /** The position that the application has last passed to save(). */
   chosen: number | undefined;
+  /** Why run() does not advance, for the next heartbeat. */
+  failure: PartitionFailure | undefined;
   isRewound: boolean;
   /** Whether the application has been told that it owns the partition. */
   isReady = false;
@@ -84,6 +86,7 @@ export class OwnedPartition implements Savable {
     this.#earlierStart = undefined;
     this.#shownBelow = 0;
     this.chosen = undefined;
+    this.failure = undefined;
     this.reader.seek(start);
   }
 

@@ -54,7 +54,9 @@ export async function commitBatch(
   const sender = { inflightBytes: 0 };
   admission.admit(sender, bytes, internal.id);
   try {
-    expectCommitted(fields, await homes.ask(`${group} ${partition}`, { parts, claim }, batches));
+    const answer = await homes.ask(`${group} ${partition}`, { parts, claim }, batches);
+    const failing = outputs.find(({ route }) => route.partition.groupId === answer.failingTarget);
+    expectCommitted(fields, answer, failing?.route.topic.name);
     return {};
   } finally {
     admission.release(sender, bytes, internal.id);
@@ -67,13 +69,18 @@ function retriableIfNodeIsDown(error: unknown): never {
   throw new LogError('NOT_YET', error.message);
 }
 
-function expectCommitted({ group, topic, partition }: FieldsOf<'commitBatch'>, { verdict, next }: Answer): void {
+function expectCommitted(
+  { group, topic, partition }: FieldsOf<'commitBatch'>,
+  { verdict, next }: Answer,
+  target: string | undefined,
+): void {
   if (verdict === 'held') return;
   const details = { group, topic, partition };
   const where = `partition ${partition} of topic "${topic}"`;
   if (verdict === undefined) {
-    const what = `The commit of group "${group}" for ${where} has to wait. Repeat it, and see: logdrive transaction ls`;
-    throw new LogError('TIMEOUT', what, { outcome: 'unknown', details });
+    const cause = target === undefined ? '' : ` for topic "${target}"`;
+    const what = `The commit of group "${group}" for ${where} has to wait${cause}. Repeat it, and see: logdrive transaction ls`;
+    throw new LogError('TIMEOUT', what, { outcome: 'unknown', details: { ...details, ...(target && { target }) } });
   }
   if (verdict === 'moved' && next !== undefined) {
     const what = `Group "${group}" already has position ${next} in ${where}. Continue there.`;

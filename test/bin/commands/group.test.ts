@@ -64,6 +64,19 @@ test('info shows the lag of each partition and of all', async () => {
   expect(stderr).toMatch(/^The oldest unread record of orders is \d+s old\.$/m);
 });
 
+test('info shows a failure as text, and the node cuts a long message', async () => {
+  const path = 'POST /v1/groups/failing/consumers/c1';
+  const { grant } = (await call(path, { topics: [TOPIC], waitMs: 10_000 })).json.partitions[0];
+  const failure = { offset: 7, attempt: 2, code: 'E\n', message: '\u001b[2J'.padEnd(5_000, 'x') };
+  const failures = [0, 1].map((partition) => ({ topic: TOPIC, partition, grant: grant + partition, failure }));
+  await send(path, { topics: [TOPIC], failures });
+  const { stderr } = await logdriveOk(['group', 'info', 'failing', '-s', node.httpUrl!]);
+  expect(stderr.match(/^In partition.*/gm)).toEqual([
+    `In partition 0 of orders, attempt 2 at offset 7 failed with E\\u000a: \\u001b[2J${'x'.repeat(1_020)}`,
+  ]);
+  await send('DELETE /v1/groups/failing/consumers/c1', {});
+});
+
 test('set has a group expire, or not any more', async () => {
   await save('previews', [1]);
   for (const [text, expiresAfterMs] of [

@@ -26,6 +26,7 @@ test('a consumer sets again when its group expires, once the group may have expi
     topic: 'orders',
     expiresAfterMs: 60_000,
     isDraining: () => false,
+    failures: () => [],
     onAssignment: () => undefined,
     onSessionLost: () => void events.push('lost'),
     onFailure: (error: LogError) => void events.push(error.code),

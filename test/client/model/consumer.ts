@@ -145,7 +145,8 @@ export class Consumer implements Owner {
   async #runBatches(): Promise<void> {
     const { random, check, drawn } = this.#world;
     const { name, isLast } = this.plan;
-    const options = drawn('run', { ...drawSize(this.#world), ...someOf(this.#world, { concurrency: 2 }) });
+    const sized = { ...drawSize(this.#world), ...someOf(this.#world, { concurrency: 2 }) };
+    const options = drawn('run', { ...sized, ...(name === 'c2' && { reportMessages: true }) });
     const running = new Set<number>();
     this.#isConcurrent = options.concurrency !== undefined;
     const handler = async (batch: RunningBatch<unknown, string>): Promise<void> => {
