@@ -257,7 +257,7 @@ export class CompactionDriver {
     readonly compaction: CompactionSettings | undefined;
   }> {
     const { host, lagMsMax, eraseMs } = this.#parts;
-    for (const { compaction, compactedSinceMs, streams, partitions } of host.catalog.topics()) {
+    for (const { compaction, streams, partitions } of host.catalog.topics()) {
       if (compaction === undefined && streams !== true) continue;
       for (const { groupId } of partitions) {
         const partition = host.get(groupId);
@@ -267,7 +267,7 @@ export class CompactionDriver {
         yield {
           partition,
           compaction,
-          policy: { tombstoneRetentionMs: 0, lagMsMax, eraseMs, compactedSinceMs, ...compaction },
+          policy: { tombstoneRetentionMs: 0, lagMsMax, eraseMs, ...compaction },
         };
       }
     }

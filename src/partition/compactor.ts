@@ -12,9 +12,11 @@
  * tombstone is removed.
  *
  * Three kinds of tombstone stay nevertheless:
- *   - younger than the policy allows;
  *   - at or above `compactedByAll`: another replica may still hold an older record of the key. A third replica that
  *     received that record from there, and the later entries from here, would never learn of the deletion;
+ *   - passed by `compactedByAll` less than its retention ago: until then, a reader could get an older record of the key
+ *     from some replica, and that reader has the whole retention to reach the tombstone. Milestones record these times.
+ *     If a milestone is lost or dropped, a later one takes its place, so the tombstone only stays longer;
  *   - after a batch whose records cannot be read because it is malformed: it may hold the key.
  */
 import assert from 'node:assert';
@@ -33,19 +35,23 @@ import { type CompactionOptions, hasPlainRecords, type KeyedRecord, LogError, vi
 import { thinBatch } from '../protocol/thin-batch.ts';
 import { plainOf } from './compressed-entries.ts';
 import type { Reads } from './reads.ts';
-import type { CleanPoint, CleanPointFile } from './state/clean-point.ts';
+import {
+  type CleanPoint,
+  type CleanPointFile,
+  MILESTONES_MAX,
+  type Milestone,
+  type Tombstone,
+} from './state/clean-point.ts';
 import type { KeyMap } from './state/key-map.ts';
 import type { PartitionState } from './state/partition-state.ts';
 import type { TailCache } from './state/tail-cache.ts';
 import { type CompactionOutcome, type PassRun, type SealedSegment, thinSegments } from './thinning.ts';
 
 export interface CompactionPolicy extends CompactionOptions {
-  /** Shortest time that a tombstone stays after its append time. */
+  /** Shortest time that a tombstone stays after every replica has removed the older records of its key. */
   readonly tombstoneRetentionMs: number;
   /** A pass is due when a record has waited this long for one. Absent: the age of records does not matter. */
   readonly lagMsMax?: number;
-  /** See CatalogTopic. */
-  readonly compactedSinceMs?: number | undefined;
 }
 
 export interface CompactionRun extends PassRun {
@@ -60,16 +66,23 @@ const DIRTY_SHARE_MIN = 0.5;
  * records will cause a pass anyway, so the tombstones wait longer for it.
  */
 const TOMBSTONE_DELAY = { idle: 1.25, withNewRecords: 2 };
+/** One milestone is kept for each period of this fraction of the retention, so the kept ones span more than all of it. */
+const MILESTONE_SHARE = 1 / 8;
 const READ_BYTES = 256 * 1024;
 
 const NOTHING_CLEAN: CleanPoint = { index: 0, nextOffset: 0, lastOffset: -1 };
+
+/** The facts that decide whether a tombstone has expired. */
+interface Expiry extends Pick<CompactionRun, 'policy' | 'nowMs'> {
+  readonly milestones: readonly Milestone[];
+}
 
 /** The state of one pass. Its `index` is the last entry whose records are in the key map. */
 interface Pass extends CleanPoint {
   readonly run: CompactionRun;
   /** The value of #clean when the pass began. */
   readonly known: CleanPoint;
-  readonly compactedByAll: Offset;
+  readonly expiry: Expiry;
   opaqueBatches: number;
   /** The last entry that was counted in `opaqueBatches`. Some entries are read twice, and must count once. */
   opaqueIndex: LogIndex;
@@ -85,6 +98,8 @@ export class Compactor {
   readonly #segmentBytes: number;
   readonly #file: Pick<CleanPointFile, 'save'>;
   #clean: CleanPoint;
+  /** Oldest first. */
+  #milestones: readonly Milestone[];
   /** Since when the records after a clean point have waited. */
   #waiting: { readonly after: CleanPoint; readonly sinceMs: number } | undefined;
 
@@ -103,6 +118,7 @@ export class Compactor {
     this.#segmentBytes = segmentBytes;
     this.#file = file;
     this.#clean = file.loaded ?? NOTHING_CLEAN;
+    this.#milestones = file.loaded?.milestones ?? [];
   }
 
   /**
@@ -139,6 +155,7 @@ export class Compactor {
    * @param isResting The last pass was too recent for another one that only tombstones or `maxLagMs` ask for.
    */
   isDue(policy: CompactionPolicy, nowMs: number, isResting = false): boolean {
+    const expiry = this.#expiry(policy, nowMs);
     const sealed = this.#oldEnough(policy, nowMs);
     // Retention may have removed every sealed segment, and with them the tombstone that the last pass kept.
     if (sealed.length === 0) return false;
@@ -153,9 +170,20 @@ export class Compactor {
     if (lagMs >= (policy.lagMsMax ?? Number.POSITIVE_INFINITY)) return true;
     if (!isResting && lagMs >= (policy.maxLagMs ?? Number.POSITIVE_INFINITY)) return true;
     const tombstone = this.#clean.firstTombstone;
-    if (isResting || tombstone === undefined || tombstone.offset >= this.#state.compactedByAll) return false;
+    if (isResting || tombstone === undefined) return false;
     const delay = TOMBSTONE_DELAY[this.#log.nextOffset > this.#clean.nextOffset ? 'withNewRecords' : 'idle'];
-    return hasExpired(tombstone.appendTimeMs, policy, nowMs, delay);
+    return hasExpired(tombstone, expiry, delay);
+  }
+
+  /** Records the latest progress of all replicas as a milestone, and returns the milestones. */
+  #expiry(policy: CompactionPolicy, nowMs: number): Expiry {
+    const { compactedByAll: before, compactedAtMs: atMs } = this.#state;
+    if (before > (this.#milestones.at(-1)?.before ?? 0)) {
+      const periodOf = (ms: number): number => Math.floor(ms / (policy.tombstoneRetentionMs * MILESTONE_SHARE));
+      const earlier = this.#milestones.filter((milestone) => periodOf(milestone.atMs) !== periodOf(atMs));
+      this.#milestones = [...earlier, { before, atMs }].slice(-MILESTONES_MAX);
+    }
+    return { policy, nowMs, milestones: this.#milestones };
   }
 
   /** The age of the oldest segment with uncompacted records. An idle log has none: it gets only control entries. */
@@ -186,9 +214,9 @@ export class Compactor {
     if (last === undefined) return { kind: 'nothing' };
     const known = this.#clean;
     const clean = await this.#fillMap(sealed, run);
-    const { compactedByAll } = this.#state;
+    const expiry = this.#expiry(run.policy, run.nowMs);
     const found = { opaqueBatches: 0, opaqueIndex: 0, firstTombstone: undefined };
-    const pass: Pass = { run, known, ...clean, compactedByAll, ...found };
+    const pass: Pass = { run, known, ...clean, expiry, ...found };
     const thinned = await thinSegments({
       log: this.#log,
       segments: sealed.filter(({ firstIndex }) => firstIndex <= clean.index),
@@ -205,7 +233,7 @@ export class Compactor {
     this.#cache.dropUpTo(clean.index);
     const reached = { ...clean, firstTombstone: pass.firstTombstone };
     this.#clean = reached;
-    await this.#file.save(reached, () => this.#clean === reached);
+    await this.#file.save({ ...reached, milestones: this.#milestones }, () => this.#clean === reached);
     const isComplete = clean.index >= last.lastIndex;
     return { kind: 'done', ...thinned, opaqueBatches: pass.opaqueBatches, isComplete };
   }
@@ -295,22 +323,21 @@ function noteKeys(entry: LogEntry, map: KeyMap): Offset {
 
 function isKept(record: KeyedRecord, appendTimeMs: number, pass: Pass): boolean {
   const { key, offset } = record;
-  const { policy, nowMs } = pass.run;
+  const { policy } = pass.run;
   // A record without a key is never superseded. It was accepted before compaction was turned on.
   if (key === undefined) return true;
   const latest = pass.run.map.latest(key);
   if (latest !== undefined && latest > offset) return false;
   if (!deletesKey(record, policy.keepsEmpty) || offset === pass.lastOffset || pass.opaqueBatches > 0) return true;
-  const isOld = hasExpired(appendTimeMs, policy, nowMs);
-  if (isOld && offset < pass.compactedByAll) return false;
-  pass.firstTombstone ??= { offset, appendTimeMs };
+  const tombstone = { offset, appendTimeMs };
+  if (hasExpired(tombstone, pass.expiry)) return false;
+  pass.firstTombstone ??= tombstone;
   return true;
 }
 
-/** Whether a tombstone is older than the minimum lag, and than `factor` times its retention. */
-function hasExpired(appendTimeMs: number, policy: CompactionPolicy, nowMs: number, factor = 1): boolean {
-  const { tombstoneRetentionMs, minLagMs = 0, compactedSinceMs = 0 } = policy;
-  // A reader that began before compaction was turned on gets the whole retention to reach the older tombstones.
-  const sinceMs = Math.max(appendTimeMs, compactedSinceMs);
-  return sinceMs + factor * tombstoneRetentionMs < nowMs && appendTimeMs + minLagMs < nowMs;
+/** Whether a tombstone is older than the minimum lag, and a milestone past it is `factor` times its retention old. */
+function hasExpired({ offset, appendTimeMs }: Tombstone, { policy, nowMs, milestones }: Expiry, factor = 1): boolean {
+  const { tombstoneRetentionMs, minLagMs = 0 } = policy;
+  if (appendTimeMs + minLagMs >= nowMs) return false;
+  return milestones.some(({ before, atMs }) => offset < before && atMs + factor * tombstoneRetentionMs < nowMs);
 }

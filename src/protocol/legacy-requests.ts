@@ -16,7 +16,7 @@ export const LEGACY_PARTS = {
   // The topic keeps the latest record of each key. Each record needs a key, else INVALID. An empty value deletes the
   // key.
   Compaction: {
-    tombstoneRetentionMs: [1, 'tombstoneMs'], // how long a deletion is kept at least, by append time; 0: 24 hours
+    tombstoneRetentionMs: [1, 'tombstoneMs'], // how long a deletion is kept at least; 0: 24 hours
   },
   PartitionInfo: {
     partition: [1, 'u32'],

@@ -69,6 +69,24 @@ test('the minimum lag keeps young records, and the maximum lag starts a pass', a
   expect(await rowsOf(client)).toEqual(['k=3']);
 });
 
+test('a tombstone stays for its whole retention after a longer minimum lag, also through a restart', async () => {
+  await using broker = await testBroker();
+  const client = broker.client();
+  const compaction = { minLagMs: 5 * HOUR_MS, tombstoneRetentionMs: 4 * HOUR_MS };
+  await client.admin.createTopic({ name: 'table', compaction });
+  await put(client, 'k=1', 'k=');
+  await compactFor(broker, 4 * HOUR_MS);
+  expect(await rowsOf(client)).toEqual(['k=1', 'k=']);
+  await compactFor(broker, 2 * HOUR_MS);
+  expect(await rowsOf(client)).toEqual(['k=']);
+  await broker.kill('leader');
+  await broker.restart();
+  await compactFor(broker, 3 * HOUR_MS);
+  expect(await rowsOf(client)).toEqual(['k=']);
+  await compactFor(broker, 8 * HOUR_MS);
+  expect(await rowsOf(client)).toEqual([]);
+});
+
 test('a topic without keepsEmpty works as before, and refusals do not raise the level', async () => {
   foundClustersAt(13);
   await using broker = await testBroker();

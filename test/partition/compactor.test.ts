@@ -205,7 +205,7 @@ describe('a compaction pass', () => {
     await bench.close();
   });
 
-  test('removes a tombstone only after its retention time, once all replicas are compacted', async () => {
+  test('removes a tombstone only when its retention has passed since all replicas were compacted', async () => {
     const bench = await Bench.open();
     await bench.put(
       puts([
@@ -225,6 +225,10 @@ describe('a compaction pass', () => {
     await bench.compact();
     expect(await texts()).toEqual(['b=1', 'a=', 'z=1']);
     await bench.compactedByAll(bench.compactor.cleanOffset);
+    bench.nowMs += HOUR_MS;
+    await bench.compact();
+    expect(await texts()).toEqual(['b=1', 'a=', 'z=1']);
+    bench.nowMs += 1;
     const isDueIn = (ms: number, isResting = false) =>
       bench.compactor.isDue({ tombstoneRetentionMs: HOUR_MS }, bench.nowMs + ms, isResting);
     expect([isDueIn(HOUR_MS / 4 - 2), isDueIn(HOUR_MS / 4), isDueIn(HOUR_MS, true)]).toEqual([false, true, false]);
@@ -467,6 +471,24 @@ describe('after a restart, compaction', () => {
     await bench.close();
   });
 
+  test('keeps each tombstone for its own retention, and not much longer, despite constant restarts', async () => {
+    const bench = await Bench.open();
+    const stepMs = HOUR_MS / 20;
+    const leftAfterSteps: number[] = [];
+    for (let step = 0; step < 60; step++) {
+      await bench.put(puts([[`k${step}`, '']]));
+      await bench.log.roll();
+      const compactor = await bench.restart();
+      await bench.compact({ compactor });
+      await bench.compactedByAll(compactor.cleanOffset);
+      leftAfterSteps.push((await bench.readAll()).length);
+      bench.nowMs += stepMs;
+    }
+    const settled = leftAfterSteps.slice(25);
+    expect([Math.min(...settled), Math.max(...settled)]).toEqual([21, 23]);
+    await bench.close();
+  });
+
   test('starts over if a segment was rewritten since, as by a repair in an older release', async () => {
     const bench = await compacted();
     await bench.log.rewrite(1, 2, { keep: ({ payload }) => payload, throttle: async () => undefined });
@@ -506,17 +528,21 @@ describe('compaction of random writes', () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
         const bench = await Bench.open();
-        const all: (Seen & { readonly atMs: number })[] = [];
+        const all: Seen[] = [];
         let { compactor } = bench;
+        /** The offsets below which all replicas have compacted, and since when. */
+        const agreed: { readonly before: number; readonly atMs: number }[] = [];
         for (const one of steps) {
           if (one.do === 'put') {
-            for (const item of one.puts) all.push({ ...item, offset: all.length, atMs: bench.nowMs });
+            for (const item of one.puts) all.push({ ...item, offset: all.length });
             await bench.put(one.puts);
           } else if (one.do === 'roll') await bench.log.roll();
           else if (one.do === 'compact') await bench.compact({ mapBytes: one.mapBytes, compactor });
           else if (one.do === 'wait') bench.nowMs += HOUR_MS / 2;
-          else if (one.do === 'agree') await bench.compactedByAll(compactor.cleanOffset);
-          else if (one.do === 'no-op') await bench.append({ kind: 'no-op' });
+          else if (one.do === 'agree') {
+            agreed.push({ before: compactor.cleanOffset, atMs: bench.nowMs });
+            await bench.compactedByAll(compactor.cleanOffset);
+          } else if (one.do === 'no-op') await bench.append({ kind: 'no-op' });
           else compactor = await bench.restart();
         }
         await bench.log.roll();
@@ -527,7 +553,8 @@ describe('compaction of random writes', () => {
         for (const { offset, key, value } of seen) expect(byOffset.get(offset)).toMatchObject({ key, value });
         const offsets = new Set(seen.map(({ offset }) => offset));
         const latest = new Map(all.map((record) => [record.key, record]));
-        for (const { offset, value, atMs } of latest.values()) {
+        for (const { offset, value } of latest.values()) {
+          const atMs = agreed.find(({ before }) => offset < before)?.atMs ?? bench.nowMs;
           if (value !== '' || atMs + HOUR_MS >= bench.nowMs) expect(offsets.has(offset)).toBe(true);
         }
         expect(encodeState(await bench.replayed())).toEqual(encodeState(bench.state));

@@ -106,7 +106,7 @@ export interface CatalogTopic {
   readonly compaction: CompactionSettings | undefined;
   /** How often `configure-topic` has changed `compaction`. Backups notice by it a change that was undone. */
   readonly compactionEpoch?: number | undefined;
-  /** When compaction was turned on, if that was after the creation. Tombstones age only from then on. */
+  /** When compaction was turned on, if that was after the creation. Nodes of 0.9.0 age tombstones from then on. */
   readonly compactedSinceMs?: number | undefined;
   readonly kafka?: KafkaDeclarations | undefined;
   /** The records of one key are a stream. */

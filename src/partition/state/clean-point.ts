@@ -4,6 +4,9 @@
  *
  *   envelope body   u53 index   u53 next offset   u53 last offset + 1   u53 term   u53 newest segment id
  *                   u8 has a tombstone   [u53 its offset   u53 its append time]
+ *                   up to the end, for each milestone: u53 offset   u53 time
+ *
+ * Releases before 0.10.0 ignore the milestones, and write none.
  *
  * The file must never claim more than is true, or a pass would remove a tombstone and keep an older record of its key:
  *   - It is replaced atomically, after the rewrites of its pass are durable. A crash before that leaves the older one.
@@ -36,8 +39,26 @@ export interface CleanPoint {
   /** The last record up to there, which stays so that a record follows every hole. -1: none. */
   readonly lastOffset: Offset;
   /** The first tombstone that stays now and may be removed when it is older. */
-  readonly firstTombstone?: { readonly offset: Offset; readonly appendTimeMs: number } | undefined;
+  readonly firstTombstone?: Tombstone | undefined;
 }
+
+export interface Tombstone {
+  readonly offset: Offset;
+  readonly appendTimeMs: number;
+}
+
+/** By the time `atMs`, every replica had compacted its log below the offset `before`. */
+export interface Milestone {
+  readonly before: Offset;
+  readonly atMs: number;
+}
+
+export interface SavedPoint extends CleanPoint {
+  readonly milestones: readonly Milestone[];
+}
+
+/** The number of milestones that fit into the largest body that earlier releases read. */
+export const MILESTONES_MAX = 12;
 
 const KIND: EnvelopeKind = { magic: 'LDCLEAN ', version: 1, bodyBytesMax: 256 };
 
@@ -45,7 +66,7 @@ export class CleanPointFile {
   readonly #log: Log;
   readonly #path: string;
   readonly #queue = new SerialQueue();
-  #loaded: CleanPoint | undefined;
+  #loaded: SavedPoint | undefined;
   #writing: Promise<void> | undefined;
   /** A removal by an earlier process needs no flag, because opening a log flushes its directory. */
   #isRemovalUnflushed = false;
@@ -57,7 +78,7 @@ export class CleanPointFile {
   }
 
   /** The point that load() has found, unless an entry was repaired since. */
-  get loaded(): CleanPoint | undefined {
+  get loaded(): SavedPoint | undefined {
     return this.#loaded;
   }
 
@@ -71,7 +92,7 @@ export class CleanPointFile {
   }
 
   /** @param isCurrent Called just before the write. False: a repair has voided the point. */
-  save(point: CleanPoint, isCurrent: () => boolean): Promise<void> {
+  save(point: SavedPoint, isCurrent: () => boolean): Promise<void> {
     const { disk, directory } = this.#log.home;
     return this.#queue.run(async () => {
       const term = this.#log.termAt(point.index);
@@ -103,7 +124,7 @@ export class CleanPointFile {
     await Promise.allSettled([this.#writing]);
   }
 
-  #encode({ index, nextOffset, lastOffset, firstTombstone }: CleanPoint, term: number): Uint8Array {
+  #encode({ index, nextOffset, lastOffset, firstTombstone, milestones }: SavedPoint, term: number): Uint8Array {
     const writer = new ByteWriter();
     for (const field of [index, nextOffset, lastOffset + 1, term, this.#log.newestSegmentId(index)]) writer.u53(field);
     writer.u8(firstTombstone === undefined ? 0 : 1);
@@ -111,16 +132,19 @@ export class CleanPointFile {
       writer.u53(firstTombstone.offset);
       writer.u53(firstTombstone.appendTimeMs);
     }
+    for (const field of milestones.flatMap(({ before, atMs }) => [before, atMs])) writer.u53(field);
     return writer.finish();
   }
 
   /** Returns undefined if the point is void. */
-  #decode(body: Uint8Array): CleanPoint | undefined {
+  #decode(body: Uint8Array): SavedPoint | undefined {
     const reader = new ByteReader(body);
     const point = { index: reader.u53(), nextOffset: reader.u53(), lastOffset: reader.u53() - 1 };
     const [term, segmentId] = [reader.u53(), reader.u53()];
     if (this.#log.termAt(point.index) !== term || this.#log.newestSegmentId(point.index) > segmentId) return undefined;
-    if (reader.u8() === 0) return point;
-    return { ...point, firstTombstone: { offset: reader.u53(), appendTimeMs: reader.u53() } };
+    const firstTombstone = reader.u8() === 0 ? undefined : { offset: reader.u53(), appendTimeMs: reader.u53() };
+    const milestones: Milestone[] = [];
+    while (!reader.isAtEnd) milestones.push({ before: reader.u53(), atMs: reader.u53() });
+    return { ...point, firstTombstone, milestones };
   }
 }

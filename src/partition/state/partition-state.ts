@@ -11,7 +11,7 @@
  * from": the topic was switched to streams. In its place, version 5 has the time of a key check before such a switch.
  */
 import assert from 'node:assert';
-import type { EntryHeader, LogIndex, Offset } from '../../../storage/index.ts';
+import type { EntryHeader, LogIndex, Offset, Snapshot } from '../../../storage/index.ts';
 import { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
 import type { Chunked } from '../../base/chunks.ts';
 import { type FrozenState, type StateMachine, UnsupportedEntry } from '../../machines/index.ts';
@@ -54,6 +54,7 @@ export class PartitionState {
   #highWatermark: Offset;
   /** Every replica has compacted its log below this offset. Never decreases. */
   #compactedByAll: Offset = 0;
+  #compactedAtMs = 0;
   #streamsFrom: Offset | undefined;
   #keyCheckAtMs: number | undefined;
   #appliedIndex: LogIndex = 0;
@@ -86,6 +87,14 @@ export class PartitionState {
    */
   get compactedByAll(): Offset {
     return this.#compactedByAll;
+  }
+
+  /**
+   * An append time by which `compactedByAll` had its value. It is not replicated state: a snapshot does not store it,
+   * and its own append time serves instead.
+   */
+  get compactedAtMs(): number {
+    return this.#compactedAtMs;
   }
 
   /** The offset from which stream markers count. It is undefined if no entry of the log has enabled streams. */
@@ -174,7 +183,8 @@ export class PartitionState {
       return undefined;
     }
     if (control.kind === 'compacted') {
-      this.#compactedByAll = Math.max(this.#compactedByAll, Math.min(control.before, this.#highWatermark));
+      const before = Math.min(control.before, this.#highWatermark);
+      if (before > this.#compactedByAll) [this.#compactedByAll, this.#compactedAtMs] = [before, header.appendTimeMs];
       return undefined;
     }
     if (control.kind === 'streams') {
@@ -264,9 +274,10 @@ export class PartitionState {
   }
 
   /** Replaces everything by the state of a snapshot. The partition owns `decoded` from now on. */
-  adopt(at: { readonly index: LogIndex; readonly nextOffset: Offset }, decoded: DecodedState): void {
+  adopt(at: Pick<Snapshot, 'index' | 'nextOffset' | 'appendTimeMs'>, decoded: DecodedState): void {
     this.#logStart = decoded.logStart;
     this.#compactedByAll = decoded.compactedByAll;
+    this.#compactedAtMs = at.appendTimeMs;
     this.#streamsFrom = decoded.streamsFrom;
     this.#keyCheckAtMs = decoded.keyCheckAtMs;
     this.#membership = decoded.membership;

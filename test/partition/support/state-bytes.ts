@@ -19,7 +19,7 @@ export function restoreState(
   at: { readonly index: number; readonly nextOffset: number },
   bytes: Uint8Array,
 ): void {
-  state.adopt(at, atOnce(state.decode(bytes)));
+  state.adopt({ ...at, appendTimeMs: 0 }, atOnce(state.decode(bytes)));
 }
 
 /** Counts real event-loop ticks, and calls `onTurn` in each. */

@@ -35,6 +35,7 @@ import { snapshotBeforeTrim } from './snapshot-before-trim.ts';
 import { snapshotsAreFew } from './snapshots-are-few.ts';
 import { snapshotsHoldTheirIndex } from './snapshots-hold-their-index.ts';
 import { termsBeginWithACandidate } from './terms-begin-with-a-candidate.ts';
+import { tombstonesOutlastValues } from './tombstones-outlast-values.ts';
 import type { Invariant } from './view.ts';
 import { votersRestartTheirTimeout } from './voters-restart-their-timeout.ts';
 import { votesGoToLongerLogs } from './votes-go-to-longer-logs.ts';
@@ -78,6 +79,7 @@ export function allInvariants(): readonly Invariant[] {
     newVotersAreUpToDate(),
     installsGoForward(),
     removedLogsStayRemoved(),
+    tombstonesOutlastValues(),
     coordinatorsStayEqual(),
     coordinatorsKeepTheirRules(),
     queuesStayEqual(),

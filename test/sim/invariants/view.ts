@@ -3,6 +3,7 @@
  * events of the observer (test/sim/world/observer.ts) update it.
  */
 import { CATALOG_GROUP, Catalog } from '../../../src/machines/catalog/catalog.ts';
+import type { CompactionRun } from '../../../src/partition/compactor.ts';
 import type { CompactionOutcome, ReadIndexOutcome } from '../../../src/partition/index.ts';
 import type { Partition } from '../../../src/partition/partition.ts';
 import { PartitionState } from '../../../src/partition/state/partition-state.ts';
@@ -100,6 +101,8 @@ export interface Invariant {
   readAnswered?(group: GroupView, node: string, outcome: ReadIndexOutcome, committed: number): void;
   /** A snapshot is offered to a follower. */
   offering?(group: GroupView, replica: ReplicaView, message: InstallSnapshot): void;
+  /** A compaction pass is about to rewrite a batch with only the `kept` bytes. */
+  thinning?(group: GroupView, replica: ReplicaView, entry: LogEntry, kept: Uint8Array, pass: CompactionRun): void;
 }
 
 type Rules = { readonly [H in keyof Invariant]-?: readonly NonNullable<Invariant[H]>[] };
@@ -132,6 +135,7 @@ function rulesOf(invariants: readonly Invariant[]): Rules {
     answered: all('answered'),
     readAnswered: all('readAnswered'),
     offering: all('offering'),
+    thinning: all('thinning'),
   };
 }
 
@@ -424,6 +428,11 @@ export class View implements ObserverEvents {
       if (outcome.kind === 'given-up') compaction.givenUp += 1;
       if (outcome.kind === 'done' && outcome.segmentsRewritten > 0) compaction.rewritten += 1;
     };
+  }
+
+  thinning(observed: Observed, entry: LogEntry, kept: Uint8Array, pass: CompactionRun): void {
+    const [group, replica] = this.#find(observed);
+    if (replica !== undefined) this.#check(this.#rules.thinning, group, replica, entry, kept, pass);
   }
 
   rewritingForRepair(): void {

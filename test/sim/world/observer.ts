@@ -15,7 +15,7 @@ import { RangeReader } from '../../../src/features/queues/leader/dispatch/range-
 import { offsetsOf } from '../../../src/features/queues/machine/offset-set.ts';
 import type { Queue } from '../../../src/features/queues/machine/queue.ts';
 import { Queues } from '../../../src/features/queues/machine/queues.ts';
-import { Compactor } from '../../../src/partition/compactor.ts';
+import { type CompactionRun, Compactor } from '../../../src/partition/compactor.ts';
 import type { AppendOutcome, CompactionOutcome, ReadIndexOutcome } from '../../../src/partition/index.ts';
 import { Partition } from '../../../src/partition/partition.ts';
 import { Replicator } from '../../../src/partition/replication/replicator.ts';
@@ -95,6 +95,8 @@ export interface ObserverEvents {
   readRequested(node: string | undefined, group: number): (outcome: ReadIndexOutcome) => void;
   /** A compaction pass begins. The returned function receives its outcome, unless the process ends before. */
   compacting(): (outcome: CompactionOutcome) => void;
+  /** A compaction pass is about to rewrite a batch with only the `kept` bytes. */
+  thinning(replica: Observed, entry: LogEntry, kept: Uint8Array, pass: CompactionRun): void;
   /** A segment is about to be rewritten to repair an entry that the peers have compacted. */
   rewritingForRepair(): void;
   /** A packed copy is about to replace its segment. */
@@ -173,6 +175,8 @@ class Watch {
   readonly cores = new WeakMap<Raft, Observed>();
   /** The applied index of a frozen state, by its encoded bytes. */
   readonly encodedAt = new WeakMap<object, number>();
+  /** The latest compaction pass of each node. A node runs one pass at a time. */
+  readonly passes = new Map<string | undefined, CompactionRun>();
   /** The log whose Raft core is being created: termRuns() is called just before. */
   making: Log | undefined;
   /** The group whose entry is being applied, and how many of its commands are. */
@@ -464,6 +468,7 @@ function wrapCompaction(): void {
     (run) =>
       async function (this: Compactor, pass) {
         const onOutcome = watch?.events.compacting();
+        watch?.passes.set(watch.currentNode(), pass);
         const outcome = await run.call(this, pass);
         onOutcome?.(outcome);
         return outcome;
@@ -475,7 +480,22 @@ function wrapCompaction(): void {
     (rewrite) =>
       function (this: Log, first, last, plan) {
         if (plan.supply !== undefined) watch?.events.rewritingForRepair();
-        return rewrite.call(this, first, last, plan);
+        const replica = watch?.replicas.get(this);
+        const pass = replica && watch?.passes.get(replica.node);
+        // Only an eraser rewrites control entries.
+        if (
+          replica === undefined ||
+          pass === undefined ||
+          plan.supply !== undefined ||
+          plan.keepOfControl !== undefined
+        )
+          return rewrite.call(this, first, last, plan);
+        const keep = (entry: LogEntry): Uint8Array => {
+          const kept = plan.keep(entry);
+          if (kept !== entry.payload) watch?.events.thinning(replica, entry, kept, pass);
+          return kept;
+        };
+        return rewrite.call(this, first, last, { ...plan, keep });
       },
   );
   wrap(

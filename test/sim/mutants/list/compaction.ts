@@ -18,6 +18,12 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: 'tombstone-ages-from-append',
+    mistake: 'The retention of a tombstone begins with its append, although the deleted value is still readable.',
+    edits: [{ file: COMPACTOR, from: 'offset < before && atMs +', to: 'offset < before && appendTimeMs +' }],
+    alone: ['compaction'],
+  },
+  {
     id: 'swap-before-flush',
     mistake: 'A rewritten segment replaces the old ones before its bytes are flushed.',
     edits: [
