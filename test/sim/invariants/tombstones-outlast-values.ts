@@ -6,6 +6,8 @@ import { plainOf } from '../../../src/partition/compressed-entries.ts';
 import { type KeyedRecord, visitKeys } from '../../../src/protocol/index.ts';
 import { type Invariant, Violation } from './view.ts';
 
+type Keyed = Pick<KeyedRecord, 'key' | 'offset'>;
+
 interface GroupTimes {
   appendTimeMs: number;
   compactedByAll: number;
@@ -45,8 +47,8 @@ export function tombstonesOutlastValues(): Invariant {
   };
 }
 
-function recordsOf(batch: Uint8Array): readonly KeyedRecord[] {
-  const records: KeyedRecord[] = [];
-  if (batch.length > 0) visitKeys(batch, (record) => void records.push({ ...record }));
+function recordsOf(batch: Uint8Array): readonly Keyed[] {
+  const records: Keyed[] = [];
+  if (batch.length > 0) visitKeys(batch, ({ key, offset }) => void records.push({ key, offset }));
   return records;
 }
