@@ -60,6 +60,7 @@ const APPLICATION_CHANCES: Readonly<Record<string, number>> = {
   'job-options': 0.15,
   'changed-compaction': 0.2,
   transfers: 0.2,
+  'extreme-sizes': 0.2,
 };
 
 export const REGION_KINDS: readonly string[] = [

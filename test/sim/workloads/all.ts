@@ -7,6 +7,7 @@ import { LAG_WORKLOADS } from '../lag/workloads.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
 import { TRANSFERS } from '../transfers/workload.ts';
+import { EXTREME_SIZES } from './extreme-sizes.ts';
 import { PLAIN_SIZES } from './plain-sizes.ts';
 import { SHARED_NAMES } from './shared-names.ts';
 import type { Workload } from './workload.ts';
@@ -22,6 +23,7 @@ export const WORKLOADS: readonly Workload[] = [
   MALFORMED_JSON,
   KAFKA,
   PLAIN_SIZES,
+  EXTREME_SIZES,
   TRANSFERS,
   ...LAG_WORKLOADS,
 ];

@@ -511,7 +511,7 @@ export class SimCluster {
   }
 }
 
-const SESSION: Omit<SessionOptions, 'heartbeatMs'> = {
+export const SESSION: Omit<SessionOptions, 'heartbeatMs'> = {
   face: 'ws',
   recordBytesMax: 8 * 1024,
   batchBytesMax: 16 * 1024,

@@ -81,6 +81,25 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     edits: [{ file: KEYED, from: 'this.#inherited.inherit(offset, job.keyHash);', to: 'void job;' }],
     alone: ['job-options'],
   },
+  {
+    id: 'letter-obeys-batch-limit',
+    mistake: 'A dead letter loses its value if it exceeds the limit for new batches.',
+    edits: [
+      {
+        file: 'src/features/queues/dead-letters/rejected-records.ts',
+        from: '!this.#fits(letter)',
+        to: 'BATCH_OVERHEAD_BYTES + recordBytes(letter) > this.#partition.batchBytesMax',
+      },
+    ],
+    alone: ['extreme-sizes'],
+  },
+  {
+    id: 'copy-obeys-batch-limit',
+    mistake: 'A restore or mirror stops at a stored batch that exceeds the limit for new batches.',
+    edits: [{ file: 'src/broker/produce.ts', from: '(producer) || mirrorEpoch !== undefined;', to: '(producer);' }],
+    regions: [],
+    alone: ['extreme-sizes'],
+  },
 ];
 
 export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [

@@ -12,6 +12,7 @@ import { Refunds } from './refunds.ts';
 import { Reminders } from './reminders.ts';
 import { Reports } from './reports.ts';
 import { Sales } from './sales.ts';
+import { Scans } from './scans.ts';
 import { Shop } from './shop.ts';
 import { Transfers } from './transfers.ts';
 
@@ -32,4 +33,5 @@ export const APPLICATIONS: Readonly<Record<string, (context: ApplicationContext)
   'stored-schedules': (context) => new Digests(context),
   'changed-compaction': (context) => new Profiles(context),
   transfers: (context) => new Transfers(context),
+  'extreme-sizes': (context) => new Scans(context),
 };
