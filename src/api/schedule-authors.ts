@@ -1,5 +1,6 @@
 /** Lets the runs of stored schedules pass the guard of their author, like the appends of a connected client. */
 import type { AppendRequest } from '../broker/api.ts';
+import { countForNode } from '../broker/cluster-appends.ts';
 import type { Author, Authors, RunResources } from '../features/stored-schedules/index.ts';
 import { LogError } from '../protocol/index.ts';
 import { Permissions } from './access/permissions.ts';
@@ -37,7 +38,10 @@ export class ScheduleAuthors implements Authors {
     return this.#context.authenticator.isRevoked(author);
   }
 
-  append(author: Author, request: AppendRequest): Promise<unknown> {
-    return new Guard(this.#context, this.#operations, this.#context.authenticator.principalOf(author)).append(request);
+  async append(author: Author, request: AppendRequest): Promise<void> {
+    const guard = new Guard(this.#context, this.#operations, this.#context.authenticator.principalOf(author));
+    const { isDuplicate, recordCount } = await guard.append(request);
+    // The guard has counted the record for its topic.
+    if (!isDuplicate) countForNode(this.#context.metrics, recordCount, request.batch.byteLength);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The per-topic metrics of this node: what clients append through it, what is read from its replicas, and their size.
+ * The per-topic metrics of this node: what is appended through it, what is read from its replicas, and their size.
  */
 
 import { type Chunked, runInChunks } from '../base/chunks.ts';

@@ -1,4 +1,5 @@
 /** Metrics of single topics: limited in number, whatever clients create and delete. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { TopicUsage } from '../../src/api/index.ts';
 import { createBroker, utf8 } from '../../src/index.ts';
@@ -65,4 +66,31 @@ test('a node counts what is appended to a topic and read from it', async () => {
     expect(text).toContain(`logdrive_topic_${name}{topic="orders"} ${value}\n`);
   }
   expect(text).toMatch(/logdrive_topic_stored_bytes\{topic="orders"\} [1-9]/);
+});
+
+test('the counters include the records that the cluster appends itself', { tags: 'slow' }, async () => {
+  await using broker = await createBroker({ storage: 'memory', listen: false });
+  await broker.ready();
+  const client = broker.client();
+  const { admin } = client;
+  for (const name of ['orders', 'commits', 'outbox', 'runs']) await admin.ensureTopic({ name });
+  const orders = client.topic('orders', utf8);
+  await orders.appendLater({ value: 'delayed' }, { afterMs: 100 });
+  void orders
+    .subscribe({ group: 'g' })
+    .run(({ append }) => append({ topic: 'commits', value: '' }), { exactlyOnce: true });
+  const { id } = await admin.run('prepare', { outbox: 'shop', records: [{ topic: 'outbox', value: 'prepared' }] });
+  await admin.run('decide', { outbox: 'shop', id, verdict: 'commit' });
+  await admin.run('storeSchedule', { schedule: 'yearly', cron: '0 0 1 1 *', topic: 'runs', record: { value: 'run' } });
+  await admin.run('runSchedule', { schedule: 'yearly' });
+  await admin.ensureTopic({ name: 'jobs' });
+  await admin.ensureQueue({ topic: 'jobs', name: 'jobs', maxDeliveries: 1 });
+  await client.topic('jobs', utf8).append({ value: 'job' });
+  (await client.queue('jobs', { codec: utf8 })).work((job) => job.reject('refused'));
+  await sleep(3_000);
+  const text = await broker.metrics();
+  for (const topic of ['orders', 'commits', 'outbox', 'runs', 'jobs.dead']) {
+    expect(text).toContain(`logdrive_topic_append_records_total{topic="${topic}"} 1\n`);
+  }
+  expect(text).toContain('logdrive_append_records_total{face="cluster"} 4\n');
 });

@@ -6,6 +6,7 @@
 
 import { reportLimit } from '../../base/shares.ts';
 import type { AppendRequest, AppendResult, Caller, Delay } from '../../broker/api.ts';
+import { countForTopic } from '../../broker/cluster-appends.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { findInternalTopic, findListSources } from '../../broker/find-internal-topic.ts';
 import { askAll, failAsUnknown, REQUEST_MS, sumOfChanges } from '../../broker/leader-requests.ts';
@@ -94,7 +95,7 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
   }
 
   #lead(...[partition, machine, log]: Parameters<InternalTopic['lead']>): () => void {
-    const { env, metrics, host, lag, topics, produce, options } = this.#context;
+    const { env, metrics, host, lag, topics, produce, usages, options } = this.#context;
     const floor = lag.knownIndex;
     const { groupId } = host.catalog.topic(LATER_TOPIC.name)!.partitions[partition]!;
     const leader: LaterLeader = new LaterLeader({
@@ -109,7 +110,12 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
       tryRaiseLevel: (level) => topics.tryRaiseLevel(level),
       catalog: () => host.catalog,
       isCatalogStale: () => lag.appliedIndex < Math.min(floor, lag.knownIndex),
-      append: (request) => produce.append(request, this.#caller),
+      append: async (request) => {
+        const result = await produce.append(request, this.#caller);
+        // The totals of the nodes have counted these records when they were accepted or committed.
+        countForTopic(usages, request, result);
+        return result;
+      },
       onDelivered: (records) => metrics.add('logdrive_later_delivered_total', records),
       onDropped: (records) => metrics.add('logdrive_later_dropped_total', records),
       keptFrom: () => outbox.leader.keptFrom,

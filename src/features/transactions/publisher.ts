@@ -3,6 +3,7 @@
  * so the target stores it once, however many leaders send it.
  */
 import type { Caller } from '../../broker/api.ts';
+import { appendCounted } from '../../broker/cluster-appends.ts';
 import type { Context } from '../../broker/feature.ts';
 import { slotProducer } from '../../partition/index.ts';
 import { LogError } from '../../protocol/index.ts';
@@ -50,7 +51,7 @@ export class Publisher {
     if (this.#home.isEnded) throw new LogError('NOT_LEADER');
     const { slot, serial } = commit;
     const batch = await this.#home.read(commit, part);
-    const { host, produce, usages } = this.#context;
+    const { host } = this.#context;
     const topic = host.catalog.topicOfGroup(part.target);
     if (topic === undefined) throw new LogError('NOT_YET', 'The catalog of this node lacks the topic.');
     const request = {
@@ -63,7 +64,6 @@ export class Publisher {
       timeoutMs: APPEND_MS,
     };
     const caller: Caller = { name: 'transactions', address: '', protocol: 'in-process', inflightBytes: 0 };
-    const result = await produce.append(request, caller);
-    if (!result.isDuplicate) usages.onAppended(topic.id, part.count, part.bytes);
+    await appendCounted(this.#context, request, caller);
   }
 }

@@ -64,6 +64,7 @@ export interface OutboxLeaderParts {
   readonly later: Pick<LaterLeader, 'commit' | 'deliveryOf' | 'expectAccepting'>;
   /** Called when a commit appends nothing, because its ref was committed before. */
   onRepeated(): void;
+  onCommitted(parts: readonly TargetBatch[]): void;
 }
 
 /** A row in a list of open transactions. */
@@ -295,6 +296,7 @@ export class OutboxLeader {
     if (refStream !== undefined && open.ref !== open.id) verdict.push(deletionOf(refStream));
     const commit = async (marks: readonly NewRecord[]): Promise<void> => {
       const { delivery } = await later.commit(parts, [...verdict, ...marks], TRACKED_MS);
+      this.#parts.onCommitted(parts);
       this.#track(name, delivery);
     };
     const others = [...this.#refs.get(refOf(open))!].filter((other) => other.open !== open && !other.open.isRepeated);

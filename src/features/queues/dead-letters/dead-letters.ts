@@ -1,5 +1,7 @@
 /** Dead letters on any node. The leader of each partition sends the records that its queues reject (leader.ts). */
+
 import type { Caller } from '../../../broker/api.ts';
+import { appendCounted } from '../../../broker/cluster-appends.ts';
 import type { Context } from '../../../broker/feature.ts';
 import { sumOfChanges } from '../../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../../broker/leaders.ts';
@@ -49,7 +51,7 @@ export class DeadLetters {
 
   /** See TopicMachine.lead. */
   lead(groupId: number, machine: QueueMachine, log: TopicLog, isCatalogCurrent: () => boolean): () => void {
-    const { env, host, levels, topics, produce, options } = this.#context;
+    const { env, host, levels, topics, options } = this.#context;
     const parcels = new CarriedRecords(machine, () => host.get(groupId)?.reads);
     const leader = new DeadLetterLeader({
       env,
@@ -61,7 +63,7 @@ export class DeadLetters {
       isCatalogCurrent,
       catchUpWithCatalog: () => levels.catchUpWithCatalog(),
       tryRaiseLevel: (level) => topics.tryRaiseLevel(level),
-      append: (request) => produce.append(request, this.#caller),
+      append: (request) => appendCounted(this.#context, request, this.#caller),
       readCarried: (offset) => parcels.recordAt(offset),
       readOriginal: async (ref) => {
         const letter = await this.readRecord(ref);

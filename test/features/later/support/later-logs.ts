@@ -254,7 +254,13 @@ export class LaterLogs {
       },
       keptFrom: () => this.outbox.keptFrom,
     });
-    this.outbox = new OutboxLeader({ env, log, later: leader, onRepeated: () => undefined });
+    this.outbox = new OutboxLeader({
+      env,
+      log,
+      later: leader,
+      onRepeated: () => undefined,
+      onCommitted: () => undefined,
+    });
     return leader;
   }
 
