@@ -10,6 +10,7 @@ import {
   type Demotion,
   type ExportedUser,
   FEATURE_LEVEL,
+  FIELD_CHECKS,
   type FieldsOf,
   type GroupInfo,
   type GroupSummary,
@@ -325,6 +326,8 @@ export interface EnsureTopicOptions extends AdminCallOptions {
    * irreversible changes. Omitted settings keep their values. Default: false.
    */
   readonly update?: boolean | TopicUpdate;
+  /** Omits the warning about another number of partitions, for callers that read `differences`. Default: false. */
+  readonly quiet?: boolean;
 }
 
 export interface EnsureQueueOptions extends AdminCallOptions {
@@ -664,6 +667,8 @@ export class ClientAdmin implements Admin {
   readonly #directory: TopicDirectory;
   readonly #pool: NodePool;
   readonly #platform: Platform;
+  /** The topics for which ensureTopic() has warned. */
+  readonly #warnedTopics = new Set<string>();
 
   constructor(requests: Requests, directory: TopicDirectory, pool: NodePool, platform: Platform) {
     this.#platform = platform;
@@ -687,7 +692,8 @@ export class ClientAdmin implements Admin {
   }
 
   async ensureTopic(spec: TopicSpec, given: EnsureTopicOptions = {}): Promise<EnsuredTopic> {
-    checkOptions('ensureTopic()', given, { signal: true, update: true });
+    checkOptions('ensureTopic()', given, { signal: true, update: true, quiet: true });
+    const isQuiet = FIELD_CHECKS.flag(given.quiet ?? false, 'quiet');
     const options = { signal: given.signal };
     const update = topicUpdateOf(given.update ?? false);
     try {
@@ -706,6 +712,7 @@ export class ClientAdmin implements Admin {
           mayHaveChanged = true;
           topic = await this.describeTopic(spec.name, options);
         }
+        if (!isQuiet) this.#warnOfPartitions(spec, topic.partitions.length);
         return { ...topic, created: false, differences: differencesOf(spec, topic) };
       } catch (failure) {
         // The reason why the topic was not created is more useful than TOPIC_NOT_FOUND.
@@ -714,6 +721,15 @@ export class ClientAdmin implements Admin {
         throw mayHaveChanged && LogError.is(failure) ? withOutcome(failure, 'unknown') : failure;
       }
     }
+  }
+
+  #warnOfPartitions({ name, partitions }: TopicSpec, actual: number): void {
+    if (partitions === undefined || partitions === actual || this.#warnedTopics.has(name)) return;
+    this.#warnedTopics.add(name);
+    const remedy = partitions > actual ? 'To add some, pass update: { addPartitions: true }' : 'None can be removed';
+    this.#platform.warn(
+      `logdrive: Topic "${name}" keeps its number of partitions: ${actual}, not ${partitions}. ${remedy}.`,
+    );
   }
 
   async #update(spec: TopicSpec, update: TopicUpdate, options: AdminCallOptions): Promise<TopicInfo> {
@@ -1017,7 +1033,7 @@ export class ClientAdmin implements Admin {
     const { partitions } = await this.describeTopic(topic, options);
     const retention = { streamIdleMs: STEPS_IDLE_MS };
     const spec = { name: stepsTopicOf(topic), partitions: partitions.length, streams: true, retention };
-    await this.ensureTopic(spec, options);
+    await this.ensureTopic(spec, { signal: options?.signal, quiet: true });
   }
 
   async *listQueues(topic: string, options?: AdminCallOptions): AsyncGenerator<QueueSettings> {

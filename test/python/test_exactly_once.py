@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import re
 import signal
+import threading
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from unittest import mock
@@ -11,7 +12,7 @@ from unittest import mock
 import pytest
 
 import logdrive
-from logdrive._transport import Transport
+from logdrive._transport import Request, Transport
 from support.calls import create_topic, fails_with, values
 from support.cluster import Cluster
 from support.processes import ROOT
@@ -114,6 +115,50 @@ def test_a_batch_is_halved_down_to_a_low_limit_of_the_node(tmp_path):
         pipeline.run(lambda batch: [batch.append(pipeline.target, "x" * 120_000) for _ in batch.records])
         output, position = pipeline.state()
         assert (len(output), position, pipeline.sizes[:6]) == (32, 32, [32, 16, 8, 4, 2, 2])
+
+
+@pytest.mark.parametrize(
+    ("is_sent", "details", "sizes"), [(False, {}, [8, 4, 4]), (True, {}, [8, 4]), (False, {"group": "stalled"}, [8])]
+)
+def test_a_large_batch_is_halved_after_a_timeout_unless_a_node_has_answered(client, is_sent, details, sizes):
+    pipeline = Pipeline(client, 8)
+
+    def handler(batch):
+        for record in batch.records:
+            batch.append(pipeline.target, record.value, key="k" * 4_000)
+        if len(pipeline.sizes) == len(sizes):
+            # A drain would give up the commit that fails.
+            threading.Timer(2 if details else 0, pipeline.subscription.drain).start()
+
+    timeout = logdrive.LogError("TIMEOUT", "Late.", outcome="unknown", retriable=True, details=details)
+    with failing_commit(timeout, is_sent=is_sent):
+        pipeline.run(handler, calls=0)
+    assert (pipeline.state(), pipeline.sizes) == (([*range(8)], 8), sizes)
+
+
+@pytest.mark.parametrize(("report_messages", "message"), [(False, {}), (True, {"message": "€" * 341})])
+def test_a_stalled_commit_is_reported_to_its_group(client, report_messages, message):
+    pipeline, send, shown = Pipeline(client, 1), Transport.send, []
+
+    async def stalling(transport, request):
+        if request.path.endswith("/commits"):
+            [row] = (await send(transport, Request("GET", f"/v1/groups/{pipeline.source}/details")))["partitions"]
+            if "failure" not in row:
+                raise logdrive.LogError("TIMEOUT", "€" * 500, retriable=True, details={"target": "mails"})
+            shown.append(row["failure"])
+            pipeline.subscription.drain()
+        return await send(transport, request)
+
+    with mock.patch.object(Transport, "send", stalling):
+        pipeline.run(pipeline.copy, calls=0, report_messages=report_messages)
+    assert shown == [{"offset": 0, "attempt": 1, "code": "TIMEOUT", "isStalled": True, "target": "mails", **message}]
+
+
+def test_a_delay_for_a_topic_without_a_queue_warns_once(client, caplog):
+    pipeline = Pipeline(client, 2)
+    targets = [pipeline.target, client.queue(create_topic(client))]
+    pipeline.run(lambda batch: [batch.append(target, 1, after_ms=1_000) for target in targets], calls=2, max_records=1)
+    assert re.findall(r"Topic (.*) has no queue", caplog.text) == [pipeline.target]
 
 
 def test_only_a_queue_of_the_same_client_takes_output(node, client):

@@ -3,7 +3,8 @@
  *
  * The cluster accepts a commit only under the partition's present grant, and only if the position has not passed the
  * start of the batch. The consumer refuses seek() and save(), so under one grant the position never moves back. Of all
- * commits that cover a record, at most one is therefore accepted, however they are repeated or delayed.
+ * commits that cover a record, at most one is therefore accepted, however they are repeated or delayed. That also
+ * holds when a batch is halved after a timeout: its first half starts at the same offset as the unanswered commit.
  *
  * The reader passes a delivered record only after the cluster has reported a position beyond it. The automatic saves
  * therefore add only the start of a partition, and offsets that no handler gets.
@@ -13,9 +14,10 @@ import { LogError } from '../../protocol/index.ts';
 import { isTooOld } from '../../protocol/refusals.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { asLogError } from '../connection/requests.ts';
+import { typedTopicOf } from '../topic-record.ts';
 import { BatchOutput } from './batch-output.ts';
+import { HandlerCall } from './handler-call.ts';
 import type { OwnedPartition } from './owned-partition.ts';
-import type { PendingRecords } from './pending-records.ts';
 import type { ExactlyOnceHandler, RunningBatch } from './subscription.ts';
 import type { SubscriptionHost } from './topic-subscription.ts';
 
@@ -29,16 +31,29 @@ export interface BatchCommitterParts {
   onFailure(error: LogError): void;
 }
 
-/** Halved batches double again when their output is below this share of the output that was too large. */
+/**
+ * Halved batches double again when their output is below this share of the output that was too large, and their commit
+ * takes less than this share of the request timeout.
+ */
 const REGROWTH_SHARE = 1 / 3;
+/** The size of a smaller output does not explain a timeout. */
+const SLOW_BYTES_MIN = 16 * 1024;
 
 export class BatchCommitter<V, K> {
   readonly #parts: BatchCommitterParts;
   /** The size of the last output that was too large. */
-  #refusedBytes = 0;
+  #refusedBytes = Number.POSITIVE_INFINITY;
+  /** The size of the halved batches, by partition. It outlasts a grant, which a slow upload may cost the consumer. */
+  readonly #recordsMax = new Map<number, number>();
+  /** The topics that were checked for a queue. */
+  readonly #checkedTopics = new Set<string>();
 
   constructor(parts: BatchCommitterParts) {
     this.#parts = parts;
+  }
+
+  recordsMaxOf(partition: number): number {
+    return this.#recordsMax.get(partition) ?? Number.POSITIVE_INFINITY;
   }
 
   /**
@@ -50,35 +65,40 @@ export class BatchCommitter<V, K> {
     handler: ExactlyOnceHandler<V, K>,
     batch: RunningBatch<V, K>,
     owned: OwnedPartition,
-    pending: PendingRecords<V, K>,
     onStall: (error: LogError) => void,
   ): Promise<number> {
-    const { offset, nextOffset, records } = batch;
+    const { platform, settings } = this.#parts.host;
+    const { partition, offset, nextOffset, records } = batch;
     const { saved = 0 } = owned;
     // An earlier attempt, whose response was lost, has committed these records.
     if (saved > offset) return Math.min(saved, nextOffset);
     // The handler may change the list.
     const count = records.length;
     const output = new BatchOutput(this.#parts.host);
+    const call = new HandlerCall<V, K>(output);
+    await call.run(handler, batch);
+    const needsHalving = (error: LogError): boolean =>
+      count > 1 && (error.code === 'TOO_LARGE' || (isUnanswered(error) && output.bytes >= SLOW_BYTES_MIN));
+    const sentMs = platform.clock.monotonicMs();
     try {
-      await completionOf(handler({ ...batch, append: (record) => output.append(record) }));
-    } finally {
-      output.close();
-    }
-    try {
-      owned.saved = await this.#commit(batch, owned, output, onStall);
-      if (output.bytes < this.#refusedBytes * REGROWTH_SHARE) pending.recordsMax *= 2;
-      return Math.min(owned.saved, nextOffset);
+      owned.saved = await this.#commit(batch, owned, output, { onStall, needsHalving });
     } catch (caught) {
       const error = asLogError(caught);
       if (error.code === 'CONSUMER_FENCED') this.#parts.onFenced(owned);
       else if (isTooOld(error)) this.#parts.onFailure(unsupported(error));
-      else if (error.code === 'TOO_LARGE' && count > 1) {
-        this.#refusedBytes = output.bytes;
-        pending.recordsMax = Math.ceil(count / 2);
+      else if (needsHalving(error)) {
+        if (error.code === 'TOO_LARGE') this.#refusedBytes = output.bytes;
+        this.#recordsMax.set(partition, Math.ceil(count / 2));
       } else throw output.explained(error);
       return offset;
     }
+    const isQuick = platform.clock.monotonicMs() - sentMs < settings.requestTimeoutMs * REGROWTH_SHARE;
+    if (isQuick && output.bytes < this.#refusedBytes * REGROWTH_SHARE && count === this.recordsMaxOf(partition)) {
+      this.#recordsMax.set(partition, 2 * count);
+    }
+    call.onLateRecord(() => this.#warnOfLoss(batch));
+    for (const topic of call.delayedTopics) this.#warnIfNoQueue(typedTopicOf(topic)?.name ?? (topic as string));
+    return Math.min(owned.saved, nextOffset);
   }
 
   /** Like reading, this waits out an outage, which must not count as an attempt. @returns the group's position. */
@@ -86,7 +106,7 @@ export class BatchCommitter<V, K> {
     batch: RunningBatch<V, K>,
     owned: OwnedPartition,
     output: BatchOutput,
-    onStall: (error: LogError) => void,
+    { onStall, needsHalving }: { onStall(error: LogError): void; needsHalving(error: LogError): boolean },
   ): Promise<number> {
     const { host, group, consumer } = this.#parts;
     const { platform, settings, requests, failures } = host;
@@ -107,25 +127,37 @@ export class BatchCommitter<V, K> {
         if (!error.retriable || !settings.retries) throw error;
         onStall(error);
         failures.report({ kind: 'unsaved', group, topic, waitedMs: platform.clock.monotonicMs() - sinceMs, error });
+        if (needsHalving(error)) throw error;
         await sleep(platform.timers, retryDelayMs(backoff, error, settings), signal);
       }
     }
   }
+
+  #warnOfLoss({ topic, partition, offset }: RunningBatch<V, K>): void {
+    const { host, group } = this.#parts;
+    const what = `Group "${group}" has lost output of its batch at offset ${offset} of ${topic}/${partition}`;
+    host.failures.warn(`${what}: append() was called after the handler had ended. Await all work in the handler.`);
+  }
+
+  #warnIfNoQueue(topic: string): void {
+    const { requests, failures } = this.#parts.host;
+    if (this.#checkedTopics.has(topic)) return;
+    this.#checkedTopics.add(topic);
+    const what = `Topic "${topic}" has no queue, so afterMs and at do not delay the output for it.`;
+    requests.run('listQueues', { topic }, { urgency: 'background' }).then(
+      ({ queues }) => queues.length === 0 && failures.warn(`${what} Append the records to a queue instead.`),
+      // After an outage, the next commit checks again.
+      (error: LogError) => error.retriable && this.#checkedTopics.delete(topic),
+    );
+  }
+}
+
+/** Whether a commit was sent, and no node has answered it. A node's answer to a stalled commit names the group. */
+function isUnanswered({ code, outcome, details }: LogError): boolean {
+  return (code === 'TIMEOUT' || code === 'CONNECTION') && outcome === 'unknown' && details.group === undefined;
 }
 
 function unsupported(cause: LogError): LogError {
   const what = `exactlyOnce needs logdrive 0.9.0 or later on every node. ${cause.message}`;
   return new LogError('UNSUPPORTED', what, { details: cause.details, outcome: cause.outcome, cause });
-}
-
-/**
- * Awaits a handler's result, and the promises in its arrays. Any other object, such as an iterator, can hide work whose
- * output the commit would lose. @throws LogError INVALID
- */
-async function completionOf(result: unknown): Promise<void> {
-  const value = await result;
-  if (Array.isArray(value)) await Promise.all(value.map(completionOf));
-  else if (Object(value) === value) {
-    throw new LogError('INVALID', 'The exactlyOnce handler returned an object. Await its work, and return nothing.');
-  }
 }

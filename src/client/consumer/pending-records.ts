@@ -9,7 +9,7 @@ import { decodeNew, decodeRecord, type RecordBatch } from '../records/decode.ts'
 import type { LogRecord } from '../records/record.ts';
 import { isPromise } from '../records/schema.ts';
 import type { PartitionReader } from './partition-reader.ts';
-import { isDiscarded, type Taken } from './record-source.ts';
+import { isDiscarded, type Taken, withUndecodableRemedy } from './record-source.ts';
 import type { PassOver } from './undecodable.ts';
 
 export interface Decoding<V, K> {
@@ -27,7 +27,7 @@ export interface BatchSize {
 export class PendingRecords<V, K> implements Taken {
   readonly reader: PartitionReader;
   readonly generation: number;
-  /** Limits the batches further, while their output is too large for one commit. */
+  /** Limits the batches further, while their output is too large or too slow for one commit. */
   recordsMax: number = Number.POSITIVE_INFINITY;
   readonly #decoding: Decoding<V, K>;
   /** Without a size, each stored batch is a batch. */
@@ -115,7 +115,7 @@ export class PendingRecords<V, K> implements Taken {
         continue;
       }
       try {
-        if (passOver === undefined) throw result.reason;
+        if (passOver === undefined) throw withUndecodableRemedy(result.reason);
         if (this.#refused.has(record.offset)) continue;
         await passOver({ record, error: result.reason }, this.reader.partition, () => !isDiscarded(this));
         this.#refused.add(record.offset);

@@ -13,7 +13,7 @@ import { decodeRecord, NewRecords } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
 import { isPromise } from '../records/schema.ts';
 import type { PartitionReader } from './partition-reader.ts';
-import { isDiscarded, type RecordSource, type Taken } from './record-source.ts';
+import { isDiscarded, type RecordSource, type Taken, withUndecodableRemedy } from './record-source.ts';
 
 /** A batch whose records one loop delivers. */
 interface OpenBatch extends Taken {
@@ -110,7 +110,7 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
     const isWanted = (): boolean => !isDiscarded(open);
     const { passOver } = this.#subscription;
     if (!isWanted()) return;
-    if (passOver === undefined) throw error;
+    if (passOver === undefined) throw withUndecodableRemedy(error);
     await passOver({ record, error }, open.reader.partition, isWanted);
     if (isWanted()) this.#advance(open, record.offset);
     // A long run of skipped records must not block the event loop. Yielding here keeps later calls behind this one.

@@ -1,5 +1,5 @@
 /** What the iterators of a subscription need from it. */
-import type { LogError } from '../../protocol/index.ts';
+import { LogError } from '../../protocol/index.ts';
 import type { Platform } from '../connection/platform.ts';
 import type { TimeSlicer } from '../time-slicer.ts';
 import type { PartitionReader } from './partition-reader.ts';
@@ -36,4 +36,10 @@ export interface RecordSource {
 /** Whether a seek or the end of reading has discarded the records. */
 export function isDiscarded({ reader, generation }: Taken): boolean {
   return reader.generation !== generation;
+}
+
+/** Adds the remedy to the error of a record that ends its subscription. */
+export function withUndecodableRemedy({ code, message, details, cause }: LogError): LogError {
+  const remedy = "To skip or park such records, subscribe with onUndecodable: 'skip' or { parkIn: topic }.";
+  return new LogError(code, `${message.replace(/\.?$/, '.')} ${remedy}`, { details, cause });
 }

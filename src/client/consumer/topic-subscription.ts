@@ -244,6 +244,12 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     });
   }
 
+  /** The type of a subscription without a group lacks this method, but JavaScript programs can call it. */
+  async run(): Promise<never> {
+    const remedy = 'Subscribe with { group: name }, or read this subscription with for await.';
+    throw new LogError('INVALID', `run() needs a consumer group. ${remedy}`);
+  }
+
   #notRead(partition: number): LogError {
     const details = { topic: this.topicName, partition };
     const what = `This subscription to topic "${this.topicName}" does not read partition ${partition}.`;

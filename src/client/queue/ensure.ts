@@ -165,7 +165,7 @@ class QueueSetup {
     const { partitions, keepFinishedMs = 7 * DAY_MS, keepDeadMs = KEEP_DEAD_MS_DEFAULT } = this.#options;
     const given = this.#topics(this.#options, deadLetters);
     const ensure = async (spec: TopicSpec): Promise<number> => {
-      const topic = await this.#admin.ensureTopic(spec, this.#call);
+      const topic = await this.#admin.ensureTopic(spec, { ...this.#call, quiet: true });
       if (!topic.created) await this.#reconcile(given.find((one) => one.name === spec.name)!);
       return topic.partitions.length;
     };
@@ -222,7 +222,7 @@ class QueueSetup {
     }
     if (differences.length > 0 && this.#update !== undefined) {
       const streams = retention.streamIdleMs !== undefined && { streams: true };
-      const call = { ...this.#call, update: this.#update };
+      const call = { ...this.#call, update: this.#update, quiet: true };
       differences = asked((await this.#admin.ensureTopic({ ...spec, ...streams }, call)).differences);
     }
     const grown = differences.find(hasGrown);

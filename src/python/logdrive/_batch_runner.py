@@ -1,9 +1,12 @@
 """Serves `Subscription.run`: calls the handler, and with `exactly_once` commits its output with the batch's position.
 
 The cluster accepts a commit only under the partition's present grant, and only if the position has not passed the
-start of the batch. Repeating a commit is therefore always safe.
+start of the batch. Repeating a commit is therefore always safe. So is halving a batch after a timeout, because its
+first half starts at the same offset as the unanswered commit.
 """
 
+import math
+import time
 from collections.abc import Callable, Sequence
 from datetime import datetime
 from typing import Any, Protocol
@@ -14,13 +17,17 @@ from ._member import Member
 from ._new_jobs import NewJob, encode_job
 from ._queue_calls import QueueCalls
 from ._records import Headers, Json, Key, Record, to_json_bytes, undecoded
-from ._transport import Transport, logger
+from ._transport import Request, Transport, logger, route
 
 #: The limits of one request.
 _RECORDS_MAX = 4_096
 _BYTES_MAX = 4 * 1024 * 1024
-#: Halved batches double again when their output is below this share of the output that was too large.
+#: Halved batches double again when their output is below this share of the output that was too large, and their commit
+#: takes less than this share of the time after which the transport first repeats a request.
 _REGROWTH_SHARE = 1 / 3
+#: The size of a smaller output does not explain a timeout.
+_SLOW_BYTES_MIN = 16 * 1024
+_MESSAGE_BYTES_MAX = 1024
 
 
 class _Queue(Protocol):
@@ -37,6 +44,8 @@ class Batch:
         self._is_open = exactly_once
         self._output: list[Json] = []
         self._size = 0
+        #: The topics that have a record with a delay.
+        self._delayed_topics: set[str] = set()
 
     def append(
         self,
@@ -77,6 +86,8 @@ class Batch:
             details = error.details | {"topic": name, "records": str(index)}
             raise LogError(error.code, f"Output record {index}: {error.message}", details=details) from error
         self._output.append(fields)
+        if after_ms or at is not None:
+            self._delayed_topics.add(name)
 
     def _name_of(self, topic: str | _Queue) -> str:
         if isinstance(topic, str) or not hasattr(topic, "_calls"):
@@ -95,21 +106,26 @@ class BatchRunner:
         wait_for: WaitFor[Batch],
         exactly_once: bool,
         records_max: int,
+        report_messages: bool,
     ) -> None:
         if not callable(handler):
             raise LogError("INVALID", f"run() needs a function, not {handler!r}.")
-        if not isinstance(exactly_once, bool):
-            raise LogError("INVALID", f"exactly_once must be True or False, not {exactly_once!r}.")
+        for name, flag in (("exactly_once", exactly_once), ("report_messages", report_messages)):
+            if not isinstance(flag, bool):
+                raise LogError("INVALID", f"{name} must be True or False, not {flag!r}.")
         self._member = member
         self._handler = handler
         self._wait_for = wait_for
         self._is_exactly_once = exactly_once
         self._records_max = records_max
         #: The size of the last output that was too large.
-        self._refused_size = 0
+        self._refused_size = math.inf
+        self._reports_messages = report_messages
+        #: The topics that were checked for a queue.
+        self._checked_topics: set[str] = set()
 
     async def handle(self, records: list[Record]) -> None:
-        """Handle the list that the member has just delivered, in parts if its output is too large for one commit."""
+        """Handle the list that the member has just delivered, in parts if its output is too much for one commit."""
         if not self._is_exactly_once:
             await self._call(records)
             return
@@ -134,22 +150,64 @@ class BatchRunner:
         first = records[0]
         # The handler may change the values, and may get the records again.
         batch = await self._call([undecoded(record) for record in records])
+
+        def is_too_slow(error: LogError) -> bool:
+            return len(records) > 1 and batch._size >= _SLOW_BYTES_MIN and _is_unanswered(error)
+
+        def on_stall(error: LogError) -> None:
+            self._member.report_failure(self._failure_of(first.offset, error))
+            if is_too_slow(error):
+                logger.warning("A commit of %d bytes got no response, so its batch is halved: %s", batch._size, error)
+                raise error
+
+        sent_at = time.monotonic()
         try:
             if len(batch._output) > _RECORDS_MAX or batch._size > _BYTES_MAX:
                 message = f"A commit takes at most {_BYTES_MAX} bytes of JSON and {_RECORDS_MAX} records."
                 raise LogError("TOO_LARGE", message)
-            position = await self._member.commit(first.offset, records[-1].offset + 1, batch._output)
+            position = await self._member.commit(first.offset, records[-1].offset + 1, batch._output, on_stall)
         except LogError as error:
-            if error.code != "TOO_LARGE":
+            if error.code == "TOO_LARGE":
+                self._refused_size = batch._size
+            elif not is_too_slow(error):
                 raise
             if len(records) > 1:
-                self._records_max, self._refused_size = (len(records) + 1) // 2, batch._size
+                self._records_max = (len(records) + 1) // 2
                 return first.offset
             message = f"The output for {first.topic}/{first.partition} at {first.offset} is too large. {error.message}"
             raise LogError(error.code, message, details=error.details) from error
-        if len(records) == self._records_max and batch._size < self._refused_size * _REGROWTH_SHARE:
+        is_quick = time.monotonic() - sent_at < self._member._transport._timeout / 3 * _REGROWTH_SHARE
+        if is_quick and len(records) == self._records_max and batch._size < self._refused_size * _REGROWTH_SHARE:
             self._records_max *= 2
+        if position is not None:
+            for topic in batch._delayed_topics - self._checked_topics:
+                await self._warn_if_no_queue(topic)
         return position
+
+    def _failure_of(self, offset: int, error: LogError) -> Json:
+        # An exception of the handler ends the subscription, so a batch has no second attempt.
+        failure = {"offset": offset, "attempt": 1, "code": error.code, "isStalled": True}
+        if "target" in error.details:
+            failure["target"] = error.details["target"]
+        if self._reports_messages:
+            failure["message"] = error.message.encode(errors="replace")[:_MESSAGE_BYTES_MAX].decode(errors="ignore")
+        return failure
+
+    async def _warn_if_no_queue(self, topic: str) -> None:
+        self._checked_topics.add(topic)
+        try:
+            listed = await self._member._transport.send(Request("GET", route("topics", topic, "queues")))
+        except LogError as error:
+            logger.debug("Could not check whether topic %s has a queue: %s", topic, error)
+            return
+        if not listed["queues"]:
+            effect = "after_ms and at do not delay the output for it"
+            logger.warning("Topic %s has no queue, so %s. Append the records to a queue instead.", topic, effect)
+
+
+def _is_unanswered(error: LogError) -> bool:
+    """Tell whether a commit was sent, and no node has answered it. The answer to a stalled commit names the group."""
+    return error.code in ("TIMEOUT", "CONNECTION") and error.outcome == "unknown" and "group" not in error.details
 
 
 def _expect_finished(result: object) -> None:

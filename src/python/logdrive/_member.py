@@ -11,7 +11,7 @@ import socket
 import threading
 import time
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Literal
 
@@ -53,6 +53,8 @@ class _Claim:
     is_revoked: bool = False
     #: The commit of a batch was refused or given up, so the batch does not count as handled.
     is_abandoned: bool = False
+    #: Why the commit of its batch waits. Each heartbeat reports it.
+    failure: Json | None = None
     #: A term, and positions whose preceding record has it. A saved term lets the next consumer detect a fork.
     known_term: tuple[int, range] = (0, range(0))
 
@@ -164,16 +166,20 @@ class Member:
                 self._limits.check_timeout()
         return None
 
-    async def commit(self, start: int, end: int, output: list[Json]) -> int | None:
+    async def commit(
+        self, start: int, end: int, output: list[Json], on_stall: Callable[[LogError], None]
+    ) -> int | None:
         """Append the output for these offsets of the current batch, and save the position, all or nothing.
 
         Return the group's position. Return None if the partition is lost, or if the loop must end during an outage.
+        `on_stall` gets the error after each request timeout, and may raise it to give up the commit.
         """
         assert self._page is not None
         claim = self._page.claim
         body = {"consumer": self._name, **self._update(claim, end), "from": start, "records": output}
         request = Request("POST", route("groups", self._group, "commits"), body, idempotent=True)
-        position = await self._send_commit(request, end)
+        position = await self._send_commit(request, end, on_stall)
+        claim.failure = None
         if position is None:
             claim.is_abandoned = True
             claim.revoke()
@@ -181,7 +187,12 @@ class Member:
             claim.position = claim.saved = claim.sent = position
         return position
 
-    async def _send_commit(self, request: Request, end: int) -> int | None:
+    def report_failure(self, failure: Json) -> None:
+        """Tell the group why the current batch does not advance, until it is committed."""
+        assert self._page is not None
+        self._page.claim.failure = failure
+
+    async def _send_commit(self, request: Request, end: int, on_stall: Callable[[LogError], None]) -> int | None:
         while True:
             try:
                 with needing_route("run a handler with exactly_once"):
@@ -197,6 +208,7 @@ class Member:
                 if self._is_ending():
                     logger.warning("Left a commit to the next consumer of group %s: %s", self._group, error)
                     return None
+                on_stall(error)
                 await self._transport.pause_after(error, request)
 
     def drain(self) -> None:
@@ -344,8 +356,11 @@ class Member:
             self._assign([])
             self._inbox.put(error)
 
-    async def _sync(self, seen: int, names_process: bool = True) -> int:
-        """Save positions, hand over revoked partitions, and renew the session. Return the next `seen`."""
+    async def _sync(self, seen: int, refused: tuple[str, ...] = ()) -> int:
+        """Save positions, hand over revoked partitions, and renew the session. Return the next `seen`.
+
+        `refused` has the optional fields that an older node has just refused.
+        """
         with self._lock:
             leaving = [claim for claim in self._claims.values() if claim.is_revoked]
             released = [self._identify(claim) for claim in leaving if not claim.is_busy]
@@ -358,16 +373,17 @@ class Member:
             released = []
         wait_ms = _SHORT_WAIT_MS if leaving else min(_SAVE_INTERVAL_MS, self._session_ms // 3)
         body = {"topics": [self._topic], "sessionMs": self._session_ms, "seen": seen, "released": released}
-        if names_process:
-            body["process"] = f"{socket.gethostname()}:{os.getpid()}"
+        failures = [self._identify(one) | {"failure": why} for one in self._claims.values() if (why := one.failure)]
+        optional = {"process": f"{socket.gethostname()}:{os.getpid()}", "failures": failures}
+        body |= {name: value for name, value in optional.items() if value and name not in refused}
         request = Request("POST", self._path, {**body, "waitMs": wait_ms}, idempotent=True, wait_ms=wait_ms)
         request.is_canceled = lambda: self._is_closed
         request.patience = self._patience
         try:
             assignment = await self._transport.try_send(request)
         except LogError as error:
-            if names_process and is_unknown_field(error, "process"):
-                return await self._sync(seen, names_process=False)
+            if unknown := [name for name in optional if name in body and is_unknown_field(error, name)]:
+                return await self._sync(seen, (*refused, *unknown))
             if error.code != "CONSUMER_FENCED":
                 raise
             logger.warning("The session in group %s has expired. Joining again.", self._group)

@@ -141,7 +141,8 @@ class Record:
             raise self._not_json() from error
 
     def _not_json(self) -> Exception:
-        message = f"The value at offset {self.offset} of {self.topic} is not JSON. Use .data."
+        remedy = "Use .data, or skip such records with the option on_undecodable."
+        message = f"The value at offset {self.offset} of {self.topic} is not JSON. {remedy}"
         return LogError("INVALID", message, details={"offset": self.offset})
 
 

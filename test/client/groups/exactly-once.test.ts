@@ -88,7 +88,54 @@ function delayCommit(): Send {
   return () => delayed();
 }
 
+function watchStderr(): () => string[] {
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+  return () => write.mock.calls.map(([line]) => `${line}`);
+}
+
 describe('a commit', () => {
+  const padded: Handler = ({ records, append }) => {
+    for (const { value } of records) append({ topic: 'invoices', value: `${value}`.padEnd(10_000) });
+  };
+  const timeout = (details = {}) => Promise.reject(new LogError('TIMEOUT', 'Late.', { outcome: 'unknown', details }));
+
+  test.each([
+    { arrives: 'before its half', expected: ['0-8 #1', '0-4 #1', '8-16 #1'] },
+    { arrives: 'after its half', expected: ['0-8 #1', '0-4 #1', '4-12 #1', '12-16 #1'] },
+  ])(
+    'that gets no answer is halved, and commits nothing twice if it arrives $arrives',
+    async ({ arrives, expected }) => {
+      const { start, valuesOf, calls } = await setUp(16);
+      let delayed: Send;
+      interceptCommits(
+        (send) => {
+          delayed = send;
+          return timeout();
+        },
+        async (send) => {
+          if (arrives === 'before its half') return await delayed().then(send);
+          await send();
+          await expect(delayed()).rejects.toMatchObject({ code: 'POSITION_MOVED' });
+        },
+      );
+      await start(padded, { maxRecords: 8 }).finish();
+      expect([await valuesOf(), calls]).toEqual([upTo(16), expected]);
+    },
+  );
+
+  test('stays halved while it is slow, and is not halved when a node says that it is stalled', async () => {
+    const { start, calls } = await setUp(16);
+    const slowly = (send: Send) => sleep(4_000).then(send);
+    interceptCommits(
+      () => timeout(),
+      slowly,
+      () => timeout({ group: 'billing' }),
+    );
+    await start(padded, { maxRecords: 8 }).finish();
+    expect(calls).toEqual(['0-8 #1', '0-4 #1', '4-8 #1', '8-16 #1']);
+  });
+
   test('whose response is lost is neither repeated nor counted as an attempt', async () => {
     const { start, valuesOf, calls, events } = await setUp(4);
     interceptCommits((send) => send().then(() => Promise.reject(new LogError('CONNECTION'))));
@@ -251,6 +298,49 @@ describe('the output', () => {
       }),
     ).finish();
     expect(await valuesOf()).toEqual(upTo(3));
+  });
+
+  test('includes the records of the asynchronous callbacks of forEach(), whose error fails the batch', async () => {
+    const { start, valuesOf, failures } = await setUp(3);
+    await start(({ records, append, attempt }) => {
+      records.forEach(async ({ value }) => {
+        await sleep(100 * value);
+        if (attempt === 1 && value === 1) throw new Error('no price');
+        append({ topic: 'invoices', value: `${value}` });
+      });
+      return sleep(150);
+    }).finish();
+    expect([await valuesOf(), failures()]).toMatchObject([upTo(3), [{ message: 'no price' }]]);
+  });
+
+  test.each([
+    { when: 'during', lateMs: 0, logged: [0, 0] },
+    { when: 'after', lateMs: 5_000, logged: [0, 1] },
+  ])('that comes $when the commit throws, and only its loss is logged', async ({ lateMs, logged }) => {
+    const { start, saved } = await setUp(1);
+    const [lines, thrown] = [watchStderr(), [] as unknown[]];
+    interceptCommits((send) => sleep(1_000).then(send));
+    const { finish } = start((batch) => {
+      sleep(lateMs)
+        .then(() => copy(batch))
+        .catch(({ code }) => thrown.push([code, lines().length]));
+      if (batch.attempt === 1) throw new Error('no price');
+    });
+    await sleep(lateMs + 2_000);
+    await finish();
+    expect([await saved(), thrown]).toEqual([1, logged.map((count) => ['INVALID', count])]);
+    expect(lines()).toEqual([expect.stringContaining('has lost output of its batch at offset 0 of orders/0')]);
+  });
+
+  test('warns once of a delay for a topic without a queue', async () => {
+    const { client, start } = await setUp(2);
+    const [lines, mails] = [watchStderr(), await client.queue('mails')];
+    const delaying: Handler = ({ append }) => {
+      for (const topic of [mails.name, 'invoices']) append({ topic, value: '1', afterMs: 1_000 });
+    };
+    await start((batch) => sleep(70_000).then(() => delaying(batch)), { maxRecords: 1 }).subscription.caughtUp();
+    await sleep(100);
+    expect(lines()).toEqual([expect.stringContaining('Topic "invoices" has no queue, so afterMs')]);
   });
 
   test('includes the records of nested lists of promises', async () => {

@@ -1,7 +1,7 @@
 /** The corner cases of run(). test/client/model covers it in combination with everything else. */
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import {
   type ClientEvent,
   type GroupSubscribeOptions,
@@ -46,6 +46,26 @@ function gate() {
   });
   return { open, opened };
 }
+
+test('errors name their remedy', async () => {
+  const { client, subscription } = await setUp([0]);
+  await client.topic('orders', utf8).append({ value: '{' });
+  const remedy = { code: 'INVALID', details: { offset: 0 }, message: expect.stringMatching(/0\. To .* onUndecodable/) };
+  await expect(subscription.run(() => undefined)).rejects.toMatchObject(remedy);
+  const alone = client.topic('orders', json()).subscribe();
+  // @ts-expect-error Only a consumer in a group has run().
+  await expect(alone.run(() => undefined)).rejects.toThrow('run() needs a consumer group');
+  await expect(alone[Symbol.asyncIterator]().next()).rejects.toMatchObject(remedy);
+});
+
+test('ensureTopic() warns once of another number of partitions', async () => {
+  const { admin } = await setUp([0, 0]);
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+  await admin.ensureTopic({ name: 'orders', partitions: 1 }, { quiet: true });
+  for (const partitions of [2, 3, 3]) await admin.ensureTopic({ name: 'orders', partitions });
+  expect(write.mock.calls.map(([line]) => line)).toEqual([expect.stringMatching(/2, not 3\. .* addPartitions: true/)]);
+});
 
 describe('a batch that fails', () => {
   test('comes again from the position that its handler has saved', async () => {

@@ -64,15 +64,17 @@ class Subscription:
         handler: Callable[[Batch], object],
         *,
         exactly_once: bool = False,
+        report_messages: bool = False,
         max_records: int = 1_000,
         wait_ms: float = 0,
     ) -> None:
         """Call the handler with each batch until the subscription ends. An exception ends it, and is raised here.
 
         With `exactly_once`, the records that the handler passes to `batch.append` commit together with the group's
-        position, or not at all. The handler can still run twice.
+        position, or not at all. The handler can still run twice. The group learns the code of the error for which a
+        commit waits, and with `report_messages` also its message.
         """
-        runner = BatchRunner(self._member, handler, wait_for_result, exactly_once, max_records)
+        runner = BatchRunner(self._member, handler, wait_for_result, exactly_once, max_records, report_messages)
         async with self:
             async for records in self.batches(max_records=max_records, wait_ms=wait_ms):
                 await runner.handle(records)
