@@ -63,3 +63,11 @@ test('reads are small while they jump around, and grow while they move forward',
   expect((await costOf((at) => at, RECORDS)).reads).toBeLessThan(10);
   expect((await costOf((at) => 3 * at, RECORDS / 4)).reads).toBeLessThan(10);
 });
+
+test('the copy of a trimmed record exceeds the size limit only if it comes first', async () => {
+  const copies = [new Uint8Array(10), new Uint8Array(1_000)];
+  const log = { earliest: 2, rewrites: 0 } as TopicLog['reads'];
+  const reader = new RangeReader(log, { isOpen: () => true, read: async (offset) => copies[offset] });
+  expect(await reader.read([{ first: 0, last: 1 }], 100)).toMatchObject({ batches: [copies[0]], isFull: true });
+  expect(await reader.read([{ first: 1, last: 1 }], 100)).toMatchObject({ batches: [copies[1]] });
+});

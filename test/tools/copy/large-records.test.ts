@@ -60,7 +60,7 @@ test('the largest value fills a batch', () => {
   expect(encodeRecordBatch([{ value: letterValue(LARGEST) }], { nowMs: 0, crc32c })).toHaveLength(BATCH_BYTES_MAX);
 });
 
-test('a carried job is backed up and restored, and a smaller one before it leaves it a response of its own', async () => {
+test('carried jobs are backed up and restored', async () => {
   await using scene = await Scene.start();
   await carry(scene.eu, scene.source, 500_000, LARGEST);
   await scene.save();
