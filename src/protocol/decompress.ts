@@ -8,7 +8,7 @@
 import zlib from 'node:zlib';
 import { LogError } from './errors.ts';
 import { xxhash32 } from './xxhash32.ts';
-import { BLOCK_BYTES_MAX, withWindow, zstdFrameOf } from './zstd-frame.ts';
+import { BLOCK_BYTES_MAX, beginsFrame, withWindow, zstdFrameOf } from './zstd-frame.ts';
 
 export const CODECS = { gzip: 1, snappy: 2, lz4: 3, zstd: 4 } as const;
 export type CodecName = keyof typeof CODECS;
@@ -33,6 +33,8 @@ const LZ4_PORTABLE_FLAGS = { mask: 0xe3, value: 0x60 } as const;
 const SNAPPY_PORTABLE_VERSIONS = 0x1_0000_0001n;
 /** The default limit of streaming decoders. */
 const ZSTD_WINDOW_BYTES_MAX = 2 ** 27;
+/** Each frame can take a call of the decoder, however small it is. */
+const ZSTD_FRAMES_MAX = 1_024;
 const GZIP_HEADER_BYTES = 10;
 /** So many bytes of a usual DEFLATE stream yield some output. */
 const GZIP_PROBE_BYTES = 512;
@@ -71,8 +73,9 @@ export function decompress(codec: number, bytes: Buffer, bytesMax: number, onNon
 }
 
 function readGzip(bytes: Buffer, bytesMax: number, onNonPortable?: () => void): Uint8Array {
-  const plain = withZlib(zlib.gunzipSync, bytes, bytesMax, onNonPortable);
-  if (onNonPortable !== undefined && !isOneGzipMember(bytes, plain.length)) onNonPortable();
+  const { plain, readBytes } = withZlib(zlib.gunzipSync, bytes, bytesMax);
+  if (onNonPortable !== undefined && (readBytes !== bytes.length || !isOneGzipMember(bytes, plain.length)))
+    onNonPortable();
   return plain;
 }
 
@@ -91,11 +94,26 @@ function readZstd(bytes: Buffer, bytesMax: number, onNonPortable?: () => void): 
 }
 
 function decodeZstd(bytes: Buffer, bytesMax: number): Uint8Array {
-  if (zstdDecompressSync !== undefined) return withZlib(zstdDecompressSync, bytes, bytesMax);
+  if (zstdDecompressSync !== undefined) return decodeFrames(zstdDecompressSync, bytes, bytesMax);
   if (providedZstd === undefined) throw new LogError('UNSUPPORTED', 'zstd needs Node.js 22.15, or WebAssembly.');
   const plain = providedZstd(bytes, bytesMax);
   if (plain.length > 0) return plain;
   throw (zstdFrameOf(bytes)?.outputBytesMax ?? 0) > bytesMax ? tooLarge(bytesMax) : malformed();
+}
+
+/** Before Node.js 26, the decoder stops after one frame without an error. */
+function decodeFrames(decode: typeof zlib.gunzipSync, bytes: Buffer, bytesMax: number): Uint8Array {
+  const parts: Uint8Array[] = [];
+  let [rest, plainBytes] = [bytes, 0];
+  do {
+    if (parts.length === ZSTD_FRAMES_MAX) throw malformed();
+    const { plain, readBytes } = withZlib(decode, rest, bytesMax);
+    parts.push(plain);
+    plainBytes += plain.length;
+    if (plainBytes > bytesMax) throw tooLarge(bytesMax);
+    rest = rest.subarray(readBytes);
+  } while (beginsFrame(rest));
+  return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
 }
 
 /** Node.js decodes a stream, and the provided decoder a whole frame. Each overlooks faults that the other refuses. */
@@ -111,12 +129,15 @@ function isPortableZstd(bytes: Buffer, plain: Uint8Array): boolean {
   return Buffer.compare(plain, decodeZstd(withWindow(bytes, plain.length), plain.length)) === 0;
 }
 
-function withZlib(inflate: typeof zlib.gunzipSync, bytes: Buffer, bytesMax: number, onRest?: () => void): Uint8Array {
+function withZlib(
+  inflate: typeof zlib.gunzipSync,
+  bytes: Buffer,
+  bytesMax: number,
+): { readonly plain: Uint8Array; readonly readBytes: number } {
   try {
     const result: unknown = inflate(bytes, { maxOutputLength: bytesMax, info: true });
     const { buffer, engine } = result as { readonly buffer: Buffer; readonly engine: zlib.Zlib };
-    if (engine.bytesWritten !== bytes.length) onRest?.();
-    return buffer;
+    return { plain: buffer, readBytes: engine.bytesWritten };
   } catch (error) {
     throw (error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE' ? tooLarge(bytesMax) : malformed(error);
   }

@@ -1,5 +1,6 @@
 /** Reads the headers of a zstd frame and of its blocks (RFC 8878), because decoders ignore what follows a frame. */
 const MAGIC = 0xfd2fb528;
+const SKIPPABLE_MAGIC = 0x184d2a50;
 const FLAGS = { dictionary: 0x03, checksum: 0x04, singleSegment: 0x20 } as const;
 const BLOCK_KINDS = { repeated: 1, compressed: 2 } as const;
 const BLOCK_HEADER_BYTES = 3;
@@ -38,6 +39,11 @@ export function zstdFrameOf(bytes: Buffer): ZstdFrame | undefined {
     return at === end ? { windowBytes, contentBytes, outputBytesMax } : undefined;
   }
   return undefined;
+}
+
+/** Whether the bytes begin with the magic number of a frame, or of a skippable frame. */
+export function beginsFrame(bytes: Buffer): boolean {
+  return bytes.length >= 4 && (bytes.readUInt32LE() === MAGIC || bytes.readUInt32LE() >>> 4 === SKIPPABLE_MAGIC >>> 4);
 }
 
 /** Copies a frame that has a window, and enlarges the window to at least `windowBytes`. */

@@ -138,3 +138,13 @@ test.each<[CodecName, string, Buffer]>([
 ])('%s with %s is expanded, and unusual', async (codec, _, bytes) => {
   expect(await isPortable(codec, bytes)).toBe(false);
 });
+
+test('every decoder of zstd reads all frames, skips skippable ones, and limits their output together', async () => {
+  await loadZstd();
+  const skippable = Buffer.from('5a2a4d1802000000ffff', 'hex');
+  const frames = joined(skippable, FRAMES.zstd, EMPTY_ZSTD, skippable, FRAMES.zstd);
+  for (const read of [decompress, ...(native.hasZstd() ? [native.decompress] : [])]) {
+    expect(joined(PLAIN, PLAIN).equals(read(CODECS.zstd, frames, 2 * PLAIN.length))).toBe(true);
+    expect(() => read(CODECS.zstd, frames, 2 * PLAIN.length - 1)).toThrow(/decompress/);
+  }
+});
