@@ -71,10 +71,10 @@ class PinoLogger implements Logger {
   }
 }
 
-/** Makes fields safe to log: strings are escaped, errors become name, message and stack, and bytes their count. */
+/** Makes fields safe to log: strings and keys are escaped, errors become plain objects, and bytes their count. */
 function sanitize(fields: LogFields): Record<string, unknown> {
   const result: Record<string, unknown> = {};
-  for (const [name, value] of Object.entries(fields)) result[name] = sanitizeValue(value, 0);
+  for (const [name, value] of Object.entries(fields)) result[escapeControls(name)] = sanitizeValue(value, 0);
   return result;
 }
 
@@ -88,12 +88,14 @@ function sanitizeValue(value: unknown, depth: number): unknown {
   if (depth === DEPTH_MAX) return '...';
   if (value instanceof Error) return sanitizeError(value, depth);
   if (Array.isArray(value)) return value.map((item) => sanitizeValue(item, depth + 1));
-  return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, sanitizeValue(item, depth + 1)]));
+  return Object.fromEntries(
+    Object.entries(value).map(([name, item]) => [escapeControls(name), sanitizeValue(item, depth + 1)]),
+  );
 }
 
 function sanitizeError(error: Error & { readonly code?: unknown }, depth: number): Record<string, unknown> {
   return {
-    name: error.name,
+    name: sanitizeValue(error.name, depth + 1),
     message: escapeControls(error.message),
     ...(error.code === undefined ? {} : { code: sanitizeValue(error.code, depth + 1) }),
     ...(error.stack === undefined

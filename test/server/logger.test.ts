@@ -32,7 +32,10 @@ describe('the log', () => {
   test.each([true, false])('prevents log injection and terminal escapes (pretty: %s)', (isPretty) => {
     const evil = 'a\nERROR forged\r\u001b[2J\u0007\u009b\u2028\u202e';
     const text = linesOf(isPretty, (logger) =>
-      logger.error({ topic: evil, nested: [{ deep: evil }], error: new Error(evil, { cause: new Error(evil) }) }, evil),
+      logger.error(
+        { [evil]: evil, nested: [{ [evil]: evil }], error: new Error(evil, { cause: new Error(evil) }) },
+        evil,
+      ),
     );
     const foreign = text.replaceAll('\u001b[31m', '').replaceAll('\u001b[39m', '').replaceAll('\u001b[36m', '');
     expect(foreign.trimEnd()).not.toMatch(/(?![\t\n])[\p{Cc}\u2028\u202e]/u);

@@ -151,6 +151,7 @@ test.each([
   ['{"hash":"secret"}', 'was not written by "logdrive access export"'],
   ['null', 'was not written by'],
   ['{"format":"logdrive access","version":2,"users":[],"issuers":[]}', 'a newer version of logdrive wrote'],
+  ['{"format":"logdrive access","version":"1","users":[],"issuers":[]}', 'must be the number 1, without quotes'],
   ['{"format":"logdrive access","version":1,"users":[{"name":"x"}],"issuers":[]}', 'tokens must be given'],
 ])('import refuses a file with %s', async (text, reason) => {
   const file = join(dir, 'bad.json');

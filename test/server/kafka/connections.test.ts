@@ -22,6 +22,8 @@ async function expectReset(address: string): Promise<void> {
 
 test.each([
   ['uses HTTP', Buffer.from('GET / HTTP/1.1\r\n')],
+  ['a PROXY header', Buffer.from('PROXY TCP4 127.0.0.1 127.0.0.1 1 2\r\n')],
+  ['a PROXY header', Buffer.from('\r\n\r\n\0\r\nQUIT\n')],
   ['uses TLS', Buffer.of(0x16, 3, 1, 2)],
   ['not 2147483647', int(2 ** 31 - 1)],
   ['not 104857601', int((100 << 20) + 1)],

@@ -6,6 +6,8 @@ import { Envelope } from './envelope.ts';
 
 export const SIZE_BYTES = 4;
 const TLS_HANDSHAKE = 0x16;
+/** The first bytes of versions 1 and 2 of the PROXY protocol. */
+const PROXY_HEADERS = ['PROX', '\r\n\r\n'];
 /** Enough for a request's header and the name of its first topic. */
 const HEAD_BYTES = 2_048;
 
@@ -54,7 +56,11 @@ function sizeIn(bytes: Buffer): number {
   const size = bytes.readInt32BE();
   if (size > 0 && size <= REQUEST_BYTES_MAX) return size;
   if (bytes[0] === TLS_HANDSHAKE) throw new LogError('INVALID', 'The client uses TLS, but this node has no tls.dir.');
-  if (/^[A-Z]{3}[A-Z ]$/.test(bytes.toString('latin1'))) {
+  const text = bytes.toString('latin1');
+  if (PROXY_HEADERS.includes(text)) {
+    throw new LogError('INVALID', 'The connection begins with a PROXY header: turn that protocol off in the proxy.');
+  }
+  if (/^[A-Z]{3}[A-Z ]$/.test(text)) {
     throw new LogError('INVALID', "The client uses HTTP, but this port is for Kafka's protocol.");
   }
   throw new LogError('TOO_LARGE', `A request has 1 to ${REQUEST_BYTES_MAX} bytes, not ${size}.`);
