@@ -1,7 +1,10 @@
 /** Checks several changes of a topic before the first is made. The nodes check each again, but only one at a time. */
 import { countOf } from '../../src/base/format.ts';
+import { UsageError } from '../../src/base/usage-error.ts';
 import { type Client, LogError, type RetentionSpec, type TopicInfo } from '../../src/client/index.ts';
 import { checkedFields } from '../../src/protocol/index.ts';
+import type { Invocation } from '../cli/command.ts';
+import { askForName } from './topic-remove.ts';
 
 /** Fewer replicas do not tolerate the loss of a node. */
 const SAFE_REPLICAS = 3;
@@ -40,6 +43,23 @@ export async function checkNodesFor({ admin }: Client, replicas: number): Promis
   const { nodes } = await admin.cluster();
   const { length } = nodes.filter(({ state, isEmptied }) => (state === 'member' || state === 'drained') && !isEmptied);
   if (replicas > length) throw refusal(`Only ${countOf(length, 'node')} can take a replica, not ${replicas}.`);
+}
+
+/** Asks before a permanent change, but only on a terminal and without --yes. @throws UsageError */
+export async function confirmChange(invocation: Invocation, name: string, question: string): Promise<void> {
+  if (invocation.isOn('yes') || invocation.process.stdin.isTTY !== true) return;
+  const answer = await askForName(invocation, `${question} This cannot be turned off.`);
+  if (answer !== name) throw new UsageError(`${name} was not changed: the name typed was '${answer}'`);
+}
+
+/** @throws UsageError if the user on a terminal does not agree. */
+export async function confirmStreams(invocation: Invocation, { name, streams, compaction }: TopicInfo): Promise<void> {
+  // The node refuses a compacted topic.
+  if (streams === true || compaction !== undefined) return;
+  const { terminal } = invocation;
+  const what = `With streams, ${name} refuses every commit of an exactlyOnce consumer, for good.`;
+  terminal.caution(`${what} Give each such consumer that appends to ${name} another output topic.`);
+  await confirmChange(invocation, name, `Make the records of each key in ${terminal.bold(name)} a stream?`);
 }
 
 function refusal(what: string): LogError {

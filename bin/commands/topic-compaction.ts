@@ -6,7 +6,7 @@ import { ifSet, reportChanges, type Settings } from '../cli/changes.ts';
 import type { Flags, Invocation } from '../cli/command.ts';
 import { formatDuration } from '../cli/render.ts';
 import { parseDurationMs } from '../cli/values.ts';
-import { askForName } from './topic-remove.ts';
+import { confirmChange } from './topic-checks.ts';
 
 export const COMPACTION_FLAGS: Flags = {
   compact: { kind: 'switch', description: 'Keep only the latest record of each key. Every new record needs a key.' },
@@ -58,24 +58,31 @@ function expectCompactFlag(invocation: Invocation): void {
   throw new UsageError(`--${flag} requires --compact`);
 }
 
-/** Runs before any setting is changed. @throws UsageError unless the user agrees to lose the topic's history. */
+/**
+ * Runs before any setting is changed.
+ * @param keepsRetention The command does not replace the retention of the topic.
+ * @throws UsageError unless the user agrees to lose the topic's history.
+ */
 export async function confirmCompaction(
   invocation: Invocation,
   topic: TopicInfo,
   compaction: CompactionChange,
+  keepsRetention: boolean,
 ): Promise<void> {
-  const { name } = topic;
+  const { name, retention } = topic;
   if (invocation.isOn('streams')) throw new UsageError('a topic has streams or compaction, not both');
   checkedFields('configureTopic', { topic: name, compaction });
   if (topic.compaction !== undefined) return;
   expectCompactFlag(invocation);
-  if (invocation.isOn('yes')) return;
-  if (invocation.process.stdin.isTTY !== true) {
+  if (keepsRetention && (retention.maxAgeMs ?? retention.maxBytes ?? retention.maxRecords) !== undefined) {
+    const what = `${name} keeps its retention, which also deletes the latest record of a key.`;
+    invocation.terminal.caution(`${what} To keep those records, run \`logdrive topic set ${name} --forever\`.`);
+  }
+  if (!invocation.isOn('yes') && invocation.process.stdin.isTTY !== true) {
     throw new UsageError(`standard input is not a terminal: compacting ${name} requires --yes`);
   }
   const question = `Delete all but the latest record of each key in ${invocation.terminal.bold(name)}, from now on?`;
-  const answer = await askForName(invocation, `${question} This cannot be turned off.`);
-  if (answer !== name) throw new UsageError(`${name} was not changed: the name typed was '${answer}'`);
+  await confirmChange(invocation, name, question);
 }
 
 export async function changeCompaction(

@@ -5,10 +5,13 @@
 import { Background, onLogError } from '../base/background.ts';
 import { type CatalogTopic, isReadOnly, isRetentionHeld } from '../machines/index.ts';
 import type { Partition } from '../partition/index.ts';
+import { STORED_SIZES_LEVEL } from '../protocol/feature-level.ts';
+import { followsLoss } from '../protocol/index.ts';
+import { hasKafkaSizeLimit } from '../protocol/kafka-settings.ts';
 import type { NodeContext } from './context.ts';
 import { COMPACTION_LAG_MS_MAX } from './options.ts';
 import type { ReadLevels } from './read-levels.ts';
-import { isSealDue, type SegmentView, trimTarget } from './retention.ts';
+import { isSealDue, type SegmentView, trimTarget, withStoredSizes } from './retention.ts';
 import type { Scrubber } from './scrubber.ts';
 import { SegmentTimes } from './segment-times.ts';
 import { SWEEP_MS, type Watchlist } from './watchlists.ts';
@@ -260,8 +263,18 @@ export class Maintenance {
     const topic = this.#parts.host.catalog.topicOfGroup(partition.groupId);
     // The mirror trims what its source has trimmed, and a demoted topic keeps what it has.
     if (topic === undefined || isReadOnly(topic)) return undefined;
-    const before = trimTarget(segments, topic.retention, nowMs, isRetentionHeld(topic, nowMs) ? () => 0 : keepFrom);
+    const counted = this.#counted(topic, partition, segments);
+    const before = trimTarget(counted, topic.retention, nowMs, isRetentionHeld(topic, nowMs) ? () => 0 : keepFrom);
     return before > partition.reads.earliest ? Math.min(before, partition.reads.tail) : undefined;
+  }
+
+  /** The segments, with their sizes in the unit of the topic's size limit. */
+  #counted(topic: CatalogTopic, { groupId }: Partition, segments: readonly SegmentView[]): readonly SegmentView[] {
+    const { catalog } = this.#parts.host;
+    if (!hasKafkaSizeLimit(topic) || catalog.level < STORED_SIZES_LEVEL) return segments;
+    // A restore and a promotion start a timeline after the records that they have copied.
+    const own = topic.timelines?.findLast((timeline) => !followsLoss(timeline));
+    return withStoredSizes(segments, own?.firstOffsets[catalog.partitionOf(groupId)!.partition] ?? 0);
   }
 
   #balance(nowMs: number): void {

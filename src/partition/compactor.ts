@@ -66,7 +66,7 @@ const DIRTY_SHARE_MIN = 0.5;
  * records will cause a pass anyway, so the tombstones wait longer for it.
  */
 const TOMBSTONE_DELAY = { idle: 1.25, withNewRecords: 2 };
-/** One milestone is kept for each period of this fraction of the retention, so the kept ones span more than all of it. */
+/** One milestone is kept for each such fraction of the retention, so the milestones span more than the retention. */
 const MILESTONE_SHARE = 1 / 8;
 const READ_BYTES = 256 * 1024;
 

@@ -18,7 +18,7 @@ type Entry = Pick<LogEntry, 'header' | 'payload'>;
 const SAVED_BYTES_MIN = 512;
 const RATIO_MIN = 1.25;
 /** Bounds the growth of a segment whose batches lose records, and the work for a chunk that is read from it. */
-const RATIO_MAX = 32;
+export const RATIO_MAX = 32;
 
 /** Whether the compressed form of a batch should replace the plain form. */
 export function isWorthKeeping({ plain, compressed, recordsCrc, isPortable }: Arrival): boolean {

@@ -24,7 +24,7 @@ const INT = { code: 3, pattern: /^[+-]?\d+$/, expected: 'a whole number' };
 const COUNT = { ...INT, pattern: /^\+?\d+$/, expected: 'a whole number from 0 on' };
 const LONG = { ...INT, code: 5 };
 const DURATION = { ...COUNT, code: LONG.code };
-const LIMIT = { ...LONG, pattern: /^(-1|\d+)$/, expected: 'a whole number, or -1 for no limit' };
+const LIMIT = { ...LONG, pattern: /^(-0*[01]|\+?\d+)$/, expected: 'a whole number, or -1 for no limit' };
 const DOUBLE = { code: 6, pattern: /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i, expected: 'a number' };
 const POLICIES = {
   ...LIST,
@@ -41,7 +41,7 @@ const LONG_MAX = '9223372036854775807';
 export const SETTINGS: ReadonlyMap<string, SettingRow> = new Map<string, SettingRow>([
   ['cleanup.policy', { type: POLICIES, default: 'delete', effect: 'any' }],
   ['retention.ms', { type: LIMIT, default: '-1', effect: 'delete' }],
-  ['retention.bytes', { type: LIMIT, default: '-1', effect: 'delete' }],
+  ['retention.bytes', { type: LONG, default: '-1', effect: 'delete' }],
   ['delete.retention.ms', { type: LIMIT, default: String(TOMBSTONE_RETENTION_MS_DEFAULT), effect: 'compact' }],
   ['message.timestamp.type', { type: CREATE_TIME, default: 'CreateTime', effect: 'any' }],
   ['min.compaction.lag.ms', { type: DURATION, default: '0', effect: 'compact' }],
@@ -100,6 +100,14 @@ export function cleanupPolicyOf({ retention, compaction, kafka }: TopicInfo): st
   const hasLimit = (retention.maxAgeMs ?? retention.maxBytes ?? retention.maxRecords) !== undefined;
   const actual = compaction === undefined ? 'delete' : hasLimit ? 'compact,delete' : 'compact';
   return kafka?.settings['cleanup.policy'] ?? actual;
+}
+
+/** Whether the size limit of a topic is a `retention.bytes` that a Kafka client has set. */
+export function hasKafkaSizeLimit(topic: {
+  readonly retention: { readonly maxBytes?: number | null | undefined };
+  readonly kafka?: TopicInfo['kafka'];
+}): boolean {
+  return typeof topic.retention.maxBytes === 'number' && topic.kafka?.settings['retention.bytes'] !== undefined;
 }
 
 export function hasEffect(topic: TopicInfo, name: string, text: string): boolean {

@@ -39,6 +39,8 @@ export interface SegmentInfo {
   readonly nextOffset: Offset;
   /** Plain size, which is the same whether or not the segment is packed, or its batches are compressed. */
   readonly bytes: ByteCount;
+  /** The part of `bytes` that compressed batches do not take in the file. */
+  readonly savedBytes: ByteCount;
   /** Size of the file if it is packed. */
   readonly packedBytes?: ByteCount | undefined;
   /** Append time of the first entry; for a sealed segment a lower bound. */
@@ -48,12 +50,18 @@ export interface SegmentInfo {
 }
 
 /** Describes a segment as if it also held the entries from `first` to `last`. */
-export function extendedInfo(info: SegmentInfo, first: EntryHeader, last: EntryHeader, bytes: ByteCount): SegmentInfo {
+export function extendedInfo(
+  info: SegmentInfo,
+  first: EntryHeader,
+  last: EntryHeader,
+  added: Pick<SegmentInfo, 'bytes' | 'savedBytes'>,
+): SegmentInfo {
   return {
     ...info,
     lastIndex: last.index,
     nextOffset: last.baseOffset + last.recordCount,
-    bytes: info.bytes + bytes,
+    bytes: info.bytes + added.bytes,
+    savedBytes: info.savedBytes + added.savedBytes,
     firstAppendTimeMs: first.index === info.firstIndex ? first.appendTimeMs : info.firstAppendTimeMs,
     lastAppendTimeMs: last.appendTimeMs,
   };
@@ -75,6 +83,7 @@ export function infoOf({
     firstOffset: before.nextOffset,
     nextOffset: last.nextOffset,
     bytes: (isSealed ? fileBytes : dataEnd) + savedBytes,
+    savedBytes,
     packedBytes,
     firstAppendTimeMs: marks?.marks[0]?.appendTimeMs ?? before.appendTimeMs,
     lastAppendTimeMs: last.appendTimeMs,

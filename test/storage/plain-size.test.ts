@@ -43,14 +43,15 @@ function damage(disk: ModelDisk, { payload }: LogEntry): void {
 }
 
 test('segments end at the same entries, and have the same sizes, as without compression', async () => {
-  const segmentsOf = async (form: 'compressed' | 'plain'): Promise<unknown[]> => {
+  const segmentsOf = async (form: 'compressed' | 'plain'): Promise<ReturnType<Log['segments']>> => {
     const { log } = await open(new ModelDisk(), { segmentBytes: 50_000 });
     for (const count of [1, 2, 9, 1]) await append(log, count, form);
     return log.segments();
   };
   const segments = await segmentsOf('compressed');
   expect(segments).toHaveLength(4);
-  expect(segments).toEqual(await segmentsOf('plain'));
+  expect(segments.map(({ savedBytes }) => savedBytes)).toEqual([36_000, 36_000, 36_000, 9_000]);
+  expect(segments.map((segment) => ({ ...segment, savedBytes: 0 }))).toEqual(await segmentsOf('plain'));
 });
 
 test('the size survives sealing, cuts, packing, rewriting and restarts', async () => {

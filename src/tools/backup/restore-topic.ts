@@ -16,6 +16,7 @@ import { raisedSizeLimit } from './size-limit.ts';
 export interface Claiming extends Selecting {
   readonly replicas?: number | undefined;
   readonly nodes: number;
+  readonly featureLevel: number;
 }
 
 /** How often a restore replaces an empty topic that an application keeps creating. */
@@ -28,7 +29,9 @@ export async function claimTopic(claiming: Claiming, topic: SelectedTopic): Prom
   if (kafka === undefined) return copy;
   const settings = { ...kafka.settings };
   // The restore may have raised the size limit.
-  if ((copy.retention.maxBytes ?? null) !== retention.maxBytes) delete settings['retention.bytes'];
+  const { maxBytes = null } = copy.retention;
+  if ('retention.bytes' in settings && maxBytes !== retention.maxBytes)
+    settings['retention.bytes'] = `${maxBytes ?? -1}`;
   const isSent = await sendDeclarations(claiming.client, copy, copyCondition(copy), { ...kafka, settings });
   if (!isSent) claiming.report.warn(`${copy.name}: ${WITHOUT_DECLARATIONS}. Set them again after the upgrade`);
   return copy;
@@ -67,13 +70,12 @@ async function createTopic(claiming: Claiming, { name, saved, at }: SelectedTopi
   const { clusterId } = plan;
   // Streams may have been enabled after a saved tail. A marker below that offset would not close or delete its stream.
   const streamsFrom = saved.streamsFrom?.map((from, partition) => Math.min(from, end.topics[at]![partition]!.tail));
-  const maxBytes = raisedSizeLimit(file, at);
-  if (maxBytes !== undefined) {
-    const what = `retention.maxBytes is ${maxBytes} instead of ${saved.retention.maxBytes}`;
-    const why = 'because the increments may have records that were compacted or erased since';
-    report.warn(`${name}: ${what}, ${why}. Set it back once this cluster has removed those`);
+  const raised = raisedSizeLimit(file, at, claiming.featureLevel);
+  if (raised !== undefined) {
+    const what = `retention.maxBytes is ${raised.maxBytes} instead of ${saved.retention.maxBytes}`;
+    report.warn(`${name}: ${what}, because ${raised.advice}`);
   }
-  const retention = { ...saved.retention, ...(maxBytes !== undefined && { maxBytes }) };
+  const retention = { ...saved.retention, ...(raised && { maxBytes: raised.maxBytes }) };
   const create = (epoch: number | undefined): Promise<TopicInfo> => {
     const spec = specOf(
       { ...saved, name, retention, ...(streamsFrom && { streamsFrom }) },

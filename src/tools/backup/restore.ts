@@ -87,7 +87,8 @@ export async function restoreFrom(file: BackupSource, options: SourceOptions): P
   const wanted = new Set(missing.map(({ saved }) => saved.name));
   if (names.length === 0 || names.includes(SCHEDULES_TOPIC)) wanted.add(SCHEDULES_TOPIC);
   await file.verify(wanted);
-  const claiming = { ...selecting, nodes: (await client.admin.cluster()).nodes.length };
+  const { nodes, featureLevel = 0 } = await client.admin.cluster();
+  const claiming = { ...selecting, nodes: nodes.length, featureLevel };
   const claimed: Target[] = [];
   let isOpen = false;
   try {

@@ -1,30 +1,46 @@
-/**
- * The earlier files of a chain have records that the source has compacted or erased since. They count toward `maxBytes`
- * until the target has removed them again, and a trim by size would come first and remove the oldest live records.
- */
+/** Raises the size limit of a restored topic if that limit would remove records that the source has kept. */
+import { STORED_SIZES_LEVEL } from '../../protocol/feature-level.ts';
+import { hasKafkaSizeLimit } from '../../protocol/kafka-settings.ts';
 import { type InheritedPartition, mayHaveGaps } from './format.ts';
 import type { BackupSource } from './reader.ts';
 
 /** Records that fill less than this fraction of the limit leave room for the headers of their entries, and for more. */
 const SAFE_SHARE = 1 / 2;
 
+export interface RaisedLimit {
+  readonly maxBytes: number;
+  /** The cause and the remedy, for a warning. */
+  readonly advice: string;
+}
+
 /**
  * A size limit that leaves each partition at least the room that it had in the source.
  * @param at The index of the topic in the plan.
+ * @param featureLevel The level of the target.
  * @returns undefined if the saved limit is enough.
  */
-export function raisedSizeLimit(source: BackupSource, at: number): number | undefined {
-  const { plan, check } = source.backup;
+export function raisedSizeLimit(source: BackupSource, at: number, featureLevel: number): RaisedLimit | undefined {
+  const { plan, check, end } = source.backup;
   const topic = plan.topics[at]!;
   const { maxBytes } = topic.retention;
-  if (!mayHaveGaps(topic) || typeof maxBytes !== 'number') return undefined;
-  const bytesBelow = (partition: number, offset: number): number =>
+  if (typeof maxBytes !== 'number') return undefined;
+  const bytesBelow = (partition: number, offset = Number.POSITIVE_INFINITY): number =>
     (source.blocksOf(at, partition)?.locations ?? [])
       .filter(({ firstOffset }) => firstOffset < offset)
       .reduce((sum, { position, end }) => sum + end - position, 0);
+  if (hasKafkaSizeLimit(topic) && featureLevel < STORED_SIZES_LEVEL) {
+    const largest = Math.max(...end.topics[at]!.map((_, partition) => bytesBelow(partition)));
+    const advice = `this cluster counts uncompressed bytes. Set it back at feature level ${STORED_SIZES_LEVEL}`;
+    if (largest > maxBytes * SAFE_SHARE) return { maxBytes: maxBytes + largest, advice };
+  }
+  if (!mayHaveGaps(topic)) return undefined;
+  // The earlier files of a chain have records that the source has compacted or erased since. They count toward the
+  // limit until the target has removed them again, and a trim by size would come first and remove live records.
   const isAtRisk = ({ topic: index, partition }: InheritedPartition): boolean =>
-    index === at && bytesBelow(partition, Number.POSITIVE_INFINITY) > maxBytes * SAFE_SHARE;
+    index === at && bytesBelow(partition) > maxBytes * SAFE_SHARE;
   const atRisk = check.parent?.partitions.filter(isAtRisk) ?? [];
   const inherited = Math.max(0, ...atRisk.map(({ partition, tail }) => bytesBelow(partition, tail)));
-  return inherited > 0 ? maxBytes + inherited : undefined;
+  const why = 'the increments may have records that were compacted or erased since';
+  const advice = `${why}. Set it back once this cluster has removed those`;
+  return inherited > 0 ? { maxBytes: maxBytes + inherited, advice } : undefined;
 }

@@ -3,12 +3,22 @@
  * them when it resumes. A late repetition has no effect, because the request names the settings that it replaces.
  */
 import type { Client, TopicInfo } from '../../client/index.ts';
-import { DECLARATIONS_LEVEL } from '../../protocol/feature-level.ts';
+import { DECLARATIONS_LEVEL, STORED_SIZES_LEVEL } from '../../protocol/feature-level.ts';
 import type { KafkaDeclarations } from '../../protocol/index.ts';
+import { hasKafkaSizeLimit } from '../../protocol/kafka-settings.ts';
 import { settingsVersionOf } from '../../protocol/settings-version.ts';
 import { ignoring } from './refusal.ts';
 
 export const WITHOUT_DECLARATIONS: string = `the settings of Kafka's clients need feature level ${DECLARATIONS_LEVEL} in the target`;
+
+export const PLAIN_SIZES: string =
+  `the target counts retention.bytes before compression. Raise it to feature level ${STORED_SIZES_LEVEL} before a ` +
+  'promotion, or it may delete records that the source has kept';
+
+/** Whether a target would apply the `retention.bytes` of this topic to uncompressed sizes. */
+export async function countsPlainSizes({ admin }: Client, topic: TopicInfo): Promise<boolean> {
+  return hasKafkaSizeLimit(topic) && ((await admin.cluster()).featureLevel ?? 0) < STORED_SIZES_LEVEL;
+}
 
 /** @returns false if the target has a lower feature level, which this never raises. */
 export async function sendDeclarations(

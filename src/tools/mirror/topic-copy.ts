@@ -6,7 +6,7 @@ import { lineageOf } from '../../protocol/lineage.ts';
 import { isTooOld, isUnknownField } from '../../protocol/refusals.ts';
 import { losesEmptyValues } from '../copy/compaction.ts';
 import { CopyWriter } from '../copy/copy-writer.ts';
-import { sendDeclarations, WITHOUT_DECLARATIONS } from '../copy/declarations.ts';
+import { countsPlainSizes, PLAIN_SIZES, sendDeclarations, WITHOUT_DECLARATIONS } from '../copy/declarations.ts';
 import { emptyAs, erasedAs } from '../copy/fill-gaps.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
@@ -376,6 +376,7 @@ export class TopicCopy {
     const { env, target, mark, log } = this.#parts;
     const { name, info: copy } = active;
     if (hasSameDeclarations(topic, active) || !hasSameRetention(topic, active) || active !== this.#active) return;
+    if (!this.#hasLoggedDeclarations && (await countsPlainSizes(target, topic))) log(`topic "${name}": ${PLAIN_SIZES}`);
     if (await sendDeclarations(target, copy, copyCondition(copy, mark.epoch), topic.kafka)) {
       active.info = { ...(await new Lookups(target).run('describeTopic', { topic: name })), mirror: copy.mirror };
       return;

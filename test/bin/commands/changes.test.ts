@@ -229,3 +229,20 @@ test('a JSON error stays one document, and has the warnings', async () => {
   const { stderr } = await run('topic info nope --output table --output json');
   expect(JSON.parse(stderr).warnings).toEqual([expect.stringContaining("ignoring 'table'")]);
 });
+
+test('topic set --compact warns of a retention that stays', async () => {
+  for (const name of ['aging', 'replaced']) await ok(`topic create ${name} --retention-age 7d`);
+  expect(await ok('topic set aging --compact --yes')).toMatch(/keeps its retention.*topic set aging --forever/);
+  expect(await ok('topic set replaced --compact --yes --forever')).not.toContain('keeps its retention');
+});
+
+test('topic set --streams warns of commits, and asks only on a terminal', async () => {
+  await ok('topic create outputs');
+  const command = new Command(['topic', 'set', 'outputs', '--streams', '-s', node.httpUrl!]);
+  Object.assign(command.process.stdin, { isTTY: true });
+  await eventually(() => /exactlyOnce.*Type the name/s.test(command.stderr), { what: 'the prompt' });
+  command.process.stdin.end('no\n');
+  expect(await command.finished()).toMatchObject({ code: 2 });
+  expect(await ok('topic set outputs --streams')).toContain('another output topic');
+  expect(await ok('topic set outputs --streams')).not.toContain('another output topic');
+});

@@ -6,7 +6,7 @@ import type { Pair } from './pair.ts';
 const VALUES: Readonly<Record<string, readonly string[]>> = {
   'cleanup.policy': ['delete', 'delete', 'compact', 'compact,delete', 'delete,compact'],
   'retention.ms': ['-1', '0', '60000', '9223372036854775807'],
-  'retention.bytes': ['-1', '0', '1000000'],
+  'retention.bytes': ['-1', '-2', '0', '1000000'],
   'delete.retention.ms': ['0', '86400000', '5000'],
   'min.compaction.lag.ms': ['0', '1000'],
   'max.compaction.lag.ms': ['1000', '9223372036854775807'],

@@ -76,6 +76,55 @@ test("a change keeps logdrive's other limits", async () => {
   expect((await described()).retention).toMatchObject({ maxRecords: 9, maxAgeMs: 8, maxBytes: 1_000 });
 });
 
+test("a change declares only its own names, so a replacement keeps logdrive's settings of compaction", async () => {
+  const { admin, topic, described } = await withTopic({});
+  await admin.setRetention('t', { maxAgeMs: WEEK_MS, maxBytes: 9_000 });
+  await admin.setCompaction('t', { tombstoneRetentionMs: WEEK_MS, minLagMs: 7 });
+  await topic.alter({ 'max.compaction.lag.ms': '9' });
+  expect((await described()).kafka).toEqual({ settings: { 'max.compaction.lag.ms': '9' } });
+  await topic.replace({ 'retention.ms': '999000' });
+  const { retention, compaction, compactionOptions, kafka } = await described();
+  expect([retention, kafka]).toEqual([{ maxAgeMs: 999_000 }, { settings: { 'retention.ms': '999000' } }]);
+  expect([compaction, compactionOptions]).toEqual([
+    { tombstoneRetentionMs: WEEK_MS },
+    { keepsEmpty: true, minLagMs: 7 },
+  ]);
+});
+
+test("a compacted topic without a limit remembers its policy, and logdrive's suspended retention", async () => {
+  const { admin, topic, described } = await withTopic({});
+  await admin.setRetention('t', { maxAgeMs: WEEK_MS });
+  await admin.setCompaction('t', {});
+  const changes: Texts[] = [{ 'retention.ms': '-1' }, { 'retention.ms': '999000' }];
+  for (const change of changes) await topic.alter(change);
+  expect((await described()).retention.maxAgeMs).toBe(999_000);
+  await admin.setRetention('t', { maxAgeMs: WEEK_MS });
+  for (const policy of ['compact', 'compact,delete']) await topic.alter({ 'cleanup.policy': policy });
+  expect((await described()).retention.maxAgeMs).toBe(WEEK_MS);
+});
+
+test("retention accepts every number that Kafka's parser does", async () => {
+  const { topic, created, described } = await withTopic({ 'retention.bytes': '-2', 'retention.ms': ' +060000' });
+  expect([created.errorCode, (await described()).retention]).toEqual([0, { maxAgeMs: 60_000 }]);
+  expect(await topic.alter({ 'retention.bytes': '+5000', 'retention.ms': '-01' })).toBe(0);
+  expect((await described()).retention).toEqual({ maxBytes: 5_000 });
+  expect(await topic.alter({ 'retention.ms': '-2' })).toBe(CODES.INVALID_CONFIG);
+});
+
+test('a broker reports the default size limit of topics, and lets a tool remove throttles but not set them', async () => {
+  const { connect, topic } = await withTopic({});
+  const wire = await connect();
+  const broker = { resourceType: 4, resourceName: '1' };
+  const resources = [{ ...broker, configurationKeys: ['message.max.bytes'] }];
+  const { results } = await wire.ask('DescribeConfigs', { resources });
+  expect(results[0].configs[0].value).toBe((await topic.all())['max.message.bytes']);
+  const codeOf = async (configOperation: number, value: string | null): Promise<number> => {
+    const configs = [{ name: 'leader.replication.throttled.rate', configOperation, value }];
+    return (await wire.ask('IncrementalAlterConfigs', { resources: [{ ...broker, configs }] })).responses[0].errorCode;
+  };
+  expect([await codeOf(1, null), await codeOf(0, '1')]).toEqual([0, CODES.INVALID_CONFIG]);
+});
+
 test("logdrive's own API removes only the declarations that it contradicts", async () => {
   const kept = { 'retention.bytes': '-1', 'segment.ms': '1' };
   const lost = { 'cleanup.policy': 'delete', 'retention.ms': '5', 'min.compaction.lag.ms': '7' };

@@ -6,7 +6,7 @@
 import type { BrokerApi } from '../../../api/index.ts';
 import { DECLARATIONS_LEVEL } from '../../../protocol/feature-level.ts';
 import { type FieldsOf, fitsDeclarations, LogError, shown, type TopicInfo } from '../../../protocol/index.ts';
-import { BASIC_SETTINGS, LIST, SETTINGS } from '../../../protocol/kafka-settings.ts';
+import { BASIC_SETTINGS, LIST, numberIn, SETTINGS } from '../../../protocol/kafka-settings.ts';
 import { settingsVersionOf } from '../../../protocol/settings-version.ts';
 import { type Call, distinct } from '../call.ts';
 import { expectRight, expectTopic } from './find-topic.ts';
@@ -51,9 +51,9 @@ export async function changeSettings(
   if (mode.isDryRun) expectRight(api, 'manage', name);
   if (!api.hasLevel(DECLARATIONS_LEVEL)) return await changeRetention(topic, changes, mode, call);
   const plan = (current: TopicInfo): Configuration => {
-    // Compaction cannot be turned off, and 0.8.0 accepted a replacement that does not name it.
-    const isKept = (setting: string) => !mode.replaces || (setting === 'cleanup.policy' && !!current.compaction);
-    return configurationOf(current, changed(ownSettingsOf(current, options), isKept, changes), call);
+    const isKept = (setting: string): boolean => !mode.replaces || survivesReplacement(current, setting);
+    const named = [...Object.keys(current.kafka?.settings ?? {}), ...changes.map((change) => change.name)];
+    return configurationOf(current, changed(ownSettingsOf(current, options), isKept, changes), new Set(named), call);
   };
   if (mode.isDryRun) return void (await api.run('configureTopic', { topic: name, ...plan(topic), validateOnly: true }));
   const { kafka } = await configure(api, topic, plan);
@@ -79,11 +79,28 @@ export async function configure(
   throw new LogError('OVERLOADED', 'Other clients keep changing the settings of this topic. Try again.');
 }
 
-function configurationOf(topic: TopicInfo, own: Settings, { options }: Call): Configuration {
+/** Compaction cannot be turned off, and a replacement keeps those of its settings that logdrive's API has set. */
+function survivesReplacement({ compaction, kafka }: TopicInfo, name: string): boolean {
+  if (name === 'cleanup.policy') return compaction !== undefined;
+  return SETTINGS.get(name)?.effect === 'compact' && kafka?.settings[name] === undefined;
+}
+
+/** @param named The settings that Kafka's clients have given. The others stay logdrive's own, and are not declared. */
+function configurationOf(
+  topic: TopicInfo,
+  own: Settings,
+  named: ReadonlySet<string>,
+  { options }: Call,
+): Configuration {
   const { retention, compaction } = policiesOf(own, inheritedRetentionMs(topic, options));
   if (topic.compaction !== undefined && compaction === undefined) {
     throw invalidConfig('Compaction cannot be turned off. Keep compact in cleanup.policy, or use a new topic.');
   }
+  const hasLimit = retention && (retention.maxAgeMs ?? retention.maxBytes ?? topic.retention.maxRecords) !== undefined;
+  // The policies of a compacted topic without a limit cannot hold `delete`, or a retention that is suspended.
+  const wouldBeLost = (name: string): boolean =>
+    compaction !== undefined && !hasLimit && (name === 'cleanup.policy' || isLimit(name));
+  const declared = [...own].filter(([name]) => named.has(name) || wouldBeLost(name));
   return {
     retention: {
       maxAgeMs: retention?.maxAgeMs ?? null,
@@ -93,8 +110,16 @@ function configurationOf(topic: TopicInfo, own: Settings, { options }: Call): Co
     ...(compaction && {
       compaction: { ...compaction, minLagMs: compaction.minLagMs ?? null, maxLagMs: compaction.maxLagMs ?? null },
     }),
-    kafka: { ...topic.kafka, settings: Object.fromEntries(own) },
+    kafka: { ...topic.kafka, settings: Object.fromEntries(declared) },
   };
+}
+
+function isLimit(name: string): boolean {
+  return SETTINGS.get(name)?.effect === 'delete';
+}
+
+export function isRemoval({ configOperation }: SettingChange): boolean {
+  return configOperation === OPERATIONS.delete;
 }
 
 function changed(own: Settings, isKept: (name: string) => boolean, changes: readonly SettingChange[]): Settings {
@@ -133,7 +158,6 @@ async function changeRetention(
   mode: ChangeMode,
   { api, options }: Call,
 ): Promise<undefined> {
-  const isLimit = (name: string) => SETTINGS.get(name)?.effect === 'delete';
   const own = changed(ownSettingsOf(topic, options), (name) => !mode.replaces || !isLimit(name), changes);
   const { retention, compaction } = policiesOf(own, inheritedRetentionMs(topic, options));
   const newer = changes.find(({ name }) => !BASIC_SETTINGS.includes(name));
@@ -141,7 +165,10 @@ async function changeRetention(
   if (compaction?.tombstoneRetentionMs !== topic.compaction?.tombstoneRetentionMs) {
     throw invalidConfig(needsUpgrade('A change of compaction or delete.retention.ms'));
   }
-  if (retention === undefined && changes.some(({ name }) => isLimit(name) && (own.get(name) ?? '-1') !== '-1')) {
+  if (
+    retention === undefined &&
+    changes.some(({ name }) => isLimit(name) && numberIn(name, own.get(name)) !== undefined)
+  ) {
     throw invalidConfig(needsUpgrade('Retention has no effect with cleanup.policy=compact, and storing it'));
   }
   if (mode.isDryRun) return;

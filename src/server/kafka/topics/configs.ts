@@ -3,7 +3,7 @@ import { mapBounded } from '../../../base/map-bounded.ts';
 import { SETTINGS } from '../../../protocol/kafka-settings.ts';
 import { type Call, checked, distinct, type Handlers } from '../call.ts';
 import { attempt, type ErrorMapping, Refusal, TOPIC_ERRORS } from '../wire/errors.ts';
-import { type ChangeMode, changeSettings, type SettingChange } from './change-settings.ts';
+import { type ChangeMode, changeSettings, isRemoval, type SettingChange } from './change-settings.ts';
 import { expectTopic, validName } from './find-topic.ts';
 import { isMember } from './replication-factor.ts';
 import { type DescribedSetting, describeSettings, invalidConfig, SOURCES } from './settings.ts';
@@ -57,7 +57,7 @@ async function describe({ resourceType, resourceName }: Resource, call: Call): P
   const settings = {
     'auto.create.topics.enable': options.createTopics,
     'delete.topic.enable': true,
-    'message.max.bytes': options.batchBytesMax,
+    'message.max.bytes': options.recordBytesMax,
     'num.partitions': options.partitions,
     'log.retention.ms': options.retentionMs ?? -1,
     'default.replication.factor': Math.min(3, api.cluster().nodes.filter(isMember).length),
@@ -69,9 +69,11 @@ async function describe({ resourceType, resourceName }: Resource, call: Call): P
 
 async function alter(resources: readonly ChangedResource[], mode: ChangeMode, call: Call) {
   const responses = await mapBounded(resources, async ({ configs, ...resource }) => {
-    const result = await attempt(CHANGE_ERRORS, () => {
+    const result = await attempt(CHANGE_ERRORS, async () => {
+      // A broker has no dynamic setting to remove. `kafka-reassign-partitions --verify` always removes the throttles.
+      if (resource.resourceType === RESOURCES.broker && configs.every(isRemoval)) return undefined;
       if (resource.resourceType !== RESOURCES.topic) throw invalidConfig('Only the settings of topics can be changed.');
-      return changeSettings(resource.resourceName, configs, mode, call);
+      return await changeSettings(resource.resourceName, configs, mode, call);
     });
     return { ...resource, ...result };
   });

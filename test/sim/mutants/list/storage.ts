@@ -13,7 +13,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     id: 'retention-counts-compressed-bytes',
     mistake: 'Retention by bytes counts a compressed batch as it is stored.',
     alone: ['plain-sizes'],
-    edits: [{ file: 'storage/log/stored-segment.ts', from: ' + savedBytes,', to: ',' }],
+    edits: [{ file: 'storage/log/stored-segment.ts', from: 'dataEnd) + savedBytes,', to: 'dataEnd),' }],
   },
   {
     id: 'restart-forgets-plain-sizes',
