@@ -111,6 +111,14 @@ export interface GroupInfo {
   readonly partitions: readonly GroupPartitionInfo[];
 }
 
+export interface GroupExport extends GroupInfo {
+  /**
+   * The topics to which the group has committed output since feature level 15. Some may be deleted. A topic that the
+   * caller may not know is `(hidden)`.
+   */
+  readonly targets: readonly string[];
+}
+
 export interface GroupSummary {
   readonly group: string;
   readonly kind: 'group' | 'lock';

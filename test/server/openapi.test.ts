@@ -242,6 +242,8 @@ async function useGroups(call: Call): Promise<void> {
   for (const owner of ['first', 'second']) await call('acquireLock', { lock: 'report', owner });
   await call('describeGroup', { group });
   await call('describeGroupDetails', { group });
+  await call('importGroupTargets', { group, targets: ['invoices'] });
+  await call('exportGroup', { group });
   await call('listGroups', { partial: true });
   await call('releaseLock', { lock: 'report', owner: 'first' });
   await call('removeConsumer', { group, consumer });

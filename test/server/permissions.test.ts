@@ -86,6 +86,7 @@ const FIELDS = {
   group: 'billing',
   consumer: 'c',
   topics: ['orders'],
+  targets: ['invoices'],
   positions: [{ topic: 'orders', partition: 0, next: 0 }],
   lock: 'billing.lock',
   owner: 'c',
@@ -127,6 +128,7 @@ const OTHERS: { readonly [Name in OperationName]?: object } = {
   holdRetention: { holder: 1, leaseMs: 0 },
   createQueue: { queue: 'not a name' },
   setGroup: { group: 'billing.none' },
+  importGroupTargets: { group: 'billing.none' },
   deleteGroup: { group: 'billing.none' },
   moveReplica: { from: 'none' },
   setUser: { user: 'made' },
@@ -446,6 +448,8 @@ test('a group shows nothing of a topic to a user with a right on streams of it',
   const group = { group: 'billing' };
   expect((await member.run('describeGroup', { ...group })).partitions).toHaveLength(1);
   expect((await own.run('describeGroup', { ...group })).partitions).toEqual([]);
+  await node.broker!.run('importGroupTargets', { ...group, targets: ['orders', 'secret'] });
+  expect(await own.run('exportGroup', group)).toMatchObject({ partitions: [], targets: ['orders', '(hidden)'] });
 });
 
 test('users of streams do not get into the sequences of other producers', async () => {

@@ -67,6 +67,10 @@ export const VISIBLE: {
   }),
   describeGroup: visibleGroup,
   describeGroupDetails: visibleGroup,
+  exportGroup: (result, rights) => ({
+    ...visibleGroup(result, rights),
+    targets: [...new Set(result.targets.map((topic) => (mayKnowTopic(rights, topic) ? topic : HIDDEN_TOPIC)))],
+  }),
   cluster: (result, rights) => {
     if (maySeeAll(rights)) return result;
     // The disk id is hidden, because it would let a stranger pose as the node.

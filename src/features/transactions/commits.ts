@@ -3,6 +3,7 @@
  *
  *   1. Store: the home stores the commit with a slot and a serial. Its batches and positions no longer change.
  *   2. Hold: the group's coordinator checks the consumer, and stores its verdict under that slot and serial.
+ *      It also stores the topics of the commit as targets of the group: see groups/targets.ts.
  *   3. Publish: each target gets its batch from the producer of the slot, with the serial as its epoch.
  *   4. Settle: the coordinator saves the positions. Until then, it hands their partitions to nobody.
  *   5. Finish: the home frees the slot and the parcel.
@@ -14,14 +15,15 @@ import assert from 'node:assert';
 import { Backoff } from '../../base/backoff.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Context } from '../../broker/feature.ts';
-import type { Claim, CommitId, HoldResult } from '../../machines/index.ts';
+import type { Claim, CommitId, GroupTarget, HoldResult } from '../../machines/index.ts';
 import type { Home } from './home.ts';
 import { type Commit, type Part, SLOTS } from './machine/index.ts';
 import { Publisher } from './publisher.ts';
+import { targetsToStore } from './targets.ts';
 
 /** The coordinators of groups. */
 export interface Positions {
-  hold(id: CommitId, claim: Claim): Promise<HoldResult>;
+  hold(id: CommitId, claim: Claim, targets: readonly GroupTarget[] | undefined): Promise<HoldResult>;
   settle(id: CommitId, group: string): Promise<unknown>;
 }
 
@@ -59,7 +61,9 @@ export class Commits {
     const id = { slot: home.partition * SLOTS + slot, serial };
     const run: RunningCommit = { commit, startedMs: this.#context.env.clock.monotonicMs(), failures: new Map() };
     this.running.add(run);
-    const held = await this.#insist(run, 'coordinator', () => this.#positions.hold(id, claim));
+    const held = await this.#insist(run, 'coordinator', () =>
+      this.#positions.hold(id, claim, targetsToStore(this.#context, commit)),
+    );
     if (held?.verdict === 'held') {
       await Promise.all(parts.map((part) => this.#publish(run, part)));
       await this.#insist(run, 'coordinator', () => this.#positions.settle(id, claim.group));

@@ -2,8 +2,9 @@
 import type { Context } from '../../broker/feature.ts';
 import { mayHaveMarks, mayHaveOptions } from '../../broker/job-appends.ts';
 import { expectWriter } from '../../broker/mirrored-topic.ts';
-import { type CatalogTopic, isReadOnly, mirrorOf } from '../../machines/index.ts';
+import { type CatalogTopic, type GroupTarget, isReadOnly, mirrorOf } from '../../machines/index.ts';
 import { crc32c } from '../../partition/index.ts';
+import { GROUP_TARGETS_LEVEL } from '../../protocol/feature-level.ts';
 import { decodeRecords, LogError, optionsIn, releasedOptionsIn } from '../../protocol/index.ts';
 import type { Content } from './machine/index.ts';
 
@@ -29,6 +30,18 @@ export function expectNoJobNames({ name: topic }: CatalogTopic, batch: Uint8Arra
     const what = `A transaction cannot append the named job ${JSON.stringify(name)} to topic "${topic}".`;
     throw new LogError('INVALID', `${what} Do not copy the headers of a named job.`, { details: { topic } });
   }
+}
+
+/**
+ * The topics of a commit that the coordinator stores with its group. Undefined below the feature level for that.
+ * @throws LogError NOT_YET if this node does not know one of the topics yet.
+ */
+export function targetsToStore({ host: { catalog } }: Context, { parts }: Content): readonly GroupTarget[] | undefined {
+  if (!parts.every(({ target }) => catalog.hasAssigned(target)))
+    throw new LogError('NOT_YET', 'The catalog on this node lags behind.');
+  if (catalog.level < GROUP_TARGETS_LEVEL) return undefined;
+  const topics = new Set(parts.flatMap(({ target }) => catalog.topicOfGroup(target) ?? []));
+  return Array.from(topics, ({ name, id }) => ({ name, topicId: id }));
 }
 
 /**

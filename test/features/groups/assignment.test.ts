@@ -20,7 +20,7 @@ function groupOf(reads: Reads, before: readonly AssignedRow[] = []): Group {
       rows.set(partition, { topicId, partition, owner, wanted: owner, grant: 1, position: undefined }),
     );
   }
-  return { name: 'g', isLock: false, epoch: 1, consumers: new Map(consumers), topics, expiry: undefined };
+  return { name: 'g', isLock: false, epoch: 1, consumers: new Map(consumers), topics, expiry: undefined, targets: [] };
 }
 
 const sizes =

@@ -14,7 +14,7 @@ import {
   TransactionMachine,
 } from '../../../src/features/transactions/machine/index.ts';
 import { Publisher } from '../../../src/features/transactions/publisher.ts';
-import { awaitsTopic } from '../../../src/features/transactions/targets.ts';
+import { awaitsTopic, targetsToStore } from '../../../src/features/transactions/targets.ts';
 import { encode } from '../../../src/machines/index.ts';
 import type { ParcelLog } from '../../../src/node/index.ts';
 import { SimTime, simEnv } from '../../broker/support/sim-env.ts';
@@ -42,6 +42,7 @@ function led(keptBytes = 0) {
     env: simEnv(time, 1, [], { isOver: false, skewMs: 0 }),
     host: {
       catalog: {
+        hasAssigned: (target: number) => target < 1_000,
         isDeleted: (target: number) => target === DELETED,
         topicOfGroup: (id: number) => ({ id }),
         topicById: (id: number) => ({ id }),
@@ -68,6 +69,11 @@ test('a batch for a deleted target is not committed without its output', () => {
   const { context } = led();
   expect(awaitsTopic(context, COMMIT)).toBe(false);
   expect(awaitsTopic(context, { ...COMMIT, parts: [HEAD, { ...HEAD, target: DELETED }] })).toBe(true);
+});
+
+test('a leader whose catalog lacks a target asks for no verdict, because the group would not get that target', () => {
+  const parts = [HEAD, { ...HEAD, target: 1_000 }];
+  expect(() => targetsToStore(led().context, { ...COMMIT, parts })).toThrow('lags behind');
 });
 
 test('the retry of a batch that is still being proposed takes no slot', async () => {

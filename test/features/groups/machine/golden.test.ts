@@ -77,6 +77,14 @@ const OF_TRANSACTIONS: readonly CoordinatorCommand[] = [
   { kind: 'hold', slot: 1, serial: 1, verdict: 'held', claim: nextClaim },
 ];
 
+const invoices = { name: 'invoices', topicId: 2 ** 40 };
+const OF_TARGETS: readonly CoordinatorCommand[] = [
+  { kind: 'add-targets', group: 'billing', added: [invoices, { name: 'mails', topicId: 0 }], forgotten: [] },
+  { kind: 'add-targets', group: 'billing', added: [{ name: 'mails', topicId: 9 }], forgotten: [invoices] },
+  { kind: 'add-targets', group: 'billing', added: [], forgotten: [{ name: 'mails', topicId: 0 }] },
+  { kind: 'add-targets', group: 'unknown', added: [invoices], forgotten: [] },
+];
+
 function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }
@@ -93,6 +101,7 @@ test.each([
   { version: 1, commands: COMMANDS },
   { version: 2, commands: [...COMMANDS, ...OF_EXPIRY] },
   { version: 3, commands: [...COMMANDS, ...OF_TRANSACTIONS] },
+  { version: 4, commands: [...COMMANDS, ...OF_TARGETS] },
 ])('commands and states of version $version have the bytes that they always had', ({ version, commands }) => {
   const written = commands.map(encodeCommand);
   const lines = [
