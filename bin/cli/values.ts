@@ -131,8 +131,3 @@ export function unescapeBytes(text: string): Buffer {
   chunks.push(Buffer.from(text.slice(at)));
   return Buffer.concat(chunks);
 }
-
-/** Quotes text for a command line that the user copies into a shell. */
-export function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
-}

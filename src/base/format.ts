@@ -30,3 +30,8 @@ export function formatShare(part: number, total: number): string {
   const percent = Math.floor((100 * part) / total);
   return part > 0 && percent === 0 ? '<1 %' : `${percent} %`;
 }
+
+/** Quotes text for a command line that the user copies into a shell. */
+export function shellWord(text: string): string {
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}

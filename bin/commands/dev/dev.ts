@@ -8,6 +8,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
+import { shellWord } from '../../../src/base/format.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import { ConfigError, loadConfig } from '../../../src/config/config.ts';
 import { type DiskLock, isStorageError, NodeDisk } from '../../../storage/index.ts';
@@ -15,7 +16,7 @@ import type { Command, Invocation } from '../../cli/command.ts';
 import { EXIT_OTHER, ExitError } from '../../cli/exit.ts';
 import { STOP_SIGNALS, withoutCopies } from '../../cli/signals.ts';
 import type { Terminal } from '../../cli/terminal.ts';
-import { CLIENT_PORT, parseCount, shellWord } from '../../cli/values.ts';
+import { CLIENT_PORT, parseCount } from '../../cli/values.ts';
 import { spawnNode } from './node-process.ts';
 import { whyNotReady } from './readiness.ts';
 import type { Security } from './security.ts';

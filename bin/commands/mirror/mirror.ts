@@ -201,6 +201,10 @@ export const mirrorSwitch: Command = {
       placeholder: 'DURATION',
       defaultText: '1m',
     },
+    force: {
+      kind: 'switch',
+      description: 'Switch even if a group that commits output has members in the target, and will repeat output.',
+    },
   },
   examples: [
     [
@@ -212,7 +216,8 @@ export const mirrorSwitch: Command = {
     const timeoutMs = parseTimeoutMs('--wait', invocation.text('wait')!);
     await withCluster(invocation, 'from', (source) =>
       withCluster(invocation, 'to', async (target) => {
-        const { promoted, missed, changed } = await switchOver({ ...partsOf(invocation, target), source, timeoutMs });
+        const parts = { ...partsOf(invocation, target), source, timeoutMs, force: invocation.isOn('force') };
+        const { promoted, missed, changed } = await switchOver(parts);
         print(invocation, promoted);
         failWith(invocation, [...promoted.flatMap(lateAppends), ...missed.map(lateTopic), ...changed.map(lateDelays)]);
       }),

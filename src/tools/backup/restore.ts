@@ -36,6 +36,7 @@ import {
   type StateItem,
 } from '../state/index.ts';
 import type { Files } from './files.ts';
+import { warnOfMovedGroups } from './moved-groups.ts';
 import { type BackupSource, withBackup } from './reader.ts';
 import { Renaming } from './renaming.ts';
 import { load, partitionsOf, type RestoredPartition, verify } from './restore-partition.ts';
@@ -97,6 +98,7 @@ export async function restoreFrom(file: BackupSource, options: SourceOptions): P
     await loadRecords(claiming, claimed);
     const infos = claimed.map(({ info }) => info);
     const withoutSteps = await topicsWithoutSteps(selecting, kept, infos);
+    await warnOfMovedGroups(claiming, renaming === undefined ? infos.map(({ name }) => name) : []);
     const restoring = { ...claiming, wanted, withoutSteps };
     const imported = await importAndOpen(restoring, claimed, () => {
       isOpen = true;

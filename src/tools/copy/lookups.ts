@@ -11,6 +11,7 @@ type LookupName =
   | 'describeTopic'
   | 'listQueues'
   | 'describeGroup'
+  | 'exportGroup'
   | 'listLater'
   | 'listStreams'
   | 'exportSchedules';

@@ -95,6 +95,10 @@ export class FollowedPartition {
     return this.#copy.next;
   }
 
+  get covered(): number | undefined {
+    return this.#copy.covered;
+  }
+
   get recoverable(): number | undefined {
     return this.#copy.recoverable;
   }

@@ -162,7 +162,7 @@ export class PartitionCopy {
         if (step === 'behind') break;
       }
       const isReplaced = this.#next! >= Math.max(this.#gapEnd, this.#uncovered.tail);
-      if (isReplaced && !this.#parts.hasQueues()) await this.#trim(this.#gapEnd);
+      if (isReplaced && this.#earliest < this.#gapEnd && !this.#awaitsRound()) await this.#trim(this.#gapEnd);
     } catch (error) {
       this.#closeWriter();
       throw error;
@@ -173,6 +173,12 @@ export class PartitionCopy {
   close(): void {
     this.#isClosed = true;
     this.#writer?.close();
+  }
+
+  /** Whether the stored state may need the records before a gap: for open jobs, or to repeat output. */
+  #awaitsRound(): boolean {
+    const { state, topic, hasQueues } = this.#parts;
+    return hasQueues() || state.committingGroupsOf(topic).length > 0;
   }
 
   #closeWriter(): void {

@@ -13,6 +13,7 @@
  */
 
 import { onLogError } from '../../base/background.ts';
+import { shellWord } from '../../base/format.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Client, Lock } from '../../client/index.ts';
 import { isCovered, LogError, MIRROR_STATE_TOPIC, SCHEDULES_TOPIC, stepsTopicOf } from '../../protocol/index.ts';
@@ -267,6 +268,13 @@ class Promotion {
         warn(`${what}. ${why} Readers skip the gap. Let retention remove it before a redrive or a backup.`);
         continue;
       }
+      const groups = stateOf(this.#rows, topic).committingGroupsOf(name);
+      const positions = groups.flatMap((group) => group.positions);
+      if (timelines !== undefined && positions.some((one) => one.partition === partition && one.next < before)) {
+        const why = 'The copy keeps its older records, because their output may be missing.';
+        warn(`${what}. ${why} Readers skip the gap. Trim it when its groups have passed it.`);
+        continue;
+      }
       // The gap of a copy without timelines consists of filler records, which must not become jobs.
       if (timelines !== undefined && !(await hasLetters(target, this.#dependenciesOf(topic), letters))) {
         const why = 'The copy keeps its older records, because their dead letters may be missing.';
@@ -316,6 +324,15 @@ class Promotion {
       for (const needed of this.#dependenciesOf(topic)) {
         if (!staysCopy(needed)) continue;
         warn(`${name}: its dead letters go to ${needed}, which stays a copy. Promote that topic too.`);
+      }
+      for (const { name: group, outputCopies = [] } of state.committingGroupsOf(name)) {
+        for (const { topic: output, id } of outputCopies) {
+          const what = `${name}: group ${group} commits output to ${output}`;
+          const remedy = `To produce it again, run: logdrive group reset ${shellWord(group)} -t ${name} --to TIME`;
+          if (id === undefined || id !== inTarget.get(output)?.id)
+            warn(`${what}, which may lack some of it in this cluster. ${remedy}`);
+          if (staysCopy(output)) warn(`${what}, which stays a copy. Promote that topic too.`);
+        }
       }
       const steps = stepsTopicOf(name);
       if (staysCopy(steps)) warn(`${name}: its steps go to ${steps}, which stays a copy. Promote that topic too.`);

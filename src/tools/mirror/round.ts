@@ -9,7 +9,8 @@
  *      state if that fails, or if its term has changed during the export. Store the tails as the reach of the state,
  *      and then the waiting items. Give the copies some time to reach the tails. After a failback, the whole topic
  *      keeps its older state until one export is whole.
- *   3. Save the positions of groups, cut to what is copied.
+ *   3. Save the positions of groups, cut to what is copied. Those of groups that commit output are stored only now, and
+ *      wait for their targets: see held-positions.ts.
  *   4. Store the held items whose dead letters are copied.
  *   5. For each topic that has stored an export and reached its tails, delete the items that the source no longer has.
  *      The stored state now has the end of every job whose steps were deleted before, so release those deletions.
@@ -30,7 +31,9 @@ import {
   exportState,
   type Gap,
   GROUPS,
+  type GroupValue,
   hasDrops,
+  hasTargets,
   type ItemId,
   importState,
   isAdmission,
@@ -51,6 +54,7 @@ import { type Checkpoint, isReached } from './checkpoint.ts';
 import { type LetterProgress, progressOf } from './dead-letters.ts';
 import type { FollowedPartition } from './followed-partition.ts';
 import { type HeldExport, skipWarning } from './held-export.ts';
+import type { TargetCopy } from './held-positions.ts';
 import { hashOf, type LetterTails, nameOf, type Reach } from './state.ts';
 import type { ActiveCopy, TopicCopyParts } from './topic-copy.ts';
 import {
@@ -82,6 +86,8 @@ interface Visit {
   /** The items of groups and queues that wait only for the tails. */
   readonly waiting: StateItem[];
   readonly followed: StateItem[];
+  /** The items of the groups that commit output. */
+  readonly committing: StateItem<GroupValue>[];
   readonly dependencies: Set<string>;
   /** The queue items that are not stored yet, by name. */
   readonly held: Map<string, StateItem>;
@@ -110,21 +116,28 @@ export class Round {
   readonly #parts: RoundParts;
   readonly #visits: ReadonlyMap<string, Visit>;
   readonly #conditions: ReadonlyMap<string, string>;
+  readonly #stopped: ReadonlySet<string>;
   readonly #startedAtMs: number;
   readonly #request: number | undefined;
   /** The names of all exported items. */
   readonly #seen = new Set<string>();
-  /** The dead-letter topics that held items and trims wait for, unless they could not be read. */
+  /** The dead-letter topics and targets that held items and trims wait for, unless they could not be read. */
   readonly #letters = new Map<string, LetterProgress>();
   /** The topics whose queues have history that is not in their steps topics yet. */
   readonly #withPendingHistory = new Set<string>();
   #gaps: readonly Gap[] = [];
   /** The topics of the source after the tails were read. */
   #inSource: ReadonlyMap<string, TopicInfo> = new Map();
+  /** Whether the source has a topic, or may hide it from the mirror's user. */
+  #mayExist: (topic: string) => boolean = () => true;
 
-  /** The rows of the state must have been refreshed just before. */
-  constructor(parts: RoundParts, copies: readonly ActiveCopy[]) {
+  /**
+   * The rows of the state must have been refreshed just before.
+   * @param stopped The topics that wait for an operator's decision.
+   */
+  constructor(parts: RoundParts, copies: readonly ActiveCopy[], stopped: ReadonlySet<string>) {
     this.#parts = parts;
+    this.#stopped = stopped;
     this.#startedAtMs = parts.env.clock.nowMs();
     this.#request = parts.state.lastRequest;
     this.#conditions = new Map(copies.map(({ name, info }) => [name, copyCondition(info, parts.mark.epoch)]));
@@ -135,7 +148,7 @@ export class Round {
         const steps = partitionsOf.get(stepsTopicOf(copy.name)) ?? [];
         const stepTails = new Map(steps.map((partition) => [partition, partition.progress.tail]));
         const terms = copy.partitions.map(({ knownTerms }) => knownTerms);
-        const found = { tails: new Map(), waiting: [], followed: [], held: new Map() };
+        const found = { tails: new Map(), waiting: [], followed: [], committing: [], held: new Map() };
         return [copy.name, { copy, earliest, stepTails, terms, ...found, dependencies: new Set(), awaited: new Set() }];
       }),
     );
@@ -157,6 +170,7 @@ export class Round {
       return info?.id === copy.info.id && isCopy(info) && info.isPromoting !== true;
     });
     signal.throwIfAborted();
+    await concurrently(visits, (visit) => this.#storeCommitting(visit, inTarget));
     await this.#savePositions(visits);
     await this.#commit(visits.filter((visit) => !hasSteps(visit)));
     await this.#parts.state.remove(this.#vanished(SCHEDULES_TOPIC));
@@ -262,7 +276,7 @@ export class Round {
     const { state } = this.#parts;
     const reaches: Reach[] = [];
     const items: StateItem[] = [];
-    for (const { copy, tails, waiting, followed, held, checkpoint } of this.#visits.values()) {
+    for (const { copy, tails, waiting, followed, committing, held, checkpoint } of this.#visits.values()) {
       if (!this.#hasOriginal(copy)) continue;
       reaches.push(...tails.values());
       // After a failback, the older state is in the copy's own groups and queues. Only a whole export may replace it.
@@ -274,13 +288,58 @@ export class Round {
       for (const [name, item] of held) if (!isChecked(partitionOfItem(item))) held.delete(name);
       for (const item of waiting) if (isQueueItem(item) && isChecked(partitionOfItem(item))) items.push(item);
       for (const item of waiting.filter(isFollowed)) {
-        const [earlier] = state.has(item) ? state.load([item]) : [];
-        followed.push(withEarlierPositions(item, earlier, isChecked, (partition) => startOf(copy, partition)));
+        if (hasTargets(item)) committing.push(item);
+        else followed.push(this.#withEarlierPositions(copy, item, isChecked));
       }
       items.push(...followed);
     }
     await this.#storeReaches(reaches);
     await state.store(items);
+  }
+
+  #withEarlierPositions(copy: ActiveCopy, item: StateItem, isCurrent: (partition: number) => boolean): StateItem {
+    const { state } = this.#parts;
+    const [earlier] = state.has(item) ? state.load([item]) : [];
+    return withEarlierPositions(item, earlier, isCurrent, (partition) => startOf(copy, partition));
+  }
+
+  async #storeCommitting(visit: Visit, inTarget: ReadonlyMap<string, TopicInfo>): Promise<void> {
+    const { state, log } = this.#parts;
+    const { copy, committing, followed, waiting, checkpoint } = visit;
+    const { positions, completed } = copy.rounds;
+    const targets = new Map(targetsOf(visit).map((name) => [name, this.#targetCopy(name, inTarget.get(name))]));
+    const hasAllGroups =
+      committing.length === waiting.filter(hasTargets).length &&
+      isComplete(this.#gaps, { feature: GROUPS, topic: copy.name });
+    // The round has not read the targets of a group that it lacks.
+    if (!hasAllGroups && committing.length === 0) return;
+    for (const { target, why } of positions.watch(targets)) {
+      const what = `the positions in topic "${copy.name}" do not wait for the output in topic "${target}"`;
+      log(`${what}, because ${why}. That output may be missing after a promotion`);
+    }
+    const round = checkpoint && { stateAtMs: this.#startedAtMs, answered: this.#request };
+    await positions.advance(committing, { round, completed, hasAllGroups }, async (due) => {
+      const items = committing.map((item, at) => due[at] ?? this.#withEarlierPositions(copy, item, () => false));
+      await state.store(items);
+      followed.push(...items);
+    });
+  }
+
+  #targetCopy(name: string, inTarget: TopicInfo | undefined): TargetCopy {
+    if (this.#wanted(name) === undefined) return { obstacle: this.#mayExist(name) ? 'unwanted' : 'deleted' };
+    const { copy, checkpoint } = this.#visits.get(name) ?? {};
+    const known = copy === undefined || copy.info.id === inTarget?.id ? this.#letters.get(name) : undefined;
+    // A gap is recoverable only after its trim, which in a cycle of groups would wait for these very positions.
+    const end = this.#parts.state.committingGroupsOf(name).length > 0 ? 'covered' : 'recoverable';
+    const ends = copy?.partitions.map((partition) => partition[end]);
+    const failing = copy?.partitions.filter(({ error }) => error !== undefined).map(({ next }) => next) ?? [];
+    // Before it gets streams, a copy may wait for a trim, and so for positions.
+    const isFailing = checkpoint === undefined || failing.length > 0 || copy!.rounds.hasMisplaced(copy!.partitions);
+    return {
+      progress: known && { tails: known.tails, ends: ends ?? known.ends, copyId: inTarget!.id },
+      obstacle: this.#stopped.has(name) ? 'stopped' : undefined,
+      failure: isFailing ? `at ${failing.join()}` : undefined,
+    };
   }
 
   /** Raises the level of the target now, because a promotion has no second chance. */
@@ -307,7 +366,7 @@ export class Round {
       source.admin.whoami().catch(ignoring('UNSUPPORTED')),
     ]);
     this.#inSource = inSource;
-    const mayExist = (name: string): boolean => inSource.has(name) || (user !== undefined && !mayKnowTopic(user, name));
+    this.#mayExist = (name) => inSource.has(name) || (user !== undefined && !mayKnowTopic(user, name));
     expectSameCluster();
     for (const visit of this.#visits.values()) {
       const { name, info, partitions, rounds } = visit.copy;
@@ -317,7 +376,7 @@ export class Round {
       for (const [at, tail] of found.entries()) partitions[at]!.confirm(LogError.is(tail) ? undefined : tail, atMs);
       const hasAllQueues = this.#hasAllQueues(name);
       const related = new Set([stepsTopicOf(name), ...visit.dependencies, ...(hasAllQueues ? [] : rounds.related)]);
-      rounds.related = [...related].filter((other) => rounds.hasQueues && mayExist(other));
+      rounds.related = [...related].filter((other) => rounds.hasQueues && this.#mayExist(other));
       const gap = this.#gaps.find(({ topic = name }) => topic === name || topic === SCHEDULES_TOPIC);
       const failure = found.filter((tail) => LogError.is(tail)).find((error) => !(error instanceof LeaderChanged));
       visit.problem = gap === undefined ? failure?.message : `Not copied: ${gap.what}. ${gap.error.message}`;
@@ -390,7 +449,7 @@ export class Round {
 
   async #readLetters(inTarget: ReadonlyMap<string, TopicInfo>): Promise<void> {
     const names = new Set(
-      [...this.#visits.values()].flatMap(({ awaited, dependencies }) => [...awaited, ...dependencies]),
+      [...this.#visits.values()].flatMap((visit) => [...visit.awaited, ...visit.dependencies, ...targetsOf(visit)]),
     );
     await concurrently([...names], async (name) => {
       const [visit, original, copy] = [this.#visits.get(name), this.#wanted(name), inTarget.get(name)];
@@ -484,7 +543,7 @@ export class Round {
       releaseDeletions(stepTails);
       for (const id of gone) rounds.imported.delete(nameOf(id));
       const stateAtMs = mayLackHistory === true ? rounds.completed.stateAtMs : startedAtMs;
-      if (isWhole) rounds.completed = { stateAtMs, answered: request };
+      if (isWhole) rounds.completed = rounds.positions.limit({ stateAtMs, answered: request });
     }
     for (const { copy, earliest, tails: checked, dependencies, awaited, checkpoint } of visits) {
       if (checkpoint === undefined || (copy.rounds.hasQueues && !this.#hasAllQueues(copy.name))) continue;
@@ -554,6 +613,10 @@ function awaitsSuccessors({ copy: { info, rounds } }: Visit, item: StateItem): b
   const hasEarlierState =
     rounds.completed.stateAtMs !== undefined || rounds.hasStoredExport || rounds.held.items.length > 0;
   return hasEarlierState && (isJobLevel(item) || (mayHaveNames && hasDrops(item)));
+}
+
+function targetsOf({ committing }: Visit): readonly string[] {
+  return [...new Set(committing.flatMap(({ value }) => value.targets!))];
 }
 
 function hasSteps({ copy }: Visit): boolean {

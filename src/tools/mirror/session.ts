@@ -180,7 +180,8 @@ export class Session implements Lags {
       return active === copy && !isRefused;
     });
     if (running.length === 0) return;
-    const [gap] = await new Round(this.#parts, running).run(this.#signal);
+    const stopped = [...this.#topics.values()].filter(({ isStopped }) => isStopped).map(({ name }) => name);
+    const [gap] = await new Round(this.#parts, running, new Set(stopped)).run(this.#signal);
     this.#logOnce('state', gap && `groups, queues and delayed records are not copied: ${gap.error.message}`);
   }
 

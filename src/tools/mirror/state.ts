@@ -22,7 +22,7 @@
 import { createHash } from 'node:crypto';
 import type { Client, Tail, Timeline } from '../../client/index.ts';
 import { MIRROR_STATE_TOPIC } from '../../protocol/index.ts';
-import { GROUPS, type ItemId, type StateItem } from '../state/index.ts';
+import { GROUPS, type GroupValue, groupsIn, type ItemId, type StateItem } from '../state/index.ts';
 import type { LockHolder } from './row-writer.ts';
 import { type RowChange, type RowKey, Rows } from './rows.ts';
 
@@ -144,6 +144,12 @@ export class MirrorState {
   itemsOf(topic: string): readonly ItemId[] {
     const rows = this.rows.list(this.clusterId, 'item', topic);
     return rows.map(({ key: [, , , feature, key] }) => ({ feature: feature!, topic, key: key! }));
+  }
+
+  /** The stored groups of a topic that commit output. */
+  committingGroupsOf(topic: string): readonly GroupValue[] {
+    const ids = this.itemsOf(topic).filter(({ feature }) => feature === GROUPS);
+    return groupsIn(this.load(ids)).filter(({ targets }) => targets !== undefined);
   }
 
   has(id: ItemId): boolean {

@@ -9,6 +9,8 @@
  *   4. Start over too if a copy lacks a trim that preceded the last append or the switch, whichever came later. A
  *      trim may follow the round that releases it.
  *
+ * Before step 1 and after step 4, the switch fails if a group that commits output already reads a copy.
+ *
  * A failure before the promotion reinstates the topics. After a crash they stay demoted until the switch is repeated
  * or `mirror reinstate` runs.
  */
@@ -26,6 +28,7 @@ import { progressOf } from './dead-letters.ts';
 import { hasPromotion, lastReport } from './legacy-state.ts';
 import { type Promoted, type PromotionParts, promote } from './promotion.ts';
 import { reinstate } from './reinstatement.ts';
+import { standbyGroups } from './standby-groups.ts';
 import { hashOf, MirrorState, stateRows } from './state.ts';
 import type { Intervals } from './timing.ts';
 import { clusterIdOf, currentTopicsOf, isCopy, isWanted, startsOf, tailsOf } from './topics.ts';
@@ -35,6 +38,8 @@ export interface SwitchParts extends Omit<PromotionParts, 'topicIds' | 'confirm'
   readonly source: Client;
   /** How long to wait for the mirror: once before the demotion, and once after it. */
   readonly timeoutMs: number;
+  /** Switches even if a group that commits output has members in the target. */
+  readonly force?: boolean;
   log(line: string): void;
 }
 
@@ -47,7 +52,7 @@ export interface Switched {
   readonly changed: readonly string[];
 }
 
-/** @throws LogError TIMEOUT before anything is promoted. After any failure the switch can be repeated. */
+/** @throws LogError TIMEOUT or GROUP_IN_USE before anything is promoted. A failed switch can be repeated. */
 export async function switchOver(parts: SwitchParts): Promise<Switched> {
   const { source, target } = parts;
   const [sourceId, targetId] = [await clusterIdOf(source, 'source'), await clusterIdOf(target, 'target')];
@@ -114,6 +119,8 @@ class Drain {
   readonly #demoted = new Map<number, TopicInfo>();
   /** The demoted topics that were writable before. */
   readonly #undoable: TopicInfo[] = [];
+  /** The groups with members in the target that a warning has named. */
+  readonly #standbys = new Set<string>();
   /** A hash of the delayed records that the last round has copied, by topic id. */
   #delays: ReadonlyMap<number, string> = new Map();
   #deadlineMs: number;
@@ -139,6 +146,7 @@ class Drain {
       const originalIds = new Set([...open, ...begun.map(({ original }) => original)].map(({ id }) => id));
       if (open.length === 0) return { topicIds: this.#readyIds, originalIds };
       await this.#expectNothingLeft(done);
+      if (this.#considered.size === 0) await this.#expectNoStandby(open);
       await this.#demote(open);
       await this.#waitWhile(() => this.#missingVerdict(open));
       const before = await tailsOf(source, open);
@@ -153,7 +161,10 @@ class Drain {
         busy === undefined
           ? ((await this.#changingDelays(current)) ?? (await this.#missingTrim(open, starts, interrupted)))
           : `Topic "${busy}" is still being appended to in the source.`;
-      if (reason === undefined) return { topicIds: this.#readyIds, originalIds };
+      if (reason === undefined) {
+        await this.#expectNoStandby(open);
+        return { topicIds: this.#readyIds, originalIds };
+      }
       if (busy !== undefined) starts = undefined;
       await this.#wait(reason);
     }
@@ -197,6 +208,24 @@ class Drain {
       if (!isSame) changed.push(topic);
     });
     return changed.sort();
+  }
+
+  async #expectNoStandby(open: readonly TopicInfo[]): Promise<void> {
+    const { force = false, warn } = this.#parts;
+    const topics = open.map(({ name }) => name);
+    const groups = await standbyGroups(this.#parts, topics);
+    const blocking = groups.filter(({ commitsOutput }) => commitsOutput && !force).map(({ name }) => `"${name}"`);
+    if (blocking.length > 0) {
+      const what = `These groups commit output, and already have members in the target: ${blocking.join(', ')}.`;
+      const remedy = 'They would repeat their output. Stop those members until the switch has ended, or add --force.';
+      throw new LogError('GROUP_IN_USE', `Nothing was promoted. ${what} ${remedy}`, { outcome: 'none' });
+    }
+    for (const { name, topic } of groups.filter(({ name }) => !this.#standbys.has(name))) {
+      this.#standbys.add(name);
+      warn(
+        `${topic}: group ${name} has members in the target, so it keeps its positions there and may repeat records.`,
+      );
+    }
   }
 
   /** Runs steps 1 and 2 for the topics that have not had them. */

@@ -112,6 +112,12 @@ export class TopicCopy {
     return this.#isRefused;
   }
 
+  /** Whether no more records are copied until an operator has decided. */
+  get isStopped(): boolean {
+    const hasFork = this.#active?.partitions.some(({ cursor }) => cursor.isDiverged) === true;
+    return hasFork || this.#error instanceof Undecided;
+  }
+
   get problem(): string | undefined {
     return this.#error?.message ?? this.#active?.rounds.problem ?? (this.#isTried ? undefined : this.#earlierProblem);
   }

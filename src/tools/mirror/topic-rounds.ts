@@ -6,6 +6,7 @@ import { type ItemId, isQueueItem } from '../state/index.ts';
 import { type Checkpoint, isReached } from './checkpoint.ts';
 import type { FollowedPartition } from './followed-partition.ts';
 import { HeldExports } from './held-export.ts';
+import { HeldPositions, type RoundStart } from './held-positions.ts';
 import { nameOf, type Report } from './state.ts';
 
 /** Records that keep a copy from getting streams, because their keys belong to other partitions. */
@@ -27,7 +28,7 @@ export interface HeldTrim {
 }
 
 export class TopicRounds {
-  completed: Pick<Report, 'stateAtMs' | 'answered'>;
+  completed: RoundStart;
   /** See Report. */
   related: readonly string[];
   /** Why the last round could not read all state. */
@@ -44,6 +45,7 @@ export class TopicRounds {
   /** The followed items as they were imported into the target, by name. */
   readonly imported: Map<string, string> = new Map();
   readonly held: HeldExports = new HeldExports();
+  readonly positions: HeldPositions = new HeldPositions();
   #hasQueues = false;
   /**
    * The oldest checkpoint and the oldest trim are kept until they are due, so that a copy with a steady lag advances.
@@ -106,6 +108,7 @@ export class TopicRounds {
     const ends = partitions.map(({ next }) => next);
     const isDue = ({ exportedAtMs, dependencies, tails, isStateHeld }: HeldTrim): boolean =>
       (isStateHeld !== true || this.storedAtMs >= exportedAtMs) &&
+      this.positions.limit({ stateAtMs: exportedAtMs }).stateAtMs === exportedAtMs &&
       isReached({ tails }, ends) &&
       [...dependencies].every((topic) => syncedAtMs(topic) >= exportedAtMs);
     const due = [latest, this.#trim].find((trim) => trim !== undefined && isDue(trim));

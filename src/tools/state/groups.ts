@@ -11,15 +11,20 @@ import { Lookups } from '../copy/lookups.ts';
 import { findFork } from '../copy/read-batches.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
 import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
+import { groupsWith, importTargets, readGroup } from './group-targets.ts';
 import { ifCopy } from './if-copy.ts';
 import type { StateItem } from './items.ts';
 import type { SavedGroup } from './summary.ts';
 
 export const GROUPS = 'groups';
 
-interface GroupValue extends SavedGroup {
+export interface GroupValue extends SavedGroup {
   /** How many partitions the group has begun to read. Later ones were added, and wait for these. */
   readonly assigned?: number;
+  /** The topics to which the group commits output. Absent if none is known. */
+  readonly targets?: readonly string[];
+  /** Only a mirror stores this: the copies that have the output of these positions. One without an id may lack it. */
+  readonly outputCopies?: readonly { readonly topic: string; readonly id?: number | undefined }[] | undefined;
 }
 
 /** What a check has found out about a position, and the term that the partition had before it. */
@@ -42,12 +47,10 @@ export const groupsState: FeatureState<GroupValue> = {
   async exportState(context) {
     const { client, topics, attempt } = context;
     if (topics.length === 0) return;
-    const names: string[] = [];
-    const list = async (): Promise<void> => {
-      for await (const { group, positions } of client.admin.listGroups()) if (positions > 0) names.push(group);
-    };
-    // A cluster with nodes of 0.1.0 has no groups.
-    await attempt(undefined, 'the positions of consumer groups', () => list().catch(ignoring('UNSUPPORTED')));
+    let names: readonly string[] = [];
+    await attempt(undefined, 'the positions of consumer groups', async () => {
+      names = await groupsWith(client, 'positions');
+    });
     const wanted = new Map(topics.map((topic) => [topic.name, topic]));
     const verdicts: Verdicts = { earlier: VERDICTS.get(client), latest: new Map() };
     await concurrently(names, (name) =>
@@ -59,9 +62,10 @@ export const groupsState: FeatureState<GroupValue> = {
   importState: (context, items) =>
     concurrently(items, async ({ topic, value: group }) => {
       const { client, stage, keepsPositions, conditions } = context;
-      const { name, expiresAfterMs } = group;
+      const { name, expiresAfterMs, targets = [] } = group;
       if (stage === 'activate' && keepsPositions) return;
       const hasPositions = stage === 'activate' || (await importPositions(context, topic, group));
+      if (stage !== 'activate') await importTargets(context, topic, name, targets);
       if (!hasPositions || expiresAfterMs === undefined) return;
       if (keepsPositions && (await hasOtherTopics(context, name))) return;
       // A mirror suspends the expiry until the promotion. During a restore, the node does.
@@ -78,7 +82,7 @@ export const groupsState: FeatureState<GroupValue> = {
     }),
 
   // The group has no consumer in the new topic yet.
-  renamed: ({ expiresAfterMs: _, ...group }) => group,
+  renamed: ({ expiresAfterMs: _, targets: _targets, ...group }) => group,
 
   removeState: ({ admin }, ids, conditions) =>
     concurrently(
@@ -118,12 +122,21 @@ export function withEarlierPositions(
     const { partition } = position;
     return earlier?.positions.find((one) => one.partition === partition) ?? { partition, next: startOf(partition) };
   });
-  return groupItem(item.topic, { ...group, positions });
+  return groupItem(item.topic, { ...group, positions, outputCopies: earlier?.outputCopies });
+}
+
+export function groupsIn(items: Iterable<StateItem>): readonly GroupValue[] {
+  return [...items].filter(({ feature }) => feature === GROUPS).map(({ value }) => value as GroupValue);
+}
+
+/** Whether the item is that of a group which commits output. */
+export function hasTargets(item: StateItem): item is StateItem<GroupValue> {
+  return groupsIn([item])[0]?.targets !== undefined;
 }
 
 export function savedGroups(items: readonly StateItem[]): readonly SavedGroup[] {
-  const groups = items.filter(({ feature }) => feature === GROUPS).map(({ value }) => value as GroupValue);
-  return groups.map(({ assigned: _, ...group }) => group).sort((a, b) => (a.name < b.name ? -1 : 1));
+  const groups = groupsIn(items).map(({ assigned: _, targets: _targets, ...group }) => group);
+  return groups.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 async function exportGroup(
@@ -133,9 +146,10 @@ async function exportGroup(
   verdicts: Verdicts,
 ): Promise<void> {
   const { lookups, write } = context;
-  const group = await lookups.run('describeGroup', { group: name }).catch(ignoring('GROUP_NOT_FOUND'));
+  const group = await readGroup(lookups, name);
   if (group === undefined) return;
-  const { expiresAfterMs } = group;
+  const { expiresAfterMs, targets } = group;
+  const settings = { ...(expiresAfterMs != null && { expiresAfterMs }), ...(targets.length > 0 && { targets }) };
   const checked: GroupPartitionInfo[] = [];
   for (const row of group.partitions) {
     const topic = wanted.get(row.topic);
@@ -148,7 +162,7 @@ async function exportGroup(
     );
     if (positions.length === 0) return [];
     const assigned = Math.max(...rows.map(({ partition }) => partition)) + 1;
-    return [groupItem(topic, { name, ...(expiresAfterMs != null && { expiresAfterMs }), positions, assigned })];
+    return [groupItem(topic, { name, ...settings, positions, assigned })];
   });
   await write(items);
 }

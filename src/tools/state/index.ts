@@ -36,7 +36,8 @@ import type { TopicState } from './summary.ts';
 
 export { isAdmission } from './admission.ts';
 export type { Gap, Imported, NewNames, Stage } from './feature-state.ts';
-export { GROUPS, withEarlierPositions } from './groups.ts';
+export { groupsWith, readGroup } from './group-targets.ts';
+export { GROUPS, type GroupValue, groupsIn, hasTargets, withEarlierPositions } from './groups.ts';
 export { copyCondition, ifCopy } from './if-copy.ts';
 export type { ItemId, StateItem } from './items.ts';
 export { DELAYED, delayedItem, delayedKeysOf, discardDelayed, dueMsOf, isImportable } from './later.ts';
@@ -65,7 +66,7 @@ export type { SavedDeadJobs, SavedGroup, SavedQueue, TopicState } from './summar
 /**
  * The state of each folder of src/features, and of schedules, in the order of import. Streams have none of their own:
  * their index is rebuilt from the records. An unfinished transaction has not moved its group's position, so the
- * consumer of a copy repeats it.
+ * consumer of a copy repeats it. The targets of transactions belong to the state of groups.
  */
 export const FEATURES: Readonly<Record<string, FeatureState<never> | 'in the records' | 'repeated'>> = {
   streams: 'in the records',

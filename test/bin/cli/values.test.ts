@@ -6,9 +6,9 @@ import {
   parseDurationMs,
   parseHeader,
   parseReadLevels,
-  shellWord,
   unescapeBytes,
 } from '../../../bin/cli/values.ts';
+import { shellWord } from '../../../src/base/format.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 
 describe('numbers, sizes and durations', () => {

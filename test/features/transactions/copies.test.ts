@@ -8,6 +8,7 @@ import { Publisher } from '../../../src/features/transactions/publisher.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
 import { logdriveOk } from '../../support/command.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
 import { Scene } from '../../tools/backup/support/scene.ts';
 import { copy, intercepted, Mirror, QUICK, Region, until, withoutRecords } from '../../tools/mirror/support.ts';
 
@@ -99,7 +100,8 @@ test('a switch and a failback tear no transaction, whether the input or a target
   expect([await eu.values('invoices'), await eu.values('mails')]).toEqual([ORDERS, ORDERS]);
 });
 
-test('a rewind to the recovery point of the targets replaces the output that a promotion has lost', async () => {
+test('below feature level 15, a rewind to the recovery point of the targets replaces lost output', async () => {
+  foundClustersAt(14);
   await using eu = await Region.start();
   await using us = await Region.start();
   await createOrders(eu);

@@ -290,7 +290,7 @@ test('an export without the groups does not end the wait after a failback', asyn
   let exports = 0;
   const source = (client: Client): Client =>
     intercepted(client, (method, [name, partition], call) => {
-      const fails = name === 'describeGroup' ? ++exports <= 3 : exports > 3 && method === 'tail' && partition === 1;
+      const fails = name === 'exportGroup' ? ++exports <= 3 : exports > 3 && method === 'tail' && partition === 1;
       return fails ? noLeader() : call();
     });
   await using _mirror = new Mirror(us, eu, { source, stateMs: 100 });
@@ -299,7 +299,7 @@ test('an export without the groups does not end the wait after a failback', asyn
   expect((await eu.admin.describeGroup('billing')).partitions).toMatchObject([{ next: 1 }, { next: 1 }]);
 });
 
-test.each(['listQueues', 'describeGroup'])('after a failback, no trim passes a group while %s fails', async (name) => {
+test.each(['listQueues', 'exportGroup'])('after a failback, no trim passes a group while %s fails', async (name) => {
   await using eu = await Region.start();
   await using us = await Region.start();
   await eu.admin.createTopic({ name: 'orders' });
