@@ -31,6 +31,7 @@ export const MIRROR_FAULTS = ['mirror-kill', 'mirror-outage', 'mirror-pause', 'm
  * - `store-faults`: requests to the store of a repository fail, take effect late, or find their writer paused.
  * - `live-restore`: callers wait for a restore, a failed one is resumed, and a topic is restored under another name.
  * - `torn-bundles`: nodes lose power while they write copied batches, which reach followers a few at a time.
+ * - `two-stages`: a second pipeline of transfers reads the output of the first.
  */
 const HABITS = [
   'same-setup',
@@ -45,6 +46,7 @@ const HABITS = [
   'store-faults',
   'live-restore',
   'torn-bundles',
+  'two-stages',
 ] as const;
 
 /** Restores come from a repository of incremental backups, and not from a file. */

@@ -1,7 +1,9 @@
 /**
- * Transfers with `exactlyOnce`. A switch keeps every promise of the ledger, even if a pipeline keeps running in the
- * source. A restore may repeat outputs but loses none, and a promotion may do both, so a new ledger begins after those.
+ * Transfers with `exactlyOnce`, in one or two stages. A switch keeps every promise of the ledger, even if a pipeline
+ * keeps running in the source. A restore or a promotion may repeat outputs, so a new ledger begins after those. From
+ * feature level 15 they lose no output, and no position that was saved before the recovery point.
  */
+import { GROUP_TARGETS_LEVEL } from '../../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../../clients/client-world.ts';
 import { none } from '../../queues/settling.ts';
 import { Bank } from '../../transfers/bank.ts';
@@ -23,37 +25,36 @@ const NAME = 'transfers';
 export class Transfers implements Application {
   readonly topics: readonly TopicRules[];
   readonly #context: ApplicationContext;
-  readonly #bank: Bank;
-  readonly #targets: readonly string[];
-  /** By target partition, the number of records that were reported to a ledger. */
-  readonly #taken = new Map<string, number>();
-  /** The saved positions, as last seen in the active region. */
-  #positions: ReadonlyMap<number, number> = new Map();
+  readonly #stages: readonly [Stage, ...Stage[]];
   #fork: Fork | undefined;
 
   constructor(context: ApplicationContext) {
     this.#context = context;
-    this.#bank = new Bank(NAME, this.#newLedger());
-    this.#targets = [this.#bank.topicOf('accounts'), this.#bank.topicOf('receipts')];
-    this.topics = [NAME, ...this.#targets].map((name) => ({ name }));
+    const first = new Stage(context, NAME);
+    const hasSecond = context.world.plan.has('two-stages');
+    this.#stages = hasSecond ? [first, new Stage(context, first.bank.topicOf('accounts'))] : [first];
+    this.topics = [NAME, ...this.#stages.flatMap(({ targets }) => targets)].map((name) => ({ name }));
   }
 
-  setUp(it: SimClient): Promise<void> {
-    return this.#bank.create(it);
+  async setUp(it: SimClient): Promise<void> {
+    for (const { bank } of this.#stages) await bank.create(it);
   }
 
   async work(it: SimClient, newClient: NewClient): Promise<void> {
-    const workOf = (client: SimClient): NativePipeline => new NativePipeline(client, this.#bank);
-    const members = runMembers({ it, slots: ['teller1', 'teller2'], newClient, workOf });
-    await repeat(it, 400, () => this.#bank.order(it));
-    for (; !it.world.isOver; await it.sleep(100))
-      this.#positions = (await positionsIn(it, NAME).catch(none)) ?? this.#positions;
-    await members;
+    const members = this.#stages.map(({ bank }, at) => {
+      const workOf = (client: SimClient): NativePipeline => new NativePipeline(client, bank);
+      return runMembers({ it, slots: at === 0 ? ['teller1', 'teller2'] : ['auditor'], newClient, workOf });
+    });
+    const watch = (): Promise<unknown> => Promise.all(this.#stages.map((stage) => stage.watch(it)));
+    await Promise.all([repeat(it, 400, () => this.#stages[0].bank.order(it)), repeat(it, 600, watch)]);
+    for (; !it.world.isOver; await it.sleep(100)) await watch();
+    await Promise.all(members);
   }
 
   async duringSwitch(it: SimClient, isDemoted: boolean): Promise<void> {
     if (!isDemoted || !this.#context.world.plan.has('forgotten')) return;
-    await Promise.all([repeat(it, 60, () => this.#bank.order(it)), new NativePipeline(it, this.#bank).run()]);
+    const [{ bank }] = this.#stages;
+    await Promise.all([repeat(it, 60, () => bank.order(it)), new NativePipeline(it, bank).run()]);
   }
 
   moved(fork: Fork): void {
@@ -61,19 +62,70 @@ export class Transfers implements Application {
   }
 
   async check(it: SimClient): Promise<void> {
-    const { isDemoted, isRestore, warnings } = this.#fork!;
-    const isSwitch = isDemoted !== undefined;
-    const lacksTarget = warnings.some((line) => line.includes(`${NAME}-`) && line.includes('has no leader'));
-    this.#positions = await positionsIn(it, NAME);
-    this.#reportArrivals();
-    if (isSwitch || (isRestore === true && !lacksTarget)) this.#reportPositions();
-    if (!isSwitch) this.#bank.ledger = this.#newLedger();
+    // The check is repeated if a request fails, so no ledger changes before the last request.
+    const { featureLevel = 0 } = await it.sdk.admin.cluster();
+    const positions = await Promise.all(this.#stages.map(({ bank }) => positionsIn(it, bank.name)));
+    for (const [at, stage] of this.#stages.entries()) stage.check(this.#fork!, positions[at]!, featureLevel);
   }
 
   remaining(): string | undefined {
-    const inputs = this.#context.lineage.recordsOf(NAME);
+    return this.#stages.map((stage) => stage.remaining()).find((work) => work !== undefined);
+  }
+
+  checkAtEnd(): void {
+    for (const stage of this.#stages) stage.checkAtEnd();
+  }
+}
+
+/** One group, with its input and its two targets. */
+class Stage {
+  readonly bank: Bank;
+  readonly targets: readonly string[];
+  readonly #context: ApplicationContext;
+  /** By target partition, the number of records that were reported to a ledger. */
+  readonly #taken = new Map<string, number>();
+  /** The saved positions, as last seen in the active region. A move rewinds them to its recovery point. */
+  #positions: ReadonlyMap<number, number> = new Map();
+  /** Whether every cluster in which the present ledger has run stores the targets of groups. */
+  #hasTargets: boolean;
+
+  constructor(context: ApplicationContext, name: string) {
+    this.#context = context;
+    this.bank = new Bank(name, this.#newLedger());
+    this.targets = [this.bank.topicOf('accounts'), this.bank.topicOf('receipts')];
+    this.#hasTargets = context.world.plan.clusters[0]!.broker.initialLevel! >= GROUP_TARGETS_LEVEL;
+  }
+
+  async watch(it: SimClient): Promise<void> {
+    const seen = await positionsIn(it, this.bank.name).catch(none);
+    if (seen === undefined) return;
+    const before = this.#positions;
+    this.#positions = seen;
+    this.#context.world.journal.note(() => {
+      this.#positions = before;
+    });
+  }
+
+  check({ isDemoted, isRestore, warnings }: Fork, positions: ReadonlyMap<number, number>, level: number): void {
+    const { name } = this.bank;
+    for (const [partition, known] of this.#positions) {
+      const next = positions.get(partition) ?? 0;
+      const what = `${name} is at ${partition}@${next}, and was at ${known} at the recovery point`;
+      if (next < known) this.#context.world.anomalies.add('lost-position', what);
+    }
+    this.#positions = positions;
+    this.#reportArrivals();
+    const isSwitch = isDemoted !== undefined;
+    const lacksTarget = warnings.some((line) => line.includes(`${name}-`) && line.includes('has no leader'));
+    if (this.#hasTargets || isSwitch || (isRestore === true && !lacksTarget)) this.#reportPositions();
+    this.#hasTargets = level >= GROUP_TARGETS_LEVEL && (this.#hasTargets || !isSwitch);
+    if (!isSwitch) this.bank.ledger = this.#newLedger();
+  }
+
+  remaining(): string | undefined {
+    const inputs = this.#context.lineage.recordsOf(this.bank.name);
     const open = inputs.find(({ partition, offset }) => offset >= (this.#positions.get(partition) ?? 0));
-    return open && `${NAME}/${open.partition}@${open.offset} is not committed`;
+    return open && `${this.bank.name}/${open.partition}@${open.offset} is not committed`;
   }
 
   checkAtEnd(): void {
@@ -87,17 +139,17 @@ export class Transfers implements Application {
 
   #reportArrivals(): void {
     const arrivals: Arrival[] = [];
-    for (const topic of this.#targets) {
+    for (const topic of this.targets) {
       for (const [partition, { records }] of this.#context.lineage.partitionsOf(topic).entries()) {
         const place = `${topic}/${partition}`;
         arrivals.push(...records.slice(this.#taken.get(place)).map((record) => ({ ...record, place })));
         this.#taken.set(place, records.length);
       }
     }
-    for (const arrival of arrivals.sort((a, b) => a.atMs - b.atMs)) this.#bank.ledger.onArrival(arrival);
+    for (const arrival of arrivals.sort((a, b) => a.atMs - b.atMs)) this.bank.ledger.onArrival(arrival);
   }
 
   #reportPositions(): void {
-    for (const [partition, next] of this.#positions) this.#bank.ledger.onPosition(partition, next);
+    for (const [partition, next] of this.#positions) this.bank.ledger.onPosition(partition, next);
   }
 }
