@@ -40,6 +40,15 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     regions: ['promote', 'delayed'],
   },
   {
+    id: 'position-before-output',
+    mistake: 'A mirror stores the positions of a group before the copies of its targets have the output.',
+    edits: [
+      { file: 'src/tools/mirror/round.ts', from: 'if (hasTargets(item)) committing', to: 'if (false) committing' },
+    ],
+    regions: ['promote', 'slow-link'],
+    alone: ['transfers'],
+  },
+  {
     id: 'switch-compares-tails',
     mistake: 'A switch leaves its source writable, and compares only the tails.',
     edits: [
