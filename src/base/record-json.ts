@@ -4,7 +4,8 @@
  *
  * The bytes of a record are text in `value` and `key`, or base64 in `valueBase64` and `keyBase64`; output uses base64
  * exactly when the bytes are not valid UTF-8. Headers are an object of strings; where that would lose something they
- * are a list of {key, value | valueBase64} instead. Both forms are accepted. Only a value without bytes has `isNull`.
+ * are a list of {key, value | valueBase64} instead. Both forms are accepted. Only a value without bytes has `isNull`,
+ * which a header can have only in the list.
  */
 import {
   FIELD_CHECKS,
@@ -44,12 +45,15 @@ export function recordOfJson(json: unknown): NewRecord {
   const fields = objectOf(json, ACCEPTED_FIELDS, 'a record');
   const value = bytesOf(fields, 'value');
   if (value === undefined) throw new LogError('INVALID', 'a record must have value or valueBase64');
+  const offset = typeof fields.offset === 'number' ? fields.offset : undefined;
+  const earliestMs = offset === undefined ? 0 : Number.MIN_SAFE_INTEGER;
   return {
     value,
+    ...(offset !== undefined && { offset }),
     key: bytesOf(fields, 'key'),
     headers: headersOf(fields.headers),
     ...(fields.isNull !== undefined && { isNull: FIELD_CHECKS.flag(fields.isNull, 'isNull') }),
-    ...(fields.timestamp !== undefined && { timestampMs: integerOf(fields.timestamp, 'timestamp', 0) }),
+    ...(fields.timestamp !== undefined && { timestampMs: integerOf(fields.timestamp, 'timestamp', earliestMs) }),
   };
 }
 
@@ -57,13 +61,19 @@ export function recordOfJson(json: unknown): NewRecord {
  * Adds what the record holds to `json`, which has its position and times. Spreading objects would take twice as long,
  * and a response has thousands of records.
  * @param isNull The caller decides whether to show it, because nodes and commands before 0.9.0 refuse that field.
+ * @param marksHeaders Whether null headers get `isNull`, which nodes and commands before 0.10.0 refuse.
  */
-export function withContent<T extends object>(json: T, { key, value, headers }: RecordContent, isNull?: boolean): T {
+export function withContent<T extends object>(
+  json: T,
+  { key, value, headers }: RecordContent,
+  isNull?: boolean,
+  marksHeaders = false,
+): T {
   const fields = json as Record<string, unknown>;
   if (key === undefined) fields.key = null;
   else addBytes(fields, 'key', 'keyBase64', key);
   addBytes(fields, 'value', 'valueBase64', value);
-  fields.headers = headers.length === 0 ? {} : jsonOfHeaders(headers);
+  fields.headers = headers.length === 0 ? {} : jsonOfHeaders(headers, marksHeaders);
   if (isNull !== undefined && value.length === 0) fields.isNull = isNull;
   return json;
 }
@@ -104,10 +114,11 @@ function headersOf(value: unknown): readonly RecordHeader[] {
   if (value === undefined) return [];
   if (Array.isArray(value)) {
     return value.map((item) => {
-      const fields = objectOf(item, ['key', 'value', 'valueBase64'], 'a header');
+      const fields = objectOf(item, ['key', 'value', 'valueBase64', 'isNull'], 'a header');
       const bytes = bytesOf(fields, 'value');
       if (bytes === undefined) throw new LogError('INVALID', 'a header must have value or valueBase64');
-      return { key: headerKey(fields.key), value: bytes };
+      const isNull = fields.isNull !== undefined && FIELD_CHECKS.flag(fields.isNull, 'isNull');
+      return { key: headerKey(fields.key), value: bytes, ...(isNull && { isNull }) };
     });
   }
   if (typeof value !== 'object' || value === null) {
@@ -156,17 +167,21 @@ export function base64Of(bytes: Uint8Array): string {
   return btoa(text);
 }
 
-export function jsonOfHeaders(headers: readonly RecordHeader[]): unknown {
+export function jsonOfHeaders(headers: readonly RecordHeader[], marksNull = false): unknown {
+  if (marksNull && headers.some(({ isNull }) => isNull)) return headerListOf(headers);
   // fromEntries defines own properties, so a header called __proto__ is treated like any other.
   const texts = Object.fromEntries(headers.map(({ key, value }) => [key, textIn(value)]));
   // In an object, a repeated key appears once, and a key like "7" moves before the others.
   const names = Object.keys(texts);
   const isPlain =
     names.length === headers.length && headers.every(({ key }, at) => key === names[at] && texts[key] !== undefined);
-  return isPlain ? texts : headerListOf(headers);
+  return isPlain ? texts : headerListOf(headers, false);
 }
 
 /** The form of headers that can express all of them. */
-export function headerListOf(headers: readonly RecordHeader[]): readonly object[] {
-  return headers.map(({ key, value }) => addBytes({ key }, 'value', 'valueBase64', value));
+export function headerListOf(headers: readonly RecordHeader[], marksNull = true): readonly object[] {
+  return headers.map(({ key, value, isNull }) => {
+    const json = addBytes({ key }, 'value', 'valueBase64', value);
+    return marksNull && isNull === true ? { ...json, isNull } : json;
+  });
 }

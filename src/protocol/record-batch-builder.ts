@@ -22,6 +22,11 @@ export interface NewRecord {
   readonly timestampMs?: number;
   /** See DecodedRecord. It counts only for a value without bytes. */
   readonly isNull?: boolean | undefined;
+  /**
+   * Marks the copy of a record that was read. A copy gets a new offset, but keeps what only Kafka's clients can write:
+   * a negative timestamp, and any number of headers.
+   */
+  readonly offset?: number | undefined;
 }
 
 /** Length, attributes, two deltas, key length, value length and header count, each at its widest. */
@@ -102,10 +107,12 @@ export class RecordBatchBuilder {
     const { value, key } = record;
     const timestampMs = record.timestampMs ?? nowMs;
     if (!this.#isStored) checkRecord(record, timestampMs);
-    const headerKeys = encodeHeaderKeys(record, this.#isStored ? Number.POSITIVE_INFINITY : RECORD_HEADERS_MAX);
+    const isNew = !this.#isStored && record.offset === undefined;
+    const headerKeys = encodeHeaderKeys(record, isNew ? RECORD_HEADERS_MAX : Number.POSITIVE_INFINITY);
     if (this.#recordCount >= this.#recordsMax) return false;
 
     const timestampDelta = timestampMs - (this.#baseTimestampMs ?? timestampMs);
+    if (!Number.isSafeInteger(timestampDelta)) return false;
     const keyLength = key === undefined ? -1 : key.length;
     const length =
       1 +
@@ -188,7 +195,7 @@ export function encodeRecordBatch(records: readonly NewRecord[], options: BatchE
     const timestampMs = record.timestampMs ?? options.nowMs;
     if (options.isStored !== true) checkRecord(record, timestampMs);
     // Stored timestamps may be negative, and then too far apart to encode. The distance from 0 always fits.
-    else if (!Number.isSafeInteger(timestampMs - baseTimestampMs)) baseTimestampMs = 0;
+    if (!Number.isSafeInteger(timestampMs - baseTimestampMs)) baseTimestampMs = 0;
     bytesMax += recordBytes(record);
   }
   const builder = new RecordBatchBuilder({
@@ -210,7 +217,7 @@ function checkRecord(record: NewRecord, timestampMs: number): void {
   if (record.key !== undefined && !isBytes(record.key)) {
     throw new LogError('INVALID', 'The key of a record is a Uint8Array or undefined.');
   }
-  if (!Number.isSafeInteger(timestampMs) || timestampMs < 0) {
+  if (!Number.isSafeInteger(timestampMs) || (timestampMs < 0 && record.offset === undefined)) {
     throw new LogError(
       'INVALID',
       `The timestamp of a record is an integer from 0 to 2^53 - 1, not ${shown(timestampMs)}.`,
@@ -249,9 +256,9 @@ function writeHeaders(target: Uint8Array, start: number, record: NewRecord, head
   let at = writeZigzag(target, start, headerKeys.length);
   for (let i = 0; i < headerKeys.length; i++) {
     const key = headerKeys[i]!;
-    const value = record.headers![i]!.value;
+    const { value, isNull } = record.headers![i]!;
     at = writeBytes(target, writeZigzag(target, at, key.length), key);
-    at = writeBytes(target, writeZigzag(target, at, value.length), value);
+    at = writeBytes(target, writeZigzag(target, at, isNull === true && value.length === 0 ? -1 : value.length), value);
   }
   return at;
 }

@@ -10,7 +10,7 @@
  *     value length      zigzag varint   -1 (a Kafka client's null) reads as empty
  *     value
  *     header count      zigzag varint
- *     headers           key length, key (UTF-8), value length (-1 reads as empty), value
+ *     headers           key length, key (UTF-8), value length (-1: null), value
  *
  * The bytes come from a producer and no broker has looked at them, so every length is checked
  * against the bytes that are left before it is used, and no count makes room for anything: what is allocated is what
@@ -24,6 +24,8 @@ import { BATCH_OVERHEAD_BYTES, type BatchHeader, checkAttributes, readBatchHeade
 export interface RecordHeader {
   readonly key: string;
   readonly value: Uint8Array;
+  /** True if the value is Kafka's null, which reads as no bytes. */
+  readonly isNull?: boolean | undefined;
 }
 
 export interface DecodedHeader extends RecordHeader {
@@ -144,7 +146,8 @@ export function decodeHeaders(cursor: Cursor, end: number): readonly DecodedHead
   for (let left = count; left > 0; left--) {
     const key = cursor.optionalBytes();
     if (key === undefined) throw new LogError('INVALID', 'A record header has no key.');
-    headers.push({ key: TEXT.decode(key), value: cursor.optionalBytes() ?? EMPTY });
+    const [name, value] = [TEXT.decode(key), cursor.optionalBytes()];
+    headers.push(value === undefined ? { key: name, value: EMPTY, isNull: true } : { key: name, value });
   }
   return headers;
 }

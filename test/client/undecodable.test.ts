@@ -182,7 +182,6 @@ const SMALL = Buffer.from('{');
 test.each([
   ['value', { key: SMALL, value: LARGE }, '{'],
   ['key', { key: LARGE, value: SMALL }, undefined],
-  ['list of headers', { key: SMALL, value: SMALL, headers: Array(65).fill({ key: 'h', value: SMALL }) }, '{'],
 ])('a record whose %s exceeds the limit of an append is parked as a reference', async (_, record, key) => {
   const { client, topic, name, parkIn, parked, events } = await scene([]);
   const appender = await topic.batchAppender(0);

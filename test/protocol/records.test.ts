@@ -87,7 +87,7 @@ describe('decodeRecords', () => {
         timestampMs: 1_700_000_000_000,
         key: undefined,
         value: new Uint8Array(0),
-        headers: [{ key: 'a', value: new Uint8Array(0) }],
+        headers: [{ key: 'a', value: new Uint8Array(0), isNull: true }],
       },
     ]);
   });

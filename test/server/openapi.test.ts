@@ -58,6 +58,8 @@ const UNLISTED: Record<string, string[]> = {
   listTopics: ['settings'],
   promoteTopic: ['settings'],
   readRecords: ['nulls'],
+  readStream: ['nulls'],
+  takeJobs: ['nulls'],
 };
 
 test('the document has exactly the query parameters that a node lists when it refuses an unknown one', async () => {

@@ -32,11 +32,11 @@ export const jsonFormat: RecordFormat = (record, write) => write(jsonLineOf(reco
  * Adds `isNull` on request, because nodes and commands before 0.9.0 refuse that field. A topic with `keepsEmpty` always
  * gets it: without `isNull: false`, an empty value would delete its key when the line is appended.
  */
-export function jsonFormatOf({ compaction, compactionOptions }: TopicInfo, wantsNulls: boolean): RecordFormat {
+export function jsonFormatOf({ compaction, compactionOptions }: Partial<TopicInfo>, wantsNulls: boolean): RecordFormat {
   const keepsEmpty = compactionOptions?.keepsEmpty === true;
   if (!keepsEmpty && !wantsNulls) return jsonFormat;
   const deletesByEmptyValue = compaction !== undefined && !keepsEmpty;
-  return (record, write) => write(jsonLineOf(record, deletesByEmptyValue || record.isNull === true));
+  return (record, write) => write(jsonLineOf(record, deletesByEmptyValue || record.isNull === true, wantsNulls));
 }
 
 /** Writes a marker as it is stored: with an empty value, and its kind in a header. */
@@ -45,7 +45,7 @@ export function withMarkers(format: RecordFormat): RecordFormat {
 }
 
 /** The document has the same fields as in the HTTP API, so that a line can be posted there. */
-function jsonLineOf(record: ConsumedRecord, isNull?: boolean): Uint8Array {
+function jsonLineOf(record: ConsumedRecord, isNull?: boolean, marksHeaders?: boolean): Uint8Array {
   const place = {
     topic: record.topic,
     partition: record.partition,
@@ -53,7 +53,7 @@ function jsonLineOf(record: ConsumedRecord, isNull?: boolean): Uint8Array {
     timestamp: record.timestamp,
     ...(record.appendTime !== undefined && { appendTime: record.appendTime }),
   };
-  return Buffer.from(`${JSON.stringify(withContent(place, record, isNull))}\n`);
+  return Buffer.from(`${JSON.stringify(withContent(place, record, isNull, marksHeaders))}\n`);
 }
 
 function number(of: (record: ConsumedRecord) => number): RecordFormat {

@@ -98,7 +98,7 @@ export function jsonFormat({ recordBytesMax, onSeconds, ...common }: JsonOptions
     if (isBlankLine(line)) return undefined;
     if (isFirst) advice = compressionAdvice(line) ?? layoutAdvice(line);
     isFirst = false;
-    const { key, value, headers: own = [], timestampMs, isNull } = parseLine(line, advice);
+    const { key, value, headers: own = [], timestampMs, isNull, offset } = parseLine(line, advice);
     if (!hasReported && timestampMs !== undefined && epochMs(timestampMs) !== timestampMs) {
       onSeconds(lineNumber);
       hasReported = true;
@@ -109,6 +109,7 @@ export function jsonFormat({ recordBytesMax, onSeconds, ...common }: JsonOptions
       headers: [...own, ...headers],
       ...(timestampMs !== undefined && { timestamp: timestampMs }),
       ...(isNull !== undefined && { isNull }),
+      ...(offset !== undefined && { offset }),
       ...others,
     };
   };

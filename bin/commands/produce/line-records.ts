@@ -14,6 +14,8 @@ export interface LineRecord {
   readonly timestamp?: number;
   readonly isNull?: boolean;
   readonly partition?: number;
+  /** Set for the line of a record that was read. */
+  readonly offset?: number;
 }
 
 /** The part of the client's producer that is used here. */

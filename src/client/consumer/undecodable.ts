@@ -53,8 +53,11 @@ export function passOverFor(
   const parkedIn = onUndecodable === 'skip' ? undefined : checkedTarget(onUndecodable, topic);
   return async ({ record, error }, partition, isWanted) => {
     const origin = { topic, partition, offset: record.offset };
+    // Without the mark, the copy of a kept empty value would delete its key in a compacted topic.
+    const isKept = record.value.length === 0 && host.directory.known(topic)?.compactionOptions?.keepsEmpty === true;
+    const marked = isKept ? { isNull: false, ...record } : record;
     const parked =
-      parkedIn === undefined ? undefined : await park(host, parkedIn, record, { ...origin, group }, isWanted);
+      parkedIn === undefined ? undefined : await park(host, parkedIn, marked, { ...origin, group }, isWanted);
     if (parkedIn === undefined ? !isWanted() : parked === undefined) return;
     const note = parked?.isReference && { isReference: true as const };
     host.failures.report({ kind: 'undecodable', ...origin, parkedIn, ...note, error });
@@ -85,12 +88,13 @@ interface Copy {
 }
 
 /** The forms in which a record can be parked. Each is tried if the previous one is too large. */
-function copiesOf({ key, value, headers }: DecodedRecord, origin: Origin): Copy[] {
+function copiesOf({ key, value, headers, isNull, timestampMs: timestamp }: DecodedRecord, origin: Origin): Copy[] {
   const { topic, partition, offset } = origin;
   const own = producerHeaders(headers).filter((header) => header.key !== MARKER_HEADER);
-  const whole = [[...own, { key: PARKED_HEADER, value: JSON.stringify(origin) }], own]
-    .filter(({ length }) => length <= RECORD_HEADERS_MAX)
-    .map((kept): Copy => ({ record: { key, value, headers: kept } }));
+  const marked = [...own, { key: PARKED_HEADER, value: JSON.stringify(origin) }];
+  const content = { key, value, isNull, timestamp, offset };
+  const lists = own.length < RECORD_HEADERS_MAX ? [marked, own] : [own];
+  const whole = lists.map((kept): Copy => ({ record: { ...content, headers: kept } }));
   // In a compacted topic, a record needs a key, and an empty value would delete that key.
   const reference = {
     value: utf8.encodeValue(JSON.stringify({ topic, partition, offset })),
@@ -119,7 +123,9 @@ async function park(
       return copies[0];
     } catch (caught) {
       const error = asLogError(caught);
-      if (error.code === 'TOO_LARGE' && copies.length > 1) copies.shift();
+      // A compacted topic without `keepsEmpty` cannot hold an empty value that must keep its key.
+      const isUnfit = error.code === 'TOO_LARGE' || (error.code === 'INVALID' && copies[0]!.record.isNull === false);
+      if (isUnfit && copies.length > 1) copies.shift();
       else if (error.retriable && settings.retries) {
         hub.emit({ kind: 'waiting', topic, partition, waitedMs: platform.clock.monotonicMs() - sinceMs, error });
         await sleep(platform.timers, retryDelayMs(backoff, error, settings));

@@ -151,6 +151,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   readonly key: LogRecord<V, K>['key'];
   readonly value: LogRecord<V, K>['value'];
   readonly headers: LogRecord<V, K>['headers'];
+  declare readonly isNull?: boolean;
   readonly grant: number;
   readonly deliveries: number;
   readonly #held: HeldJob;
@@ -180,6 +181,7 @@ export class ClientJob<V, K> implements Job<V, K> {
     this.key = record.key;
     this.value = record.value;
     this.headers = producerHeaders(record.headers);
+    if (record.isNull === true) this.isNull = true;
     this.grant = held.grant;
     this.deliveries = held.deliveries;
     this.#held = held;

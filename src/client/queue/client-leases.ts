@@ -342,6 +342,7 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
       appendTime,
       key,
       value,
+      ...(record.isNull === true && { isNull: true }),
       headers,
       id,
       grant,

@@ -105,7 +105,8 @@ export function decodeRecord<V, K>(
       marker === undefined
         ? codec.decodeValue(record.value, { topic, partition, offset, timestamp, headers })
         : undefined;
-    const whole = { topic, partition, offset, timestamp, appendTime, key, value, headers } as LogRecord<V, K>;
+    let whole = { topic, partition, offset, timestamp, appendTime, key, value, headers } as LogRecord<V, K>;
+    if (isJob && record.isNull === true) whole = { ...whole, isNull: true };
     if (marker !== undefined) return { ...whole, marker };
     if (record.value.length === 0 && !isJob) {
       // Without a mark, an append would turn a kept empty value into a tombstone, and refuse an undefined value.

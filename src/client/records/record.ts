@@ -18,6 +18,8 @@ import { isPromise } from './schema.ts';
 export interface NewHeader {
   readonly key: string;
   readonly value: string | Uint8Array;
+  /** For an empty value: true stores Kafka's null. */
+  readonly isNull?: boolean | undefined;
 }
 
 /** A record to append. */
@@ -99,6 +101,7 @@ export interface RecordScratch extends CheckedRecord {
   headers: readonly RecordHeader[];
   timestampMs: number;
   isNull: boolean | undefined;
+  offset: number | undefined;
   checked: Promise<void> | undefined;
   ownHeaders: number;
 }
@@ -110,6 +113,7 @@ export function newScratch(): RecordScratch {
     headers: NO_HEADERS,
     timestampMs: 0,
     isNull: undefined,
+    offset: undefined,
     checked: undefined,
     ownHeaders: 0,
   };
@@ -135,6 +139,7 @@ export function encodeInto<V, K>(
   scratch.ownHeaders = own.length;
   scratch.headers = withTrace(own, settings.baggage);
   scratch.timestampMs = record.timestamp ?? platform.clock.nowMs();
+  scratch.offset = (record as Partial<LogRecord<V, K>>).offset;
 }
 
 /**
@@ -239,7 +244,7 @@ export function ownedCopy(record: RecordScratch): RecordScratch {
     ...record,
     value: new Uint8Array(value),
     key: key === undefined ? undefined : new Uint8Array(key),
-    headers: headers.map((header) => ({ key: header.key, value: new Uint8Array(header.value) })),
+    headers: headers.map((header) => ({ ...header, value: new Uint8Array(header.value) })),
   };
 }
 
@@ -278,7 +283,12 @@ export function encodeBatch(records: readonly CheckedRecord[], { platform, pool 
 }
 
 export function encodeHeaders(headers: NonNullable<NewRecord<unknown>['headers']>): readonly RecordHeader[] {
-  if (Array.isArray(headers)) return headers.map((header: NewHeader) => encodeHeader(header?.key, header?.value));
+  if (Array.isArray(headers)) {
+    return headers.map((header: NewHeader) => {
+      const encoded = encodeHeader(header?.key, header?.value);
+      return header.isNull === true ? { ...encoded, isNull: true } : encoded;
+    });
+  }
   // Object.entries() finds nothing in a Map or a Headers object.
   if (typeof headers !== 'object' || Symbol.iterator in headers) {
     throw new LogError('INVALID', 'The headers of a record are an object or a list of { key, value }.');

@@ -14,7 +14,7 @@ import { encodeRun } from './usable-options.ts';
 
 /** Users cannot create a topic whose name begins with a dot. */
 const NO_TOPIC = '.none';
-const RECORD_FIELDS: readonly string[] = ['topic', 'key', 'value', 'headers', ...JOB_OPTION_NAMES];
+const RECORD_FIELDS: readonly string[] = ['topic', 'key', 'value', 'headers', 'isNull', ...JOB_OPTION_NAMES];
 
 /**
  * A topic that does not exist yet, or has no leader, is accepted.

@@ -27,6 +27,8 @@ export interface ScheduledRecord<T extends TopicOrName = string> extends NewJobO
   readonly key?: KeyOf<T, string> | undefined;
   readonly value: ValueOf<T, string | Uint8Array>;
   readonly headers?: NewRecord<unknown>['headers'];
+  /** As for append(). A stored schedule refuses it. */
+  readonly isNull?: boolean | undefined;
 }
 
 export interface AnyScheduledRecord extends NewRecord<unknown, unknown>, NewJobOptions {

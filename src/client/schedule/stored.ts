@@ -1,6 +1,6 @@
 /** The request that stores a schedule in the cluster. */
 
-import { base64Of } from '../../base/record-json.ts';
+import { base64Of, headerListOf } from '../../base/record-json.ts';
 import { type FieldsOf, JOB_OPTION_NAMES, LogError, shown, TIME_MS_MAX } from '../../protocol/index.ts';
 import type { Times } from '../../protocol/schedule/index.ts';
 import { checkOptions, type OptionNames } from '../connection/options.ts';
@@ -33,7 +33,7 @@ export async function storeFieldsOf(
     ...jobOptionsOf(given, key, TIME_MS_MAX),
     keyBase64: key && base64Of(key),
     valueBase64: base64Of(value),
-    headers: headers.map((header) => ({ key: header.key, valueBase64: base64Of(header.value) })),
+    headers: headerListOf(headers),
   };
   await record.checked;
   return { schedule, topic, cron, everyMs, timeZone, missed, maxRuns, record: json };

@@ -47,6 +47,9 @@ export function storedRecordOf({ record: { key, value, headers = [] }, options }
   if (reserved !== undefined) {
     throw new LogError('INVALID', `The record of a stored schedule cannot have the header ${shown(reserved.key)}.`);
   }
+  if (headers.some(({ isNull }) => isNull)) {
+    throw new LogError('INVALID', 'The record of a stored schedule cannot have a header with isNull.');
+  }
   const content: ScheduleTemplate = withContent({ ...options }, { key, value, headers });
   const stored = { ...content, key: content.key ?? undefined };
   const [actualBytes, limitBytes] = [Buffer.byteLength(JSON.stringify(stored)), STORED_RECORD_BYTES_MAX];

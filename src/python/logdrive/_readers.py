@@ -165,11 +165,11 @@ class _Position:
         #: A saved cursor must not fall back to an offset.
         self._is_checked = False
 
-    def request(self, by_offset: Json, wait_ms: int, *, nulls: bool = False, **query: object) -> Request:
+    def request(self, by_offset: Json, wait_ms: int, **query: object) -> Request:
         """`by_offset` names the start without a cursor, and for nodes before 0.6.0."""
         plain = route(*self._segments, **by_offset, **query, waitMs=wait_ms)
-        # A page has `isNull` only with `from` or `nulls`. Nodes before 0.9.0 refuse `nulls`.
-        if nulls and self._cursor is None and not self._is_checked:
+        # A page has `isNull` only with `from` or `nulls`. Older nodes refuse `nulls`.
+        if self._cursor is None and not self._is_checked:
             path = route(*self._segments, **by_offset, **query, nulls="true", waitMs=wait_ms)
             return Request("GET", path, wait_ms=wait_ms, fallback_path=plain)
         if self._cursor is None:
@@ -205,7 +205,7 @@ class _BoundedPager(_PartitionPager):
 
     async def fetch(self, limits: Limits) -> list[Record]:
         by_offset = {"offset": self._next}
-        request = self._position.request(by_offset, 0, nulls=True, partition=self._partition, level="linearizable")
+        request = self._position.request(by_offset, 0, partition=self._partition, level="linearizable")
         page = await self._transport.send(limits.limit(request))
         end = self._end = page["tail"] if self._end is None else self._end
         # A linearizable read takes no token, so a node before 0.6.0 cannot tell that the topic was recreated.
@@ -234,7 +234,7 @@ class FollowingPager(_PartitionPager):
         """Return the next request. The first fixes "latest" at once, on the node that gets the client's appends."""
         wait_ms = wait_ms if self._has_begun else 0
         by_offset = {"offset": self._next, "token": self.token}
-        request = self._position.request(by_offset, wait_ms, nulls=True, partition=self._partition, limit=limit)
+        request = self._position.request(by_offset, wait_ms, partition=self._partition, limit=limit)
         request.is_spread = self._has_begun
         return request
 

@@ -56,6 +56,8 @@ class Takes:
         self._nameless_until = 0.0
         #: The same for `lastAttempt`, which nodes before 0.7.0 refuse.
         self._unmarked_until = 0.0
+        #: The same for `nulls`, which nodes before 0.10.0 refuse.
+        self._no_nulls_until = 0.0
         name = f"{socket.gethostname()}:{os.getpid()}/{secrets.token_hex(8)}"
         self._identity = {"worker": name} | ({} if partition is None else {"partition": partition})
         #: Sent back to the node, because a recreated topic reuses the offsets and grants of this worker's jobs.
@@ -100,6 +102,8 @@ class Takes:
                 body |= {"partial": not is_last, "resend": True, "sequence": self._sequence}
             now = time.monotonic()
             path = self._path + ("" if now < self._nameless_until else "?names=true&stalled=true")
+            has_nulls = now >= max(self._nameless_until, self._no_nulls_until)
+            path += "&nulls=true" if has_nulls else ""
             if now >= max(self._nameless_until, self._unmarked_until):
                 body["lastAttempt"] = True
             if self.stuck and path != self._path:
@@ -114,6 +118,9 @@ class Takes:
                 refusal = error.__cause__ if isinstance(error.__cause__, LogError) else error
                 if path != self._path and is_unknown_field(refusal, "names"):
                     self._nameless_until = time.monotonic() + _REFUSAL_TIME
+                    continue
+                if has_nulls and is_unknown_field(refusal, "nulls"):
+                    self._no_nulls_until = time.monotonic() + _REFUSAL_TIME
                     continue
                 if "lastAttempt" in body and is_unknown_field(refusal, "lastAttempt"):
                     self._unmarked_until = time.monotonic() + _REFUSAL_TIME

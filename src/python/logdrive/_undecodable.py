@@ -33,6 +33,8 @@ class _Copy:
     key: Key | None
     fields: Json
     is_reference: bool
+    #: The errors after which the next form is tried.
+    unfit: tuple[str, ...] = ("TOO_LARGE",)
 
 
 class Screen:
@@ -74,7 +76,7 @@ class Screen:
             try:
                 await self._topics.append_encoded(target, copy.key, copy.fields)
             except LogError as error:
-                if error.code != "TOO_LARGE":
+                if error.code not in copy.unfit:
                     raise
             else:
                 return copy.is_reference
@@ -87,8 +89,14 @@ class Screen:
         origin = place if self._group is None else place | {"group": self._group}
         copy = copy_of(record)
         marked = [*copy["headers"], {"key": _PARKED_HEADER, "value": to_json(origin)}]
-        fitting = [headers for headers in (marked, copy["headers"]) if len(headers) <= _HEADERS_MAX]
-        whole = [_Copy(record.key, copy | {"headers": headers}, is_reference=False) for headers in fitting]
+        forms = [copy | {"headers": marked}, copy] if len(marked) <= _HEADERS_MAX else [copy]
+        time = {"timestamp": record.timestamp}
+        if record.timestamp >= 0 and len(copy["headers"]) <= _HEADERS_MAX:
+            whole = [_Copy(record.key, form | time, is_reference=False) for form in forms]
+        else:
+            # Only a copy, which has an offset, may have such a timestamp or headers. Nodes before 0.10.0 refuse them.
+            forms = [form | time | {"offset": record.offset} for form in forms] + forms
+            whole = [_Copy(record.key, form, is_reference=False, unfit=("TOO_LARGE", "INVALID")) for form in forms]
         # In a compacted topic, a record needs a key, and an empty value would delete that key.
         header = {_PARKED_HEADER: to_json(origin | {"missing": "too large"})}
         keys = (record.key, f"{record.topic}/{record.partition}/{record.offset}")

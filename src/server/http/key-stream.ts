@@ -29,6 +29,7 @@ import {
 import { untilFirst } from '../durable-streams/stream.ts';
 import { appendBatch, type BatchDependencies, checkRecord, encode, recordsOfJson } from './append.ts';
 import { cursorAfter, cursorOf } from './cursors.ts';
+import { isOptedIn } from './opt-ins.ts';
 import { type Preconditions, unquoted } from './preconditions.ts';
 import { type ReadDependencies, recordsOrFault, type ShownRecord, shownRecord } from './read.ts';
 import { type EventsOptions, eventsMemory, type Followed, RecordEvents } from './record-events.ts';
@@ -153,7 +154,11 @@ export async function readOneStream(
   query: Fields,
   signal: AbortSignal,
 ): Promise<{ readonly body: string; readonly cursor: string }> {
-  checkNames(query, ['after', 'from', 'limit', 'waitMs'], 'parameter');
+  checkNames(query, ['after', 'from', 'limit', 'waitMs', 'nulls'], 'parameter');
+  const wantsNulls = isOptedIn({ query }, 'nulls');
+  // As in the pages of a topic, `from` also asks for the `isNull` of values.
+  const show: typeof shownRecord = (record, appendTime) =>
+    shownRecord(record, appendTime, wantsNulls, wantsNulls || query.from !== undefined ? record.isNull : undefined);
   const limit = Math.min(numberOf(query.limit, 'limit', READ_RECORDS_DEFAULT), READ_RECORDS_MAX);
   if (limit === 0) throw new LogError('INVALID', 'limit must be at least 1');
   const saved = cursorOf(query, ['after']);
@@ -180,7 +185,7 @@ export async function readOneStream(
   const result = await reading.catch((error) => Promise.reject(withResumeCursor(error, saved)));
   onRead(result);
   return await turns.run(undefined, () => {
-    const { isDeleted, ...page } = pageOf(result, after, limit);
+    const { isDeleted, ...page } = pageOf(result, after, limit, show);
     const unmoved = result.batches.length === 0 ? result.nextOffset : result.fromOffset;
     const cursor = cursorAfter(undefined, [
       { partition, offset: page.after === null ? unmoved : page.after + 1, stamp: result },
@@ -189,7 +194,7 @@ export async function readOneStream(
   });
 }
 
-function pageOf(result: ReadResult, after: number | undefined, limit: number): StreamPage {
+function pageOf(result: ReadResult, after: number | undefined, limit: number, show: typeof shownRecord): StreamPage {
   const records: ShownRecord[] = [];
   let [next, isClosed, isDeleted] = [after, false, false];
   for (const [at, batch] of result.batches.entries()) {
@@ -206,7 +211,7 @@ function pageOf(result: ReadResult, after: number | undefined, limit: number): S
       isDeleted = marker === 'delete';
       // A client that reads past the last record of a closed stream is told again that it is closed.
       if (!isClosed) next = record.offset;
-      if (marker === undefined) records.push(shownRecord(record, result.appendTimes?.[at]));
+      if (marker === undefined) records.push(show(record, result.appendTimes?.[at]));
     }
     // The batch may have more.
     if (found.length === max) break;
@@ -224,7 +229,7 @@ export async function followStream(
 ): Promise<Readable | undefined> {
   const { broker } = dependencies;
   const { lastEventId } = options;
-  checkNames(query, ['after', 'from', 'idle'], 'parameter');
+  checkNames(query, ['after', 'from', 'idle', 'nulls'], 'parameter');
   const isResumed = lastEventId !== undefined && lastEventId !== '';
   const saved = cursorOf(query, ['after'], lastEventId);
   const { topic, stream } = names;
@@ -303,7 +308,7 @@ class StreamEvents extends RecordEvents {
     const { offset } = record;
     const marker = markerOf(record);
     if (marker === undefined)
-      return `${this.#idAfter(offset)}data: ${JSON.stringify(shownRecord(record, appendTime))}\n\n`;
+      return `${this.#idAfter(offset)}data: ${JSON.stringify(shownRecord(record, appendTime, this.wantsNulls))}\n\n`;
     if (marker !== 'close' && marker !== 'delete') return '';
     one.end = offset + 1;
     return `${this.#idAfter(offset)}event: ${marker}\ndata: {}\n\n`;

@@ -121,7 +121,7 @@ export function answerOf(
   const nulls = result.keepsEmpty || marksEmpty ? 'all' : 'stored';
   // NDJSON is posted as it is, also to older nodes, which refuse `isNull`. Generated clients of 0.5.0 refuse it too.
   const showsNulls = wantsNulls || (isNdjson ? result.keepsEmpty : isInBody);
-  const page = new RecordJson(isNdjson, showsNulls ? nulls : 'none');
+  const page = new RecordJson(isNdjson, showsNulls ? nulls : 'none', wantsNulls);
   if (!isNdjson) page.addText('{"records":[');
   const { nextOffset, token } = addRecords(page, result, partition, limit);
   const { compacted, earliest, tail, level, node, appliedOffset, term } = result;
@@ -156,11 +156,19 @@ export interface ShownRecord {
   readonly appendTime?: number;
 }
 
-/** A record as answers show it. */
-export function shownRecord(record: DecodedRecord, appendTime: number | undefined, isNull?: boolean): ShownRecord {
+/**
+ * A record as answers show it.
+ * @param wantsNulls The request has `nulls=true`.
+ */
+export function shownRecord(
+  record: DecodedRecord,
+  appendTime: number | undefined,
+  wantsNulls = false,
+  isNull: boolean | undefined = wantsNulls ? record.isNull : undefined,
+): ShownRecord {
   const { offset, timestampMs: timestamp } = record;
   const place = appendTime === undefined ? { offset, timestamp } : { offset, timestamp, appendTime };
-  return withContent(place, record, isNull);
+  return withContent(place, record, isNull, wantsNulls);
 }
 
 /** Adds at most `limit` records from the requested position on. Returns where to continue, and the last one's token. */

@@ -43,6 +43,7 @@ export interface EventsOptions {
   /** Set if event ids are cursors: the one at which the request starts, which may be empty. */
   readonly cursor?: CursorParts | undefined;
   readonly hasIdleEvents: boolean;
+  readonly wantsNulls?: boolean;
   /** Aborted when the client hangs up or the node drains. */
   readonly signal: AbortSignal;
   readonly toLogError: (error: unknown) => LogError;
@@ -66,6 +67,7 @@ export function eventsMemory({ broker, outlet }: ReadDependencies): ReadMemory {
 export abstract class RecordEvents extends Readable {
   protected readonly env: Env;
   protected readonly followed: readonly Followed[];
+  protected readonly wantsNulls: boolean;
   readonly #turns: ReadScheduler;
   readonly #onRead: ReadDependencies['onRead'];
   readonly #options: EventsOptions;
@@ -82,6 +84,7 @@ export abstract class RecordEvents extends Readable {
     super({ highWaterMark: BUFFER_BYTES });
     this.env = env;
     this.followed = followed;
+    this.wantsNulls = options.wantsNulls ?? false;
     this.#turns = turns;
     this.#onRead = onRead;
     this.#options = options;
@@ -162,7 +165,7 @@ export abstract class RecordEvents extends Readable {
       texts = new Map();
       SHARED_EVENTS.set(result, texts);
     }
-    const variant = this.variant();
+    const variant = `${this.wantsNulls}${this.variant()}`;
     const text = texts.get(variant) ?? this.#formatShared(one, result, SHARED_RECORDS_MAX / (texts.size + 1));
     if (text === undefined) return false;
     texts.set(variant, text);

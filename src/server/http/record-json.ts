@@ -28,12 +28,14 @@ export type ShownNulls = 'none' | 'stored' | 'all';
 export class RecordJson {
   readonly #isNdjson: boolean;
   readonly #nulls: ShownNulls;
+  readonly #marksHeaders: boolean;
   #bytes = SCRATCH;
   #at = 0;
   #count = 0;
   #lastOffset: number | undefined;
 
-  constructor(isNdjson: boolean, nulls: ShownNulls = 'none') {
+  constructor(isNdjson: boolean, nulls: ShownNulls = 'none', marksHeaders = false) {
+    this.#marksHeaders = marksHeaders;
     this.#nulls = nulls;
     this.#isNdjson = isNdjson;
   }
@@ -113,7 +115,7 @@ export class RecordJson {
       this.#addField(',"value', batch, valueAt, valueAt + valueBytes);
       if (valueBytes === 0) this.#addIsNull(nullnessOf(recordAttributes, valueLength));
       if (headers.length === 0) this.#addAscii(',"headers":{}}');
-      else this.addText(`,"headers":${JSON.stringify(jsonOfHeaders(headers))}}`);
+      else this.addText(`,"headers":${JSON.stringify(jsonOfHeaders(headers, this.#marksHeaders))}}`);
       if (this.#isNdjson) this.#addAscii('\n');
       this.#count += 1;
       this.#lastOffset = offset;

@@ -137,13 +137,14 @@ export class Routes {
         query: 'own',
         run: async (request, reply, broker) => {
           const { method, headers, params, query, body } = request;
-          checkNames(query, ['names', 'stalled'], 'parameter');
+          checkNames(query, ['names', 'stalled', 'nulls'], 'parameter');
           expectNoVersion(method, headers);
           const dependencies = { ...this.#readDependencies(reply, broker), latencies: this.#takeLatencies };
           const names = params as { readonly topic: string; readonly queue: string };
           const wanted = {
             ...names,
             showsNames: isOptedIn(request, 'names'),
+            showsNulls: isOptedIn(request, 'nulls'),
             showsStalled: isOptedIn(request, 'stalled'),
           };
           const answer = await takeJobs(dependencies, wanted, body, this.#world.signalOf(reply));
@@ -281,6 +282,7 @@ export class Routes {
     return {
       lastEventId: request.headers['last-event-id'] as string | undefined,
       hasIdleEvents: wantsIdleEvents(request.query),
+      wantsNulls: isOptedIn(request, 'nulls'),
       signal,
       toLogError: (error) => toLogError(error, this.#world.env.logger, broker.caller),
     };

@@ -32,7 +32,7 @@ export async function streamRecords(
   options: EventsOptions,
 ): Promise<Readable | undefined> {
   const { broker, env } = dependencies;
-  checkNames(query, ['partition', 'from', ...STARTS, 'until', 'level', 'token', 'idle'], 'parameter');
+  checkNames(query, ['partition', 'from', ...STARTS, 'until', 'level', 'token', 'idle', 'nulls'], 'parameter');
   const untilMs = untilOf(query);
   const level = levelOf(query);
   const saved = cursorOf(query, STARTS, options.lastEventId);
@@ -151,7 +151,7 @@ class TopicEvents extends RecordEvents {
   }
 
   protected override eventOf(record: DecodedRecord, appendTime: number | undefined, { partition }: Followed): string {
-    const shown = { partition, ...shownRecord(record, appendTime, record.isNull) };
+    const shown = { partition, ...shownRecord(record, appendTime, this.wantsNulls, record.isNull) };
     return `${this.#id()}data: ${JSON.stringify(shown)}\n\n`;
   }
 

@@ -121,8 +121,9 @@ export async function takeJobs(
     topic,
     queue,
     showsNames = false,
+    showsNulls = false,
     showsStalled = false,
-  }: Pick<QueueNames, 'topic' | 'queue'> & Partial<Pick<QueueNames, 'showsNames' | 'showsStalled'>>,
+  }: Pick<QueueNames, 'topic' | 'queue'> & Partial<Pick<QueueNames, 'showsNames' | 'showsNulls' | 'showsStalled'>>,
   body: unknown,
   signal: AbortSignal,
 ): Promise<string> {
@@ -139,7 +140,7 @@ export async function takeJobs(
   }
   // Each request starts at a random partition, so that all are served while there is work everywhere.
   const first = Math.floor(env.random.next() * all.length);
-  const names = { clusterId, topic, topicId, queue, showsNames, showsStalled, showsLast };
+  const names = { clusterId, topic, topicId, queue, showsNames, showsNulls, showsStalled, showsLast };
   const holdMs = queues?.find(({ name }) => name === queue)?.holdMs ?? Number.POSITIVE_INFINITY;
   const taking = new Taking(dependencies, names, fields, [...all.slice(first), ...all.slice(0, first)], holdMs);
   await taking.settle();
@@ -157,6 +158,7 @@ interface QueueNames {
   readonly topic: string;
   /** Whether the answer has the names of the jobs. */
   readonly showsNames: boolean;
+  readonly showsNulls: boolean;
   /** Whether the answer marks the jobs that have come back after a lost lease. */
   readonly showsStalled: boolean;
   /** Whether the answer tells of each job if this is its last attempt. */
@@ -319,7 +321,7 @@ class Taking {
 
   async answer(): Promise<string> {
     if (this.#holdMs === undefined) throw this.#failure ?? new LogError('NO_LEADER');
-    const { clusterId, topic, topicId, showsNames } = this.#names;
+    const { clusterId, topic, topicId, showsNames, showsNulls } = this.#names;
     const jobs: ShownJob[] = [];
     for (const { source, batch } of this.#batches) {
       const { partition } = source;
@@ -331,7 +333,7 @@ class Taking {
         if (!this.#taken.delete(key) || job === undefined) continue;
         if (problem === undefined && isForQueue(record, this.#names.queue)) {
           const ids = { id: jobIdOf(record, source), eventId: eventIdOf(record, source, clusterId) };
-          const shown = shownRecord({ ...record, headers: producerHeaders(record.headers) }, undefined);
+          const shown = shownRecord({ ...record, headers: producerHeaders(record.headers) }, undefined, showsNulls);
           const name = showsNames ? (optionsIn(record, topic) ?? releasedOptionsIn(record))?.name : undefined;
           jobs.push({ ...ids, ...job, ...shown, ...(name !== undefined && { name }) });
           continue;

@@ -73,6 +73,8 @@ interface Value {
 
 interface RecordHeader extends Value {
   key: string;
+  /** Whether a value without bytes is null. Responses have it only with `?nulls=true`. */
+  isNull?: boolean;
 }
 
 interface Content extends Value {

@@ -142,7 +142,7 @@ test('a topic with keepsEmpty stores empty values of Kafka, and tombstones of lo
   expect(await produce(wire, 'table', batch)).toMatchObject({ errorCode: 0 });
   await client.topic('table').append({ key: Buffer.from('k'), value: Buffer.alloc(0) });
   const { records } = await client.topic('table').read();
-  expect(records.map(({ isNull }) => isNull)).toEqual([undefined, true, true]);
+  expect(records.map(({ isNull }) => isNull)).toEqual([false, true, true]);
 });
 
 test.each([
