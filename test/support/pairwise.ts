@@ -14,11 +14,13 @@ export function pairwise<Row extends object>(rows: readonly Row[], isLong: boole
   });
   const missing = new Set(pairs.flat());
   const chosen = new Set<number>();
-  while (missing.size > 0) {
-    const gains = pairs.map((ofRow) => ofRow.filter((pair) => missing.has(pair)).length);
-    const best = gains.indexOf(Math.max(...gains));
-    chosen.add(best);
-    for (const pair of pairs[best]!) missing.delete(pair);
+  // The row that adds the most pairs comes next. A row's gain never grows, so each gain needs only one pass.
+  for (let gain = Math.max(0, ...pairs.map(({ length }) => length)); gain > 0; gain--) {
+    for (const [at, ofRow] of pairs.entries()) {
+      if (ofRow.filter((pair) => missing.has(pair)).length < gain) continue;
+      chosen.add(at);
+      for (const pair of ofRow) missing.delete(pair);
+    }
   }
   return rows.filter((_, at) => chosen.has(at));
 }
