@@ -13,6 +13,12 @@ export function counted(value: number, unit: string): string {
   return `${count(value)} ${unit}${value === 1 ? '' : 's'}`;
 }
 
+/** Names the first ten of some partitions, and counts the others. */
+export function partitionList(partitions: readonly number[]): string {
+  const more = partitions.length > 10 ? ` and ${partitions.length - 10} more` : '';
+  return `partition${partitions.length === 1 ? '' : 's'} ${partitions.slice(0, 10).join(', ')}${more}`;
+}
+
 /** Formats a number with three significant digits. */
 export function short(value: number): string {
   // Smaller values would be printed with an exponent.

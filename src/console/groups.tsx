@@ -4,13 +4,14 @@ import { useEffect, useState } from 'preact/hooks';
 import type { GroupInfo, PositionUpdate, StartAt } from '../client/browser.ts';
 import { Chart } from './chart.tsx';
 import { count, counted, duration } from './format.ts';
+import { GroupFailures } from './group-failures.tsx';
 import { Limiter } from './limiter.ts';
 import { useList, usePolled } from './polled.ts';
 import { may } from './rights.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
 import { startOf } from './start-place.ts';
-import { Action, Alert, Heading, hasText, NameFilter, Table, Time } from './ui.tsx';
+import { Action, Alert, Heading, hasText, NameFilter, State, Table, Time } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
 /** The time span of the lag chart, whose samples are collected only while the page is open. */
@@ -43,7 +44,8 @@ function List({ client }: Session): JSX.Element {
           { title: 'Partitions', cell: ({ positions }) => positions, isNumber: true },
           {
             title: 'Lag',
-            cell: ({ group, positions }) => (positions === 0 ? '–' : <LagCell client={client} group={group} />),
+            cell: ({ group, kind, positions, consumers }) =>
+              positions + consumers === 0 || kind === 'lock' ? '–' : <LagCell client={client} group={group} />,
             isNumber: true,
           },
           { title: 'Last saved', cell: ({ savedAtMs }) => <Time ms={savedAtMs} /> },
@@ -62,9 +64,22 @@ function LagCell({ client, group }: Pick<Session, 'client'> & { group: string })
   );
   if (problem !== undefined) return <span title={problem}>unknown</span>;
   if (value === undefined) return <span class="quiet">…</span>;
-  if (value.partitions.every(({ lag }) => lag == null)) return <span>unknown</span>;
-  const { records, isPart } = lagOf(value);
-  return <span class="nowrap">{`${isPart ? 'at least ' : ''}${count(records)}${oldest(value)}`}</span>;
+  return <TotalLag group={value} />;
+}
+
+/** The lag of a group in all its partitions, in records and in time. A group without positions has none. */
+export function TotalLag({ group }: { group: GroupInfo }): JSX.Element {
+  const { partitions } = group;
+  const { records, isPart } = lagOf(group);
+  const total = `${isPart ? 'at least ' : ''}${count(records)}${oldest(group)}`;
+  // The caller may not see the topics of a group that has no partitions here.
+  const isUnknown = isPart || partitions.length === 0;
+  return (
+    <>
+      {partitions.some(({ failure }) => failure) && <State name="failing" />}{' '}
+      <span class="nowrap">{partitions.some(({ lag }) => lag != null) ? total : isUnknown ? 'unknown' : '–'}</span>
+    </>
+  );
 }
 
 function oldest({ partitions }: GroupInfo): string {
@@ -98,6 +113,7 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
         </p>
       </Heading>
       <Alert text={problem} />
+      {value && <GroupFailures caller={caller} groups={[value]} />}
       {hasPositions && (
         <Chart title="Lag in records" values={inSteps(lags)} stepMs={AGAIN_MS} minutes={MINUTES} format={count} />
       )}
@@ -176,7 +192,7 @@ interface Lag extends GroupLag {
   readonly atMs: number;
 }
 
-function lagOf({ partitions }: GroupInfo): GroupLag {
+export function lagOf({ partitions }: GroupInfo): GroupLag {
   const records = partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0);
   return { records, isPart: partitions.some(({ next, lag }) => next != null && lag == null) };
 }

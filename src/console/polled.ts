@@ -1,5 +1,6 @@
 /** Repeats a request while its screen is shown, and keeps the last response when one fails. */
-import { useLayoutEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { Limiter } from './limiter.ts';
 import { noteError, textOf } from './session.ts';
 
 export interface Polled<T> {
@@ -23,6 +24,12 @@ const LIST_AGAIN_MS = 5_000;
 /** The poll interval per row, so that a long list costs a node no more than a short one. */
 const ROW_AGAIN_MS = 5;
 
+const DETAILS_AGAIN_MS = 10_000;
+/** The poll interval per row whose details need a request of their own. */
+const DETAIL_AGAIN_MS = 50;
+const DETAILS_SHOW_MS = 500;
+const detailRequests = new Limiter(4);
+
 /** Polls the first pages of a list that may have millions of rows. */
 export function useRows<Row>(list: List<Row>, about: unknown[]): PolledRows<Row> {
   const [pages, setPages] = useState(1);
@@ -36,6 +43,40 @@ export function useRows<Row>(list: List<Row>, about: unknown[]): PolledRows<Row>
 export function useList<Row>(list: List<Row>, about: unknown[]): Polled<readonly Row[]> {
   const everyMs = ({ rows }: Found<Row>): number => Math.max(LIST_AGAIN_MS, ROW_AGAIN_MS * rows.length);
   return rowsIn(usePolled((signal) => found(list(signal), Number.POSITIVE_INFINITY), everyMs, about));
+}
+
+/** The response to the request for one row's details, or why it failed. */
+export type Detail<T> = Partial<Omit<Polled<T>, 'refresh'>>;
+
+/** Polls the details that a list lacks, a few rows at a time. A name is absent until its first request has ended. */
+export function useDetails<T>(
+  names: readonly string[],
+  request: (name: string, signal: AbortSignal) => Promise<T>,
+  about: unknown[],
+): ReadonlyMap<string, Detail<T>> {
+  const details = useMemo(() => new Map<string, Detail<T>>(), about);
+  const current = useRef(names);
+  current.current = names;
+  const [, setShownMs] = useState(0);
+  const askAll = async (signal: AbortSignal): Promise<void> => {
+    const listed = new Set(current.current);
+    for (const name of details.keys()) if (!listed.has(name)) details.delete(name);
+    const ask = async (name: string): Promise<void> => {
+      if (signal.aborted) return;
+      const detail = await request(name, signal).then(
+        (value) => ({ value }),
+        (error: unknown) => ({ problem: textOf(error) }),
+      );
+      if (signal.aborted) return;
+      details.set(name, detail);
+      setShownMs((shownMs) => (performance.now() - shownMs < DETAILS_SHOW_MS ? shownMs : performance.now()));
+    };
+    // New rows come first, because each change of the list's length starts the round again.
+    const ordered = [...listed].sort((a, b) => Number(details.has(a)) - Number(details.has(b)));
+    await Promise.all(ordered.map((name) => detailRequests.run(() => ask(name))));
+  };
+  usePolled(askAll, Math.max(DETAILS_AGAIN_MS, DETAIL_AGAIN_MS * names.length), about, names.length);
+  return details;
 }
 
 interface Found<Row> {

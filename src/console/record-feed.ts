@@ -2,10 +2,12 @@
  * A bounded buffer of the records that a subscription delivers and a filter matches. Flow control stops the node while
  * the feed is paused. A feed that follows the tail evicts its oldest records. One that reads from a fixed position
  * pauses when it is full. If it reads all partitions from a fixed position, it is a search and ends at the tail.
+ * A feed can also begin with a page that is read backward. It then follows the tail if that page is the newest.
  */
 import { signal } from '@preact/signals';
-import type { Client, StartAt, Subscription } from '../client/browser.ts';
+import type { Client, StartAt, SubscribeOptions, Subscription } from '../client/browser.ts';
 import type { Filter } from './filter.ts';
+import { appendTimeOf, copyOf, type Page, type Place, placeAfter, readPage, sizeOf } from './record-history.ts';
 import type { Entry } from './record-text.ts';
 import { noteError, textOf } from './session.ts';
 import { isPlace } from './start-place.ts';
@@ -26,10 +28,12 @@ export interface FeedOptions {
   readonly filter: Filter | undefined;
   /** Limits the feed to the records of this stream. */
   readonly stream: string | undefined;
+  /** Begins with the page before these places, instead of at `from`. */
+  readonly backward?: { readonly places: readonly Place[]; readonly isNewest: boolean } | undefined;
 }
 
 export interface FeedState {
-  /** The matching records in order of arrival, which is log order within a partition. */
+  /** The matching records in log order. Partitions are merged by append time, except in a search. */
   readonly records: readonly Entry[];
   readonly read: number;
   readonly matching: number;
@@ -38,6 +42,10 @@ export interface FeedState {
   readonly problem?: string | undefined;
   /** The progress of a search. Other feeds have none. */
   readonly progress?: SearchProgress | undefined;
+  /** Whether the feed is still reading its page. */
+  readonly isLoading?: boolean;
+  /** The outcome of that page. Its `older` also covers the records that the feed has evicted. */
+  readonly page?: Omit<Page, 'records'> | undefined;
 }
 
 export interface SearchProgress {
@@ -55,6 +63,7 @@ export class RecordFeed {
   /** Whether the feed reads forward from a fixed position or the start of a stream. */
   readonly isOnward: boolean;
   readonly isSearch: boolean;
+  readonly isLive: boolean;
   readonly #ended = new AbortController();
   readonly #filter: Filter | undefined;
   /** The buffered records, oldest first. */
@@ -64,6 +73,7 @@ export class RecordFeed {
   #matching = 0;
   #isFull = false;
   #mayDrop: boolean;
+  #page: FeedState['page'];
   #search: Subscription<Uint8Array> | undefined;
   /** The records of the current batch that have not been filtered yet. */
   #pending = 0;
@@ -75,11 +85,11 @@ export class RecordFeed {
     this.#filter = options.filter;
     this.isOnward = options.stream !== undefined || isPlace(options.from);
     this.isSearch = this.isOnward && options.partition === 'all' && options.stream === undefined;
+    this.isLive = !this.isSearch && options.backward?.isNewest !== false;
     this.#mayDrop = !this.isOnward;
     this.#run(client, options).catch((error: unknown) => {
       if (this.#ended.signal.aborted) return;
       noteError(error);
-      clearTimeout(this.#showing);
       this.#show(textOf(error));
     });
   }
@@ -98,18 +108,33 @@ export class RecordFeed {
     this.#resume?.();
   }
 
-  async #run(client: Client, { topic, partition, from, stream }: FeedOptions): Promise<void> {
+  async #run(client: Client, options: FeedOptions): Promise<void> {
+    const { partition, from, stream, backward } = options;
     const { signal } = this.#ended;
+    const topic = client.topic(options.topic);
     if (stream !== undefined) {
       const after = typeof from === 'object' && 'offset' in from && from.offset > 0 ? from.offset - 1 : undefined;
-      for await (const record of client.topic(topic).stream(stream).read({ after, signal })) {
+      for await (const record of topic.stream(stream).read({ after, signal })) {
         await this.#add([{ ...record, key: new TextEncoder().encode(record.key) }]);
       }
       return;
     }
-    const subscription = client.topic(topic).subscribe({
-      from,
-      ...(partition !== 'all' && { partitions: [partition] }),
+    let start: SubscribeOptions = { from, ...(partition !== 'all' && { partitions: [partition] }) };
+    if (backward !== undefined) {
+      const { places } = backward;
+      this.state.value = { ...this.state.value, isLoading: true };
+      const { records, ...page } = await readPage(topic, places, signal);
+      this.#page = page;
+      await this.#add(records);
+      this.#show();
+      const tails = new Map(
+        places.flatMap(({ partition, before }) => (before === undefined ? [] : [[partition, before]])),
+      );
+      if (!this.isLive || tails.size === 0) return;
+      start = { from: tails, partitions: [...tails.keys()] };
+    }
+    const subscription = topic.subscribe({
+      ...start,
       ...(this.isSearch && { to: 'tail' }),
       maxBufferedBytes: BUFFER_BYTES,
       onTrimmed: 'earliest',
@@ -144,7 +169,6 @@ export class RecordFeed {
 
   #keep(record: Entry): void {
     this.#matching++;
-    // A record is a view of its batch. Without a copy, each match would keep a whole batch in memory.
     this.#records.push(this.#filter === undefined ? record : copyOf(record));
     this.#bytes += sizeOf(record);
     if (!this.#mayDrop) {
@@ -158,8 +182,20 @@ export class RecordFeed {
     let left = this.#records.slice(dropped).reduce((sum, one) => sum + sizeOf(one), 0);
     for (; left > BYTES_MAX / 2 && dropped < this.#records.length - 1; dropped++)
       left -= sizeOf(this.#records[dropped]!);
-    this.#records = this.#records.slice(dropped);
-    this.#bytes = left;
+    this.#evict(dropped);
+  }
+
+  /** Removes the oldest records. The next older page begins with them. */
+  #evict(count: number): void {
+    const evicted = this.#records.splice(0, count);
+    for (const record of evicted) this.#bytes -= sizeOf(record);
+    if (this.#page === undefined) return;
+    const newest = new Map(evicted.map((record) => [record.partition, record]));
+    const older = this.#page.older.map((place) => {
+      const record = newest.get(place.partition);
+      return record === undefined ? place : placeAfter(place, record);
+    });
+    this.#page = { ...this.#page, older };
   }
 
   #showSoon(): void {
@@ -167,25 +203,18 @@ export class RecordFeed {
   }
 
   #show(problem?: string): void {
+    clearTimeout(this.#showing);
     this.#showing = undefined;
-    const records = this.#records.slice(-RECORDS_MAX);
+    if (!this.isOnward) this.#records.sort((a, b) => appendTimeOf(a) - appendTimeOf(b));
+    this.#evict(Math.max(0, this.#records.length - RECORDS_MAX));
     const progress = this.#search && {
       remaining: this.#isDone ? 0 : this.#search.lag + this.#pending,
       started: new Set(this.#search.tail.keys()),
       isDone: this.#isDone,
     };
-    this.state.value = { records, read: this.#read, matching: this.#matching, isFull: this.#isFull, problem, progress };
+    const counts = { read: this.#read, matching: this.#matching, isFull: this.#isFull };
+    this.state.value = { records: [...this.#records], ...counts, problem, progress, page: this.#page };
     // A search also advances without delivering records, when an empty partition responds or the last one ends.
     if (progress?.isDone === false && problem === undefined) this.#showSoon();
   }
-}
-
-function copyOf(record: Entry): Entry {
-  const key = record.key && new Uint8Array(record.key);
-  const headers = record.headers.map((header) => ({ ...header, value: new Uint8Array(header.value) }));
-  return { ...record, key, value: new Uint8Array(record.value), headers };
-}
-
-function sizeOf({ key, value, headers }: Entry): number {
-  return value.length + (key?.length ?? 0) + headers.reduce((sum, header) => sum + header.value.length, 200);
 }

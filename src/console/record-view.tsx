@@ -18,12 +18,25 @@ interface RecordViewProps {
   readonly stream: string;
 }
 
+/** The start of a key or value. Null and empty are badges, which no text in a record can look like. */
+export function Preview({
+  bytes,
+  isNull,
+}: {
+  bytes: Uint8Array | undefined;
+  isNull?: boolean | undefined;
+}): JSX.Element {
+  if (isNull === true) return <span class="badge state fair">null</span>;
+  return bytes?.length === 0 ? <span class="badge quiet">empty</span> : <span>{preview(bytes)}</span>;
+}
+
 export function RecordView({ record, stream }: RecordViewProps): JSX.Element {
   const { offset, partition, topic, timestamp, appendTime, key, value, headers } = record;
   const [view, setView] = useState<View>(() => bestView(value));
   const [charsMax, setCharsMax] = useState(CHARS_FEW);
   const isCut = value.length > charsMax;
   const text = useMemo(() => shownAs(view, value, charsMax), [view, value, charsMax]);
+  const sized = `${size(value.length)}${isCut ? ' (truncated)' : ''}`;
   const link = linkTo(['topics', topic, 'records'], { partition: String(partition), from: String(offset), stream });
   return (
     <section class="card record" aria-label={`Record ${offset}`}>
@@ -42,9 +55,9 @@ export function RecordView({ record, stream }: RecordViewProps): JSX.Element {
         rows={[
           ['Partition', partition],
           ['Appended', dateTime(appendTime ?? timestamp)],
-          ['Key', preview(key)],
-          ['Value', `${size(value.length)}${isCut ? ' (truncated)' : ''}`],
-          ...headers.map((header) => [header.key, preview(header.value)] as const),
+          ['Key', <Preview key="key" bytes={key} />],
+          ['Value', value.length > 0 ? sized : <Preview bytes={value} isNull={record.isNull} />],
+          ...headers.map((header) => [header.key, <Preview key="header" bytes={header.value} />] as const),
         ]}
       />
       <section class="value" aria-label="Value" tabIndex={0}>

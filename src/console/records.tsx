@@ -3,11 +3,12 @@ import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { TopicInfo } from '../client/browser.ts';
 import { describeFilter, filterOf } from './filter.ts';
-import { count, counted, dateTime, timeOrDate } from './format.ts';
+import { count, counted, dateTime, partitionList, timeOrDate } from './format.ts';
 import { useKeys } from './keys.ts';
-import { type FeedOptions, RecordFeed } from './record-feed.ts';
-import { type Entry, ndjsonOf, preview } from './record-text.ts';
-import { RecordView } from './record-view.tsx';
+import { RecordFeed } from './record-feed.ts';
+import { hasRecords, PAGE_RECORDS, type Place, placeAtTail } from './record-history.ts';
+import { type Entry, ndjsonOf } from './record-text.ts';
+import { Preview, RecordView } from './record-view.tsx';
 import { may } from './rights.ts';
 import { replaceQuery, route } from './route.ts';
 import { save } from './save.ts';
@@ -15,41 +16,59 @@ import { type Session, textOf } from './session.ts';
 import { shareable, startOf, typed } from './start-place.ts';
 import { Alert } from './ui.tsx';
 
-const ROWS = 50;
+const ROWS = PAGE_RECORDS;
 const ALL = 'all';
-const STARTS = { last: 'last 100', earliest: 'beginning', latest: 'new records', place: 'offset or time' };
+const AT_TAIL = ['', 'last', 'latest'];
+const STARTS = { last: 'newest', earliest: 'beginning', latest: 'new records', place: 'offset or time' };
 
 export function Records({ client, caller, topic }: Session & { topic: TopicInfo }): JSX.Element {
   const { query } = route.value;
-  const given: Given = {
-    partition: query.get('partition') ?? '0',
-    from: query.get('from') ?? '',
-    filter: query.get('filter') ?? '',
-    stream: query.get('stream') ?? '',
-  };
+  const [from, stream] = [query.get('from') ?? '', query.get('stream') ?? ''];
+  // A link with a fixed start and no partition means partition 0.
+  const isAll = AT_TAIL.includes(from) && stream === '' && topic.partitions.length > 1;
+  const partition = query.get('partition') ?? (isAll ? ALL : '0');
+  const given: Given = { partition, from, filter: query.get('filter') ?? '', stream };
   const change = (changed: Partial<Given>): void => replaceQuery({ ...given, ...changed });
-  /** Counts the searches, so that repeating one starts it again. */
+  /** Counts the searches and retries, so that repeating one starts it again. */
   const [run, setRun] = useState(0);
   const search = (filter: string): void => {
-    change({ filter, partition: ALL, from: ['', 'last', 'latest'].includes(given.from) ? 'earliest' : given.from });
+    change({ filter, partition: ALL, from: AT_TAIL.includes(from) ? 'earliest' : from });
     setRun(run + 1);
   };
-  const opened = useMemo(() => open(), [client, topic.name, run, ...Object.values(given)]);
+  const view = [topic.id, topic.partitions.length, run, ...Object.values(given)].join('\n');
+  /** The starts of the older pages that the user has turned to. Another view begins at its newest page. */
+  const [turned, setTurned] = useState<{ readonly view: string; readonly pages: readonly (readonly Place[])[] }>();
+  if (turned !== undefined && turned.view !== view) setTurned(undefined);
+  const pages = turned?.view === view ? turned.pages : [];
+  const older = pages.at(-1);
+  const chosen = topic.partitions.filter((one) => partition === ALL || one.partition === Number(partition));
+  // If the partition does not exist, a subscription says so.
+  const isBackward = (from === '' || from === 'last') && chosen.length > 0;
+  const opened = useMemo(() => open(), [client, view, older]);
   useEffect(() => () => opened.feed?.close(), [opened]);
+  // The newest page is read again when a partition that it had to omit has a leader.
+  useEffect(() => {
+    const omitted = opened.feed?.state.value.page?.older.filter(({ before }) => before === undefined) ?? [];
+    const isBack = omitted.some((place) => topic.partitions[place.partition]?.state === 'ok');
+    if (isBack && older === undefined) setRun(run + 1);
+  }, [topic]);
   function open(): { readonly feed?: RecordFeed; readonly problem?: string } {
     try {
-      const { partition, from, filter, stream } = given;
-      const options: Omit<FeedOptions, 'topic' | 'stream'> = {
+      const feed = new RecordFeed(client, {
+        topic: topic.name,
         partition: partition === ALL ? ALL : Number(partition),
         from: startOf(from),
-        filter: filterOf(filter),
-      };
-      return { feed: new RecordFeed(client, { topic: topic.name, ...options, stream: stream || undefined }) };
+        filter: filterOf(given.filter),
+        stream: stream || undefined,
+        backward: isBackward ? { places: older ?? chosen.map(placeAtTail), isNewest: older === undefined } : undefined,
+      });
+      return { feed };
     } catch (error) {
       return { problem: textOf(error) };
     }
   }
   const { earliest = 0 } = topic.partitions[Number(given.partition)] ?? {};
+  const leaderless = stream === '' ? chosen.filter(({ leader }) => leader == null).map((one) => one.partition) : [];
   return (
     <>
       <Controls
@@ -67,11 +86,14 @@ export function Records({ client, caller, topic }: Session & { topic: TopicInfo 
       {opened.feed && (
         <>
           <Status feed={opened.feed} filter={given.filter} partitions={topic.partitions.length} />
+          <Gaps feed={opened.feed} leaderless={leaderless} retry={() => setRun(run + 1)} />
           <Feed
-            key={`${run} ${Object.values(given).join('\n')}`}
+            key={view}
             feed={opened.feed}
             stream={given.stream}
             hasPartitions={given.partition === ALL}
+            toOlder={(places) => setTurned({ view, pages: [...pages, places] })}
+            toNewer={older && (() => setTurned({ view, pages: pages.slice(0, -1) }))}
           />
         </>
       )}
@@ -112,6 +134,11 @@ function Controls({ given, partitions, mayReadAll, change, search, feed }: Contr
     // The input exists only after the next render.
     requestAnimationFrame(() => document.querySelector<HTMLInputElement>('#place')?.focus());
   };
+  const goToPlace = (): void => {
+    // An offset belongs to one partition.
+    const needsPartition = given.partition === ALL && /^[\d,]+$/.test(place.trim());
+    change({ from: shareable(place.trim()), ...(needsPartition && { partition: '0' }) });
+  };
   const isPaused = feed?.isPaused.value === true;
   useKeys([
     { key: 'g', what: 'go to an offset or a time', run: askPlace },
@@ -129,7 +156,7 @@ function Controls({ given, partitions, mayReadAll, change, search, feed }: Contr
         <span>
           Stream <strong>{stream}</strong>{' '}
           {mayReadAll && (
-            <button type="button" onClick={() => change({ stream: '', from: '' })}>
+            <button type="button" onClick={() => change({ stream: '', from: '', partition: '' })}>
               All records
             </button>
           )}
@@ -177,7 +204,7 @@ function Controls({ given, partitions, mayReadAll, change, search, feed }: Contr
                 placeholder="2026-12-21 14:00"
                 value={place}
                 onInput={({ currentTarget }) => setPlace(currentTarget.value)}
-                onChange={() => change({ from: shareable(place.trim()) })}
+                onChange={goToPlace}
               />
             </label>
           )}
@@ -197,7 +224,7 @@ function Controls({ given, partitions, mayReadAll, change, search, feed }: Contr
           Search all partitions
         </button>
       )}
-      {feed?.isSearch === false && (
+      {feed?.isLive && (
         <button
           type="button"
           aria-pressed={!isPaused}
@@ -237,11 +264,42 @@ function Status({ feed, filter, partitions }: { feed: RecordFeed; filter: string
         {scope}, {count(matching)} matching{filter.trim() !== '' && ` ${describeFilter(filter)}`}.
         {matching > records.length && ` The last ${count(records.length)} are kept.`}
         {isFull && ' The buffer is full: continuing discards the first records.'}
-        {isUnfinished &&
-          silent.length > 0 &&
-          ` Waiting for ${silent.length === 1 ? 'partition' : 'partitions'} ${silent.join(', ')}.`}
+        {isUnfinished && silent.length > 0 && ` Waiting for ${partitionList(silent)}.`}
       </p>
       <Alert text={problem} />
+    </>
+  );
+}
+
+interface GapsProps {
+  readonly feed: RecordFeed;
+  readonly leaderless: readonly number[];
+  readonly retry: () => void;
+}
+
+/** Says which records the list may lack. */
+function Gaps({ feed, leaderless, retry }: GapsProps): JSX.Element {
+  const { failures = new Map<number, string>(), isPartial } = feed.state.value.page ?? {};
+  const stale = leaderless.filter((partition) => !failures.has(partition));
+  const [reason] = failures.values();
+  return (
+    <>
+      {reason !== undefined && (
+        <Alert text={`The list lacks records of ${partitionList([...failures.keys()])}. ${reason}`}>
+          <button type="button" onClick={retry}>
+            Try again
+          </button>
+        </Alert>
+      )}
+      {stale.length > 0 && (
+        <Alert text={`There is no leader for ${partitionList(stale)}, so the newest records may be missing.`} />
+      )}
+      {isPartial && (
+        <p class="quiet">
+          This page has reached its size limit, so it may lack newer records of some partitions. They follow on the
+          older pages.
+        </p>
+      )}
     </>
   );
 }
@@ -251,10 +309,13 @@ interface FeedProps {
   readonly stream: string;
   /** Whether the records come from several partitions. */
   readonly hasPartitions: boolean;
+  readonly toOlder: (places: readonly Place[]) => void;
+  /** Undefined on the newest page. */
+  readonly toNewer: (() => void) | undefined;
 }
 
-function Feed({ feed, stream, hasPartitions }: FeedProps): JSX.Element {
-  const { records: inOrder } = feed.state.value;
+function Feed({ feed, stream, hasPartitions, toOlder, toNewer }: FeedProps): JSX.Element {
+  const { records: inOrder, page, isLoading } = feed.state.value;
   // The list starts at the position where reading began, or else at the newest record.
   const records = useMemo(() => (feed.isOnward ? inOrder : inOrder.toReversed()), [inOrder]);
   const [chosen, setChosen] = useState<Entry>();
@@ -266,6 +327,11 @@ function Feed({ feed, stream, hasPartitions }: FeedProps): JSX.Element {
   useLayoutEffect(() => {
     if (chosen === undefined) setChosen(current);
   });
+  useLayoutEffect(() => () => setChosen(undefined), [feed]);
+  const list = useRef<HTMLElement>(null);
+  useLayoutEffect(() => {
+    list.current?.scrollTo(0, 0);
+  }, [top]);
   const first = top === undefined ? 0 : Math.max(0, records.indexOf(top));
   const turnTo = (at: number): void => setTop(at <= 0 ? undefined : records[at]);
   const move = (by: number): void => {
@@ -280,10 +346,13 @@ function Feed({ feed, stream, hasPartitions }: FeedProps): JSX.Element {
     { key: 'k', what: 'previous record', run: () => move(-1) },
   ]);
   const shown = records.slice(first, first + ROWS);
+  const previous = first > 0 ? () => turnTo(first - ROWS) : toNewer;
+  const older = page?.older.some(hasRecords) ? () => toOlder(page.older) : undefined;
+  const next = first + ROWS < records.length ? () => turnTo(first + ROWS) : older;
   return (
     <div class="split">
       <div class="card table">
-        <section class="scroll records" aria-label="Records" tabIndex={0}>
+        <section class="scroll records" aria-label="Records" tabIndex={0} ref={list}>
           <table>
             <thead>
               <tr>
@@ -310,21 +379,25 @@ function Feed({ feed, stream, hasPartitions }: FeedProps): JSX.Element {
                       </button>
                     </td>
                     <td title={dateTime(record.timestamp)}>{timeOrDate(record.timestamp)}</td>
-                    <td>{preview(record.key)}</td>
-                    <td>{preview(record.value)}</td>
+                    <td>
+                      <Preview bytes={record.key} />
+                    </td>
+                    <td>
+                      <Preview bytes={record.value} isNull={record.isNull} />
+                    </td>
                   </tr>
                 );
               })}
             </tbody>
           </table>
         </section>
-        {records.length === 0 && <p class="quiet">No records to show.</p>}
+        {records.length === 0 && <p class="quiet">{isLoading ? 'Loading…' : 'No records to show.'}</p>}
         <p class="buttons">
-          <button type="button" disabled={first === 0} onClick={() => turnTo(first - ROWS)}>
-            Previous
+          <button type="button" disabled={previous === undefined} onClick={previous}>
+            {feed.isOnward ? 'Previous' : 'Newer'}
           </button>
-          <button type="button" disabled={first + ROWS >= records.length} onClick={() => turnTo(first + ROWS)}>
-            Next
+          <button type="button" disabled={next === undefined} onClick={next}>
+            {feed.isOnward ? 'Next' : 'Older'}
           </button>
           <button
             type="button"

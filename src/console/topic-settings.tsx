@@ -1,13 +1,14 @@
-/** The Settings tab of a topic: retention, partitions, replicas and deletion. */
+/** The Settings tab of a topic: retention, compaction, partitions, replicas, Kafka's settings and deletion. */
 import type { JSX } from 'preact';
 import type { TopicInfo } from '../client/browser.ts';
 import { previewDeletion } from '../client/deletion-preview.ts';
-import { kept } from './format.ts';
+import { declarationsOf } from '../client/kafka-declarations.ts';
+import { duration, kept } from './format.ts';
 import { usePolled } from './polled.ts';
 import { may } from './rights.ts';
 import { goTo } from './route.ts';
 import type { Session } from './session.ts';
-import { Action, type Entered, Facts } from './ui.tsx';
+import { Action, type Entered, Facts, Table } from './ui.tsx';
 
 const HOUR_MS = 3_600_000;
 /** The time limit of the preview of a deletion, and the pause before the next one. */
@@ -25,8 +26,8 @@ export function TopicSettings({ client: { admin }, caller, topic, refresh }: Set
   const { name, partitions, retention, compaction, streams } = topic;
   const { maxAgeMs, maxBytes, maxRecords } = retention;
   const replicas = partitions[0]?.replicas.length ?? 1;
+  const factor = topic.kafka?.replicationFactor;
   const isFixed = streams === true || compaction != null;
-  const part = (value: number | null | undefined, unit: number): string => (value == null ? '' : String(value / unit));
   const shown = { hours: part(maxAgeMs, HOUR_MS), megabytes: part(maxBytes, MB), records: part(maxRecords, 1) };
   const checked = (flag: Flag): string => (retention[flag] === true ? 'on' : '');
   const checkbox = (flag: Flag, label: string) =>
@@ -52,67 +53,142 @@ export function TopicSettings({ client: { admin }, caller, topic, refresh }: Set
     refresh();
   };
   return (
-    <section class="card settings">
-      <Facts
-        rows={[
-          ['Retention', kept(topic)],
-          ['Partitions', `${partitions.length}${isFixed ? ', fixed' : ''}`],
-          ['Replicas', replicas],
-          ['Streams', streams === true ? 'yes' : 'no'],
-        ]}
-      />
-      {may(caller, 'manage', name) ? (
-        <p class="buttons">
-          <Action
-            label="Change retention"
-            question="An empty field means no limit. Records beyond a limit are deleted shortly."
-            fields={[
-              { name: 'hours', label: 'Hours', type: 'number', value: shown.hours },
-              { name: 'megabytes', label: 'MB per partition', type: 'number', value: shown.megabytes },
-              { name: 'records', label: 'Records per partition', type: 'number', value: shown.records },
-              checkbox('settled', 'Delete records once all queues have settled them'),
-              ...(streams === true ? [checkbox('trimDeleted', 'Trim the log of deleted streams')] : []),
-            ]}
-            run={keep}
-          />
-          {!isFixed && (
+    <>
+      <section class="card settings">
+        <Facts
+          rows={[
+            ['Retention', kept(topic)],
+            ['Partitions', `${partitions.length}${isFixed ? ', fixed' : ''}`],
+            ['Replicas', `${replicas}${factor == null ? '' : `, shown to Kafka’s clients as ${factor}`}`],
+            ['Streams', streams === true ? 'yes' : 'no'],
+            ...compactionFacts(topic),
+          ]}
+        />
+        {may(caller, 'manage', name) ? (
+          <p class="buttons">
             <Action
-              label="Add partitions"
-              question="Later records of a key may go to another partition. Partitions cannot be removed."
+              label="Change retention"
+              question="An empty field means no limit. Records beyond a limit are deleted shortly."
               fields={[
-                { name: 'partitions', label: 'Total partitions', type: 'number', value: String(partitions.length) },
+                { name: 'hours', label: 'Hours', type: 'number', value: shown.hours },
+                { name: 'megabytes', label: 'MB per partition', type: 'number', value: shown.megabytes },
+                { name: 'records', label: 'Records per partition', type: 'number', value: shown.records },
+                checkbox('settled', 'Delete records once all queues have settled them'),
+                ...(streams === true ? [checkbox('trimDeleted', 'Trim the log of deleted streams')] : []),
               ]}
-              run={(entered) => admin.setPartitions(name, Number(entered.partitions)).then(refresh)}
+              run={keep}
             />
-          )}
-          <Action
-            label="Add replicas"
-            fields={[{ name: 'replicas', label: 'Replicas per partition', type: 'number', value: String(replicas) }]}
-            run={(entered) => admin.setReplicas(name, Number(entered.replicas)).then(refresh)}
-          />
-          {!isFixed && (
+            {streams !== true && <ChangeCompaction admin={admin} topic={topic} refresh={refresh} />}
+            {!isFixed && (
+              <Action
+                label="Add partitions"
+                question="Later records of a key may go to another partition. Partitions cannot be removed."
+                fields={[
+                  { name: 'partitions', label: 'Total partitions', type: 'number', value: String(partitions.length) },
+                ]}
+                run={(entered) => admin.setPartitions(name, Number(entered.partitions)).then(refresh)}
+              />
+            )}
             <Action
-              label="Enable streams"
-              isDestructive
-              question="The records of each key become a stream. This cannot be undone."
-              run={() => admin.enableStreams(name).then(refresh)}
+              label="Add replicas"
+              fields={[{ name: 'replicas', label: 'Replicas per partition', type: 'number', value: String(replicas) }]}
+              run={(entered) => admin.setReplicas(name, Number(entered.replicas)).then(refresh)}
             />
-          )}
-          <Action
-            label="Delete topic"
-            question={<TopicDeletion admin={admin} name={name} />}
-            typed={name}
-            run={async () => {
-              await admin.deleteTopic(name);
-              goTo(['topics']);
-            }}
+            {!isFixed && (
+              <Action
+                label="Enable streams"
+                isDestructive
+                question="The records of each key become a stream. This cannot be undone."
+                run={() => admin.enableStreams(name).then(refresh)}
+              />
+            )}
+            <Action
+              label="Delete topic"
+              question={<TopicDeletion admin={admin} name={name} />}
+              typed={name}
+              run={async () => {
+                await admin.deleteTopic(name);
+                goTo(['topics']);
+              }}
+            />
+          </p>
+        ) : (
+          <p class="quiet">Changing settings requires the “manage” permission on this topic.</p>
+        )}
+      </section>
+      {topic.kafka && (
+        <section class="settings">
+          <h2>Set by Kafka’s clients</h2>
+          <Table
+            label="Kafka’s settings"
+            rows={declarationsOf(topic)}
+            empty="They have kept the defaults."
+            columns={[
+              { title: 'Setting', cell: (row) => row.name },
+              { title: 'Value', cell: (row) => row.text },
+              { title: 'Effect', cell: (row) => (row.hasEffect ? 'applies' : 'none, only stored') },
+            ]}
           />
-        </p>
-      ) : (
-        <p class="quiet">Changing settings requires the “manage” permission on this topic.</p>
+        </section>
       )}
-    </section>
+    </>
   );
+}
+
+function compactionFacts({ compaction, compactionOptions }: TopicInfo): readonly (readonly [string, string])[] {
+  if (compaction == null) return [['Compaction', 'off']];
+  const { keepsEmpty, minLagMs, maxLagMs } = compactionOptions ?? {};
+  return [
+    ['Compaction', 'on'],
+    ['A key is deleted by', keepsEmpty === true ? 'a null value' : 'a null or empty value'],
+    ['Tombstone retention', duration(compaction.tombstoneRetentionMs)],
+    ['Minimum compaction lag', minLagMs == null ? 'none' : duration(minLagMs)],
+    ['Maximum compaction lag', maxLagMs == null ? 'the node’s default' : duration(maxLagMs)],
+  ];
+}
+
+const COMPACTION_FIELDS = [
+  ['tombstoneRetentionMs', 'Tombstone retention in hours'],
+  ['minLagMs', 'Minimum compaction lag in hours'],
+  ['maxLagMs', 'Maximum compaction lag in hours'],
+] as const;
+
+type CompactionProps = Pick<Session['client'], 'admin'> & Pick<SettingsProps, 'topic' | 'refresh'>;
+
+function ChangeCompaction({ admin, topic, refresh }: CompactionProps): JSX.Element {
+  const settings = { ...topic.compaction, ...topic.compactionOptions };
+  const fields = COMPACTION_FIELDS.map(
+    ([name, label]) => ({ name, label, type: 'number', value: part(settings[name], HOUR_MS) }) as const,
+  );
+  const run = async (entered: Entered): Promise<void> => {
+    // Only the edited fields are sent, because someone else may have changed the others meanwhile.
+    const changes = fields
+      .filter(({ name, value }) => entered[name] !== value)
+      .map(({ name }) => [name, entered[name] ? Math.round(Number(entered[name]) * HOUR_MS) : null]);
+    await admin.setCompaction(topic.name, Object.fromEntries(changes));
+    refresh();
+  };
+  const hint = 'An empty field means the default.';
+  if (topic.compaction != null) return <Action label="Change compaction" question={hint} fields={fields} run={run} />;
+  const retention = kept(topic);
+  const warning =
+    retention === 'unlimited'
+      ? ''
+      : `The retention (${retention}) also deletes the latest record of a key, unless you remove that limit.`;
+  return (
+    <Action
+      label="Enable compaction"
+      question={`This deletes all but the latest record of each key, and new records need a key. It cannot be undone. ${warning} ${hint}`}
+      fields={fields}
+      typed={topic.name}
+      run={run}
+    />
+  );
+}
+
+/** Formats a setting in a unit for an input field, which is empty if the setting is absent. */
+function part(value: number | null | undefined, unit: number): string {
+  return value == null ? '' : String(value / unit);
 }
 
 function TopicDeletion({ admin, name }: Pick<Session['client'], 'admin'> & { name: string }): JSX.Element {

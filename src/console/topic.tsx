@@ -1,4 +1,4 @@
-/** The page of one topic: records, partitions, streams, queues, delayed records and settings. */
+/** The page of one topic: records, partitions, groups, streams, queues, delayed records and settings. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { describeFollowers } from '../base/replica-text.ts';
@@ -11,11 +11,12 @@ import { useReplicaLag } from './replica-lag.ts';
 import { may, mayOnStream } from './rights.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
+import { TopicGroups } from './topic-groups.tsx';
 import { TopicSettings } from './topic-settings.tsx';
 import { Action, Alert, Heading, Table, Tabs, Time } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
-const PARTS = ['records', 'partitions', 'streams', 'queues', 'later', 'settings'] as const;
+const PARTS = ['records', 'partitions', 'groups', 'streams', 'queues', 'later', 'settings'] as const;
 
 interface PartProps extends Session {
   readonly topic: TopicInfo;
@@ -59,6 +60,7 @@ export function Topic({ name, ...now }: Session & { name: string }): JSX.Element
 function Part({ part, ...props }: PartProps & { part: (typeof PARTS)[number] }): JSX.Element {
   if (part === 'records') return <Records {...props} />;
   if (part === 'partitions') return <Partitions {...props} />;
+  if (part === 'groups') return <TopicGroups {...props} />;
   if (part === 'streams') return <Streams {...props} />;
   if (part === 'queues') return <Queues {...props} />;
   if (part === 'later') return <Later {...props} />;

@@ -1,12 +1,13 @@
 /** The Topics screen: all topics on which the caller has a permission. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { count, hasAllOffsets, kept, recordsIn } from './format.ts';
-import { useList } from './polled.ts';
+import type { TopicInfo } from '../client/browser.ts';
+import { count, hasAllOffsets, kept, recordsIn, size } from './format.ts';
+import { useDetails, useList } from './polled.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
 import { Topic } from './topic.tsx';
-import { Action, Alert, Heading, hasText, NameFilter, Table } from './ui.tsx';
+import { Action, Alert, type Column, Heading, hasText, NameFilter, Table } from './ui.tsx';
 
 export function Topics(now: Session): JSX.Element {
   const [, name] = route.value.path;
@@ -17,6 +18,24 @@ function List({ client, caller }: Session): JSX.Element {
   const [text, setText] = useState('');
   const { value, problem, refresh } = useList((signal) => client.admin.listTopics({ signal }), [client]);
   const rows = value?.filter(({ name }) => hasText(name, text));
+  // The list has no sizes, and only the offsets of one node's replicas.
+  const details = useDetails(
+    value?.map(({ name }) => name) ?? [],
+    (name, signal) => client.admin.describeTopic(name, { signal }).then(totalsOf),
+    [client],
+  );
+  const recordsOf = (topic: TopicInfo) => totalsOf(topic).records ?? details.get(topic.name)?.value?.records;
+  const bytesOf = ({ name }: TopicInfo) => details.get(name)?.value?.bytes;
+  const total = (title: string, of: typeof bytesOf, format: (value: number) => string): Column<TopicInfo> => ({
+    title,
+    cell: (topic) => {
+      const amount = of(topic);
+      if (amount !== undefined) return <span class="nowrap">{format(amount)}</span>;
+      return <span title={details.get(topic.name)?.problem}>{details.has(topic.name) ? 'unknown' : '…'}</span>;
+    },
+    sortBy: of,
+    isNumber: true,
+  });
   return (
     <>
       <Heading title="Topics">
@@ -29,14 +48,20 @@ function List({ client, caller }: Session): JSX.Element {
         rows={rows}
         empty={text === '' ? 'There are no topics yet.' : 'No topic matches the filter.'}
         columns={[
-          { title: 'Topic', cell: ({ name }) => <a href={linkTo(['topics', name])}>{name}</a> },
-          { title: 'Partitions', cell: ({ partitions }) => partitions.length, isNumber: true },
-          { title: 'Replicas', cell: ({ partitions }) => partitions[0]?.replicas.length ?? 0, isNumber: true },
           {
-            title: 'Records',
-            cell: (topic) => (hasAllOffsets(topic) ? count(recordsIn(topic)) : '?'),
+            title: 'Topic',
+            cell: ({ name }) => <a href={linkTo(['topics', name])}>{name}</a>,
+            sortBy: ({ name }) => name.toLowerCase(),
+          },
+          {
+            title: 'Partitions',
+            cell: ({ partitions }) => partitions.length,
+            sortBy: ({ partitions }) => partitions.length,
             isNumber: true,
           },
+          { title: 'Replicas', cell: ({ partitions }) => partitions[0]?.replicas.length ?? 0, isNumber: true },
+          total('Records', recordsOf, count),
+          total('Size', bytesOf, size),
           { title: 'Retention', cell: kept },
           {
             title: 'State',
@@ -47,6 +72,15 @@ function List({ client, caller }: Session): JSX.Element {
       />
     </>
   );
+}
+
+/** The records and bytes of one replica of each partition. A total is undefined if it would miss a partition. */
+function totalsOf(topic: TopicInfo): { readonly records: number | undefined; readonly bytes: number | undefined } {
+  const sizes = topic.partitions.flatMap(({ storedBytes }) => storedBytes ?? []);
+  return {
+    records: hasAllOffsets(topic) ? recordsIn(topic) : undefined,
+    bytes: sizes.length === topic.partitions.length ? sizes.reduce((sum, bytes) => sum + bytes, 0) : undefined,
+  };
 }
 
 function Create({ client, refresh }: Pick<Session, 'client'> & { refresh: () => void }): JSX.Element {

@@ -30,11 +30,17 @@ export function hasText(name: string, text: string): boolean {
 }
 
 /** Shows an error, such as why data is missing or stale. */
-export function Alert({ text }: { text: string | undefined }): JSX.Element | null {
+export function Alert({
+  text,
+  children,
+}: {
+  text: string | undefined;
+  children?: ComponentChildren;
+}): JSX.Element | null {
   return text === undefined ? null : (
     <p class="alert" role="alert">
       <span aria-hidden="true">▲ </span>
-      {text}
+      {text} {children}
     </p>
   );
 }
@@ -62,6 +68,52 @@ export interface Column<Row> {
   readonly title: string;
   readonly cell: (row: Row) => ComponentChildren;
   readonly isNumber?: boolean;
+  /** The value by which the user can sort the rows. Undefined if it is unknown. */
+  readonly sortBy?: (row: Row) => number | string | undefined;
+}
+
+interface Order {
+  /** The title of the column. */
+  readonly title: string;
+  readonly isDescending: boolean;
+}
+
+/** Sorts rows by a column. Unknown values come last in both directions. */
+function sorted<Row>(rows: readonly Row[], columns: readonly Column<Row>[], order: Order | undefined): readonly Row[] {
+  const sortBy = columns.find(({ title }) => title === order?.title)?.sortBy;
+  if (sortBy === undefined) return rows;
+  const sign = order?.isDescending ? -1 : 1;
+  return rows
+    .map((row) => ({ row, value: sortBy(row) }))
+    .sort(({ value: a }, { value: b }) => {
+      if (a === undefined || b === undefined) return Number(a === undefined) - Number(b === undefined);
+      return a === b ? 0 : a < b ? -sign : sign;
+    })
+    .map(({ row }) => row);
+}
+
+interface HeaderProps<Row> {
+  readonly column: Column<Row>;
+  readonly order: Order | undefined;
+  readonly onOrder: (order: Order) => void;
+}
+
+/** The header of a column. The first click sorts numbers with the highest first, and text alphabetically. */
+function Header<Row>({ column: { title, isNumber = false, sortBy }, order, onOrder }: HeaderProps<Row>): JSX.Element {
+  const own = order?.title === title ? order : undefined;
+  const direction = own && (own.isDescending ? 'descending' : 'ascending');
+  const sort = (): void => onOrder({ title, isDescending: own ? !own.isDescending : isNumber });
+  return (
+    <th scope="col" class={isNumber ? 'number' : ''} aria-sort={direction}>
+      {sortBy === undefined ? (
+        title
+      ) : (
+        <button type="button" class="plain" onClick={sort}>
+          {title} <span aria-hidden="true">{own ? (own.isDescending ? '↓' : '↑') : '↕'}</span>
+        </button>
+      )}
+    </th>
+  );
 }
 
 const ROWS_AT_ONCE = 100;
@@ -82,6 +134,7 @@ export function Table<Row>({
   more?: (() => void) | undefined;
 }): JSX.Element {
   const [shown, setShown] = useState(ROWS_AT_ONCE);
+  const [order, setOrder] = useState<Order>();
   if (rows === undefined) return <p class="quiet loading">Loading…</p>;
   if (rows.length === 0 && more === undefined) return <p class="quiet">{empty}</p>;
   return (
@@ -90,23 +143,23 @@ export function Table<Row>({
         <table class="list">
           <thead>
             <tr>
-              {columns.map(({ title, isNumber }) => (
-                <th key={title} scope="col" class={isNumber ? 'number' : ''}>
-                  {title}
-                </th>
+              {columns.map((column) => (
+                <Header key={column.title} column={column} order={order} onOrder={setOrder} />
               ))}
             </tr>
           </thead>
           <tbody>
-            {rows.slice(0, shown).map((row, at) => (
-              <tr key={at}>
-                {columns.map(({ title, cell, isNumber }) => (
-                  <td key={title} class={isNumber ? 'number' : ''} data-title={title}>
-                    {cell(row)}
-                  </td>
-                ))}
-              </tr>
-            ))}
+            {sorted(rows, columns, order)
+              .slice(0, shown)
+              .map((row, at) => (
+                <tr key={at}>
+                  {columns.map(({ title, cell, isNumber }) => (
+                    <td key={title} class={isNumber ? 'number' : ''} data-title={title}>
+                      {cell(row)}
+                    </td>
+                  ))}
+                </tr>
+              ))}
           </tbody>
         </table>
       </section>

@@ -37,8 +37,8 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     // The pictures in the manual must not show the name of this machine.
     client = createClient({ ...nodePlatform, processName: 'app-1:4021' }, cluster.urls);
     closers.push(() => client.close());
-    await fill(client);
     if (forDocs) await work(client);
+    await fill(client);
   }, 400_000);
 
   afterAll(async () => {
@@ -56,6 +56,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.emulateMedia({ colorScheme: 'light' });
     await page.evaluate(`location.hash = ${JSON.stringify(`/${path}`)}`);
     await page.locator('main').getByText(ready, { exact: true }).first().waitFor();
+    await page.getByRole('cell', { name: '…', exact: true }).first().waitFor({ state: 'detached' });
     await expectUsable(page);
     // The picture appears in docs/console.md.
     if (name !== undefined && forDocs) {
@@ -76,11 +77,12 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     const screens: readonly (readonly [path: string, ready: string, picture?: string])[] = [
       ['', 'orders', 'overview'],
       ['topics', 'orders', 'topics'],
-      ['topics/orders/records', 'Record 199', 'records'],
+      ['topics/orders/records', 'Record 199'],
       ['topics/orders/records?filter=K-7', 'Record 190'],
       ['topics/orders/partitions', 'n1, n2, n3'],
+      ['topics/orders/groups', 'billing'],
       ['topics/chats/streams', MARKUP],
-      ['topics/orders/settings', 'Delete topic', 'settings'],
+      ['topics/orders/settings', 'Delete topic'],
       ['groups', 'billing'],
       ['groups/billing', 'Delete group', 'group'],
       ['queues', 'send'],
@@ -352,14 +354,26 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.getByText('All 3 nodes are up').waitFor();
     const { partitions } = await client.admin.createTopic({ name: 'single', partitions: 6, replicas: 1 });
     const lost = partitions.filter(({ replicas }) => replicas[0] === 'n3').map(({ partition }) => partition);
+    await client.admin.createTopic({ name: 'double', partitions: 6, replicas: 2 });
     await cluster.stopNode('n3');
     await page.getByText('Node n3 is down.').waitFor();
     await expectUsable(page);
+    await page.evaluate(`location.hash = '/topics'`);
+    await page.getByRole('row', { name: /^single .* unknown unknown/ }).waitFor();
+    // The newest records come from the other partitions.
+    const alive = partitions.find(({ partition }) => !lost.includes(partition))!.partition;
+    await client.topic('single', utf8).append({ value: 'x', partition: alive });
+    await page.getByRole('link', { name: 'single' }).click();
+    await page.getByText(new RegExp(`The list lacks records of partitions? ${lost.join(', ')}\\.`)).waitFor();
+    await page.getByRole('button', { name: `${alive}/0` }).waitFor();
+    await expectUsable(page);
+    await page.evaluate(`location.hash = '/topics/double'`);
+    await page.getByText(/There is no leader for partitions? \d/).waitFor();
     // A search names the partitions that it cannot read, and can be stopped.
     await page.evaluate(`location.hash = '/topics/single/records?partition=all&from=earliest'`);
     await page.getByText(new RegExp(`Waiting for partitions? ${lost.join(', ')}\\.`)).waitFor();
     await page.getByRole('button', { name: 'Stop' }).click();
-    await page.getByText('Stopped after 0 of about 0 records').waitFor();
+    await page.getByText('Stopped after 1 of about 1 record').waitFor();
     await page.evaluate(`location.hash = '/'`);
     await overview.expectSafe();
     await cluster.stopNode('n1');
@@ -378,6 +392,8 @@ const ONE_RIGHT = {
     screens: {
       'topics/orders': 'Record 199',
       'topics/orders/settings': 'requires the “manage” permission',
+      'topics/orders/groups': 'you see only your own groups',
+      topics: 'kB',
       'groups/billing': 'needs the permission `names`',
       queues: 'This list requires the “monitor” permission',
       'queues/mail/send': 'There is no topic "mail".',
@@ -399,6 +415,7 @@ const ONE_RIGHT = {
       '': 'Needs attention',
       'queues/mail/send/JOB': 'needs the permission `work`',
       'groups/billing': '180 records behind',
+      'topics/orders/groups': 'The failures of consumers require the “read” permission',
       schedules: 'report',
       nodes: 'Memory',
     },
@@ -412,7 +429,7 @@ const ONE_RIGHT = {
 /** Puts markup into every field that an untrusted client controls. */
 async function fill(client: Client): Promise<void> {
   const { admin } = client;
-  await admin.createTopic({ name: 'orders', partitions: 3 });
+  await admin.ensureTopic({ name: 'orders', partitions: 3 });
   await admin.createTopic({ name: 'chats', streams: true });
   const producer = client.topic('orders', utf8).producer();
   const statuses = ['paid', 'failed', 'sent'];
@@ -477,6 +494,7 @@ async function createRefund(client: Client): Promise<string> {
 
 /** Produces three minutes of a shop's traffic. */
 async function work(client: Client): Promise<void> {
+  await client.admin.createTopic({ name: 'orders', partitions: 3 });
   const producer = client.topic('orders', utf8).producer();
   const endMs = performance.now() + 180_000;
   for (let turn = 0; performance.now() < endMs; turn++) {

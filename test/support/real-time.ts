@@ -42,6 +42,7 @@ const REAL_TIME: readonly string[] = [
   // Browsers
   'test/e2e/browser.test.ts',
   'test/e2e/console-balance.long.test.ts',
+  'test/e2e/console-log.long.test.ts',
   'test/e2e/console-on-call.long.test.ts',
   'test/e2e/console.long.test.ts',
   'test/e2e/console.test.ts',
