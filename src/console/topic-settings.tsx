@@ -98,7 +98,7 @@ export function TopicSettings({ client: { admin }, caller, topic, refresh }: Set
               <Action
                 label="Enable streams"
                 isDestructive
-                question="The records of each key become a stream. This cannot be undone."
+                question="The records of each key become a stream, and the topic refuses every commit of an exactlyOnce consumer. This cannot be undone."
                 run={() => admin.enableStreams(name).then(refresh)}
               />
             )}
