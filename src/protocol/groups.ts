@@ -45,6 +45,8 @@ export interface Assignment {
   readonly partitions: readonly AssignedPartition[];
   /** The partitions that the consumer gets once their owners have released them. Absent: none. */
   readonly awaited?: readonly { readonly topic: string; readonly partition: number }[] | undefined;
+  /** The topics of the request's `awaitsSave` in which the group has saved a position. Absent: none. */
+  readonly saved?: readonly string[] | undefined;
 }
 
 /** Why a consumer does not advance in a partition. The consumer has chosen the strings, so show them only as text. */

@@ -19,6 +19,15 @@ export async function withNewFields<Added extends object, Result>(
   }
 }
 
+/** Like withNewFields(), for fields of different releases: it omits only those that the node refuses. */
+export function withEachNewField<Result>(added: object, send: (added: object) => Promise<Result>): Promise<Result> {
+  const [first, ...others] = Object.entries(added).filter(([, value]) => value !== undefined);
+  if (first === undefined) return send({});
+  return withNewFields(Object.fromEntries([first]), (one) =>
+    withEachNewField(Object.fromEntries(others), (rest) => send({ ...one, ...rest })),
+  );
+}
+
 /** Turns an older node's refusal of one of these fields into UNSUPPORTED. For fields that cannot be left out. */
 export async function requiringNewFields<Result>(names: readonly string[], request: Promise<Result>): Promise<Result> {
   try {

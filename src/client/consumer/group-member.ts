@@ -17,7 +17,7 @@ import {
 } from '../../protocol/index.ts';
 import { Changes } from '../changes.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
-import { withNewFields } from '../connection/new-fields.ts';
+import { withEachNewField } from '../connection/new-fields.ts';
 import { asLogError } from '../connection/requests.ts';
 import { memberName, REQUESTS_PER_SESSION, Session } from '../session.ts';
 import { MemberTopics, type Seat } from './member-topics.ts';
@@ -303,6 +303,7 @@ export class GroupMember {
     for (const topic of topics) this.#held.add(topic);
     const fields = { group, consumer: this.id, topics, instance, startedAtMs };
     const draining = seats.filter((seat) => seat.isDraining()).map(({ topic }) => topic);
+    const awaitsSave = seats.filter((seat) => seat.awaitsSave()).map(({ topic }) => topic);
     const failures = seats.flatMap((seat) => seat.failures()).slice(0, GROUP_FAILURES_MAX);
     const send = (added: object): Promise<Assignment> =>
       this.#host.requests.run(
@@ -310,13 +311,11 @@ export class GroupMember {
         { ...fields, ...added, seen, released, sessionMs, revokeMs, waitMs },
         { signal, timeoutMs, urgency: 'background' },
       );
-    // Each of these fields came with another release.
-    const assignment = await withNewFields(failures.length > 0 ? { failures } : {}, (failing) =>
-      withNewFields({ process: this.#host.platform.processName }, (named) =>
-        withNewFields(draining.length > 0 ? { draining } : {}, (drains) =>
-          withNewFields({ startedAgoMs }, (aged) => send({ ...failing, ...named, ...drains, ...aged })),
-        ),
-      ),
+    const ifAny = <T>(list: readonly T[]): readonly T[] | undefined => (list.length > 0 ? list : undefined);
+    const lists = { failures: ifAny(failures), awaitsSave: ifAny(awaitsSave), draining: ifAny(draining) };
+    const assignment = await withEachNewField(
+      { ...lists, process: this.#host.platform.processName, startedAgoMs },
+      send,
     );
     if (this.#isOver) return;
     this.#waitingSinceMs = undefined;
@@ -339,7 +338,7 @@ export class GroupMember {
   }
 
   /** @param seats The subscriptions at the time of the request. A later one might get an outdated position. */
-  #distribute({ seen, partitions, awaited = [] }: Assignment, seats: readonly Seat[]): void {
+  #distribute({ seen, partitions, awaited = [], saved = [] }: Assignment, seats: readonly Seat[]): void {
     const granted = new Set(partitions.map(keyOf));
     this.#released = this.#released.filter((row) => granted.has(keyOf(row)));
     const released = new Set(this.#released.map(keyOf));
@@ -354,6 +353,7 @@ export class GroupMember {
     for (const seat of seats) {
       if (!this.#topics.has(seat)) continue;
       if (seen > 0) this.#joining.delete(seat);
+      if (saved.includes(seat.topic)) seat.onGroupSaved();
       const own = awaited.filter(({ topic }) => topic === seat.topic).map(({ partition }) => partition);
       seat.onAssignment(rowsByTopic.get(seat.topic) ?? [], seen > 0 ? own : undefined);
     }

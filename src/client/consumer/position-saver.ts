@@ -55,13 +55,21 @@ export class PositionSaver {
   #timer: TimerHandle | undefined;
   /** The monotonic time since which saves have been failing. */
   #failingSinceMs: number | undefined;
-  /** Whether the application has called save(). A group that never saves gets no positions. */
-  #hasSavedByHand = false;
+  /** Whether this consumer or another one has saved. A group that never saves gets no positions. */
+  #hasGroupSaved = false;
   #isStopped = false;
 
   constructor(parts: PositionSaverParts) {
     this.#parts = parts;
     this.#saveLater();
+  }
+
+  get awaitsSave(): boolean {
+    return this.#parts.saveMs === false && !this.#hasGroupSaved;
+  }
+
+  onGroupSaved(): void {
+    this.#hasGroupSaved = true;
   }
 
   stop(): void {
@@ -76,7 +84,7 @@ export class PositionSaver {
    */
   save(chosen?: ReadonlyMap<number, number>): Promise<void> {
     this.#expectOwned(chosen);
-    this.#hasSavedByHand = true;
+    this.onGroupSaved();
     return this.#saves.run(() => this.#save(chosen));
   }
 
@@ -138,7 +146,7 @@ export class PositionSaver {
 
   #impliedBy(of: Savable): number | undefined {
     if (of.saved !== undefined) return of.pastHidden;
-    return this.#hasSavedByHand ? of.start : undefined;
+    return this.#hasGroupSaved ? of.start : undefined;
   }
 
   #saveLater(): void {

@@ -27,6 +27,8 @@ test('a consumer sets again when its group expires, once the group may have expi
     expiresAfterMs: 60_000,
     isDraining: () => false,
     failures: () => [],
+    awaitsSave: () => false,
+    onGroupSaved: () => undefined,
     onAssignment: () => undefined,
     onSessionLost: () => void events.push('lost'),
     onFailure: (error: LogError) => void events.push(error.code),

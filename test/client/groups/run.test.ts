@@ -67,6 +67,30 @@ test('ensureTopic() warns once of another number of partitions', async () => {
   expect(write.mock.calls.map(([line]) => line)).toEqual([expect.stringMatching(/2, not 3\. .* addPartitions: true/)]);
 });
 
+test.each([
+  { when: 'before it joins', isEarly: true, count: 3 },
+  { when: 'while it runs', isEarly: false, count: 0 },
+])('a consumer that never saves stores its starts if another has saved $when', async ({ isEarly, count }) => {
+  const options = { saveMs: false, from: 'latest' } as const;
+  const { admin, subscription, saved } = await setUp([count, count], options);
+  if (isEarly) {
+    await subscription.started();
+    await subscription.drain();
+    await admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: count }]);
+  }
+  const quiet = broker
+    .client()
+    .topic('orders')
+    .subscribe({ group: 'billing', ...options });
+  await sleep(2_500);
+  if (!isEarly) {
+    expect([await saved(), quiet.partitions.length]).toEqual([[undefined, undefined], 1]);
+    await subscription.save();
+    await sleep(1_500);
+  }
+  expect(await saved()).toEqual([count, count]);
+});
+
 describe('a batch that fails', () => {
   test('comes again from the position that its handler has saved', async () => {
     const { subscription, failures, saved } = await setUp([5]);

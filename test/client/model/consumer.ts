@@ -267,6 +267,7 @@ export class Consumer implements Owner {
     const started = owned.filter(({ track }) => track.hasStarted);
     for (const { track, position } of before) group.mayHaveSaved(track.partition, position);
     this.saves.called++;
+    group.hasSaveBegun = true;
     try {
       await this.#subscription.save(only && { [only.track.partition]: next! });
     } catch (error) {
@@ -274,6 +275,7 @@ export class Consumer implements Owner {
       return;
     }
     this.saves.resolved++;
+    if (next) group.firstSaveMs = Math.min(group.firstSaveMs, performance.now());
     for (const { each, track, position } of before) {
       if (group.owners.get(track.partition) !== each) continue;
       const isExact = only !== undefined || (started.includes(each) && each.track === track && !this.#isConcurrent);

@@ -5,6 +5,8 @@ import { exactly, hull, isWithin, type Range, type Rules, Track } from './track.
 import type { World } from './world.ts';
 
 export const GROUP = 'billing';
+/** Within this time, all consumers learn that one of them has saved. */
+const TOLD_MS = 300;
 
 export interface Saved extends Range {
   /** False if the group may have no position. */
@@ -78,6 +80,10 @@ export class GroupModel {
   readonly from: StartAt;
   readonly owners: Map<number, Ownership> = new Map();
   readonly saved: Map<number, Saved> = new Map();
+  /** Whether a consumer has begun to save. */
+  hasSaveBegun = false;
+  /** When a save() first stored a position beyond 0. */
+  firstSaveMs: number = Number.POSITIVE_INFINITY;
   readonly #world: World;
 
   constructor(world: World) {
@@ -123,8 +129,9 @@ export class GroupModel {
       return isFinal ? { ...ownership.position, isCertain: true } : ownership.savedAutomatically(saved);
     }
     if (called > resolved) saved = { ...hull(saved, ownership.positions), isCertain: saved?.isCertain === true };
-    if (called > 0 && saved?.isCertain !== true) {
-      saved = { ...hull(saved, ownership.starts), isCertain: isFinal && resolved > 0 };
+    if (this.hasSaveBegun && saved?.isCertain !== true) {
+      const knowsOfSave = resolved > 0 || performance.now() - this.firstSaveMs > TOLD_MS;
+      saved = { ...hull(saved, ownership.starts), isCertain: isFinal && knowsOfSave };
     }
     // The client itself saves past markers.
     return saved && { ...saved, high: track.firstShown(saved.high) };

@@ -110,3 +110,10 @@ test('a list that asks the coordinators twice names a missing one once', async (
   }));
   expect((await billing.run('listTransactions', {})).missing).toHaveLength(1);
 });
+
+test('a commit with too many records or topics is TOO_LARGE, so that its sender divides it', async () => {
+  const batch = { group: 'billing', consumer: 'c1', topic: 'orders', partition: 0, grant: 1, from: 0, next: 1 };
+  for (const list of [{ records: Array(4_097).fill(BOTH[0]) }, { outputs: Array(4_097).fill('invoices') }]) {
+    await expect(billing.run('commitBatch', { ...batch, ...list })).rejects.toMatchObject({ code: 'TOO_LARGE' });
+  }
+});

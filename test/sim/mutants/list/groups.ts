@@ -91,7 +91,7 @@ export const TESTED_GROUP_MUTANTS: readonly TestedMutant[] = [
     id: 'start-not-saved',
     mistake: 'A consumer that saves by hand does not store where its other partitions began.',
     test: MODEL,
-    edits: [{ file: 'src/client/consumer/position-saver.ts', from: 'this.#hasSavedByHand = true;', to: '' }],
+    edits: [{ file: 'src/client/consumer/position-saver.ts', from: 'this.#hasGroupSaved = true;', to: '' }],
   },
   {
     id: 'unsaved-record-taken-for-hidden',
