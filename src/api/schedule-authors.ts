@@ -38,10 +38,11 @@ export class ScheduleAuthors implements Authors {
     return this.#context.authenticator.isRevoked(author);
   }
 
-  async append(author: Author, request: AppendRequest): Promise<void> {
+  async append(author: Author, request: AppendRequest): Promise<unknown> {
     const guard = new Guard(this.#context, this.#operations, this.#context.authenticator.principalOf(author));
-    const { isDuplicate, recordCount } = await guard.append(request);
+    const result = await guard.append(request);
     // The guard has counted the record for its topic.
-    if (!isDuplicate) countForNode(this.#context.metrics, recordCount, request.batch.byteLength);
+    if (!result.isDuplicate) countForNode(this.#context.metrics, result.recordCount, request.batch.byteLength);
+    return result;
   }
 }
