@@ -331,8 +331,8 @@ export class RemoteReader implements Reader {
   }
 
   stamp(): ReadStamp {
-    const { level, node, appliedOffset, term, lineage } = this.#last;
-    return { level, node, appliedOffset, term, lineage };
+    const { level, node, appliedOffset, term, lineage, removedBefore, removedAgoMs } = this.#last;
+    return { level, node, appliedOffset, term, lineage, removedBefore, removedAgoMs };
   }
 
   async next(bytesMax: number, onWaiting?: () => void, reserve?: Reserve): Promise<ReadResult> {

@@ -101,6 +101,9 @@ export interface CallTypes {
     readonly isDamaged: boolean;
     /** The replica is compacted below this offset. */
     readonly cleanOffset: number;
+    /** See RemovedTombstones. */
+    readonly removedBefore?: number | undefined;
+    readonly removedAgoMs?: number | undefined;
     /** The offset from which stream markers count, if an entry of the replica's log enabled streams. */
     readonly streamsFrom?: number | undefined;
     /** Plain size of the replica, and its size on disk. Absent before 0.4.0. */
@@ -162,6 +165,8 @@ export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
     tail: isCount,
     isDamaged: isFlag,
     cleanOffset: isCount,
+    removedBefore: optional(isCount),
+    removedAgoMs: optional(isCount),
     streamsFrom: optional(isCount),
     storedBytes: optional(isCount),
     diskBytes: optional(isCount),

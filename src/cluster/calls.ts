@@ -73,6 +73,8 @@ const ROWS = {
       appliedOffset: 'count',
       term: 'count',
       lineage: 'text?', // only for a topic with timelines; not before 0.7.0
+      removedBefore: 'count?', // see RemovedTombstones; not before 0.10.0
+      removedAgoMs: 'count?',
     },
     isRepeatable: true,
     isAbandonedOnDrain: true,

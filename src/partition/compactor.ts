@@ -30,6 +30,7 @@ import {
   type SegmentInfo,
   StorageError,
 } from '../../storage/index.ts';
+import type { Clock } from '../base/env.ts';
 import { deletesKey } from '../protocol/empty-values.ts';
 import { type CompactionOptions, hasPlainRecords, type KeyedRecord, LogError, visitKeys } from '../protocol/index.ts';
 import { thinBatch } from '../protocol/thin-batch.ts';
@@ -44,6 +45,7 @@ import {
 } from './state/clean-point.ts';
 import type { KeyMap } from './state/key-map.ts';
 import type { PartitionState } from './state/partition-state.ts';
+import { Removals } from './state/removals.ts';
 import type { TailCache } from './state/tail-cache.ts';
 import { type CompactionOutcome, type PassRun, type SealedSegment, thinSegments } from './thinning.ts';
 
@@ -83,6 +85,7 @@ interface Pass extends CleanPoint {
   /** The value of #clean when the pass began. */
   readonly known: CleanPoint;
   readonly expiry: Expiry;
+  readonly removals: Removals;
   opaqueBatches: number;
   /** The last entry that was counted in `opaqueBatches`. Some entries are read twice, and must count once. */
   opaqueIndex: LogIndex;
@@ -90,6 +93,7 @@ interface Pass extends CleanPoint {
 }
 
 export class Compactor {
+  readonly removals: Removals;
   readonly #log: Log;
   readonly #state: PartitionState;
   readonly #reads: Pick<Reads, 'appliedIndex'>;
@@ -110,7 +114,9 @@ export class Compactor {
     cache: Pick<TailCache, 'dropUpTo'>,
     segmentBytes: number,
     file: Pick<CleanPointFile, 'loaded' | 'save'>,
+    clock: Pick<Clock, 'nowMs'>,
   ) {
+    this.removals = new Removals(clock, file.loaded);
     this.#log = log;
     this.#state = state;
     this.#reads = reads;
@@ -127,6 +133,7 @@ export class Compactor {
    */
   reset(): void {
     this.#clean = { ...NOTHING_CLEAN };
+    this.removals.onReplaced();
   }
 
   /** The offset up to which every replica has compacted, according to the log. */
@@ -216,7 +223,7 @@ export class Compactor {
     const clean = await this.#fillMap(sealed, run);
     const expiry = this.#expiry(run.policy, run.nowMs);
     const found = { opaqueBatches: 0, opaqueIndex: 0, firstTombstone: undefined };
-    const pass: Pass = { run, known, ...clean, expiry, ...found };
+    const pass: Pass = { run, known, ...clean, expiry, removals: this.removals, ...found };
     const thinned = await thinSegments({
       log: this.#log,
       segments: sealed.filter(({ firstIndex }) => firstIndex <= clean.index),
@@ -233,7 +240,8 @@ export class Compactor {
     this.#cache.dropUpTo(clean.index);
     const reached = { ...clean, firstTombstone: pass.firstTombstone };
     this.#clean = reached;
-    await this.#file.save({ ...reached, milestones: this.#milestones }, () => this.#clean === reached);
+    const saved = { ...reached, removal: this.removals.latest, milestones: this.#milestones };
+    await this.#file.save(saved, () => this.#clean === reached);
     const isComplete = clean.index >= last.lastIndex;
     return { kind: 'done', ...thinned, opaqueBatches: pass.opaqueBatches, isComplete };
   }
@@ -272,6 +280,7 @@ export class Compactor {
         // The gap in a copy may span more offsets than the map has room for keys.
         if (index > last || !map.hasSpaceFor(entry.payload.length === 0 ? 0 : recordCount)) return clean;
         bytes += entryBytes(entry);
+        this.removals.check(entry);
         const lastOffset = Math.max(clean.lastOffset, noteKeys(entry, map));
         clean = { index, nextOffset: baseOffset + recordCount, lastOffset };
       }
@@ -330,7 +339,11 @@ function isKept(record: KeyedRecord, appendTimeMs: number, pass: Pass): boolean 
   if (latest !== undefined && latest > offset) return false;
   if (!deletesKey(record, policy.keepsEmpty) || offset === pass.lastOffset || pass.opaqueBatches > 0) return true;
   const tombstone = { offset, appendTimeMs };
-  if (hasExpired(tombstone, pass.expiry)) return false;
+  if (hasExpired(tombstone, pass.expiry)) {
+    // The deleted value has been gone for the whole retention. Half of that is left as a margin for clocks.
+    pass.removals.note(offset + 1, pass.run.nowMs - policy.tombstoneRetentionMs / 2);
+    return false;
+  }
   pass.firstTombstone ??= tombstone;
   return true;
 }

@@ -33,6 +33,8 @@ export interface AssignedPartition extends GrantedPartition {
   readonly isLeaving: boolean;
   /** Absent: none was saved. */
   readonly position?: GroupPosition | undefined;
+  /** In a compacted topic, the time since the group began to read the partition, if the coordinator knows it. */
+  readonly beganAgoMs?: number | undefined;
 }
 
 /** Everything that a consumer owns. */

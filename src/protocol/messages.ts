@@ -150,6 +150,8 @@ export const MESSAGES = {
       appliedOffset: [8, 'u64'], // the node has applied all records below it
       term: [9, 'u64'], // current term, as known to the node
       lineage: [10, 'text?'], // names the log; a new POSITION precedes the next DATA if it or the term changes
+      removedBefore: [11, 'u64?'], // tombstones below it may be gone; a POSITION precedes each DATA with a gap below it
+      removedAgoMs: [12, 'u64?'], // a reader that began less than this long ago needs none of those tombstones
     },
   },
   unsubscribe: {

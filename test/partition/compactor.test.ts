@@ -39,6 +39,7 @@ class Bench {
   readonly close: () => Promise<void>;
   readonly entries: LogEntry[] = [];
   readonly #segmentBytes: number;
+  readonly #clock = { nowMs: () => this.nowMs };
   nowMs = 1_000_000;
 
   constructor(
@@ -50,7 +51,15 @@ class Bench {
     this.close = opened.close;
     this.state = state;
     this.#segmentBytes = segmentBytes;
-    this.compactor = new Compactor(this.log, state, state, this.cache, segmentBytes, new CleanPointFile(this.log));
+    this.compactor = new Compactor(
+      this.log,
+      state,
+      state,
+      this.cache,
+      segmentBytes,
+      new CleanPointFile(this.log),
+      this.#clock,
+    );
   }
 
   static async open(disk = new MemoryDisk(), segmentBytes = 64 * 1024): Promise<Bench> {
@@ -72,7 +81,7 @@ class Bench {
   async restart(): Promise<Compactor> {
     const file = new CleanPointFile(this.log);
     await file.load();
-    return new Compactor(this.log, this.state, this.state, this.cache, this.#segmentBytes, file);
+    return new Compactor(this.log, this.state, this.state, this.cache, this.#segmentBytes, file, this.#clock);
   }
 
   async append(...rows: readonly EntryFields[]): Promise<void> {

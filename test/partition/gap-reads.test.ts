@@ -48,7 +48,7 @@ async function compacted(gap: number) {
   for (const { header, payload } of stored) state.apply(header, payload);
   log.setCommitHint(log.lastIndex);
   await log.roll();
-  await new Compactor(log, state, state, cache, SEGMENT_BYTES, new CleanPointFile(log)).run({
+  await new Compactor(log, state, state, cache, SEGMENT_BYTES, new CleanPointFile(log), { nowMs: () => 1 }).run({
     policy: { tombstoneRetentionMs: 1 },
     map: new KeyMap(24 * 1024),
     nowMs: 1,

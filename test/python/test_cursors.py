@@ -2,11 +2,13 @@
 
 import asyncio
 import itertools
+import time
 
 import pytest
 
 from logdrive import EMPTY, NULL, NewRecord, aio
 from support.calls import create_topic, fails_with, values
+from support.cluster import Cluster
 
 READS = {
     "bounded": lambda client, topic, **options: client.read(topic, **options),
@@ -96,3 +98,30 @@ def test_copies_of_data_keep_null_and_empty_apart(client):
         records = itertools.islice(client.read(topic, follow=True, timeout_ms=10_000), 3)
         rows = [(record.key, record.data, record.is_null) for record in records]
         assert rows == [("gone", b"", True), ("blank", b"", False), ("unmarked", b"", True)]
+
+
+def test_a_reader_that_was_away_learns_that_it_has_missed_a_deletion(tmp_path, caplog):
+    with Cluster(tmp_path, flags=["--compaction-lag-ms-max", "1000"]) as cluster, cluster.client() as client:
+        topic = create_topic(client, compaction={"tombstoneRetentionMs": 1_000})
+        client.append_batch(topic, [NewRecord(1, "kept"), NewRecord(1, "gone")])
+        saved = list(client.read(topic))[-1].cursor
+        client.request("PUT", "/v1/groups/old/positions", {"positions": [{"topic": topic, "partition": 0, "next": 2}]})
+        client.append(topic, NULL, key="gone")
+        deadline = time.monotonic() + 60
+        while any(record.key == "gone" for record in client.read(topic)):
+            assert time.monotonic() < deadline
+            client.append(topic, 1, key="other")
+            time.sleep(0.3)
+
+        # The second consumer resumes below the removed tombstone, but its group began after the removal.
+        for _ in range(2):
+            with client.subscribe(topic, group="new", on_missed_deletions="error") as subscription:
+                for _record in subscription:
+                    subscription.drain()
+        with fails_with("TRIMMED"), client.subscribe(topic, group="old", on_missed_deletions="error") as subscription:
+            next(iter(subscription))
+        with fails_with("TRIMMED"):
+            list(client.read(topic, from_=saved, on_missed_deletions="error"))
+        caplog.clear()
+        assert list(client.read(topic, from_=saved))
+        assert [record.kind for record in caplog.records if hasattr(record, "kind")] == ["missed-deletions"]

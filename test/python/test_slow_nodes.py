@@ -9,7 +9,7 @@ from logdrive._addresses import Dialer
 from logdrive._blocking import BlockingRuntime, run
 from logdrive._errors import no_response
 from logdrive._jobs import Reporting
-from logdrive._readers import Limits
+from logdrive._readers import Limits, MissedDeletions
 from logdrive._runtime import Response
 
 LATENCY = 0.35
@@ -55,6 +55,7 @@ def test_a_worker_waits_for_a_node_that_is_always_slow(transport):
 
 
 def test_a_session_counts_from_the_attempt_that_renewed_it(transport):
-    member = _member.Member(transport, "t", "g", "earliest", 1_000, Limits(None, None), "error", None)
+    missed = MissedDeletions("warn")
+    member = _member.Member(transport, "t", "g", "earliest", 1_000, Limits(None, None), "error", None, missed)
     run(member._sync(0))
     assert member._session_end - transport.runtime.now == pytest.approx(1 - 0.333 - LATENCY)

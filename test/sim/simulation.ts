@@ -14,6 +14,7 @@ import { startInProcessClients } from './clients/in-process.ts';
 import { changeMembers, type Machines, machinesOf } from './clients/member-changes.ts';
 import { addPartitions, addReplicas, createTopics, OPERATIONS, operate } from './clients/operators.ts';
 import { readAnywhere, subscribe } from './clients/readers.ts';
+import { returnLate } from './clients/returning-reader.ts';
 import { appendBatches, produce } from './clients/writers.ts';
 import { DamageReports } from './damage-reports.ts';
 import { Doubts } from './doubts.ts';
@@ -364,6 +365,8 @@ class Simulation {
       this.#startClient(`f-${topic}`, (it) => subscribe(it, topic));
       this.#startClient(`v-${topic}`, (it) => readAnywhere(it, topic, 4 * paceMs));
       this.#startClient(`o-${topic}`, (it) => operate(it, topic, operations));
+      if (simTopic.compaction !== undefined && dropsTombstones(simTopic.compaction))
+        this.#startClient(`r-${topic}`, (it) => returnLate(it, topic), namedStream(this.#options.seed, `r-${topic}`));
     }
     const { features, operations: kinds } = this.#plan;
     const mayRemoveFirst = kinds.includes('remove-first');

@@ -93,3 +93,10 @@ export function lateGroup({ group, topic, records, lagMs, members }: GroupLag): 
   const text = `Group ${group} has ${countOf(members, 'member')} but ${unread}: its handler may be failing or slow.`;
   return [{ severity: 'warning', kind: 'group-late', text, topic, group }];
 }
+
+export function missedDeletions({ group, topic, mayMissDeletions }: GroupLag): readonly Problem[] {
+  if (mayMissDeletions !== true) return [];
+  const what = `Group ${group} may miss deletions in ${topic}, because compaction has removed unread tombstones`;
+  const text = `${what}: rebuild its state from the start of the topic.`;
+  return [{ severity: 'warning', kind: 'group-missed-deletions', text, topic, group }];
+}

@@ -224,7 +224,9 @@ export class Overviews {
       isDiskLow: host.diskHealth.isLow,
       topics: busiest(topics),
       protectedTopics: this.#parts.protectedTopics,
-      lags: lags.filter((lag, at) => at < ROWS_MAX || lateGroup(lag).length > 0).slice(0, 2 * ROWS_MAX),
+      lags: lags
+        .filter((lag, at) => at < ROWS_MAX || lag.mayMissDeletions || lateGroup(lag).length > 0)
+        .slice(0, 2 * ROWS_MAX),
       groupFailures: lastingFailures(features.groups.failures()).slice(0, ROWS_MAX),
       queues: mostJobs(await features.queues.uses()),
       stalledCommits: features.transactions.stalls(),

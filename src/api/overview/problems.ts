@@ -10,6 +10,7 @@ import {
   failingGroup,
   laggingNodes,
   lateGroup,
+  missedDeletions,
   stalledCommits,
   unavailableTopics,
 } from './flow-problems.ts';
@@ -187,7 +188,8 @@ function groupProblems({ reports, groupFailures }: Facts): readonly Problem[] {
   const unexplained = reports
     .flatMap(({ lags }) => lags)
     .filter((lag) => !groupFailures.some(({ group, topic }) => group === lag.group && topic === lag.topic));
-  return [...groupFailures.map(failingGroup), ...unexplained.flatMap(lateGroup)];
+  const missed = reports.flatMap(({ lags }) => lags.flatMap(missedDeletions));
+  return [...groupFailures.map(failingGroup), ...missed, ...unexplained.flatMap(lateGroup)];
 }
 
 /** The queues with the most jobs come first. */

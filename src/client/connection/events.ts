@@ -80,6 +80,17 @@ export type ClientEvent =
   /** The `check` function of an outbox gave no verdict. It is called again later. */
   | { readonly kind: 'check-failed'; readonly outbox: string; readonly error: LogError }
   /**
+   * Compaction has removed tombstones between the offsets `from` and `to` before a subscription read them. State that
+   * was built from earlier records may keep deleted keys.
+   */
+  | {
+      readonly kind: 'missed-deletions';
+      readonly topic: string;
+      readonly partition: number;
+      readonly from: number;
+      readonly to: number;
+    }
+  /**
    * Retention removed unread records of a subscription with onTrimmed 'earliest': offsets `from` to `to` were skipped.
    */
   | {

@@ -15,6 +15,7 @@
 
 import type { TimerHandle } from '../../base/env.ts';
 import { Fifo } from '../../base/fifo.ts';
+import { mayMissDeletions } from '../../base/missed-deletions.ts';
 import {
   type CursorPart,
   type DataMessage,
@@ -81,6 +82,8 @@ export type ReaderStart = WireStartAt & {
   readonly isUnchecked?: boolean;
   /** The start time of the earlier read, if no record has reached it. */
   readonly sinceMs?: number | undefined;
+  /** When the earlier read began without any state, by the client's clock, if that is known. */
+  readonly beganAtMs?: number | undefined;
 };
 
 export interface ReaderHost extends SenderHost {
@@ -93,6 +96,8 @@ export interface ReaderOptions {
   /** The reader's part of the subscription's buffer, which changes when partitions are added. */
   readonly windowBytes: () => number;
   readonly onTrimmed: 'error' | 'earliest';
+  /** All readers of a subscription share this object, so that they write one warning. */
+  readonly missedDeletions: { readonly isError: boolean; hasWarned: boolean };
   /** Where reading ends. 'tail' is the tail when the reader opens; undefined means that it never ends. */
   readonly end: ReadEnd | 'tail' | undefined;
   /** Read level of each subscribe, on any node. */
@@ -147,6 +152,8 @@ export class PartitionReader {
   #clusterId: string | undefined;
   /** The start time, until a record reaches it. A future time resolves to the tail, so earlier records may arrive. */
   #sinceMs: number | undefined;
+  /** When the reader began without any state, or was last told to rebuild it. Undefined if that is unknown. */
+  #beganAtMs: number | undefined;
   #generation = 0;
   /** The next offset to receive; undefined until a node resolved the start. */
   #received: number | undefined;
@@ -237,7 +244,13 @@ export class PartitionReader {
   /** The start position that continues from here. */
   get resumeAt(): ReaderStart {
     const start = this.#delivered === undefined ? this.#start : ({ kind: 'offset', offset: this.#delivered } as const);
-    return { ...start, seen: this.#seen, isUnchecked: this.#isUnchecked, sinceMs: this.#sinceMs };
+    return {
+      ...start,
+      seen: this.#seen,
+      isUnchecked: this.#isUnchecked,
+      sinceMs: this.#sinceMs,
+      beganAtMs: this.#beganAtMs,
+    };
   }
 
   get seen(): SeenLog | undefined {
@@ -398,7 +411,9 @@ export class PartitionReader {
     this.#state = 'stopped';
   }
 
-  #setStart({ seen, isUnchecked = false, sinceMs, ...start }: ReaderStart): void {
+  #setStart({ seen, isUnchecked = false, sinceMs, beganAtMs, ...start }: ReaderStart): void {
+    const isResumed = start.kind === 'offset' && start.offset > 0;
+    this.#beganAtMs = beganAtMs ?? (isResumed ? undefined : this.#host.platform.clock.nowMs());
     this.#start = start;
     this.#hasAsked = false;
     this.#seen = seen;
@@ -643,6 +658,7 @@ export class PartitionReader {
       this.#received = message.offset;
       this.#delivered = message.offset;
     }
+    if (!this.#checkDeletions(message)) return;
     // An old node does not report later terms.
     this.#seen = seenIn(message) ?? (this.#seen && { ...this.#seen, term: 0 });
     this.#isUnchecked = false;
@@ -652,6 +668,28 @@ export class PartitionReader {
     else this.#avoid = undefined;
     this.#backoff.reset();
     this.#onProgress(message.tail);
+  }
+
+  /** Reports the tombstones that were removed ahead of the reader. Returns false if the reader has failed. */
+  #checkDeletions(message: PositionMessage): boolean {
+    const { platform, hub } = this.#host;
+    const { offset: from, removedBefore: to = 0 } = message;
+    const nowMs = platform.clock.nowMs();
+    if (!mayMissDeletions(message, from, this.#beganAtMs === undefined ? undefined : nowMs - this.#beganAtMs))
+      return true;
+    const [{ topic, partition }, { missedDeletions }] = [this.#ref, this.#options];
+    hub.emit({ kind: 'missed-deletions', topic, partition, from, to });
+    const what =
+      `A reader of topic "${topic}" may have missed deletions, because compaction has removed tombstones of partition ` +
+      `${partition} between the offsets ${from} and ${to}. Rebuild its state from the start of the topic.`;
+    if (missedDeletions.isError) {
+      this.#fail(new LogError('TRIMMED', what, { details: this.#errorDetails() }));
+      return false;
+    }
+    if (!missedDeletions.hasWarned) platform.warn(`logdrive: ${what}`);
+    missedDeletions.hasWarned = true;
+    this.#beganAtMs = nowMs;
+    return true;
   }
 
   #onData(message: DataMessage, payload: Uint8Array): void {

@@ -7,7 +7,7 @@ import { type ReadingOptions, SUBSCRIBE_DEFAULTS } from './subscription.ts';
 const BUFFERED_BYTES_MIN = 64 * 1024;
 const BUFFERED_BYTES_MAX = 64 * 1024 * 1024;
 
-export type ReaderSettings = Pick<ReaderOptions, 'windowBytes' | 'onTrimmed' | 'hasMarkers'>;
+export type ReaderSettings = Pick<ReaderOptions, 'windowBytes' | 'onTrimmed' | 'missedDeletions' | 'hasMarkers'>;
 
 /** @param readers The number of readers that share the buffer now. @throws LogError INVALID */
 export function readerSettings(options: ReadingOptions, readers: () => number): ReaderSettings {
@@ -15,9 +15,18 @@ export function readerSettings(options: ReadingOptions, readers: () => number): 
   if (onTrimmed !== 'error' && onTrimmed !== 'earliest') {
     throw new LogError('INVALID', "onTrimmed is 'error' or 'earliest'.");
   }
+  const { onMissedDeletions = SUBSCRIBE_DEFAULTS.onMissedDeletions } = options;
+  if (onMissedDeletions !== 'warn' && onMissedDeletions !== 'error') {
+    throw new LogError('INVALID', "onMissedDeletions is 'warn' or 'error'.");
+  }
   if (typeof markers !== 'boolean') throw new LogError('INVALID', `markers is true or false, not ${shown(markers)}.`);
   const bytes = options.maxBufferedBytes ?? SUBSCRIBE_DEFAULTS.maxBufferedBytes;
   integer('maxBufferedBytes', bytes, BUFFERED_BYTES_MIN, BUFFERED_BYTES_MAX);
   const windowBytes = (): number => Math.max(BUFFERED_BYTES_MIN, Math.floor(bytes / Math.max(1, readers())));
-  return { windowBytes, onTrimmed, hasMarkers: markers };
+  return {
+    windowBytes,
+    onTrimmed,
+    missedDeletions: { isError: onMissedDeletions === 'error', hasWarned: false },
+    hasMarkers: markers,
+  };
 }

@@ -3,16 +3,19 @@
  * that is known to be committed and passes its checksums. The replica does not vote, acknowledge or lead meanwhile
  * (R19), and recovery changes only later entries.
  */
+
 import { type Log, type LogIndex, type Offset, StorageError, type Term } from '../../../storage/index.ts';
 import type { RaftStatus } from '../../raft/index.ts';
 import { Reads, type ReadsParts } from '../reads.ts';
 import { decodeControl } from '../state/control.ts';
 import type { PartitionState } from '../state/partition-state.ts';
+import { Removals } from '../state/removals.ts';
 import { CacheBudget, TailCache } from '../state/tail-cache.ts';
 
 /** What readers need of a replica: an open partition, or the readable part of a damaged log. */
 export interface Replica {
   readonly reads: Reads;
+  readonly removals: Removals;
   /** The offset at which the topic was switched to streams, if a readable entry says so. */
   readonly streamsFrom: Offset | undefined;
   /** A lower bound for that offset: the end of the applied records, unless the offset is known. */
@@ -50,7 +53,9 @@ export async function readablePart(
   const streamsFromMin = streamsFrom ?? replayedTo;
   const { nextOffset: storedTail, hardState } = log;
   const standing = { term: hardState.term, leader: undefined, role: 'follower', isFarBehind: true } as const;
-  return { reads, streamsFrom, streamsFromMin, storedTail, ...standing };
+  // Without a clock, every gap counts as a tombstone that was removed just now.
+  const removals = new Removals({ nowMs: () => 0 });
+  return { reads, removals, streamsFrom, streamsFromMin, storedTail, ...standing };
 }
 
 /** The offsets that readers see of a log that is committed up to `last`. Trims after the damage count too. */

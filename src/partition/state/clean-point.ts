@@ -4,9 +4,10 @@
  *
  *   envelope body   u53 index   u53 next offset   u53 last offset + 1   u53 term   u53 newest segment id
  *                   u8 has a tombstone   [u53 its offset   u53 its append time]
+ *                   u53 offset and u53 time of the latest removal (removals.ts)
  *                   up to the end, for each milestone: u53 offset   u53 time
  *
- * Releases before 0.10.0 ignore the milestones, and write none.
+ * Releases before 0.10.0 ignore the removal and the milestones, and write neither.
  *
  * The file must never claim more than is true, or a pass would remove a tombstone and keep an older record of its key:
  *   - It is replaced atomically, after the rewrites of its pass are durable. A crash before that leaves the older one.
@@ -31,6 +32,7 @@ import {
 } from '../../../storage/index.ts';
 import { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
+import type { Removal } from './removals.ts';
 
 /** A position up to which no key has two records. */
 export interface CleanPoint {
@@ -54,11 +56,13 @@ export interface Milestone {
 }
 
 export interface SavedPoint extends CleanPoint {
+  /** Undefined if a release before 0.10.0 wrote the file. */
+  readonly removal: Removal | undefined;
   readonly milestones: readonly Milestone[];
 }
 
 /** The number of milestones that fit into the largest body that earlier releases read. */
-export const MILESTONES_MAX = 12;
+export const MILESTONES_MAX = 11;
 
 const KIND: EnvelopeKind = { magic: 'LDCLEAN ', version: 1, bodyBytesMax: 256 };
 
@@ -124,7 +128,10 @@ export class CleanPointFile {
     await Promise.allSettled([this.#writing]);
   }
 
-  #encode({ index, nextOffset, lastOffset, firstTombstone, milestones }: SavedPoint, term: number): Uint8Array {
+  #encode(
+    { index, nextOffset, lastOffset, firstTombstone, removal, milestones }: SavedPoint,
+    term: number,
+  ): Uint8Array {
     const writer = new ByteWriter();
     for (const field of [index, nextOffset, lastOffset + 1, term, this.#log.newestSegmentId(index)]) writer.u53(field);
     writer.u8(firstTombstone === undefined ? 0 : 1);
@@ -132,7 +139,8 @@ export class CleanPointFile {
       writer.u53(firstTombstone.offset);
       writer.u53(firstTombstone.appendTimeMs);
     }
-    for (const field of milestones.flatMap(({ before, atMs }) => [before, atMs])) writer.u53(field);
+    const pairs = removal === undefined ? [] : [removal, ...milestones];
+    for (const field of pairs.flatMap(({ before, atMs }) => [before, atMs])) writer.u53(field);
     return writer.finish();
   }
 
@@ -143,8 +151,8 @@ export class CleanPointFile {
     const [term, segmentId] = [reader.u53(), reader.u53()];
     if (this.#log.termAt(point.index) !== term || this.#log.newestSegmentId(point.index) > segmentId) return undefined;
     const firstTombstone = reader.u8() === 0 ? undefined : { offset: reader.u53(), appendTimeMs: reader.u53() };
-    const milestones: Milestone[] = [];
-    while (!reader.isAtEnd) milestones.push({ before: reader.u53(), atMs: reader.u53() });
-    return { ...point, firstTombstone, milestones };
+    const pairs: Milestone[] = [];
+    while (!reader.isAtEnd) pairs.push({ before: reader.u53(), atMs: reader.u53() });
+    return { ...point, firstTombstone, removal: pairs[0], milestones: pairs.slice(1) };
   }
 }

@@ -19,7 +19,7 @@ from ._new_jobs import EncodedJob, NewJob, encode_job, encode_jobs
 from ._producers import Producers
 from ._queue_setup import QueueSetup, SetupWarnings
 from ._queues import JobRef, OnProgress
-from ._readers import Limits, Reader, Start, partition_reader
+from ._readers import Limits, MissedDeletions, OnMissedDeletions, Reader, Start, partition_reader
 from ._records import Headers, Json, Key, Record
 from ._runners import ExecutorRunner, ThreadRunner, watching_leases
 from ._schedules import ScheduleCalls
@@ -258,6 +258,7 @@ class Client(ScheduleCalls):
         stop: threading.Event | None = None,
         timeout_ms: float | None = None,
         on_undecodable: OnUndecodable = "error",
+        on_missed_deletions: OnMissedDeletions = "warn",
     ) -> Iterator[Record]:
         """Yield the records of a partition from an offset on, through the last one acknowledged when the loop begins.
 
@@ -265,10 +266,13 @@ class Client(ScheduleCalls):
         defaults to that of the cursor, or to 0.
 
         With `follow=True`, go on with new records indefinitely, and wait out outages. Setting `stop` ends the loop.
-        It raises TIMEOUT when it has waited `timeout_ms` for the next record. `on_undecodable` works as in `subscribe`.
+        It raises TIMEOUT when it has waited `timeout_ms` for the next record. For the `on_` options, see `subscribe`.
         """
         limits, screen = Limits(stop, timeout_ms), screen_for(self._topics, topic, on_undecodable)
-        return _Records(partition_reader(self._transport, topic, partition, offset, from_, follow, limits, screen))
+        missed = MissedDeletions(on_missed_deletions)
+        return _Records(
+            partition_reader(self._transport, topic, partition, offset, from_, follow, limits, screen, missed)
+        )
 
     def subscribe(
         self,
@@ -281,6 +285,7 @@ class Client(ScheduleCalls):
         timeout_ms: float | None = None,
         on_trimmed: Literal["error", "earliest"] = "error",
         on_undecodable: OnUndecodable = "error",
+        on_missed_deletions: OnMissedDeletions = "warn",
     ) -> Subscription:
         """Read a topic as a member of a consumer group, which divides the partitions and remembers its positions.
 
@@ -294,9 +299,13 @@ class Client(ScheduleCalls):
             on_trimmed: If retention has removed the group's next record, raise TRIMMED, or continue at the earliest.
             on_undecodable: What to do with a value that is not JSON. With "error", `record.value` raises INVALID.
                 "skip" omits the record, and `ParkIn(topic)` first copies it to that topic.
+            on_missed_deletions: If compaction has removed unread tombstones, log one warning, or raise TRIMMED.
         """
         limits, screen = Limits(stop, timeout_ms), screen_for(self._topics, topic, on_undecodable, group)
-        return Subscription(Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen))
+        missed = MissedDeletions(on_missed_deletions)
+        return Subscription(
+            Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen, missed)
+        )
 
     def stream(self, topic: str, name: str) -> Stream:
         """Return a stream of a topic that has streams. This sends no request."""

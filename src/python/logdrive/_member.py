@@ -17,7 +17,7 @@ from typing import Literal
 
 from ._batches import Batches, BatchSize, Page
 from ._errors import LogError, is_unknown_field, milliseconds, needing_route
-from ._readers import POLL_MS, FollowingPager, Limits, Start, try_to_pass_over
+from ._readers import POLL_MS, FollowingPager, Limits, MissedDeletions, Start, try_to_pass_over
 from ._records import Json, Record
 from ._runtime import Mailbox, Task
 from ._transport import Request, Transport, logger, route
@@ -55,6 +55,8 @@ class _Claim:
     is_abandoned: bool = False
     #: Why the commit of its batch waits. Each heartbeat reports it.
     failure: Json | None = None
+    #: When the group began to read the partition, if the coordinator knows that.
+    began_at: float | None = None
     #: A term, and positions whose preceding record has it. A saved term lets the next consumer detect a fork.
     known_term: tuple[int, range] = (0, range(0))
 
@@ -93,6 +95,7 @@ class Member:
         limits: Limits,
         on_trimmed: Literal["error", "earliest"],
         screen: Screen | None,
+        missed: MissedDeletions,
     ) -> None:
         if on_trimmed not in ("error", "earliest"):
             raise LogError("INVALID", f'on_trimmed must be "error" or "earliest", not {on_trimmed!r}.')
@@ -106,6 +109,7 @@ class Member:
         self._start = start
         self._skips_trimmed = on_trimmed == "earliest"
         self._screen = screen
+        self._missed = missed
         self._session_ms = milliseconds("session_ms", session_ms, 1_000, 3_600_000)
         #: A dead connection must be given up while another one can still renew the session.
         self._patience = self._session_ms / 4_000
@@ -303,7 +307,8 @@ class Member:
         claim.is_busy = False
 
     async def _fetch(self, claim: _Claim, topic_id: int, start: Start) -> None:
-        pager = FollowingPager(self._transport, self._topic, claim.partition, start)
+        pager = FollowingPager(self._transport, self._topic, claim.partition, start, self._missed)
+        pager.began_at = pager.began_at or claim.began_at
         if isinstance(start, int) and (term := claim.term_before(start)):
             pager.token = f"{topic_id}.{claim.partition}.{start - 1}.{term}"
         has_backlog = False
@@ -414,6 +419,8 @@ class Member:
     def _claim(self, row: Json) -> _Claim:
         saved = None if row["position"] is None else row["position"]["next"]
         claim = _Claim(row["partition"], row["grant"], self._runtime.mailbox(), position=saved, saved=saved, sent=saved)
+        if row.get("beganAgoMs") is not None:
+            claim.began_at = time.time() - row["beganAgoMs"] / 1000
         if saved and (term := row["position"].get("term")):
             claim.learn_term(saved, term)
         # If nobody has moved the position, the handled records still count. Otherwise one that stalls the process for

@@ -97,6 +97,30 @@ class Reader:
         return None
 
 
+OnMissedDeletions = Literal["warn", "error"]
+
+
+class MissedDeletions:
+    """Tells the application that compaction has removed unread tombstones. A reader or subscription warns once."""
+
+    def __init__(self, option: OnMissedDeletions) -> None:
+        if option not in ("warn", "error"):
+            raise LogError("INVALID", f'on_missed_deletions must be "warn" or "error", not {option!r}.')
+        self._is_error = option == "error"
+        self._has_warned = False
+
+    def report(self, topic: str, partition: int, before: int) -> None:
+        message = (
+            f'A reader of topic "{topic}" may have missed deletions, because compaction has removed tombstones of '
+            f"partition {partition} below offset {before}. Rebuild its state from the start of the topic."
+        )
+        if self._is_error:
+            raise LogError("TRIMMED", message, details={"topic": topic, "partition": partition})
+        if not self._has_warned:
+            self._has_warned = True
+            logger.warning("%s", message, extra={"kind": "missed-deletions", "topic": topic, "partition": partition})
+
+
 def partition_reader(
     transport: Transport,
     topic: str,
@@ -106,13 +130,14 @@ def partition_reader(
     follow: bool,
     limits: Limits,
     screen: Screen | None,
+    missed: MissedDeletions,
 ) -> Reader:
     named = [] if saved is None else partitions_of(saved)
     if saved is not None and start != "earliest":
         raise LogError("INVALID", "offset and from_ exclude each other.")
     if partition is None:
         partition = named[0] if len(named) == 1 else 0
-    pager: Pager = (FollowingPager if follow else _BoundedPager)(transport, topic, partition, start, saved)
+    pager: Pager = (FollowingPager if follow else _BoundedPager)(transport, topic, partition, start, missed, saved)
     return Reader(pager if screen is None else _ScreenedPager(pager, screen, transport, follow), limits)
 
 
@@ -183,14 +208,32 @@ class _Position:
 
 class _PartitionPager:
     def __init__(
-        self, transport: Transport, topic: str, partition: int, start: Start, saved: str | None = None
+        self,
+        transport: Transport,
+        topic: str,
+        partition: int,
+        start: Start,
+        missed: MissedDeletions,
+        saved: str | None = None,
     ) -> None:
+        is_resumed = (saved is not None and partition in partitions_of(saved)) or (isinstance(start, int) and start > 0)
+        #: When the reader began without any state, or was last told to rebuild it. None if that is unknown.
+        self.began_at = None if is_resumed else time.time()
+        self._missed = missed
         self.is_at_end = False
         self._transport = transport
         self._topic = topic
         self._partition = partition
         self._next = start
         self._position = _Position(saved, "topics", topic, "records")
+
+    def _check_deletions(self, page: Json) -> None:
+        """A page has `removedBefore` only if it begins below that offset."""
+        if "removedBefore" not in page:
+            return
+        if self.began_at is None or (time.time() - self.began_at) * 1000 > page["removedAgoMs"]:
+            self._missed.report(self._topic, self._partition, page["removedBefore"])
+            self.began_at = time.time()
 
     def records_of(self, page: Json) -> list[Record]:
         cursor = page.get("cursor")
@@ -213,6 +256,7 @@ class _BoundedPager(_PartitionPager):
         self._topic_id = self._topic_id or topic_id
         if page["tail"] < end or topic_id not in (None, self._topic_id):
             raise LogError("STALE_TOKEN", f'Topic "{self._topic}" was recreated during the read.')
+        self._check_deletions(page)
         self._next = page["nextOffset"]
         self._position.move_past(page)
         self.is_at_end = page["nextOffset"] >= end
@@ -242,6 +286,7 @@ class FollowingPager(_PartitionPager):
         """Return the page and move past it, or return None during an outage."""
         page: Json | None = await self._transport.try_send(request)
         if page:
+            self._check_deletions(page)
             self._next, self.token, self._has_begun = page["nextOffset"], page.get("token") or self.token, True
             self._position.move_past(page)
         return page

@@ -124,7 +124,7 @@ export function answerOf(
   const page = new RecordJson(isNdjson, showsNulls ? nulls : 'none', wantsNulls);
   if (!isNdjson) page.addText('{"records":[');
   const { nextOffset, token } = addRecords(page, result, partition, limit);
-  const { compacted, earliest, tail, level, node, appliedOffset, term } = result;
+  const { compacted, earliest, tail, level, node, appliedOffset, term, removedBefore = 0, removedAgoMs = 0 } = result;
   const cursor = cursorAfter(from, [{ partition, offset: nextOffset, stamp: result }]);
   const facts = {
     nextOffset,
@@ -137,6 +137,7 @@ export function answerOf(
     term,
     ...(token !== undefined && { token }),
     ...((isInBody || isNdjson) && { cursor }),
+    ...((isInBody || isNdjson || wantsNulls) && result.fromOffset < removedBefore && { removedBefore, removedAgoMs }),
   };
   if (isNdjson) {
     const body = page.finish();

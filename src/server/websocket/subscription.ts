@@ -197,7 +197,8 @@ export class Subscription {
         result = await reader.next(bytes, onReadEnded, reserve);
         if (this.#ending !== undefined) return;
         // The client's cursor needs a term and a lineage that cover these records.
-        if (this.#isOutdated(reader.stamp())) this.#sendPosition(reader, this.#sentPosition);
+        if (this.#isOutdated(reader.stamp()) || mayLackTombstones(result))
+          this.#sendPosition(reader, this.#sentPosition);
         this.#sendData(result);
         memory.sending(bytesOf(result), this.#host.sentMark());
       } finally {
@@ -216,7 +217,7 @@ export class Subscription {
   readonly #take = (result: ReadResult, bytes: number): boolean => {
     const plainBytes = bytes + (result.savedBytes ?? 0);
     const hasCredit = result.batches.length === 1 ? this.#credit > 0 : this.#credit >= plainBytes;
-    if (!hasCredit || !this.#host.canShare() || this.#isOutdated(result)) return false;
+    if (!hasCredit || !this.#host.canShare() || this.#isOutdated(result) || mayLackTombstones(result)) return false;
     const fromOffset = this.isOfStream ? this.#sentPosition : result.fromOffset;
     let frames = SHARED_FRAMES.get(result);
     if (frames === undefined) {
@@ -317,4 +318,9 @@ function partsOf(result: ReadResult): readonly Part[] {
     const times = appendTimes?.slice(at, at + 1);
     return { batches: [batch], appendTimes: times, bytes: batch.byteLength, nextOffset: end };
   });
+}
+
+/** Whether the client needs a POSITION before these records, from which it learns of the removed tombstones. */
+function mayLackTombstones({ compacted, fromOffset, removedBefore = 0 }: ReadResult): boolean {
+  return compacted && fromOffset < removedBefore;
 }

@@ -26,16 +26,21 @@ export interface Delivery {
 /** Returns false to leave the loop. */
 export type Handler = (delivery: Delivery) => Promise<boolean>;
 
-type SharedOptions = Pick<SubscribeOptions, 'maxBufferedBytes' | 'onTrimmed' | 'onUndecodable' | 'markers'>;
+type SharedOptions = Pick<
+  SubscribeOptions,
+  'maxBufferedBytes' | 'onTrimmed' | 'onMissedDeletions' | 'onUndecodable' | 'markers'
+>;
 
 export function drawShared(world: World): SharedOptions {
   const { random } = world;
-  return someOf(world, {
+  const drawn = someOf(world, {
     maxBufferedBytes: 64 * 1024,
     onTrimmed: random.pick(['error', 'earliest', 'earliest'] as const),
     onUndecodable: random.pick(['error', 'skip', { parkIn: PARKED }] as const),
     markers: random.chance(0.8),
   });
+  // The topic is not compacted, so no trim or marker may be taken for a missed deletion.
+  return { ...drawn, onMissedDeletions: 'error' };
 }
 
 /** Returns the topic, sometimes with a schema that takes time for some values. */

@@ -153,6 +153,10 @@ interface RecordPage {
   token?: string;
   /** The `from` of the next request. Only a request with `from` returns it. */
   cursor?: string;
+  /** Tombstones below this offset may be gone. Only a request with `from` or `nulls` below it returns it. */
+  removedBefore?: number;
+  /** With `removedBefore`: a reader that began at the start less than this long ago has missed no deletion. */
+  removedAgoMs?: number;
 }
 
 interface StreamPage {

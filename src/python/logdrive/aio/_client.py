@@ -16,7 +16,7 @@ from .._new_jobs import EncodedJob, NewJob, encode_job, encode_jobs
 from .._producers import Producers
 from .._queue_setup import QueueSetup, SetupWarnings
 from .._queues import JobRef, OnProgress
-from .._readers import Limits, Reader, Start, partition_reader
+from .._readers import Limits, MissedDeletions, OnMissedDeletions, Reader, Start, partition_reader
 from .._records import Headers, Json, Key, NewRecord, Record, check_batch
 from .._streams import BaseStream, StreamAck, Version
 from .._topics import Ack, BaseLater, Enqueued, Topics, delivery_time
@@ -245,10 +245,14 @@ class Client(ScheduleCalls):
         stop: asyncio.Event | None = None,
         timeout_ms: float | None = None,
         on_undecodable: OnUndecodable = "error",
+        on_missed_deletions: OnMissedDeletions = "warn",
     ) -> AsyncIterator[Record]:
         """Yield the records of a partition from an offset up to its tail, or with `follow=True` indefinitely."""
         limits, screen = Limits(stop, timeout_ms), screen_for(self._topics, topic, on_undecodable)
-        return self._iterate(partition_reader(self._transport, topic, partition, offset, from_, follow, limits, screen))
+        missed = MissedDeletions(on_missed_deletions)
+        return self._iterate(
+            partition_reader(self._transport, topic, partition, offset, from_, follow, limits, screen, missed)
+        )
 
     def subscribe(
         self,
@@ -261,11 +265,13 @@ class Client(ScheduleCalls):
         timeout_ms: float | None = None,
         on_trimmed: Literal["error", "earliest"] = "error",
         on_undecodable: OnUndecodable = "error",
+        on_missed_deletions: OnMissedDeletions = "warn",
     ) -> Subscription:
         """Read a topic as a member of a consumer group, which divides the partitions and remembers its positions."""
         limits, screen = Limits(stop, timeout_ms), screen_for(self._topics, topic, on_undecodable, group)
+        missed = MissedDeletions(on_missed_deletions)
         subscription = Subscription(
-            Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen)
+            Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen, missed)
         )
         self._consumers.add(subscription)
         return subscription

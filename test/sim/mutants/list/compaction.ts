@@ -24,6 +24,12 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     alone: ['compaction'],
   },
   {
+    id: 'tombstone-removed-silently',
+    mistake: 'A replica does not remember that it has removed a tombstone, so a returning reader gets no notice.',
+    edits: [{ file: COMPACTOR, from: 'pass.removals.note(offset + 1,', to: 'pass.removals.note(0,' }],
+    alone: ['compaction'],
+  },
+  {
     id: 'swap-before-flush',
     mistake: 'A rewritten segment replaces the old ones before its bytes are flushed.',
     edits: [

@@ -1,0 +1,98 @@
+/** A reader that was away while compaction removed tombstones is told, and a reader that needs none of them is not. */
+// @module-tag slow
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { type ClientEvent, type SubscribeOptions, utf8 } from '../../src/client/index.ts';
+import { testBroker } from '../../src/testing/index.ts';
+import { compactFor, HOUR_MS, put, rowsOf } from '../support/tables.ts';
+
+const WARNING = /may have missed deletions/;
+
+async function setUp() {
+  const broker = await testBroker({ listen: true });
+  onTestFinished(() => broker.stop());
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'table', compaction: { tombstoneRetentionMs: HOUR_MS, maxLagMs: 1_000 } });
+  const events: ClientEvent[] = [];
+  void (async () => {
+    for await (const event of client.events()) if (event.kind === 'missed-deletions') events.push(event);
+  })();
+  const table = client.topic('table', utf8);
+  /** Reads up to the tail, and returns the cursor. */
+  const follow = async (options: SubscribeOptions = {}): Promise<string> => {
+    const subscription = table.subscribe({ ...options, to: 'tail' });
+    for await (const _ of subscription);
+    return subscription.cursor!;
+  };
+  const compact = async (): Promise<void> => {
+    await compactFor(broker, 8 * HOUR_MS);
+    expect((await rowsOf(client)).filter((row) => row.startsWith('ann'))).not.toContain('ann=');
+  };
+  const warnings = () => write.mock.calls.filter(([line]) => WARNING.test(`${line}`));
+  return { broker, client, table, events, follow, compact, warnings };
+}
+
+test('a cursor below a removed tombstone gets an event and one warning, also after a restart', async () => {
+  const { broker, client, events, follow, compact, warnings } = await setUp();
+  await put(client, 'ann=1', 'bob=1');
+  const before = await follow();
+  await put(client, 'ann=');
+  const after = await follow();
+  await put(client, 'bob=2', 'bob=3');
+  await compact();
+  for (const hasRestarted of [false, true]) {
+    if (hasRestarted) {
+      await broker.kill('leader');
+      await broker.restart();
+    }
+    // Only superseded values are missing behind the later cursor, and a new reader has no state.
+    await follow({ from: after, onMissedDeletions: 'error' });
+    await follow({ onMissedDeletions: 'error' });
+    await follow({ from: before });
+    expect(events.splice(0)).toEqual([{ kind: 'missed-deletions', topic: 'table', partition: 0, from: 2, to: 3 }]);
+    expect(warnings()).toHaveLength(hasRestarted ? 2 : 1);
+  }
+  await expect(follow({ from: { offset: 2 }, onMissedDeletions: 'error' })).rejects.toMatchObject({
+    code: 'TRIMMED',
+    message: expect.stringMatching(WARNING),
+  });
+  const pageAt = async (query: string) =>
+    (await fetch(new URL(`/v1/topics/table/records?${query}`, broker.url!.replace(/^ws/, 'http')))).json();
+  expect(await pageAt(`from=${before}`)).toMatchObject({ removedBefore: 3, removedAgoMs: expect.any(Number) });
+  for (const query of [`from=${after}`, 'offset=2']) expect(await pageAt(query)).not.toHaveProperty('removedBefore');
+});
+
+test('a subscription that stalls for longer than the retention is told', async () => {
+  const { client, table, events, compact } = await setUp();
+  await put(client, 'ann=1', ...['a', 'b', 'c'].map((key) => `${key}=${'.'.repeat(70_000)}`));
+  const subscription = table.subscribe({ maxBufferedBytes: 64 * 1024 });
+  await subscription.started();
+  await put(client, 'ann=');
+  await compact();
+  for await (const { key } of subscription) if (key === 'last') break;
+  expect(events).toMatchObject([{ to: 5 }]);
+});
+
+test('a group that was away gets a problem and an event, unlike a group that began after the removal', async () => {
+  const { broker, client, table, events, compact } = await setUp();
+  /** Joins the group, and saves the position after some records. */
+  const handle = async (group: string, count: number): Promise<void> => {
+    const subscription = table.subscribe({ group });
+    let left = count;
+    for await (const _ of subscription) if (--left === 0) void subscription.drain();
+  };
+  await put(client, 'bob=1', 'ann=1');
+  await handle('old', 2);
+  await put(client, 'ann=');
+  await compact();
+  await handle('new', 1);
+  expect((await client.admin.describeGroup('new')).partitions[0]!.next).toBe(1);
+  await broker.advance(60_000);
+  const { problems } = await client.admin.run('overview', {});
+  expect(problems.filter(({ kind }) => kind === 'group-missed-deletions')).toMatchObject([{ group: 'old' }]);
+  await handle('new', 1);
+  expect(events).toEqual([]);
+  await handle('old', 1);
+  expect(events).toMatchObject([{ from: 2, to: 3 }]);
+});
