@@ -135,6 +135,23 @@ test('a backup during which compaction is turned on keeps the records before a g
   expect(await rowsOf(target)).toEqual(['=a', 'blank=', 'k=2', '=delayed']);
 });
 
+test('a reader of a restored topic is told of a tombstone that its source had removed', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await source.admin.createTopic({ name: 'table', compaction: { ...COMPACTION, maxLagMs: 1_000 } });
+  await put(source, 'gone=1', 'gone=null', 'kept=1');
+  await compactFor(scene.eu, 8 * HOUR_MS);
+  await scene.save('backup');
+  await scene.restore();
+  const firstKeyFrom = async (offset: number): Promise<string | undefined> => {
+    const options = { from: { offset }, onMissedDeletions: 'error' } as const;
+    for await (const { key } of target.topic('table', utf8).subscribe(options)) return key;
+    return undefined;
+  };
+  await expect(firstKeyFrom(1)).rejects.toThrow('may have missed deletions');
+  expect(await firstKeyFrom(0)).toBe('kept');
+});
+
 test('an increment brings no key back that was forgotten under a change that has been undone', async () => {
   await using site = await Site.start();
   const { source, eu } = site.scene;
