@@ -103,3 +103,26 @@ test.for([
     await Promise.all([subscription.drain(), running]);
   },
 );
+
+test('a tombstone keeps its mark after the client has dropped the metadata of its topic', async () => {
+  await using broker = await testBroker();
+  const [reader, table] = [broker.client(), broker.client().topic('table', utf8)];
+  await reader.admin.createTopic({ name: 'table', compaction: {} });
+  await table.append({ key: 'ann', value: '1' });
+  await using subscription = reader.topic('table', json()).subscribe({ from: 'earliest' });
+  const records = subscription[Symbol.asyncIterator]();
+  await records.next();
+  await reader.admin.setCompaction('table', { tombstoneRetentionMs: 60_000 });
+  await table.append({ key: 'ann', value: '' });
+  expect((await records.next()).value).toMatchObject({ value: undefined, isNull: true });
+});
+
+test('a codec that writes undefined as no bytes still copies deletions from an uncompacted topic', async () => {
+  const client = await clientWith({ changes: {}, table: { compaction: {} } });
+  const plain = json();
+  const codec = { ...plain, encodeValue: (value: unknown) => (value ? plain.encodeValue(value) : new Uint8Array()) };
+  await client.topic('changes', codec).append({ key: 'ann', value: undefined });
+  const [{ key, value, isNull }] = (await client.topic('changes', codec).read()).records as [LogRecord<unknown, string>];
+  await client.topic('table', codec).append({ key, value, isNull });
+  expect((await client.topic('table', json()).read()).records).toMatchObject([{ key: 'ann', isNull: true }]);
+});

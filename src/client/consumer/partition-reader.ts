@@ -26,6 +26,7 @@ import {
   readBatchHeader,
   type SeenLog,
   seenIn,
+  type TopicInfo,
   type StartAt as WireStartAt,
   withoutCursors,
 } from '../../protocol/index.ts';
@@ -185,6 +186,8 @@ export class PartitionReader {
   #hasAsked = false;
   /** The leader of the partition, as far as it was known at the last attempt. */
   #leader: string | undefined;
+  /** The metadata at the last attempt. The directory may drop its own copy while records arrive. */
+  #topic: TopicInfo | undefined;
   /** Whether the reader is moving from the leader to its client's node. */
   #isFromLeader = false;
   /** Connects again after a failure, at the time of the end, or to return to the client's node. */
@@ -455,6 +458,7 @@ export class PartitionReader {
     const isSpread = spreads && this.#hasAsked;
     const topic = await operation.race(directory.lookup(this.#ref.topic));
     const placed = topic.id === this.#ref.topicId ? topic.partitions[this.#ref.partition] : undefined;
+    this.#topic = topic;
     this.#leader = placed?.leader;
     // Followers learn of a commit a moment later than the leader (partition/replication/commit-notices.ts).
     const preference = { oneOf: placed?.replicas, preferred: this.#leader, avoid: this.#avoid, isBackground: true };
@@ -701,7 +705,7 @@ export class PartitionReader {
     let batches: ReceivedBatch[];
     try {
       const { crc32c, compression } = this.#host.platform;
-      const topic = this.#host.directory.known(this.#ref.topic);
+      const topic = this.#host.directory.known(this.#ref.topic) ?? this.#topic;
       batches = checkData(message, payload, position, crc32c, compression?.expand, topic);
       const { end } = this.#options;
       // A tail is known before the first records.

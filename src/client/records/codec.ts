@@ -105,6 +105,11 @@ export function decodesJson(codec: Decoder<unknown, unknown>): boolean {
   return codec.decodeValue === JSON_CODEC.decodeValue;
 }
 
+/** Whether the codec encodes values as json() does, and so refuses undefined. */
+export function encodesJson(codec: object): boolean {
+  return 'encodeValue' in codec && codec.encodeValue === JSON_CODEC.encodeValue;
+}
+
 const JSON_CODEC: Codec<unknown, string> = {
   contentType: 'application/json',
   encodeValue(value) {

@@ -1,7 +1,7 @@
 /** Decodes checked batches to records of the application. */
 import { type DecodedRecord, jobMarkIn, LogError, markerOf, RecordDecoder } from '../../protocol/index.ts';
 import type { ReceivedBatch } from '../connection/received-data.ts';
-import type { Decoder } from './codec.ts';
+import { type Decoder, encodesJson } from './codec.ts';
 import type { LogRecord } from './record.ts';
 import { isPromise, SchemaError } from './schema.ts';
 
@@ -109,8 +109,9 @@ export function decodeRecord<V, K>(
     if (isJob && record.isNull === true) whole = { ...whole, isNull: true };
     if (marker !== undefined) return { ...whole, marker };
     if (record.value.length === 0 && !isJob) {
-      // Without a mark, an append would turn a kept empty value into a tombstone, and refuse an undefined value.
-      const needsMark = isEmptyNull === false || value === undefined;
+      // Without a mark, an append would turn a kept empty value into a tombstone, and json() would refuse undefined.
+      // Another codec may write undefined as no bytes, and so copy deletions from an uncompacted topic.
+      const needsMark = isEmptyNull === false || (value === undefined && (isEmptyNull === true || encodesJson(codec)));
       const isNull = record.isNull ?? (needsMark ? isEmptyNull === true : undefined);
       return isNull === undefined ? whole : { ...whole, isNull };
     }
