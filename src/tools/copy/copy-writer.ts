@@ -9,7 +9,7 @@
 import { crc32c } from '../../../storage/index.ts';
 import type { BatchAppender, Client } from '../../client/index.ts';
 import { BUNDLE_BYTES_MAX, GAP_OFFSETS_MAX, gapBatch, offsetsIn } from '../../protocol/copied-batch.ts';
-import { BUNDLES_LEVEL } from '../../protocol/feature-level.ts';
+import { BUNDLES_LEVEL, LARGE_BATCHES_LEVEL } from '../../protocol/feature-level.ts';
 import {
   type DecodedRecord,
   decodeRecords,
@@ -18,6 +18,7 @@ import {
   patchBatch,
   readBatchHeader,
 } from '../../protocol/index.ts';
+import { isRefusal } from './refusal.ts';
 
 /** Maximum size of unacknowledged batches. */
 const PENDING_BYTES_MAX = 8 * 1024 * 1024;
@@ -117,7 +118,7 @@ export class CopyWriter {
     });
     this.#pending.push(
       appended.catch((error: unknown) => {
-        this.#failure ??= { error };
+        this.#failure ??= { error: withRemedy(error) };
       }),
     );
   }
@@ -125,6 +126,14 @@ export class CopyWriter {
   #expectNoFailure(): void {
     if (this.#failure !== undefined) throw this.#failure.error;
   }
+}
+
+/** Only nodes before 0.10.0 apply their size limit to a copied batch, which the user cannot make smaller. */
+function withRemedy(cause: unknown): unknown {
+  if (!isRefusal(cause, 'TOO_LARGE')) return cause;
+  const { message, details } = cause;
+  const advice = `Upgrade the target to feature level ${LARGE_BATCHES_LEVEL}, which accepts every stored batch.`;
+  return new LogError('TOO_LARGE', `${message} ${advice}`, { details, cause });
 }
 
 function emptyBundle(): { readonly batches: Uint8Array[]; bytes: number; offsets: number } {

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { type Client, createClient, nodePlatform } from '../../../src/client/index.ts';
 import { BATCH_BYTES_MAX, encodeRecordBatch, LogError } from '../../../src/protocol/index.ts';
 import type { TestBroker } from '../../../src/testing/index.ts';
+import { CopyWriter } from '../../../src/tools/copy/copy-writer.ts';
 import { crc32c } from '../../../storage/index.ts';
 import { openNode } from '../../server/support/real-node.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
@@ -100,6 +101,12 @@ test('a backup names the remedy if a node cannot send a parcel in chunks', async
   );
   await expect(scene.save('backup', { client })).rejects.toThrow();
   expect(scene.lines.join()).toContain('nodes before 0.10.0 cannot export');
+});
+
+test('a copy names the remedy if an older node refuses a stored batch', async () => {
+  const writer = new CopyWriter({ append: () => Promise.reject(new LogError('TOO_LARGE')), close: () => undefined }, 0);
+  await writer.write(encodeRecordBatch([{ value: letterValue(1) }], { nowMs: 0, crc32c }));
+  await expect(writer.settled()).rejects.toThrow('Upgrade the target to feature level 15');
 });
 
 test('a cluster with the lowest limits restores a job, keeps its dead letter, and redrives it from there', async () => {
