@@ -122,7 +122,9 @@ test('a codec that writes undefined as no bytes still copies deletions from an u
   const plain = json();
   const codec = { ...plain, encodeValue: (value: unknown) => (value ? plain.encodeValue(value) : new Uint8Array()) };
   await client.topic('changes', codec).append({ key: 'ann', value: undefined });
-  const [{ key, value, isNull }] = (await client.topic('changes', codec).read()).records as [LogRecord<unknown, string>];
+  const [{ key, value, isNull }] = (await client.topic('changes', codec).read()).records as [
+    LogRecord<unknown, string>,
+  ];
   await client.topic('table', codec).append({ key, value, isNull });
   expect((await client.topic('table', json()).read()).records).toMatchObject([{ key: 'ann', isNull: true }]);
 });
