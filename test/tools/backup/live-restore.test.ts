@@ -10,6 +10,7 @@ import { restoreFrom, type SourceOptions } from '../../../src/tools/backup/resto
 import { markedIn } from '../../../src/tools/mirror/topics.ts';
 import { examplesOf, runExample } from '../../client/support/document-examples.ts';
 import { eventually } from '../../support/eventually.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
 import { intercepted } from '../mirror/support.ts';
 import { DAY_MS, listOf, Scene } from './support/scene.ts';
 
@@ -243,6 +244,8 @@ test('a restore warns if its backup has left out the steps', async () => {
 });
 
 test('a restore is not resumed past an open topic that may lack its delayed records', async () => {
+  // From level 15, even a large batch is imported before its topic opens.
+  foundClustersAt(14);
   await using scene = await Scene.startOneCluster();
   const { source } = scene;
   await source.queue('orders');
