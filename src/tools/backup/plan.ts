@@ -13,7 +13,8 @@ import type { Lookups } from '../copy/lookups.ts';
 import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
 import { ownerOfSteps } from '../copy/steps.ts';
 import { settingsOf } from '../copy/topic-settings.ts';
-import { DELAYED, exportState, type Gap, hasTargets, type StateItem } from '../state/index.ts';
+import { DELAYED, exportState, type Gap, type GroupValue, hasTargets, type StateItem } from '../state/index.ts';
+import { positionsBehindOutput } from './earlier-positions.ts';
 import { type BackupPlan, type SavedTopic, TAIL_UNKNOWN } from './format.ts';
 import { PendingHistory } from './pending-history.ts';
 import type { RetentionHold } from './retention-hold.ts';
@@ -115,8 +116,7 @@ export async function completeState(saving: Saving): Promise<readonly Gap[]> {
 
 /**
  * Replaces the state of topics, and plans all topics again, because jobs that are done by now may have appended to any.
- * @param needNewTails The topics whose new state is unusable with their earlier tails. The targets of groups always
- * need new tails, because the new positions stand for their output.
+ * @param needNewTails The topics whose new state is unusable with their earlier tails.
  * @returns the state that could not be read. Its topics keep their earlier state.
  */
 export async function exportAgain(
@@ -126,13 +126,20 @@ export async function exportAgain(
 ): Promise<readonly Gap[]> {
   const { writer } = saving;
   const { plan, blocks: exportedAt } = writer;
-  const { gaps, stepTails, targets } = await writeState(saving, plan.topics, topics, exportedAt);
+  const { gaps, stepTails, committing } = await writeState(saving, plan.topics, topics, exportedAt);
   const restarts = topics.filter((name) => !isAffected(name, gaps));
   if (restarts.length === 0) return gaps;
   const restarted = new Map([...stepTails].filter(([name]) => restarts.some((jobs) => stepsTopicOf(jobs) === name)));
-  const mayKeepTails = ({ name }: SavedTopic): boolean =>
-    !targets.has(name) && !(needNewTails.includes(name) && restarts.includes(name));
+  const withEarlierTails = new Set<string>();
+  const mayKeepTails = ({ name }: SavedTopic): boolean => {
+    if (needNewTails.includes(name) && restarts.includes(name)) return false;
+    withEarlierTails.add(name);
+    return true;
+  };
   await revisePlan(saving, plan.topics, mayKeepTails, restarted);
+  const groups = committing.filter(({ topic }) => restarts.includes(topic));
+  for (const item of await positionsBehindOutput(saving, groups, withEarlierTails))
+    await writer.write({ kind: 'state', state: { exportedAt, items: [item] } });
   await writer.write({ kind: 'state', state: { exportedAt, restarts, items: [] } });
   return gaps;
 }
@@ -233,8 +240,8 @@ interface WrittenState {
   /** The topics that have delayed records, or whose delayed records could not be read. */
   readonly withDelayed: ReadonlySet<string | undefined>;
   readonly stepTails: StepTails;
-  /** The topics to which the exported groups commit output. */
-  readonly targets: ReadonlySet<string>;
+  /** The items of groups that commit output. A repeated export leaves them unwritten until the tails are known. */
+  readonly committing: readonly StateItem<GroupValue>[];
 }
 
 /** The state of jobs counts as incomplete if the tails of their steps cannot be read before it. */
@@ -280,7 +287,7 @@ async function writeState(
   if (!withoutMajority) await history.flush(client, lookups, withSteps);
   const { stepTails, gaps: stepGaps } = await readStepTails(saving, planned, topics);
   const withDelayed = new Set<string | undefined>();
-  const targets = new Set<string>();
+  const committing: StateItem<GroupValue>[] = [];
   const pending: StateItem[] = [];
   let chars = 0;
   const flush = async (): Promise<void> => {
@@ -289,9 +296,9 @@ async function writeState(
   };
   const gaps = await exportState({ client, topics, withoutMajority }, async (items) => {
     for (const item of items.map((exported) => history.addTo(exported))) {
-      pending.push(item);
+      if (exportedAt !== undefined && hasTargets(item)) committing.push(item);
+      else pending.push(item);
       if (item.feature === DELAYED) withDelayed.add(item.topic);
-      if (hasTargets(item)) for (const name of item.value.targets!) targets.add(name);
       chars += JSON.stringify(item).length;
       if (chars >= BLOCK_CHARS) await flush();
     }
@@ -302,7 +309,7 @@ async function writeState(
     gaps: [...gaps, ...stepGaps, ...history.gaps].filter(({ error }) => error.code !== 'TOPIC_NOT_FOUND'),
     withDelayed,
     stepTails,
-    targets,
+    committing,
   };
 }
 

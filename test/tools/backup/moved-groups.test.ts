@@ -57,17 +57,21 @@ test('a whole pipeline goes back with its targets, and a restore that cannot che
   expect(scene.lines).toContainEqual(expect.stringContaining('could not be checked, and may need a reset'));
 });
 
-test('--resume does not save new positions with the old tail of a target that has no leader', async () => {
+test.each([
+  { leaderless: 'invoices', before: 1, restored: 1 },
+  { leaderless: 'invoices', before: 0, restored: 0 },
+  { leaderless: 'mails', before: 1, restored: 2 },
+])('--resume keeps positions behind their output if $leaderless has no leader ($before)', async (row) => {
   await using scene = await Scene.start();
   const { source, target } = scene;
-  await createPipeline(source);
+  await createPipeline(source, ['invoices', 'mails']);
   await source.admin.ensureQueue({ topic: 'orders', name: 'mails', deadLetters: false });
-  await commit(source);
+  if (row.before > 0) await commit(source);
   await expect(scene.save('backup', { client: withoutJobs(source) })).rejects.toThrow('not complete');
   await commit(source);
-  const client = withoutLeaders(source, 'invoices');
-  await expect(scene.save('backup', { client, resume: true })).rejects.toThrow('not complete');
-  await scene.save('backup', { resume: true });
+  await scene.save('backup', { client: withoutLeaders(source, row.leaderless), resume: true });
+  expect(scene.lines.join().includes('billing is saved with its earlier positions')).toBe(row.leaderless !== 'mails');
   await scene.restore();
-  expect([await positionIn(target), (await target.topic('invoices').tail()).offset]).toEqual([2, 2]);
+  expect([await positionIn(target), await targetsIn(target)]).toEqual([row.restored, ['invoices']]);
+  expect((await target.topic('invoices').tail()).offset).toBe(row.restored);
 });
