@@ -9,7 +9,8 @@
  *      its earlier positions, or gets the start of the copy, which stands for no output. A mirror that dies loses only
  *      what was not stored, so a promotion repeats output.
  *   3. The trims of the input, and its recovery point, wait until the positions of their round are stored.
- *   4. Positions wait only for records, and records never wait for positions. So stages and cycles cannot deadlock.
+ *   4. If a trim overtakes the copy of a target, positions also wait for that trim, and so for the next stage. In a
+ *      cycle of groups they wait only for records, which never wait for positions. So nothing can deadlock.
  *
  * The item names the copies that it relies on, so a promotion warns if one was not awaited or was replaced since.
  */
@@ -17,7 +18,6 @@ import assert from 'node:assert';
 import type { GroupValue, StateItem } from '../state/index.ts';
 import { isReached } from './checkpoint.ts';
 import type { LetterProgress } from './dead-letters.ts';
-import { FAILED_ROUNDS_MAX } from './held-export.ts';
 import { earliestOf } from './recovery-point.ts';
 import type { Report } from './state.ts';
 
@@ -30,23 +30,15 @@ export interface TargetCopy {
   readonly progress?: (LetterProgress & { readonly copyId: number }) | undefined;
   /** Why no position waits for the target. */
   readonly obstacle?: keyof typeof OBSTACLES | undefined;
-  /** Set while copying fails. The text changes when the copy advances nonetheless. */
-  readonly failure?: string | undefined;
 }
 
 const OBSTACLES = {
   deleted: 'it was deleted in the source',
   unwanted: 'this mirror does not copy it',
   stopped: 'its copy is stopped',
-  failing: 'its copy keeps failing',
 } as const;
 
-interface WatchedTarget extends TargetCopy {
-  /** The number of consecutive rounds with this failure. */
-  readonly failedRounds: number;
-}
-
-interface GroupExport {
+interface PositionsExport {
   readonly item: StateItem<GroupValue>;
   readonly round: RoundStart;
   /** The tails that the item waits for, by target. */
@@ -57,14 +49,14 @@ interface HeldGroup {
   /** The stored positions are at least as new as this round. */
   readonly stored: RoundStart;
   /** The oldest export is kept until it is due, so that the positions advance while a target lags steadily. */
-  readonly oldest?: GroupExport | undefined;
+  readonly oldest?: PositionsExport | undefined;
 }
 
 /** The groups of one input topic. */
 export class HeldPositions {
   /** The groups whose latest positions are not stored, by the key of their item. */
   #groups = new Map<string, HeldGroup>();
-  #targets: ReadonlyMap<string, WatchedTarget> = new Map();
+  #targets: ReadonlyMap<string, TargetCopy> = new Map();
 
   /** Limits a round that has completed everything else to the positions that are stored. */
   limit(round: RoundStart): RoundStart {
@@ -78,16 +70,8 @@ export class HeldPositions {
   /** Is called once in each round. @returns the targets that hold nothing from now on, with the reason. */
   watch(targets: ReadonlyMap<string, TargetCopy>): readonly { readonly target: string; readonly why: string }[] {
     const before = this.#targets;
-    this.#targets = new Map(
-      Array.from(targets, ([name, target]) => {
-        const last = before.get(name);
-        const failedRounds =
-          target.failure !== undefined && target.failure === last?.failure ? last.failedRounds + 1 : 0;
-        const obstacle = target.obstacle ?? (failedRounds >= FAILED_ROUNDS_MAX ? 'failing' : undefined);
-        return [name, { ...target, obstacle, failedRounds }];
-      }),
-    );
-    return [...this.#targets].flatMap(([target, { obstacle }]) =>
+    this.#targets = targets;
+    return [...targets].flatMap(([target, { obstacle }]) =>
       obstacle === undefined || obstacle === before.get(target)?.obstacle ? [] : { target, why: OBSTACLES[obstacle] },
     );
   }
@@ -125,11 +109,11 @@ export class HeldPositions {
     this.#groups = next;
   }
 
-  #isDue({ tails }: GroupExport): boolean {
+  #isDue({ tails }: PositionsExport): boolean {
     return [...tails].every(([name, wanted]) => (this.#obstacleOf(name) ?? this.#copyWith(name, wanted)) !== undefined);
   }
 
-  #canBecomeDue({ tails }: GroupExport): boolean {
+  #canBecomeDue({ tails }: PositionsExport): boolean {
     return [...tails].every(([name, wanted]) => (this.#obstacleOf(name) ?? wanted) !== undefined);
   }
 
@@ -144,7 +128,7 @@ export class HeldPositions {
     return progress && tails && isReached({ tails }, progress.ends) ? progress.copyId : undefined;
   }
 
-  #withCopies({ item, tails }: GroupExport): StateItem<GroupValue> {
+  #withCopies({ item, tails }: PositionsExport): StateItem<GroupValue> {
     const outputCopies = [...tails]
       .filter(([name]) => this.#obstacleOf(name) !== 'deleted')
       .map(([topic, wanted]) => ({ topic, id: this.#copyWith(topic, wanted) }));

@@ -307,7 +307,7 @@ export class Round {
     const { state, log } = this.#parts;
     const { copy, committing, followed, waiting, checkpoint } = visit;
     const { positions, completed } = copy.rounds;
-    const targets = new Map(targetsOf(visit).map((name) => [name, this.#targetCopy(name, inTarget.get(name))]));
+    const targets = new Map(targetsOf(visit).map((name) => [name, this.#targetCopy(copy.name, name, inTarget)]));
     const hasAllGroups =
       committing.length === waiting.filter(hasTargets).length &&
       isComplete(this.#gaps, { feature: GROUPS, topic: copy.name });
@@ -325,20 +325,17 @@ export class Round {
     });
   }
 
-  #targetCopy(name: string, inTarget: TopicInfo | undefined): TargetCopy {
+  #targetCopy(input: string, name: string, inTarget: ReadonlyMap<string, TopicInfo>): TargetCopy {
     if (this.#wanted(name) === undefined) return { obstacle: this.#mayExist(name) ? 'unwanted' : 'deleted' };
-    const { copy, checkpoint } = this.#visits.get(name) ?? {};
-    const known = copy === undefined || copy.info.id === inTarget?.id ? this.#letters.get(name) : undefined;
-    // A gap is recoverable only after its trim, which in a cycle of groups would wait for these very positions.
-    const end = this.#parts.state.committingGroupsOf(name).length > 0 ? 'covered' : 'recoverable';
-    const ends = copy?.partitions.map((partition) => partition[end]);
-    const failing = copy?.partitions.filter(({ error }) => error !== undefined).map(({ next }) => next) ?? [];
-    // Before it gets streams, a copy may wait for a trim, and so for positions.
-    const isFailing = checkpoint === undefined || failing.length > 0 || copy!.rounds.hasMisplaced(copy!.partitions);
+    const [copy, copyId] = [this.#visits.get(name)?.copy, inTarget.get(name)?.id];
+    const known = copy === undefined || copy.info.id === copyId ? this.#letters.get(name) : undefined;
+    // In a cycle, a trim of the target waits for these very positions, so they must not wait for that trim.
+    const isCycle = this.#parts.state.downstreamOf(name).has(input);
+    const ends = copy?.partitions.map(({ covered, recoverable }) => (isCycle ? covered : recoverable));
+    const isStopped = this.#stopped.has(name) || (isCycle && copy?.rounds.hasMisplaced(copy.partitions) === true);
     return {
-      progress: known && { tails: known.tails, ends: ends ?? known.ends, copyId: inTarget!.id },
-      obstacle: this.#stopped.has(name) ? 'stopped' : undefined,
-      failure: isFailing ? `at ${failing.join()}` : undefined,
+      progress: known && { tails: known.tails, ends: ends ?? known.ends, copyId: copyId! },
+      obstacle: isStopped ? 'stopped' : undefined,
     };
   }
 

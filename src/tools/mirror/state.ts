@@ -152,6 +152,14 @@ export class MirrorState {
     return groupsIn(this.load(ids)).filter(({ targets }) => targets !== undefined);
   }
 
+  /** A topic, and the topics that its records reach through the stored groups. */
+  downstreamOf(topic: string): ReadonlySet<string> {
+    const reached = new Set([topic]);
+    for (const input of reached)
+      for (const target of this.committingGroupsOf(input).flatMap(({ targets }) => targets!)) reached.add(target);
+    return reached;
+  }
+
   has(id: ItemId): boolean {
     return this.rows.get(this.#keyOf('item', id)) !== undefined;
   }

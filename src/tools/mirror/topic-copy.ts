@@ -112,10 +112,10 @@ export class TopicCopy {
     return this.#isRefused;
   }
 
-  /** Whether no more records are copied until an operator has decided. */
+  /** Whether no more records are copied until an operator has decided, or has granted a permission. */
   get isStopped(): boolean {
     const hasFork = this.#active?.partitions.some(({ cursor }) => cursor.isDiverged) === true;
-    return hasFork || this.#error instanceof Undecided;
+    return hasFork || this.#error instanceof Undecided || isRefusal(this.#error, 'FORBIDDEN');
   }
 
   get problem(): string | undefined {

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { type Client, nodePlatform, utf8 } from '../../../src/client/index.ts';
+import { type Client, LogError, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { FAILED_ROUNDS_MAX } from '../../../src/tools/mirror/held-export.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
 import { Command, logdriveOk } from '../../support/command.ts';
@@ -30,6 +30,12 @@ class Link {
       const batches = read.batches.slice(0, Math.max(0, end - from.offset));
       return { ...read, batches, nextOffset: from.offset + batches.length };
     });
+}
+
+function withoutPermission(client: Client): Client {
+  return intercepted(client, (method, [topic], call) =>
+    method === 'describeTopic' && topic === 'invoices' ? Promise.reject(new LogError('FORBIDDEN')) : call(),
+  );
 }
 
 async function regions(...others: readonly string[]) {
@@ -106,6 +112,35 @@ test('two stages in a cycle each wait only for their own target', async () => {
   expect(await positionIn(us.client, 'refunds')).toBe(1);
 });
 
+test('a stage waits for the next stage if a trim has overtaken the topic between them', async () => {
+  await using scene = await regions('mails');
+  const { eu, us, link } = scene;
+  const next = { group: 'mailing', input: 'invoices', targets: ['mails'] };
+  for (const stage of [{}, next]) await commit(eu.client, stage);
+  await copy(eu, us, [...TOPICS, 'mails']);
+  for (const stage of [{}, next, {}]) await commit(eu.client, stage);
+  await eu.admin.trim('invoices', 2);
+  link.ends.set('mails', 1);
+  await using _mirror = new Mirror(eu, us, { ...FAST, source: link.source });
+  await someRounds();
+  // Only `orders` can still produce the second mail.
+  expect([await positionIn(us.client), await positionIn(us.client, 'mailing')]).toEqual([1, 1]);
+  link.ends.clear();
+  await isAt(us, 3);
+});
+
+test('a position waits for as long as the copy of its target fails', async () => {
+  await using scene = await regions();
+  const { eu, us } = scene;
+  await commit(eu.client);
+  let isFailing = true;
+  await using _mirror = new Mirror(eu, us, { ...FAST, source: withoutRecords('invoices', () => isFailing) });
+  await sleep(2 * FAILED_ROUNDS_MAX * ROUND_MS);
+  expect(await positionIn(us.client)).toBe(0);
+  isFailing = false;
+  await isAt(us, 1);
+});
+
 test('a cycle whose topics are both trimmed past their copies does not deadlock', async () => {
   await using scene = await regions();
   const { eu, us } = scene;
@@ -179,8 +214,8 @@ test.each([
     why: 'its copy is stopped',
     prepare: (_: Region, us: Region) => us.admin.createTopic({ name: 'invoices', partitions: 2 }),
   },
-  { why: 'its copy keeps failing', source: withoutRecords('invoices', () => true), rounds: FAILED_ROUNDS_MAX },
-])('a target holds nothing if $why, and gets one warning', async ({ why, prepare, rounds = 0, ...options }) => {
+  { why: 'its copy is stopped', source: withoutPermission },
+])('a target holds nothing if $why, and gets one warning', async ({ why, prepare, ...options }) => {
   await using scene = await regions();
   const { eu, us } = scene;
   await commit(eu.client);
@@ -188,8 +223,7 @@ test.each([
   const startMs = Date.now();
   await using mirror = new Mirror(eu, us, { ...FAST, ...options });
   await isAt(us, 1);
-  expect(Date.now() - startMs).toBeGreaterThanOrEqual(rounds * ROUND_MS);
-  expect(Date.now() - startMs).toBeLessThan((rounds + 5) * ROUND_MS);
+  expect(Date.now() - startMs).toBeLessThan(5 * ROUND_MS);
   await someRounds();
   expect(mirror.log.split(`do not wait for the output in topic "invoices", because ${why}.`)).toHaveLength(2);
   await us.promote();
