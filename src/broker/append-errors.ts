@@ -64,6 +64,16 @@ export function answerOf(
         details: received === undefined ? { expected } : { expected, received },
       });
     }
+    case 'outdated-count': {
+      const { partitions, isPartlyKnown } = outcome;
+      const what = `The topic has ${partitions} partitions now, and these records were placed by fewer.`;
+      // The detail makes the sender place all records again, which would repeat those that are in the log.
+      throw new LogError(
+        'INVALID',
+        what,
+        isPartlyKnown === true ? { outcome: 'unknown' } : { details: { partitions } },
+      );
+    }
     case 'not-next': {
       const { tail } = outcome;
       const offset = baseOffsetOf(batch);

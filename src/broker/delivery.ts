@@ -45,6 +45,7 @@ import type { Catalog, CatalogTopic } from '../machines/index.ts';
 import { crc32c } from '../partition/index.ts';
 import { FENCE_LEVEL } from '../protocol/feature-level.ts';
 import { type ErrorCode, type ErrorDetails, encodeRecordBatch, LogError } from '../protocol/index.ts';
+import { isOutdatedCount } from '../protocol/refusals.ts';
 import type { AppendRequest, AppendResult } from './api.ts';
 
 export interface SenderContext {
@@ -69,6 +70,8 @@ export interface SenderState extends BatchId {
   readonly inFlight?: object | undefined;
 }
 
+export type EncodedBatch = Pick<AppendRequest, 'batch' | 'isAnywhere' | 'placedBy'>;
+
 /** A source's records for one target. Its methods throw a LogError when its log cannot be read or written now. */
 export interface Source<Batch> {
   /** Returns the replicated state, or undefined if nothing was ever sent. */
@@ -87,7 +90,7 @@ export interface Source<Batch> {
    * Encodes the batch. It returns new bytes on each call, because the target writes into them.
    * @param isFirst Whether the batch has never been sent before.
    */
-  encode(batch: Batch, topic: CatalogTopic, isFirst: boolean): Pick<AppendRequest, 'batch' | 'isAnywhere'>;
+  encode(batch: Batch, topic: CatalogTopic, isFirst: boolean): EncodedBatch;
   /** Commits step 3. @param baseOffset The offset of the batch in the target, if the target still knows it. */
   complete(batch: Batch, id: BatchId, baseOffset: number | undefined): Promise<void>;
   /** Commits that no batch is in flight, and that the next one starts this epoch. */
@@ -299,7 +302,8 @@ export class Sender<Batch> {
    * @throws LogError if it has to stay in flight.
    */
   async #findOutcome(refusal: LogError, fence: () => Promise<Appended | LogError>): Promise<Appended | undefined> {
-    const needsFence = isStreamRefusal(refusal) || refusal.code === 'PRODUCER_FENCED';
+    // An earlier request may have named a higher partition count than this one.
+    const needsFence = isStreamRefusal(refusal) || isOutdatedCount(refusal) || refusal.code === 'PRODUCER_FENCED';
     const isDemoted = (refusal.code === 'FORBIDDEN' || refusal.code === 'NOT_YET') && this.isSuspended;
     if ((needsFence || isDemoted) && (await this.#context.tryRaiseLevel(FENCE_LEVEL))) {
       const result = await fence();

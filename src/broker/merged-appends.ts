@@ -14,6 +14,7 @@ import type { Route } from '../node/index.ts';
 import { crc32c } from '../partition/index.ts';
 import { BATCH_OVERHEAD_BYTES, type BatchHeader, LogError, readBatchHeader } from '../protocol/index.ts';
 import { joinBatches, joinedBytes } from '../protocol/join-batches.ts';
+import { isOutdatedCount } from '../protocol/refusals.ts';
 import type { AppendRequest, Caller } from './api.ts';
 import type { Turn } from './append-turns.ts';
 
@@ -127,6 +128,7 @@ export class MergedAppends {
     const batch = members.length === 1 ? first.batch : joinBatches(members, crc32c);
     send({
       ...first,
+      request: members.reduce(withLowerCount).request,
       batch,
       header: members.length === 1 ? first.header : readBatchHeader(batch),
       onAnswer: ({ baseOffset, appendTimeMs, term }) => {
@@ -158,8 +160,13 @@ function mayMerge({ request, route: { topic }, batch, turn }: AdmittedAppend): b
   return topic.streams !== true && topic.wasSwitched !== true && turn === undefined && batch.length <= MEMBER_BYTES_MAX;
 }
 
-/** The topic has just been switched to streams, or the leader has a lower size limit than this node. */
+/** A batch is refused if the partition count of any member is outdated. */
+function withLowerCount(a: AdmittedAppend, b: AdmittedAppend): AdmittedAppend {
+  return (b.request.placedBy ?? Number.POSITIVE_INFINITY) < (a.request.placedBy ?? Number.POSITIVE_INFINITY) ? b : a;
+}
+
+/** The topic has just got streams or partitions, or the leader has a lower size limit than this node. */
 function mayConcernSome(error: unknown): boolean {
   if (!LogError.is(error) || error.outcome !== 'none') return false;
-  return error.details.records !== undefined || error.code === 'TOO_LARGE';
+  return error.details.records !== undefined || error.code === 'TOO_LARGE' || isOutdatedCount(error);
 }

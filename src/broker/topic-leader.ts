@@ -47,11 +47,12 @@ export class TopicLeader {
     });
     const { catalog, transfer, trim, snapshot } = CALLS;
     this.calls = serveCalls(
-      { catalog, transfer, 'final-tail': CALLS['final-tail'], trim, snapshot },
+      { catalog, transfer, 'final-tail': CALLS['final-tail'], 'fence-count': CALLS['fence-count'], trim, snapshot },
       {
         catalog: (request) => this.#propose(this.#led(request.groupId), request),
         transfer: ({ groupId, to }) => this.#transfer(this.#led(groupId), to),
         'final-tail': (request) => this.#finalTail(request),
+        'fence-count': ({ groupId, partitions }) => this.#fenceCount(this.#led(groupId), partitions),
         trim: ({ groupId, before }) => this.#trim(this.#led(groupId), before),
         snapshot: ({ groupId }) => this.#snapshot(this.#led(groupId)),
       },
@@ -97,6 +98,11 @@ export class TopicLeader {
     }
     // This trim deletes nothing. It queues behind the admitted appends, and is accepted on a full disk too.
     return { tail: expectAppended(await this.#led(groupId).proposeTrim(0)).baseOffset! };
+  }
+
+  async #fenceCount(partition: Partition, partitions: number): Promise<AnswerOf<'fence-count'>> {
+    expectAppended(await partition.fenceCount(partitions));
+    return {};
   }
 
   async #snapshot(partition: Partition): Promise<AnswerOf<'snapshot'>> {

@@ -11,6 +11,7 @@ import {
   type EnqueuedJob,
   encodeRecordBatch,
   enqueueHeaderOf,
+  isBytes,
   isNameKey,
   isReleasedForm,
   JOBS_PER_LIST_MAX,
@@ -20,6 +21,7 @@ import {
   routingKeyOf,
   type TopicInfo,
 } from '../protocol/index.ts';
+import { isOutdatedCount } from '../protocol/refusals.ts';
 import { asLogError } from './connection/requests.ts';
 import type { PartitionRef } from './connection/topic-directory.ts';
 import { type Enqueued, type EnqueueOptions, jobOptionsOf, type NewJob } from './enqueue.ts';
@@ -57,6 +59,8 @@ type Target = number | Uint8Array | undefined;
 export interface Router {
   lookup(): Promise<TopicInfo>;
   refresh(): Promise<TopicInfo>;
+  /** See TopicDirectory. */
+  refreshCount(topic: TopicInfo, refusal: LogError): Promise<TopicInfo>;
   /** The partitions that a job may go to, the best one first. @throws LogError PARTITION_NOT_FOUND */
   refsOf(topic: TopicInfo, target: Target): readonly PartitionRef[];
 }
@@ -118,11 +122,11 @@ export class JobList<V, K> {
       await record.checked.catch((error: LogError) => Promise.reject(this.#naming(index, error)));
     }
     const topic = await router.lookup();
-    let failures = await this.#sendUnanswered(router, topic);
+    let failures = await this.#sendUnanswered(router, topic, this.#jobs);
     if (failures.length > 0 && failures.every(mayBeStale)) {
       // If the metadata cannot be refreshed, the refusal is the better error.
       const current = await router.refresh().catch(() => topic);
-      if (hasOtherLayout(current, topic)) failures = await this.#sendUnanswered(router, current);
+      if (hasOtherLayout(current, topic)) failures = await this.#sendUnanswered(router, current, this.#jobs);
     }
     const failure = failures.find(({ outcome }) => outcome === 'unknown') ?? failures[0];
     if (failure === undefined) return this.#results as Enqueued[];
@@ -130,21 +134,33 @@ export class JobList<V, K> {
   }
 
   /** Sends the jobs that have no result yet, and returns the failures of their partitions. */
-  async #sendUnanswered(router: Router, topic: TopicInfo): Promise<readonly LogError[]> {
+  async #sendUnanswered(router: Router, topic: TopicInfo, jobs: readonly EncodedJob[]): Promise<readonly LogError[]> {
+    let parts: readonly Part[];
     let sends: readonly (() => Promise<void>)[];
     try {
-      sends = this.#partsOf(router, topic).map((part) => this.#prepare(topic, part));
+      parts = this.#partsOf(router, topic, jobs);
+      sends = parts.map((part) => this.#prepare(topic, part));
     } catch (error) {
       return [asLogError(error)];
     }
     const ends = await Promise.allSettled(sends.map((send) => send()));
-    return ends.flatMap((end) => (end.status === 'rejected' ? [asLogError(end.reason)] : []));
+    const errors = ends.map((end) => (end.status === 'rejected' ? asLogError(end.reason) : undefined));
+    const failures = errors.flatMap((error) => (error === undefined || isOutdatedCount(error) ? [] : error));
+    const refusal = errors.find(isOutdatedCount);
+    if (refusal === undefined) return failures;
+    const refused = parts.flatMap((part, at) => (isOutdatedCount(errors[at]) ? part.jobs : []));
+    refused.sort((a, b) => a.index - b.index);
+    const later = await router.refreshCount(topic, refusal).then(
+      (current) => this.#sendUnanswered(router, current, refused),
+      (error: unknown) => [asLogError(error)],
+    );
+    return [...failures, ...later];
   }
 
-  #partsOf(router: Router, topic: TopicInfo): readonly Part[] {
+  #partsOf(router: Router, topic: TopicInfo, jobs: readonly EncodedJob[]): readonly Part[] {
     const parts = new Map<number, Part>();
     let anywhere: readonly PartitionRef[] | undefined;
-    for (const job of this.#jobs) {
+    for (const job of jobs) {
       if (this.#results[job.index] !== undefined) continue;
       const own = (): readonly PartitionRef[] => this.#about(job.index, () => router.refsOf(topic, job.target));
       if (job.target === undefined) anywhere ??= own();
@@ -170,7 +186,10 @@ export class JobList<V, K> {
     const isReleased = !this.#isList && isReleasedForm({ streams: true }, { key: record.key, ...options });
     const batch = isReleased ? encodeBatch([record], this.#host) : this.#batchOf(jobs);
     const jobKind = this.#isList ? undefined : mergeKindOf(topic, jobs[0]!);
-    const how = isReleased ? { signal, jobKind, job: options } : { signal, jobKind, isJobList: true };
+    const placedBy = jobs.some(({ target }) => isBytes(target)) ? topic.partitions.length : undefined;
+    const how = isReleased
+      ? { signal, jobKind, placedBy, job: options }
+      : { signal, jobKind, placedBy, isJobList: true };
     return async () => {
       const answers = await answersOf(oneShots.append(refs, batch, jobs.length, how)).catch((error: LogError) => {
         const refused = jobs[Number.parseInt(error.details.records ?? '', 10)];

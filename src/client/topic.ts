@@ -18,6 +18,7 @@ import {
   withoutCursors,
   withResumeCursor,
 } from '../protocol/index.ts';
+import { isOutdatedCount } from '../protocol/refusals.ts';
 import type { Admin } from './admin.ts';
 import { checkOptions, integer, type OptionNames } from './connection/options.ts';
 import { type ReadLevel, wantedLevel } from './connection/read-level.ts';
@@ -275,12 +276,13 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
       // A needless await would let an enqueue() that begins after this call pass it.
       if (sealed.encoded.some(({ checked }) => checked !== undefined)) await whenChecked(sealed.encoded);
       let topic = await pool.untilAborted(signal, directory.lookup(this.name));
-      let ack: AckMessage;
-      try {
-        ack = await this.#send(topic, sealed, signal);
-      } catch (error) {
-        topic = await this.#successorOf(topic, error, signal);
-        ack = await this.#send(topic, sealed, signal);
+      let ack: AckMessage | undefined;
+      while (ack === undefined) {
+        try {
+          ack = await this.#send(topic, sealed, signal);
+        } catch (error) {
+          topic = await this.#successorOf(topic, error, signal);
+        }
       }
       oneShots.succeeded(this.name);
       return resultOf(topic, ack);
@@ -292,7 +294,9 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
 
   #send(topic: TopicInfo, { batch, targets, encoded }: Sealed, signal: AbortSignal | undefined): Promise<AckMessage> {
     const isForStream = topic.streams === true && encoded.some(({ key }) => key !== undefined);
-    return this.#host.oneShots.append(this.#refsOf(topic, targets), batch, targets.length, { signal, isForStream });
+    const placedBy = targets.some(isBytes) && !targets.some(isExplicit) ? topic.partitions.length : undefined;
+    const how = { signal, isForStream, placedBy };
+    return this.#host.oneShots.append(this.#refsOf(topic, targets), batch, targets.length, how);
   }
 
   async appendLater(
@@ -304,7 +308,7 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
     if (topicId !== undefined) integer('topicId', topicId, 0, Number.MAX_SAFE_INTEGER);
     const { laterAppends, requests } = this.#host;
     const { batch, targets, encoded } = this.#sealed(isList(records) ? records : [records]);
-    const later = { ...when, routing: targets.some((target) => typeof target === 'number') ? 'explicit' : 'key' };
+    const later = { ...when, routing: targets.some(isExplicit) ? 'explicit' : 'key' };
     return await laterAppends.run(this.name, async () => {
       await whenChecked(encoded);
       return await this.#withTopic(signal, async (topic) => {
@@ -332,6 +336,7 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
     const router: Router = {
       lookup: () => pool.untilAborted(options.signal, directory.lookup(this.name)),
       refresh: () => pool.untilAborted(options.signal, directory.refresh(this.name)),
+      refreshCount: (topic, refusal) => pool.untilAborted(options.signal, directory.refreshCount(topic, refusal)),
       refsOf: (topic, target) => this.#refsOf(topic, [target]),
     };
     const results = await oneShots.run(this.name, () => list.send(router));
@@ -490,10 +495,12 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
     }
   }
 
-  /** Returns the topic that has replaced a deleted one. @throws `error` if that is not its cause. */
+  /** Returns the topic after it was recreated or has got more partitions. @throws `error` if it has another cause. */
   async #successorOf(topic: TopicInfo, error: unknown, signal: AbortSignal | undefined): Promise<TopicInfo> {
     const { directory, pool } = this.#host;
-    if (!LogError.is(error) || error.code !== 'TOPIC_NOT_FOUND' || error.outcome !== 'none') throw error;
+    if (!LogError.is(error)) throw error;
+    if (isOutdatedCount(error)) return await pool.untilAborted(signal, directory.refreshCount(topic, error));
+    if (error.code !== 'TOPIC_NOT_FOUND' || error.outcome !== 'none') throw error;
     const current = await pool.untilAborted(signal, directory.refresh(this.name));
     if (current.id === topic.id) throw error;
     return current;
@@ -555,6 +562,10 @@ function batchAckOf({ id: topicId, name: topic }: TopicInfo, ack: AckMessage): B
   const lastOffset = offset === undefined ? undefined : offset + count - 1;
   const token = tokenOf({ topicId, partition, offset: lastOffset, term });
   return { topic, partition, offset, lastOffset, count, timestamp, term, duplicate, token };
+}
+
+function isExplicit(target: Sealed['targets'][number]): boolean {
+  return typeof target === 'number';
 }
 
 function isList<T>(value: T | readonly T[]): value is readonly T[] {

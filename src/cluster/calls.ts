@@ -26,6 +26,7 @@ const ROWS = {
       partitions: 'count?',
       hasStreams: 'flag?',
       shortSequence: 'text?', // from feature level 14
+      placedBy: 'count?', // only to nodes that support feature level 15
       jobOrigin: 'text?', // see JobAppend; below feature level 12 only for names that an older leader handles too
     },
     answer: {
@@ -158,6 +159,14 @@ const ROWS = {
     form: 'catalogIndex',
     fields: { groupId: 'count', catalogIndex: 'count' },
     answer: { tail: 'count' },
+    isRepeatable: true,
+  },
+  // Commits a count fence (count-fence.ts). Needs feature level 15.
+  'fence-count': {
+    method: 'trim',
+    form: 'partitions',
+    fields: { groupId: 'count', partitions: 'count' },
+    answer: {},
     isRepeatable: true,
   },
   trim: { fields: { groupId: 'count', before: 'number' }, answer: {}, isRepeatable: false },

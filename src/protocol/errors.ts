@@ -199,6 +199,8 @@ export interface ErrorDetails {
   readonly obstacle?: string;
   /** The topic for which a stalled commit waits. */
   readonly target?: string;
+  /** The topic's partition count, if an append has named a lower one. */
+  readonly partitions?: number;
 }
 
 export interface LogErrorOptions {

@@ -46,6 +46,7 @@ export const DETAIL_TYPES: { readonly [Name in keyof Required<ErrorDetails>]: 's
   unknownField: 'string',
   obstacle: 'string',
   target: 'string',
+  partitions: 'number',
 };
 const DETAIL_NAMES = Object.keys(DETAIL_TYPES) as (keyof ErrorDetails)[];
 

@@ -9,9 +9,12 @@ import { aboveZero, bytesOfId, checkedTopic, idOfBytes, topicOf } from './values
 import type { CheckedReader, CheckedWriter, Part, WireMessage } from './wire.ts';
 
 export interface ByHand<M extends Message> {
-  /** The fields that `write` and `read` handle. Their numbers are below those of the others. */
+  /** The fields that are written and read by hand. */
   readonly members: readonly string[];
+  /** Writes the members whose numbers are below those of the other fields. */
   write(writer: CheckedWriter, message: M): void;
+  /** Writes the members whose numbers are above those of the other fields. */
+  writeLast?(writer: CheckedWriter, message: M): void;
   /** Whether any other field is set. Most messages have none, and then skip those rows. */
   hasOthers(message: M): boolean;
   /** @param others Has the rows of the other fields. */
@@ -45,7 +48,7 @@ const PRODUCER: Part<ProducerTuple> = {
 };
 
 const append: ByHand<AppendMessage> = {
-  members: ['requestId', 'topic', 'partition', 'producer', 'redirect', 'timeoutMs'],
+  members: ['requestId', 'topic', 'partition', 'producer', 'redirect', 'timeoutMs', 'placedBy'],
   hasOthers: ({ ifVersion, isAnywhere, mirrorEpoch, job, isJobList, isMerged, plainBytes }) =>
     (ifVersion ?? isAnywhere ?? mirrorEpoch ?? job ?? isJobList ?? isMerged ?? plainBytes) !== undefined,
   write(writer, { requestId, topic, partition, producer, redirect, timeoutMs }) {
@@ -62,6 +65,9 @@ const append: ByHand<AppendMessage> = {
     if (redirect) writer.tag(0x30).bool(true);
     if (timeoutMs !== undefined) writer.tag(0x38).uint32(aboveZero(timeoutMs, 'timeoutMs'));
   },
+  writeLast(writer, { placedBy }) {
+    if (placedBy !== undefined) writer.tag(0x78).uint32(aboveZero(placedBy, 'placedBy'));
+  },
   read(reader, others) {
     const message: Writable<AppendMessage> = {
       kind: 'append',
@@ -71,6 +77,7 @@ const append: ByHand<AppendMessage> = {
       producer: undefined,
       redirect: false,
       timeoutMs: undefined,
+      placedBy: undefined,
     };
     let name = '';
     let id = 0;
@@ -84,6 +91,7 @@ const append: ByHand<AppendMessage> = {
       else if (tag === 0x2a) message.producer = reader.within(PRODUCER);
       else if (tag === 0x30) message.redirect = reader.bool();
       else if (tag === 0x38) message.timeoutMs = reader.uint32() || undefined;
+      else if (tag === 0x78) message.placedBy = reader.uint32() || undefined;
       else {
         others.readField(reader, tag, message);
         hasOthers = true;

@@ -65,6 +65,7 @@ function partOf(kind: MessageKind): Part<Message> {
     write(writer, message) {
       byHand.write(writer, message);
       if (byHand.hasOthers(message)) others.write(writer, message as unknown as Record<string, unknown>);
+      byHand.writeLast?.(writer, message);
     },
     read: (reader) => byHand.read(reader, others),
   };

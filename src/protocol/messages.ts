@@ -71,6 +71,8 @@ export const MESSAGES = {
       isJobList: [12, 'flag?', 'job_list'],
       isMerged: [13, 'flag?', 'merged'], // each job of the list is stored as if it had been enqueued alone
       plainBytes: [14, 'u32?'], // set for a compressed batch: its size before compression; from feature level 14
+      // the partition count by which the keys were placed; see "Added partitions" in protocol.md
+      placedBy: [15, 'count32?'],
     },
   },
   // A majority of the replicas has flushed the batch. Its records have the offsets baseOffset to

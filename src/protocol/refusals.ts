@@ -25,6 +25,11 @@ export function highestLevelIn(error: unknown): number | undefined {
   return level ? Number(level) : undefined;
 }
 
+/** Whether an append has named an outdated partition count. No attempt of it is in the log, and none will be. */
+export function isOutdatedCount(error: unknown): boolean {
+  return LogError.is(error) && error.outcome === 'none' && error.details.partitions !== undefined;
+}
+
 /** Whether another node may succeed after this failure. */
 export function needsOtherNode({ code }: { readonly code: string }): boolean {
   return ['NOT_LEADER', 'NO_LEADER', 'CONNECTION', 'DRAINING', 'TIMEOUT', 'NOT_YET'].includes(code);

@@ -73,6 +73,7 @@ describe('an error between processes', () => {
       unknownField: 'partial',
       obstacle: 'old',
       target: 'mails',
+      partitions: 4,
       records: '0,2',
       refusedRecords: '1,3',
       line: 14,

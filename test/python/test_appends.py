@@ -10,10 +10,10 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from logdrive import LogError, NewRecord, _producers, _records, _topics
+from logdrive import LogError, NewJob, NewRecord, _producers, _records, _topics
 from logdrive._partitioning import murmur2, partition_of_key
 from support.calls import create_topic, fails_with, giving_up_after, values
-from support.processes import ROOT, eventually
+from support.processes import ROOT
 
 KEY_HASHES = json.loads((ROOT / "test/golden/key-hashes.json").read_bytes())
 
@@ -32,11 +32,36 @@ def test_a_key_goes_to_the_partition_that_a_node_chooses(client):
 
 
 def test_keys_follow_added_partitions(client, monkeypatch):
-    monkeypatch.setattr(_topics, "_LAYOUT_MAX_AGE", 0.05)
+    monkeypatch.setattr(_topics, "_LAYOUT_MAX_AGE", 3_600)
     topic = create_topic(client)
     assert client.append(topic, 1, key="abc").partition == 0
     client.request("POST", f"/v1/topics/{topic}/partitions", {"partitions": 2})
-    eventually(lambda: client.append(topic, 1, key="abc").partition == 1)
+    assert client.append(topic, 1, key="abc").partition == 1
+
+
+@pytest.mark.parametrize("call", ["append_batch", "enqueue", "enqueue_batch"])
+def test_records_are_placed_again_if_partitions_are_added_during_a_call(client, monkeypatch, call):
+    topic = create_topic(client, partitions=2)
+    load_layout = _topics.Topics.load_layout
+
+    async def load_then_grow(self, name):
+        layout = await load_layout(self, name)
+        monkeypatch.undo()
+        client.request("POST", f"/v1/topics/{topic}/partitions", {"partitions": 4})
+        return layout
+
+    monkeypatch.setattr(_topics.Topics, "load_layout", load_then_grow)
+    keys = sorted("abcdefgh", key=lambda key: -partition_of_key(key, 4)) * 2
+    if call == "append_batch":
+        client.append_batch(topic, [NewRecord(at, key=key) for at, key in enumerate(keys)])
+    elif call == "enqueue_batch":
+        client.enqueue_batch(topic, [NewJob(at, key=key) for at, key in enumerate(keys)])
+    else:
+        for at, key in enumerate(keys):
+            client.enqueue(topic, at, key=key)
+    for partition in range(4):
+        own = [at for at, key in enumerate(keys) if partition_of_key(key, 4) == partition]
+        assert values(client.read(topic, partition)) == own
 
 
 def test_a_record_is_read_as_it_was_appended(client):

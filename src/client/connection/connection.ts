@@ -18,6 +18,7 @@ import {
   NAMES_LEVEL,
   OPTIONS_LEVEL,
   PACING_LEVEL,
+  PLACING_LEVEL,
   TRANSACTIONS_LEVEL,
 } from '../../protocol/feature-level.ts';
 import {
@@ -330,6 +331,7 @@ export class Connection {
             isJobList,
             isMerged,
             plainBytes,
+            placedBy: featureLevel >= PLACING_LEVEL ? message.placedBy : undefined,
           }
         : { kind: 'appendLater', requestId, topic, partition, producer, timeoutMs, ...later },
       [batch],

@@ -4,6 +4,7 @@
  * the application opened.
  */
 import type { TimerHandle, Timers } from '../../base/env.ts';
+import { sleep } from '../../base/sleep.ts';
 import { LogError, readTopicNameProblem, type TopicInfo } from '../../protocol/index.ts';
 import { AckedTails } from './acked-tails.ts';
 import type { Connection } from './connection.ts';
@@ -18,6 +19,10 @@ const TOPICS_KEPT_MAX = 1_000;
 
 /** Interval in which topics in use are refreshed, because partitions may have been added. */
 const REFRESH_MS = 60_000;
+
+/** How long the client waits for its node to show the partitions that a leader has reported. */
+const GROWTH_WAIT_MS = 5_000;
+const GROWTH_POLL_MS = 50;
 
 export interface PartitionRef {
   readonly topic: string;
@@ -76,6 +81,20 @@ export class TopicDirectory {
       this.#refreshes.set(name, refresh);
     }
     return refresh;
+  }
+
+  /**
+   * Refreshes a topic after a leader has refused its partition count. The result has the count of that refusal or a
+   * higher one, unless the topic was recreated.
+   */
+  async refreshCount({ name, id }: TopicInfo, { details: { partitions = 0 } }: LogError): Promise<TopicInfo> {
+    for (let waitedMs = 0; waitedMs < GROWTH_WAIT_MS; waitedMs += GROWTH_POLL_MS) {
+      const topic = await this.refresh(name);
+      if (topic.id !== id || topic.partitions.length >= partitions) return topic;
+      await sleep(this.#timers, GROWTH_POLL_MS);
+    }
+    const what = `The leader of a partition reports ${partitions} partitions of topic "${name}", but the catalog has fewer.`;
+    throw new LogError('NOT_YET', what, { details: { topic: name } });
   }
 
   /** Calls `onTopic` with new metadata of a topic, which may have more partitions. @returns a function that ends it. */

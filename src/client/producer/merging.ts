@@ -21,7 +21,7 @@ export type MergeKind = 'records' | 'plain-jobs' | 'stream-names' | 'job-options
 /** What one APPEND carries. */
 export type Payload = Pick<
   SealedBatch,
-  'bytes' | 'recordCount' | 'ifVersion' | 'later' | 'job' | 'isJobList' | 'isMerged'
+  'bytes' | 'recordCount' | 'ifVersion' | 'later' | 'job' | 'isJobList' | 'isMerged' | 'placedBy'
 >;
 
 /** These failures say nothing about the records of a batch. */
@@ -55,7 +55,10 @@ export function mergedPayload(kind: MergeKind, payloads: readonly Payload[], { c
   }
   const bytes = encodeRecordBatch(records, { nowMs: 0, crc32c, isStored: true });
   const isJobList = kind !== 'records' || undefined;
-  return { bytes, recordCount: records.length, isJobList, isMerged: isJobList };
+  // The batch is refused if the partition count of any call is outdated.
+  const counts = payloads.flatMap(({ placedBy }) => placedBy ?? []);
+  const placedBy = counts.length === 0 ? undefined : Math.min(...counts);
+  return { bytes, recordCount: records.length, isJobList, isMerged: isJobList, placedBy };
 }
 
 /** The ack of `recordCount` records of a merged batch, from the index `first` on. */

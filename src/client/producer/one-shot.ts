@@ -24,6 +24,7 @@ export interface OneShotOptions {
   readonly signal?: AbortSignal | undefined;
   /** See SealedBatch. */
   readonly ifVersion?: number | 'new' | undefined;
+  readonly placedBy?: number | undefined;
   readonly later?: When | undefined;
   readonly job?: JobOptions | undefined;
   readonly isJobList?: boolean | undefined;
@@ -103,7 +104,7 @@ export class OneShotAppends {
     candidates: readonly PartitionRef[],
     bytes: Uint8Array,
     recordCount: number,
-    { signal, ifVersion, later, job, isJobList, jobKind, isForStream }: OneShotOptions,
+    { signal, ifVersion, later, job, isJobList, jobKind, isForStream, placedBy }: OneShotOptions,
   ): Promise<AckMessage> {
     if (this.#closed !== undefined) throw this.#closed;
     const limitBytes = this.#host.pool.limits?.batchBytesMax ?? Number.POSITIVE_INFINITY;
@@ -114,7 +115,11 @@ export class OneShotAppends {
     }
     const isPlain = isForStream !== true && (ifVersion ?? later ?? job ?? isJobList) === undefined;
     const kind = isPlain ? 'records' : jobKind;
-    return this.#append(candidates, { bytes, recordCount, signal, ifVersion, later, job, isJobList, kind }, 0);
+    return this.#append(
+      candidates,
+      { bytes, recordCount, signal, ifVersion, later, job, isJobList, placedBy, kind },
+      0,
+    );
   }
 
   #append(candidates: readonly PartitionRef[], wanted: Wanted, spentMs: number): Promise<AckMessage> {

@@ -25,12 +25,24 @@ export interface BuiltBatch {
   readonly recordCount: number;
 }
 
+/** A record that has left a refused batch. */
+export interface ReturnedRecord {
+  readonly record: RecordScratch;
+  /** The partition that the application has chosen. */
+  readonly partition: number | undefined;
+  readonly waiter: Waiter | undefined;
+}
+
 export class OpenBatch {
   readonly #builder: RecordBatchBuilder;
   // Three parallel arrays instead of one with objects, for speed.
   readonly #indexes: number[] = [];
   readonly #resolves: ((ack: Ack) => void)[] = [];
   readonly #rejects: ((error: LogError) => void)[] = [];
+  /** The indexes of the records whose partition the application has chosen. */
+  #explicit: number[] = [];
+  /** The batch as it is being sent. */
+  #built: Uint8Array | undefined;
 
   /** Memory of the batch, if it is to be reused (batch-buffers.ts). */
   readonly buffer: Uint8Array | undefined;
@@ -49,9 +61,10 @@ export class OpenBatch {
   }
 
   /** @returns false if the batch is full. @throws LogError TOO_LARGE if the record does not fit into an empty batch. */
-  tryAdd(record: RecordScratch, waiter: Waiter | undefined): boolean {
+  tryAdd(record: RecordScratch, waiter: Waiter | undefined, isExplicit: boolean): boolean {
     const index = this.#builder.recordCount;
     if (!this.#builder.tryAdd(record, record.timestampMs)) return false;
+    if (isExplicit) this.#explicit.push(index);
     if (waiter !== undefined) {
       this.#indexes.push(index);
       this.#resolves.push(waiter.resolve);
@@ -61,7 +74,22 @@ export class OpenBatch {
   }
 
   build(crc32c: Crc32c): Uint8Array {
-    return this.#builder.build(crc32c);
+    this.#built = this.#builder.build(crc32c);
+    return this.#built;
+  }
+
+  /** The records of a batch that was built for this partition, in order. */
+  records(partition: number): readonly ReturnedRecord[] {
+    const explicit = new Set(this.#explicit);
+    const waiters = new Map(
+      this.#indexes.map((index, at) => [index, { resolve: this.#resolves[at]!, reject: this.#rejects[at]! }]),
+    );
+    // With its offset, a record that has passed as a copy passes again.
+    return decodeRecords(this.#built!).map(({ key, value, headers, timestampMs, isNull, offset }, index) => ({
+      record: { key, value, headers, timestampMs, isNull, offset, checked: undefined, ownHeaders: headers.length },
+      partition: explicit.has(index) ? partition : undefined,
+      waiter: waiters.get(index),
+    }));
   }
 
   resolveAll(topic: string, ack: AckMessage): void {
@@ -76,8 +104,11 @@ export class OpenBatch {
   without(error: LogError, bytes: Uint8Array, crc32c: Crc32c): BuiltBatch | undefined {
     if (error.details.records === undefined) return undefined;
     const refused = new Set(error.details.records.split(',').map(Number));
-    const kept = decodeRecords(bytes).filter((_, index) => !refused.has(index));
-    if (kept.length === 0) return undefined;
+    const all = decodeRecords(bytes);
+    const keptIndexes = [...all.keys()].filter((index) => !refused.has(index));
+    if (keptIndexes.length === 0) return undefined;
+    const explicit = new Set(this.#explicit);
+    this.#explicit = keptIndexes.flatMap((index, at) => (explicit.has(index) ? at : []));
     const waiters = this.#indexes.map((index, at) => [index, this.#resolves[at]!, this.#rejects[at]!] as const);
     for (const list of [this.#indexes, this.#resolves, this.#rejects]) list.length = 0;
     let [at, passed] = [0, 0];
@@ -91,7 +122,9 @@ export class OpenBatch {
       this.#resolves.push(resolve);
       this.#rejects.push(reject);
     }
-    return { bytes: encodeRecordBatch(kept, { nowMs: 0, crc32c }), recordCount: kept.length };
+    const kept = keptIndexes.map((index) => all[index]!);
+    this.#built = encodeRecordBatch(kept, { nowMs: 0, crc32c });
+    return { bytes: this.#built, recordCount: kept.length };
   }
 
   rejectAll(error: LogError): void {

@@ -14,6 +14,8 @@
  * - A batch that is certainly not in the log, and never will be, leaves a gap in the sequence. The next batches
  *   continue in the next epoch, from 0. New numbers in the same epoch would be wrong: a late copy of an old attempt
  *   could match them.
+ * - If the partition count of the oldest batch is outdated, all batches return to their owner, which places their
+ *   records again. The owner never queues batches of two counts, so the leader refuses every late copy of them.
  * - The connection changes only while no batch is in flight, so that none overtakes another that a node forwards.
  * - If the outcome of a batch stays unknown, the batches after it are not sent: the sender is halted until the
  *   application calls resume().
@@ -24,7 +26,7 @@
 import type { TimerHandle } from '../../base/env.ts';
 import { COMPRESSION_LEVEL } from '../../protocol/feature-level.ts';
 import { type AckMessage, assert, type LogError, withoutFirst } from '../../protocol/index.ts';
-import { needsOtherNode } from '../../protocol/refusals.ts';
+import { isOutdatedCount, needsOtherNode } from '../../protocol/refusals.ts';
 import { type Backoff, operationBackoff } from '../connection/backoff.ts';
 import type { Connection } from '../connection/connection.ts';
 import type { NodePool } from '../connection/node-pool.ts';
@@ -316,6 +318,7 @@ export class PartitionSender {
         producer,
         ifVersion: batch.ifVersion,
         isAnywhere: batch.isAnywhere,
+        placedBy: batch.placedBy,
         mirrorEpoch: batch.mirrorEpoch,
         later: batch.later,
         job: batch.job,
@@ -363,6 +366,12 @@ export class PartitionSender {
 
   #onNack(pending: Pending, error: LogError): void {
     this.#queue.answered(pending);
+    if (isOutdatedCount(error)) {
+      // An older batch may be in the log. Until that is known, this one waits and is sent again.
+      if (pending === this.#queue.head) this.#returnAll(error);
+      else this.#settle();
+      return;
+    }
     pending.lastError = error;
     if (error.outcome === 'unknown') pending.mayBeInLog = true;
     this.#retryAfterMs = Math.max(this.#retryAfterMs, error.details.retryAfterMs ?? 0);
@@ -380,6 +389,18 @@ export class PartitionSender {
       this.#avoid = this.#connection?.nodeId;
     }
     this.#settle();
+  }
+
+  /** The refusal proves that the oldest batch is not in the log, whatever became of its earlier attempts. */
+  #returnAll(refusal: LogError): void {
+    const returned = this.#queue.takeBack();
+    // A late list of jobs whose names are taken would still use up its numbers. A named producer sends no lists, and
+    // keeps its epoch, because the application may give the next one to a successor.
+    if (this.#isAnonymous) this.#queue.restartEpoch();
+    this.#knownBelow = 0;
+    this.#state = 'idle';
+    for (const { batch } of returned) batch.onFailure(refusal);
+    this.#onProgress();
   }
 
   /**

@@ -26,6 +26,8 @@ export interface SealedBatch {
   readonly ifVersion?: number | 'new' | undefined;
   /** The records keep their partition, also if their streams belong to another one. */
   readonly isAnywhere?: boolean | undefined;
+  /** The partition count by which the keys were placed. If it is outdated, the batch fails: see isOutdatedCount(). */
+  readonly placedBy?: number | undefined;
   /** See BatchAppenderOptions. */
   readonly mirrorEpoch?: number | undefined;
   /** The records are delayed until then. The batch counts as one record. */
@@ -251,6 +253,12 @@ export class SendQueue implements Iterable<Pending> {
     this.#producerId = producerId;
     this.#epoch = 0;
     this.restartEpoch();
+  }
+
+  /** Removes and returns all batches, of which the leader will never accept a copy. Their numbers are used again. */
+  takeBack(): readonly Pending[] {
+    this.#nextSequence = this.head?.sequence ?? this.#nextSequence;
+    return this.takeAll();
   }
 
   /** Removes and returns all batches; those in flight have an unknown outcome. */

@@ -215,7 +215,7 @@ export class SlotPool {
           platform,
         )
       : wanted;
-    const { bytes, recordCount, ifVersion, later, job, isJobList, isMerged } = payload;
+    const { bytes, recordCount, ifVersion, later, job, isJobList, isMerged, placedBy } = payload;
     const batch: SealedBatch = {
       bytes,
       recordCount,
@@ -224,6 +224,7 @@ export class SlotPool {
       job,
       isJobList,
       isMerged,
+      placedBy,
       onAck: (ack) => this.#onAck(flight, ack),
       onFailure: (error) => this.#onFailure(flight, error),
       isFinal: isShared ? (error) => flight.openCount < calls.length || mayConcernOneCall(error) : undefined,

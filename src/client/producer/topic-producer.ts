@@ -9,21 +9,26 @@
  * An open batch is sealed when it is full or after lingerMs. Without lingerMs it is sealed at the end of the event-loop
  * tick if nothing of its partition is in flight, else when the batches before it are answered. So batches grow under
  * load, and a single record is sent immediately. On a long round trip, small batches leave earlier (batch-pacer.ts).
+ *
+ * All unanswered batches were placed by one partition count. When the producer learns of a higher count, new records
+ * wait until each of those batches is answered. The records of the refused batches are then placed first, in order.
  */
 
 import type { TimerHandle } from '../../base/env.ts';
 import { Fifo } from '../../base/fifo.ts';
 import {
   type AckMessage,
+  assert,
   BATCH_OVERHEAD_BYTES,
   LogError,
   partitionOfKey,
   recordBytes,
   type TopicInfo,
 } from '../../protocol/index.ts';
+import { isOutdatedCount } from '../../protocol/refusals.ts';
 import { Changes } from '../changes.ts';
 import { onAbort } from '../connection/on-abort.ts';
-import { abortedError, closedError } from '../connection/operation.ts';
+import { abortedError, closedError, withOutcome } from '../connection/operation.ts';
 import { checkOptions } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
 import { recreatedError } from '../connection/topic-directory.ts';
@@ -94,6 +99,14 @@ interface SentBatch {
   readonly bytes: Uint8Array;
 }
 
+/** A change of the partition count that the producer has not completed. */
+interface Growth {
+  /** The topic with the added partitions. Undefined until a refresh has shown them. */
+  topic: TopicInfo | undefined;
+  /** The batches that were refused for their count, in the order of each partition. They count as unanswered. */
+  readonly refused: SentBatch[];
+}
+
 /** A record that waits for buffer space, for the metadata of the topic, or for the codec to check its value. */
 interface WaitingRecord {
   readonly record: RecordScratch;
@@ -122,6 +135,10 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   readonly #partitions: PartitionState[] = [];
   /** A second state per partition, with the same sender, for records that may go to any partition. */
   readonly #free: PartitionState[] = [];
+  #producerId = '';
+  #growth: Growth | undefined;
+  /** How often refused records have returned to #waiting. */
+  #returns = 0;
   #stopWatching: (() => void) | undefined;
   #sticky: StickyPartition | undefined;
   readonly #waiting = new Fifo<WaitingRecord>();
@@ -218,9 +235,15 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
 
   async flush(): Promise<void> {
     // This does not wait until #waiting is empty: under constant load that may never happen.
-    const lastWaiting = this.#admitted + this.#waiting.length;
+    let lastWaiting = 0;
     let awaited: Set<number> | undefined;
+    let returns: number | undefined;
     await this.#until(() => {
+      if (returns !== this.#returns) {
+        returns = this.#returns;
+        lastWaiting = this.#admitted + this.#waiting.length;
+        awaited = undefined;
+      }
       if (this.#admitted < lastWaiting) return false;
       if (awaited === undefined) {
         for (const state of this.#states()) this.#seal(state);
@@ -283,6 +306,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   /** Fails the records of all batches. */
   #closePartitions(error: LogError): void {
     this.#stopWatching?.();
+    this.#dropRefused(notSent(error));
     for (const { sender } of this.#partitions) sender.close(error);
     for (const state of this.#states()) {
       state.linger?.cancel();
@@ -328,18 +352,22 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     warnIfAstray(this.#host, this.#topicName, record, scratch.value);
     this.#checkBytes(scratch);
     const stalledBytes = this.#stalledBytes;
-    const isStalled = stalledBytes > 0 && this.#isStalled(scratch, record.partition);
+    const isStalled = stalledBytes > 0 && this.#growth === undefined && this.#isStalled(scratch, record.partition);
     // Stalled records do not wait for space, which only a new leader of their partition can free.
     if (isStalled && !isPaced) this.#checkSpace(recordBytes(scratch), stalledBytes, waiter);
     // An open breaker would drop a paced source's records one by one, so that source waits for buffer space instead.
     if (!isPaced) this.#host.breaker?.enter(this.#topicName);
     this.#isLastStalled = isStalled;
     const isChecked = scratch.checked === undefined;
-    if (isChecked && !this.#needsLookup && this.#waiting.length === 0 && this.#hasSpace) {
+    if (isChecked && this.#mayPlace && this.#waiting.length === 0 && this.#hasSpace) {
       this.#add(scratch, record.partition, waiter);
       return;
     }
     this.#wait(scratch, record.partition, waiter, isPaced);
+  }
+
+  get #mayPlace(): boolean {
+    return !this.#needsLookup && this.#growth === undefined;
   }
 
   /** Whether the buffer that got the last record is full, so that a source never waits for the other buffer. */
@@ -458,17 +486,23 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     }
     this.#topic = topic;
     this.#sticky = new StickyPartition(Math.floor(platform.random.next() * topic.partitions.length));
-    this.#openPartitions(topic, producerId);
-    this.#stopWatching = directory.watch(this.#topicName, (current) => this.#openPartitions(current, producerId));
+    this.#producerId = producerId;
+    this.#openPartitions(topic);
+    this.#stopWatching = directory.watch(this.#topicName, (current) => this.#onTopic(current));
+  }
+
+  #onTopic(topic: TopicInfo): void {
+    if (topic.id !== this.#topic?.id) this.#onRecreated(topic);
+    else if (topic.partitions.length > this.#partitions.length) {
+      this.#beginGrowth().topic = topic;
+      this.#completeGrowth();
+    }
   }
 
   /** Opens the partitions that are not open yet: at first all, later those that were added to the topic. */
-  #openPartitions(topic: TopicInfo, producerId: string): void {
-    if (topic.id !== this.#topic?.id) {
-      this.#onRecreated(topic);
-      return;
-    }
-    const identity = { producerId, epoch: this.#settings.epoch, isAnonymous: this.#settings.id === undefined };
+  #openPartitions(topic: TopicInfo): void {
+    const { id, epoch } = this.#settings;
+    const identity = { producerId: this.#producerId, epoch, isAnonymous: id === undefined };
     for (const { partition } of topic.partitions.slice(this.#partitions.length)) {
       const ref = { topic: topic.name, topicId: topic.id, partition };
       const sender = new PartitionSender(this.#host, ref, identity, this.#settings.maxInFlight, () =>
@@ -492,10 +526,77 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   /** Existing batches fit the new topic only if their keys select the same partitions there. */
   #onRecreated(topic: TopicInfo): void {
     const { autoResume, id } = this.#settings;
-    if (autoResume && this.#host.settings.retries && topic.partitions.length === this.#partitions.length) {
+    const isAlike = this.#growth === undefined && topic.partitions.length === this.#partitions.length;
+    if (autoResume && this.#host.settings.retries && isAlike) {
       this.#topic = topic;
       for (const { sender } of this.#partitions) sender.successorId = topic.id;
     } else this.#isTopicGone = id === undefined;
+  }
+
+  #beginGrowth(): Growth {
+    this.#growth ??= { topic: undefined, refused: [] };
+    const growth = this.#growth;
+    for (const state of this.#states()) this.#seal(state);
+    return growth;
+  }
+
+  #onOutdated(sent: SentBatch, refusal: LogError): void {
+    const isNews = this.#growth === undefined;
+    const growth = this.#beginGrowth();
+    growth.refused.push(sent);
+    if (!isNews) return;
+    // A refresh that shows the added partitions has called #onTopic() by now.
+    const onRefreshed = (error: LogError): void => {
+      if (this.#growth !== growth || growth.topic !== undefined) return;
+      this.#dropRefused(withOutcome(error, 'none'));
+      this.#admitOrNotify();
+    };
+    this.#host.directory.refreshCount(this.#topic!, refusal).then(
+      () => onRefreshed(recreatedError(this.#topicName)),
+      (error: unknown) => onRefreshed(asLogError(error)),
+    );
+  }
+
+  /** Once all batches are answered, opens the added partitions, and queues the refused records first. */
+  #completeGrowth(): void {
+    const { topic, refused } = this.#growth ?? {};
+    if (topic === undefined || refused?.length !== this.#unanswered.size) return;
+    assert(
+      this.#states().every(({ open }) => !open?.recordCount),
+      'no record is placed during a growth',
+    );
+    const later = this.#waiting.takeAll();
+    for (const { open, state } of this.#takeRefused()) {
+      for (const returned of open.records(state.partition)) {
+        const bytes = recordBytes(returned.record);
+        this.#waiting.push({ ...returned, bytes });
+        this.#waitingBytes += bytes;
+      }
+    }
+    for (const waiting of later) this.#waiting.push(waiting);
+    this.#returns++;
+    this.#openPartitions(topic);
+    this.#dropWaitingIfHalted();
+    this.#admitOrNotify();
+  }
+
+  /** Ends the growth, and frees the buffer space of its refused batches. */
+  #takeRefused(): readonly SentBatch[] {
+    const refused = this.#growth?.refused ?? [];
+    this.#growth = undefined;
+    for (const { batch, state, bytes } of refused) {
+      this.#unanswered.delete(batch);
+      state.bytes -= bytes.length;
+      this.#bufferedBytes -= bytes.length;
+    }
+    return refused;
+  }
+
+  #dropRefused(failure: LogError): void {
+    for (const { open } of this.#takeRefused()) {
+      this.#fail(failure);
+      open.rejectAll(failure);
+    }
   }
 
   #states(): readonly PartitionState[] {
@@ -538,11 +639,12 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     }
     let open = state.open !== undefined && state.open.recordCount > 0 ? state.open : this.#openBatch(state, record);
     let before = open.bytes;
-    if (!open.tryAdd(record, waiter)) {
+    const isExplicit = partition === state.partition;
+    if (!open.tryAdd(record, waiter, isExplicit)) {
       this.#seal(state);
       open = this.#openBatch(state, record);
       before = open.bytes;
-      open.tryAdd(record, waiter);
+      open.tryAdd(record, waiter, isExplicit);
     }
     // The first record also counts the header of the batch.
     const added = open.bytes - (open.recordCount === 1 ? 0 : before);
@@ -662,12 +764,17 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
       bytes,
       recordCount: open.recordCount,
       compress: this.#settings.compress,
+      placedBy: this.#partitions.length,
       onAck: (ack) => {
         pacer.acked(clock.monotonicMs() - sealedMs);
         state.bytes -= bytes.length;
         this.#onAck(batch, open, bytes.length, ack);
       },
       onFailure: (failure) => {
+        if (isOutdatedCount(failure)) {
+          this.#onOutdated(sent, failure);
+          return;
+        }
         const isGone = failure.code === 'TOPIC_NOT_FOUND' && this.#settings.id === undefined;
         this.#isTopicGone ||= isGone;
         const error = isGone && !this.#settings.autoResume ? withResumeAdvice(failure, false) : failure;
@@ -709,8 +816,8 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   }
 
   #onProgress(partition: number): void {
-    const halt = this.#halt();
-    if (halt !== undefined) this.#dropWaiting(notSent(halt));
+    this.#completeGrowth();
+    this.#dropWaitingIfHalted();
     for (const state of [this.#partitions[partition]!, this.#free[partition]!]) {
       // Records for this partition cannot be sent before the outcome is known; those of other partitions can.
       if (state.sender.halt !== undefined) this.#seal(state);
@@ -719,13 +826,18 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     this.#admitOrNotify();
   }
 
+  #dropWaitingIfHalted(): void {
+    const halt = this.#halt();
+    if (halt !== undefined) this.#dropWaiting(notSent(halt));
+  }
+
   #release(bytes: number): void {
     this.#bufferedBytes -= bytes;
     this.#admitOrNotify();
   }
 
   #admitOrNotify(): void {
-    if (this.#waiting.length > 0 && !this.#needsLookup && this.#halt() === undefined) this.#admitWaiting();
+    if (this.#waiting.length > 0 && this.#mayPlace && this.#halt() === undefined) this.#admitWaiting();
     else this.#changes.notify();
   }
 

@@ -96,6 +96,7 @@ export class AddedPartitions {
       isDue = all.slice(waiting.from).some((tail = 0) => tail > 0);
       if (!isDue && !isEmpty(all)) return undefined;
     }
+    if (!(await this.#topics.fenceCount(topicId, waiting.from))) return undefined;
     // A deposed leader, or a new one before its first commit, reports a tail that lacks acknowledged records.
     const tails = await Promise.all(
       Array.from({ length: waiting.from }, (_, partition) => this.#topics.confirmedTailOf(topicId, partition)),

@@ -22,6 +22,8 @@ export interface KnownTopics {
   tailsOf(topicId: number): Promise<readonly (number | undefined)[]>;
   /** Like tailsOf() for one partition, but linearizable: the tail covers every acknowledged record. */
   confirmedTailOf(topicId: number, partition: number): Promise<number | undefined>;
+  /** Resolves with true once the partitions below `end` accept no more records that an earlier count has placed. */
+  fenceCount(topicId: number, end: number): Promise<boolean>;
 }
 
 export function knownTopics(context: Pick<Context, 'env' | 'host' | 'topics' | 'routes' | 'levels'>): KnownTopics {
@@ -55,5 +57,10 @@ export function knownTopics(context: Pick<Context, 'env' | 'host' | 'topics' | '
       });
     },
     confirmedTailOf: (topicId, partition) => requestTail(topicId, partition).catch(onLogError(() => undefined)),
+    fenceCount: (topicId, end) =>
+      topics.fenceCount(topicId, end).then(
+        () => true,
+        onLogError(() => false),
+      ),
   };
 }

@@ -9,11 +9,12 @@
  * Such an append leaves the watermark where it is. Instead, its batches get a delivery mark in their bucket before the
  * append is completed. After a crash in between, the next leader resends the append and writes the marks again.
  */
-import type { AppendRequest } from '../../broker/api.ts';
+
 import { clusterProducerId } from '../../broker/cluster-producers.ts';
 import {
   type BatchId,
   DELIVERY_BYTES_MAX,
+  type EncodedBatch,
   isPermanent,
   isStreamRefusal,
   Sender,
@@ -26,6 +27,7 @@ import type { CatalogTopic } from '../../machines/index.ts';
 import type { StreamLog } from '../../node/index.ts';
 import { ROUTING_LEVEL } from '../../protocol/feature-level.ts';
 import { assert, decodeRecords, LogError, readBatchHeader } from '../../protocol/index.ts';
+import { isOutdatedCount } from '../../protocol/refusals.ts';
 import { BlockedKeys } from './blocked-keys.ts';
 import type { BucketCache } from './bucket-cache.ts';
 import type { BucketEntry } from './bucket-rows.ts';
@@ -280,15 +282,17 @@ export class DueBatches implements Source<Selection> {
     return selection;
   }
 
-  encode({ batches }: Selection, topic: CatalogTopic, isFirst: boolean): Pick<AppendRequest, 'batch' | 'isAnywhere'> {
+  encode({ batches }: Selection, topic: CatalogTopic, isFirst: boolean): EncodedBatch {
     // Without `isAnywhere`, the target refuses records whose stream is in another partition, and this node may not know
     // yet that the topic has streams. Below ROUTING_LEVEL, a batch that may have been sent cannot be fenced, so it must
     // not be refused and rerouted.
-    const isAnywhere =
-      (!isFirst && this.#partition.catalog().level < ROUTING_LEVEL) ||
-      batches.some((one) => hasStrayKeys(topic, one) && !(followsKeys(topic, one) && this.#mayMove(one)));
-    if (batches.length === 1) return { batch: new Uint8Array(batches[0]!.batch), isAnywhere };
-    return { batch: batchOf(batches.flatMap(({ batch }) => decodeRecords(batch))), isAnywhere };
+    const strays = batches.filter((one) => hasStrayKeys(topic, one));
+    const moving = strays.filter((one) => followsKeys(topic, one) && this.#mayMove(one));
+    const isAnywhere = (!isFirst && this.#partition.catalog().level < ROUTING_LEVEL) || moving.length < strays.length;
+    // If partitions were added since the batch began, any lower count makes the target refuse it unless it has arrived.
+    const placedBy = topic.partitions.length - (moving.length > 0 ? 1 : 0);
+    if (batches.length === 1) return { batch: new Uint8Array(batches[0]!.batch), isAnywhere, placedBy };
+    return { batch: batchOf(batches.flatMap(({ batch }) => decodeRecords(batch))), isAnywhere, placedBy };
   }
 
   async complete(selection: Selection, id: BatchId): Promise<void> {
@@ -312,7 +316,7 @@ export class DueBatches implements Source<Selection> {
       const refused = withoutRefused(batches, error);
       return await this.#dropRefused(refused, 'delayed records were dropped: their stream is closed');
     }
-    if (code === 'INVALID' && isStreamRefusal(error)) {
+    if (isOutdatedCount(error) || (code === 'INVALID' && isStreamRefusal(error))) {
       throw new LogError('NOT_YET', 'The records belong to another partition by now, and will be sent there.');
     }
     if (code === 'TOO_LARGE' && batches.length > 1) {

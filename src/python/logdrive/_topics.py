@@ -15,9 +15,12 @@ from ._new_jobs import EncodedJob, about_job
 from ._partitioning import partition_of_key
 from ._producers import Producers
 from ._records import Headers, Json, Key, encode_batch, encode_record
-from ._transport import Request, Transport, random, route
+from ._transport import Request, Transport, is_outdated_count, random, route
 
 _LAYOUT_MAX_AGE = 5.0
+#: How many seconds the client waits for its node to show the partitions that a leader has reported.
+_GROWTH_WAIT = 5.0
+_GROWTH_POLL = 0.05
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +90,11 @@ class _Layout(NamedTuple):
 
 
 class Topics:
-    """Chooses partitions on the client, because a node ignores keys when a request has producer headers."""
+    """Chooses partitions on the client, because a node ignores keys when a request has producer headers.
+
+    A request names the partition count by which it was placed. If a leader refuses that count, its records are placed
+    again, together with those of the call that were not sent yet.
+    """
 
     def __init__(self, transport: Transport, producers: Producers) -> None:
         self._transport = transport
@@ -113,21 +120,22 @@ class Topics:
         if not records:
             return []
         numbered = [(key, (index, record)) for index, (key, record) in enumerate(records)]
+        keys = [key for key, _ in records]
         if partition is not None:
-            return await self._append_batches(topic, None, {partition: [item for _, item in numbered]}, [])
+            return await self._append_batches(topic, None, keys, {partition: [item for _, item in numbered]}, [])
         if layout := self._cached_layout(topic):
             batches = layout.split(numbered)
             target = next(iter(batches))
             first = batches.pop(target)
-            request = _append_request(topic, target, first)
+            request = _append_request(topic, target, first, layout)
             scope = ("records", topic, layout.topic_id, target)
             with _naming_records(first):
                 result = await self._try_cached_layout(scope, request, len(first))
             if result:
                 ack = self._acknowledge(topic, layout.topic_id, result)
-                return await self._append_batches(topic, layout.topic_id, batches, [ack])
+                return await self._append_batches(topic, layout, keys, batches, [ack])
         layout = await self.load_layout(topic)
-        return await self._append_batches(topic, layout.topic_id, layout.split(numbered), [])
+        return await self._append_batches(topic, layout, keys, layout.split(numbered), [])
 
     async def append_later(
         self,
@@ -151,15 +159,22 @@ class Topics:
         def routed(layout: _Layout) -> tuple[Hashable, Request, int]:
             [target] = layout.split([(job.routing_key, job)]) if partition is None else [partition]
             scope = ("jobs", topic, layout.topic_id, target)
+            placed_by = layout if partition is None else None
             if not job.fits_released_request:
-                return scope, _list_request(topic, target, [job]), 1
+                return scope, _list_request(topic, target, [job], placed_by), 1
             path = route("topics", topic, "jobs", partition=target, **job.options)
-            return scope, Request("POST", path, {"records": [job.record]}), 1
+            return scope, Request("POST", path, {"records": [job.record]}, _count_header(placed_by)), 1
+
+        async def send(layout: _Layout) -> Json:
+            try:
+                return await self._send_jobs(*routed(layout))
+            except LogError as error:
+                return await send(await self._layout_after(error, topic, layout))
 
         layout = self._cached_layout(topic)
         try:
             result = await self._try_cached_layout(*routed(layout)) if layout else None
-            result = result or await self._send_jobs(*routed(await self.load_layout(topic)))
+            result = result or await send(await self.load_layout(topic))
         except LogError as error:
             # Another job took the name while this one was being stored.
             if error.code != "VERSION_CONFLICT" or "job" not in error.details:
@@ -175,10 +190,18 @@ class Topics:
         routed = [(job.routing_key, index) for index, job in enumerate(jobs)]
         parts = layout.split(routed) if partition is None else {partition: list(range(len(jobs)))}
         results: dict[int, Enqueued] = {}
-        for target, indexes in parts.items():
-            request = _list_request(topic, target, [jobs[index] for index in indexes])
+        while parts:
+            target = next(iter(parts))
+            indexes = parts.pop(target)
+            listed = [jobs[index] for index in indexes]
+            request = _list_request(topic, target, listed, layout if partition is None else None)
             try:
-                response = await self._send_jobs(("jobs", topic, layout.topic_id, target), request, len(indexes))
+                try:
+                    response = await self._send_jobs(("jobs", topic, layout.topic_id, target), request, len(indexes))
+                except LogError as refusal:
+                    layout = await self._layout_after(refusal, topic, layout)
+                    parts = layout.split([(key, index) for key, index in routed if index not in results])
+                    continue
                 results.update(zip(indexes, map(_enqueued, response["jobs"]), strict=True))
             except LogError as error:
                 refused = error.details.get("records", "").partition(",")[0]
@@ -207,21 +230,52 @@ class Topics:
             return None
 
     async def _append_batches(
-        self, topic: str, topic_id: int | None, batches: dict[int, _Batch], acks: list[Ack]
+        self,
+        topic: str,
+        layout: _Layout | None,
+        keys: Sequence[Key | None],
+        batches: dict[int, _Batch],
+        acks: list[Ack],
     ) -> list[Ack]:
-        """Append the batches in turn, and add to the `acks` of the same call."""
-        for partition, batch in batches.items():
-            request = _append_request(topic, partition, batch)
+        """Append the batches in turn, and add to the `acks` of the same call. `layout` has placed them, if given."""
+        while batches:
+            partition, batch = next(iter(batches.items()))
+            topic_id = None if layout is None else layout.topic_id
+            scope = ("records", topic, topic_id, partition)
+            request = _append_request(topic, partition, batch, layout)
             try:
-                with _naming_records(batch):
-                    result = await self._producers.send(("records", topic, topic_id, partition), request, len(batch))
+                try:
+                    with _naming_records(batch):
+                        result = await self._producers.send(scope, request, len(batch))
+                except LogError as refusal:
+                    if layout is None:
+                        raise
+                    layout = await self._layout_after(refusal, topic, layout)
+                    unsent = sorted(item for one in batches.values() for item in one)
+                    batches = layout.split([(keys[index], (index, record)) for index, record in unsent])
+                    continue
             except LogError as error:
                 if acks:
                     error.outcome = "unknown"
                     error.details["acks"] = acks
                 raise
+            del batches[partition]
             acks.append(self._acknowledge(topic, topic_id, result))
         return acks
+
+    async def _layout_after(self, refusal: LogError, topic: str, refused: _Layout) -> _Layout:
+        """Load the layout with the added partitions. Raise `refusal` if it has another cause."""
+        if not is_outdated_count(refusal):
+            raise refusal
+        count = refusal.details["partitions"]
+        deadline = time.monotonic() + _GROWTH_WAIT
+        while time.monotonic() < deadline:
+            layout = await self.load_layout(topic)
+            if layout.topic_id != refused.topic_id or layout.partitions >= count:
+                return layout
+            await self._transport.runtime.sleep(_GROWTH_POLL)
+        message = f'The leader of a partition reports {count} partitions of topic "{topic}", but the catalog has fewer.'
+        raise LogError("NOT_YET", message, retriable=True)
 
     def _acknowledge(self, topic: str, topic_id: int | None, result: Json) -> Ack:
         # If the topic was recreated during this append, its producer would vouch for the old layout.
@@ -260,9 +314,14 @@ def delivery_time(after_ms: float | None, at: datetime | None) -> Json:
     return {"deliverAtMs": 0 if 0 < at_ms < 100_000_000 else at_ms}
 
 
-def _list_request(topic: str, partition: int, jobs: Sequence[EncodedJob]) -> Request:
+def _count_header(placed_by: _Layout | None) -> dict[str, str]:
+    """Nodes before 0.10.0 ignore this header."""
+    return {} if placed_by is None else {"Logdrive-Placed-By": str(placed_by.partitions)}
+
+
+def _list_request(topic: str, partition: int, jobs: Sequence[EncodedJob], placed_by: _Layout | None) -> Request:
     body = {"jobs": [job.record | job.options for job in jobs]}
-    return Request("POST", route("topics", topic, "jobs", partition=partition), body)
+    return Request("POST", route("topics", topic, "jobs", partition=partition), body, _count_header(placed_by))
 
 
 def _enqueued(result: Json) -> Enqueued:
@@ -271,9 +330,9 @@ def _enqueued(result: Json) -> Enqueued:
     return Enqueued(result["id"], result["isNew"])
 
 
-def _append_request(topic: str, partition: int, batch: _Batch) -> Request:
+def _append_request(topic: str, partition: int, batch: _Batch, placed_by: _Layout | None) -> Request:
     body = {"records": [record for _, record in batch]}
-    return Request("POST", route("topics", topic, "records", partition=partition), body)
+    return Request("POST", route("topics", topic, "records", partition=partition), body, _count_header(placed_by))
 
 
 @contextlib.contextmanager

@@ -86,6 +86,11 @@ def custom_request(method: str, path: str, body: Any) -> Request:
     return Request(method.upper(), path, body, accepts_any=True)
 
 
+def is_outdated_count(error: LogError) -> bool:
+    """Tell whether an append has named an outdated partition count. No attempt of it is stored, and none will be."""
+    return error.outcome == "none" and "partitions" in error.details
+
+
 class _Rotation:
     """An order of the nodes, and the node in use."""
 
@@ -192,7 +197,7 @@ class Transport:
                 delay = max(random.uniform(pause / 2, pause), error.details.get("retryAfterMs", 0) / 1000)
                 is_safe = error.outcome == "none" or request.is_repeatable
                 if not (error.retriable and is_safe) or time.monotonic() + delay > deadline or request.is_canceled():
-                    if doubt is None or doubt is error:
+                    if doubt is None or doubt is error or is_outdated_count(error):
                         raise
                     # The earlier attempt may have succeeded, and may even be the reason for this refusal.
                     raise doubt from error

@@ -11,6 +11,7 @@ import { recordOfJson } from '../../base/record-json.ts';
 import {
   BATCH_RECORDS_MAX,
   type Crc32c,
+  decodeRecords,
   encodeRecordBatch,
   formatReadToken,
   LogError,
@@ -18,23 +19,11 @@ import {
   type NewRecord,
   objectOf,
   type ProducerTuple,
-  partitionOfKey,
   shownDetails,
 } from '../../protocol/index.ts';
+import { type AppendTarget, Placement } from './placement.ts';
 import { type Tracing, withTrace } from './trace.ts';
 import { numberOf } from './values.ts';
-
-export interface AppendTarget {
-  readonly topic: string;
-  /**
-   * undefined: each record goes where its key belongs, and to partition 0 without one. `any`: the same, but the records
-   * without a key go to one random partition.
-   */
-  readonly partition: number | 'any' | undefined;
-  /** Its sequence counts the records of one partition, so that `partition` is given with it. */
-  readonly producer: ProducerTuple | undefined;
-  readonly redirect: boolean;
-}
 
 /** What every route that appends needs. */
 export interface BatchDependencies extends Tracing {
@@ -119,19 +108,54 @@ async function appendTogether(
   target: AppendTarget,
   records: readonly NewRecord[],
 ): Promise<Appended> {
-  const partitionOf = await partitioner(world, target);
+  const placement = await Placement.of(world, target);
   for (const record of records) checkRecord(world, record);
-  const partitions = records.map(partitionOf);
   const indexes = records.map((_, index) => index);
+  let batches = batchesOf(placement, records, indexes, (own) => encode(world, own));
+  if (batches.length === 1) {
+    try {
+      return await appendAlone(world, target, batches[0]!);
+    } catch (error) {
+      batches = await placedAgain(world, placement, batches[0]!, error);
+    }
+  }
+  return await appendBatches(new RequestAppends(world, target), placement, batches);
+}
+
+/** One batch for each partition. @param indexes The position of each record in the request. */
+function batchesOf(
+  placement: Placement,
+  records: readonly NewRecord[],
+  indexes: readonly number[],
+  encodeBatch: (records: readonly NewRecord[]) => Uint8Array,
+): readonly SealedBatch[] {
+  const { placedBy } = placement;
+  const partitions = records.map((record) => placement.partitionOf(record));
   const first = partitions[0]!;
   if (partitions.every((partition) => partition === first)) {
-    return await appendAlone(world, target, { partition: first, indexes, batch: encode(world, records) });
+    return [{ partition: first, placedBy, indexes, batch: encodeBatch(records) }];
   }
-  const sealed = [...groupBy(indexes, (index) => partitions[index]!)].map(([partition, group]) => {
-    const own = group.map((index) => records[index]!);
-    return { partition, indexes: group, batch: encode(world, own) };
-  });
-  return await appendBatches(world, target, sealed);
+  return Array.from(
+    groupBy([...records.keys()], (at) => partitions[at]!),
+    ([partition, group]) => {
+      const batch = encodeBatch(group.map((at) => records[at]!));
+      return { partition, placedBy, indexes: group.map((at) => indexes[at]!), batch };
+    },
+  );
+}
+
+/** Divides a refused batch among the partitions that the topic has now. @throws `error` if it has another cause. */
+async function placedAgain(
+  { crc32c }: AppendDependencies,
+  placement: Placement,
+  { batch, indexes }: SealedBatch,
+  error: unknown,
+): Promise<readonly SealedBatch[]> {
+  if (!placement.isOutdatedBy(error)) throw error;
+  await placement.update(error);
+  const encodeAgain = (own: readonly NewRecord[]): Uint8Array =>
+    encodeRecordBatch(own, { nowMs: 0, crc32c, isStored: true });
+  return batchesOf(placement, decodeRecords(batch), indexes, encodeAgain);
 }
 
 /** Appends the only batch of a request, which cannot succeed in part. */
@@ -145,11 +169,13 @@ function appendAlone(world: AppendDependencies, target: AppendTarget, sealed: Se
   );
 }
 
-function requestOf(target: AppendTarget, { partition, batch, indexes }: SealedBatch, isAlone: boolean): AppendRequest {
+function requestOf(target: AppendTarget, sealed: SealedBatch, isAlone: boolean): AppendRequest {
+  const { partition, placedBy, batch, indexes } = sealed;
   const { topic, producer } = target;
   return {
     topic: { name: topic },
     partition,
+    placedBy,
     batch,
     producer: producer && { ...producer, sequence: producer.sequence + indexes[0]! },
     // No node leads all partitions of a body, and after a redirect the next node would choose again.
@@ -175,13 +201,12 @@ export async function appendBatch(world: BatchDependencies, request: AppendReque
 }
 
 async function appendBatches(
-  world: AppendDependencies,
-  target: AppendTarget,
+  appends: RequestAppends,
+  placement: Placement,
   batches: readonly SealedBatch[],
 ): Promise<Appended> {
-  const appends = new RequestAppends(world, target);
   try {
-    await appends.append(batches);
+    await appends.append(placement, batches);
   } catch (error) {
     throw appends.count === 0 ? error : appends.failed(error);
   }
@@ -196,17 +221,6 @@ export function partitionParameter(value: unknown, producer: ProducerTuple | und
   throw new LogError('INVALID', 'a producer counts the records of one partition: give its number instead of "any"');
 }
 
-/** Chooses the partition of each record of a request. */
-export async function partitioner(
-  { broker, env }: AppendDependencies,
-  { topic, partition }: AppendTarget,
-): Promise<(record: NewRecord) => number> {
-  if (typeof partition === 'number') return () => partition;
-  const { partitions } = await broker.findTopic(topic);
-  const keyless = partition === 'any' ? Math.floor(env.random.next() * partitions) : 0;
-  return ({ key }) => (key === undefined ? keyless : partitionOfKey(key, partitions));
-}
-
 /** @throws LogError TOO_LARGE */
 export function checkRecord({ recordBytesMax }: Pick<AppendDependencies, 'recordBytesMax'>, record: NewRecord): void {
   checkRecordSize(record, recordBytesMax);
@@ -214,6 +228,8 @@ export function checkRecord({ recordBytesMax }: Pick<AppendDependencies, 'record
 
 export interface SealedBatch {
   readonly partition: number;
+  /** See Placement. */
+  readonly placedBy?: number | undefined;
   readonly batch: Uint8Array;
   /** The position of each record in the request. */
   readonly indexes: readonly number[];
@@ -249,22 +265,13 @@ export class RequestAppends {
   }
 
   /** Appends the batches concurrently, each to its own partition. @throws the error of one that failed. */
-  async append(batches: readonly SealedBatch[]): Promise<void> {
-    const outcomes = await Promise.allSettled(batches.map((sealed) => this.#appendOne(sealed, batches.length === 1)));
-    const failures: unknown[] = [];
-    let leading = Number.POSITIVE_INFINITY;
-    for (const [at, outcome] of outcomes.entries()) {
-      if (outcome.status === 'fulfilled') {
-        this.#results.push(outcome.value);
-        continue;
-      }
-      failures.push(outcome.reason);
-      leading = Math.min(leading, batches[at]!.indexes[0]!);
-    }
-    this.#leading = failures.length === 0 ? this.count : leading;
+  async append(placement: Placement, batches: readonly SealedBatch[]): Promise<void> {
+    const failures = await this.#appendAll(placement, batches, batches.length === 1);
+    this.#leading = failures.length === 0 ? this.count : Math.min(...failures.map(({ first }) => first));
     if (failures.length === 0) return;
+    const errors = failures.map(({ error }) => error);
     // A defect, or an append in doubt, must not hide behind a plain refusal.
-    throw failures.find((error) => !LogError.is(error) || error.outcome === 'unknown') ?? failures[0];
+    throw errors.find((error) => !LogError.is(error) || error.outcome === 'unknown') ?? errors[0];
   }
 
   /** The error of a request of which a part may be in the log. */
@@ -298,10 +305,30 @@ export class RequestAppends {
     };
   }
 
-  #appendOne(sealed: SealedBatch, isAlone: boolean): Promise<AppendResult> {
-    const request = requestOf(this.#target, sealed, isAlone);
-    return appendBatch(this.#world, request).catch((error: unknown) => failInRequest(error, sealed.indexes));
+  async #appendAll(placement: Placement, batches: readonly SealedBatch[], isAlone: boolean): Promise<FailedBatch[]> {
+    return (await Promise.all(batches.map((sealed) => this.#appendOne(placement, sealed, isAlone)))).flat();
   }
+
+  async #appendOne(placement: Placement, sealed: SealedBatch, isAlone: boolean): Promise<FailedBatch[]> {
+    const request = requestOf(this.#target, sealed, isAlone);
+    try {
+      this.#results.push(
+        await appendBatch(this.#world, request).catch((error) => failInRequest(error, sealed.indexes)),
+      );
+      return [];
+    } catch (refusal) {
+      return await placedAgain(this.#world, placement, sealed, refusal).then(
+        (batches) => this.#appendAll(placement, batches, false),
+        (error: unknown) => [{ error, first: sealed.indexes[0]! }],
+      );
+    }
+  }
+}
+
+interface FailedBatch {
+  readonly error: unknown;
+  /** The position of its first record in the request. */
+  readonly first: number;
 }
 
 /** Summarizes the results of one partition, which must be in order. */

@@ -2,6 +2,8 @@
  * POST /v1/topics/{t}/jobs. The body is one record, in the forms that the route of records accepts, with its options in
  * the query. Or it is a JSON list of jobs, each with its own options.
  */
+
+import { groupBy } from '../../base/group-by.ts';
 import { parseJson } from '../../base/json.ts';
 import { recordOfJson } from '../../base/record-json.ts';
 import { withMoment } from '../../base/times.ts';
@@ -24,19 +26,18 @@ import {
 } from '../../protocol/index.ts';
 import {
   type AppendDependencies,
-  type AppendTarget,
   appendBatch,
   checkRecord,
   encode,
   failInRequest,
-  partitioner,
   partitionParameter,
   recordsIn,
 } from './append.ts';
 import { expectUtf8Names, type HttpRequest } from './exchange.ts';
+import { type AppendTarget, Placement } from './placement.ts';
 import { expectNoVersion } from './preconditions.ts';
 import { withTrace } from './trace.ts';
-import { numberOf, producerOf } from './values.ts';
+import { numberOf, placedByOf, producerOf } from './values.ts';
 
 export interface EnqueuedJob {
   /** Null for a repeated request of a producer that is so old that its offset is not remembered. */
@@ -64,6 +65,7 @@ export async function enqueueJobs(
     topic: params.topic as string,
     partition: partitionParameter(query.partition, producer),
     producer,
+    placedBy: placedByOf(headers),
     redirect: false,
   };
   const bytes = (request.body as Buffer | undefined) ?? Buffer.alloc(0);
@@ -88,15 +90,20 @@ async function enqueueOne(
 ): Promise<EnqueuedJob> {
   const job = checkedJobOptions({ ...withMoment(optionsInQuery(query)), key: record.key }, world.env.clock.nowMs());
   checkRecord(world, record);
-  const partition = (await partitioner(world, target))(routedRecord(record, job));
-  try {
-    const batch = encode(world, [record]);
-    const { jobId } = await appendBatch(world, { ...target, topic: { name: target.topic }, partition, batch, job });
-    return { id: jobId ?? null, isNew: true };
-  } catch (error) {
-    // `isNew: false` tells a producer that its sequence number is unused.
-    if (!LogError.is(error) || error.details.job === undefined || error.outcome === 'unknown') throw error;
-    return { id: error.details.job, isNew: false };
+  const placement = await Placement.of(world, target);
+  for (;;) {
+    const placed = { partition: placement.partitionOf(routedRecord(record, job)), placedBy: placement.placedBy };
+    try {
+      const batch = encode(world, [record]);
+      const { jobId } = await appendBatch(world, { ...target, topic: { name: target.topic }, ...placed, batch, job });
+      return { id: jobId ?? null, isNew: true };
+    } catch (error) {
+      // `isNew: false` tells a producer that its sequence number is unused.
+      const holder = LogError.is(error) && error.outcome === 'none' ? error.details.job : undefined;
+      if (holder !== undefined) return { id: holder, isNew: false };
+      if (!placement.isOutdatedBy(error)) throw error;
+      await placement.update(error);
+    }
   }
 }
 
@@ -139,32 +146,37 @@ async function enqueueList(
   target: AppendTarget,
   jobs: readonly ListedJob[],
 ): Promise<readonly EnqueuedJob[]> {
-  const partitionOf = await partitioner(world, target);
-  const groups = new Map<number, ListedJob[]>();
-  for (const job of jobs) {
-    const partition = partitionOf(routedRecord(job.record, job.options));
-    const group = groups.get(partition);
-    if (group === undefined) groups.set(partition, [job]);
-    else group.push(job);
-  }
-  if (target.producer !== undefined && groups.size > 1) {
-    const what = `a producer counts the jobs of one partition, and these belong to ${groups.size}`;
-    throw new LogError('INVALID', `${what}: send one list for each partition`);
-  }
+  const placement = await Placement.of(world, target);
   const answers: EnqueuedJob[] = [];
-  const sending = [...groups].map(async ([partition, group]) => {
+  const failures: unknown[] = [];
+  const sendGroup = async (partition: number, group: readonly ListedJob[]): Promise<void> => {
     const batch = encodeList(world, group);
-    const request = { ...target, topic: { name: target.topic }, partition, batch, isJobList: true };
+    const { placedBy } = placement;
+    const request = { ...target, topic: { name: target.topic }, partition, placedBy, batch, isJobList: true };
     const indexes = group.map(({ index }) => index);
-    const result = await appendBatch(world, request).catch((error: unknown) => failInRequest(error, indexes));
-    for (const [at, { id = null, isNew }] of result.jobs!.entries()) answers[group[at]!.index] = { id, isNew };
-  });
-  const outcomes = await Promise.allSettled(sending);
-  const failures = outcomes.flatMap((outcome): unknown[] => (outcome.status === 'rejected' ? [outcome.reason] : []));
+    try {
+      const result = await appendBatch(world, request);
+      for (const [at, { id = null, isNew }] of result.jobs!.entries()) answers[indexes[at]!] = { id, isNew };
+    } catch (error) {
+      if (!placement.isOutdatedBy(error)) failInRequest(error, indexes);
+      await placement.update(error);
+      await send(group);
+    }
+  };
+  const send = async (some: readonly ListedJob[]): Promise<void> => {
+    const groups = groupBy(some, ({ record, options }) => placement.partitionOf(routedRecord(record, options)));
+    if (target.producer !== undefined && groups.size > 1) {
+      const what = `a producer counts the jobs of one partition, and these belong to ${groups.size}`;
+      throw new LogError('INVALID', `${what}: send one list for each partition`);
+    }
+    const outcomes = await Promise.allSettled(Array.from(groups, ([partition, group]) => sendGroup(partition, group)));
+    for (const outcome of outcomes) if (outcome.status === 'rejected') failures.push(outcome.reason);
+  };
+  await send(jobs);
   if (failures.length === 0) return answers;
   // A defect, or an append in doubt, must not hide behind a plain refusal.
   const error = failures.find((one) => !LogError.is(one) || one.outcome === 'unknown') ?? failures[0];
-  if (!LogError.is(error) || failures.length === outcomes.length) throw error;
+  if (!LogError.is(error) || answers.length === 0) throw error;
   throw new LogError(error.code, error.message, { outcome: 'unknown', details: error.details, cause: error });
 }
 

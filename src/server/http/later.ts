@@ -1,15 +1,8 @@
 /** POST /v1/topics/{t}/records?deliverAfterMs= or ?deliverAtMs=: a record, or a batch, that waits until it is due. */
 import type { Delay } from '../../api/index.ts';
 import { type Fields, LATER_MS_MAX, LogError, laterId, type NewRecord } from '../../protocol/index.ts';
-import {
-  type AppendDependencies,
-  type AppendTarget,
-  appendBatch,
-  checkRecord,
-  encode,
-  partitioner,
-  recordsOfJson,
-} from './append.ts';
+import { type AppendDependencies, appendBatch, checkRecord, encode, recordsOfJson } from './append.ts';
+import { type AppendTarget, Placement } from './placement.ts';
 import { numberOf, timeParameter } from './values.ts';
 
 export interface AcceptedLater {
@@ -50,7 +43,8 @@ export async function appendLater(
   for (const record of records) checkRecord(world, record);
   // With `any`, the records without a key join the others.
   const keyed = target.partition === 'any' ? records.filter(({ key }) => key !== undefined) : [];
-  const [partition, ...others] = new Set((keyed.length > 0 ? keyed : records).map(await partitioner(world, target)));
+  const placement = await Placement.of(world, target);
+  const [partition, ...others] = new Set((keyed.length > 0 ? keyed : records).map((one) => placement.partitionOf(one)));
   if (others.length > 0) throw new LogError('INVALID', 'delayed records of a request must share one partition');
   const { topic: name, producer } = target;
   const batch = encode(world, records);

@@ -18,17 +18,10 @@ import {
   RecordBatchBuilder,
   recordBytes,
 } from '../../protocol/index.ts';
-import {
-  type AppendDependencies,
-  type Appended,
-  type AppendTarget,
-  checkRecord,
-  partitioner,
-  RequestAppends,
-  type SealedBatch,
-} from './append.ts';
+import { type AppendDependencies, type Appended, checkRecord, RequestAppends, type SealedBatch } from './append.ts';
 import { bodyFailure } from './body.ts';
 import { splitLines } from './ndjson-lines.ts';
+import { type AppendTarget, Placement } from './placement.ts';
 import { withTrace } from './trace.ts';
 
 /** Size at which lines are appended: large enough for a good flush, small enough to overlap with input. */
@@ -40,13 +33,13 @@ const LINGER_MS = 20;
 export async function appendNdjson(world: AppendDependencies, target: AppendTarget, body: Readable): Promise<Appended> {
   const appends = new RequestAppends(world, target);
   const waiting = new WaitingLines(world);
+  const placement = await Placement.of(world, target).catch((error) => Promise.reject(appends.failed(error)));
   const flush = async (): Promise<void> => {
-    if (waiting.count > 0) await appends.append(waiting.take());
+    if (waiting.count > 0) await appends.append(placement, waiting.take(placement.placedBy));
   };
   const readAll = async (): Promise<void> => {
     // JSON may spell a byte in six (\u0000); base64 takes 4/3.
     const lineBytesMax = 6 * world.recordBytesMax + 65_536;
-    const partitionOf = await partitioner(world, target);
     let line = 0;
     for await (const text of splitLines(
       withoutPauses(body, world.env, waiting, flush),
@@ -56,10 +49,10 @@ export async function appendNdjson(world: AppendDependencies, target: AppendTarg
       line++;
       if (isBlankLine(text)) continue;
       const record = atLine(line, () => recordOfLine(world, text));
-      const partition = partitionOf(record);
-      if (atLine(line, () => waiting.tryAdd(record, partition))) continue;
+      const tryAdd = (): boolean => waiting.tryAdd(record, placement.partitionOf(record));
+      if (atLine(line, tryAdd)) continue;
       await flush();
-      atLine(line, () => waiting.tryAdd(record, partition));
+      atLine(line, tryAdd);
     }
   };
   try {
@@ -108,9 +101,10 @@ class WaitingLines {
     return true;
   }
 
-  take(): SealedBatch[] {
+  take(placedBy: number | undefined): SealedBatch[] {
     const batches = [...this.#open].map(([partition, { indexes, builder }]) => ({
       partition,
+      placedBy,
       indexes,
       batch: builder.build(this.#world.crc32c),
     }));

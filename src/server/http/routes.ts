@@ -20,7 +20,7 @@ import type { PrometheusMetrics } from '../prometheus.ts';
 import { toLogError } from '../socket/client-errors.ts';
 import type { PartialMessageLimit } from '../socket/partial-message-limit.ts';
 import { WS_PATH } from '../websocket/listener.ts';
-import { type AppendDependencies, type AppendTarget, appendJson, appendRaw, partitionParameter } from './append.ts';
+import { type AppendDependencies, appendJson, appendRaw, partitionParameter } from './append.ts';
 import type { AtHalfClose } from './connection.ts';
 import { enqueueJobs } from './enqueue.ts';
 import { EVENT_HEADERS, eventOf, eventsLater, wantsIdleEvents } from './events.ts';
@@ -39,6 +39,7 @@ import { appendNdjson } from './ndjson.ts';
 import { bodyWarning, runOperation } from './operations.ts';
 import { isOptedIn } from './opt-ins.ts';
 import { outletOf } from './outlet.ts';
+import type { AppendTarget } from './placement.ts';
 import { expectNoVersion, Preconditions } from './preconditions.ts';
 import { problemOf } from './problem.ts';
 import { sendProblem } from './problem-response.ts';
@@ -48,7 +49,7 @@ import { streamRecords } from './stream.ts';
 import { takeJobs } from './take.ts';
 import { TakeLatencies } from './take-latencies.ts';
 import { traceOf } from './trace.ts';
-import { acceptedOf, producerOf } from './values.ts';
+import { acceptedOf, placedByOf, producerOf } from './values.ts';
 import { numberWarning, Warnings } from './warnings.ts';
 
 const FACE = { face: 'http' };
@@ -248,6 +249,7 @@ export class Routes {
       topic: topicOf(request),
       partition: partitionParameter(query.partition, producer) ?? (producer === undefined ? undefined : 0),
       producer,
+      placedBy: placedByOf(request.headers),
       redirect: request.headers['logdrive-redirect'] === '1',
     };
   }

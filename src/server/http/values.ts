@@ -121,6 +121,11 @@ export function producerOf(headers: IncomingHttpHeaders): ProducerTuple | undefi
   return { id: idOf(headerText(id)), epoch: epochNumber, sequence: numberOf(sequence, 'Producer-Seq', 0) };
 }
 
+/** Logdrive-Placed-By: the partition count by which the client has chosen the partition of its request. */
+export function placedByOf(headers: IncomingHttpHeaders): number | undefined {
+  return numberOf(headers['logdrive-placed-by'], 'Logdrive-Placed-By', 0) || undefined;
+}
+
 /** 32 hex digits are the id itself; any other string stands for the first half of its SHA-256. */
 export function idOf(text: string): string {
   if (/^[0-9a-f]{32}$/i.test(text)) return text.toLowerCase();

@@ -739,7 +739,7 @@ function requestOf(
   if (message.kind === 'appendLater') {
     return { topic, partition, batch, producer, isLowPriority, timeoutMs, redirect: false, later: message };
   }
-  const { ifVersion, isAnywhere, mirrorEpoch, redirect, job, isJobList, isMerged, plainBytes } = message;
+  const { ifVersion, isAnywhere, mirrorEpoch, redirect, job, isJobList, isMerged, plainBytes, placedBy } = message;
   return {
     topic,
     partition,
@@ -755,5 +755,6 @@ function requestOf(
     isJobList,
     isMerged,
     plainBytes,
+    placedBy,
   };
 }

@@ -260,7 +260,7 @@ interface Version {
   node_js: string;
 }
 
-interface ErrorResponse extends Omit<ErrorDetails, 'unknownField' | 'obstacle' | 'refusedRecords'> {
+interface ErrorResponse extends Omit<ErrorDetails, 'unknownField' | 'obstacle' | 'refusedRecords' | 'partitions'> {
   type: string;
   title: string;
   status: number;

@@ -821,6 +821,21 @@ const later: readonly Omit<Sample, 'channel'>[] = [
       isUnready: true,
     },
   },
+  {
+    name: 'append with the partition count of its keys',
+    message: {
+      kind: 'append',
+      requestId: 40,
+      topic: { id: 7 },
+      partition: 2,
+      producer: undefined,
+      redirect: false,
+      timeoutMs: 5_000,
+      isJobList: true,
+      placedBy: 4,
+    },
+    hasBatch: true,
+  },
 ];
 
 export const SAMPLES: readonly Sample[] = [

@@ -2,6 +2,7 @@ import { BALANCING } from '../balancing/workload.ts';
 import { CATALOG_WORKLOADS } from '../catalog/workloads.ts';
 import { DELAYED } from '../delayed/workload.ts';
 import { MALFORMED_JSON } from '../groups/malformed-json.ts';
+import { MOVING_KEYS } from '../groups/moving-keys.ts';
 import { KAFKA } from '../kafka/workload.ts';
 import { LAG_WORKLOADS } from '../lag/workloads.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
@@ -26,4 +27,5 @@ export const WORKLOADS: readonly Workload[] = [
   EXTREME_SIZES,
   TRANSFERS,
   ...LAG_WORKLOADS,
+  MOVING_KEYS,
 ];

@@ -45,6 +45,10 @@ class Topics implements KnownTopics {
     return 0;
   }
 
+  async fenceCount(): Promise<boolean> {
+    return true;
+  }
+
   async confirmedTailOf(_topicId: number, partition: number): Promise<number | undefined> {
     return partition < this.tails.length ? this.tails[partition] : 0;
   }

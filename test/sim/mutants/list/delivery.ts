@@ -48,7 +48,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/partition/replication/append-queue.ts',
-        from: 'return remainder && this.#allowedByStreams(remainder, lastKnown);',
+        from: 'return remainder && this.#allowed(remainder, lastKnown);',
         to: 'return remainder;',
       },
     ],

@@ -7,6 +7,24 @@ const OWNED = 'src/client/consumer/owned-partition.ts';
 
 export const GROUP_MUTANTS: readonly Mutant[] = [
   {
+    id: 'outdated-count-accepted',
+    mistake: 'A leader accepts records that were placed by the partition count from before a growth.',
+    edits: [{ file: 'src/partition/replication/append-queue.ts', from: 'placedBy >= partitions', to: 'true' }],
+    alone: ['moving-keys'],
+  },
+  {
+    id: 'placed-again-behind-new-records',
+    mistake: 'A producer places the records of refused batches behind those that it has accepted since.',
+    edits: [
+      {
+        file: 'src/client/producer/topic-producer.ts',
+        from: 'const later = this.#waiting.takeAll();',
+        to: 'const later = [];',
+      },
+    ],
+    alone: ['moving-keys'],
+  },
+  {
     id: 'partition-taken-at-once',
     mistake: 'A partition gets its new owner before the old one has released it.',
     edits: [

@@ -128,7 +128,8 @@ export class OrderBarrier {
     earlier: readonly CatalogPartition[],
     isWaiting: KeySearch['isWaiting'],
   ): Promise<OlderKeys | undefined> {
-    const { name: queue } = this.#queue;
+    const { name: queue, topicId } = this.#queue;
+    if (this.#knownTails === undefined) await this.#context.topics.fenceCount(topicId, earlier.length);
     this.#tails = this.#knownTails ?? (await describeAll(this.#context, earlier, queue)).map(({ tail = 0 }) => tail);
     if (this.#log.state?.barrier === undefined && this.#isStored) await this.#store(false);
     return await findOlderKeys(this.#context, this.#queue, this.#log, {
