@@ -18,6 +18,8 @@ test.for([
   await sleep(delayMs);
   expect(first.links.list[0]?.lastError).toContain('ECONNREFUSED');
   const second = await node('n2', { n1: `127.0.0.1:${first.links.port}` }, port);
+  // Until it has a handler, the peer closes every connection.
+  await sleep(500);
   second.links.attach(second.handler);
   await sleep(6_000);
   const warnings = first.world.logger.lines.filter(({ level }) => level === 'warn').map(({ message }) => message);
