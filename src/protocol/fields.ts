@@ -276,7 +276,7 @@ function placeOf(topic: unknown, partition: unknown, name: string): { topic: str
 
 /** Long strings are cut, because a refusal would end the consumer's session. */
 function partitionFailureOf(value: unknown, name: string): PartitionFailure {
-  const given = objectOf(value, ['offset', 'attempt', 'code', 'message', 'isStalled', 'target'], name);
+  const given = objectOf(value, ['offset', 'attempt', 'code', 'message', 'isStalled', 'isFatal', 'target'], name);
   const cut = (member: string, bytesMax: number): string => {
     const text = given[member];
     if (typeof text === 'string') return firstBytes(text, bytesMax);
@@ -288,6 +288,7 @@ function partitionFailureOf(value: unknown, name: string): PartitionFailure {
     code: cut('code', FAILURE_CODE_BYTES_MAX),
     ...(given.message != null && { message: cut('message', FAILURE_MESSAGE_BYTES_MAX) }),
     ...(FIELD_CHECKS.flag(given.isStalled ?? false, `${name}.isStalled`) && { isStalled: true }),
+    ...(FIELD_CHECKS.flag(given.isFatal ?? false, `${name}.isFatal`) && { isFatal: true }),
     ...(given.target != null && { target: cut('target', TOPIC_NAME_BYTES_MAX) }),
   };
 }

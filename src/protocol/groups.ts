@@ -63,6 +63,8 @@ export interface PartitionFailure {
   readonly message?: string | undefined;
   /** Whether the batch is waiting for its commit. Otherwise its handler has thrown, or its output was refused. */
   readonly isStalled?: boolean | undefined;
+  /** Whether the failure has ended its consumer. `attempt` then counts the consumers that the batch has ended. */
+  readonly isFatal?: boolean | undefined;
   /** The topic for which a stalled commit waits, if that is the cause. */
   readonly target?: string | undefined;
 }

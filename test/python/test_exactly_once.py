@@ -154,6 +154,51 @@ def test_a_stalled_commit_is_reported_to_its_group(client, report_messages, mess
     assert shown == [{"offset": 0, "attempt": 1, "code": "TIMEOUT", "isStalled": True, "target": "mails", **message}]
 
 
+def test_a_batch_that_ends_one_consumer_after_another_is_reported_until_it_succeeds(node, client):
+    pipeline = Pipeline(client, 2)
+    pipeline.run(pipeline.copy, max_records=1)
+
+    def failure():
+        [row] = client.request("GET", f"/v1/groups/{pipeline.source}/details")["partitions"]
+        return row.get("failure")
+
+    def crash(_batch):
+        raise ValueError("secret")
+
+    fatal = {"offset": 1, "code": "ValueError", "isFatal": True}
+    with pytest.raises(ValueError, match="secret"):
+        pipeline.run(crash, calls=0, exactly_once=False)
+    assert failure() == {**fatal, "attempt": 1}
+    with pytest.raises(ValueError, match="secret"):
+        asyncio.run(pipeline.run_async(node, crash))
+    assert failure() == {**fatal, "attempt": 2}
+    with pytest.raises(ValueError, match="secret"):
+        pipeline.run(crash, calls=0, report_messages=True)
+    assert failure() == {**fatal, "attempt": 3, "message": "secret"}
+    pipeline.run(pipeline.copy)
+    assert failure() is None
+
+
+def test_a_large_batch_is_halved_after_a_timeout_with_asyncio(node, client):
+    pipeline = Pipeline(client, 8)
+
+    def handler(batch):
+        pipeline.sizes.append(len(batch.records))
+        for record in batch.records:
+            batch.append(pipeline.target, record.value, key="k" * 4_000)
+
+    async def main():
+        async with connect(node.servers) as other:
+            subscription = other.subscribe(pipeline.source, group=pipeline.source)
+            await subscription.run(
+                lambda batch: handler(batch) or (len(pipeline.sizes) == 2 and subscription.drain()), exactly_once=True
+            )
+
+    with failing_commit(logdrive.LogError("TIMEOUT", "Late.", outcome="unknown", retriable=True), is_sent=True):
+        asyncio.run(main())
+    assert (pipeline.state(), pipeline.sizes) == (([*range(8)], 8), [8, 4])
+
+
 def test_a_delay_for_a_topic_without_a_queue_warns_once(client, caplog):
     pipeline = Pipeline(client, 2)
     targets = [pipeline.target, client.queue(create_topic(client))]

@@ -126,6 +126,13 @@ class BatchRunner:
 
     async def handle(self, records: list[Record]) -> None:
         """Handle the list that the member has just delivered, in parts if its output is too much for one commit."""
+        try:
+            await self._handle(records)
+        except Exception as error:
+            self._member.report_failure(self._describe(error) | {"isFatal": True})
+            raise
+
+    async def _handle(self, records: list[Record]) -> None:
         if not self._is_exactly_once:
             await self._call(records)
             return
@@ -155,7 +162,8 @@ class BatchRunner:
             return len(records) > 1 and batch._size >= _SLOW_BYTES_MIN and _is_unanswered(error)
 
         def on_stall(error: LogError) -> None:
-            self._member.report_failure(self._failure_of(first.offset, error))
+            target = {"target": error.details["target"]} if "target" in error.details else {}
+            self._member.report_failure(self._describe(error) | {"isStalled": True, **target})
             if is_too_slow(error):
                 logger.warning("A commit of %d bytes got no response, so its batch is halved: %s", batch._size, error)
                 raise error
@@ -184,13 +192,11 @@ class BatchRunner:
                 await self._warn_if_no_queue(topic)
         return position
 
-    def _failure_of(self, offset: int, error: LogError) -> Json:
-        # An exception of the handler ends the subscription, so a batch has no second attempt.
-        failure = {"offset": offset, "attempt": 1, "code": error.code, "isStalled": True}
-        if "target" in error.details:
-            failure["target"] = error.details["target"]
+    def _describe(self, error: Exception) -> Json:
+        failure = {"code": error.code if isinstance(error, LogError) else type(error).__name__}
         if self._reports_messages:
-            failure["message"] = error.message.encode(errors="replace")[:_MESSAGE_BYTES_MAX].decode(errors="ignore")
+            message = error.message if isinstance(error, LogError) else str(error)
+            failure["message"] = message.encode(errors="replace")[:_MESSAGE_BYTES_MAX].decode(errors="ignore")
         return failure
 
     async def _warn_if_no_queue(self, topic: str) -> None:

@@ -53,7 +53,7 @@ class _Claim:
     is_revoked: bool = False
     #: The commit of a batch was refused or given up, so the batch does not count as handled.
     is_abandoned: bool = False
-    #: Why the commit of its batch waits. Each heartbeat reports it.
+    #: Why the commit of its batch waits, or why the batch has ended the subscription.
     failure: Json | None = None
     #: When the group began to read the partition, if the coordinator knows that.
     began_at: float | None = None
@@ -130,6 +130,8 @@ class Member:
         for _ in range(_PAGES_AHEAD):
             self._page_permits.put(None)
         self._session_end = 0.0
+        #: The `seen` of the last assignment, or 0 to join.
+        self._seen = 0
         self._is_draining = False
         self._is_closed = False
         self._membership: Task | None = None
@@ -192,9 +194,11 @@ class Member:
         return position
 
     def report_failure(self, failure: Json) -> None:
-        """Tell the group why the current batch does not advance, until it is committed."""
+        """Tell the group why the current batch does not advance, until it is committed or the member has left."""
         assert self._page is not None
-        self._page.claim.failure = failure
+        claim = self._page.claim
+        # An exception ends the subscription, so a member makes no second attempt.
+        claim.failure = {"offset": claim.position, "attempt": 1, **failure}
 
     async def _send_commit(self, request: Request, end: int, on_stall: Callable[[LogError], None]) -> int | None:
         while True:
@@ -237,10 +241,29 @@ class Member:
             claim.revoke()
         try:
             await self._save()
+            await self._send_last_failures()
             await self._transport.send(Request("DELETE", self._path, idempotent=True))
         except LogError as error:
             # An exception here would hide the one that ended the loop.
             logger.warning("Could not leave group %s cleanly, so records may be repeated: %s", self._group, error)
+
+    async def _send_last_failures(self) -> None:
+        if not (failures := self._failures()):
+            return
+        body = {**self._heartbeat(self._seen), "failures": failures}
+        try:
+            await self._transport.send(Request("POST", self._path, body, idempotent=True, patience=self._patience))
+        except LogError as error:
+            if error.retriable:
+                raise
+            # The session may have expired, and nodes up to 0.9.0 refuse the field. The member must leave anyway.
+            logger.debug("Could not report a failure to group %s: %s", self._group, error)
+
+    def _heartbeat(self, seen: int) -> Json:
+        return {"topics": [self._topic], "sessionMs": self._session_ms, "seen": seen}
+
+    def _failures(self) -> list[Json]:
+        return [self._identify(one) | {"failure": why} for one in self._claims.values() if (why := one.failure)]
 
     def _is_ending(self) -> bool:
         return self._is_draining or self._limits.is_stopped()
@@ -353,10 +376,9 @@ class Member:
         return bool(page["nextOffset"] < page["tail"])
 
     async def _keep_membership(self) -> None:
-        seen = 0
         try:
             while not self._is_closed:
-                seen = await self._sync(seen)
+                self._seen = await self._sync(self._seen)
         except Exception as error:
             self._assign([])
             self._inbox.put(error)
@@ -377,9 +399,8 @@ class Member:
             logger.warning("Could not save the positions of group %s: %s", self._group, error)
             released = []
         wait_ms = _SHORT_WAIT_MS if leaving else min(_SAVE_INTERVAL_MS, self._session_ms // 3)
-        body = {"topics": [self._topic], "sessionMs": self._session_ms, "seen": seen, "released": released}
-        failures = [self._identify(one) | {"failure": why} for one in self._claims.values() if (why := one.failure)]
-        optional = {"process": f"{socket.gethostname()}:{os.getpid()}", "failures": failures}
+        body = {**self._heartbeat(seen), "released": released}
+        optional = {"process": f"{socket.gethostname()}:{os.getpid()}", "failures": self._failures()}
         body |= {name: value for name, value in optional.items() if value and name not in refused}
         request = Request("POST", self._path, {**body, "waitMs": wait_ms}, idempotent=True, wait_ms=wait_ms)
         request.is_canceled = lambda: self._is_closed

@@ -56,8 +56,8 @@ class Subscription:
         """Call the handler with each batch until the subscription ends. An exception ends it, and is raised here.
 
         With `exactly_once`, the records that the handler passes to `batch.append` commit together with the group's
-        position, or not at all. The handler can still run twice. The group learns the code of the error for which a
-        commit waits, and with `report_messages` also its message.
+        position, or not at all. The handler can still run twice. The group learns the class or code of an exception,
+        or of the error for which a commit waits, and with `report_messages` also its message.
         """
         runner = BatchRunner(self._member, handler, _wait_for, exactly_once, max_records, report_messages)
         with contextlib.closing(self._items(batch_size(max_records, wait_ms))) as batches:

@@ -92,6 +92,26 @@ test('a group keeps a bounded number of failures, which end with a seek or with 
   expect(await failuresOf(admin)).toEqual([]);
 });
 
+test('a fatal failure outlasts its consumers, counts each of them once, and ends with a reset', async () => {
+  const { admin } = await setUp(1, 3);
+  const failure = { offset: 0, attempt: 1, code: 'ValueError', isFatal: true };
+  for (const consumer of ['a', 'b', 'c']) {
+    const member = { group: 'billing', consumer, topics: ['orders'] };
+    const { seen, partitions } = await admin.run('syncConsumer', { ...member, waitMs: 5_000 });
+    const place = { topic: 'orders', partition: 0, grant: partitions[0]!.grant };
+    await admin.run('savePositions', { group: 'billing', consumer, positions: [{ ...place, next: 0 }] });
+    for (const failures of [[{ ...place, failure }], [{ ...place, failure }], []]) {
+      await admin.run('syncConsumer', { ...member, seen, failures });
+    }
+    await admin.run('removeConsumer', { group: 'billing', consumer });
+    await sleep(20_000);
+  }
+  expect(await failuresOf(admin)).toEqual([{ ...failure, attempt: 3 }]);
+  expect(await problemsOf(admin)).toEqual([expect.stringContaining('attempt 3 at offset 0 failed with ValueError')]);
+  await admin.run('savePositions', { group: 'billing', positions: [{ topic: 'orders', partition: 0, next: 1 }] });
+  expect(await failuresOf(admin)).toEqual([]);
+});
+
 test('a stalled commit is logged, and shows its target to those who may know it', async () => {
   const { admin, subscribe } = await setUp();
   await admin.createTopic({ name: 'invoices' });
