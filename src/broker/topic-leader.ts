@@ -101,7 +101,8 @@ export class TopicLeader {
   }
 
   async #fenceCount(partition: Partition, partitions: number): Promise<AnswerOf<'fence-count'>> {
-    expectAppended(await partition.fenceCount(partitions));
+    // On a slow disk, a new fence never commits within the caller's time limit, so a retry must find the earlier one.
+    if (partition.fencedCount < partitions) expectAppended(await partition.fenceCount(partitions));
     return {};
   }
 

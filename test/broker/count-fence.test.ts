@@ -13,6 +13,7 @@ import { eventually } from '../support/eventually.ts';
 import { failure, THREE } from './support/clients.ts';
 import { endLater, killAll } from './support/endings.ts';
 import { batchOf, SimCluster } from './support/sim-cluster.ts';
+import { slowCluster } from './support/slow-cluster.ts';
 
 afterEach(killAll);
 afterEach(() => vi.restoreAllMocks());
@@ -62,6 +63,19 @@ test('the fence of setPartitions() outlasts a snapshot and the leader, on every 
   }
   expect(await cluster.wait(append('n1', 2))).toMatchObject({ baseOffset: 0 });
   expect(await cluster.wait(append('n1'))).toMatchObject({ baseOffset: 1 });
+});
+
+test('a fence that commits after its time limit is confirmed by the next request, which appends nothing', async () => {
+  const { cluster, flushMs } = await slowCluster();
+  const fenceCount = vi.spyOn(Topics.prototype, 'fenceCount').mockResolvedValueOnce();
+  await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: 't', partitions: 2 }));
+  const fence = () => (fenceCount.mock.contexts[0] as Topics).fenceCount(...fenceCount.mock.calls[0]!);
+  for (const id of THREE) flushMs.set(id, 1_500);
+  expect(await cluster.wait(failure(fence()))).toMatchObject({ code: 'TIMEOUT' });
+  await cluster.time.advance(10_000);
+  const appends = vi.spyOn(Partition.prototype, 'fenceCount');
+  await cluster.wait(fence());
+  expect(appends).not.toHaveBeenCalled();
 });
 
 test.each(['group', 'queue'])('a %s starts an added partition only after the earlier one is fenced', async (reader) => {

@@ -30,3 +30,8 @@ export function countFenceOf(partitions: number): ProducerTuple {
 export function fencedCountIn(producers: ProducerTable): number {
   return producers.epochOf(FENCE_ID) ?? 0;
 }
+
+/** The count of the last committed fence, or 0 if there is none. */
+export function committedCountIn(producers: ProducerTable): number {
+  return producers.committedEpochOf(FENCE_ID) ?? 0;
+}
