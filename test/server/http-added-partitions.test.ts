@@ -80,3 +80,23 @@ test('an open NDJSON body continues with the new count', async () => {
   expect(await answer).toMatchObject({ count: 1 + 2 * RECORDS.length });
   await expectPlaced([first, ...RECORDS, ...RECORDS]);
 });
+
+test('an NDJSON body that names its count reports the lines that were stored before the growth', async () => {
+  await call('POST /v1/topics', { name: 't' });
+  const headers = { 'content-type': 'application/x-ndjson', 'logdrive-placed-by': '1' };
+  const post = request(`${node.httpUrl}/v1/topics/t/records?partition=0`, { method: 'POST', headers });
+  const answer = new Promise((resolve) => post.on('response', (response) => resolve(json(response))));
+  post.write('{"value":"before"}\n');
+  await eventually(async () => (await valuesIn(0)).length === 1, { what: 'the first line' });
+  await grow();
+  post.end('{"value":"after"}\n');
+  expect(await answer).toMatchObject({ code: 'INVALID', outcome: 'unknown', partitions: 4, appended: 1 });
+  expect(await valuesIn(0)).toEqual(['before']);
+});
+
+test('delayed records cannot name a count, because their partition is not checked now', async () => {
+  await call('POST /v1/topics', { name: 't' });
+  const url = `${node.httpUrl}/v1/topics/t/records?partition=0&deliverAfterMs=1000`;
+  const response = await fetch(url, { method: 'POST', headers: { 'logdrive-placed-by': '1' }, body: 'a' });
+  expect(await response.json()).toMatchObject({ code: 'INVALID', outcome: 'none' });
+});

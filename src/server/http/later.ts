@@ -39,6 +39,9 @@ export async function appendLater(
   when: Delay,
   { body, isJson }: { readonly body: Uint8Array; readonly isJson: boolean },
 ): Promise<AcceptedLater> {
+  if (target.placedBy !== undefined) {
+    throw new LogError('INVALID', 'Logdrive-Placed-By does not apply to delayed records: omit the header');
+  }
   const records: readonly NewRecord[] = isJson ? recordsOfJson(body) : [{ value: body }];
   for (const record of records) checkRecord(world, record);
   // With `any`, the records without a key join the others.
