@@ -75,7 +75,7 @@ export class BatchCommitter<V, K> {
     // The handler may change the list.
     const count = records.length;
     const output = new BatchOutput(this.#parts.host);
-    const call = new HandlerCall<V, K>(output);
+    const call = new HandlerCall<V, K>(output, () => this.#warnOfLoss(batch));
     await call.run(handler, batch);
     const needsHalving = (error: LogError): boolean =>
       count > 1 && (error.code === 'TOO_LARGE' || (isUnanswered(error) && output.bytes >= SLOW_BYTES_MIN));
@@ -96,7 +96,6 @@ export class BatchCommitter<V, K> {
     if (isQuick && output.bytes < this.#refusedBytes * REGROWTH_SHARE && count === this.recordsMaxOf(partition)) {
       this.#recordsMax.set(partition, 2 * count);
     }
-    call.onLateRecord(() => this.#warnOfLoss(batch));
     for (const topic of call.delayedTopics) this.#warnIfNoQueue(typedTopicOf(topic)?.name ?? (topic as string));
     return Math.min(owned.saved, nextOffset);
   }
@@ -135,7 +134,7 @@ export class BatchCommitter<V, K> {
 
   #warnOfLoss({ topic, partition, offset }: RunningBatch<V, K>): void {
     const { host, group } = this.#parts;
-    const what = `Group "${group}" has lost output of its batch at offset ${offset} of ${topic}/${partition}`;
+    const what = `Group "${group}" may have lost output of its batch at offset ${offset} of ${topic}/${partition}`;
     host.failures.warn(`${what}: append() was called after the handler had ended. Await all work in the handler.`);
   }
 

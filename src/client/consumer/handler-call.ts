@@ -1,62 +1,42 @@
 /**
  * One call of a handler with `exactlyOnce`. The call has ended when the handler's result has settled, and so have the
- * promises that the callbacks of `records.forEach()` have returned. Its output does not change after that.
+ * promises that the callbacks of forEach() have returned. Its output does not change after that.
  */
 import { LogError } from '../../protocol/index.ts';
 import type { BatchOutput } from './batch-output.ts';
+import { ForEachWatch } from './for-each-watch.ts';
 import type { ExactlyOnceBatch, ExactlyOnceHandler, RunningBatch } from './subscription.ts';
 
 export class HandlerCall<V, K> {
   readonly #output: BatchOutput;
-  /** The promises of forEach() that the call has yet to await. */
-  readonly #started: Promise<unknown>[] = [];
-  #hasEnded = false;
-  #hasLateRecord = false;
-  #onLateRecord: (() => void) | undefined;
+  readonly #onLoss: () => void;
   /** The topics, as the handler has named them, for which it has appended a record with a delay. */
   readonly delayedTopics: Set<Parameters<ExactlyOnceBatch<V, K>['append']>[0]['topic']> = new Set();
 
-  constructor(output: BatchOutput) {
+  /** @param onLoss Called before append() refuses a record that is too late for the commit of this call. */
+  constructor(output: BatchOutput, onLoss: () => void) {
     this.#output = output;
+    this.#onLoss = onLoss;
   }
 
   /** @throws the error of the handler, or of one of its callbacks. */
   async run(handler: ExactlyOnceHandler<V, K>, batch: RunningBatch<V, K>): Promise<void> {
-    this.#watchForEach(batch.records);
+    const callbacks = new ForEachWatch(batch.records);
+    let hasSucceeded = false;
     const append: ExactlyOnceBatch<V, K>['append'] = (record) => {
-      this.#hasLateRecord ||= this.#hasEnded;
-      this.#onLateRecord?.();
+      // The report cannot wait for the outcome of the commit, because the refusal may end the process.
+      if (hasSucceeded) this.#onLoss();
       this.#output.append(record);
       if (record.afterMs || record.at) this.delayedTopics.add(record.topic);
     };
     try {
       await completionOf(handler({ ...batch, append }));
-      while (this.#started.length > 0) await Promise.all(this.#started.splice(0));
+      await callbacks.completion();
+      hasSucceeded = true;
     } finally {
-      this.#hasEnded = true;
+      callbacks.close();
       this.#output.close();
     }
-  }
-
-  /** Calls the listener if append() was called after the end, and at each such call from now on. */
-  onLateRecord(listener: () => void): void {
-    this.#onLateRecord = listener;
-    if (this.#hasLateRecord) listener();
-  }
-
-  #watchForEach<T>(records: readonly T[]): void {
-    const forEach: (typeof records)['forEach'] = (callback, thisArg) => {
-      Array.prototype.forEach.call(records, (record: T, at) => {
-        const result: unknown = callback.call(thisArg, record, at, records);
-        if (this.#hasEnded || typeof Object(result).then !== 'function') return;
-        const started = Promise.resolve(result);
-        // run() throws this error, unless another one has failed the batch first.
-        started.catch(() => undefined);
-        this.#started.push(started);
-      });
-    };
-    // The property is not enumerable, so that the list can still be cloned and compared.
-    Object.defineProperty(records, 'forEach', { value: forEach, configurable: true, writable: true });
   }
 }
 

@@ -1,5 +1,6 @@
 /** run() with `exactlyOnce`, and the examples of its guide. test/client/model combines it with the other options. */
 // @module-tag slow
+import { deepStrictEqual } from 'node:assert';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
@@ -313,24 +314,48 @@ describe('the output', () => {
     expect([await valuesOf(), failures()]).toMatchObject([upTo(3), [{ message: 'no price' }]]);
   });
 
-  test.each([
-    { when: 'during', lateMs: 0, logged: [0, 0] },
-    { when: 'after', lateMs: 5_000, logged: [0, 1] },
-  ])('that comes $when the commit throws, and only its loss is logged', async ({ lateMs, logged }) => {
-    const { start, saved } = await setUp(1);
-    const [lines, thrown] = [watchStderr(), [] as unknown[]];
-    interceptCommits((send) => sleep(1_000).then(send));
-    const { finish } = start((batch) => {
-      sleep(lateMs)
-        .then(() => copy(batch))
-        .catch(({ code }) => thrown.push([code, lines().length]));
-      if (batch.attempt === 1) throw new Error('no price');
-    });
-    await sleep(lateMs + 2_000);
-    await finish();
-    expect([await saved(), thrown]).toEqual([1, logged.map((count) => ['INVALID', count])]);
-    expect(lines()).toEqual([expect.stringContaining('has lost output of its batch at offset 0 of orders/0')]);
+  test('includes the records of forEach() on derived arrays, which remain plain arrays', async () => {
+    const { start, valuesOf, failures } = await setUp(4);
+    let derived: number[] = [];
+    await start(({ records, append }) => {
+      const kept = records.filter(({ value }) => value > 0).slice(1);
+      derived = kept.flatMap(({ value }) => [value, 0]).map((value) => 2 * value);
+      derived
+        .concat(9)
+        .toSorted()
+        .splice(1)
+        .forEach(async (value) => {
+          await sleep(100 + value);
+          append({ topic: 'invoices', value: `${value}` });
+        });
+    }).finish();
+    expect([await valuesOf(), failures()]).toEqual([[0, 4, 6, 9], []]);
+    for (const array of [derived, structuredClone(derived), JSON.parse(JSON.stringify(derived))])
+      deepStrictEqual(array, [4, 0, 6, 0]);
+    expect(Object.hasOwn(derived.slice(), 'forEach')).toBe(false);
   });
+
+  test.each([
+    { when: 'during', lateMs: 0 },
+    { when: 'after', lateMs: 5_000 },
+  ])(
+    'that comes $when the commit throws after its loss is logged, unless its attempt has failed',
+    async ({ lateMs }) => {
+      const { start, saved } = await setUp(1);
+      const [lines, thrown] = [watchStderr(), [] as unknown[]];
+      interceptCommits((send) => sleep(1_000).then(send));
+      const { finish } = start((batch) => {
+        sleep(lateMs)
+          .then(() => copy(batch))
+          .catch(({ code }) => thrown.push([code, lines().length]));
+        if (batch.attempt === 1) throw new Error('no price');
+      });
+      await sleep(lateMs + 2_000);
+      await finish();
+      expect([await saved(), thrown]).toEqual([1, [0, 1].map((count) => ['INVALID', count])]);
+      expect(lines()).toEqual([expect.stringContaining('may have lost output of its batch at offset 0 of orders/0')]);
+    },
+  );
 
   test('warns once of a delay for a topic without a queue', async () => {
     const { client, start } = await setUp(2);
