@@ -1,11 +1,12 @@
 /**
  * Finds the groups that already have members on the copies. No import changes the position of an owned partition, so
- * after a switch such a group repeats records, and a group that commits output appends that output twice.
+ * after a switch or promotion such a group repeats records, and a group that commits output appends that
+ * output twice.
  */
-import type { Client } from '../../client/index.ts';
+import type { Client, GroupInfo } from '../../client/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
-import { isRefusal } from '../copy/refusal.ts';
+import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
 import { groupsWith, readGroup } from '../state/index.ts';
 
 export interface StandbyGroup {
@@ -23,9 +24,7 @@ export async function standbyGroups(
   const [inSource, inTarget] = [new Lookups(source), new Lookups(target)];
   const found: StandbyGroup[] = [];
   await concurrently(await groupsWith(target, 'consumers'), async (name) => {
-    const { consumers = [], partitions = [] } = (await readGroup(inTarget, name)) ?? {};
-    const owned = partitions.flatMap(({ topic, owner }) => (owner === undefined ? [] : topic));
-    const read = new Set([...consumers.flatMap((consumer) => consumer.topics), ...owned]);
+    const read = topicsReadBy(await readGroup(inTarget, name));
     const topic = topics.find((one) => read.has(one));
     if (topic === undefined) return;
     try {
@@ -39,4 +38,34 @@ export async function standbyGroups(
     }
   });
   return found.sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/**
+ * Says which of the groups that commit output have members on the copy of their input. It does not need the source.
+ * A group that the caller may not inspect is left out.
+ */
+export async function standbyProblem(
+  { admin }: Client,
+  topic: string,
+  committing: readonly string[],
+): Promise<string | undefined> {
+  const found: string[] = [];
+  try {
+    await concurrently(committing, async (name) => {
+      const group = await admin.describeGroup(name).catch(ignoring('GROUP_NOT_FOUND', 'FORBIDDEN', 'WRONG_KIND'));
+      if (topicsReadBy(group).has(topic)) found.push(`"${name}"`);
+    });
+  } catch (error) {
+    if (isPartitionError(error)) return `Its groups cannot be read in the target. ${error.message}`;
+    throw error;
+  }
+  if (found.length === 0) return undefined;
+  const what = `These groups commit output, and already have members in the target: ${found.sort().join(', ')}.`;
+  return `${what} They would repeat their output after a promotion. Stop those members until the promotion has ended.`;
+}
+
+function topicsReadBy(group: Pick<GroupInfo, 'consumers' | 'partitions'> | undefined): ReadonlySet<string> {
+  const { consumers = [], partitions = [] } = group ?? {};
+  const owned = partitions.flatMap(({ topic, owner }) => (owner === undefined ? [] : topic));
+  return new Set([...consumers.flatMap(({ topics }) => topics), ...owned]);
 }

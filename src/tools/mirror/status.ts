@@ -2,10 +2,12 @@
 import { escapeControls } from '../../base/control-characters.ts';
 import type { Client, PartitionInfo } from '../../client/index.ts';
 import { isCovered } from '../../protocol/index.ts';
+import { concurrently } from '../copy/concurrently.ts';
 import { isPartitionError, isRefusal } from '../copy/refusal.ts';
 import { hasPromotion, lastReport } from './legacy-state.ts';
 import { type RecoveryPoint, recoveryPointOf } from './recovery-point.ts';
 import type { Rows } from './rows.ts';
+import { standbyProblem } from './standby-groups.ts';
 import { lockOf, MirrorState, type Report, stateRows } from './state.ts';
 import { type Intervals, type MirrorEnv, recoveryAgeMsMax, staleMs } from './timing.ts';
 import { isCopy, type Marked, markedIn, topicsOf } from './topics.ts';
@@ -71,6 +73,11 @@ export async function readStatus(parts: StatusParts): Promise<readonly StatusRow
   for (const id of new Set(marked.filter(isCopy).map(({ mirror }) => mirror.clusterId))) {
     if (await isUnlocked(target, id)) stopped.add(id);
   }
+  const standbys = new Map<string, string | undefined>();
+  await concurrently(marked.filter(isCopy), async ({ name, mirror }) => {
+    const groups = new MirrorState(rows, mirror.clusterId).committingGroupsOf(name).map((group) => group.name);
+    standbys.set(name, await standbyProblem(target, name, groups));
+  });
   const found = marked.flatMap((topic): readonly StatusRow[] => {
     const { name, mirror, partitions } = topic;
     const state = new MirrorState(rows, mirror.clusterId);
@@ -92,7 +99,7 @@ export async function readStatus(parts: StatusParts): Promise<readonly StatusRow
     const lateness = isRecent ? undefined : recoveryProblem(name, point, copyOf(point.limitedBy) !== undefined);
     return partitions.map((partition) => {
       const row = rowOf({ topic, partition, report, problem, nowMs, isStale });
-      return { ...row, recoveryPointMs: point.atMs, problem: row.problem ?? lateness };
+      return { ...row, recoveryPointMs: point.atMs, problem: row.problem ?? lateness ?? standbys.get(name) };
     });
   });
   const shown = new Set(found.map(({ topic }) => topic));

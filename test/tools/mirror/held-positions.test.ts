@@ -243,6 +243,23 @@ test('a promotion warns if the copy that had the output was replaced', async () 
   expect(us.warnings).toContainEqual(expect.stringContaining(MAY_LACK));
 });
 
+test('the status names a group with output while it has a standby on the copy', async () => {
+  await using scene = await regions();
+  const { eu, us } = scene;
+  await commit(eu.client);
+  await eu.admin.savePositions('report', [{ topic: 'orders', partition: 0, next: 1 }]);
+  await using _mirror = new Mirror(eu, us, FAST);
+  const isHealthy = async (): Promise<boolean> => (await us.status()).every(({ problem }) => problem === undefined);
+  await isAt(us, 1);
+  await Promise.all([join(us.client), join(us.client, 'report')]);
+  await until('the problem', async () => {
+    const { problem, lagRecords } = (await us.status()).find(({ topic }) => topic === 'orders')!;
+    return problem?.includes('have members in the target: "billing".') === true && lagRecords === 0;
+  });
+  await us.admin.run('removeConsumer', { group: 'billing', consumer: 'c1' });
+  await until('a healthy status', isHealthy);
+});
+
 describe('a switch', () => {
   test('fails before it demotes anything while a group with output has a standby, unless it is forced', async () => {
     await using scene = await regions();
