@@ -712,7 +712,7 @@ export class ClientAdmin implements Admin {
           mayHaveChanged = true;
           topic = await this.describeTopic(spec.name, options);
         }
-        if (!isQuiet) this.#warnOfPartitions(spec, topic.partitions.length);
+        if (!isQuiet) this.#warnOfPartitions(spec, topic);
         return { ...topic, created: false, differences: differencesOf(spec, topic) };
       } catch (failure) {
         // The reason why the topic was not created is more useful than TOPIC_NOT_FOUND.
@@ -723,10 +723,14 @@ export class ClientAdmin implements Admin {
     }
   }
 
-  #warnOfPartitions({ name, partitions }: TopicSpec, actual: number): void {
+  #warnOfPartitions({ name, partitions }: TopicSpec, topic: TopicInfo): void {
+    const actual = topic.partitions.length;
     if (partitions === undefined || partitions === actual || this.#warnedTopics.has(name)) return;
     this.#warnedTopics.add(name);
-    const remedy = partitions > actual ? 'To add some, pass update: { addPartitions: true }' : 'None can be removed';
+    let remedy = 'To add some, pass update: { addPartitions: true }';
+    if (partitions < actual) remedy = 'None can be removed';
+    else if (topic.streams === true) remedy = 'None can be added, because it has streams';
+    else if (topic.compaction !== undefined) remedy = 'None can be added, because it is compacted';
     this.#platform.warn(
       `logdrive: Topic "${name}" keeps its number of partitions: ${actual}, not ${partitions}. ${remedy}.`,
     );

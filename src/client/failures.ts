@@ -53,7 +53,9 @@ export class Failures {
 
   #write(failure: Failure): void {
     const error = captureError(failure.error);
-    const line = escapeControls(`logdrive: ${whatFailed(failure)}: ${summarizeError(error)}`);
+    // The summary joins a message and its cause with a colon, which replaces the message's period.
+    const summary = summarizeError(error).replaceAll('.: ', ': ');
+    const line = escapeControls(`logdrive: ${whatFailed(failure)}: ${summary}`);
     if (!this.#admit(line)) return;
     // The indentation keeps a message with line breaks from passing for a log line of its own.
     const stack = escapeForTerminal(formatError(error)).replaceAll(/^/gm, '  ');

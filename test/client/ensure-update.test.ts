@@ -1,6 +1,6 @@
 /** The option `update` of ensureTopic() and ensureQueue(). */
 // @module-tag slow
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { testBroker } from '../../src/testing/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { foundClustersAt } from '../support/initial-level.ts';
@@ -116,4 +116,16 @@ test('lowering a limit needs feature level 11, because an older node would remov
   await admin.createTopic({ name: 'orders' });
   await admin.ensureTopic({ name: 'orders', retention: { maxRecords: 4 } }, { update: { lowerRetention: true } });
   expect((await admin.cluster()).featureLevel).toBe(11);
+});
+
+test.each([
+  { spec: { compaction: {} }, why: 'it is compacted' },
+  { spec: { streams: true }, why: 'it has streams' },
+])('the warning about more partitions does not advise addPartitions if $why', async ({ spec, why }) => {
+  await using broker = await testBroker();
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+  const { admin } = broker.client();
+  for (const partitions of [1, 2]) await admin.ensureTopic({ name: 'prices', partitions, ...spec });
+  expect(write.mock.calls.join()).toContain(`1, not 2. None can be added, because ${why}.`);
 });

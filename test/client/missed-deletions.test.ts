@@ -75,7 +75,7 @@ test('a subscription that stalls for longer than the retention is told', async (
 });
 
 test('a group that was away gets a problem and an event, unlike a group that began after the removal', async () => {
-  const { broker, client, table, events, compact } = await setUp();
+  const { broker, client, table, events, compact, warnings } = await setUp();
   /** Joins the group, and saves the position after some records. */
   const handle = async (group: string, count: number): Promise<void> => {
     const subscription = table.subscribe({ group });
@@ -90,9 +90,12 @@ test('a group that was away gets a problem and an event, unlike a group that beg
   expect((await client.admin.describeGroup('new')).partitions[0]!.next).toBe(1);
   await broker.advance(60_000);
   const { problems } = await client.admin.run('overview', {});
-  expect(problems.filter(({ kind }) => kind === 'group-missed-deletions')).toMatchObject([{ group: 'old' }]);
+  expect(problems.filter(({ kind }) => kind === 'group-missed-deletions')).toMatchObject([
+    { group: 'old', text: expect.stringContaining('logdrive group rm old') },
+  ]);
   await handle('new', 1);
   expect(events).toEqual([]);
   await handle('old', 1);
+  expect(warnings().join()).toContain('logdrive group rm old');
   expect(events).toMatchObject([{ from: 2, to: 3 }]);
 });

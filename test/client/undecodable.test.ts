@@ -53,11 +53,21 @@ async function listOf(values: AsyncIterable<number>): Promise<number[]> {
   return list;
 }
 
+test('the log line of a skipped record continues with its cause', async () => {
+  const { name } = await scene([['{']]);
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+  await listOf(LOOPS.records(connect().topic(name, json<number>()).subscribe({ to: 'tail', onUndecodable: 'skip' })));
+  expect(write.mock.calls.join()).toContain(' at 0: the value is not JSON');
+});
+
 test('the error says if the key of a record cannot be decoded', async () => {
   const { client, topic, name } = await scene([['{']]);
   await client.topic(name).append({ key: Uint8Array.of(0, 0, 0, 200), value: Buffer.from('1') });
-  await expect(topic.read({ from: { offset: 0 } })).rejects.toThrow(/ at 0\.$/);
-  await expect(topic.read({ from: { offset: 1 } })).rejects.toThrow('at 1. Its key could not be decoded.');
+  await expect(topic.read({ from: { offset: 0 }, level: 'linearizable' })).rejects.toThrow(/ at 0\.$/);
+  await expect(topic.read({ from: { offset: 1 }, level: 'linearizable' })).rejects.toThrow(
+    'at 1. Its key could not be decoded.',
+  );
 });
 
 describe.each(Object.entries(LOOPS))('a loop over %s', (_, valuesOf) => {

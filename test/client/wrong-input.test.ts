@@ -45,8 +45,9 @@ describe('a record', () => {
     { record: {}, says: /could not encode a record: it takes text, not undefined/ },
     {
       record: { value: 'a', ky: 'k' },
-      says: 'A record has no field "ky"; there are value, key, headers, timestamp, partition.',
+      says: 'A record has no field "ky"; there are value, key, headers, timestamp, partition, isNull.',
     },
+    { record: { value: 'a', afterMs: 1 }, says: /no field "afterMs".* delay a record with topic.appendLater/ },
     { record: { value: 'a', timestamp: '5' }, says: /from 0 to 2\^53 - 1, not "5"/ },
   ])('given as $record is refused in words that help', async ({ record, says }) => {
     const { world, client, partition } = await scene();

@@ -118,8 +118,9 @@ def test_a_reader_that_was_away_learns_that_it_has_missed_a_deletion(tmp_path, c
             with client.subscribe(topic, group="new", on_missed_deletions="error") as subscription:
                 for _record in subscription:
                     subscription.drain()
-        with fails_with("TRIMMED"), client.subscribe(topic, group="old", on_missed_deletions="error") as subscription:
-            next(iter(subscription))
+        with fails_with("TRIMMED") as raised, client.subscribe(topic, group="old", on_missed_deletions="error") as old:
+            next(iter(old))
+        assert "logdrive group rm old" in raised.value.message
         with fails_with("TRIMMED"):
             list(client.read(topic, from_=saved, on_missed_deletions="error"))
         caplog.clear()

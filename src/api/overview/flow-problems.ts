@@ -97,6 +97,6 @@ export function lateGroup({ group, topic, records, lagMs, members }: GroupLag): 
 export function missedDeletions({ group, topic, mayMissDeletions }: GroupLag): readonly Problem[] {
   if (mayMissDeletions !== true) return [];
   const what = `Group ${group} may miss deletions in ${topic}, because compaction has removed unread tombstones`;
-  const text = `${what}: rebuild its state from the start of the topic.`;
+  const text = `${what}: stop its consumers, run \`logdrive group rm ${group}\`, and rebuild its state.`;
   return [{ severity: 'warning', kind: 'group-missed-deletions', text, topic, group }];
 }

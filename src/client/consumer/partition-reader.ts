@@ -98,7 +98,7 @@ export interface ReaderOptions {
   readonly windowBytes: () => number;
   readonly onTrimmed: 'error' | 'earliest';
   /** All readers of a subscription share this object, so that they write one warning. */
-  readonly missedDeletions: { readonly isError: boolean; hasWarned: boolean };
+  readonly missedDeletions: { readonly isError: boolean; readonly group: string | undefined; hasWarned: boolean };
   /** Where reading ends. 'tail' is the tail when the reader opens; undefined means that it never ends. */
   readonly end: ReadEnd | 'tail' | undefined;
   /** Read level of each subscribe, on any node. */
@@ -683,9 +683,11 @@ export class PartitionReader {
       return true;
     const [{ topic, partition }, { missedDeletions }] = [this.#ref, this.#options];
     hub.emit({ kind: 'missed-deletions', topic, partition, from, to });
+    const { group } = missedDeletions;
+    const first = group === undefined ? '' : ` First stop the group's consumers, and run: logdrive group rm ${group}`;
     const what =
       `A reader of topic "${topic}" may have missed deletions, because compaction has removed tombstones of partition ` +
-      `${partition} between the offsets ${from} and ${to}. Rebuild its state from the start of the topic.`;
+      `${partition} between the offsets ${from} and ${to}. Rebuild its state from the start of the topic.${first}`;
     if (missedDeletions.isError) {
       this.#fail(new LogError('TRIMMED', what, { details: this.#errorDetails() }));
       return false;

@@ -10,7 +10,7 @@ const BUFFERED_BYTES_MAX = 64 * 1024 * 1024;
 export type ReaderSettings = Pick<ReaderOptions, 'windowBytes' | 'onTrimmed' | 'missedDeletions' | 'hasMarkers'>;
 
 /** @param readers The number of readers that share the buffer now. @throws LogError INVALID */
-export function readerSettings(options: ReadingOptions, readers: () => number): ReaderSettings {
+export function readerSettings(options: ReadingOptions, readers: () => number, group?: string): ReaderSettings {
   const { onTrimmed = SUBSCRIBE_DEFAULTS.onTrimmed, markers = SUBSCRIBE_DEFAULTS.markers } = options;
   if (onTrimmed !== 'error' && onTrimmed !== 'earliest') {
     throw new LogError('INVALID', "onTrimmed is 'error' or 'earliest'.");
@@ -26,7 +26,7 @@ export function readerSettings(options: ReadingOptions, readers: () => number): 
   return {
     windowBytes,
     onTrimmed,
-    missedDeletions: { isError: onMissedDeletions === 'error', hasWarned: false },
+    missedDeletions: { isError: onMissedDeletions === 'error', group, hasWarned: false },
     hasMarkers: markers,
   };
 }

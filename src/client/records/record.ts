@@ -5,6 +5,7 @@ import {
   encodeRecordBatch,
   FIELD_CHECKS,
   isBytes,
+  JOB_OPTION_NAMES,
   LogError,
   shown,
   textProblem,
@@ -215,12 +216,16 @@ function checkFields(record: object): void {
       case 'appendTime':
         break;
       default:
-        throw new LogError(
-          'INVALID',
-          `A record has no field ${shown(name)}; there are value, key, headers, timestamp, partition.`,
-        );
+        throw unknownField(name);
     }
   }
+}
+
+function unknownField(name: string): LogError {
+  const what = `A record has no field ${shown(name)}; there are value, key, headers, timestamp, partition, isNull.`;
+  const isJobOption = (JOB_OPTION_NAMES as readonly string[]).includes(name);
+  const remedy = isJobOption ? ' Add a job with topic.enqueue(), or delay a record with topic.appendLater().' : '';
+  return new LogError('INVALID', what + remedy);
 }
 
 /** Like shown(), for the content of a record, which must not appear in errors because applications log them. */

@@ -79,8 +79,12 @@ function expectCommitted(
   const where = `partition ${partition} of topic "${topic}"`;
   if (verdict === undefined) {
     const cause = target === undefined ? '' : ` for topic "${target}"`;
-    const what = `The commit of group "${group}" for ${where} has to wait${cause}. Repeat it, and see: logdrive transaction ls`;
-    throw new LogError('TIMEOUT', what, { outcome: 'unknown', details: { ...details, ...(target && { target }) } });
+    const what = `The commit of group "${group}" for ${where} has to wait${cause}.`;
+    const remedy = 'A consumer with exactlyOnce repeats it automatically; other callers must repeat it.';
+    throw new LogError('TIMEOUT', `${what} ${remedy} See: logdrive transaction ls`, {
+      outcome: 'unknown',
+      details: { ...details, ...(target && { target }) },
+    });
   }
   if (verdict === 'moved' && next !== undefined) {
     const what = `Group "${group}" already has position ${next} in ${where}. Continue there.`;

@@ -302,7 +302,7 @@ class Client(ScheduleCalls):
             on_missed_deletions: If compaction has removed unread tombstones, log one warning, or raise TRIMMED.
         """
         limits, screen = Limits(stop, timeout_ms), screen_for(self._topics, topic, on_undecodable, group)
-        missed = MissedDeletions(on_missed_deletions)
+        missed = MissedDeletions(on_missed_deletions, group)
         return Subscription(
             Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen, missed)
         )

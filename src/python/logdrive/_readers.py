@@ -103,10 +103,11 @@ OnMissedDeletions = Literal["warn", "error"]
 class MissedDeletions:
     """Tells the application that compaction has removed unread tombstones. A reader or subscription warns once."""
 
-    def __init__(self, option: OnMissedDeletions) -> None:
+    def __init__(self, option: OnMissedDeletions, group: str | None = None) -> None:
         if option not in ("warn", "error"):
             raise LogError("INVALID", f'on_missed_deletions must be "warn" or "error", not {option!r}.')
         self._is_error = option == "error"
+        self._group = group
         self._has_warned = False
 
     def report(self, topic: str, partition: int, before: int) -> None:
@@ -114,6 +115,8 @@ class MissedDeletions:
             f'A reader of topic "{topic}" may have missed deletions, because compaction has removed tombstones of '
             f"partition {partition} below offset {before}. Rebuild its state from the start of the topic."
         )
+        if self._group is not None:
+            message += f" First stop the group's consumers, and run: logdrive group rm {self._group}"
         if self._is_error:
             raise LogError("TRIMMED", message, details={"topic": topic, "partition": partition})
         if not self._has_warned:

@@ -126,6 +126,7 @@ test('a stalled commit is logged, and shows its target to those who may know it'
   expect(await failuresOf(admin)).toMatchObject([{ ...stalled, target: 'invoices' }]);
   expect(await problemsOf(admin)).toContainEqual(expect.stringContaining('offset 0 is stalled at topic invoices'));
   expect(stderr.mock.calls.join()).toMatch(/A commit of group "billing" .* is stalled: .* wait for topic "invoices"/);
+  expect(stderr.mock.calls.join()).toContain('repeats it automatically');
   const reader = await adminOf('reader', { names: ['billing'], read: ['orders'] });
   expect(await failuresOf(reader)).toEqual([{ ...stalled, target: '(hidden)' }]);
   stall.end();

@@ -269,7 +269,7 @@ class Client(ScheduleCalls):
     ) -> Subscription:
         """Read a topic as a member of a consumer group, which divides the partitions and remembers its positions."""
         limits, screen = Limits(stop, timeout_ms), screen_for(self._topics, topic, on_undecodable, group)
-        missed = MissedDeletions(on_missed_deletions)
+        missed = MissedDeletions(on_missed_deletions, group)
         subscription = Subscription(
             Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen, missed)
         )
