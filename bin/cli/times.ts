@@ -35,7 +35,7 @@ export function parseStartPosition(flag: string, text: string, terminal: Warning
     const timestamp = typedTime(flag, text.replace('@', ''), terminal);
     if (timestamp !== undefined) {
       if (timestamp > Date.now() + CLOCK_SKEW_MS) {
-        terminal.warn(`${flag}: ${shown(timestamp)} is in the future, so all existing records are skipped`);
+        terminal.warn(`${flag}: ${shownTime(timestamp)} is in the future, so all existing records are skipped`);
       }
       return { timestamp };
     }
@@ -56,7 +56,7 @@ interface Reading {
 /** Returns undefined if the text is not a time. */
 function typedTime(flag: string, text: string, terminal: Warnings): number | undefined {
   const reading = /^\d+$/.test(text) ? readNumber(flag, text) : readDate(text);
-  if (reading?.doubt !== undefined) terminal.warn(`${flag}: '${text}' is ${shown(reading.ms)}; ${reading.doubt}`);
+  if (reading?.doubt !== undefined) terminal.warn(`${flag}: '${text}' is ${shownTime(reading.ms)}; ${reading.doubt}`);
   return reading?.ms;
 }
 
@@ -101,6 +101,6 @@ function readFreeForm(typed: string): Reading | undefined {
   return { ms, doubt: Date.parse(text) === ms ? undefined : WITHOUT_ZONE };
 }
 
-function shown(ms: number): string {
-  return ms > DATE_MS_MAX ? `${ms} ms after 1970` : new Date(ms).toISOString().replace('.000Z', 'Z');
+export function shownTime(ms: number): string {
+  return Math.abs(ms) > DATE_MS_MAX ? `${ms} ms after 1970` : new Date(ms).toISOString().replace('.000Z', 'Z');
 }

@@ -71,11 +71,11 @@ export function storedBatchOf({ topic }: Route, { batch, mirrorEpoch }: AppendRe
 
 /** Refuses an empty value that must not delete its key, for a topic in which it would. */
 function expectNoKeptValue({ topic: { name } }: Route, batch: Uint8Array): void {
-  visitKeys(batch, ({ isNull }) => {
-    if (isNull !== false) return;
-    const what = `In topic "${name}", an empty value deletes its key, so isNull cannot be false.`;
-    throw new LogError('INVALID', `${what} Use a topic with compaction.keepsEmpty.`, { details: { topic: name } });
-  });
+  const { count, details } = refusedKeysIn(batch, (_key, isNull) => isNull === false);
+  if (count === 0) return;
+  const what = `In topic "${name}", an empty value deletes its key, so isNull cannot be false.`;
+  const remedy = 'Use a topic with compaction.keepsEmpty.';
+  throw new LogError('INVALID', `${what} ${remedy}`, { details: { topic: name, ...details } });
 }
 
 /**
@@ -100,18 +100,18 @@ function expectKeys(route: Route, batch: Uint8Array): void {
 }
 
 /**
- * Counts the records with a refused key. If the batch has others, `details` names the refused ones, so that a producer
+ * Counts the refused records. If the batch has others, `details` names the refused ones, so that a producer
  * can send the others again. The detail is not `records`: producers up to 0.6.0 answer that in a next epoch, which is
  * safe only after the check for duplicates.
  */
 export function refusedKeysIn(
   batch: Uint8Array,
-  isRefused: (key: Uint8Array | undefined) => boolean,
+  isRefused: (key: Uint8Array | undefined, isNull: boolean | undefined) => boolean,
 ): { readonly count: number; readonly details: { readonly refusedRecords?: string } } {
   const refused: number[] = [];
   let index = 0;
-  visitKeys(batch, ({ key }) => {
-    if (isRefused(key)) refused.push(index);
+  visitKeys(batch, ({ key, isNull }) => {
+    if (isRefused(key, isNull)) refused.push(index);
     index += 1;
   });
   const count = refused.length;

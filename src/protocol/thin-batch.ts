@@ -151,7 +151,10 @@ export function withHeaders(
   const header = walk(batch, ({ offset, start, attributesAt, headersAt, end }) => {
     const headers = byOffset.get(offset);
     if (headers === undefined) return void parts.push(batch.subarray(start, end));
-    const fields = headers.flatMap(({ key, value }) => [new TextEncoder().encode(key), value]).flatMap(withLength);
+    const fields = headers.flatMap(({ key, value, isNull }) => [
+      ...withLength(new TextEncoder().encode(key)),
+      ...(isNull === true ? [numberOf(-1)] : withLength(value)),
+    ]);
     parts.push(...withLength(joined([batch.subarray(attributesAt, headersAt), numberOf(headers.length), ...fields])));
   });
   const changed = joined(parts);

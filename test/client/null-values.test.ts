@@ -1,9 +1,19 @@
 /** Null and empty values keep their meaning through every codec and every entrance of the client. */
 // @module-tag slow
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
-import { type Client, type Codec, json, type LogRecord, type TopicSpec, utf8 } from '../../src/client/index.ts';
+import {
+  type Client,
+  type Codec,
+  json,
+  type LogRecord,
+  type PreparedRecord,
+  type TopicSpec,
+  utf8,
+} from '../../src/client/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
+import { logdrive } from '../support/command.ts';
+import { listOf } from '../support/copies.ts';
 import { eventually } from '../support/eventually.ts';
 
 const KEEPS_EMPTY = { compaction: { keepsEmpty: true } };
@@ -127,4 +137,50 @@ test('a codec that writes undefined as no bytes still copies deletions from an u
   ];
   await client.topic('table', codec).append({ key, value, isNull });
   expect((await client.topic('table', json()).read()).records).toMatchObject([{ key: 'ann', isNull: true }]);
+});
+
+test('the copy of an unmarked empty value still deletes its key, with a warning if the target could keep it', async () => {
+  const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => warn.mockRestore());
+  const client = await clientWith({ changes: {}, old: { compaction: {} }, fields: KEEPS_EMPTY, whole: KEEPS_EMPTY });
+  await client.topic('changes', utf8).append({ key: 'ann', value: '' });
+  const [record] = (await client.topic('changes', utf8).read()).records as [LogRecord<string, string>];
+  const { key, value, isNull } = record;
+  await client.topic('fields', utf8).append({ key, value });
+  await client.topic('old', utf8).append({ key, value, isNull });
+  expect(warn.mock.calls).toEqual([]);
+  await client.topic('fields', utf8).append({ key, value, isNull });
+  await client.topic('whole', utf8).append({ ...record, partition: undefined });
+  expect(await rowsOf(client, 'whole', 1)).toEqual(['ann=null']);
+  expect(warn.mock.calls).toEqual(Array(2).fill([expect.stringContaining('pass isNull ?? false')]));
+});
+
+test('a parked empty value of an uncompacted topic keeps its key', async () => {
+  const client = await clientWith({ source: {}, parked: KEEPS_EMPTY });
+  await client.topic('source', utf8).append({ key: 'ann', value: '' });
+  const source = client.topic('source', { ...utf8, decodeValue: (): string => JSON.parse('') });
+  await listOf(source.subscribe({ to: 'tail', onUndecodable: { parkIn: 'parked' } }));
+  expect(await rowsOf(client, 'parked', 1)).toEqual(["ann=''"]);
+});
+
+test('a producer fails only the empty value that its topic cannot keep', async () => {
+  const client = await clientWith({ table: { compaction: {} } });
+  const producer = client.topic('table', utf8).producer();
+  const sent = ['1', '', '3'].map((value) => producer.send({ key: 'k', value, isNull: false }));
+  expect((await Promise.allSettled(sent)).map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled']);
+  expect(await rowsOf(client, 'table', 2)).toEqual(["k='1'", "k='3'"]);
+});
+
+test('produce reports and skips the line of an empty value that its topic cannot keep', async () => {
+  await using broker = await testBroker({ listen: true });
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'table', compaction: {} });
+  const stdin = ['1', '', '3'].map((value) => `${JSON.stringify({ key: 'k', value, isNull: false })}\n`).join('');
+  const { code, stderr } = await logdrive(['produce', 'table', '--json', '-s', broker.url!], { stdin });
+  expect([code, stderr]).toEqual([2, expect.stringMatching(/line 2 .*keepsEmpty.*skipped/)]);
+  expect(await rowsOf(client, 'table', 2)).toEqual(["k='1'", "k='3'"]);
+});
+
+test('a program can read the headers of a PreparedRecord as text', () => {
+  expectTypeOf<PreparedRecord['headers']>().toEqualTypeOf<Readonly<Record<string, string>> | undefined>();
 });

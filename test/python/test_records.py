@@ -31,7 +31,7 @@ HEADERS_MAX = 64
 class Content:
     key: bytes | None
     value: bytes | None
-    headers: tuple[tuple[str, bytes], ...]
+    headers: tuple[tuple[str, bytes | None], ...]
     timestamp: int | None
 
     def __repr__(self):
@@ -49,7 +49,7 @@ class Content:
         return replace(self, timestamp=None)
 
     def mapped(self):
-        return replace(self, headers=tuple(dict(self.headers).items()))
+        return replace(self, headers=tuple({name: value or b"" for name, value in self.headers}.items()))
 
 
 def as_bytes(content):
@@ -58,13 +58,14 @@ def as_bytes(content):
 
 def from_json(fields):
     def content(row, name):
+        if name == "value" and row.get("isNull"):
+            return None
         return b64decode(row[f"{name}Base64"]) if f"{name}Base64" in row else as_bytes(row.get(name))
 
     rows = fields.get("headers", {})
     rows = [{"key": name, "value": text} for name, text in rows.items()] if isinstance(rows, dict) else rows
     headers = tuple((row["key"], content(row, "value")) for row in rows if not row["key"].startswith("logdrive-"))
-    value = None if fields.get("isNull") else content(fields, "value")
-    return Content(content(fields, "key"), value, headers, fields["timestamp"])
+    return Content(content(fields, "key"), content(fields, "value"), headers, fields["timestamp"])
 
 
 def from_client(record):
@@ -204,6 +205,16 @@ async def park(client, admin, records):
     assert json.loads(reference.value) == {"topic": SOURCE, "partition": 0, "offset": len(records) - 1}
 
 
+async def copy_into_compacted(client, admin, records):
+    source, target = create_topic(admin), uuid.uuid4().hex
+    admin.request("POST", "/v1/topics", {"name": target, "compaction": {"keepsEmpty": True}})
+    admin.append_batch(source, [b"", logdrive.NULL, b"v"], key="k")
+    for record in await first(client.read(source), 3):
+        value = record.data or (logdrive.NULL if record.is_null else logdrive.EMPTY)
+        await done(client.append(target, value, key=record.key))
+    assert [from_json(row).value for row in stored(admin, target)] == [b"", None, b"v"]
+
+
 async def stream(client, admin, records):
     own = client.stream(create_topic(admin, streams=True), "name")
     fitting = [replace(one.mapped().undated(), key=b"name") for one in records if one.refusal is None]
@@ -213,7 +224,7 @@ async def stream(client, admin, records):
     assert [from_client(one).undated() for one in await first(own.read(follow=False), len(fitting))] == fitting
 
 
-WAYS = {way.__name__: way for way in (read, subscribe, work, copy_in_commit, park, stream)}
+WAYS = {way.__name__: way for way in (read, subscribe, work, copy_in_commit, copy_into_compacted, park, stream)}
 
 
 @pytest.mark.parametrize("flavor", ["blocking", "aio"])
@@ -224,9 +235,19 @@ async def test_each_record_arrives(node, client, table, way, flavor):
         await WAYS[way](reader, client, [record for record, _ in table])
 
 
+def test_a_null_header_beyond_the_first_page_is_parked(client):
+    source, target = create_topic(client), create_topic(client)
+    client.append(source, 1)
+    [cursor] = [record.cursor for record in client.read(source)]
+    headers = [{"key": "null", "value": "", "isNull": True}, {"key": "empty", "value": ""}]
+    client.request("POST", f"/v1/topics/{source}/records", {"records": [{"value": "{", "headers": headers}]})
+    assert list(client.read(source, from_=cursor, on_undecodable=logdrive.ParkIn(target))) == []
+    assert [from_json(row).headers for row in stored(client, target)] == [(("null", None), ("empty", b""))]
+
+
 @pytest.mark.parametrize("client_class", [logdrive.Client, aio.Client])
 def test_the_table_has_each_method_that_takes_or_returns_records(client_class):
     methods = inspect.getmembers(client_class, inspect.isfunction)
     carries = re.compile(r"headers|jobs:|handler|Record|Subscription|Stream\b")
     found = {name for name, method in methods if name[0] != "_" and carries.search(str(inspect.signature(method)))}
-    assert found == {*ENTRANCES, *WAYS} - {"run", "copy_in_commit", "park"}
+    assert found == {*ENTRANCES, *WAYS} - {"run", "copy_in_commit", "copy_into_compacted", "park"}

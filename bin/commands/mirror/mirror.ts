@@ -17,6 +17,7 @@ import { EXIT_OTHER, ExitError } from '../../cli/exit.ts';
 import { requestTimeoutMs, securityOf } from '../../cli/open-client.ts';
 import { type Column, renderDocument, renderList } from '../../cli/render.ts';
 import { onStopSignal } from '../../cli/signals.ts';
+import { shownTime } from '../../cli/times.ts';
 import { parseTimeoutMs } from '../../cli/values.ts';
 
 function sideFlags(side: 'from' | 'to', what: string): Flags {
@@ -283,7 +284,7 @@ function describe(promoted: readonly Promoted[]): string {
   const lines = promoted.flatMap(({ topic, source, partitions, queues, waiting }) => [
     `${topic} is promoted: applications can write to it`,
     ...partitions.map(({ partition, copied, timestampMs, sourceTail }) => {
-      const last = timestampMs === undefined ? '' : `, the last one of ${new Date(timestampMs).toISOString()}`;
+      const last = timestampMs === undefined ? '' : `, the last one of ${shownTime(timestampMs)}`;
       const known = sourceTail === undefined ? 'never reported' : groupDigits(Math.max(sourceTail, copied));
       return `  ${topic}/${partition}: copied below offset ${groupDigits(copied)}${last}; tail in ${source}: ${known}`;
     }),

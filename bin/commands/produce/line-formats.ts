@@ -131,6 +131,16 @@ export function requiringKeys(format: LineFormat): LineFormat {
   return { ...format, recordOf };
 }
 
+/** The format for a compacted topic without `keepsEmpty`, which cannot store an empty value that keeps its key. */
+export function refusingKeptValues(format: LineFormat): LineFormat {
+  const recordOf = (line: Buffer, lineNumber: number): LineRecord | undefined => {
+    const record = format.recordOf(line, lineNumber);
+    if (record?.value.length !== 0 || record.isNull !== false) return record;
+    throw new LogError('INVALID', 'its empty value would delete its key, because the topic lacks keepsEmpty');
+  };
+  return { ...format, recordOf };
+}
+
 /** The format for a compacted topic, which reports the first line that deletes its key without saying so. */
 export function reportingDeletion(format: LineFormat, onDeletion: (lineNumber: number) => void): LineFormat {
   let hasReported = false;

@@ -20,7 +20,7 @@ import { parseCount, parseHeader, unescapeBytes } from '../../cli/values.ts';
 import { withoutByteOrderMark } from './byte-order-mark.ts';
 import { enqueueInput, JOB_FLAGS, jobPlanOf } from './enqueue.ts';
 import { FailFastProducer } from './fail-fast-producer.ts';
-import { jsonFormat, reportingDeletion, requiringKeys, textFormat } from './line-formats.ts';
+import { jsonFormat, refusingKeptValues, reportingDeletion, requiringKeys, textFormat } from './line-formats.ts';
 import { type LineCounts, type LineFormat, LineRecords } from './line-records.ts';
 
 /** The batch limit exceeds the producer's default, so that batches of short lines also reach the maximum size. */
@@ -156,7 +156,7 @@ async function runProduce(invocation: Invocation, client: Client, plan: Plan, co
     onFailure: (error) => process.stdin.destroy(error as Error),
   });
   const lines = new LineRecords(records, {
-    format: topic.compaction === undefined ? plan.format : compactedFormatOf(invocation, plan.format),
+    format: topic.compaction === undefined ? plan.format : compactedFormatOf(invocation, plan.format, topic),
     recordBytesMax: RECORD_BYTES_MAX,
     onRejected: (error) => reportRejected(invocation, lines.counts, error),
   });
@@ -177,11 +177,12 @@ async function runProduce(invocation: Invocation, client: Client, plan: Plan, co
   if (summary.rejected > 0) throw new ExitError(EXIT_USAGE);
 }
 
-function compactedFormatOf(invocation: Invocation, format: LineFormat): LineFormat {
+function compactedFormatOf(invocation: Invocation, format: LineFormat, topic: TopicInfo): LineFormat {
   if (invocation.text('key-separator') !== undefined) return requiringKeys(format);
   // If no line can have a key, the first one ends the command.
   if (!invocation.isOn('json')) return format;
-  return reportingDeletion(requiringKeys(format), (lineNumber) => {
+  const storable = topic.compactionOptions?.keepsEmpty === true ? format : refusingKeptValues(format);
+  return reportingDeletion(requiringKeys(storable), (lineNumber) => {
     const what = `line ${lineNumber} has an empty value without isNull; such lines delete their keys`;
     invocation.terminal.caution(`logdrive: ${what}. To mark null and empty values, use consume --json --nulls`);
   });

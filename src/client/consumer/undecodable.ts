@@ -54,7 +54,9 @@ export function passOverFor(
   return async ({ record, error }, partition, isWanted) => {
     const origin = { topic, partition, offset: record.offset };
     // Without the mark, the copy of a kept empty value would delete its key in a compacted topic.
-    const isKept = record.value.length === 0 && host.directory.known(topic)?.compactionOptions?.keepsEmpty === true;
+    const source = host.directory.known(topic);
+    const keepsEmpty = source !== undefined && (!source.compaction || source.compactionOptions?.keepsEmpty === true);
+    const isKept = record.value.length === 0 && keepsEmpty;
     const marked = isKept ? { isNull: false, ...record } : record;
     const parked =
       parkedIn === undefined ? undefined : await park(host, parkedIn, marked, { ...origin, group }, isWanted);

@@ -12,6 +12,9 @@ export interface WarningHost {
 /** The lines that were written, by the directory of their client. */
 const WARNED = new WeakMap<TopicDirectory, Set<string>>();
 
+const UNMARKED_COPY =
+  'deletes its key, because its value is empty and isNull is undefined. To keep such values, pass isNull ?? false.';
+
 /** @param encoded The bytes of `given.value`. */
 export function warnIfAstray(
   host: WarningHost,
@@ -25,10 +28,15 @@ export function warnIfAstray(
   if (given.isNull === true && encoded.length > 0) {
     warnOnce(host, topic, 'has isNull: true, but also a value, which is stored. To store null, omit the value.');
   }
-  if (encoded.length > 0 || given.isNull !== undefined || (given.value ?? '') === '' || isBytes(given.value)) return;
+  if (encoded.length > 0 || given.isNull !== undefined) return;
+  const isBlank = (given.value ?? '') === '' || isBytes(given.value);
+  // A copy passes on the field `isNull` of a record that was read, or all its fields.
+  if (isBlank && !('isNull' in given || 'appendTime' in given)) return;
   host.directory.lookup(topic).then(
-    ({ compaction }) =>
-      compaction && warnOnce(host, topic, 'deletes its key, because its codec has returned no bytes.'),
+    ({ compaction, compactionOptions }) => {
+      if (!isBlank && compaction) warnOnce(host, topic, 'deletes its key, because its codec has returned no bytes.');
+      if (isBlank && compactionOptions?.keepsEmpty) warnOnce(host, topic, UNMARKED_COPY);
+    },
     // The append itself reports a topic that cannot be reached.
     () => undefined,
   );

@@ -268,7 +268,8 @@ class Client(ScheduleCalls):
         With `follow=True`, go on with new records indefinitely, and wait out outages. Setting `stop` ends the loop.
         It raises TIMEOUT when it has waited `timeout_ms` for the next record. For the `on_` options, see `subscribe`.
         """
-        limits, screen = Limits(stop, timeout_ms), screen_for(self._topics, topic, on_undecodable)
+        limits = Limits(stop, timeout_ms)
+        screen = screen_for(self._transport, self._topics, topic, on_undecodable)
         missed = MissedDeletions(on_missed_deletions)
         return _Records(
             partition_reader(self._transport, topic, partition, offset, from_, follow, limits, screen, missed)
@@ -301,7 +302,8 @@ class Client(ScheduleCalls):
                 "skip" omits the record, and `ParkIn(topic)` first copies it to that topic.
             on_missed_deletions: If compaction has removed unread tombstones, log one warning, or raise TRIMMED.
         """
-        limits, screen = Limits(stop, timeout_ms), screen_for(self._topics, topic, on_undecodable, group)
+        limits = Limits(stop, timeout_ms)
+        screen = screen_for(self._transport, self._topics, topic, on_undecodable, group)
         missed = MissedDeletions(on_missed_deletions, group)
         return Subscription(
             Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen, missed)

@@ -208,9 +208,7 @@ def copy_of(record: Record) -> Json:
     """Build the JSON form of a new record with the same key, value and headers, including repeated ones."""
     headers = record._fields["headers"]
     rows = [{"key": name, "value": text} for name, text in headers.items()] if isinstance(headers, dict) else headers
-    # Only some pages mark a null header, and nodes before 0.10.0 refuse that mark.
-    unmarked = [{"key": row["key"], "value": ""} if "isNull" in row else row for row in rows]
-    kept = [row for row in unmarked if row["key"] not in _UNCOPIED_HEADERS]
+    kept = [row for row in rows if row["key"] not in _UNCOPIED_HEADERS]
     return encode_record(record.data, record.key, None) | {"headers": kept}
 
 

@@ -9,10 +9,11 @@ A stored record may exceed the limits of an append. It is then parked as a refer
 from dataclasses import dataclass
 from typing import Literal
 
+from ._cursors import moved_back
 from ._errors import LogError, check_text
 from ._records import Json, Key, Record, copy_of, encode_record, to_json
 from ._topics import Topics
-from ._transport import logger
+from ._transport import Request, Transport, logger, route
 
 _HEADERS_MAX = 64
 _PARKED_HEADER = "logdrive-parked"
@@ -40,7 +41,8 @@ class _Copy:
 class Screen:
     """Keeps undecodable records from the application."""
 
-    def __init__(self, topics: Topics, target: str | None, group: str | None) -> None:
+    def __init__(self, transport: Transport, topics: Topics, target: str | None, group: str | None) -> None:
+        self._transport = transport
         self._topics = topics
         self._target = target
         self._group = group
@@ -71,7 +73,7 @@ class Screen:
 
     async def _park(self, target: str, record: Record) -> bool:
         """Return whether only a reference was parked."""
-        *preferred, smallest = self._copies_of(record)
+        *preferred, smallest = self._copies_of(await self._with_null_headers(record))
         for copy in preferred:
             try:
                 await self._topics.append_encoded(target, copy.key, copy.fields)
@@ -83,6 +85,22 @@ class Screen:
         await self._topics.append_encoded(target, smallest.key, smallest.fields)
         return smallest.is_reference
 
+    async def _with_null_headers(self, record: Record) -> Record:
+        """Read a record with an empty header again, because only a page with `nulls` tells whether it is null."""
+        if record.cursor is None or all(row.get("value") != "" for row in copy_of(record)["headers"]):
+            return record
+        start = {"from": moved_back(record.cursor, record.partition, record.offset)}
+        path = route("topics", record.topic, "records", **start, partition=record.partition, limit=1, nulls="true")
+        try:
+            page = await self._transport.send(Request("GET", path))
+        except LogError as error:
+            if error.retriable:
+                raise
+            # The node is older than 0.9.0, or the record is gone. The reader has the only copy then.
+            return record
+        found = (Record(record.topic, record.partition, row) for row in page["records"])
+        return next((one for one in found if one.offset == record.offset), record)
+
     def _copies_of(self, record: Record) -> list[_Copy]:
         """Return the forms in which a record can be parked. Each is tried if the previous one is too large."""
         place: Json = {"topic": record.topic, "partition": record.partition, "offset": record.offset}
@@ -91,11 +109,14 @@ class Screen:
         marked = [*copy["headers"], {"key": _PARKED_HEADER, "value": to_json(origin)}]
         forms = [copy | {"headers": marked}, copy] if len(marked) <= _HEADERS_MAX else [copy]
         time = {"timestamp": record.timestamp}
-        if record.timestamp >= 0 and len(copy["headers"]) <= _HEADERS_MAX:
+        has_null = any("isNull" in row for row in copy["headers"])
+        if record.timestamp >= 0 and len(copy["headers"]) <= _HEADERS_MAX and not has_null:
             whole = [_Copy(record.key, form | time, is_reference=False) for form in forms]
         else:
-            # Only a copy, which has an offset, may have such a timestamp or headers. Nodes before 0.10.0 refuse them.
-            forms = [form | time | {"offset": record.offset} for form in forms] + forms
+            # Only a copy, which has an offset, may have such a timestamp or so many headers. Nodes before 0.10.0 refuse
+            # both, and also the mark of a null header.
+            older = [_without_null_headers(form) | (time if record.timestamp >= 0 else {}) for form in forms]
+            forms = [form | time | {"offset": record.offset} for form in forms] + older
             whole = [_Copy(record.key, form, is_reference=False, unfit=("TOO_LARGE", "INVALID")) for form in forms]
         # In a compacted topic, a record needs a key, and an empty value would delete that key.
         header = {_PARKED_HEADER: to_json(origin | {"missing": "too large"})}
@@ -103,12 +124,18 @@ class Screen:
         return whole + [_Copy(key, encode_record(place, key, header), is_reference=True) for key in keys]
 
 
-def screen_for(topics: Topics, topic: str, option: OnUndecodable, group: str | None = None) -> Screen | None:
+def _without_null_headers(form: Json) -> Json:
+    return form | {"headers": [{"key": row["key"], "value": ""} if "isNull" in row else row for row in form["headers"]]}
+
+
+def screen_for(
+    transport: Transport, topics: Topics, topic: str, option: OnUndecodable, group: str | None = None
+) -> Screen | None:
     """Return None if the application gets every record."""
     if option in ("error", "skip"):
-        return None if option == "error" else Screen(topics, None, group)
+        return None if option == "error" else Screen(transport, topics, None, group)
     if not isinstance(option, ParkIn):
         raise LogError("INVALID", f'on_undecodable must be "error", "skip" or a ParkIn, not {option!r}.')
     if check_text("The topic of ParkIn", option.topic) == topic:
         raise LogError("INVALID", "ParkIn must name another topic.")
-    return Screen(topics, option.topic, group)
+    return Screen(transport, topics, option.topic, group)

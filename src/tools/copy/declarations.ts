@@ -4,7 +4,7 @@
  */
 import type { Client, TopicInfo } from '../../client/index.ts';
 import { DECLARATIONS_LEVEL, STORED_SIZES_LEVEL } from '../../protocol/feature-level.ts';
-import type { KafkaDeclarations } from '../../protocol/index.ts';
+import type { KafkaDeclarations, RetentionChange } from '../../protocol/index.ts';
 import { hasKafkaSizeLimit } from '../../protocol/kafka-settings.ts';
 import { settingsVersionOf } from '../../protocol/settings-version.ts';
 import { ignoring } from './refusal.ts';
@@ -20,16 +20,20 @@ export async function countsPlainSizes({ admin }: Client, topic: TopicInfo): Pro
   return hasKafkaSizeLimit(topic) && ((await admin.cluster()).featureLevel ?? 0) < STORED_SIZES_LEVEL;
 }
 
-/** @returns false if the target has a lower feature level, which this never raises. */
+/**
+ * @param retention Changes in the same entry as the declarations.
+ * @returns false if the target has a lower feature level, which this never raises.
+ */
 export async function sendDeclarations(
   { admin }: Client,
   copy: TopicInfo,
   ifCopy: string,
   kafka: KafkaDeclarations = { settings: {} },
+  retention?: RetentionChange,
 ): Promise<boolean> {
   const { featureLevel = 0 } = await admin.cluster();
   if (featureLevel < DECLARATIONS_LEVEL) return false;
-  const fields = { topic: copy.name, kafka, ifCopy, ifVersion: settingsVersionOf(copy) };
+  const fields = { topic: copy.name, kafka, retention, ifCopy, ifVersion: settingsVersionOf(copy) };
   // The client's own repetition conflicts too. A mirror compares the declarations again at its next poll.
   await admin.run('configureTopic', fields).catch(ignoring('VERSION_CONFLICT'));
   return true;

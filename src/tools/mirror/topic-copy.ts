@@ -2,6 +2,7 @@
 
 import type { BatchAppender, PartitionInfo, TopicInfo } from '../../client/index.ts';
 import { isCovered, LogError } from '../../protocol/index.ts';
+import { hasKafkaSizeLimit } from '../../protocol/kafka-settings.ts';
 import { lineageOf } from '../../protocol/lineage.ts';
 import { isTooOld, isUnknownField } from '../../protocol/refusals.ts';
 import { losesEmptyValues } from '../copy/compaction.ts';
@@ -32,6 +33,7 @@ import {
   isCopy,
   isSameSource,
   onlyThisCopy,
+  retentionChangeOf,
   retentionOf,
   startOverFlag,
 } from './topics.ts';
@@ -344,11 +346,16 @@ export class TopicCopy {
     if (isChanged) {
       this.#sentRetention = retention;
       active.trimRetryAtMs = undefined;
-      await sendRetention(
-        wanted,
-        (limits) => ifCopy(condition, (fields) => admin.run('setRetention', { topic: name, ...limits, ...fields })),
-        (refusal) => this.#postponeTrimDeleted(active, refusal),
-      );
+      // A new size limit alone would end Kafka's declaration. Promoted then, the copy would count uncompressed bytes.
+      const change = retentionChangeOf(topic);
+      const isSent = hasKafkaSizeLimit(topic) && (await sendDeclarations(target, copy, condition, topic.kafka, change));
+      if (!isSent) {
+        await sendRetention(
+          wanted,
+          (limits) => ifCopy(condition, (fields) => admin.run('setRetention', { topic: name, ...limits, ...fields })),
+          (refusal) => this.#postponeTrimDeleted(active, refusal),
+        );
+      }
     }
     if (isSwitchDue && (await this.#enableStreams(active, topic))) this.drop();
     else active.info = { ...(await new Lookups(target).run('describeTopic', { topic: name })), mirror: copy.mirror };

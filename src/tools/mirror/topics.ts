@@ -1,6 +1,14 @@
 /** What the mirror and its commands ask a cluster about its topics. */
 import type { Client, CompactionChange, MirrorMark, RetentionSpec, TopicInfo } from '../../client/index.ts';
-import { historyOf, isCovered, LogError, MIRROR_STATE_TOPIC } from '../../protocol/index.ts';
+import {
+  historyOf,
+  isCovered,
+  LogError,
+  MIRROR_STATE_TOPIC,
+  RETENTION_NAMES,
+  RETENTION_SETTINGS,
+  type RetentionChange,
+} from '../../protocol/index.ts';
 import { hasRestoreMark } from '../../protocol/restores.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
@@ -42,6 +50,13 @@ export function isWanted(topic: TopicInfo, patterns: readonly string[]): boolean
 /** The limits of retention, which a copy takes from its source. */
 export function retentionOf(topic: TopicInfo): RetentionSpec {
   return boundsOf(settingsOf(topic));
+}
+
+/** The change that gives a copy the retention of this topic, and turns off all other limits. */
+export function retentionChangeOf(topic: TopicInfo): RetentionChange {
+  const wanted = retentionOf(topic);
+  const offOf = (name: keyof RetentionChange) => (RETENTION_SETTINGS[name].isFlag ? false : null);
+  return Object.fromEntries(RETENTION_NAMES.map((name) => [name, wanted[name] ?? offOf(name)]));
 }
 
 /** Whether a copy has the retention of its source, as far as its cluster accepts it. */

@@ -19,7 +19,15 @@ const withoutNullHeaders = (record: Content): Content => ({
   headers: record.headers.map(({ name, value }) => ({ name, value: value ?? EMPTY })),
 });
 
-type GapName = 'headerNames' | 'onlyValue' | 'ownTime' | 'noNull' | 'listLimit' | 'mapping' | 'recordLimit';
+type GapName =
+  | 'headerNames'
+  | 'unmarked'
+  | 'onlyValue'
+  | 'ownTime'
+  | 'noNull'
+  | 'listLimit'
+  | 'mapping'
+  | 'recordLimit';
 
 export const GAPS: Readonly<Record<GapName, Gap>> = {
   headerNames: {
@@ -28,6 +36,10 @@ export const GAPS: Readonly<Record<GapName, Gap>> = {
       ...record,
       headers: record.headers.map(({ name, value }) => ({ name: Buffer.from(name.toString()), value })),
     }),
+  },
+  unmarked: {
+    quote: 'An uncompacted topic does not say whether an empty value is a deletion.',
+    leaves: (record) => withoutNull(record, 'compacted'),
   },
   onlyValue: {
     quote: 'A raw body or line is only a value.',

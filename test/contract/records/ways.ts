@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished } from 'vitest';
-import { bytes, type Job } from '../../../src/client/index.ts';
+import { bytes, type Job, type LogRecord } from '../../../src/client/index.ts';
 import { ndjsonOf } from '../../../src/console/record-text.ts';
 import { QUEUE_LIMITS } from '../../../src/features/queues/leader/limits.ts';
 import type { BrokerConfig } from '../../../src/index.ts';
@@ -14,7 +14,7 @@ import { Command, logdriveOk } from '../../support/command.ts';
 import { listOf } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
 import { block } from '../../support/virtual/block.ts';
-import { fromBatch, fromClient, fromJson, type Json } from './forms.ts';
+import { batchOf, fromBatch, fromClient, fromJson, type Json } from './forms.ts';
 import { GAPS, type Gap } from './gaps.ts';
 import type { Content, TopicKind } from './records.ts';
 import { type KafkaPort, Site } from './site.ts';
@@ -51,6 +51,8 @@ const CARRIED = { ...OF_JOBS, takesMs: QUEUE_LIMITS.carryAfterMs + 60_000 };
 const READ_ROUTE = 'GET /v1/topics/:topic/records';
 const NDJSON = 'application/x-ndjson';
 const QUEUE = 'work';
+/** Stands for a missing key in a compacted topic. */
+const NO_KEY = Buffer.from('-');
 const DAY_MS = 86_400_000;
 
 const linesIn = (text: string | Buffer): string[] => `${text}`.split('\n').filter((line) => line !== '');
@@ -122,6 +124,27 @@ async function loaded<T>(
 const posted = (source: Source, lines: readonly string[]): Promise<Content[]> =>
   loaded(source, lines, (target, line) => source.site.send(`POST /v1/topics/${target}/records`, NDJSON, line));
 
+/** Copies an uncompacted topic whose empty values have no mark, as those of Kafka's clients. */
+function intoCompacted(gaps: readonly Gap[], isNullOf: (read: LogRecord<Uint8Array>) => boolean | undefined): Way {
+  return {
+    gaps: [...APPENDED_AGAIN.gaps, ...gaps],
+    covers: [],
+    topics: ['plain'],
+    async follow(source) {
+      const { site, records } = source;
+      const [topic, target] = [await site.newTopic('plain'), await site.newTopic('compacted')];
+      const appender = await site.client.topic(topic).batchAppender(0);
+      for (const record of records) await appender.append(batchOf({ ...record, key: record.key ?? NO_KEY }), 1);
+      appender.close();
+      for (const read of await subscribed({ ...source, topic })) {
+        const copy = { ...read, partition: undefined, isNull: isNullOf(read) };
+        await site.client.topic(target).append(copy).catch(ignoreTooLarge);
+      }
+      return (await site.stored(target)).map((one) => (one.key?.equals(NO_KEY) ? { ...one, key: null } : one));
+    },
+  };
+}
+
 async function createQueue({ site, topic }: Source): Promise<void> {
   await site.client.admin.ensureQueue({ topic, name: QUEUE, from: 'earliest' });
 }
@@ -185,12 +208,13 @@ async function counted({ site }: Source, name: string, cause: () => Promise<unkn
   await eventually(async () => (await count()) > before, { what: name, timeoutMs: 30_000, pollMs: 1_000 });
 }
 
-async function restored(source: Source): Promise<Source> {
+async function restored(source: Source, as?: string): Promise<Source> {
   const directory = await mkdtemp(join(tmpdir(), 'logdrive-records-'));
   onTestFinished(() => rm(directory, { recursive: true }));
   const [site, file] = [await Site.start(), join(directory, 'backup.logdrive')];
-  await source.site.command(['snapshot', 'save', file, '-t', source.topic]);
-  await site.command(['snapshot', 'restore', file]);
+  const topics = as === undefined ? [source.topic] : [source.topic, `${source.topic}.dead`];
+  await source.site.command(['snapshot', 'save', file, ...topics.flatMap((topic) => ['-t', topic])]);
+  await site.command(['snapshot', 'restore', file, ...(as === undefined ? [] : ['-t', source.topic, '--as', as])]);
   return { ...source, site };
 }
 
@@ -302,6 +326,8 @@ export const WAYS: Readonly<Record<string, Way>> = {
         source.site.client.topic(target).append({ ...record, partition: undefined }),
       ),
   },
+  'a copy into a compacted topic': intoCompacted([], ({ isNull }) => isNull ?? false),
+  'a copy into a compacted topic, without marks': intoCompacted([GAPS.unmarked], ({ isNull }) => isNull),
   'consume --json, loaded by produce': {
     ...APPENDED_AGAIN,
     covers: ['logdrive consume'],
@@ -450,6 +476,14 @@ export const WAYS: Readonly<Record<string, Way>> = {
       await sleep(at - Date.now());
       await site.filled(topic, count);
       return await site.stored(topic);
+    },
+  },
+  'a restore of dead letters under another name': {
+    ...OF_JOBS,
+    covers: [],
+    async follow(source) {
+      await deadLetters(source);
+      return await (await restored(source, 'copy')).site.stored('copy.dead');
     },
   },
   'backup and restore': {

@@ -104,3 +104,28 @@ test('for a target below feature level 15, a restore raises the limit, and a mir
   await mirror.round('orders');
   expect(mirror.log).toContain('counts retention.bytes before compression');
 });
+
+test("a mirror changes Kafka's size limit in one step, so that a promotion never finds it undeclared", async () => {
+  await using eu = await start();
+  await using us = await start();
+  const settings = { 'retention.bytes': `${LIMIT}`, 'retention.ms': '86400000' };
+  await new TopicAdmin(await connectTo(eu.broker.kafkaAddress!), 'orders').create(settings);
+  await using mirror = new Mirror(eu, us);
+  await mirror.round('orders');
+  const kafka = { settings: { 'retention.bytes': `${2 * LIMIT}` } };
+  await eu.admin.run('configureTopic', { topic: 'orders', retention: { maxBytes: 2 * LIMIT, maxAgeMs: null }, kafka });
+  const declared = new Set<string | undefined>();
+  const prototype: typeof us.admin = Object.getPrototypeOf(us.admin);
+  const { run } = prototype;
+  using _watching = vi.spyOn(prototype, 'run').mockImplementation(async function (this: unknown, ...call) {
+    const result = await run.apply(this, call);
+    if (call[0] === 'setRetention' || call[0] === 'configureTopic')
+      declared.add((await us.admin.describeTopic('orders')).kafka?.settings['retention.bytes']);
+    return result;
+  });
+  await mirror.round('orders');
+  expect([...declared]).toEqual([`${2 * LIMIT}`]);
+  expect((await us.admin.describeTopic('orders')).retention).toEqual(
+    (await eu.admin.describeTopic('orders')).retention,
+  );
+});

@@ -248,7 +248,8 @@ class Client(ScheduleCalls):
         on_missed_deletions: OnMissedDeletions = "warn",
     ) -> AsyncIterator[Record]:
         """Yield the records of a partition from an offset up to its tail, or with `follow=True` indefinitely."""
-        limits, screen = Limits(stop, timeout_ms), screen_for(self._topics, topic, on_undecodable)
+        limits = Limits(stop, timeout_ms)
+        screen = screen_for(self._transport, self._topics, topic, on_undecodable)
         missed = MissedDeletions(on_missed_deletions)
         return self._iterate(
             partition_reader(self._transport, topic, partition, offset, from_, follow, limits, screen, missed)
@@ -268,7 +269,8 @@ class Client(ScheduleCalls):
         on_missed_deletions: OnMissedDeletions = "warn",
     ) -> Subscription:
         """Read a topic as a member of a consumer group, which divides the partitions and remembers its positions."""
-        limits, screen = Limits(stop, timeout_ms), screen_for(self._topics, topic, on_undecodable, group)
+        limits = Limits(stop, timeout_ms)
+        screen = screen_for(self._transport, self._topics, topic, on_undecodable, group)
         missed = MissedDeletions(on_missed_deletions, group)
         subscription = Subscription(
             Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen, missed)
