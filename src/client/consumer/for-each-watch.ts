@@ -34,7 +34,7 @@ export class ForEachWatch {
     this.close();
   }
 
-  /** From now on, the arrays behave like any others. */
+  /** Ends the watch, so that the arrays behave like any others. */
   close(): void {
     this.#isClosed = true;
     this.#started.length = 0;

@@ -13,7 +13,7 @@ interface Beginning {
 /** By partition. The key is the group's table of rows for one topic, so the times end with those rows. */
 const BEGINNINGS = new WeakMap<object, Map<number, Beginning>>();
 
-/** To be called whenever an owner is told of its partition. */
+/** The coordinator calls this whenever a response names a partition to its owner. */
 export function noteBeginning(
   group: Group,
   { topicId, partition, grant, position }: GroupPartition,
