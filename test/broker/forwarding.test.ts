@@ -5,7 +5,7 @@ import type { Caller } from '../../src/broker/api.ts';
 import { Produce, type ProduceParts } from '../../src/broker/produce.ts';
 import { type AnswerOf, decodeHead, encodeCall } from '../../src/cluster/index.ts';
 import type { AppendOutcome } from '../../src/partition/index.ts';
-import { crc32cPortable, LogError, verifyBatch } from '../../src/protocol/index.ts';
+import { crc32cPortable, FEATURE_LEVEL, LogError, verifyBatch } from '../../src/protocol/index.ts';
 import { batchOf } from './support/sim-cluster.ts';
 import { SimTime } from './support/sim-env.ts';
 
@@ -44,7 +44,7 @@ function bench(replies: Reply[], here: AppendOutcome[] = []): Bench {
       },
       host: {
         get: () => ({ role: 'leader', term: 1, append: () => Promise.resolve(here.shift()!) }),
-        catalog: { topicOfGroup: () => undefined },
+        catalog: { level: FEATURE_LEVEL, topicOfGroup: () => undefined },
       },
       shedding: { expect: () => undefined },
       scheduler: { onAppend: () => undefined, onAnswered: () => undefined },

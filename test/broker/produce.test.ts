@@ -5,7 +5,7 @@ import { Admission } from '../../src/broker/admission.ts';
 import type { AppendRequest, Caller } from '../../src/broker/api.ts';
 import { Produce, type ProduceParts } from '../../src/broker/produce.ts';
 import type { AppendOutcome } from '../../src/partition/index.ts';
-import { LogError } from '../../src/protocol/index.ts';
+import { FEATURE_LEVEL, LogError } from '../../src/protocol/index.ts';
 import { batchOf } from './support/sim-cluster.ts';
 
 const APPENDED: AppendOutcome = {
@@ -58,7 +58,7 @@ function produceOn(
     nodeId: 'n1',
     batchBytesMax: 4_000_000,
     env: { clock: { monotonicMs: () => 0 }, timers },
-    host: { get: () => partition },
+    host: { get: () => partition, catalog: { level: FEATURE_LEVEL } },
     lag: { appliedIndex: 1, knownIndex: 1, isCurrent: true },
     routes: {
       partition: () => route,
@@ -118,7 +118,10 @@ test('a sequence gap is reported with the expected and the actual number', async
 
 test('an append whose topic is deleted fails immediately with an unknown outcome', async () => {
   let asked = 0;
-  const route = { topic: { id: 1, name: 't' }, partition: { groupId: 9, partition: 0, replicas: ['n1'] } };
+  const route = {
+    topic: { id: 1, name: 't', partitions: [] },
+    partition: { groupId: 9, partition: 0, replicas: ['n1'] },
+  };
   // It is called once to resolve the request, and then before each attempt.
   const partition = (): never => {
     if (++asked <= 2) return route as never;
