@@ -19,9 +19,12 @@ export function joinedBytes({ batch, header }: CheckedBatch): number {
 }
 
 /** Returns the bytes that encodeRecordBatch() gives for all records of these batches. */
-export function joinBatches(parts: readonly CheckedBatch[], crc32c: Crc32c): Uint8Array {
+export function joinBatches(
+  parts: readonly CheckedBatch[],
+  crc32c: Crc32c,
+  baseTimestampMs: number = parts[0]!.header.baseTimestampMs,
+): Uint8Array {
   const target = new Uint8Array(parts.reduce((sum, part) => sum + joinedBytes(part), BATCH_OVERHEAD_BYTES));
-  const { baseTimestampMs } = parts[0]!.header;
   let at = BATCH_OVERHEAD_BYTES;
   let recordCount = 0;
   let maxTimestampMs = 0;
@@ -29,12 +32,14 @@ export function joinBatches(parts: readonly CheckedBatch[], crc32c: Crc32c): Uin
     maxTimestampMs = Math.max(maxTimestampMs, header.maxTimestampMs);
     for (const cursor = new Cursor(batch, BATCH_OVERHEAD_BYTES, batch.length); cursor.left > 0; recordCount++) {
       const end = cursor.length() + cursor.at;
-      cursor.skipByte();
+      const attributes = cursor.skipByte();
       const timestampDelta = header.baseTimestampMs + cursor.zigzag() - baseTimestampMs;
+      // Negative timestamps may be too far from the others to encode. The distance from 0 always fits.
+      if (!Number.isSafeInteger(timestampDelta)) return joinBatches(parts, crc32c, 0);
       cursor.zigzag();
       const content = batch.subarray(cursor.at, end);
       at = writeZigzag(target, at, 1 + zigzagBytes(timestampDelta) + zigzagBytes(recordCount) + content.length);
-      // The byte of attributes stays zero.
+      target[at] = attributes;
       at = writeZigzag(target, at + 1, timestampDelta);
       at = writeZigzag(target, at, recordCount);
       target.set(content, at);

@@ -4,10 +4,13 @@ import { crc32cPortable as crc32c, encodeRecordBatch, verifyBatch } from '../../
 import { joinBatches } from '../../src/protocol/join-batches.ts';
 
 const record = fc.record({
-  value: fc.uint8Array({ maxLength: 80, size: 'max' }),
+  value: fc.oneof(fc.uint8Array({ maxLength: 80, size: 'max' }), fc.constant(new Uint8Array(0))),
+  isNull: fc.option(fc.boolean(), { nil: undefined }),
   key: fc.option(fc.uint8Array(), { nil: undefined }),
   headers: fc.array(fc.record({ key: fc.string(), value: fc.uint8Array() }), { maxLength: 2 }),
-  timestampMs: fc.oneof(fc.nat(100), fc.maxSafeNat()),
+  timestampMs: fc.oneof(fc.nat(100), fc.maxSafeInteger()),
+  // A record that was read may have a negative timestamp.
+  offset: fc.constant(0),
 });
 
 test('joined batches that share slabs have the bytes of one batch of all their records', () => {
