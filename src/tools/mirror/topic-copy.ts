@@ -349,7 +349,8 @@ export class TopicCopy {
       // A new size limit alone would end Kafka's declaration. Promoted then, the copy would count uncompressed bytes.
       const change = retentionChangeOf(topic);
       const isSent = hasKafkaSizeLimit(topic) && (await sendDeclarations(target, copy, condition, topic.kafka, change));
-      if (!isSent) {
+      if (isSent) await this.#warnOfPlainSizes(topic);
+      else {
         await sendRetention(
           wanted,
           (limits) => ifCopy(condition, (fields) => admin.run('setRetention', { topic: name, ...limits, ...fields })),
@@ -389,7 +390,7 @@ export class TopicCopy {
     const { env, target, mark, log } = this.#parts;
     const { name, info: copy } = active;
     if (hasSameDeclarations(topic, active) || !hasSameRetention(topic, active) || active !== this.#active) return;
-    if (!this.#hasLoggedDeclarations && (await countsPlainSizes(target, topic))) log(`topic "${name}": ${PLAIN_SIZES}`);
+    if (!this.#hasLoggedDeclarations) await this.#warnOfPlainSizes(topic);
     if (await sendDeclarations(target, copy, copyCondition(copy, mark.epoch), topic.kafka)) {
       active.info = { ...(await new Lookups(target).run('describeTopic', { topic: name })), mirror: copy.mirror };
       return;
@@ -397,6 +398,11 @@ export class TopicCopy {
     active.declarationsRetryAtMs = env.clock.monotonicMs() + SETTING_RETRY_MS;
     if (!this.#hasLoggedDeclarations) log(`topic "${name}": ${WITHOUT_DECLARATIONS}`);
     this.#hasLoggedDeclarations = true;
+  }
+
+  async #warnOfPlainSizes(topic: TopicInfo): Promise<void> {
+    const { target, log } = this.#parts;
+    if (await countsPlainSizes(target, topic)) log(`topic "${topic.name}": ${PLAIN_SIZES}`);
   }
 
   #postponeTrimDeleted(active: ActiveCopy, { message }: LogError): void {

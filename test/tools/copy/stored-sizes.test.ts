@@ -102,7 +102,12 @@ test('for a target below feature level 15, a restore raises the limit, and a mir
   expect(scene.lines.join()).toContain('counts uncompressed bytes');
   await using mirror = new Mirror(eu, us);
   await mirror.round('orders');
-  expect(mirror.log).toContain('counts retention.bytes before compression');
+  const warnings = (): number => mirror.log.split('counts retention.bytes before compression').length - 1;
+  expect(warnings()).toBe(1);
+  const larger = { settings: { 'retention.bytes': `${2 * LIMIT}` } };
+  await eu.admin.run('configureTopic', { topic: 'orders', retention: { maxBytes: 2 * LIMIT }, kafka: larger });
+  await mirror.round('orders');
+  expect(warnings()).toBe(2);
 });
 
 test("a mirror changes Kafka's size limit in one step, so that a promotion never finds it undeclared", async () => {
