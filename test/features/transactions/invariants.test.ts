@@ -15,6 +15,7 @@ import { type Claim, encode, NO_CLAIM } from '../../../src/machines/index.ts';
 import type { ParcelLog } from '../../../src/node/index.ts';
 import { type ProducerRow, ProducerRows } from '../../../src/partition/state/producer-rows.ts';
 import { slotProducer } from '../../../src/partition/state/slot-producers.ts';
+import { FEATURE_LEVEL } from '../../../src/protocol/index.ts';
 import { SimTime, simEnv } from '../../broker/support/sim-env.ts';
 import { encodeMachine, restoreMachine } from '../../machines/support/machine-bytes.ts';
 import { atOnce } from '../../partition/support/state-bytes.ts';
@@ -55,7 +56,8 @@ describe('a home', () => {
   });
 
   test('does not finish a commit with a failing step', async () => {
-    const context = { env: simEnv(new SimTime(), 1, [], { isOver: false, skewMs: 0 }) } as Context;
+    const env = simEnv(new SimTime(), 1, [], { isOver: false, skewMs: 0 });
+    const context = { env, host: { catalog: { level: FEATURE_LEVEL } } } as Context;
     const home = new Home({ groupId: 9, partition: 0 }, new TransactionMachine(), {} as ParcelLog);
     const settle = async () => [...commits.running][0]!.failures.set(PART.target, new Error('no leader'));
     const commits: Commits = new Commits(context, { hold: async () => ({ verdict: 'held' }), settle }, home);
