@@ -1,6 +1,6 @@
 /** The problems that make records late: unavailable topics, lagging nodes, failing appends and late groups. */
 import { describeFailure } from '../../base/failure-text.ts';
-import { countOf, formatAge, formatShare } from '../../base/format.ts';
+import { countOf, formatAge, formatShare, shellWord } from '../../base/format.ts';
 import { describeLag, describePartition } from '../../base/replica-text.ts';
 import type { GroupFailure, GroupLag } from '../../features/groups/index.ts';
 import { type CatalogTopic, isInternalName } from '../../machines/index.ts';
@@ -97,6 +97,6 @@ export function lateGroup({ group, topic, records, lagMs, members }: GroupLag): 
 export function missedDeletions({ group, topic, mayMissDeletions }: GroupLag): readonly Problem[] {
   if (mayMissDeletions !== true) return [];
   const what = `Group ${group} may miss deletions in ${topic}, because compaction has removed unread tombstones`;
-  const text = `${what}: stop its consumers, run \`logdrive group rm ${group}\`, and rebuild its state.`;
+  const text = `${what}: stop its consumers, run \`logdrive group rm ${shellWord(group)}\`, and rebuild its state.`;
   return [{ severity: 'warning', kind: 'group-missed-deletions', text, topic, group }];
 }

@@ -15,6 +15,7 @@
 
 import type { TimerHandle } from '../../base/env.ts';
 import { Fifo } from '../../base/fifo.ts';
+import { shellWord } from '../../base/format.ts';
 import { mayMissDeletions } from '../../base/missed-deletions.ts';
 import {
   type CursorPart,
@@ -684,7 +685,8 @@ export class PartitionReader {
     const [{ topic, partition }, { missedDeletions }] = [this.#ref, this.#options];
     hub.emit({ kind: 'missed-deletions', topic, partition, from, to });
     const { group } = missedDeletions;
-    const first = group === undefined ? '' : ` First stop the group's consumers, and run: logdrive group rm ${group}`;
+    const first =
+      group === undefined ? '' : ` First stop the group's consumers, and run: logdrive group rm ${shellWord(group)}`;
     const what =
       `A reader of topic "${topic}" may have missed deletions, because compaction has removed tombstones of partition ` +
       `${partition} between the offsets ${from} and ${to}. Rebuild its state from the start of the topic.${first}`;

@@ -2,6 +2,7 @@
 
 import contextlib
 import math
+import shlex
 import time
 from collections import deque
 from collections.abc import Iterable
@@ -116,7 +117,7 @@ class MissedDeletions:
             f"partition {partition} below offset {before}. Rebuild its state from the start of the topic."
         )
         if self._group is not None:
-            message += f" First stop the group's consumers, and run: logdrive group rm {self._group}"
+            message += f" First stop the group's consumers, and run: logdrive group rm {shlex.quote(self._group)}"
         if self._is_error:
             raise LogError("TRIMMED", message, details={"topic": topic, "partition": partition})
         if not self._has_warned:
