@@ -112,7 +112,7 @@ export class RecordBatchBuilder {
     if (this.#recordCount >= this.#recordsMax) return false;
 
     const timestampDelta = timestampMs - (this.#baseTimestampMs ?? timestampMs);
-    if (!Number.isSafeInteger(timestampDelta)) return false;
+    if (Math.abs(timestampDelta) > Number.MAX_SAFE_INTEGER) return false;
     const keyLength = key === undefined ? -1 : key.length;
     const length =
       1 +
