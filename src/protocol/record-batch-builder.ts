@@ -98,6 +98,11 @@ export class RecordBatchBuilder {
     return this.#at;
   }
 
+  /** A negative timestamp may be too far from the batch's base timestamp. */
+  canEncode(timestampMs: number): boolean {
+    return Math.abs(timestampMs - (this.#baseTimestampMs ?? timestampMs)) <= Number.MAX_SAFE_INTEGER;
+  }
+
   /**
    * Adds a copy of the record, or says false and changes nothing when this batch is full.
    * @throws LogError TOO_LARGE when an empty batch could not hold the record, INVALID when no batch could.
@@ -112,7 +117,7 @@ export class RecordBatchBuilder {
     if (this.#recordCount >= this.#recordsMax) return false;
 
     const timestampDelta = timestampMs - (this.#baseTimestampMs ?? timestampMs);
-    if (Math.abs(timestampDelta) > Number.MAX_SAFE_INTEGER) return false;
+    if (!this.canEncode(timestampMs)) return false;
     const keyLength = key === undefined ? -1 : key.length;
     const length =
       1 +

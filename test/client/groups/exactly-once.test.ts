@@ -543,3 +543,16 @@ test('the examples of the guide write each invoice, mail and failed order once',
 
   await runExample(testing!, { testBroker, json, expect, bill: copy });
 });
+
+test.for([
+  [Number.MIN_SAFE_INTEGER, 1_000],
+  [1_000, Number.MIN_SAFE_INTEGER],
+])('one commit has copies with the distant timestamps %j', async (timestamps) => {
+  const { client, start, failures } = await setUp(1);
+  const { finish } = start(({ records, append }) => {
+    for (const timestamp of timestamps) append({ ...records[0]!, topic: 'invoices', value: '1', timestamp });
+  });
+  await finish();
+  const { records } = await client.topic('invoices', utf8).read();
+  expect([records.map(({ timestamp }) => timestamp), failures()]).toEqual([timestamps, []]);
+});
