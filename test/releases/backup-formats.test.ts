@@ -4,7 +4,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { nodePlatform, utf8 } from '../../src/client/index.ts';
-import { FolderStore } from '../../src/tools/backup/folder-store.ts';
+import { FolderStore } from '../../src/stores/folder-store.ts';
 import { RepositoryWriter } from '../../src/tools/backup/repository/repository-writer.ts';
 import { restorePoint } from '../../src/tools/backup/repository/restore-point.ts';
 import { hasReleased, Released, type Version } from '../support/released.ts';

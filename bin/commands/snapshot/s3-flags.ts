@@ -4,15 +4,10 @@ import { join } from 'node:path';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import { variableIn } from '../../../src/config/text.ts';
 import { readCertificates } from '../../../src/config/text-file.ts';
-import {
-  type Credentials,
-  credentialsIn,
-  readCredentials,
-  type Variable,
-} from '../../../src/tools/backup/s3/credentials.ts';
-import { partSizesAt } from '../../../src/tools/backup/s3/part-sizes.ts';
-import { POD_IDENTITY_VARIABLE, PodIdentity } from '../../../src/tools/backup/s3/pod-identity.ts';
-import type { S3Settings } from '../../../src/tools/backup/s3/settings.ts';
+import { type Credentials, credentialsIn, readCredentials, type Variable } from '../../../src/stores/s3/credentials.ts';
+import { partSizesAt } from '../../../src/stores/s3/part-sizes.ts';
+import { POD_IDENTITY_VARIABLE, PodIdentity } from '../../../src/stores/s3/pod-identity.ts';
+import type { S3Settings } from '../../../src/stores/s3/settings.ts';
 import type { Flags, Invocation } from '../../cli/command.ts';
 
 export const S3_FLAGS: Flags = {

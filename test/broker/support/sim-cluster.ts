@@ -5,6 +5,7 @@
 
 import { Broker, type BrokerApi, type BrokerOptions } from '../../../src/api/index.ts';
 import type { Metrics } from '../../../src/base/metrics.ts';
+import type { BrokerDependencies } from '../../../src/node/index.ts';
 import { BATCH_BYTES_MAX, crc32cPortable, encodeRecordBatch } from '../../../src/protocol/index.ts';
 import { SimNetwork } from '../../../src/testing/sim-network.ts';
 import { DataDirectory, type Disk, MemoryDisk } from '../../../storage/index.ts';
@@ -30,6 +31,8 @@ export interface SimClusterOptions {
   readonly flushesInFlightMax?: number;
   /** Called at each tick that a node runs. */
   readonly onTickDelay?: (delayMs: number) => void;
+  /** The archive of a node's next process. */
+  readonly archive?: (id: string) => BrokerDependencies['archive'];
   /** The latency of one message. Order within a lane is always preserved. */
   latencyMs?(): number;
   /** Called when a disk failure ends a process. By default, the test fails. */
@@ -44,12 +47,14 @@ export class SimCluster {
   readonly #onFatal: (id: string, error: Error) => void;
   readonly #flushesInFlightMax: number | undefined;
   readonly #onTickDelay: SimClusterOptions['onTickDelay'];
+  readonly #archive: SimClusterOptions['archive'];
   #seed: number;
 
   constructor(ids: readonly string[], overrides: Partial<BrokerOptions> = {}, options: SimClusterOptions = {}) {
     this.#overrides = overrides;
     this.#flushesInFlightMax = options.flushesInFlightMax;
     this.#onTickDelay = options.onTickDelay;
+    this.#archive = options.archive;
     this.#seed = options.seed ?? 1;
     this.#onFatal =
       options.onFatal?.bind(options) ??
@@ -113,6 +118,7 @@ export class SimCluster {
       directory,
       peers,
       fetchKeySet: noKeySets,
+      archive: this.#archive?.(id),
       ...(this.#onTickDelay !== undefined && { onTickDelay: this.#onTickDelay }),
     });
     for (const other of this.nodes.keys()) {

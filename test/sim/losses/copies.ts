@@ -7,7 +7,7 @@ import { MirrorState, stateRows } from '../../../src/tools/mirror/state.ts';
 import { readStatus } from '../../../src/tools/mirror/status.ts';
 import { INTERVALS, type Intervals } from '../../../src/tools/mirror/timing.ts';
 import { queuesIn } from '../../../src/tools/state/queue-items.ts';
-import { MemoryObjects } from '../../tools/backup/support/memory-store.ts';
+import { MemoryObjects } from '../../support/memory-store.ts';
 import { orUndefined, type SimClient } from '../clients/client-world.ts';
 import { SESSION_MS } from '../groups/members.ts';
 import { Violation } from '../invariants/view.ts';

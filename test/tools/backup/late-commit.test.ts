@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { StoreError } from '../../../src/tools/backup/store.ts';
-import type { Link } from './support/memory-store.ts';
+import { StoreError } from '../../../src/base/store.ts';
+import type { Link } from '../../support/memory-store.ts';
 import { isManifestWrite, Site } from './support/site.ts';
 
 test('a manifest that appears after its commit has failed still has its data file', async () => {

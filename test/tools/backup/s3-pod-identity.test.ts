@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { s3SettingsOf } from '../../../bin/commands/snapshot/s3-flags.ts';
-import { S3Store } from '../../../src/tools/backup/s3/store.ts';
+import { S3Store } from '../../../src/stores/s3/store.ts';
 import { MockBucket, serve } from './support/mock-bucket.ts';
 import { namesOf } from './support/objects.ts';
 

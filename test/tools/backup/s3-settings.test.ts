@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { s3SettingsOf } from '../../../bin/commands/snapshot/s3-flags.ts';
-import { PARTS_MAX, partSizesAt } from '../../../src/tools/backup/s3/part-sizes.ts';
+import { PARTS_MAX, partSizesAt } from '../../../src/stores/s3/part-sizes.ts';
 
 const KEYS = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'hush' };
 const folder = mkdtempSync(join(tmpdir(), 'logdrive-'));

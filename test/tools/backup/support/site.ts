@@ -10,7 +10,7 @@ import {
   type PointSummary,
   restorePoint,
 } from '../../../../src/tools/backup/repository/restore-point.ts';
-import { type Link, MemoryObjects, type StoreRequest } from './memory-store.ts';
+import { type Link, MemoryObjects, type StoreRequest } from '../../../support/memory-store.ts';
 import { listOf, Scene } from './scene.ts';
 
 export const NEVER: Promise<never> = new Promise(() => undefined);

@@ -8,8 +8,8 @@ import * as http from 'node:http';
 import * as https from 'node:https';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AwsV4Signer } from 'aws4fetch';
-import { escapeControls } from '../../../base/control-characters.ts';
-import { StoreError, type StoreErrorKind } from '../store.ts';
+import { escapeControls } from '../../base/control-characters.ts';
+import { StoreError, type StoreErrorKind } from '../../base/store.ts';
 import type { S3Settings } from './settings.ts';
 import { type Element, rootOf, textOf } from './xml.ts';
 

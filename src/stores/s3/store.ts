@@ -1,5 +1,5 @@
 /** A store in an S3-compatible bucket. */
-import { type ObjectWriter, type PartialObject, type Store, type StoredObject, StoreError } from '../store.ts';
+import { type ObjectWriter, type PartialObject, type Store, type StoredObject, StoreError } from '../../base/store.ts';
 import { S3Commits } from './commits.ts';
 import type { PartSizes } from './part-sizes.ts';
 import { RANGE_BEYOND_END, S3_TIMING, S3Requests, type S3Timing } from './requests.ts';

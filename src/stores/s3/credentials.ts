@@ -1,7 +1,7 @@
 /** Reads the keys of a bucket from variables or from a credentials file. */
 
-import { UsageError } from '../../../base/usage-error.ts';
-import { readTextFile } from '../../../config/text-file.ts';
+import { UsageError } from '../../base/usage-error.ts';
+import { readTextFile } from '../../config/text-file.ts';
 
 export interface Credentials {
   readonly accessKeyId: string;

@@ -2,7 +2,7 @@
  * Writes one object: with one request if it fits into a part, and otherwise as a multipart upload. It appears
  * at once with the last request, which fails if the name is taken. A kill leaves at most an unfinished upload.
  */
-import { type ObjectWriter, StoreError } from '../store.ts';
+import { type ObjectWriter, StoreError } from '../../base/store.ts';
 import type { S3Commits } from './commits.ts';
 import { PARTS_MAX, type PartSizes } from './part-sizes.ts';
 import type { S3Requests } from './requests.ts';

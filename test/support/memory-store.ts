@@ -5,7 +5,7 @@ import {
   type Store,
   type StoredObject,
   StoreError,
-} from '../../../../src/tools/backup/store.ts';
+} from '../../src/base/store.ts';
 
 export interface StoreRequest {
   readonly kind: 'create' | 'write' | 'commit' | 'abort' | 'read' | 'list' | 'listPartial' | 'remove';

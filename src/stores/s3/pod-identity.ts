@@ -4,9 +4,9 @@
  */
 import * as http from 'node:http';
 import * as https from 'node:https';
-import { UsageError } from '../../../base/usage-error.ts';
-import { readTextFile } from '../../../config/text-file.ts';
-import { StoreError } from '../store.ts';
+import { StoreError } from '../../base/store.ts';
+import { UsageError } from '../../base/usage-error.ts';
+import { readTextFile } from '../../config/text-file.ts';
 import { type Credentials, isKeyText, type Variable } from './credentials.ts';
 
 export const POD_IDENTITY_VARIABLE = 'AWS_CONTAINER_CREDENTIALS_FULL_URI';

@@ -5,7 +5,7 @@
  *
  * Unique names get the header too, because a bucket policy at Amazon can demand it of every write.
  */
-import { type Store, StoreError } from '../store.ts';
+import { type Store, StoreError } from '../../base/store.ts';
 import { NotImplementedError, type S3Request, type S3Requests } from './requests.ts';
 
 /** The PUT of a whole object, or the POST that completes an upload. */
