@@ -6,19 +6,19 @@
  */
 import type { Clock } from '../base/env.ts';
 import type { SegmentView } from './retention.ts';
+import { Sightings } from './sightings.ts';
 
-/**
- * When a segment was first seen. It uses the monotonic clock, so that correcting the wall clock makes no record older.
- */
+/** The sightings use the monotonic clock, so that correcting the wall clock makes no record older. */
 interface Seen {
-  readonly filledMs: number;
-  /** When it was first seen sealed, or undefined if it is not. */
-  readonly sealedMs: number | undefined;
+  /** When each segment was first seen with records, by its first offset. */
+  readonly filledMs: ReadonlyMap<number, number>;
+  /** When offsets were first seen sealed. This outlasts their move from segments into objects of the archive. */
+  readonly sealed: Sightings;
 }
 
 export class SegmentTimes {
-  /** The sightings by partition and first offset of the segment. Only partitions with times in the future have any. */
-  readonly #seen = new WeakMap<object, ReadonlyMap<number, Seen>>();
+  /** Only partitions with times in the future have any sightings. */
+  readonly #seen = new WeakMap<object, Seen>();
 
   of(partition: object, segments: readonly SegmentView[], clock: Clock): readonly SegmentView[] {
     const nowMs = clock.nowMs();
@@ -28,15 +28,17 @@ export class SegmentTimes {
     }
     const monotonicMs = clock.monotonicMs();
     const before = this.#seen.get(partition);
-    const seen = new Map<number, Seen>();
+    const seen = { filledMs: new Map<number, number>(), sealed: before?.sealed ?? new Sightings() };
     this.#seen.set(partition, seen);
+    const start = segments[0]!.firstOffset;
+    seen.sealed.note(start, segments.findLast(({ isSealed }) => isSealed)?.nextOffset ?? start, monotonicMs);
     return segments.map((segment) => {
       const { firstOffset, nextOffset, firstAppendTimeMs, lastAppendTimeMs, isSealed } = segment;
       if (nextOffset === firstOffset && !isSealed) return segment;
-      const known = before?.get(firstOffset);
-      const filledMs = known?.filledMs ?? monotonicMs;
-      const sealedMs = isSealed ? (known?.sealedMs ?? monotonicMs) : undefined;
-      seen.set(firstOffset, { filledMs, sealedMs });
+      const filledMs = before?.filledMs.get(firstOffset) ?? monotonicMs;
+      seen.filledMs.set(firstOffset, filledMs);
+      // A sealed segment without records is as old as the records before it.
+      const sealedMs = isSealed ? (seen.sealed.timeOf(nextOffset - 1) ?? filledMs) : undefined;
       const wallMs = (seenMs: number): number => Math.floor(nowMs - (monotonicMs - seenMs));
       return {
         ...segment,

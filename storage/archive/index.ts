@@ -1,3 +1,5 @@
-/** The formats of the objects in an archive. See docs/storage.md. */
+/** The objects of an archive: their names and their format. See docs/storage.md. */
 
+export * from './coder.ts';
 export * from './object-format.ts';
+export * from './object-name.ts';

@@ -77,7 +77,7 @@ function bench(internal?: { readonly housekeepingBytes: number }, retention: obj
       return made.isLeader;
     },
     reads: { earliest: 0, tail: 8 },
-    segments: () => {
+    retained: () => {
       made.visits += 1;
       return made.segments;
     },

@@ -1,0 +1,31 @@
+/** When each offset of a range was first seen in it. The range gains offsets at its end, and loses them at its start. */
+export class Sightings {
+  /** The ends that the range has had, ascending. */
+  readonly #ends: { end: number; readonly atMs: number }[] = [];
+
+  /** Records that the range now reaches from `start` to before `end`. */
+  note(start: number, end: number, nowMs: number): void {
+    const ends = this.#ends;
+    // A range that shrinks at its end may get other records at those offsets.
+    const last = this.#positionOf(end - 1);
+    if (last === ends.length) ends.push({ end, atMs: nowMs });
+    ends.length = last + 1;
+    ends[last]!.end = end;
+    ends.splice(0, this.#positionOf(start));
+  }
+
+  /** Returns undefined for an offset after the range. */
+  timeOf(offset: number): number | undefined {
+    return this.#ends[this.#positionOf(offset)]?.atMs;
+  }
+
+  #positionOf(offset: number): number {
+    let [low, high] = [0, this.#ends.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (this.#ends[middle]!.end > offset) high = middle;
+      else low = middle + 1;
+    }
+    return low;
+  }
+}
