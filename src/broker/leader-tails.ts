@@ -5,8 +5,8 @@
  *   - a replica that is far behind reports such a tail with every read;
  *   - the leader serves a read whose start the replica does not reach within a moment.
  *
- * Other reads ask no leader. Without a reachable leader, the replica serves what it has. One query waits for a leader,
- * and later ones do not wait again until the replica has had a leader.
+ * Other reads ask no leader, except for a commit notice that it has held back. Without a reachable leader, the replica
+ * serves what it has. One query waits for a leader, and later ones do not wait again until the replica has had a leader.
  */
 import { onLogError } from '../base/background.ts';
 import { endOfTick } from '../base/waits.ts';
@@ -63,9 +63,12 @@ export class LeaderTails {
       const beginsStream = start.kind === 'earliest' && request.stream !== undefined;
       if (isConfirmed || isFromTail || lacksToken || beginsStream) throw notYet(partition, token?.offset);
     }
+    const lateCommit = partition.beginRead?.();
     const level = await levels.reach(source, request, waitMs, request.signal);
     if (isConfirmed) return { level, leaderTail: undefined };
     const leaderTail = isFromTail || partition.isFarBehind ? await this.#leaderTail(source) : undefined;
+    // This wait follows the query, whose tail must not cover records that are appended after the call.
+    if (lateCommit !== undefined) await lateCommit;
     const needed = (isFromTail ? leaderTail : undefined) ?? (start.kind === 'offset' ? start.offset : 0);
     if (needed > partition.reads.tail && (isFromTail || this.leaderOf(route) !== undefined)) {
       const lagMs = partition.isFarBehind ? 0 : USUAL_LAG_MS;

@@ -8,9 +8,8 @@ import { groupBy } from '../base/group-by.ts';
 import { mapBounded } from '../base/map-bounded.ts';
 import { FAR_BEHIND_MS, OUT_OF_SYNC_MS } from '../base/replica-limits.ts';
 import type { CallTypes } from '../cluster/index.ts';
-import type { Lag, Partition } from '../partition/index.ts';
+import type { Lag } from '../partition/index.ts';
 import type { NodeContext } from './context.ts';
-import type { Watchlist } from './watchlists.ts';
 
 export interface GroupLag extends Lag {
   readonly groupId: number;
@@ -27,7 +26,6 @@ const PERIOD_MS = 500;
 
 export class LaggingFollowers {
   readonly #parts: LaggingFollowersParts;
-  readonly #watchlist: Watchlist<Partition>;
   readonly #measuring: Background;
   /** The last report of each leader, this node included. */
   readonly #reports = new Map<string, Report>();
@@ -37,7 +35,6 @@ export class LaggingFollowers {
 
   constructor(parts: LaggingFollowersParts) {
     this.#parts = parts;
-    this.#watchlist = parts.host.watchlists.create();
     this.#measuring = new Background(parts.env.logger, 'measuring the lag of followers failed; retrying');
   }
 
@@ -56,7 +53,8 @@ export class LaggingFollowers {
 
   /** Measures the followers that lack committed entries in the partitions that this node leads. */
   async measure(): Promise<readonly GroupLag[]> {
-    const partitions = this.#watchlist.keep(({ followerLag }) => followerLag.isAnyBehind);
+    // A leader stays awake while a follower lacks an entry. A watchlist would report new traffic too late.
+    const partitions = this.#parts.host.awake().filter(({ followerLag }) => followerLag.isAnyBehind);
     const lags = await mapBounded(partitions, async ({ groupId, followerLag }) =>
       (await followerLag.measure()).map((lag) => ({ groupId, ...lag })),
     );

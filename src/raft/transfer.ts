@@ -36,7 +36,8 @@ function holdsUpGrowth({ memberships: { effective } }: RaftState): boolean {
 export function tickTransfer(state: RaftState, ticks: number): void {
   const { leading, options } = state;
   if (leading?.transfer === undefined) return;
-  leading.transfer.ticks += ticks;
+  // The first call may bring the ticks of several heartbeats, most of which passed before the transfer began.
+  leading.transfer.ticks += leading.transfer.ticks === 0 ? Math.min(ticks, options.heartbeatTicks) : ticks;
   if (leading.transfer.ticks >= options.electionTicksMax) leading.transfer = undefined;
 }
 

@@ -33,6 +33,37 @@ describe('paces', () => {
     expect(paces.awake).toBe(2);
   });
 
+  test.each([
+    { leaders: 25, calls: 40 },
+    { leaders: 50, calls: 20 },
+    { leaders: 1_000, calls: 10 },
+  ])('each of $leaders leaders is ticked $calls times in 40 heartbeats, and loses no time', ({ leaders, calls }) => {
+    const paces = new TickRates<Counter>(HEARTBEAT_TICKS);
+    const counters = Array.from({ length: leaders }, () => new Counter());
+    for (const counter of counters) paces.set(counter, 'heartbeats');
+    expect(paces.isCrowded).toBe(leaders > 25);
+    passing(paces, HEARTBEAT_TICKS);
+    expect(counters.filter((counter) => counter.calls > 0)).toHaveLength((leaders * calls) / 40);
+    passing(paces, 39 * HEARTBEAT_TICKS);
+    expect(new Set(counters.map((counter) => counter.calls))).toEqual(new Set([calls]));
+    expect(Math.min(...counters.map(({ ticks }) => ticks))).toBeGreaterThanOrEqual(37 * HEARTBEAT_TICKS);
+    expect(Math.max(...counters.map(({ ticks }) => ticks))).toBe(40 * HEARTBEAT_TICKS);
+  });
+
+  test('no leader waits for over four heartbeats, while others come and go', () => {
+    const paces = new TickRates<Ticked>(HEARTBEAT_TICKS, 2);
+    let longest = 0;
+    const leaders = Array.from({ length: 9 }, () => ({ tick: (ticks = 1) => (longest = Math.max(longest, ticks)) }));
+    paces.set(leaders[0]!, 'heartbeats');
+    for (let step = 0; step < 300; step += 1) {
+      const count = 1 + ((step * step) % 7);
+      for (const leader of leaders.slice(1, count)) paces.set(leader, 'heartbeats');
+      passing(paces, 1 + (step % 23));
+      for (const leader of leaders.slice(1)) paces.set(leader, 'none');
+    }
+    expect(longest).toBe(4 * HEARTBEAT_TICKS);
+  });
+
   test('the last tick rate counts', () => {
     const paces = new TickRates<Counter>(HEARTBEAT_TICKS);
     const counter = new Counter();

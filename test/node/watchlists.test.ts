@@ -26,6 +26,20 @@ describe('a watchlist', () => {
     expect(ids(list.round())).toEqual([2, 3]);
   });
 
+  test('gets a partition with traffic once in five seconds, and misses no traffic', () => {
+    const { watchlists, clock } = bench();
+    const list = watchlists.create();
+    list.keep(() => false);
+    const visitedAtMs: number[] = [];
+    for (; clock.nowMs < 20_000; clock.nowMs += 100) {
+      if (clock.nowMs <= 6_000) watchlists.hadTraffic(2);
+      list.keep(() => visitedAtMs.push(clock.nowMs) < 0);
+      if (clock.nowMs === 9_000) expect(watchlists.hasTraffic).toBe(true);
+    }
+    expect(visitedAtMs).toEqual([0, 5_000, 10_000]);
+    expect(watchlists.hasTraffic).toBe(false);
+  });
+
   test('misses no change that another list has seen first', () => {
     const { watchlists } = bench();
     const [often, seldom] = [watchlists.create(), watchlists.create()];

@@ -153,6 +153,7 @@ export class Replica {
         },
         onTickRate: () => undefined,
         onChanged: () => undefined,
+        onTraffic: () => undefined,
         onBroken: (error) => this.broken.push(error),
         onLostAcks: ({ peer }) => this.lost.push(peer),
         onLostEntry: () => undefined,

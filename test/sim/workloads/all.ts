@@ -8,6 +8,7 @@ import { LAG_WORKLOADS } from '../lag/workloads.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
 import { TRANSFERS } from '../transfers/workload.ts';
+import { CROWDED_NODES } from './crowded-nodes.ts';
 import { EXTREME_SIZES } from './extreme-sizes.ts';
 import { PLAIN_SIZES } from './plain-sizes.ts';
 import { SHARED_NAMES } from './shared-names.ts';
@@ -28,4 +29,5 @@ export const WORKLOADS: readonly Workload[] = [
   TRANSFERS,
   ...LAG_WORKLOADS,
   MOVING_KEYS,
+  CROWDED_NODES,
 ];

@@ -76,4 +76,22 @@ export const LAG_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    id: 'notice-never-comes',
+    mistake: 'A leader keeps holding back the commit notices of a follower that has got a reader.',
+    alone: ['crowded-nodes'],
+    edits: [
+      {
+        file: 'src/raft/replication.ts',
+        from: 'progress.setUnread(reply.isUnread === true);',
+        to: 'progress.setUnread(progress.isUnread || reply.isUnread === true);',
+      },
+    ],
+  },
+  {
+    id: 'first-read-does-not-wait',
+    mistake: 'The first read on a follower is served before the commit notice that it has asked for.',
+    alone: ['crowded-nodes'],
+    edits: [{ file: LEADER_TAILS, from: 'if (lateCommit !== undefined) await lateCommit;', to: '' }],
+  },
 ];

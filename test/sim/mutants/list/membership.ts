@@ -77,7 +77,7 @@ export const TESTED_MEMBERSHIP_MUTANTS: readonly TestedMutant[] = [
     edits: [
       {
         file: MEMBERSHIPS,
-        from: 'while (this.#entries.length > 1 && this.#last.index >= from) this.#entries.pop();',
+        from: 'while (this.#entries.length > 1 && this.#entries.at(-1)!.index >= from) this.#entries.pop();',
         to: 'if (from < 0) this.#entries.pop();',
       },
     ],
