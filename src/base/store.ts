@@ -1,9 +1,10 @@
 /**
- * The place that holds a repository of backups: a flat set of immutable objects. An object appears only when it is
- * complete and durable, and is never overwritten. Names consist of letters, digits, `.` and `-`.
+ * The place that holds a repository of backups, or a cluster's archive: a flat set of immutable objects. An object
+ * appears only when it is complete and durable, and is never overwritten. Names consist of letters, digits, `.` and
+ * `-`.
  *
- * A call that fails may still take effect, even later. A store retries what it can for a short time; the repository
- * tries again at its next interval.
+ * A call that fails may still take effect, even later. A store retries what it can for a short time; its user tries
+ * again later.
  */
 
 export interface StoredObject {

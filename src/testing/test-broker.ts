@@ -13,6 +13,7 @@ import { createLogger } from '../server/index.ts';
 import { untilIdle } from './activity.ts';
 import { ClientTasks } from './client-tasks.ts';
 import { LiveTime } from './live-time.ts';
+import { MemoryStore } from './memory-store.ts';
 import { SimNetwork } from './sim-network.ts';
 import { TestNode } from './test-node.ts';
 
@@ -118,7 +119,8 @@ class Cluster implements TestBroker {
     // A test expects the warnings about nodes that it killed. But often only a warning says why a Kafka client fails.
     const logger = createLogger({ level: hasKafka ? 'warn' : 'error', isPretty: false });
     this.#isListening = isListening;
-    this.#nodes = ids.map((id) => new TestNode({ id, ids, time, network, logger, isListening, hasKafka }));
+    const store = new MemoryStore();
+    this.#nodes = ids.map((id) => new TestNode({ id, ids, time, network, store, logger, isListening, hasKafka }));
     this.#platform = {
       ...nodePlatform,
       clock: { nowMs: () => Math.floor(time.nowMs), monotonicMs: nodePlatform.clock.monotonicMs },

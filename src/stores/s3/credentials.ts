@@ -11,14 +11,23 @@ export interface Credentials {
 
 export type Variable = (name: string) => string | undefined;
 
-export function readCredentials(path: string, profile: string): Credentials {
+/** Returns the current keys. A file is read at each call, so that its keys can be rotated. */
+export type KeySource = (signal?: AbortSignal) => Credentials | Promise<Credentials>;
+
+/** Returns the first word of each setting of a profile, by its name in lowercase. @throws LogError INVALID */
+export function readProfile(path: string, profile: string, owner: string): ReadonlyMap<string, string> {
   const values = new Map<string, string>();
   let section = 'default';
-  for (const line of readTextFile(path, 'the S3 credentials').split(/\r?\n|\r/)) {
+  for (const line of readTextFile(path, owner).split(/\r?\n|\r/)) {
     section = /^\s*\[\s*(?:profile\s+)?(.*?)\s*\]/.exec(line)?.[1] ?? section;
     const [, name, value] = /^\s*(?:export\s+)?(\w+)\s*=\s*["']?([^\s"']+)/.exec(line) ?? [];
     if (section === profile && name !== undefined) values.set(name.toLowerCase(), value!);
   }
+  return values;
+}
+
+export function readCredentials(path: string, profile: string): Credentials {
+  const values = readProfile(path, profile, 'the S3 credentials');
   return credentialsIn(
     (name) => values.get(name),
     (name) => `${name} of profile "${profile}" in ${path}`,

@@ -1,36 +1,29 @@
 /**
  * Gets temporary keys from the agent of EKS Pod Identity. The only address is the one in POD_IDENTITY_VARIABLE: there
  * is no default, and redirects are not followed. No message quotes the token, the path or the response.
+ * AWS's credential providers can do the same, but they are an optional package.
  */
 import * as http from 'node:http';
 import * as https from 'node:https';
 import { StoreError } from '../../base/store.ts';
 import { UsageError } from '../../base/usage-error.ts';
 import { readTextFile } from '../../config/text-file.ts';
-import { type Credentials, isKeyText, type Variable } from './credentials.ts';
+import { isKeyText, type Variable } from './credentials.ts';
+import type { KeyIssuer, TemporaryKeys } from './renewed-keys.ts';
 
 export const POD_IDENTITY_VARIABLE = 'AWS_CONTAINER_CREDENTIALS_FULL_URI';
 const TOKEN_VARIABLE = 'AWS_CONTAINER_AUTHORIZATION_TOKEN';
 const TOKEN_FILE_VARIABLE = 'AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE';
 
-/** Keys last for hours, but a changed role should take effect sooner. */
-const RENEW_MS_MAX = 300_000;
 const RESPONSE_MS_MAX = 10_000;
 const RESPONSE_BYTES_MAX = 64 * 1024;
 
-interface Lease {
-  readonly keys: Credentials;
-  readonly expiresAtMs: number;
-}
-
-export class PodIdentity {
+export class PodIdentity implements KeyIssuer {
+  readonly name: string;
   readonly #url: URL;
   readonly #variable: Variable;
-  #lease: Lease | undefined;
-  #renewAtMs = 0;
-  #renewal: Promise<Credentials> | undefined;
 
-  /** Sends no request. @throws UsageError, LogError INVALID */
+  /** Sends no request. @throws UsageError */
   constructor(address: string, variable: Variable) {
     const url = URL.canParse(address) ? new URL(address) : undefined;
     if (url === undefined || !/^https?:$/.test(url.protocol)) {
@@ -38,36 +31,16 @@ export class PodIdentity {
     }
     this.#url = url;
     this.#variable = variable;
-    this.#headers();
+    this.name = `${url.host} (${POD_IDENTITY_VARIABLE})`;
   }
 
-  /** Concurrent calls share one request. @throws StoreError */
-  async credentials(signal?: AbortSignal): Promise<Credentials> {
-    if (this.#lease !== undefined && Date.now() < this.#renewAtMs) return this.#lease.keys;
-    this.#renewal ??= this.#renew(signal).finally(() => {
-      this.#renewal = undefined;
-    });
-    return await this.#renewal;
-  }
-
-  async #renew(signal?: AbortSignal): Promise<Credentials> {
-    try {
-      this.#lease = leaseIn(await this.#request(signal));
-    } catch (cause) {
-      // Keys that are still valid bridge an outage of the agent.
-      if (this.#lease === undefined || Date.now() >= this.#lease.expiresAtMs) {
-        const { code, message } = cause as NodeJS.ErrnoException;
-        const what = `got no keys from ${this.#url.host} (${POD_IDENTITY_VARIABLE}): ${message || code}`;
-        throw new StoreError(cause instanceof StoreError ? cause.kind : 'unavailable', what, { cause });
-      }
-    }
-    this.#renewAtMs = Date.now() + Math.min(RENEW_MS_MAX, (this.#lease.expiresAtMs - Date.now()) / 2);
-    return this.#lease.keys;
+  async issue(signal?: AbortSignal): Promise<TemporaryKeys> {
+    return keysIn(await this.#request(signal));
   }
 
   async #request(signal?: AbortSignal): Promise<string> {
     const transport = this.#url.protocol === 'https:' ? https : http;
-    const outgoing = transport.get(this.#url, { agent: false, headers: this.#headers(), signal });
+    const outgoing = transport.get(this.#url, { agent: false, headers: this.headers(), signal });
     let timer: NodeJS.Timeout | undefined;
     try {
       return await new Promise((resolve, reject) => {
@@ -80,8 +53,8 @@ export class PodIdentity {
     }
   }
 
-  /** Reads the token each time, because Kubernetes rotates it. */
-  #headers(): http.OutgoingHttpHeaders {
+  /** Reads the token each time, because Kubernetes rotates it. @throws UsageError, LogError INVALID */
+  headers(): http.OutgoingHttpHeaders {
     const file = this.#variable(TOKEN_FILE_VARIABLE);
     const token = file === undefined ? this.#variable(TOKEN_VARIABLE) : readTextFile(file, TOKEN_FILE_VARIABLE).trim();
     if (token === undefined) return {};
@@ -102,7 +75,7 @@ async function bodyOf(incoming: http.IncomingMessage): Promise<string> {
   return body;
 }
 
-function leaseIn(body: string): Lease {
+function keysIn(body: string): TemporaryKeys {
   let fields: Readonly<Record<string, unknown>>;
   try {
     fields = JSON.parse(body) ?? {};

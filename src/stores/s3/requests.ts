@@ -3,10 +3,10 @@
  * body, so the store refuses bytes that have changed on their way. Redirects are not followed.
  */
 import { createHash, getFips } from 'node:crypto';
-import { once } from 'node:events';
+import { once, setMaxListeners } from 'node:events';
 import * as http from 'node:http';
 import * as https from 'node:https';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTick, setTimeout as sleep } from 'node:timers/promises';
 import { AwsV4Signer } from 'aws4fetch';
 import { escapeControls } from '../../base/control-characters.ts';
 import { StoreError, type StoreErrorKind } from '../../base/store.ts';
@@ -37,21 +37,28 @@ export interface S3Response {
 export interface S3Timing {
   /** How long a connection may be silent while a request waits. */
   readonly idleMs: number;
+  /** The time limit of an attempt that transfers this many bytes. It ends a response that only trickles. */
+  limitMs(bytes: number): number;
+  /** The longest pauses between the attempts of one request. */
+  readonly pausesMs: readonly number[];
   /** Waits before a retry, for at most `limitMs`. It rejects when the signal aborts. */
   pause(limitMs: number, signal: AbortSignal): Promise<void>;
 }
 
-/** Pauses have random lengths, so that throttled clients do not return together. */
+/** The timing of commands. Amazon may need many minutes to complete an upload, and a link may have only 1 KB/s. */
 export const S3_TIMING: S3Timing = {
   idleMs: 60_000,
+  limitMs: (bytes) => 3_600_000 + bytes,
+  pausesMs: [200, 400, 800, 1_600, 3_200, 6_400, 12_800],
+  // Pauses have random lengths, so that throttled clients do not return together.
   pause: (limitMs, signal) => sleep(limitMs * (0.5 + Math.random() / 2), undefined, { signal }),
 };
 
 /** The status of a read that begins beyond the end of its object. It counts as a success. */
 export const RANGE_BEYOND_END = 416;
 
-/** The pauses between the attempts of one request. */
-const PAUSES_MS = [200, 400, 800, 1_600, 3_200, 6_400, 12_800];
+/** Hashing this much takes about a millisecond. */
+const HASH_BYTES_PER_TICK = 256 * 1024;
 /** A page of a list has at most 1,000 keys of 1,024 bytes, which encoding can triple. */
 const DOCUMENT_BYTES_MAX = 8 * 2 ** 20;
 /** The codes with a status below 500 after which Amazon advises a retry, and those of a body that was damaged. */
@@ -85,16 +92,20 @@ export class S3Requests {
     this.#settings = settings;
     this.#timing = timing;
     this.#transport = settings.bucketUrl.startsWith('https:') ? https : http;
-    this.#agent = new this.#transport.Agent({ keepAlive: true, ...(settings.ca !== undefined && { ca: settings.ca }) });
+    // The timeout closes idle connections, which a NAT may have dropped without notice.
+    this.#agent = new this.#transport.Agent({ ...settings.route, keepAlive: true, timeout: timing.idleMs });
+    // Each request that pauses listens to the signal.
+    setMaxListeners(0, this.#closed.signal);
   }
 
   /** Returns a successful response. @throws StoreError */
   async send(request: S3Request): Promise<S3Response> {
     const { signal } = this.#closed;
+    const hashed = { ...request, headers: { ...request.headers, ...(await checksumsOf(request)) } };
     for (let attempt = 0; ; attempt += 1) {
-      const result = await this.#attempt(request);
+      const result = await this.#attempt(hashed);
       if (!(result instanceof StoreError)) return result;
-      const pauseMs = PAUSES_MS[attempt];
+      const pauseMs = this.#timing.pausesMs[attempt];
       if (result.kind !== 'unavailable' || pauseMs === undefined) throw result;
       await this.#timing.pause(pauseMs, signal).catch(() => Promise.reject(result));
     }
@@ -112,6 +123,7 @@ export class S3Requests {
     return new StoreError(kind, `${method} ${this.location}${name} at ${host}: ${what}`, { cause });
   }
 
+  /** Returns a failure, or throws it if no repetition can succeed although its cause may pass. */
   async #attempt(request: S3Request): Promise<S3Response | StoreError> {
     let response: S3Response;
     try {
@@ -127,32 +139,33 @@ export class S3Requests {
     const code = textOf(root, 'Code');
     const said = root?.name === 'Error' ? `${code}: ${textOf(root, 'Message')}` : 'the response is not one of S3';
     const region = headers['x-amz-bucket-region'] ?? this.#settings.region;
-    const hint = region === this.#settings.region ? '' : ` (pass --s3-region ${region})`;
+    const hint = region === this.#settings.region ? '' : ` (set ${this.#settings.regionOption} to ${region})`;
     const what = escapeControls(`status ${status}, ${said.slice(0, MESSAGE_CHARS_MAX)}${hint}`);
     const error = this.errorOf(request, kindOf(status, code), what);
+    // After this conflict, Amazon requires a new multipart upload. The caller has the data for it.
+    if (code === 'ConditionalRequestConflict' && request.method === 'POST') throw error;
     return status === 501 || code === 'NotImplemented' ? new NotImplementedError('refused', error.message) : error;
   }
 
   async #exchange(request: S3Request): Promise<S3Response> {
     const { method, body = new Uint8Array() } = request;
+    this.#closed.signal.throwIfAborted();
     const { url, headers } = await new AwsV4Signer({
       ...(await this.#settings.credentials(this.#closed.signal)),
       service: 's3',
       region: this.#settings.region,
       method,
       url: this.#urlOf(request),
-      headers: {
-        ...request.headers,
-        'x-amz-content-sha256': createHash('sha256').update(body).digest('hex'),
-        // Object Lock demands this checksum. In FIPS mode, computing it would throw.
-        ...(method === 'PUT' && !getFips() && { 'content-md5': createHash('md5').update(body).digest('base64') }),
-      },
+      headers: { ...request.headers },
     }).sign();
     this.#closed.signal.throwIfAborted();
     const { idleMs } = this.#timing;
     const options = { method, headers: Object.fromEntries(headers), agent: this.#agent, timeout: idleMs };
     const outgoing = this.#transport.request(url, options);
+    const limitMs = Math.ceil(this.#timing.limitMs(body.length + (request.bytesMax ?? 0)));
+    let deadline: NodeJS.Timeout | undefined;
     const failed = new Promise<never>((_, reject) => {
+      deadline = setTimeout(() => reject(new Error(`the request took more than ${limitMs} ms`)), limitMs);
       outgoing.on('error', reject);
       outgoing.on('timeout', () => reject(new Error(`the store was silent for ${idleMs} ms`)));
     });
@@ -165,6 +178,8 @@ export class S3Requests {
     } catch (error) {
       outgoing.destroy();
       throw error;
+    } finally {
+      clearTimeout(deadline);
     }
   }
 
@@ -189,6 +204,20 @@ export class S3Requests {
     const pairs = Object.entries(query).map(([field, value]) => `${field}=${encoded(value)}`);
     return `${bucketUrl}${path}${pairs.length === 0 ? '' : `?${pairs.join('&')}`}`;
   }
+}
+
+/** Returns the headers with the checksums of the body. A large body is hashed over many event-loop ticks. */
+async function checksumsOf({ method, body = new Uint8Array() }: S3Request): Promise<Record<string, string>> {
+  const sha256 = createHash('sha256');
+  // Object Lock demands this checksum. In FIPS mode, computing it would throw.
+  const md5 = method === 'PUT' && !getFips() ? createHash('md5') : undefined;
+  for (let at = 0; at < body.length; at += HASH_BYTES_PER_TICK) {
+    if (at > 0) await nextTick();
+    const slice = body.subarray(at, at + HASH_BYTES_PER_TICK);
+    sha256.update(slice);
+    md5?.update(slice);
+  }
+  return { 'x-amz-content-sha256': sha256.digest('hex'), ...(md5 && { 'content-md5': md5.digest('base64') }) };
 }
 
 function kindOf(status: number, code: string): StoreErrorKind {

@@ -1,7 +1,6 @@
 /** A store in an S3-compatible bucket. */
 import { type ObjectWriter, type PartialObject, type Store, type StoredObject, StoreError } from '../../base/store.ts';
 import { S3Commits } from './commits.ts';
-import type { PartSizes } from './part-sizes.ts';
 import { RANGE_BEYOND_END, S3_TIMING, S3Requests, type S3Timing } from './requests.ts';
 import type { S3Settings } from './settings.ts';
 import { abortUpload, S3Upload, unlessMissing } from './upload.ts';
@@ -14,7 +13,7 @@ export class S3Store implements Store {
   readonly #prefix: string;
   readonly #requests: S3Requests;
   readonly #commits: S3Commits;
-  readonly #partBytes: PartSizes;
+  readonly #settings: S3Settings;
   /** The header Server of the last list. */
   #server = '';
 
@@ -23,11 +22,11 @@ export class S3Store implements Store {
     this.location = this.#requests.location;
     this.#prefix = settings.prefix;
     this.#commits = new S3Commits(this.#requests, this, warn);
-    this.#partBytes = settings.partBytes;
+    this.#settings = settings;
   }
 
   create(name: string): Promise<ObjectWriter> {
-    return Promise.resolve(new S3Upload(this.#requests, name, this.#commits, this.#partBytes));
+    return Promise.resolve(new S3Upload(this.#requests, name, this.#commits, this.#settings));
   }
 
   async read(name: string, position: number, bytes: number): Promise<Buffer> {

@@ -4,32 +4,36 @@
  */
 import { type ObjectWriter, StoreError } from '../../base/store.ts';
 import type { S3Commits } from './commits.ts';
-import { PARTS_MAX, type PartSizes } from './part-sizes.ts';
+import { PARTS_MAX } from './part-sizes.ts';
 import type { S3Requests } from './requests.ts';
+import type { S3Settings } from './settings.ts';
 import { escaped, textOf } from './xml.ts';
+
+/** A small object does not allocate a whole part. */
+const FIRST_BUFFER_BYTES = 64 * 1024;
 
 export class S3Upload implements ObjectWriter {
   readonly #requests: S3Requests;
   readonly #name: string;
   readonly #commits: S3Commits;
-  readonly #partBytes: PartSizes;
+  readonly #settings: S3Settings;
   readonly #tags: string[] = [];
   #part: Buffer;
   #filled = 0;
   #uploadId: string | undefined;
 
-  constructor(requests: S3Requests, name: string, commits: S3Commits, partBytes: PartSizes) {
+  constructor(requests: S3Requests, name: string, commits: S3Commits, settings: S3Settings) {
     this.#requests = requests;
     this.#name = name;
     this.#commits = commits;
-    this.#partBytes = partBytes;
-    this.#part = Buffer.allocUnsafeSlow(partBytes(0));
+    this.#settings = settings;
+    this.#part = Buffer.allocUnsafeSlow(Math.min(FIRST_BUFFER_BYTES, settings.partBytes(0)));
   }
 
   async write(bytes: Uint8Array): Promise<void> {
     for (let at = 0; at < bytes.length; ) {
       // A full part waits for the next byte, so that the last part is never empty.
-      if (this.#filled === this.#part.length) await this.#sendPart();
+      if (this.#filled === this.#part.length) await this.#makeRoom();
       const piece = bytes.subarray(at, at + this.#part.length - this.#filled);
       this.#part.set(piece, this.#filled);
       this.#filled += piece.length;
@@ -40,7 +44,8 @@ export class S3Upload implements ObjectWriter {
   async commit(): Promise<void> {
     const name = this.#name;
     if (this.#uploadId === undefined) {
-      await this.#commits.send({ method: 'PUT', name, body: this.#part.subarray(0, this.#filled) });
+      const headers = this.#settings.objectHeaders;
+      await this.#commits.send({ method: 'PUT', name, headers, body: this.#part.subarray(0, this.#filled) });
       return;
     }
     await this.#sendPart();
@@ -63,6 +68,15 @@ export class S3Upload implements ObjectWriter {
     if (this.#uploadId !== undefined) await abortUpload(this.#requests, this.#name, this.#uploadId);
   }
 
+  async #makeRoom(): Promise<void> {
+    const partBytes = (): number => this.#settings.partBytes(this.#tags.length);
+    if (this.#filled === partBytes()) await this.#sendPart();
+    if (this.#part.length === partBytes()) return;
+    const part = Buffer.allocUnsafeSlow(partBytes());
+    this.#part.copy(part, 0, 0, this.#filled);
+    this.#part = part;
+  }
+
   async #sendPart(): Promise<void> {
     const name = this.#name;
     const number = this.#tags.length + 1;
@@ -74,13 +88,12 @@ export class S3Upload implements ObjectWriter {
     if (headers.etag === undefined) throw this.#requests.errorOf(request, 'refused', 'the response has no ETag');
     this.#tags.push(headers.etag);
     this.#filled = 0;
-    const nextBytes = this.#partBytes(number);
-    if (nextBytes !== this.#part.length) this.#part = Buffer.allocUnsafeSlow(nextBytes);
   }
 
   async #begin(): Promise<string> {
     const document = 'InitiateMultipartUploadResult';
-    const { root } = await this.#requests.send({ method: 'POST', name: this.#name, query: { uploads: '' }, document });
+    const [name, headers] = [this.#name, this.#settings.objectHeaders];
+    const { root } = await this.#requests.send({ method: 'POST', name, query: { uploads: '' }, headers, document });
     return textOf(root, 'UploadId');
   }
 }

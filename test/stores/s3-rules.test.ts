@@ -2,16 +2,16 @@
 // @module-tag slow
 import { randomBytes } from 'node:crypto';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { s3SettingsOf } from '../../../bin/commands/snapshot/s3-flags.ts';
-import { nodePlatform, utf8 } from '../../../src/client/index.ts';
-import { partSizesAt } from '../../../src/stores/s3/part-sizes.ts';
-import { S3Store } from '../../../src/stores/s3/store.ts';
-import { listPoints } from '../../../src/tools/backup/repository/points.ts';
-import { RepositoryWriter } from '../../../src/tools/backup/repository/repository-writer.ts';
-import { restorePoint } from '../../../src/tools/backup/repository/restore-point.ts';
+import { nodePlatform, utf8 } from '../../src/client/index.ts';
+import { partSizesAt } from '../../src/stores/s3/part-sizes.ts';
+import { S3Store } from '../../src/stores/s3/store.ts';
+import { listPoints } from '../../src/tools/backup/repository/points.ts';
+import { RepositoryWriter } from '../../src/tools/backup/repository/repository-writer.ts';
+import { restorePoint } from '../../src/tools/backup/repository/restore-point.ts';
+import { DAY_MS, listOf, Scene } from '../tools/backup/support/scene.ts';
 import { MockBucket, type Rules } from './support/mock-bucket.ts';
 import { namesOf, put } from './support/objects.ts';
-import { DAY_MS, listOf, Scene } from './support/scene.ts';
+import { settingsOf } from './support/settings.ts';
 
 const R2: Rules = { needsEqualParts: true, limitsWrites: true };
 const GOOGLE: Rules = { ignoresCondition: true, refusesUploadCondition: true, needsLength: true, limitsWrites: true };
@@ -31,7 +31,7 @@ const LARGE = randomBytes(40_000);
 /** Scales uploads down: a part of 16 MiB has 2 KiB, and stands for 1,000 parts. */
 function open(bucket: MockBucket, { folder = 'prod', isR2 = bucket.rules.needsEqualParts === true } = {}) {
   const env = { AWS_ENDPOINT_URL: bucket.endpoint, AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'secret' };
-  const settings = s3SettingsOf(`s3://backups/${folder}`, { text: () => undefined, process: { env } as never });
+  const settings = settingsOf(`s3://backups/${folder}`, env);
   const sizes = isR2 ? partSizesAt('account.eu.r2.cloudflarestorage.com') : settings.partBytes;
   const partBytes = (index: number): number => sizes(index * 1_000) / 2 ** 13;
   const warnings: string[] = [];

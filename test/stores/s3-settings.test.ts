@@ -2,16 +2,12 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { s3SettingsOf } from '../../../bin/commands/snapshot/s3-flags.ts';
-import { PARTS_MAX, partSizesAt } from '../../../src/stores/s3/part-sizes.ts';
+import { PARTS_MAX, partSizesAt } from '../../src/stores/s3/part-sizes.ts';
+import { settingsOf } from './support/settings.ts';
 
 const KEYS = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'hush' };
 const folder = mkdtempSync(join(tmpdir(), 'logdrive-'));
 afterAll(() => rmSync(folder, { recursive: true }));
-
-function settingsOf(location: string, env: object = KEYS, flags: Record<string, string> = {}) {
-  return s3SettingsOf(location, { text: (flag) => flags[flag], process: { env } as never });
-}
 
 test.each([
   ['s3://shop', {}, 'https://shop.s3.us-east-1.amazonaws.com'],
@@ -29,12 +25,12 @@ test.each([
 
 test('a prefix ends with a slash, and flags win over variables', () => {
   const env = { ...KEYS, AWS_REGION: 'a', AWS_ENDPOINT_URL: 'http://a' };
-  expect(settingsOf('s3://shop/a/b', env, { 's3-region': 'b', 's3-endpoint': 'http://b' })).toMatchObject({
+  expect(settingsOf('s3://shop/a/b', env, { region: 'b', endpoint: 'http://b' })).toMatchObject({
     prefix: 'a/b/',
     region: 'b',
     bucketUrl: 'http://b/shop',
   });
-  expect(settingsOf('S3://shop//').prefix).toBe('');
+  expect(settingsOf('S3://shop//', KEYS).prefix).toBe('');
 });
 
 test.each([
@@ -47,7 +43,7 @@ test.each([
   ['s3://shop', { ...KEYS, AWS_REGION: 'a.example/' }, 'not the name of a region'],
   ['s3://shop', { ...KEYS, AWS_SESSION_TOKEN: 'hush\nhush' }, 'AWS_SESSION_TOKEN contains a space'],
   ['s3://shop', { AWS_SECRET_ACCESS_KEY: 'hush' }, 'AWS_ACCESS_KEY_ID is missing'],
-  ['s3://shop', { AWS_WEB_IDENTITY_TOKEN_FILE: 'token' }, 'roles are not used'],
+  ['s3://shop', {}, 'the bucket needs keys'],
 ])('%s with %j is refused without quoting a key', (location, env, cause) => {
   expect(() => settingsOf(location, env)).toThrow(cause);
   expect(() => settingsOf(location, env)).not.toThrow('hush');
@@ -66,13 +62,11 @@ test('a credentials file has profiles, and is read again after a rotation', () =
   writeFileSync(path, `\ufeff${[...lines, ...other].join('\r\n')}`);
   const { credentials } = settingsOf('s3://shop', { HOME: folder });
   expect(credentials()).toEqual({ accessKeyId: 'one', secretAccessKey: 'a/b+c=' });
-  expect(settingsOf('s3://shop', { ...KEYS, AWS_PROFILE: 'backup' }, { 's3-credentials': path }).credentials()).toEqual(
-    {
-      accessKeyId: 'two',
-      secretAccessKey: 's',
-      sessionToken: 't',
-    },
-  );
+  expect(settingsOf('s3://shop', { ...KEYS, AWS_PROFILE: 'backup' }, { credentials: path }).credentials()).toEqual({
+    accessKeyId: 'two',
+    secretAccessKey: 's',
+    sessionToken: 't',
+  });
   expect(() => settingsOf('s3://shop', { AWS_SHARED_CREDENTIALS_FILE: path, AWS_PROFILE: 'x' })).toThrow('profile "x"');
   writeFileSync(path, 'export AWS_ACCESS_KEY_ID=three\nexport AWS_SECRET_ACCESS_KEY=new\n');
   expect(credentials()).toEqual({ accessKeyId: 'three', secretAccessKey: 'new' });
@@ -90,3 +84,26 @@ test.each(['s3.example', 'account.r2.cloudflarestorage.com'])(
     expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThan(2 ** 40);
   },
 );
+
+test('the region and endpoint of a profile change no destination, and get a warning unless others are given', () => {
+  const AWS_CONFIG_FILE = join(folder, 'config');
+  writeFileSync(AWS_CONFIG_FILE, '[profile backup]\nregion = eu-central-1\nendpoint_url = https://s3.example\n');
+  const warnings: string[] = [];
+  const env = { ...KEYS, AWS_CONFIG_FILE, AWS_PROFILE: 'backup' };
+  const { bucketUrl } = settingsOf('s3://shop', env, {}, (line) => warnings.push(line));
+  expect(bucketUrl).toBe('https://shop.s3.us-east-1.amazonaws.com');
+  const place = `of profile "backup" in ${AWS_CONFIG_FILE} is not used`;
+  expect(warnings).toEqual([
+    `The setting region ${place}, so requests are signed for us-east-1. Set --region.`,
+    `The setting endpoint_url ${place}, so requests go to Amazon S3. Set --endpoint.`,
+  ]);
+  expect(settingsOf('s3://shop', env, { region: 'b', endpoint: 'http://b' }).bucketUrl).toBe('http://b/shop');
+});
+
+test.each([
+  [{ encryption: 'aes' }, '--encryption must be one of'],
+  [{ encryption: 'AES256', kmsKey: 'alias/a' }, '--kmsKey needs a KMS encryption'],
+  [{ encryption: 'aws:kms', kmsKey: 'a\nb' }, '--kmsKey must be'],
+])('%j is refused', (options, cause) => {
+  expect(() => settingsOf('s3://shop', KEYS, options)).toThrow(cause);
+});

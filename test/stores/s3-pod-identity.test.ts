@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { s3SettingsOf } from '../../../bin/commands/snapshot/s3-flags.ts';
-import { S3Store } from '../../../src/stores/s3/store.ts';
+import { S3Store } from '../../src/stores/s3/store.ts';
 import { MockBucket, serve } from './support/mock-bucket.ts';
 import { namesOf } from './support/objects.ts';
+import { settingsOf } from './support/settings.ts';
 
 const MINUTE_MS = 60_000;
 
@@ -38,10 +38,7 @@ async function setUp(variables: object = {}) {
     AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: file,
     ...variables,
   };
-  const store = new S3Store(
-    s3SettingsOf('s3://backups', { text: () => undefined, process: { env } as never }),
-    expect.unreachable,
-  );
+  const store = new S3Store(settingsOf('s3://backups', env), expect.unreachable);
   onTestFinished(() => store.close());
   /** Sends a request to the bucket. @returns its session token. */
   const session = async (): Promise<unknown> => {

@@ -6,12 +6,13 @@ import { createServer, type IncomingMessage, request, type ServerResponse } from
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { afterAll, beforeEach, expect, onTestFinished, test } from 'vitest';
-import { s3SettingsOf } from '../../../bin/commands/snapshot/s3-flags.ts';
-import { partBytes } from '../../../src/stores/s3/part-sizes.ts';
-import { S3Store } from '../../../src/stores/s3/store.ts';
-import { type Seaweed, startSeaweed } from '../../support/seaweedfs.ts';
-import { skipWithout } from '../../support/tools.ts';
+import { partBytes } from '../../src/stores/s3/part-sizes.ts';
+import { S3_TIMING } from '../../src/stores/s3/requests.ts';
+import { S3Store } from '../../src/stores/s3/store.ts';
+import { type Seaweed, startSeaweed } from '../support/seaweedfs.ts';
+import { skipWithout } from '../support/tools.ts';
 import { namesOf, put } from './support/objects.ts';
+import { settingsOf } from './support/settings.ts';
 
 let started: Promise<Seaweed> | undefined;
 let weed: Seaweed;
@@ -48,10 +49,9 @@ async function setUp({ folder = `test-${++folders}`, env = {}, idleMs = 600_000,
   }).listen(0, '127.0.0.1');
   await once(relay, 'listening');
   const AWS_ENDPOINT_URL = `http://127.0.0.1:${(relay.address() as AddressInfo).port}`;
-  const process = { env: { ...weed.env, AWS_ENDPOINT_URL, ...env } } as never;
-  const settings = s3SettingsOf(`s3://${bucket}/${folder}`, { text: () => undefined, process });
+  const settings = settingsOf(`s3://${bucket}/${folder}`, { ...weed.env, AWS_ENDPOINT_URL, ...env });
   const pause = async (ms: number): Promise<void> => void state.pauses.push(ms);
-  const store = new S3Store(settings, (line) => state.warnings.push(line), { idleMs, pause });
+  const store = new S3Store(settings, (line) => state.warnings.push(line), { ...S3_TIMING, idleMs, pause });
   onTestFinished(async () => {
     await store.close();
     relay.close().closeAllConnections();
@@ -156,7 +156,7 @@ test('every request survives throttling, errors and broken connections', async (
     (response) => fail(response, 503, 'SlowDown'),
     (response) => fail(response, 500, 'InternalError'),
     (response) => fail(response, 400, 'RequestTimeout'),
-    (response) => fail(response, 409, 'ConditionalRequestConflict'),
+    (response) => fail(response, 409, 'OperationAborted'),
     (response) => response.writeHead(502).end('<html><hr>Bad Gateway</html>'),
     (response) => response.destroy(),
     (response) => response.writeHead(200, { 'content-length': 9 }).write('half', () => response.destroy()),
@@ -210,7 +210,7 @@ test('wrong keys, a missing bucket and a wrong region are refused at once, with 
   const refusal = (cause: string) => ({ kind: 'refused', message: expect.stringContaining(cause) });
   await expect(put(keys.store, 'a', 'x')).rejects.toMatchObject(refusal('SignatureDoesNotMatch'));
   await expect(namesOf(bucket.store.list())).rejects.toMatchObject(refusal('NoSuchBucket'));
-  await expect(namesOf(region.store.list())).rejects.toMatchObject(refusal('--s3-region eu-west-1'));
+  await expect(namesOf(region.store.list())).rejects.toMatchObject(refusal('set --region to eu-west-1'));
   await expect(proxy.store.read('a', 0, 1)).rejects.toMatchObject(refusal('status 404'));
   expect([keys, bucket, region, proxy].flatMap(({ pauses }) => pauses)).toEqual([]);
 });

@@ -1,4 +1,4 @@
-import type { Store } from '../../../../src/base/store.ts';
+import type { Store } from '../../../src/base/store.ts';
 
 export async function put(store: Store, name: string, bytes: Uint8Array | string): Promise<void> {
   const writer = await store.create(name);

@@ -10,6 +10,8 @@ export interface Rules {
   readonly needsChecksum?: true;
   /** A bucket policy at Amazon: each commit needs If-None-Match. */
   readonly needsCondition?: true;
+  /** Amazon: another request for the key has overlapped each multipart upload. */
+  readonly hasConflict?: true;
   /** Backblaze: If-None-Match gets status 501. */
   readonly refusesCondition?: true;
   /** Google: If-None-Match applies only to reads. */
@@ -104,6 +106,7 @@ export class MockBucket {
       [rules.refusesCondition && hasCondition, 501, 'NotImplemented'],
       [rules.refusesUploadCondition && hasCondition && kind !== 'put', 400, 'NotImplemented'],
       [query.has('uploadId') && !upload, 404, 'NoSuchUpload'],
+      [rules.hasConflict && kind === 'complete', 409, 'ConditionalRequestConflict'],
       [rules.needsEqualParts && kind === 'complete' && isUneven, 400, 'InvalidPart'],
       [rules.limitsWrites && isCommit && ageMs < 1_000, 429, 'TooManyRequests'],
       [(isCommit || kind === 'delete') && ageMs < (rules.lockMs ?? 0), 409, 'ObjectLockedByBucketPolicy'],

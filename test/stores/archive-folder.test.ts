@@ -1,0 +1,50 @@
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import type { Logger } from '../../src/base/env.ts';
+import { ArchiveFolder } from '../../src/stores/archive-folder.ts';
+import { namesOf, put } from './support/objects.ts';
+
+function setUp() {
+  const root = mkdtempSync(join(tmpdir(), 'logdrive-'));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const texts = new Map<string, string>();
+  const notes = {
+    readNote: async (name: string) => texts.get(name),
+    writeNote: async (name: string, text: string) => void texts.set(name, text),
+  };
+  const warnings: string[] = [];
+  const logger = { warn: (_: object, line: string) => void warnings.push(line) } as Logger;
+  const open = (share: string): ArchiveFolder => new ArchiveFolder(join(root, share, 'cluster'), notes, logger);
+  return { root, open, warnings };
+}
+
+test('a folder that a node has used is never created again, and is not taken for empty while it is away', async () => {
+  const { root, open } = setUp();
+  const running = open('share');
+  await put(running, 'a', 'x');
+  renameSync(join(root, 'share'), join(root, 'away'));
+  const outage = { kind: 'unavailable', message: expect.stringContaining('Mount it again') };
+  for (const store of [running, open('share')]) {
+    await expect(put(store, 'b', 'x')).rejects.toMatchObject(outage);
+    await expect(store.read('a', 0, 1)).rejects.toMatchObject(outage);
+    await expect(namesOf(store.list())).rejects.toMatchObject(outage);
+  }
+  expect(existsSync(join(root, 'share'))).toBe(false);
+  renameSync(join(root, 'away'), join(root, 'share'));
+  await expect(running.read('b', 0, 1)).rejects.toMatchObject({ kind: 'missing' });
+  await put(running, 'b', 'x');
+  expect(await namesOf(running.list())).toEqual(['a', 'b']);
+});
+
+test('the first write to a place creates its folder, with a warning unless the share exists', async () => {
+  const { root, open, warnings } = setUp();
+  mkdirSync(join(root, 'mounted'));
+  expect(await namesOf(open('mounted').list())).toEqual([]);
+  await put(open('mounted'), 'a', 'x');
+  expect(warnings).toEqual([]);
+  const other = open('other');
+  await Promise.all([put(other, 'a', 'x'), put(other, 'b', 'x')]);
+  expect(warnings).toEqual(['created the folder of archive.url; check that its share is mounted']);
+});
