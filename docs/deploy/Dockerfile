@@ -9,10 +9,12 @@ COPY src src
 COPY storage storage
 COPY bench bench
 COPY docs/openapi.json docs/openapi.json
-# /package has the files that npm publishes, and what they need.
+# /package has the files that npm publishes, and what they need. It includes the optional package for AWS's roles.
 RUN npm run build \
   && npm pack --ignore-scripts \
   && tar -xzf logdrive-*.tgz -C / \
+  && npm pkg set 'dependencies.@aws-sdk/credential-provider-node=*' \
+  && npm pkg delete 'devDependencies.@aws-sdk/credential-provider-node' 'peerDependencies' 'peerDependenciesMeta' \
   && npm prune --omit=dev --ignore-scripts \
   && mv node_modules /package
 

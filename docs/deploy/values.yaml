@@ -100,6 +100,13 @@ monitoring:
   # A ConfigMap with the label `grafana_dashboard`.
   dashboard: true
 
+# Where topics keep their older records. See "Archive" in docs/kubernetes.md.
+archive:
+  # s3://BUCKET/PREFIX/, or a folder on a shared volume of extraVolumeMounts.
+  url: ''
+  # A Secret like backup.credentialsSecret. With a role for `serviceAccountName`, it needs no keys.
+  credentialsSecret: ''
+
 backup:
   enabled: false
   # s3://BUCKET/PREFIX/
@@ -108,7 +115,7 @@ backup:
   keep: 14d
   # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_REGION or AWS_ENDPOINT_URL.
   credentialsSecret: ''
-  # An existing service account for the backup pod. With EKS Pod Identity, it replaces the keys.
+  # An existing service account for the backup pod. With a role (EKS Pod Identity or IRSA), it replaces the keys.
   serviceAccountName: ''
   # Further volumes of the backup pod, such as one with the file that AWS_CA_BUNDLE names.
   extraVolumes: []

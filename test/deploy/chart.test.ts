@@ -25,7 +25,7 @@ test('the schema lists the settings of a node', () => {
   const path = `${CHART}/values.schema.json`;
   const schema = JSON.parse(readFileSync(path, 'utf8'));
   const { propertyNames } = schema.properties.settings;
-  const due = CONFIG_KEYS.filter(({ key }) => !SET_BY_CHART.test(key)).map(({ env }) => env);
+  const due = CONFIG_KEYS.filter(({ key }) => !SET_BY_CHART.test(key) && key !== 'archive.url').map(({ env }) => env);
   if (process.env.UPDATE_DOCS === '1') {
     propertyNames.enum = due;
     writeFileSync(path, `${JSON.stringify(schema, undefined, 2)}\n`);
@@ -75,6 +75,9 @@ describe('Helm', { tags: 'slow' }, () => {
     ['kafka.enabled=true,kafka.serviceAnnotations.a=b', 'set kafka.externalDomain'],
     ['kafka.shared.externalHost=kafka.example.com', 'set kafka.shared.enabled=true'],
     ['kafka.shared.enabled=true,kafka.shared.externalHost=kafka.example.com', 'would let everyone'],
+    ['archive.url=s3://b/p/', 'set archive.credentialsSecret'],
+    ['archive.url=/shared,archive.credentialsSecret=keys', 'the nodes have no bucket'],
+    ['archive.url=gs://b/p/', 'url'],
     ['backup.enabled=true', 'need backup.repository'],
     ['backup.enabled=true,backup.repository=s3://b/p/', 'set backup.credentialsSecret'],
     ['backup.repository=s3://b/p/', 'no backup would run'],
@@ -217,6 +220,21 @@ describe('Helm', { tags: 'slow' }, () => {
       });
     }
     expect(manifests).not.toContain('envFrom');
+  });
+
+  test('gives the nodes the archive, with a secret or with their service account', async (context) => {
+    const kube = await Kube.offline(context);
+    const podOf = async (values: object): Promise<unknown> =>
+      objectsIn(await kube.render([], values)).find(({ kind }) => kind === 'StatefulSet')!.spec;
+    const values = parse(blocksOf('kubernetes', 'Archive', 'yaml')[0]!);
+    const { url } = values.archive;
+    const env = expect.arrayContaining([{ name: 'LOGDRIVE_ARCHIVE__URL', value: url }]);
+    expect(await podOf(values)).toMatchObject({
+      template: { spec: { containers: [{ env, envFrom: [{ secretRef: { name: 'bucket' } }] }] } },
+    });
+    expect(await podOf({ archive: { url }, serviceAccountName: 'nodes' })).toMatchObject({
+      template: { spec: { serviceAccountName: 'nodes', containers: [{ env }] } },
+    });
   });
 
   test('passes settings on as text, and adds the host of the ingress to the origins', async (context) => {

@@ -44,6 +44,7 @@ buildah run --isolation chroot --env LOGDRIVE_LISTEN=127.0.0.1:0 --env "SERVE=$(
       done
       echo "$output"
     }
+    node -e "require(\"/opt/logdrive/node_modules/@aws-sdk/credential-provider-node\")"
     trap "kill \$!" EXIT
     $SERVE &
     answers "forms none"

@@ -52,9 +52,18 @@
   {{- if and .monitoring.enabled .tls.enabled }}
     {{- $_ := required "With TLS, Prometheus needs a token: set monitoring.tokenSecret." .monitoring.tokenSecret }}
   {{- end }}
+  {{- $archive := .archive | default dict }}
+  {{- if hasPrefix "s3://" ($archive.url | default "") }}
+    {{- $keys := or $archive.credentialsSecret .serviceAccountName .settings.LOGDRIVE_ARCHIVE__CREDENTIALS .settings.LOGDRIVE_ARCHIVE__INSTANCE_ROLE }}
+    {{- if not $keys }}
+      {{- fail "The archive needs the keys of the bucket: set archive.credentialsSecret, or serviceAccountName for a role." }}
+    {{- end }}
+  {{- else if $archive.credentialsSecret }}
+    {{- fail "archive.credentialsSecret is set, but the nodes have no bucket: set archive.url to s3://BUCKET/PREFIX/." }}
+  {{- end }}
   {{- if .backup.enabled }}
     {{- $_ := required "Backups need backup.repository, such as s3://bucket/logdrive/." .backup.repository }}
-    {{- $_ := required "Backups need the keys of the bucket: set backup.credentialsSecret, or backup.serviceAccountName for EKS Pod Identity." (or .backup.credentialsSecret .backup.serviceAccountName) }}
+    {{- $_ := required "Backups need the keys of the bucket: set backup.credentialsSecret, or backup.serviceAccountName for a role." (or .backup.credentialsSecret .backup.serviceAccountName) }}
     {{- if and .tls.enabled (not (or .backup.tokenSecret .auth.firstTokenSecret)) }}
       {{- fail "With TLS, backups need a token: set backup.tokenSecret or auth.firstTokenSecret." }}
     {{- end }}

@@ -46,6 +46,10 @@ spec:
         - name: logdrive
           {{- include "logdrive.image" . | nindent 10 }}
           args: [serve]
+          {{- with (.Values.archive).credentialsSecret }}
+          envFrom:
+            - secretRef: { name: {{ quote . }} }
+          {{- end }}
           env:
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: LOGDRIVE_NODE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
@@ -71,6 +75,9 @@ spec:
             {{- end }}
             {{- with .Values.auth.firstTokenSecret }}
             - { name: LOGDRIVE_FIRST_TOKEN, valueFrom: { secretKeyRef: { name: {{ quote . }}, key: token } } }
+            {{- end }}
+            {{- with (.Values.archive).url }}
+            - { name: LOGDRIVE_ARCHIVE__URL, value: {{ quote . }} }
             {{- end }}
             {{- if (.Values.kafka).enabled }}
             - { name: LOGDRIVE_KAFKA__LISTEN, value: '0.0.0.0:9092' }
