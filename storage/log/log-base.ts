@@ -50,8 +50,11 @@ export class LogBase {
     return this.#isInstalling;
   }
 
-  /** Stores and verifies a snapshot, durably. Waits until the covered entries are flushed. */
-  async saveSnapshot(snapshot: Snapshot): Promise<void> {
+  /**
+   * Stores and verifies a snapshot, durably. Waits until the covered entries are flushed.
+   * @param isFreeing The removal of segments waits for this snapshot, so it may use the reserve of a full disk.
+   */
+  async saveSnapshot(snapshot: Snapshot, isFreeing: boolean): Promise<void> {
     const { state, snapshots, commit, reserve, writing } = this.#parts;
     const { index } = snapshot;
     if (index > state.last.index) assert.fail(`snapshot at ${index}, the log ends at ${state.last.index}`);
@@ -60,7 +63,7 @@ export class LogBase {
     // A snapshot below the latest prepares a trim, so a full disk must not stop it. Its entries are flushed already.
     if (index < (snapshots.latest?.index ?? 0)) return writing(reserve.runWithReserve(() => snapshots.save(snapshot)));
     await commit.step(index, async () => undefined);
-    await writing(snapshots.save(snapshot));
+    await writing(isFreeing ? reserve.runWithReserve(() => snapshots.save(snapshot)) : snapshots.save(snapshot));
     state.setCommitHint(index);
   }
 

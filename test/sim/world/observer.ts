@@ -320,11 +320,11 @@ function wrapSnapshots(): void {
     Log.prototype,
     'saveSnapshot',
     (save) =>
-      async function (this: Log, snapshot) {
+      async function (this: Log, snapshot, isFreeing) {
         const replica = watch?.replicas.get(this);
         const encodedAt = watch?.encodedAt.get(snapshot.state);
         if (replica !== undefined) watch?.events.savingSnapshot(replica, snapshot, encodedAt);
-        await save.call(this, snapshot);
+        await save.call(this, snapshot, isFreeing);
       },
   );
   wrap(
