@@ -1,6 +1,6 @@
 /** Kafka's topic settings: their types, their defaults, and whether they have an effect in logdrive. */
 import { TOMBSTONE_RETENTION_MS_DEFAULT } from './limits.ts';
-import type { TopicInfo } from './topics.ts';
+import type { ArchiveSettings, TopicInfo } from './topics.ts';
 
 interface SettingType {
   /** The number of the type in DescribeConfigs (KIP-569). */
@@ -13,8 +13,8 @@ interface SettingRow {
   readonly type: SettingType;
   /** Absent if it depends on the node or topic, or if Kafka 4 has dropped the setting. */
   readonly default?: string;
-  /** The cleanup policy under which the setting has its effect. Absent if the setting is only stored. */
-  readonly effect?: 'any' | 'delete' | 'compact';
+  /** The policy under which the setting has its effect. Absent if the setting is only stored. */
+  readonly effect?: 'any' | 'delete' | 'compact' | 'archive';
 }
 
 export const LIST: SettingType = { code: 7, pattern: /^/, expected: 'a list' };
@@ -38,6 +38,8 @@ const CREATE_TIME = {
 };
 const LONG_MAX = '9223372036854775807';
 
+export const REMOTE_STORAGE = 'remote.storage.enable';
+
 export const SETTINGS: ReadonlyMap<string, SettingRow> = new Map<string, SettingRow>([
   ['cleanup.policy', { type: POLICIES, default: 'delete', effect: 'any' }],
   ['retention.ms', { type: LIMIT, default: '-1', effect: 'delete' }],
@@ -57,8 +59,8 @@ export const SETTINGS: ReadonlyMap<string, SettingRow> = new Map<string, Setting
   ['follower.replication.throttled.replicas', { type: LIST, default: '' }],
   ['index.interval.bytes', { type: COUNT, default: '4096' }],
   ['leader.replication.throttled.replicas', { type: LIST, default: '' }],
-  ['local.retention.bytes', { type: LONG, default: '-2' }],
-  ['local.retention.ms', { type: LONG, default: '-2' }],
+  ['local.retention.bytes', { type: LONG, default: '-2', effect: 'archive' }],
+  ['local.retention.ms', { type: LONG, default: '-2', effect: 'archive' }],
   ['message.downconversion.enable', { type: BOOLEAN }],
   ['message.format.version', { type: TEXT }],
   ['message.timestamp.after.max.ms', { type: DURATION, default: '3600000' }],
@@ -67,9 +69,9 @@ export const SETTINGS: ReadonlyMap<string, SettingRow> = new Map<string, Setting
   ['min.cleanable.dirty.ratio', { type: DOUBLE, default: '0.5' }],
   ['min.insync.replicas', { type: COUNT }],
   ['preallocate', { type: BOOLEAN, default: 'false' }],
-  ['remote.log.copy.disable', { type: BOOLEAN, default: 'false' }],
+  ['remote.log.copy.disable', { type: BOOLEAN, default: 'false', effect: 'archive' }],
   ['remote.log.delete.on.disable', { type: BOOLEAN, default: 'false' }],
-  ['remote.storage.enable', { type: BOOLEAN, default: 'false' }],
+  [REMOTE_STORAGE, { type: BOOLEAN, default: 'false', effect: 'archive' }],
   ['segment.bytes', { type: COUNT, default: '1073741824' }],
   ['segment.index.bytes', { type: COUNT, default: '10485760' }],
   ['segment.jitter.ms', { type: DURATION, default: '0' }],
@@ -96,6 +98,23 @@ export function numberIn(name: string, text = ''): number | undefined {
   return value < 0 || value > Number.MAX_SAFE_INTEGER ? undefined : value;
 }
 
+export function isTrue(text = ''): boolean {
+  return text.trim().toLowerCase() === 'true';
+}
+
+/**
+ * Converts the settings of tiered storage. A local retention of -1 is no limit, and -2 stands for the topic's retention,
+ * which needs no local limit either. The catalog applies entries with this function, so its results must stay the same.
+ */
+export function archiveIn(textOf: (name: string) => string | undefined): Required<ArchiveSettings> {
+  const limitOf = (name: string): number | undefined => {
+    const limit = numberIn(name, textOf(name));
+    return limit === 0 ? 1 : limit;
+  };
+  const isPaused = isTrue(textOf('remote.log.copy.disable'));
+  return { localMs: limitOf('local.retention.ms'), localBytes: limitOf('local.retention.bytes'), isPaused };
+}
+
 export function cleanupPolicyOf({ retention, compaction, kafka }: TopicInfo): string {
   const hasLimit = (retention.maxAgeMs ?? retention.maxBytes ?? retention.maxRecords) !== undefined;
   const actual = compaction === undefined ? 'delete' : hasLimit ? 'compact,delete' : 'compact';
@@ -113,5 +132,6 @@ export function hasKafkaSizeLimit(topic: {
 export function hasEffect(topic: TopicInfo, name: string, text: string): boolean {
   const effect = SETTINGS.get(name)?.effect;
   if (effect === undefined || !isWellTyped(name, text)) return false;
+  if (effect === 'archive') return topic.archive !== undefined;
   return effect === 'any' || cleanupPolicyOf(topic).includes(effect);
 }

@@ -2,8 +2,11 @@
 import { crc32cPortable } from './crc32c.ts';
 import { RETENTION_NAMES, type TopicInfo } from './topics.ts';
 
-export function settingsVersionOf(topic: Pick<TopicInfo, 'id' | 'retention' | 'compactionEpoch' | 'kafka'>): string {
-  const { id, retention, compactionEpoch = 0, kafka } = topic;
+type Versioned = Pick<TopicInfo, 'id' | 'retention' | 'compactionEpoch' | 'kafka' | 'archive'>;
+
+/** Without an archive, this is the version that nodes and tools of 0.9.0 compute. */
+export function settingsVersionOf({ id, retention, compactionEpoch = 0, kafka, archive }: Versioned): string {
   const limits = RETENTION_NAMES.map((name) => retention[name]);
-  return `${id}/${compactionEpoch}/${crc32cPortable(new TextEncoder().encode(JSON.stringify([limits, kafka])))}`;
+  const settings = JSON.stringify(archive === undefined ? [limits, kafka] : [limits, kafka, archive]);
+  return `${id}/${compactionEpoch}/${crc32cPortable(new TextEncoder().encode(settings))}`;
 }

@@ -123,6 +123,13 @@ export class History implements MeasureNode {
     };
   }
 
+  archive(): ReturnType<MeasureNode['archive']> {
+    return {
+      missingObjects: this.#sumOf('logdrive_archive_missing_objects'),
+      isContested: this.#sumOf('logdrive_archive_contested') === 1,
+    };
+  }
+
   close(): void {
     this.#timer.cancel();
   }

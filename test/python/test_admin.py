@@ -1,6 +1,7 @@
 """Creating topics and queues unless they exist."""
 
 from support.calls import create_topic, fails_with
+from support.cluster import Cluster
 
 
 def test_ensure_topic_creates_a_topic_once_although_the_response_is_lost(node, client, proxy, caplog):
@@ -29,6 +30,19 @@ def test_ensure_topic_compares_and_updates_trim_deleted(client, caplog):
     assert [ensure(True), ensure(True), ensure(False, update=True)] == [True, True, False]
     assert ensure(True, update=True, lower_retention=True)
     assert caplog.messages == []
+
+
+def test_ensure_topic_compares_and_updates_the_archive(tmp_path, caplog):
+    (tmp_path / "store").mkdir()
+    with Cluster(tmp_path, flags=("--archive-url", str(tmp_path / "store"))) as node, node.client() as client:
+        client.ensure_topic("old")
+        assert "archive" not in client.ensure_topic("old", archive={"local_ms": 5})
+        assert caplog.messages == ["Topic old exists with archive None, not {'localMs': 5}."]
+        client.ensure_topic("old", archive={"local_ms": 5}, update=True)
+        topic = client.ensure_topic("old", archive={"local_bytes": 7}, update=True)
+        assert topic["archive"] == {"localMs": 5, "localBytes": 7}
+        client.ensure_topic("old", archive={"local_ms": 5, "is_paused": False})
+        assert len(caplog.messages) == 1
 
 
 def test_ensure_queue_refuses_other_settings(client):

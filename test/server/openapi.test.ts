@@ -53,10 +53,10 @@ test('a node serves the document without checking a token', async () => {
 
 /** Listing these would break the callers of generated Java clients (test/releases/openapi.test.ts). */
 const UNLISTED: Record<string, string[]> = {
-  describeTopic: ['settings'],
+  describeTopic: ['settings', 'archive'],
   exportParcels: ['batchFrom'],
-  listTopics: ['settings'],
-  promoteTopic: ['settings'],
+  listTopics: ['settings', 'archive'],
+  promoteTopic: ['settings', 'archive'],
   readRecords: ['nulls'],
   readStream: ['nulls'],
   takeJobs: ['nulls'],

@@ -1,5 +1,6 @@
 import type { GroupFailure, GroupLag } from '../../features/groups/index.ts';
 import type { QueueUse } from '../../features/queues/index.ts';
+import type { ArchiveHealth } from '../../node/index.ts';
 import type { NodeOverview, TopicOverview, TransactionInfo } from '../../protocol/index.ts';
 import type { ScheduleReport } from './schedule-health.ts';
 
@@ -21,4 +22,6 @@ export interface NodeReport extends NodeOverview {
   readonly stalledCommits?: readonly TransactionInfo[] | undefined;
   /** Only the leaders of `.schedules` and of the stored schedules report them, from version 0.4.0 on. */
   readonly schedules?: ScheduleReport | undefined;
+  /** Present if a topic is archived. No node of 0.9.0 is a member then, which would pass it on to callers. */
+  readonly archive?: (ArchiveHealth & { readonly hasStore: boolean }) | undefined;
 }

@@ -4,6 +4,7 @@ import type { GroupFailure } from '../../features/groups/index.ts';
 import { type QueueUse, STALL_REASONS, STALL_SECONDS } from '../../features/queues/index.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import type { ClusterInfo, Problem, ReplicaLagList } from '../../protocol/index.ts';
+import { archiveProblems } from './archive-problems.ts';
 import { downReason } from './down-reason.ts';
 import {
   failingAppends,
@@ -58,6 +59,7 @@ export function problemsOf(facts: Facts): readonly Problem[] {
     ...facts.reports.flatMap((report) => nodeProblems(report, facts)),
     ...facts.reports.flatMap(failingAppends),
     ...facts.reports.flatMap(stalledCommits),
+    ...facts.reports.flatMap(archiveProblems),
     ...protectionProblems(facts),
     ...facts.placement,
     ...consumerProblems(facts),

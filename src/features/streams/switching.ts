@@ -2,6 +2,7 @@
 import { Background } from '../../base/background.ts';
 import { sleep } from '../../base/sleep.ts';
 import { withDeadline } from '../../base/waits.ts';
+import { expectNoArchive } from '../../broker/archive-checks.ts';
 import type { Context } from '../../broker/feature.ts';
 import { layoutOf } from '../../broker/topic-changes.ts';
 import { OPERATION_TIMEOUT_MS, topicNotFound } from '../../broker/topics.ts';
@@ -67,8 +68,11 @@ export class Switching {
       const what = `Topic "${name}" is compacted, which keeps only the last record of each key: it has no streams.`;
       throw new LogError('INVALID', what);
     }
+    if (topic.streams !== true) expectNoArchive(topic, 'streams');
     if (topic.streams !== true && topic.wasSwitched !== true) await this.#expectPartitionedByKey(topic, deadlineMs);
-    return await this.#context.topics.change({ kind: 'begin-streams', name }, deadlineMs, layoutOf(topic));
+    const outcome = await this.#context.topics.change({ kind: 'begin-streams', name }, deadlineMs, layoutOf(topic));
+    if (outcome === 'invalid') expectNoArchive(this.#context.routes.topic({ name }), 'streams');
+    return outcome;
   }
 
   async #complete(switching: readonly CatalogTopic[]): Promise<void> {

@@ -4,6 +4,7 @@
  * happen in the entry that changes the policies, so no crash separates them. The declarations end with their topic.
  */
 import type { KafkaDeclarations } from '../../protocol/index.ts';
+import { archiveIn, isTrue, REMOTE_STORAGE } from '../../protocol/kafka-settings.ts';
 import type { CatalogTopic } from './types.ts';
 
 /** Returns the declarations in the order of the catalog's snapshot, or undefined if there are none. */
@@ -33,4 +34,22 @@ export function withoutContradicted(before: CatalogTopic, after: CatalogTopic): 
   // The only declared factor is 2, which stands for three replicas.
   const replicationFactor = replicas === before.replicas || replicas === 3 ? kafka.replicationFactor : undefined;
   return { ...after, kafka: declarationsOf({ settings, replicationFactor }) };
+}
+
+/**
+ * Returns the topic without the declarations that differ from its archive. Those of a topic without an archive are only
+ * stored. This compares values, because tools of 0.9.0 replace the declarations without knowing of the archive.
+ */
+export function agreeingWithArchive(topic: CatalogTopic): CatalogTopic {
+  const { archive, kafka } = topic;
+  if (archive === undefined || kafka === undefined) return topic;
+  const declared = archiveIn((name) => kafka.settings[name]);
+  const isContradicted = new Map([
+    [REMOTE_STORAGE, !isTrue(kafka.settings[REMOTE_STORAGE])],
+    ['local.retention.ms', declared.localMs !== archive.localMs],
+    ['local.retention.bytes', declared.localBytes !== archive.localBytes],
+    ['remote.log.copy.disable', declared.isPaused !== (archive.isPaused ?? false)],
+  ]);
+  const settings = Object.fromEntries(Object.entries(kafka.settings).filter(([name]) => !isContradicted.get(name)));
+  return { ...topic, kafka: declarationsOf({ ...kafka, settings }) };
 }

@@ -179,8 +179,8 @@ class Client(ScheduleCalls):
 
         The settings are those of the HTTP API in snake case, such as `retention={"max_age_ms": 60_000}`.
         `streams=True` also enables streams in an existing topic. `update=True` raises its retention limits and
-        replicas, and may be combined with `lower_retention` and `add_partitions`. Other differences are logged as
-        warnings.
+        replicas, applies `archive`, and may be combined with `lower_retention` and `add_partitions`. Other differences
+        are logged as warnings.
         """
         return run(_admin.ensure_topic(self._transport, name, settings, update, lower_retention, add_partitions))
 

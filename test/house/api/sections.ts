@@ -86,7 +86,7 @@ export const SECTIONS: readonly Section[] = [
   {
     title: 'Managing topics',
     introduction: 'Administrative methods belong to `client.admin`.',
-    items: `Admin ${admin('createTopic ensureTopic listTopics describeTopic deleteTopic setRetention setCompaction trim setPartitions setReplicas reduceReplicas enableStreams listStreams')}`,
+    items: `Admin ${admin('createTopic ensureTopic listTopics describeTopic deleteTopic setRetention setCompaction setArchive trim setPartitions setReplicas reduceReplicas enableStreams listStreams')}`,
   },
   {
     title: 'Managing queues and delayed records',

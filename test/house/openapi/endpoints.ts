@@ -141,7 +141,7 @@ function operationOf(name: protocol.OperationName, tag: string, { requests, resu
     else properties[field] = type.endsWith('?') ? optional(schema) : schema;
   }
   // Generated Java clients take parameters by position, so released operations cannot list a later one.
-  const optIns = (OPT_INS[name] ?? []).filter(({ parameter }) => parameter !== 'settings');
+  const optIns = (OPT_INS[name] ?? []).filter(({ parameter }) => !['settings', 'archive'].includes(parameter));
   for (const optIn of optIns) parameters.push(query(optIn.parameter, FLAG, optIn.description));
   const required = Object.keys(properties).filter((field) => !fields[field]!.endsWith('?'));
   const body = { type: 'object', ...(required.length > 0 && { required }), properties, additionalProperties: false };

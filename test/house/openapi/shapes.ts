@@ -38,7 +38,8 @@ export interface Responses {
   error: ErrorResponse;
 }
 
-export interface Requests extends Omit<FieldTypes, 'compaction' | 'retention'> {
+export interface Requests extends Omit<FieldTypes, 'compaction' | 'retention' | 'archive'> {
+  archive: NonNullable<FieldTypes['archive']>;
   compaction: { tombstoneRetentionMs?: number; keepsEmpty?: boolean; minLagMs?: number; maxLagMs?: number };
   retention: NonNullable<FieldTypes['retention']>;
   records: AppendRequest;
