@@ -74,6 +74,7 @@ export async function confirmCompaction(
   checkedFields('configureTopic', { topic: name, compaction });
   if (topic.compaction !== undefined) return;
   expectCompactFlag(invocation);
+  if (topic.archive !== undefined) throw new UsageError(`${name} is archived, so it cannot be compacted`);
   if (keepsRetention && (retention.maxAgeMs ?? retention.maxBytes ?? retention.maxRecords) !== undefined) {
     const what = `${name} keeps its retention, which also deletes the latest record of a key.`;
     invocation.terminal.caution(`${what} To keep those records, run \`logdrive topic set ${name} --forever\`.`);

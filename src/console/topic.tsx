@@ -13,10 +13,15 @@ import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
 import { TopicGroups } from './topic-groups.tsx';
 import { TopicSettings } from './topic-settings.tsx';
-import { Action, Alert, Heading, Table, Tabs, Time } from './ui.tsx';
+import { Action, Alert, type Column, Heading, Table, Tabs, Time } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
 const PARTS = ['records', 'partitions', 'groups', 'streams', 'queues', 'later', 'settings'] as const;
+
+const ARCHIVE_COLUMNS: readonly Column<TopicInfo['partitions'][number]>[] = [
+  { title: 'Archived', cell: ({ archived }) => (archived ? size(archived.bytes) : '–'), isNumber: true },
+  { title: 'Local from', cell: ({ archived }) => (archived ? count(archived.firstLocalOffset) : '–'), isNumber: true },
+];
 
 interface PartProps extends Session {
   readonly topic: TopicInfo;
@@ -40,6 +45,7 @@ export function Topic({ name, ...now }: Session & { name: string }): JSX.Element
           <p class="quiet">
             {counted(topic.partitions.length, 'partition')},{' '}
             {counted(topic.partitions[0]?.replicas.length ?? 0, 'replica')}, retention: {kept(topic)}
+            {topic.archive && ', archived'}
           </p>
         )}
         {may(caller, 'append', name) && <Append {...now} name={name} />}
@@ -105,7 +111,7 @@ function Partitions({ client, caller, topic, refresh }: PartProps): JSX.Element 
         },
         { title: 'Tail', cell: ({ state, tail }) => (state === 'unknown' ? '?' : count(tail)), isNumber: true },
         {
-          title: 'Size',
+          title: topic.archive ? 'Local size' : 'Size',
           cell: ({ storedBytes }) => (storedBytes === undefined ? '–' : size(storedBytes)),
           isNumber: true,
         },
@@ -114,6 +120,7 @@ function Partitions({ client, caller, topic, refresh }: PartProps): JSX.Element 
           cell: ({ diskBytes }) => (diskBytes === undefined ? '–' : size(diskBytes)),
           isNumber: true,
         },
+        ...(topic.archive ? ARCHIVE_COLUMNS : []),
         { title: 'State', cell: ({ state }) => state },
         { title: 'Follower lag', cell: ({ partition }) => (lag ? describeFollowers(lag, partition) : '–') },
         {

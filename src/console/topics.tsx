@@ -24,6 +24,7 @@ function List({ client, caller }: Session): JSX.Element {
     (name, signal) => client.admin.describeTopic(name, { signal }).then(totalsOf),
     [client],
   );
+  const hasArchives = value?.some(({ archive }) => archive != null) === true;
   const recordsOf = (topic: TopicInfo) => totalsOf(topic).records ?? details.get(topic.name)?.value?.records;
   const bytesOf = ({ name }: TopicInfo) => details.get(name)?.value?.bytes;
   const total = (title: string, of: typeof bytesOf, format: (value: number) => string): Column<TopicInfo> => ({
@@ -61,7 +62,7 @@ function List({ client, caller }: Session): JSX.Element {
           },
           { title: 'Replicas', cell: ({ partitions }) => partitions[0]?.replicas.length ?? 0, isNumber: true },
           total('Records', recordsOf, count),
-          total('Size', bytesOf, size),
+          total(hasArchives ? 'Local size' : 'Size', bytesOf, size),
           { title: 'Retention', cell: kept },
           {
             title: 'State',
