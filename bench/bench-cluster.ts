@@ -12,6 +12,7 @@ import type { BenchContext } from './scenario.ts';
 import { flushUse, type Scrape } from './scrape.ts';
 
 const POLL_MS = 5;
+const ELECTIONS_MS_MAX = 30_000;
 
 export interface BenchClusterOptions {
   readonly nodes: number;
@@ -81,6 +82,7 @@ export class BenchCluster {
     );
     const cluster = new BenchCluster(nodes, certificates?.ca, peers);
     context.cleanup.defer('the nodes', () => cluster.#end());
+    context.nodes.push(...nodes);
     for (const node of nodes) node.start();
     context.log(`nodes run with pids ${nodes.map((node) => node.pid).join(', ')}`);
     await Promise.all(nodes.map((node) => node.ready()));
@@ -94,6 +96,7 @@ export class BenchCluster {
     const peers = `${this.#peers},${id}=${peerAddress}`;
     const node = new BenchNode({ id, dataDir: join(context.dir, id), clientPort, peerPort, peers });
     context.cleanup.defer(`node ${id}`, () => node.end());
+    context.nodes.push(node);
     node.start();
     return { peerAddress };
   }
@@ -117,8 +120,14 @@ export class BenchCluster {
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ name, partitions, replicas: this.nodes.length, ...more }),
     });
-    if (answer.status !== 201)
-      throw new Error(`creating ${name} was answered ${answer.status}: ${await answer.text()}`);
+    if (answer.status === 201) return;
+    const problem = `creating ${name} was answered ${answer.status}: ${await answer.text()}`;
+    if (answer.status !== 504) throw new Error(problem);
+    // On a busy machine, the first elections of many partitions can outlast the request.
+    await this.#until(`the leaders of ${name}, after ${problem}`, ELECTIONS_MS_MAX, async () => {
+      const topic = (await this.nodes[0]!.get(`/v1/topics/${name}`)) as TopicAnswer;
+      return topic.partitions.every(({ leader }) => leader !== null) || undefined;
+    });
   }
 
   /** Waits for the leader of partition 0. */

@@ -1,16 +1,15 @@
 /**
  * A node under test: the built `logdrive serve` in a separate process. With --supervised it exits when the bench does.
+ * Node.js and the allocator keep their defaults, so that the figures are those of a deployed node.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { repositoryRoot } from './machine.ts';
-import { type ProcessSample, sampleProcess } from './process-use.ts';
+import { type ProcessSample, peakBytesOf, sampleProcess } from './process-use.ts';
 import { type Scrape, scrape } from './scrape.ts';
 
-/** The same environment as `logdrive dev` gives its nodes. */
-const ENVIRONMENT = { UV_THREADPOOL_SIZE: '12', MALLOC_ARENA_MAX: '1' };
 const LOG_CHARS_KEPT = 4_000;
 const DRAIN_MS_MAX = 20_000;
 
@@ -43,6 +42,7 @@ export class BenchNode {
   /** Resolves when the node has reported over its IPC channel that it is ready. */
   #saidReady: Promise<void> = Promise.resolve();
   #lives = 0;
+  #peakBytes: number | undefined;
   /** True during the cleanup: the node must not be started again. */
   #isOver = false;
   /** Last part of the output, for error messages. */
@@ -69,18 +69,7 @@ export class BenchNode {
         ? []
         : ['--cpu-prof', `--cpu-prof-dir=${profileDir}`, `--cpu-prof-name=${id}-${this.#lives}.cpuprofile`];
     const args = [
-      // The semi-space size is the same as in `logdrive dev`.
-      ...[
-        '--max-semi-space-size=8',
-        ...profileFlags,
-        builtEntry(),
-        'serve',
-        '--supervised',
-        '--node-id',
-        id,
-        '--data-dir',
-        dataDir,
-      ],
+      ...[...profileFlags, builtEntry(), 'serve', '--supervised', '--node-id', id, '--data-dir', dataDir],
       ...['--listen', this.address, '--peer-listen', `127.0.0.1:${peerPort}`],
       ...(peers === '' ? [] : ['--peers', peers]),
       ...['--bootstrap', '--log-level', 'warn', '--log-pretty', 'no', ...flags],
@@ -89,7 +78,7 @@ export class BenchNode {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       // The node has its own process group, so that Ctrl-C only reaches the bench, which then stops the node.
       detached: true,
-      env: { ...ENVIRONMENT, ...process.env, ...this.#options.env },
+      env: { ...process.env, ...this.#options.env },
     });
     this.#child = child;
     for (const stream of [child.stdout, child.stderr]) {
@@ -135,7 +124,19 @@ export class BenchNode {
     this.#child?.kill('SIGCONT');
   }
 
+  /** The peak resident memory over all starts of this node. Undefined on a system that does not report it. */
+  peakBytes(): number | undefined {
+    this.#notePeak();
+    return this.#peakBytes;
+  }
+
+  #notePeak(): void {
+    const bytes = this.#child?.pid === undefined ? undefined : peakBytesOf(this.#child.pid);
+    if (bytes !== undefined) this.#peakBytes = Math.max(bytes, this.#peakBytes ?? 0);
+  }
+
   async kill(): Promise<void> {
+    this.#notePeak();
     this.#child?.kill('SIGKILL');
     await this.#ended;
   }
@@ -149,6 +150,7 @@ export class BenchNode {
 
   /** Sends SIGTERM, and SIGKILL if the drain takes too long. */
   async #stop(): Promise<void> {
+    this.#notePeak();
     this.#child?.kill('SIGTERM');
     const timer = setTimeout(() => this.#child?.kill('SIGKILL'), DRAIN_MS_MAX);
     await this.#ended;

@@ -4,7 +4,7 @@ import { type Figure, type FlushUse, meetsTarget, type ProcessUse, type Ratio, t
 const MiB = 1024 * 1024;
 
 export function renderResult(result: Result): string {
-  const { machine, diskLimit } = result;
+  const { machine, diskLimit, nodePeakBytes = [] } = result;
   const options = Object.entries(result.options).map(([name, value]) => `${name}=${value}`);
   const lines = [
     `${result.scenario}  (${result.durability})`,
@@ -15,6 +15,9 @@ export function renderResult(result: Result): string {
       `p99 ${number(diskLimit.flush4KiBMsP99)} ms; ` +
       `1 MiB a flush ${number(diskLimit.bytesPerSecond / 1e6)} MB/s (${diskLimit.method})`,
     ...(options.length === 0 ? [] : [`  options: ${options.join(' ')}`]),
+    ...(nodePeakBytes.length === 0
+      ? []
+      : [`  peak memory of the nodes: ${nodePeakBytes.map((bytes) => number(bytes / MiB)).join('; ')} MiB`]),
   ];
   const { distributions = [], processes = [], notes = [], ratios = [] } = result;
   // The two sides of a ratio have long names, and the table of ratios shows them.

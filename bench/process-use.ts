@@ -1,4 +1,5 @@
 /** Reads processor time and memory of a process from /proc. */
+import { existsSync, readFileSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 
 export interface ProcessSample {
@@ -17,6 +18,19 @@ export async function sampleProcess(pid: number): Promise<ProcessSample> {
     readFile(`/proc/${pid}/status`, 'utf8'),
   ]);
   return { atMs: performance.now(), cpuSeconds: cpuSecondsOf(stat), ...memoryOf(status) };
+}
+
+/** The peak resident memory of a child process. Undefined if it has ended, or if the system has no /proc. */
+export function peakBytesOf(pid: number): number | undefined {
+  // A child keeps its entry until the event loop reaps it, so the file cannot vanish between these two calls.
+  const file = `/proc/${pid}/status`;
+  if (!existsSync(file)) return undefined;
+  const { rssBytesPeak } = memoryOf(readFileSync(file, 'utf8'));
+  return Number.isNaN(rssBytesPeak) ? undefined : rssBytesPeak;
+}
+
+export async function openFilesOf(pid: number): Promise<number> {
+  return (await readdir(`/proc/${pid}/fd`)).length;
 }
 
 /** The bytes that a process has read from files and sockets, including those from the page cache. */

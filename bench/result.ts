@@ -111,6 +111,8 @@ export interface Result extends Measurement {
   readonly machine: Machine;
   readonly options: Readonly<Record<string, number>>;
   readonly diskLimit: DiskLimit;
+  /** The peak resident memory of each node that the scenario has started. Older results lack it. */
+  readonly nodePeakBytes?: readonly number[];
 }
 
 /** @throws if `value` is not a result. */

@@ -9,6 +9,7 @@ import { Session } from 'node:inspector/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import type { BenchNode } from './bench-node.ts';
 import { Cleanup, removeDir } from './cleanup.ts';
 import { loadResults, renderComparison } from './compare.ts';
 import { measureDiskLimit } from './disk-limit.ts';
@@ -302,8 +303,9 @@ async function measure(
   const diskLimit = await measureDiskLimit(dir);
   const begunMs = performance.now();
   const logOwn = (line: string): void => log(`${scenario.name}: ${line}`);
+  const nodes: BenchNode[] = [];
   const measuring = (): ReturnType<Scenario['run']> =>
-    scenario.run({ dir, machine, cleanup, profileDir, log: logOwn }, options, texts);
+    scenario.run({ dir, machine, cleanup, nodes, profileDir, log: logOwn }, options, texts);
   const measurement = profileDir === undefined ? await measuring() : await profiled(profileDir, measuring);
   const elapsedSeconds = (performance.now() - begunMs) / 1_000;
   const { name } = scenario;
@@ -315,6 +317,7 @@ async function measure(
     machine,
     options,
     diskLimit,
+    nodePeakBytes: nodes.flatMap((node) => node.peakBytes() ?? []),
     ...measurement,
   };
 }

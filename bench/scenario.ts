@@ -2,6 +2,7 @@
  * Declaration of a scenario: name, description, options, and the function that measures. Scenarios print messages and
  * register cleanups through their context.
  */
+import type { BenchNode } from './bench-node.ts';
 import type { Cleanup } from './cleanup.ts';
 import type { Machine } from './machine.ts';
 import type { Measurement } from './result.ts';
@@ -30,6 +31,8 @@ export interface BenchContext {
   readonly dir: string;
   readonly machine: Machine;
   readonly cleanup: Cleanup;
+  /** Collects the nodes that the scenario starts, so that the result can state their memory. */
+  readonly nodes: BenchNode[];
   /** Directory for the CPU profiles of nodes. */
   readonly profileDir: string | undefined;
   /** Prints a progress message. */

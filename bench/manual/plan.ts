@@ -322,5 +322,14 @@ export const PLAN: readonly Step[] = [
   ]),
   peer('bullmq', 'enqueue', 100, '--warm 6000'),
   peer('pg-boss', 'enqueue', 125, '--warm 6000'),
-  peer('nats', 'partitions', 150, '--client single --partitions 1000'),
+  {
+    ...peer('nats', 'partitions', 150, '--client single --partitions 1000'),
+    rows: [
+      [
+        'Peak memory of all three servers: logdrive; NATS',
+        'peak memory of all servers: logdrive, beside nats',
+        'peak memory of all servers: nats',
+      ],
+    ],
+  },
 ];

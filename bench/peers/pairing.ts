@@ -44,6 +44,8 @@ export class Pairing {
   readonly failures: string[] = [];
   /** Resources of servers and clients on both sides during all loads but the failover. */
   processes: readonly ProcessUse[] = [];
+  /** The sum of the peak resident memory of each side's servers, after all loads but the failover. */
+  peakBytes: { readonly ours: number; readonly theirs: number } = { ours: Number.NaN, theirs: Number.NaN };
   readonly #context: BenchContext;
   readonly #ours: Contestant;
   readonly #theirs: readonly Contestant[];
@@ -76,6 +78,7 @@ export class Pairing {
     }
     const after = await this.#look();
     this.processes = after.map(({ name, sample }, at) => useOf(name, before[at]!.sample, sample));
+    this.peakBytes = { ours: await peakOf(this.#ours), theirs: await peakOf(this.#theirs[0]!) };
     const opponent = this.#theirs.find(canFailOver);
     if (opponent === undefined || !canFailOver(this.#ours) || partitions > 0 || !loads.includes('failover')) return;
     for (const contestant of [this.#ours, opponent]) {
@@ -183,6 +186,10 @@ function worksFor(partitions: number): readonly Work[] {
   // The larger set is created after the smaller one was measured, because idle partitions cost CPU time too.
   const few = partitions > FEW_PARTITIONS ? [spreadOver('few-partitions', FEW_PARTITIONS)] : [];
   return [...few, spreadOver('partitions', partitions)];
+}
+
+async function peakOf({ system }: Contestant): Promise<number> {
+  return (await system.look()).reduce((sum, { sample }) => sum + sample.rssBytesPeak, 0);
 }
 
 function canFailOver({ system, offer }: Contestant): boolean {

@@ -52,8 +52,7 @@ export async function startLogdrive(context: BenchContext, readers: number): Pro
 
 export async function startBroadcast(context: BenchContext): Promise<Server> {
   const [port] = (await freePorts(1)) as [number];
-  // The semi-space size is that of the nodes.
-  const args = ['--max-semi-space-size=8', builtFile('broadcast-main.js'), `${port}`];
+  const args = [builtFile('broadcast-main.js'), `${port}`];
   const names = { system: 'ws', peer: 'A bare broadcast that stores nothing', client: 'ws' } as const;
   return await startServer(context, names, port, { name: 'ws', program: process.execPath, args, cwd: context.dir });
 }

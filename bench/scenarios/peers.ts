@@ -12,7 +12,7 @@ import { startLogdrive } from '../peers/logdrive.ts';
 import { LOADS, Pairing, type PairingOptions } from '../peers/pairing.ts';
 import type { Peer } from '../peers/peer.ts';
 import { PeersDir } from '../peers/peers-dir.ts';
-import type { Figure, ProcessUse, Ratio } from '../result.ts';
+import { type Figure, figureOf, type ProcessUse, type Ratio } from '../result.ts';
 import { type BenchContext, defineScenario, type Scenario } from '../scenario.ts';
 import { WARM_UP_OPERATIONS } from '../warm-up.ts';
 
@@ -72,7 +72,7 @@ export const peers: Scenario = defineScenario({
       }
       try {
         const pairing = await compareWith(context, tools, peer, choice);
-        figures.push(...pairing.figures());
+        figures.push(...pairing.figures(), ...memoryFigures(peer, pairing));
         ratios.push(...pairing.ratios());
         processes.push(...pairing.processes.map((use) => ({ ...use, name: `${peer.name}: ${use.name}` })));
         notes.push(...pairing.failures.map((failure) => `${failure}.`));
@@ -91,6 +91,12 @@ export const peers: Scenario = defineScenario({
     };
   },
 });
+
+function memoryFigures({ name }: Peer, { peakBytes }: Pairing): Figure[] {
+  const figure = (side: string, bytes: number): Figure =>
+    figureOf({ name: `peak memory of all servers: ${side}`, unit: 'MiB', better: 'lower' }, [bytes / 1024 ** 2]);
+  return [figure(`logdrive, beside ${name}`, peakBytes.ours), figure(name, peakBytes.theirs)];
+}
 
 /** @throws RangeError for an unknown name. */
 function chosenLoads(text: string): readonly string[] {

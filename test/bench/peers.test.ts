@@ -33,7 +33,7 @@ afterEach(async () => {
 
 async function contextOf(cleanup: Cleanup, lines: string[] = []): Promise<BenchContext> {
   const log = (line: string): void => void lines.push(line);
-  return { dir, machine: await describeMachine(dir), cleanup, profileDir: undefined, log };
+  return { dir, machine: await describeMachine(dir), cleanup, nodes: [], profileDir: undefined, log };
 }
 
 /** Not one that ended and waits for init to take note of it. */

@@ -76,6 +76,21 @@ describe('a cluster for benches', () => {
     expect(figures.map(({ name }) => name)).toEqual(['without TLS', 'with TLS', 'share']);
   });
 
+  test('states the memory of its nodes, and what idle partitions occupy', async () => {
+    const sizes = ['--partitions', '20', '--records', '1', '--seconds', '1', '--nodes', '1'];
+    const { code, stdout, stderr } = await bench(['idle', ...sizes, ...inDir(dir)]);
+    expect({ code, stderr }).toMatchObject({ code: 0 });
+    expect(stdout).toMatch(/peak memory of the nodes: [\d.]+ MiB/);
+    const { figures, nodePeakBytes } = checkResult(
+      JSON.parse(await readFile(join(dir, 'results/idle.json'), 'utf8')),
+      'idle',
+    );
+    const medianOf = (name: string): number => figures.find((figure) => figure.name === `${name}, a node`)!.median;
+    expect(nodePeakBytes![0]! / 1e6).toBeGreaterThan(medianOf('memory without partitions'));
+    expect(medianOf('disk space per partition')).toBeGreaterThan(0);
+    expect(medianOf('open files')).toBeGreaterThan(20);
+  });
+
   test('reports node, address and output if a port is in use, and cleans up', async () => {
     const taken = createServer().listen(0, '127.0.0.1');
     await once(taken, 'listening');
@@ -83,7 +98,7 @@ describe('a cluster for benches', () => {
     const free = await freePorts(5);
     const cleanup = new Cleanup();
     const machine = await describeMachine(dir);
-    const context = { dir, machine, cleanup, profileDir: undefined, log: () => undefined };
+    const context = { dir, machine, cleanup, nodes: [], profileDir: undefined, log: () => undefined };
     try {
       const starting = BenchCluster.start(context, { nodes: 3, ports: [free[0]!, port, ...free.slice(1)] });
       const reason = `n2 could not be started on 127.0.0.1:${port}: it ended.*another process listens there`;
