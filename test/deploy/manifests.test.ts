@@ -14,7 +14,7 @@ import { parse, parseAllDocuments } from 'yaml';
 import { loadConfig } from '../../src/config/config.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
-import { expectAccepted } from '../support/tools.ts';
+import { expectAccepted, skipWithout } from '../support/tools.ts';
 import { Kube } from './support/kube.ts';
 
 const DEPLOY = 'docs/deploy';
@@ -142,6 +142,40 @@ test.for([
     expectAccepted(context, 'systemd-analyze', ['security', '--offline=yes', '--threshold=20', file]);
   },
 );
+
+test('the second node of a machine in the manual has its own ports and data under systemd', {
+  tags: 'slow',
+}, async (context) => {
+  const blockOf = (page: string, language: string): string =>
+    readFileSync(`docs/${page}`, 'utf8').split(`\`\`\`${language}\n`)[1]!.split('```')[0]!;
+  const folder = await folderOf(context);
+  const unit = readFileSync(`${DEPLOY}/logdrive@.service`, 'utf8');
+  await writeFile(join(folder, 'logdrive@.service'), unit.replace('/opt/logdrive/bin/logdrive', process.execPath));
+  await mkdir(join(folder, 'logdrive@n4.service.d'));
+  await writeFile(join(folder, 'logdrive@n4.service.d/override.conf'), blockOf('sizing.md', 'ini'));
+  const shared = JSON.parse(blockOf('security.md', 'json'));
+  Object.assign(shared.peers, JSON.parse(`{${/`("n4": .*?)`/.exec(readFileSync('docs/sizing.md', 'utf8'))![1]}}`));
+  skipWithout(context, 'systemd-analyze');
+  const nodeOf = (id: string): object => {
+    // At this log level, systemd prints the unit with its overrides and specifiers resolved.
+    const verify = ['SYSTEMD_LOG_LEVEL=debug', 'systemd-analyze', 'verify', join(folder, `logdrive@${id}.service`)];
+    const dump = expectAccepted(context, 'env', verify);
+    const all = (pattern: RegExp): string[] => [...dump.matchAll(pattern)].map(([, value]) => value!);
+    const { nodeId, dataDir, listen, peerListen, bootstrap } = loadConfig({
+      flags: { 'node-id': all(/--node-id (\S+)/g)[0] },
+      env: Object.fromEntries(all(/\tEnvironment: (.*)/g).map((each) => each.split('='))),
+      file: { path: 'logdrive.json', text: JSON.stringify(shared) },
+    }).config;
+    // The state directories are all that the unit may write.
+    expect(all(/\tStateDirectory: (.*)/g).map((name) => `/var/lib/${name}`)).toEqual([dataDir]);
+    return { nodeId, dataDir, addresses: [listen, peerListen], bootstrap };
+  };
+  expect(['n1', 'n4'].map(nodeOf)).toEqual([
+    { nodeId: 'n1', dataDir: '/var/lib/logdrive', addresses: ['0.0.0.0:4437', '0.0.0.0:4438'], bootstrap: true },
+    { nodeId: 'n4', dataDir: '/var/lib/logdrive-n4', addresses: ['0.0.0.0:4447', '0.0.0.0:4448'], bootstrap: false },
+  ]);
+  expect(shared.peers.n4).toBe('10.0.0.1:4448');
+});
 
 describe.each(['base', 'secure'])('the objects for Kubernetes: %s', (name) => {
   test('have the fields of their types', { tags: 'slow' }, async (context) => {
