@@ -8,6 +8,7 @@ export type FileKind =
   | 'identity'
   | 'lock'
   | 'admin'
+  | 'note'
   | 'reserve'
   | 'witness'
   | 'journal'

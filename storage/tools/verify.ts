@@ -21,6 +21,7 @@ import {
   groupIdOf,
   groupName,
   isLeftover,
+  isNoteName,
   logsPath,
   lostGroupIdOf,
   STANDING_NAME,
@@ -154,6 +155,8 @@ async function* verifyTop(disk: Disk, path: string, identity: Identity | undefin
     } else if (name === 'lock') yield reportOn({ ...facts, kind: 'lock' }, []);
     // The next start replaces the admin file.
     else if (name === ADMIN_NAME) yield reportOn({ ...facts, kind: 'admin' }, []);
+    // A node starts without a note that is damaged.
+    else if (isNoteName(name)) yield reportOn({ ...facts, kind: 'note' }, []);
     // The content of the reserve has no meaning: it only occupies space.
     else if (name === RESERVE_NAME) yield reportOn({ ...facts, kind: 'reserve' }, []);
     // A node replaces damaged slots of the witness by itself.

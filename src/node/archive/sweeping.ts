@@ -1,46 +1,93 @@
-/** Schedules a node's claims and sweeps. */
+/**
+ * Schedules a node's claims and sweeps. Each has its own loop, because a sweep may outlast many renewals.
+ *
+ * Both run only while the catalog has an archived topic, or a deleted one whose objects are not swept yet. Afterward the
+ * node withdraws its claim, and makes no further request. Nothing runs before the catalog is current, because a catalog
+ * that is being replayed passes through states in which the claim would be made or withdrawn wrongly.
+ */
+import { claimsIn } from '../../base/archive-claims.ts';
+import { Backoff } from '../../base/backoff.ts';
+import { sleep } from '../../base/sleep.ts';
 import type { Store } from '../../base/store.ts';
+import { CATALOG_GROUP, type CatalogCommand } from '../../machines/index.ts';
 import type { DataDirectory } from '../../partition/index.ts';
-import { Claims, claimsIn } from './claims.ts';
-import { Sweeper, type SweeperParts } from './sweeper.ts';
+import type { NodeContext } from '../context.ts';
+import { Claims } from './claims.ts';
+import { Sweeper } from './sweeper.ts';
 
-export interface SweepingParts extends SweeperParts {
+export interface SweepingParts extends Pick<NodeContext, 'env' | 'metrics' | 'host'> {
   readonly directory: DataDirectory;
+  readonly deleteAfterMs: number;
   store(): Store;
+  /** See ReplicaCreation. */
+  isCatalogCurrent(): boolean;
+  change(command: CatalogCommand): Promise<unknown>;
 }
 
+interface Loop {
+  readonly failure: string;
+  readonly backoff: Backoff;
+  /** When the loop runs next. Infinity while it runs. */
+  dueMs: number;
+}
+
+/** How often the catalog is searched for an archived topic. */
+const LOOK_MS = 250;
 const RETRY_MS = 3_000;
-/** Claims are renewed this often within `deleteAfterMs`. */
-const SWEEPS_PER_DELAY = 6;
-const SWEEP_MS_MAX = 600_000;
+/** Claims are renewed, and the store is swept, at least this often within `deleteAfterMs`. */
+const PERIODS_PER_DELAY = 6;
+const PERIOD_MS_MAX = 600_000;
+/** A gap of so many periods between two renewals restarts the delay. The minimum allows for slow requests. */
+const GAP_PERIODS = 3;
+const GAP_MS_MIN = 5_000;
+/** How long the first upload waits for the first claims of the other members. */
+const FIRST_CLAIMS_MS = 5_000;
 
 export class Sweeping {
   readonly #parts: SweepingParts;
+  readonly #periodMs: number;
   readonly #claims: Claims;
   readonly #sweeper: Sweeper;
-  /** When the next sweep begins. Infinity while one runs. */
-  #dueMs = 0;
+  readonly #claiming: Loop;
+  readonly #sweeping: Loop;
+  readonly #stopped = new AbortController();
+  #lookMs = 0;
+  /** Since when this node has needed the store. Undefined while it does not. */
+  #usedSinceMs: number | undefined;
 
   constructor(parts: SweepingParts) {
+    const { host, deleteAfterMs } = parts;
     this.#parts = parts;
-    this.#claims = new Claims(parts.directory, parts.env.random);
-    this.#sweeper = new Sweeper(parts);
+    const periodMs = Math.min(PERIOD_MS_MAX, deleteAfterMs / PERIODS_PER_DELAY);
+    this.#periodMs = periodMs;
+    this.#claims = new Claims({
+      ...parts,
+      gapMsMax: Math.max(GAP_MS_MIN, GAP_PERIODS * periodMs),
+      catalog: () => host.catalog,
+      leadsCatalog: () => host.get(CATALOG_GROUP)?.isReadyLeader === true,
+    });
+    this.#sweeper = new Sweeper({ ...parts, claims: this.#claims, signal: this.#stopped.signal });
+    const loop = (failure: string): Loop => {
+      return { failure, backoff: new Backoff(Math.min(RETRY_MS, periodMs), periodMs), dueMs: 0 };
+    };
+    this.#claiming = loop('claiming the archive failed; retrying');
+    this.#sweeping = loop('sweeping the archive failed; retrying');
   }
 
   tick(): void {
-    const { env, metrics, directory, host } = this.#parts;
-    if (directory.clusterId === undefined || host.catalog.nodes.length === 0) return;
-    if (env.clock.monotonicMs() < this.#dueMs) return;
-    this.#dueMs = Number.POSITIVE_INFINITY;
-    void this.#sweep()
-      .catch((err: unknown) => {
-        metrics.add('logdrive_archive_failures_total');
-        env.logger.warn({ err }, 'archiving failed; retrying');
-        return RETRY_MS;
-      })
-      .then((delayMs) => {
-        this.#dueMs = env.clock.monotonicMs() + delayMs;
-      });
+    const { env, isCatalogCurrent } = this.#parts;
+    if (!isCatalogCurrent()) return;
+    const nowMs = env.clock.monotonicMs();
+    if (nowMs >= this.#lookMs) this.#look(nowMs);
+    if (this.#usedSinceMs !== undefined) {
+      if (nowMs >= this.#claiming.dueMs) this.#run(this.#claiming, this.#claims.renew());
+      if (nowMs >= this.#sweeping.dueMs) this.#run(this.#sweeping, this.#sweeper.sweep());
+    } else if (nowMs >= this.#claiming.dueMs) this.#run(this.#claiming, this.#claims.withdraw());
+  }
+
+  /** Does not wait for the store. The closed data directory refuses the next step of a renewal that still runs. */
+  stop(): void {
+    this.#stopped.abort();
   }
 
   /**
@@ -48,18 +95,53 @@ export class Sweeping {
    * @throws unless a majority of the members is seen to use the store now.
    */
   async expectShared(): Promise<void> {
+    const { env, host } = this.#parts;
     const store = this.#parts.store();
-    const { nodes } = this.#parts.host.catalog;
-    const claims = await claimsIn(store);
-    const missing = nodes.filter(({ diskUuid }) => !claims.has(diskUuid ?? '')).map(({ id }) => id);
-    if (missing.length < nodes.length / 2) return;
-    throw new Error(`${store.location} is not used by ${missing.join(', ')}: give all nodes the same archive.url`);
+    const untilMs = (this.#usedSinceMs ?? env.clock.monotonicMs()) + FIRST_CLAIMS_MS;
+    for (;;) {
+      const claims = await claimsIn(store);
+      const { nodes } = host.catalog;
+      const absent = nodes.filter(({ diskUuid }) => !claims.some(({ disk }) => disk === diskUuid)).map(({ id }) => id);
+      if (absent.length < nodes.length / 2) return;
+      if (env.clock.monotonicMs() >= untilMs) {
+        const remedy = 'Give all nodes the same archive.url, and check that a shared folder is mounted on each.';
+        throw new Error(
+          `Nothing is uploaded, because ${store.location} has no claim of ${absent.join(', ')}. ${remedy}`,
+        );
+      }
+      await sleep(env.timers, LOOK_MS, this.#stopped.signal);
+      this.#stopped.signal.throwIfAborted();
+    }
   }
 
-  async #sweep(): Promise<number> {
-    const { env, store, deleteAfterMs } = this.#parts;
-    await this.#claims.renew(store());
-    await this.#sweeper.sweep(store());
-    return Math.min(SWEEP_MS_MAX, deleteAfterMs / SWEEPS_PER_DELAY) * (0.5 + env.random.next() / 2);
+  #look(nowMs: number): void {
+    const { host, directory, metrics } = this.#parts;
+    const { catalog } = host;
+    this.#lookMs = nowMs + LOOK_MS;
+    const hasObjects = catalog.deletedArchives.length > 0 || catalog.topics().some(({ archive }) => archive);
+    const isUsed = hasObjects && catalog.node(directory.nodeId) !== undefined;
+    if (isUsed === (this.#usedSinceMs !== undefined)) return;
+    // A renewal or withdrawal that still runs would postpone its successor by a whole period.
+    if (this.#claiming.dueMs === Number.POSITIVE_INFINITY) return;
+    this.#usedSinceMs = isUsed ? nowMs : undefined;
+    this.#claiming.dueMs = nowMs;
+    if (!isUsed) metrics.set('logdrive_archive_missing_objects', 0);
+  }
+
+  #run(loop: Loop, work: Promise<void>): void {
+    const { env, metrics } = this.#parts;
+    loop.dueMs = Number.POSITIVE_INFINITY;
+    work.then(
+      () => {
+        loop.backoff.reset();
+        loop.dueMs = env.clock.monotonicMs() + this.#periodMs;
+      },
+      (err: unknown) => {
+        if (this.#stopped.signal.aborted) return;
+        metrics.add('logdrive_archive_failures_total');
+        env.logger.warn({ err }, loop.failure);
+        loop.dueMs = env.clock.monotonicMs() + loop.backoff.next();
+      },
+    );
   }
 }
