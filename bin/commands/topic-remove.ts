@@ -52,12 +52,16 @@ async function confirm(invocation: Invocation, topic: string, related: string): 
   if (answer !== topic) throw new UsageError(`${topic} was not deleted: the name typed was '${answer}'`);
 }
 
-export async function askForName({ process }: Invocation, question: string): Promise<string> {
+export async function askForName(
+  { process }: Invocation,
+  question: string,
+  name = 'the name of the topic',
+): Promise<string> {
   const prompt = createInterface({ input: process.stdin, output: process.stderr });
   const answer = await new Promise<string>((resolve) => {
     // Ctrl-C and Ctrl-D close the prompt without an answer.
     prompt.once('close', () => resolve(''));
-    prompt.question(`${question} Type the name of the topic: `, resolve);
+    prompt.question(`${question} Type ${name}: `, resolve);
   });
   prompt.close();
   return answer;

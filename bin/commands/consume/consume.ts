@@ -19,7 +19,7 @@ import { parseStartPosition, parseTime } from '../../cli/times.ts';
 import { parseCount, parseReadLevels, parseSessionMs } from '../../cli/values.ts';
 import { printingCursor } from './cursor.ts';
 import { consumeInGroup } from './in-group.ts';
-import { jsonFormat, jsonFormatOf, parseRecordFormat, type RecordFormat, withMarkers } from './record-format.ts';
+import { FORMAT_FLAGS, formatOf, jsonFormat, jsonFormatOf, type RecordFormat, withMarkers } from './record-format.ts';
 import { StallDetector, type StallDetectorEnv, type StallDetectorOptions } from './stall-detector.ts';
 
 /** Timeout for requesting the state of the topic while no records arrive. */
@@ -54,19 +54,7 @@ export const consume: Command = {
         'Stop before the first record appended at or after this time (ISO date, or seconds or ms since 1970).',
       placeholder: 'TIME',
     },
-    format: {
-      kind: 'text',
-      short: 'f',
-      description: 'raw (value and line feed), or text with %o %k %s %t %p %T %h %S %K %% \\n \\t.',
-      placeholder: 'FORMAT',
-      defaultText: 'raw',
-    },
-    json: { kind: 'switch', description: 'Print one JSON document per line; same as --output json or ndjson.' },
-    nulls: { kind: 'switch', description: "With --json: add isNull, which tells Kafka's null from an empty value." },
-    raw: {
-      kind: 'switch',
-      description: 'Write records unescaped even to a terminal, which will interpret their control characters.',
-    },
+    ...FORMAT_FLAGS,
     markers: {
       kind: 'switch',
       description: 'Also print the markers that close, trim or delete streams; --json and %h show their kind.',
@@ -192,15 +180,6 @@ function endOf(invocation: Invocation): Plan['to'] {
   if (until === undefined) return stopsAtTail ? 'tail' : undefined;
   if (stopsAtTail) throw new UsageError('--until cannot be combined with --exit-at-tail');
   return { timestamp: parseTime('--until', until, invocation.terminal) };
-}
-
-function formatOf(invocation: Invocation): RecordFormat {
-  const wantsJson = invocation.isOn('json') || invocation.output !== 'table';
-  if (wantsJson && invocation.given().format !== undefined)
-    throw new UsageError('--format cannot be combined with JSON output');
-  if (wantsJson) return jsonFormat;
-  if (invocation.isOn('nulls')) throw new UsageError('--nulls requires --json');
-  return parseRecordFormat(invocation.text('format')!);
 }
 
 /** JSON depends on the topic's compaction. Like a subscription, the request for it is retried without limit. */

@@ -9,12 +9,29 @@
 import { withContent } from '../../../src/base/record-json.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import type { LogRecord, TopicInfo } from '../../../src/client/index.ts';
+import type { Flags, Invocation } from '../../cli/command.ts';
 import { unescapeBytes } from '../../cli/values.ts';
 
 export type ConsumedRecord = LogRecord<Uint8Array>;
 
 /** Passes the bytes of one record to `write`, which may keep them. */
 export type RecordFormat = (record: ConsumedRecord, write: (bytes: Uint8Array) => void) => void;
+
+export const FORMAT_FLAGS: Flags = {
+  format: {
+    kind: 'text',
+    short: 'f',
+    description: 'raw (value and line feed), or text with %o %k %s %t %p %T %h %S %K %% \\n \\t.',
+    placeholder: 'FORMAT',
+    defaultText: 'raw',
+  },
+  json: { kind: 'switch', description: 'Print one JSON document per line; same as --output json or ndjson.' },
+  nulls: { kind: 'switch', description: "With --json: add isNull, which tells Kafka's null from an empty value." },
+  raw: {
+    kind: 'switch',
+    description: 'Write records unescaped even to a terminal, which will interpret their control characters.',
+  },
+};
 
 const LINE_FEED = Buffer.from('\n');
 const NOTHING = Buffer.alloc(0);
@@ -79,6 +96,16 @@ function writeHeaders(record: ConsumedRecord, write: (bytes: Uint8Array) => void
     write(EQUALS);
     write(header.value);
   });
+}
+
+/** The format that FORMAT_FLAGS and --output select. @throws UsageError */
+export function formatOf(invocation: Invocation): RecordFormat {
+  const wantsJson = invocation.isOn('json') || invocation.output !== 'table';
+  if (wantsJson && invocation.given().format !== undefined)
+    throw new UsageError('--format cannot be combined with JSON output');
+  if (wantsJson) return jsonFormat;
+  if (invocation.isOn('nulls')) throw new UsageError('--nulls requires --json');
+  return parseRecordFormat(invocation.text('format')!);
 }
 
 /** Compiles the value of --format. */

@@ -8,6 +8,7 @@ import { CLIENT_FLAGS, type Command, DATA_DIR_VARIABLE, type Invocation } from '
 import { EXIT_OTHER, ExitError } from '../../cli/exit.ts';
 import { renderDocument } from '../../cli/render.ts';
 import { parseCount, parseDurationMs } from '../../cli/values.ts';
+import { ARCHIVE_FLAGS, archiveSettingsOf, checkArchive } from './archive-check.ts';
 import { checkCluster } from './cluster-check.ts';
 import { existingPartOf } from './existing-directory.ts';
 import { checkFileSystem, checkSpace } from './file-system-check.ts';
@@ -50,6 +51,7 @@ export const doctor: Command = {
       defaultText: '200',
       env: 'LOGDRIVE_RAFT__ELECTION_MS_MIN',
     },
+    ...ARCHIVE_FLAGS,
   },
   examples: [['$0 doctor --data-dir /var/lib/logdrive', 'check a machine before starting its node']],
   run: examine,
@@ -95,11 +97,13 @@ async function examine(invocation: Invocation): Promise<void> {
   const electionMsMin = /[a-z]$/i.test(election)
     ? parseDurationMs('--election-ms-min', election)
     : parseCount('--election-ms-min', election, 1);
+  const archive = archiveSettingsOf(invocation);
   const directory = existingPartOf(dataDir);
   if (directory !== dataDir) terminal.info(`${dataDir} does not exist yet; checking ${directory} instead.`);
   terminal.info(`Measuring this machine and the disk of ${directory} for ${Math.ceil((3 * durationMs) / 1e3)} s.`);
   const machine = diagnose(directory, await takeReadings(directory, durationMs), electionMsMin);
   const findings = [...machine.findings, ...(await checkCluster(invocation, dataDir))];
+  findings.push(...(await checkArchive(invocation, dataDir, archive)));
   const diagnosis = { ...machine, verdict: worstOf(findings), findings };
   terminal.out.writeText(renderDocument(output, diagnosis, () => describe(diagnosis)));
   if (diagnosis.verdict === 'failure') throw new ExitError(EXIT_OTHER);

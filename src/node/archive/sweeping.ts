@@ -1,9 +1,9 @@
 /**
  * Schedules a node's claims and sweeps. Each has its own loop, because a sweep may outlast many renewals.
  *
- * Both run only while the catalog has an archived topic, or a deleted one whose objects are not swept yet. Afterward the
- * node withdraws its claim, and makes no further request. Nothing runs before the catalog is current, because a catalog
- * that is being replayed passes through states in which the claim would be made or withdrawn wrongly.
+ * Both run only while the catalog has an archived topic, or a deleted one whose objects are not swept yet. Afterward
+ * the node withdraws its claim, and makes no further request. Nothing runs before the catalog is current, because a
+ * catalog that is being replayed passes through states in which the claim would be made or withdrawn wrongly.
  */
 import { claimsIn } from '../../base/archive-claims.ts';
 import { Backoff } from '../../base/backoff.ts';

@@ -40,13 +40,23 @@ export class S3Store implements Store {
 
   async *list(after = ''): AsyncGenerator<StoredObject> {
     const query = { 'list-type': '2', ...(after !== '' && { 'start-after': this.#prefix + after }) };
-    const nextOf = (page: Element): Query => ({ 'continuation-token': textOf(page, 'NextContinuationToken') });
-    for await (const page of this.#pages('ListBucketResult', query, nextOf)) {
+    for await (const page of this.#pages('ListBucketResult', query, continuationOf)) {
       for (const object of childrenOf(page, 'Contents')) {
         const name = this.#nameOf(page, object);
         if (name !== undefined) yield { name, bytes: Number(textOf(object, 'Size')) };
       }
     }
+  }
+
+  /** The names of the subfolders that match a pattern. */
+  async folders(pattern: RegExp): Promise<readonly string[]> {
+    const names: string[] = [];
+    for await (const page of this.#pages('ListBucketResult', { 'list-type': '2' }, continuationOf)) {
+      for (const folder of childrenOf(page, 'CommonPrefixes')) {
+        names.push(decoded(page, textOf(folder, 'Prefix')).slice(this.#prefix.length, -1));
+      }
+    }
+    return names.filter((name) => pattern.test(name));
   }
 
   async *listPartial(): AsyncGenerator<PartialObject> {
@@ -112,6 +122,10 @@ export class S3Store implements Store {
     const name = key.slice(this.#prefix.length);
     return key.startsWith(this.#prefix) && name !== '' && !name.includes('/') ? name : undefined;
   }
+}
+
+function continuationOf(page: Element): Query {
+  return { 'continuation-token': textOf(page, 'NextContinuationToken') };
 }
 
 function decoded(page: Element, key: string): string {

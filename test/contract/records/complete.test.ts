@@ -27,7 +27,12 @@ const OMITTED: Readonly<Record<string, readonly string[]>> = {
     ...commandsOf('schedule', 'ls pause resume resume-restored run rm'),
     ...commandsOf('mirror', 'status reinstate'),
     ...commandsOf('snapshot', 'inspect'),
+    ...commandsOf('archive', 'ls verify release'),
   ],
+  'reads a store instead of a node, and test/bin/doctor/archive.test.ts compares it with consume': commandsOf(
+    'archive',
+    'cat',
+  ),
   'describes a job for people, and shortens its record': [
     ...words('getJob findJobs admin.getJob() admin.findJobs() workQueue.getJob() workQueue.findJobs()'),
     ...commandsOf('queue', 'job'),

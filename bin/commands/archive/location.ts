@@ -1,0 +1,40 @@
+/** Opens the `<location>` of an `archive` command: the folder of one cluster below `archive.url`. */
+import { basename } from 'node:path';
+import { claimsIn } from '../../../src/base/archive-claims.ts';
+import { UsageError } from '../../../src/base/usage-error.ts';
+import { LogError } from '../../../src/protocol/index.ts';
+import { type FoundPartition, findPartitions } from '../../../src/tools/archive/contents.ts';
+import type { Invocation } from '../../cli/command.ts';
+import { openStore } from '../snapshot/open-store.ts';
+
+export type OpenStore = Awaited<ReturnType<typeof openStore>>;
+
+const CLUSTER_ID = /^[0-9a-f]{32}$/;
+
+export async function withStore(invocation: Invocation, use: (store: OpenStore) => Promise<void>): Promise<void> {
+  const store = await openStore(invocation.argument('location'), invocation);
+  try {
+    await use(store);
+  } finally {
+    await store.close();
+  }
+}
+
+/** Returns no partition only if nodes have claimed the store. @throws UsageError, LogError NOT_FOUND */
+export async function partitionsIn(store: OpenStore): Promise<readonly FoundPartition[]> {
+  const partitions = await findPartitions(store);
+  if (partitions.length === 0 && (await claimsIn(store)).length === 0) throw await noArchive(store, 'archived records');
+  return partitions;
+}
+
+/** The error for a location that lacks what a command needs. It names the clusters below that location. */
+export async function noArchive(store: OpenStore, lacking: string): Promise<Error> {
+  const { location } = store;
+  const what = `${location} has no ${lacking}.`;
+  if (CLUSTER_ID.test(basename(location))) return new LogError('NOT_FOUND', what);
+  const found = (await store.folders(CLUSTER_ID)).toSorted().map((id) => `\n    ${location}${id}/`);
+  const how = '"logdrive cluster info" and "logdrive wal inspect DATA_DIR" show that id.';
+  const clusters =
+    found.length === 0 ? 'There is no such folder here.' : `These clusters have a folder:${found.join('')}`;
+  return new UsageError(`${what} Give the archive.url, followed by the id of the cluster.\n  ${how} ${clusters}`);
+}
