@@ -68,11 +68,11 @@ test('a part is hashed over many event-loop ticks', async () => {
   expect(tickBytesMax).toBe(2 * 256 * 1024);
 });
 
-test("a node's reads share a connection", async () => {
+test("a node's reads share a connection, and may take longer than the store keeps an idle one", async () => {
   const sockets = new Set<unknown>();
   const endpoint = await serve(({ socket }, response) => {
     sockets.add(socket);
-    response.writeHead(206).end('x');
+    setTimeout(() => response.writeHead(206).end('x'), 10_000);
   });
   const store = openAsNode(endpoint);
   for (let at = 0; at < 5; at++) await store.read('a', at, 1);

@@ -92,8 +92,9 @@ export class S3Requests {
     this.#settings = settings;
     this.#timing = timing;
     this.#transport = settings.bucketUrl.startsWith('https:') ? https : http;
-    // The timeout closes idle connections, which a NAT may have dropped without notice.
-    this.#agent = new this.#transport.Agent({ ...settings.route, keepAlive: true, timeout: timing.idleMs });
+    // The timeout closes idle connections, which a NAT may have dropped without notice. It must differ from that of a
+    // request, or Node.js applies the store's short Keep-Alive hint to the next request on the connection.
+    this.#agent = new this.#transport.Agent({ ...settings.route, keepAlive: true, timeout: timing.idleMs / 2 });
     // Each request that pauses listens to the signal.
     setMaxListeners(0, this.#closed.signal);
   }
