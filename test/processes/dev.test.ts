@@ -155,6 +155,15 @@ test('deletes the data at the end without a data directory', async () => {
   expect(await readdir(tmp)).toEqual([]);
 });
 
+test.for(['1-nodes/archive', 'given'])('the nodes archive in the folder %s', async (folder) => {
+  const [port, dir] = [await basePort(), await dataDir()];
+  const given = folder === 'given' ? ['--archive-url', join(dir, folder)] : [];
+  await untilReady(dev(['--nodes', '1', '--port', String(port), '--data-dir', dir, ...given]));
+  const create = new Running(['topic', 'create', 'events', '--archive-after', '1d', '-s', `127.0.0.1:${port}`]);
+  expect((await create.finished()).code).toBe(0);
+  await eventually(async () => (await readdir(join(dir, folder))).length === 1, { what: "the cluster's folder" });
+});
+
 test('nodes end by themselves when the command is killed', async () => {
   const [port, dir] = [await basePort(), await dataDir()];
   const command = dev(['--nodes', '1', '--data-dir', dir, '--port', String(port)]);
