@@ -1,6 +1,5 @@
 /** Opens the store of a node's archive from its configuration. Each cluster has its own folder below `archive.url`. */
 import { join, resolve, sep } from 'node:path';
-import { pooledCoder } from '../../storage/archive/index.ts';
 import type { Logger } from '../base/env.ts';
 import type { Metrics } from '../base/metrics.ts';
 import type { Store } from '../base/store.ts';
@@ -14,8 +13,6 @@ import { MeteredStore } from '../stores/metered-store.ts';
 const BUCKET_READS_MAX = 32;
 /** A mount that hangs keeps a thread of the pool for each call, and flushes need that pool. */
 const FOLDER_CALLS_MAX = 2;
-/** The threads of that pool that may compress and hash at once. */
-const CODER_THREADS = 2;
 
 export interface NodeArchiveParts {
   readonly logger: Logger;
@@ -25,7 +22,7 @@ export interface NodeArchiveParts {
 }
 
 interface Place {
-  readonly kind: 'bucket' | 'folder' | 'simulated';
+  readonly isFolder: boolean;
   open(clusterId: string, notes: Notes): Store;
 }
 
@@ -41,7 +38,7 @@ export class NodeArchive {
    */
   static async of(config: Config, { logger, metrics, simulated }: NodeArchiveParts): Promise<NodeArchive | undefined> {
     const { url } = config.archive;
-    if (simulated !== undefined) return new NodeArchive({ kind: 'simulated', open: () => simulated }, metrics);
+    if (simulated !== undefined) return new NodeArchive({ isFolder: false, open: () => simulated }, metrics);
     if (url === undefined) return undefined;
     const place = isBucketUrl(url) ? await bucketOf(url, config, logger) : folderOf(resolve(url), config, logger);
     return new NodeArchive(place, metrics);
@@ -54,17 +51,14 @@ export class NodeArchive {
 
   /** What the broker needs, once the data directory is open. */
   storeWith(notes: Notes): ArchiveStore {
-    const { kind } = this.#place;
-    const isFolder = kind === 'folder';
+    const { isFolder } = this.#place;
     const open = (clusterId: string): Store => {
       const callsMax = isFolder ? FOLDER_CALLS_MAX : Number.POSITIVE_INFINITY;
       this.#store ??= new MeteredStore(this.#place.open(clusterId, notes), this.#metrics, callsMax);
       if (this.#isClosed) void this.#store.close();
       return this.#store;
     };
-    // A test's clock does not wait for other threads.
-    const coder = kind === 'simulated' ? undefined : pooledCoder(CODER_THREADS);
-    return { open, coder, requestsMax: isFolder ? FOLDER_CALLS_MAX : BUCKET_READS_MAX };
+    return { open, requestsMax: isFolder ? FOLDER_CALLS_MAX : BUCKET_READS_MAX };
   }
 
   /** Fails the calls in flight, and waits for none of them. */
@@ -80,7 +74,7 @@ function folderOf(folder: string, { storage, dataDir }: Config, logger: Logger):
     const why = 'so its records would be lost with this disk. Use a bucket, or a folder that all nodes share';
     throw new ConfigError([`archive.url (${folder}) is inside dataDir, ${why}`]);
   }
-  return { kind: 'folder', open: (clusterId, notes) => new ArchiveFolder(join(folder, clusterId), notes, logger) };
+  return { isFolder: true, open: (clusterId, notes) => new ArchiveFolder(join(folder, clusterId), notes, logger) };
 }
 
 async function bucketOf(url: string, { archive }: Config, logger: Logger): Promise<Place> {
@@ -92,7 +86,7 @@ async function bucketOf(url: string, { archive }: Config, logger: Logger): Promi
       warn: (line) => logger.warn({}, line),
       onUnreadableKeys: (err) => logger.warn({ err }, 'cannot read the keys of the archive yet'),
     });
-    return { kind: 'bucket', open };
+    return { isFolder: false, open };
   } catch (cause) {
     if (!(cause instanceof UsageError || cause instanceof LogError)) throw cause;
     throw new ConfigError([`archive: ${cause.message}`], { cause });
