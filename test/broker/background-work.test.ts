@@ -7,6 +7,7 @@ import { describe, expect, test } from 'vitest';
 import type { BrokerOptions } from '../../src/api/index.ts';
 import { crc32cPortable, encodeRecordBatch } from '../../src/protocol/index.ts';
 import { holdCalls } from '../storage/support/hold-calls.ts';
+import { MemoryObjects } from '../support/memory-store.ts';
 import { ModelDisk } from '../support/model-disk.ts';
 import { DELETION_MS, MeteredDisk } from './support/metered-disk.ts';
 import { SimCluster } from './support/sim-cluster.ts';
@@ -24,7 +25,9 @@ const NO_PASSES = { compactionPeriods: { ...OPTIONS.compactionPeriods, lookMs: 1
 
 /** One node with the topic `t`. Each segment of a partition has one large record, and a small one of the key `old`. */
 async function filled(segments: number, topic: { partitions?: number } & Record<string, unknown> = {}) {
-  const cluster = new SimCluster(['n1'], OPTIONS);
+  const store = new MemoryObjects().through();
+  const archive = () => ({ open: () => store, requestsMax: 4, cacheBytes: 0, deleteAfterMs: 6_000 });
+  const cluster = new SimCluster(['n1'], OPTIONS, { archive });
   const disk = new MeteredDisk(cluster.time);
   cluster.node('n1').disk = disk;
   await cluster.start('n1', NO_PASSES);
@@ -114,6 +117,13 @@ const WORK: Record<string, Work> = {
     reads: 1,
     writes: 0,
     bytesPerSecond: BYTES_PER_SECOND / 8,
+  },
+  // The upload reads a segment once. Rebuilding the snapshot at its end replays it, and reads its last entry again.
+  archiving: {
+    begin: ({ run }) => run('configureTopic', { topic: 't', archive: { localMs: 1 } }),
+    isDone: isDeleted,
+    reads: 3,
+    writes: 0,
   },
   scrubbing: {
     begin: ({ restart }) => restart({ scrub: { periodMs: 200, bytesPerSecond: BYTES_PER_SECOND } }),
