@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { flushesAtOnce } from '../../src/server/node-env.ts';
+import { codersAtOnce, flushesAtOnce } from '../../src/server/node-env.ts';
 import { realWorld } from './support/world.ts';
 
 describe('the real source of randomness', () => {
@@ -72,5 +72,12 @@ describe('flushes at once', () => {
   it('leave threads of the pool free for reads, whatever its size (N3)', () => {
     expect(['1', '2', '4', '8', '12', '128'].map(flushesAtOnce)).toEqual([1, 1, 3, 6, 8, 8]);
     expect(flushesAtOnce('many')).toBe(flushesAtOnce('4'));
+  });
+
+  test('the archive compresses only on threads that flushes leave', () => {
+    for (const threads of [2, 4, 8, 12, 128]) {
+      expect(codersAtOnce(String(threads))).toBeGreaterThanOrEqual(1);
+      expect(codersAtOnce(String(threads)) + flushesAtOnce(String(threads))).toBeLessThanOrEqual(threads);
+    }
   });
 });

@@ -39,7 +39,7 @@ export class WatchedCluster extends ArchivedCluster {
     };
   }
 
-  replica(id: string, groupId = GROUP): Partition {
+  replica(id: string, groupId: number = GROUP): Partition {
     return this.#replicas.get(`${id}/${groupId}`)!;
   }
 
