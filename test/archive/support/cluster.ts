@@ -5,12 +5,12 @@ import { append } from '../../broker/support/records.ts';
 import { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { type Link, MemoryObjects } from '../../support/memory-store.ts';
 
-export const NODES = ['n1', 'n2', 'n3'];
-export const SEGMENT_BYTES = 16 * 1024;
+export const NODES: string[] = ['n1', 'n2', 'n3'];
+export const SEGMENT_BYTES: number = 16 * 1024;
 export const DELETE_AFTER_MS = 6_000;
 
 export class ArchivedCluster {
-  readonly store = new MemoryObjects();
+  readonly store: MemoryObjects = new MemoryObjects();
   /** How each node reaches the store. A test may change it at any time. */
   linkOf: (id: string) => Link = () => async (_, effect) => effect();
   readonly cluster: SimCluster;
