@@ -118,11 +118,11 @@ const WORK: Record<string, Work> = {
     writes: 0,
     bytesPerSecond: BYTES_PER_SECOND / 8,
   },
-  // The upload reads a segment once. Rebuilding the snapshot at its end replays it, and reads its last entry again.
+  // The upload reads a segment. Rebuilding the snapshot at its end replays it, and reads its last entry again.
   archiving: {
     begin: ({ run }) => run('configureTopic', { topic: 't', archive: { localMs: 1 } }),
     isDone: isDeleted,
-    reads: 3,
+    reads: 2 + SCAN,
     writes: 0,
   },
   scrubbing: {

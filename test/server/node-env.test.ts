@@ -74,7 +74,7 @@ describe('flushes at once', () => {
     expect(flushesAtOnce('many')).toBe(flushesAtOnce('4'));
   });
 
-  test('the archive compresses only on threads that flushes leave', () => {
+  it('lets the archive compress only on threads that flushes leave', () => {
     for (const threads of [2, 4, 8, 12, 128]) {
       expect(codersAtOnce(String(threads))).toBeGreaterThanOrEqual(1);
       expect(codersAtOnce(String(threads)) + flushesAtOnce(String(threads))).toBeLessThanOrEqual(threads);

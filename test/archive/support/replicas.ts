@@ -2,6 +2,7 @@
 import { onTestFinished, vi } from 'vitest';
 import type { BrokerOptions } from '../../../src/api/index.ts';
 import { Partition, parseName } from '../../../src/partition/index.ts';
+import type { ArchiveSettings } from '../../../src/protocol/index.ts';
 import type { StoreRequest } from '../../support/memory-store.ts';
 import { ArchivedCluster, NODES } from './cluster.ts';
 
@@ -37,6 +38,13 @@ export class WatchedCluster extends ArchivedCluster {
       await this.before({ ...request, id, groupId });
       return effect();
     };
+  }
+
+  override async start(archive?: ArchiveSettings): Promise<this> {
+    await super.start(archive);
+    const isLed = (): boolean => NODES.every((id) => this.replica(id)?.status.hasCaughtUp);
+    await this.cluster.until(isLed, 'a leader');
+    return this;
   }
 
   replica(id: string, groupId: number = GROUP): Partition {
