@@ -13,7 +13,7 @@ const ANSWERS = [result(5, []), result(6, [new Uint8Array(1)])];
 
 function local(): LocalReader {
   const answers = ANSWERS.values();
-  const reads = { tail: 5, watch: (_offset: number, wake: () => void) => queueMicrotask(wake) };
+  const reads = { tail: 5, load: () => undefined, watch: (_offset: number, wake: () => void) => queueMicrotask(wake) };
   const source = { partition: { reads } } as unknown as ReadSource;
   const scheduler = { run: (_client: unknown, read: () => unknown) => read() };
   const readHere = async (): Promise<unknown> => answers.next().value;

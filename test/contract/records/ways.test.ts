@@ -4,6 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { groupBy } from '../../../src/base/group-by.ts';
+import { giveStores } from '../../archive/support/stores.ts';
 import { within } from '../../support/eventually.ts';
 import { pairwise } from '../../support/pairwise.ts';
 import { ENTRANCES, enter, limitOn, topicsFor } from './entrances.ts';
@@ -53,6 +54,7 @@ function differences(way: Way, { kind, records }: Source, rows: readonly Row[], 
 
 test.each([...groupBy(pairwise(ROWS), ({ way }) => way)])('%s', async (name, rows) => {
   const way = WAYS[name]!;
+  if (way.hasStore) giveStores();
   const site = await Site.start({ config: way.config });
   const sources = new Map<Source, readonly Row[]>();
   for (const [kind, some] of groupBy(rows, ({ topic }) => topic)) sources.set(await fill(site, kind, some), some);

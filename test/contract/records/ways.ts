@@ -34,6 +34,8 @@ export interface Way {
   /** Default: all kinds. */
   readonly topics?: readonly TopicKind[];
   readonly config?: BrokerConfig;
+  /** The node needs a store for its archive. */
+  readonly hasStore?: true;
   /** The time limit of follow(), if a minute is too short. */
   readonly takesMs?: number;
   /** Only the last record of each key arrives. */
@@ -484,6 +486,24 @@ export const WAYS: Readonly<Record<string, Way>> = {
     async follow(source) {
       await deadLetters(source);
       return await (await restored(source, 'copy')).site.stored('copy.dead');
+    },
+  },
+  'the archive': {
+    covers: [],
+    gaps: [],
+    topics: ['plain'],
+    hasStore: true,
+    async follow({ site, topic, records }) {
+      const { admin } = site.client;
+      await admin.setArchive(topic, { localMs: 1 });
+      const hasLeftDisk = async (): Promise<boolean> => {
+        // The first snapshot seals the records, and a later one lists their object.
+        await admin.snapshot(topic, 0);
+        await sleep(2_000);
+        return (await admin.describeTopic(topic)).partitions[0]!.archived?.firstLocalOffset === records.length;
+      };
+      await eventually(hasLeftDisk, { what: 'the eviction', timeoutMs: 30_000 });
+      return await site.stored(topic);
     },
   },
   'backup and restore': {

@@ -13,6 +13,8 @@ import { type FetchedTopic, isIdle, type PartitionRead } from './fetch-session.t
 
 /** How often idle partitions are checked for a lost permission, another leader, or a new log start. */
 const RECHECK_MS = 500;
+/** How often another node is asked for archived records that it is downloading. */
+const DOWNLOAD_POLL_MS = 100;
 
 type Results = ReadonlyMap<PartitionRead, PartitionResponse>;
 
@@ -46,9 +48,6 @@ async function readWhenDue(request: Requests['Fetch'], call: Call): Promise<Resu
   const mustReorder = sessionEpoch > 0 || maxBytes > READ_BYTES_MAX;
   let missingBytes = bytesMin;
   let wake: (() => void) | undefined;
-  const watch = (given: () => void): undefined => {
-    wake = given;
-  };
   fetches.onChange = (read, log, from) => {
     missingBytes -= log.bytesFrom(from, missingBytes);
     if (missingBytes > 0) fetches.watch(read, log);
@@ -70,8 +69,14 @@ async function readWhenDue(request: Requests['Fetch'], call: Call): Promise<Resu
       if (isLast || pass.mustRespond) return pass.results;
     }
     if (missingBytes <= 0) continue;
-    const waitMs = Math.min(RECHECK_MS, Math.max(0, Math.ceil(deadlineMs - env.clock.monotonicMs())));
-    await wait(env.timers, waitMs, watch, signal);
+    const leftMs = Math.max(0, Math.ceil(deadlineMs - env.clock.monotonicMs()));
+    let unwatch: readonly (() => void)[] = [];
+    const watch = (given: () => void): undefined => {
+      wake = given;
+      unwatch = pass.downloads.map((download) => download.watch(given));
+    };
+    await wait(env.timers, Math.min(pass.mustPoll ? DOWNLOAD_POLL_MS : RECHECK_MS, leftMs), watch, signal);
+    for (const each of unwatch) each();
   }
 }
 

@@ -4,7 +4,7 @@ import { attempt, RECORD_ERRORS } from '../wire/errors.ts';
 import { type Match, TimeSearch } from './time-search.ts';
 
 /** The timestamps that have a special meaning. */
-export const TIMES = { latest: -1, earliest: -2, maxTimestamp: -3, earliestLocal: -4 } as const;
+export const TIMES = { latest: -1, earliest: -2, maxTimestamp: -3, earliestLocal: -4, latestTiered: -5 } as const;
 
 /** How long one request builds indexes. Most clients wait 30 s for a response, and some retry only a few times. */
 const INDEXING_MS = 20_000;
@@ -41,11 +41,17 @@ async function offsetAt(query: Query, call: Call): Promise<Partial<Match> | unde
   const { servedBy } = call.port;
   const isSearch = timeMs >= 0 || timeMs === TIMES.maxTimestamp;
   const source = isSearch ? await api.readablePartition({ name }, partition, servedBy) : undefined;
-  const { topicId } = source ?? (await api.ledPartition({ name }, partition, 'describe', servedBy));
+  const { topicId, searchArchive } = source ?? (await api.ledPartition({ name }, partition, 'describe', servedBy));
   // The tail is linearizable, because a consumer that resets to a stale one would get old records.
   const { earliest, tail, term } = await api.offsets({ id: topicId }, partition, servedBy);
   if (timeMs === TIMES.latest) return { offset: tail };
-  if (timeMs === TIMES.earliest || timeMs === TIMES.earliestLocal) return { offset: earliest };
+  if (timeMs === TIMES.earliest) return { offset: earliest };
+  if (timeMs === TIMES.earliestLocal || timeMs === TIMES.latestTiered) {
+    // A search from the tail skips nothing, and reports the ends of the archive.
+    const { localStart = earliest, archivedEnd = earliest } = (await searchArchive?.(tail, Number.MAX_VALUE)) ?? {};
+    if (timeMs === TIMES.earliestLocal) return { offset: Math.max(earliest, localStart) };
+    return archivedEnd > earliest ? { offset: archivedEnd - 1 } : undefined;
+  }
   if (source === undefined) return undefined;
   const search = new TimeSearch({ ...source, partition, earliest, tail, term, deadlineMs }, call);
   return await (timeMs === TIMES.maxTimestamp ? search.largest() : search.firstFrom(timeMs));

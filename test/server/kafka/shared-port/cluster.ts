@@ -2,6 +2,7 @@
 import net from 'node:net';
 import { expect, onTestFinished } from 'vitest';
 import type { Timers } from '../../../../src/base/env.ts';
+import type { Store } from '../../../../src/base/store.ts';
 import { type Client, connect } from '../../../../src/client/index.ts';
 import { type ConfigInput, configOf } from '../../../../src/config/config.ts';
 import { createLogger, NodeServer, nodeEnv } from '../../../../src/server/index.ts';
@@ -25,12 +26,13 @@ export class SharedCluster {
   readonly lines: string[] = [];
   client!: Client;
   readonly #config: ConfigInput;
+  readonly #store: Store | undefined;
   /** What each hung node does when it continues. */
   readonly #deferred = new Map<string, (() => void)[]>();
 
   /** The cluster has the topic `orders`, with one partition for each node. */
-  static async start(nodes: number, config: ConfigInput = {}): Promise<SharedCluster> {
-    const cluster = new SharedCluster(nodes, config);
+  static async start(nodes: number, config: ConfigInput = {}, store?: Store): Promise<SharedCluster> {
+    const cluster = new SharedCluster(nodes, config, store);
     const { ids, network, servers, lines } = cluster;
     const redial = setInterval(() => {
       for (const a of servers.keys()) for (const b of servers.keys()) if (a < b) network.connect(a, b);
@@ -49,7 +51,8 @@ export class SharedCluster {
     return cluster;
   }
 
-  private constructor(nodes: number, config: ConfigInput) {
+  private constructor(nodes: number, config: ConfigInput, store: Store | undefined) {
+    this.#store = store;
     this.ids = Array.from({ length: nodes }, (_, at) => `n${at + 1}`);
     this.#config = config;
     const time = {
@@ -91,7 +94,12 @@ export class SharedCluster {
       },
       every: (periodMs, run) => env.timers.every(periodMs, () => this.#deferred.has(id) || run()),
     };
-    const simulated = { disk: this.disks.get(id)!, peers: this.network.join(id), url: '' };
+    const simulated = {
+      disk: this.disks.get(id)!,
+      peers: this.network.join(id),
+      url: '',
+      ...(this.#store && { store: this.#store }),
+    };
     const options = { simulated, firstToken: this.#config.auth && ROOT_TOKEN };
     const server = new NodeServer({ ...config, peers: this.ids.length > 1 ? peers : {} }, { ...env, timers }, options);
     await server.start();

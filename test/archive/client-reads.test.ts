@@ -1,0 +1,64 @@
+/** Clients read an archived topic, also while its store is away. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, test, vi } from 'vitest';
+import { connect, utf8 } from '../../src/client/index.ts';
+import { formatReadToken, parseReadToken } from '../../src/protocol/index.ts';
+import { TIMES } from '../../src/server/kafka/records/list-offsets.ts';
+import { addressOf } from '../server/kafka/shared-port/cluster.ts';
+import { listOf } from '../support/copies.ts';
+import { ArchivedSite, firstValues, LATENCY_MS, VALUES, valueAt } from './support/archived-site.ts';
+
+test('reads fail with the cause while the store is away, and events tell their client to reconnect', async () => {
+  const site = await ArchivedSite.start();
+  site.mode = 'failing';
+  const detail = 'The archive cannot be read now: memory/ is away.';
+  for (const node of site.cluster.ids) {
+    const url = `http://${addressOf(node)}/v1/topics/cold`;
+    const startMs = Date.now();
+    const response = await fetch(`${url}/records?offset=0&waitMs=1000`);
+    expect([response.status, await response.json()]).toMatchObject([503, { code: 'NOT_YET', detail }]);
+    expect(Date.now() - startMs).toBeLessThan(5_100);
+    const events = await fetch(`${url}/records?offset=0`, { headers: { accept: 'text/event-stream' } });
+    expect([events.status, await events.text()]).toEqual([200, expect.stringContaining('retry: ')]);
+  }
+  // A token of an archived record is checked, or else the read fails. Its own term needs no store for that.
+  const local = await site.listOffset(site.nodes.replica, TIMES.earliestLocal);
+  const { token } = await site.cluster.client.topic('cold').append({ value: Buffer.from('new') });
+  const last = parseReadToken(token);
+  const readWith = async (term: number): Promise<number> => {
+    const query = `offset=${local}&token=${formatReadToken({ ...last, offset: local - 1, term })}`;
+    return (await fetch(`http://${addressOf(site.nodes.replica)}/v1/topics/cold/records?${query}`)).status;
+  };
+  expect([await readWith(last.term), await readWith(last.term + 1)]).toEqual([200, 503]);
+  site.mode = 'up';
+  const cold = site.cluster.client.topic('cold', utf8);
+  expect(await firstValues(cold.subscribe({ from: { timestamp: 0 } }))).toEqual(VALUES);
+  expect(await firstValues(cold.subscribe({ group: 'g', from: 'earliest' }))).toEqual(VALUES);
+  expect((await listOf(cold.subscribe({ from: { last: 30 }, to: 'tail' }))).length).toBe(30);
+});
+
+test.each(['replica', 'other'] as const)('cold readers starve no append and no hot reader: %s', async (side) => {
+  const site = await ArchivedSite.start();
+  await using client = await connect(addressOf(site.nodes[side]), { discover: false });
+  const [cold, hot] = [client.topic('cold', utf8), client.topic('hot', utf8)];
+  await hot.append({ value: valueAt(0) });
+  // The subscriptions get their first page, and then wait for the store.
+  await cold.read({ from: { offset: 0 } });
+  site.mode = 'hanging';
+  const reading = Array.from({ length: 20 }, () => firstValues(cold.subscribe({ from: 'earliest' })));
+  const url = `http://${addressOf(site.nodes[side])}/v1/topics/cold/records?offset=12`;
+  const polls = Array.from({ length: 20 }, async () => (await fetch(url)).text());
+  await sleep(500);
+  const opens = [...site.cluster.disks.values()].map((disk) => vi.spyOn(disk, 'open'));
+  const startMs = Date.now();
+  await hot.append({ value: valueAt(1) });
+  expect((await listOf(hot.subscribe({ to: 'tail' }))).length).toBe(2);
+  expect((await hot.read({ from: { offset: 0 } })).records.length).toBe(2);
+  expect(Date.now() - startMs).toBeLessThan(LATENCY_MS);
+  site.mode = 'up';
+  expect(await Promise.all(reading)).toEqual(reading.map(() => VALUES));
+  await Promise.all(polls);
+  // Downloads write no file.
+  expect(opens.flatMap(({ mock }) => mock.calls).filter(([, mode]) => mode !== 'read')).toEqual([]);
+});
