@@ -39,7 +39,7 @@ export class ArchiveFolder extends FolderStore {
   }
 
   protected override async onMissing(): Promise<void> {
-    if ((await exists(this.location)) || !(await this.#wasUsed())) return;
+    if (!(await this.#wasUsed()) || (await exists(this.location))) return;
     const remedy = 'Mount it again. Only if its objects are lost for good, create an empty folder';
     throw new StoreError('unavailable', `${this.location} is missing, although this node has used it. ${remedy}`);
   }
