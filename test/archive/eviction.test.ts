@@ -44,6 +44,22 @@ async function expectHistory(scene: WatchedCluster, from = 0): Promise<void> {
   for (const id of NODES) expect(await scene.read(id, from)).toEqual(scene.values.slice(from));
 }
 
+/** Every replica loses all entries after its last seal, and an operator accepts that. */
+async function loseActiveSegments(scene: WatchedCluster): Promise<void> {
+  const { cluster } = scene;
+  await append(cluster, 'n1', 'lost');
+  for (const id of NODES) await cluster.stop(id);
+  for (const id of NODES) {
+    const active = (await segmentsOf(cluster, id, LOG)).at(-1)!;
+    await putFile(cluster, id, active, (await fileBytes(cluster, id, active)).subarray(0, 4096));
+    expect(await acceptEnd(cluster.node(id).disk, '/data', 1)).toBe(true);
+  }
+  await cluster.startAll();
+  await cluster.ready();
+  await cluster.until(() => scene.leader !== undefined, 'a leader');
+  await cluster.time.advance(500);
+}
+
 describe('before a segment leaves a disk', () => {
   test('the leader reads its object back, and lists none that the store has altered', async () => {
     const scene = await new WatchedCluster().start();
@@ -86,23 +102,12 @@ describe('before a segment leaves a disk', () => {
 
   test('a stored snapshot lists the object, so an accepted loss of the end forgets no evicted record', async () => {
     const scene = await new WatchedCluster().start();
-    const { cluster } = scene;
     // The rows of the first segments follow all records, in the active segment.
     scene.before = away;
     await scene.fill(5);
     scene.before = () => undefined;
     await scene.evicted(12);
-    await append(cluster, 'n1', 'lost');
-    for (const id of NODES) await cluster.stop(id);
-    for (const id of NODES) {
-      const active = (await segmentsOf(cluster, id, LOG)).at(-1)!;
-      await putFile(cluster, id, active, (await fileBytes(cluster, id, active)).subarray(0, 4096));
-      expect(await acceptEnd(cluster.node(id).disk, '/data', 1)).toBe(true);
-    }
-    await cluster.startAll();
-    await cluster.ready();
-    await cluster.until(() => scene.leader !== undefined, 'a leader');
-    await cluster.time.advance(500);
+    await loseActiveSegments(scene);
     await expectHistory(scene);
   });
 });
@@ -267,6 +272,25 @@ describe('a store that is away', () => {
 });
 
 describe('a trim', () => {
+  test('that is lost leaves a gap on every replica, which prevents no election, and names its remedy', async () => {
+    const scene = await new WatchedCluster().start({ localMs: 1, isPaused: true });
+    await scene.fill(4.25);
+    await scene.run('trim', { partition: 0, before: 8 });
+    await scene.evicted(4);
+    await loseActiveSegments(scene);
+    const { archive, reads } = scene.replica(scene.leader);
+    const { localOffset } = archive;
+    expect(NODES.map((id) => scene.replica(id).archive.end)).toEqual([0, 0, 0]);
+    scene.values.length = reads.tail;
+    await scene.run('configureTopic', { archive: EVICTING });
+    await scene.fill(4);
+    await scene.cluster.time.advance(1_000);
+    expect(scene.failuresOn(scene.leader)[0]!.reason).toContain(`trim the partition before ${localOffset} to continue`);
+    await scene.run('trim', { partition: 0, before: localOffset });
+    await scene.evicted(20);
+    await expectHistory(scene, localOffset);
+  });
+
   test('that overtakes an upload leaves no row, and the next object begins at the log start', async () => {
     const scene = await new WatchedCluster().start();
     const trimmed = gate();
