@@ -1,4 +1,4 @@
-/** When each offset of a range was first seen in it. The range gains offsets at its end, and loses them at its start. */
+/** When each offset was first seen in a range, which gains offsets at its end and loses them at its start. */
 export class Sightings {
   /** The ends that the range has had, ascending. */
   readonly #ends: { end: number; readonly atMs: number }[] = [];
