@@ -1,7 +1,8 @@
 // @module-tag slow
 /** Uploads and eviction in a cluster: no record leaves a disk before the archive is known to have it. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { StoreError } from '../../src/base/store.ts';
+import { ObjectList } from '../../src/partition/archive/object-list.ts';
 import { crc32cPortable, encodeRecordBatch } from '../../src/protocol/index.ts';
 import { nameOf } from '../../storage/archive/index.ts';
 import { acceptEnd, isBad, repairDirectory, verifyFiles } from '../../storage/index.ts';
@@ -11,6 +12,8 @@ import { ModelDisk } from '../support/model-disk.ts';
 import { NODES, SEGMENT_BYTES } from './support/cluster.ts';
 import { LOG, WatchedCluster } from './support/replicas.ts';
 
+const MiB = 1024 * 1024;
+const RESERVE = '/data/reserve';
 /** Limits that upload everything and evict nothing. */
 const KEEPING = { localMs: 1e9 };
 const EVICTING = { localMs: 1, isPaused: false };
@@ -42,22 +45,6 @@ function listedNames(scene: WatchedCluster, id = scene.leader): string[] {
 
 async function expectHistory(scene: WatchedCluster, from = 0): Promise<void> {
   for (const id of NODES) expect(await scene.read(id, from)).toEqual(scene.values.slice(from));
-}
-
-/** Every replica loses all entries after its last seal, and an operator accepts that. */
-async function loseActiveSegments(scene: WatchedCluster): Promise<void> {
-  const { cluster } = scene;
-  await append(cluster, 'n1', 'lost');
-  for (const id of NODES) await cluster.stop(id);
-  for (const id of NODES) {
-    const active = (await segmentsOf(cluster, id, LOG)).at(-1)!;
-    await putFile(cluster, id, active, (await fileBytes(cluster, id, active)).subarray(0, 4096));
-    expect(await acceptEnd(cluster.node(id).disk, '/data', 1)).toBe(true);
-  }
-  await cluster.startAll();
-  await cluster.ready();
-  await cluster.until(() => scene.leader !== undefined, 'a leader');
-  await cluster.time.advance(500);
 }
 
 describe('before a segment leaves a disk', () => {
@@ -101,13 +88,28 @@ describe('before a segment leaves a disk', () => {
   });
 
   test('a stored snapshot lists the object, so an accepted loss of the end forgets no evicted record', async () => {
-    const scene = await new WatchedCluster().start();
-    // The rows of the first segments follow all records, in the active segment.
+    const scene = await new WatchedCluster().start(KEEPING);
+    const { cluster } = scene;
+    // The rows follow all records, in the active segment. No further row is added.
     scene.before = away;
     await scene.fill(5);
     scene.before = () => undefined;
+    await scene.uploaded();
+    scene.before = ({ kind }) => kind === 'create' && away();
+    await scene.run('configureTopic', { archive: EVICTING });
     await scene.evicted(12);
-    await loseActiveSegments(scene);
+    await cluster.time.advance(500);
+    await append(cluster, 'n1', 'lost');
+    for (const id of NODES) await cluster.stop(id);
+    for (const id of NODES) {
+      const active = (await segmentsOf(cluster, id, LOG)).at(-1)!;
+      await putFile(cluster, id, active, (await fileBytes(cluster, id, active)).subarray(0, 4096));
+      expect(await acceptEnd(cluster.node(id).disk, '/data', 1)).toBe(true);
+    }
+    await cluster.startAll();
+    await cluster.ready();
+    await cluster.until(() => scene.leader !== undefined, 'a leader');
+    await cluster.time.advance(500);
     await expectHistory(scene);
   });
 });
@@ -128,6 +130,38 @@ test('the log start stays through eviction, elections, restarts and the offline 
   await cluster.time.advance(1_000);
   expect(NODES.map((id) => scene.replica(id).reads.earliest)).toEqual([0, 0, 0]);
   await expectHistory(scene);
+});
+
+test('a gap before the first segment of every replica prevents no election, and the log names its remedy', async () => {
+  const scene = await new WatchedCluster().start();
+  const { cluster } = scene;
+  await scene.fill(4);
+  await scene.evicted(8);
+  await scene.run('configureTopic', { archive: { isPaused: true } });
+  await scene.fill(1);
+  for (const id of NODES) await cluster.stop(id);
+  // The replicas start from the snapshots at the start of their logs, and do not find the rows that follow.
+  for (const id of NODES) {
+    const { disk } = cluster.node(id);
+    const snapshots = (await disk.list(LOG)).filter(({ name }) => name.startsWith('snapshot-'));
+    const later = snapshots.map(({ name }) => name).sort();
+    for (const name of later.slice(1)) await disk.remove(`${LOG}/${name}`);
+  }
+  const listing = vi.spyOn(ObjectList.prototype, 'with').mockReturnThis();
+  onTestFinished(() => listing.mockRestore());
+  await cluster.startAll();
+  await cluster.ready();
+  await cluster.until(() => scene.leader !== undefined, 'a leader');
+  await scene.fill(1);
+  listing.mockRestore();
+  const { localOffset } = scene.replica(scene.leader).archive;
+  expect(NODES.map((id) => scene.replica(id).archive.end < scene.replica(id).archive.localOffset)).not.toContain(false);
+  await scene.run('configureTopic', { archive: EVICTING });
+  await cluster.time.advance(500);
+  expect(scene.failuresOn(scene.leader).at(-1)!.reason).toContain(`trim the partition before ${localOffset}`);
+  await scene.run('trim', { partition: 0, before: localOffset });
+  await scene.uploaded();
+  await expectHistory(scene, localOffset);
 });
 
 test('objects stay adjacent when a deposed leader finishes its upload late', async () => {
@@ -254,43 +288,37 @@ describe('a store that is away', () => {
     expect(NODES.flatMap((id) => scene.failuresOn(id))).toEqual([]);
   });
 
-  test('fills the disks, and eviction frees them when it is back', async () => {
-    const scene = new WatchedCluster();
+  test.each(['entries', 'snapshots'])('fills the disks, and eviction frees them without room for %s', async (what) => {
+    const space = { warnBelowBytes: MiB, warnBelowPercent: 100, rejectBelowBytes: MiB, rejectBelowPercent: 100 };
+    const scene = new WatchedCluster({ space });
     const { cluster } = scene;
-    const disks = NODES.map(() => new ModelDisk());
-    for (const [at, id] of NODES.entries()) cluster.node(id).disk = disks[at]!;
+    let isFull = false;
+    const disks = NODES.map((id) => {
+      const needsReserve = (path: string): boolean => path.includes('snapshot-') && disk.files().includes(RESERVE);
+      const disk: ModelDisk = new ModelDisk({
+        onCall: ({ kind, path }) => (isFull && kind.startsWith('write') && needsReserve(path) ? 'ENOSPC' : undefined),
+      });
+      cluster.node(id).disk = disk;
+      return disk;
+    });
     await scene.start();
     scene.before = away;
     // Too few segments for an early seal on a disk that has space.
-    await scene.fill(1.75);
+    await scene.fill(1.25);
     await cluster.time.advance(500);
-    for (const disk of disks) disk.capacityBytes = disk.usedBytes();
+    expect(scene.replica('n1').segments()).toHaveLength(3);
+    expect(disks[0]!.files()).toContain(RESERVE);
+    for (const disk of disks) disk.capacityBytes = disk.usedBytes() + (what === 'entries' ? 0 : MiB / 4);
+    isFull = true;
+    await cluster.time.advance(1_500);
+    await expect(append(cluster, 'n1', 'refused')).rejects.toMatchObject({ code: 'STORAGE_FULL' });
     scene.before = () => undefined;
-    await scene.evicted(3);
+    await scene.evicted(4);
     await expectHistory(scene);
   });
 });
 
 describe('a trim', () => {
-  test('that is lost leaves a gap on every replica, which prevents no election, and names its remedy', async () => {
-    const scene = await new WatchedCluster().start({ localMs: 1, isPaused: true });
-    await scene.fill(4.25);
-    await scene.run('trim', { partition: 0, before: 8 });
-    await scene.evicted(4);
-    await loseActiveSegments(scene);
-    const { archive, reads } = scene.replica(scene.leader);
-    const { localOffset } = archive;
-    expect(NODES.map((id) => scene.replica(id).archive.end)).toEqual([0, 0, 0]);
-    scene.values.length = reads.tail;
-    await scene.run('configureTopic', { archive: EVICTING });
-    await scene.fill(4);
-    await scene.cluster.time.advance(1_000);
-    expect(scene.failuresOn(scene.leader)[0]!.reason).toContain(`trim the partition before ${localOffset} to continue`);
-    await scene.run('trim', { partition: 0, before: localOffset });
-    await scene.evicted(20);
-    await expectHistory(scene, localOffset);
-  });
-
   test('that overtakes an upload leaves no row, and the next object begins at the log start', async () => {
     const scene = await new WatchedCluster().start();
     const trimmed = gate();
@@ -344,7 +372,7 @@ test('packed segments, segments without records, and a batch of many segments ar
   await expectHistory(scene);
 });
 
-test('a replica that lost its disk gets the list and the local segments, reads no old object, and can lead', async () => {
+test('a replica that lost its log gets the list and the local segments, reads no old object, and leads', async () => {
   const scene = await new WatchedCluster().start();
   const { cluster } = scene;
   await scene.fill(10);
