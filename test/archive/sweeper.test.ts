@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { StoreError } from '../../src/base/store.ts';
 import { Catalog, type CatalogCommand } from '../../src/machines/index.ts';
-import { Sightings } from '../../src/node/archive/sightings.ts';
+import { ObsoleteSpans } from '../../src/node/archive/obsolete-spans.ts';
 import { Sweeper, type SweptReplica } from '../../src/node/archive/sweeper.ts';
 import { type ListedObject, ObjectList } from '../../src/partition/archive/object-list.ts';
 import { nameOf, type ObjectKey, type ObjectOwner } from '../../storage/archive/index.ts';
@@ -260,8 +260,8 @@ test('a sweep of 100,000 objects pauses at least every 250 names', { tags: 'slow
   expect([Math.max(...perInstant.values()), scene.missing]).toEqual([250, 0]);
 });
 
-test('sightings need one entry for adjacent objects, and a bounded number for scattered ones', () => {
-  const [adjacent, scattered] = [new Sightings(), new Sightings()];
+test('spans need one entry for adjacent objects, and a bounded number for scattered ones', () => {
+  const [adjacent, scattered] = [new ObsoleteSpans(), new ObsoleteSpans()];
   for (let at = 100_000; at < 200_000; at++) {
     adjacent.add(String(at), 5);
     scattered.add(String(at), 5);

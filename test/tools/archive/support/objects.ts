@@ -2,7 +2,7 @@
 import type { Store } from '../../../../src/base/store.ts';
 import { encodeRecordBatch, patchBatch } from '../../../../src/protocol/index.ts';
 import { nameOf, writeObject } from '../../../../storage/archive/index.ts';
-import { crc32c, encodeEntry, type LogEntry } from '../../../../storage/index.ts';
+import { crc32c, EMPTY_CHAIN, encodeEntry, type LogEntry } from '../../../../storage/index.ts';
 
 export interface ObjectPlan {
   readonly topic?: string;
@@ -33,7 +33,7 @@ export async function putObject(
       const payload = encodeRecordBatch(records, { nowMs: 1, crc32c });
       patchBatch(payload, baseOffset, 1);
       const place = { groupId, index: baseOffset + 1, term: 1, baseOffset, appendTimeMs: startMs + baseOffset };
-      yield encodeEntry({ kind: 'batch', ...place, recordCount: 2, producer: undefined, payload }, 0);
+      yield encodeEntry({ kind: 'batch', ...place, recordCount: 2, producer: undefined, payload }, EMPTY_CHAIN);
     }
   }
   const key = { firstOffset, nextOffset, generation, id: (++written).toString(16).padStart(16, '0') };

@@ -13,7 +13,7 @@ interface Span {
 /** Further objects get their time when earlier ones are gone. */
 const SPANS_MAX = 20_000;
 
-export class Sightings {
+export class ObsoleteSpans {
   readonly #spans: Span[] = [];
   /** The span that the next name may extend. */
   #open: Span | undefined;
