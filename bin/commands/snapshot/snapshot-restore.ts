@@ -5,11 +5,13 @@ import { RESTORE_CLIENT_ID } from '../../../src/protocol/restores.ts';
 import { NODE_FILES } from '../../../src/tools/backup/files.ts';
 import { describePoint, restorePoint, USERS } from '../../../src/tools/backup/repository/restore-point.ts';
 import { restoreBackup } from '../../../src/tools/backup/restore.ts';
+import type { ArchiveOptions } from '../../../src/tools/backup/skipped-records.ts';
 import { describeSummary, TOPIC_FLAG } from '../../../src/tools/backup/summary.ts';
 import { CLIENT_FLAGS, type Command } from '../../cli/command.ts';
 import { withClient } from '../../cli/open-client.ts';
 import { renderDocument } from '../../cli/render.ts';
 import { parseCount } from '../../cli/values.ts';
+import { ARCHIVE_FLAGS, withArchive } from './archive-flags.ts';
 import { AT_FLAG, atMsOf, fileToRead, ifRepository } from './location.ts';
 import { STORE_FLAGS } from './open-store.ts';
 
@@ -32,6 +34,7 @@ export const snapshotRestore: Command = {
       kind: 'switch',
       description: `Leave out the users and issuers of a repository. With --topic, only \`${USERS}\` selects them.`,
     },
+    ...ARCHIVE_FLAGS,
     ...STORE_FLAGS,
   },
   examples: [
@@ -41,6 +44,7 @@ export const snapshotRestore: Command = {
       '$0 snapshot restore s3://backups/prod --at 2026-12-01T08:00Z -t orders --as recovered',
       'one topic, beside the live one',
     ],
+    ['$0 snapshot restore backup.logdrive --archive s3://acme/logdrive/', 'a backup with --skip-archived'],
   ],
   run: async (invocation) => {
     const { terminal, output } = invocation;
@@ -49,19 +53,26 @@ export const snapshotRestore: Command = {
     const options = { topics: invocation.list('topic'), as: invocation.text('as'), replicas, report: terminal };
     const print = (summary: object, text: string): void =>
       terminal.out.writeText(renderDocument(output, summary, () => `restored and verified from ${text}`));
-    const asRestore = (use: (client: Client) => Promise<void>): Promise<void> =>
-      withClient(invocation, use, { clientId: RESTORE_CLIENT_ID });
-    const isRepository = await ifRepository(invocation, ['at', 'without-users'], (store) => {
-      const point = { store, atMs: atMsOf(invocation), withoutUsers: invocation.isOn('without-users') };
-      return asRestore(async (client) => {
-        const summary = await restorePoint({ ...options, ...point, client });
-        print(summary, describePoint(summary));
-      });
-    });
+    const asRestore = (use: (client: Client, archive: ArchiveOptions) => Promise<void>): Promise<void> =>
+      withArchive(invocation, (archive) =>
+        withClient(invocation, (client) => use(client, archive), { clientId: RESTORE_CLIENT_ID }),
+      );
+    const isRepository = await ifRepository(
+      invocation,
+      ['at', 'without-users'],
+      (store) => {
+        const point = { store, atMs: atMsOf(invocation), withoutUsers: invocation.isOn('without-users') };
+        return asRestore(async (client, archive) => {
+          const summary = await restorePoint({ ...options, ...point, ...archive, client });
+          print(summary, describePoint(summary));
+        });
+      },
+      invocation.text('archive'),
+    );
     if (isRepository) return;
     const path = fileToRead(invocation);
-    await asRestore(async (client) => {
-      const summary = await restoreBackup({ ...options, client, files: NODE_FILES, path });
+    await asRestore(async (client, archive) => {
+      const summary = await restoreBackup({ ...options, ...archive, client, files: NODE_FILES, path });
       print(summary, describeSummary(summary));
     });
   },

@@ -17,6 +17,7 @@ export interface ArchivedBatch {
   readonly firstOffset: number;
   readonly nextOffset: number;
   readonly appendTimeMs: number;
+  readonly term: number;
 }
 
 /** No intact object has some of the requested offsets. */
@@ -73,12 +74,12 @@ export async function* batchesIn(store: Store, object: FoundObject, from: number
     from,
   )) {
     for (const entry of await entriesIn(block, stored)) {
-      const { groupId, baseOffset, recordCount, appendTimeMs } = entry.header;
+      const { groupId, baseOffset, recordCount, appendTimeMs, term } = entry.header;
       const nextOffset = baseOffset + recordCount;
       // An intact object may have been copied under the name of another.
       if (groupId !== object.groupId || baseOffset > next) throw damaged(store, name, block.position);
       if (nextOffset <= next) continue;
-      yield { batch: plainOf(entry), firstOffset: next, nextOffset, appendTimeMs };
+      yield { batch: plainOf(entry), firstOffset: next, nextOffset, appendTimeMs, term };
       next = nextOffset;
     }
   }

@@ -3,7 +3,8 @@
  * plans its tails like any other, and then continues the parent's records as a resumed backup continues its own.
  *
  * A topic is saved whole if it is new, if its kind, compaction or timeline has changed, or if its log is no longer the
- * one that the parent saved, as after a loss or when a disk was rolled back.
+ * one that the parent saved, as after a loss or when a disk was rolled back. So is a partition whose archived records
+ * the parent has skipped, unless the increment skips them too.
  */
 import { historyOf, isSameTimeline, LogError, readBatchHeader } from '../../protocol/index.ts';
 import { lineageOf } from '../../protocol/lineage.ts';
@@ -13,6 +14,7 @@ import { ignoring } from '../copy/refusal.ts';
 import {
   type BackupEnd,
   type BackupPlan,
+  firstStoredOf,
   type InheritedPartition,
   mayHaveGaps,
   type SavedTopic,
@@ -21,6 +23,7 @@ import {
 import { levelOf, type Saving, tailOf } from './plan.ts';
 import type { BackupCheck } from './reader.ts';
 import { nextOffsetOf, type PlannedRange } from './save-partition.ts';
+import { archivedRangeOf, skipsArchived } from './skip-archived.ts';
 
 export interface Parent {
   readonly file: string;
@@ -49,7 +52,10 @@ export async function inherit(saving: Saving, parent: Parent, excluded: Readonly
     const at = indexes.get(now.id);
     if (at === undefined || excluded.has(now.id) || parent.end.deleted?.includes(at) === true) return [];
     if (!isSameKind(parent.plan.topics[at]!, now, clusterId)) return [];
-    return parent.end.topics[at]!.flatMap(({ earliest, tail, bytes, records = tail - earliest }, partition) => {
+    return parent.end.topics[at]!.flatMap((saved, partition) => {
+      if (saved.archivedTo !== undefined && !skipsArchived(saving, topic)) return [];
+      const earliest = firstStoredOf(saved);
+      const { tail, bytes, records = tail - earliest } = saved;
       const lastBatch = parent.end.lastBatches?.[at]?.[partition];
       return lastBatch && earliest < tail ? [{ topic, partition, earliest, tail, bytes, records, lastBatch }] : [];
     });
@@ -93,6 +99,9 @@ async function compare(
   const tailNow = range.tail === TAIL_UNKNOWN ? (await tailOf(saving, planned.name, partition)).offset : range.tail;
   if (tailNow < tail) return 'diverged';
   if (range.earliest >= tail) return 'trimmed';
+  // The archive has all of the parent's records, so comparing them would need the store in vain.
+  if (skipsArchived(saving, topic) && (await archivedRangeOf(saving, topic, partition)).nextOffset >= tail)
+    return 'trimmed';
   const source = saving.client.topic(planned.name);
   if (before?.term !== undefined) {
     const seen = { lineage: lineageOf(planned, partition, saving.writer.plan.clusterId), term: before.term };

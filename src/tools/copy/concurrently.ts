@@ -2,13 +2,17 @@
 const TASKS_AT_ONCE = 32;
 
 /** Runs a task for each item, a few at a time. After a failure it starts no more, and throws when all have ended. */
-export async function concurrently<T>(items: Iterable<T>, task: (item: T) => Promise<void>): Promise<void> {
+export async function concurrently<T>(
+  items: Iterable<T>,
+  task: (item: T) => Promise<void>,
+  atOnce: number = TASKS_AT_ONCE,
+): Promise<void> {
   const left = [...items].reverse();
   const failures: unknown[] = [];
   const work = async (): Promise<void> => {
     while (left.length > 0 && failures.length === 0) await task(left.pop()!).catch((error) => failures.push(error));
   };
-  await Promise.all(Array.from({ length: Math.min(TASKS_AT_ONCE, left.length) }, work));
+  await Promise.all(Array.from({ length: Math.min(atOnce, left.length) }, work));
   if (failures.length > 0) throw failures[0];
 }
 

@@ -9,7 +9,9 @@ import {
   RETENTION_SETTINGS,
   type RetentionChange,
 } from '../../protocol/index.ts';
+import { SETTINGS } from '../../protocol/kafka-settings.ts';
 import { hasRestoreMark } from '../../protocol/restores.ts';
+import { limitsOf } from '../copy/archive.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring } from '../copy/refusal.ts';
@@ -17,6 +19,19 @@ import { boundsOf, settingsOf, withoutTrimDeleted } from '../copy/topic-settings
 
 /** A topic that is a copy, or was one until its promotion. */
 export type Marked = TopicInfo & { readonly mirror: MirrorMark };
+
+export interface CopySettings {
+  /** The topic in the target. */
+  info: TopicInfo;
+  /** Set while the target refuses `retention.trimDeleted`: when it is asked again, on the monotonic clock. */
+  trimRetryAtMs?: number | undefined;
+  /** The same for a change of compaction. */
+  compactionRetryAtMs?: number | undefined;
+  /** The same for the declarations of Kafka's clients. */
+  declarationsRetryAtMs?: number | undefined;
+  /** The same for the archive. */
+  archiveRetryAtMs?: number | undefined;
+}
 
 /** Whether only a mirror may write to the topic. */
 export function isCopy(topic: TopicInfo): topic is Marked {
@@ -60,10 +75,7 @@ export function retentionChangeOf(topic: TopicInfo): RetentionChange {
 }
 
 /** Whether a copy has the retention of its source, as far as its cluster accepts it. */
-export function hasSameRetention(
-  source: TopicInfo,
-  copy: { readonly info: TopicInfo; readonly trimRetryAtMs?: number | undefined },
-): boolean {
+export function hasSameRetention(source: TopicInfo, copy: CopySettings): boolean {
   const wanted = copy.trimRetryAtMs === undefined ? retentionOf(source) : withoutTrimDeleted(retentionOf(source));
   return JSON.stringify(wanted) === JSON.stringify(retentionOf(copy.info));
 }
@@ -75,20 +87,35 @@ export function compactionOf({ compaction, compactionOptions = {} }: TopicInfo):
 }
 
 /** Whether a copy has the compaction of its source, as far as its cluster accepts it. */
-export function hasSameCompaction(
-  source: TopicInfo,
-  copy: { readonly info: TopicInfo; readonly compactionRetryAtMs?: number | undefined },
-): boolean {
+export function hasSameCompaction(source: TopicInfo, copy: CopySettings): boolean {
   if (source.compaction === undefined || copy.compactionRetryAtMs !== undefined) return true;
   return JSON.stringify(compactionOf(source)) === JSON.stringify(compactionOf(copy.info));
 }
 
+/** Whether a copy has the limits of its source's archive, as far as its cluster accepts them. */
+export function hasSameArchive({ archive }: TopicInfo, copy: CopySettings): boolean {
+  if (archive === undefined || copy.archiveRetryAtMs !== undefined) return true;
+  return JSON.stringify(limitsOf(archive)) === JSON.stringify(copy.info.archive && limitsOf(copy.info.archive));
+}
+
 /** Whether a copy has the declarations of its source, as far as its cluster accepts them. */
-export function hasSameDeclarations(
-  source: TopicInfo,
-  copy: { readonly info: TopicInfo; readonly declarationsRetryAtMs?: number | undefined },
-): boolean {
-  return copy.declarationsRetryAtMs !== undefined || JSON.stringify(source.kafka) === JSON.stringify(copy.info.kafka);
+export function hasSameDeclarations(source: TopicInfo, copy: CopySettings): boolean {
+  const textOf = ({ kafka }: TopicInfo): string => {
+    // The catalog drops the declarations that contradict the archive of the copy, which may be paused by itself.
+    const counts = (name: string): boolean =>
+      copy.info.archive === undefined || SETTINGS.get(name)?.effect !== 'archive';
+    return JSON.stringify([
+      Object.entries(kafka?.settings ?? {}).filter(([name]) => counts(name)),
+      kafka?.replicationFactor,
+    ]);
+  };
+  return copy.declarationsRetryAtMs !== undefined || textOf(source) === textOf(copy.info);
+}
+
+export function hasSameSettings(source: TopicInfo, copy: CopySettings): boolean {
+  return [hasSameRetention, hasSameCompaction, hasSameArchive, hasSameDeclarations].every((isSame) =>
+    isSame(source, copy),
+  );
 }
 
 export async function clusterIdOf({ admin }: Client, side: 'source' | 'target'): Promise<string> {

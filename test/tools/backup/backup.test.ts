@@ -151,10 +151,10 @@ describe('a damaged backup', () => {
   test('of a newer version is rejected with that version', async () => {
     const path = await written(WHOLE);
     const bytes = readFileSync(path);
-    bytes.writeUInt32LE(8, 8);
+    bytes.writeUInt32LE(9, 8);
     bytes.writeUInt32LE(crc32c(bytes.subarray(0, 12)), 12);
     writeFileSync(path, bytes);
-    expect(await errorOf(path)).toBe(':0: backup format version 8 is not supported; the latest supported version is 7');
+    expect(await errorOf(path)).toBe(':0: backup format version 9 is not supported; the latest supported version is 8');
   });
 
   test('with missing or reordered blocks is rejected', async () => {

@@ -1,0 +1,50 @@
+/**
+ * `snapshot save --skip-archived`: a partition is saved from the end of its list of objects on.
+ *
+ * Invariant: the offsets [earliest, archivedTo) of a saved partition were in listed objects when the partition was
+ * saved, and the backup has all later ones. A listed object was read back and holds only committed records, so even a
+ * lagging replica's list is safe to rely on. The list is read anew for each attempt, so a resumed backup or an
+ * increment skips what was archived in the meantime, and its earlier blocks before that point no longer count.
+ */
+import { LogError } from '../../protocol/index.ts';
+import { mayHaveGaps } from './format.ts';
+import type { Saving } from './plan.ts';
+import type { PlannedRange, SavedPart } from './save-partition.ts';
+
+/** Whether the backup leaves out the archived records of the topic with this index in its plan. */
+export function skipsArchived({ writer: { plan } }: Saving, topic: number): boolean {
+  const planned = plan.topics[topic]!;
+  return plan.skipsArchived === true && planned.archive !== undefined && !mayHaveGaps(planned);
+}
+
+/** The log start and the end of the list. @throws LogError NO_LEADER, TOPIC_NOT_FOUND */
+export async function archivedRangeOf(
+  { lookups, writer }: Saving,
+  topic: number,
+  partition: number,
+): Promise<{ readonly earliest: number; readonly nextOffset: number }> {
+  const { name, id } = writer.plan.topics[topic]!;
+  const info = await lookups.run('describeTopic', { topic: name });
+  if (info.id !== id) throw new LogError('TOPIC_NOT_FOUND', `Topic "${name}" was deleted and created again.`);
+  const { earliest, archived } = info.partitions[partition]!;
+  if (archived !== undefined) return { earliest, nextOffset: archived.nextOffset };
+  throw new LogError('NO_LEADER', `No replica of partition ${partition} of topic "${name}" says what is archived.`);
+}
+
+/** @param save Saves the partition without its records below an offset. */
+export async function saveUnarchived(
+  saving: Saving,
+  topic: number,
+  partition: number,
+  range: PlannedRange,
+  save: (from: number) => Promise<SavedPart>,
+): Promise<SavedPart> {
+  const archived = await archivedRangeOf(saving, topic, partition);
+  const { firstOffset = 0, gapEnd = 0 } = saving.writer.check.progressOf(topic, partition) ?? {};
+  const earliest = Math.max(range.earliest, archived.earliest);
+  const archivedTo = Math.max(Math.min(archived.nextOffset, range.tail), firstOffset, gapEnd);
+  const found = await save(archivedTo);
+  // A trim that has passed the end of the list leaves nothing in the archive.
+  if (earliest >= archivedTo || found.saved.earliest > archivedTo) return found;
+  return { ...found, saved: { ...found.saved, earliest, archivedTo } };
+}

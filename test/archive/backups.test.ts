@@ -1,0 +1,210 @@
+/** Backups of archived topics, and their restores. */
+// @module-tag slow
+import { mkdirSync, readFileSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
+import { sleep } from '../../src/base/sleep.ts';
+import { type ArchiveSettings, type Client, LogError, nodePlatform, utf8 } from '../../src/client/index.ts';
+import { FolderStore } from '../../src/stores/folder-store.ts';
+import { testBroker } from '../../src/testing/index.ts';
+import type { BackupSummary } from '../../src/tools/backup/summary.ts';
+import { parseName } from '../../storage/archive/index.ts';
+import { logdrive, logdriveOk } from '../support/command.ts';
+import { eventually } from '../support/eventually.ts';
+import { AS_RESTORE, listOf, Scene } from '../tools/backup/support/scene.ts';
+import { Site } from '../tools/backup/support/site.ts';
+import { intercepted } from '../tools/mirror/support.ts';
+import { SEGMENT_BYTES } from './support/cluster.ts';
+import { Archives, fill, idOf, recordsIn, untilEvicted } from './support/copies.ts';
+
+const SKIP = { skipsArchived: true };
+
+async function create(client: Client, segments: number, partitions = 1, archive: ArchiveSettings = { localMs: 1 }) {
+  await client.admin.createTopic({ name: 't', partitions, archive });
+  await fill(client, segments);
+}
+
+const from = (archives: Archives) => ({ openArchive: async (clusterId: string) => archives.open(clusterId) });
+const firstIn = ({ topics }: BackupSummary) => topics.find(({ name }) => name === 't')!.partitions[0]!;
+const versionOf = (scene: Scene, name = 'backup') => readFileSync(scene.pathOf(name)).readUInt32LE(8);
+const topicsIn = async ({ admin }: Client) => (await listOf(admin.listTopics())).map(({ name }) => name);
+
+describe('a plain backup', () => {
+  test('waits out an outage of the store, and has the whole history and the limits in a released format', async () => {
+    const archives = new Archives();
+    await using scene = await Scene.start();
+    await create(scene.source, 8);
+    await untilEvicted(scene.source, 24);
+    await scene.source.admin.setArchive('t', { isPaused: true });
+    archives.away.add(await idOf(scene.source));
+    const saving = scene.save('backup', { client: scene.eu.client({ requestTimeoutMs: 6_000 }) });
+    await sleep(nodePlatform.timers, 30_000);
+    archives.away.clear();
+    expect(firstIn(await saving)).not.toHaveProperty('archivedTo');
+    expect(scene.lines.filter((line) => line.includes('t/0 is read again'))).toHaveLength(1);
+    expect(versionOf(scene)).toBe(1);
+    await scene.restore();
+    expect(await recordsIn(scene.target)).toEqual(await recordsIn(scene.source));
+    expect((await scene.target.admin.describeTopic('t')).archive).toEqual({ localMs: 1 });
+  });
+
+  test('waits only once for a store that stays away', async () => {
+    new Archives();
+    await using scene = await Scene.start();
+    await create(scene.source, 1, 3);
+    let reads = 0;
+    const client = intercepted(scene.source, (name, _, call) =>
+      name === 'readBatches' && ++reads > 0 ? Promise.reject(new LogError('NOT_YET')) : call(),
+    );
+    await expect(scene.save('backup', { client })).rejects.toMatchObject({ code: 'NOT_YET' });
+    expect(reads).toBe(2 * (15 + 2));
+  });
+});
+
+describe('a backup that skips the archived records', () => {
+  test('is refused without the archive, before anything changes, unless other topics are selected', async () => {
+    new Archives();
+    await using scene = await Scene.start();
+    await create(scene.source, 3);
+    await scene.source.admin.createTopic({ name: 'plain' });
+    await scene.save('backup', SKIP);
+    await expect(scene.restore()).rejects.toThrow(
+      `Add --archive URL, with the archive.url of cluster ${await idOf(scene.source)}`,
+    );
+    expect(await topicsIn(scene.target)).toEqual([]);
+    await scene.restore('backup', { topics: ['plain'] });
+    expect(await topicsIn(scene.target)).toEqual(['plain']);
+  });
+
+  test.each([0, 2])('fails if object %i is missing, unless the partition may begin after it', async (at) => {
+    const archives = new Archives();
+    await using scene = await Scene.start();
+    await create(scene.source, 6);
+    const [records, id] = [(await recordsIn(scene.source))[0]!, await idOf(scene.source)];
+    await scene.save('backup', SKIP);
+    await scene.eu.stop();
+    const name = archives.namesOf(id)[at]!;
+    const { firstOffset, nextOffset } = parseName(name)!;
+    archives.folderOf(id).objects.delete(name);
+    await expect(scene.restore('backup', from(archives))).rejects.toThrow(
+      `t/0: offsets [${firstOffset}, ${nextOffset})`,
+    );
+    expect(await topicsIn(scene.target)).toEqual([]);
+    const restored = await scene.restore('backup', { ...from(archives), acceptsMissing: true });
+    expect(scene.lines).toContain(`t/0: offsets [0, ${nextOffset}) are not restored`);
+    expect(firstIn(restored).earliest).toBe(nextOffset);
+    expect(await recordsIn(scene.target)).toEqual([records.slice(nextOffset)]);
+  });
+
+  test.each(['repaired', 'given up'])('stops at an altered object, and continues once that is %s', async (how) => {
+    const archives = new Archives();
+    await using scene = await Scene.start();
+    await create(scene.source, 12);
+    const [records, id] = [(await recordsIn(scene.source))[0]!, await idOf(scene.source)];
+    await scene.save('backup', SKIP);
+    await scene.eu.stop();
+    const name = archives.namesOf(id)[9]!;
+    const { objects } = archives.folderOf(id);
+    objects.get(name)![10]! ^= 1;
+    await expect(scene.restore('backup', from(archives))).rejects.toThrow(`at offset ${parseName(name)!.firstOffset}`);
+    await eventually(async () => (await scene.target.topic('t').tail()).offset > 0, { what: 'the first records' });
+    if (how === 'repaired') objects.get(name)![10]! ^= 1;
+    else objects.delete(name);
+    await scene.restore('backup', { ...from(archives), acceptsMissing: true });
+    expect(scene.lines).toContain('t: resuming an interrupted restore');
+    expect(await recordsIn(scene.target)).toEqual([
+      records.slice(how === 'repaired' ? 0 : parseName(name)!.nextOffset),
+    ]);
+  });
+
+  test('refuses records that were appended in a later term than the backup has seen', async () => {
+    const archives = new Archives();
+    await using scene = await Scene.start();
+    await create(scene.source, 3);
+    const client = intercepted(scene.source, async (name, _, call) =>
+      name === 'tail' || name === 'readBatches' ? { ...((await call()) as object), term: 0 } : call(),
+    );
+    await scene.save('backup', { client, ...SKIP });
+    await expect(scene.restore('backup', from(archives))).rejects.toMatchObject({ code: 'STALE_TOKEN' });
+  });
+
+  test.each(['archive.url is not set', 'needs feature level 15'])('is restored to disk if %s', async (why) => {
+    const archives = new Archives();
+    await using scene = await Scene.start();
+    await create(scene.source, 3);
+    await scene.save('backup', SKIP);
+    if (why.includes('url')) archives.hasStore = false;
+    else archives.level = 14;
+    await using other = await testBroker();
+    const client = other.client(AS_RESTORE);
+    const { featureLevel } = await client.admin.cluster();
+    await scene.restore('backup', { ...from(archives), client });
+    expect(scene.lines.find((line) => line.startsWith('t: the copy is not archived'))).toContain(why);
+    expect(await recordsIn(client)).toEqual(await recordsIn(scene.source));
+    expect((await client.admin.cluster()).featureLevel).toBe(featureLevel);
+  });
+});
+
+test('a chain continues with and without skipping, and each recovery point is restored', async () => {
+  const archives = new Archives();
+  await using site = await Site.start();
+  const { source, target } = site.scene;
+  await create(source, 0);
+  const points = [];
+  for (const [segments, skipsArchived] of [
+    [3, true],
+    [0.25, true],
+    [4, true],
+    [0, true],
+    [0.25, false],
+    [0.25, true],
+  ] as const) {
+    await fill(source, segments);
+    points.push({
+      skipsArchived,
+      point: await site.save(undefined, { skipsArchived }),
+      records: await recordsIn(source),
+    });
+  }
+  expect(await site.verified()).toEqual(['full', ...Array(5).fill('increment')]);
+  const manifests = site.names.filter((name) => name.endsWith('.json'));
+  const versions = manifests.map((name) => JSON.parse(`${site.memory.objects.get(name)}`).version);
+  expect(versions).toEqual([3, 3, 3, 3, 2, 3]);
+  for (const { skipsArchived, point, records } of points) {
+    expect([point.bytes < 2 * SEGMENT_BYTES, 'archivedTo' in firstIn(point)]).toEqual([skipsArchived, skipsArchived]);
+    expect(point.topics.map(({ missedRecords, lostRecords }) => missedRecords ?? lostRecords)).toEqual([0, 0]);
+    await site.restore({ atMs: point.endedAtMs, topics: ['t'], ...(skipsArchived && from(archives)) });
+    expect(await recordsIn(target)).toEqual(records);
+    await target.admin.deleteTopic('t');
+  }
+  expect(points[3]!.point.bytes).toBeLessThan(SEGMENT_BYTES / 8);
+});
+
+test('the commands save, inspect and restore with a folder as the archive', async () => {
+  await using scene = await Scene.start();
+  const url = scene.pathOf('archive');
+  mkdirSync(url);
+  new Archives((clusterId) => new FolderStore(`${url}/${clusterId}`));
+  await using eu = await testBroker({ listen: true });
+  await using us = await testBroker({ listen: true });
+  await create(eu.client(), 3);
+  const [records, id] = [await recordsIn(eu.client()), await idOf(eu.client())];
+  const [file, repository] = [scene.pathOf('file'), scene.pathOf('repository/')];
+  const depends = `This backup depends on the archive. Restore it with --archive ARCHIVE_URL/${id}/`;
+  const save = (to: string) => logdriveOk(['snapshot', 'save', to, '--skip-archived', '-s', eu.url!]);
+  for (const to of [file, repository]) expect(`${(await save(to)).stdout}`).toContain(depends);
+  expect((await save('-')).stdout.readUInt32LE(8)).toBe(8);
+  expect(`${(await logdriveOk(['snapshot', 'inspect', file])).stdout}`).toContain(depends);
+  await eu.stop();
+  const restore = (...words: string[]) => logdrive(['snapshot', 'restore', ...words, '-s', us.url!]);
+  expect(await restore(file)).toMatchObject({ code: 2, stderr: expect.stringContaining('Add --archive URL') });
+  expect((await restore(file, '--archive', `${url}/other`)).stderr).toContain(`other/${id}/ lacks records`);
+  for (const [backup, archive] of [
+    [file, `${url}/${id}/`],
+    [repository, url],
+  ] as const) {
+    const { code, stdout } = await restore(backup, '--archive', archive);
+    expect([code, `${stdout}`.includes('archive.')]).toEqual([0, false]);
+    expect(await recordsIn(us.client())).toEqual(records);
+    await us.client().admin.deleteTopic('t');
+  }
+});

@@ -1,0 +1,108 @@
+/** Mirrors of archived topics. */
+// @module-tag slow
+import { expect, test } from 'vitest';
+import { sleep } from '../../src/base/sleep.ts';
+import { type Client, nodePlatform } from '../../src/client/index.ts';
+import { DAY_MS } from '../tools/backup/support/scene.ts';
+import { intercepted, Mirror, Region, until } from '../tools/mirror/support.ts';
+import { SEGMENT_BYTES } from './support/cluster.ts';
+import { Archives, fill, idOf, limitDisks, recordsIn, untilEvicted } from './support/copies.ts';
+
+const archiveIn = async ({ admin }: Region) => (await admin.describeTopic('t')).archive;
+
+test('a copy is archived before its first record, waits for a full disk, and does not wait for localMs', async () => {
+  const archives = new Archives();
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 't', archive: { localMs: DAY_MS, localBytes: 8 * SEGMENT_BYTES } });
+  await fill(eu.client, 60);
+  await untilEvicted(eu.client, 50 * 8);
+  await eu.admin.setArchive('t', { localBytes: null });
+  limitDisks(25 * SEGMENT_BYTES);
+  archives.away.add(await idOf(us.client));
+  const seen: unknown[] = [];
+  // The disk is measured only once a second, so the mirror reads slowly.
+  const source = (client: Client) =>
+    intercepted(client, async (method, [topic, options], call) => {
+      if (method !== 'readBatches' || archives.away.size === 0) return call();
+      await sleep(nodePlatform.timers, 100);
+      if ((await us.client.topic('t').tail()).offset === 0) seen.push(await archiveIn(us));
+      return client.topic(topic as string).readBatches({ ...(options as object), maxBytes: SEGMENT_BYTES });
+    });
+  await using mirror = new Mirror(eu, us, { source, pollMs: 100, requestTimeoutMs: 6_000 });
+  const isFull = async () => (await us.admin.overview()).nodes[0]!.diskFreeBytes! < 4 * SEGMENT_BYTES;
+  await until('a full disk', isFull);
+  await sleep(nodePlatform.timers, 10_000);
+  expect((await us.client.topic('t').tail()).offset).toBeLessThan(50 * 8);
+  archives.away.clear();
+  await mirror.round('t');
+  expect(seen[0]).toEqual({ localMs: DAY_MS });
+  expect(await recordsIn(us.client)).toEqual(await recordsIn(eu.client));
+  await untilEvicted(us.client, 50 * 8);
+});
+
+test('a mirror follows the limits, but not a pause, and a promoted copy keeps its new records for localMs', async () => {
+  new Archives();
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 't' });
+  {
+    await using mirror = new Mirror(eu, us, { pollMs: 100 });
+    await mirror.round('t');
+    for (const [change, expected] of [
+      [{ localBytes: 1_000 }, { localBytes: 1_000 }],
+      [{ localBytes: null, localMs: DAY_MS, isPaused: true }, { localMs: DAY_MS }],
+    ] as const) {
+      const kafka = { settings: { 'remote.log.copy.disable': `${'isPaused' in change}` } };
+      await eu.admin.run('configureTopic', { topic: 't', archive: change, kafka });
+      await mirror.round('t');
+      expect(await archiveIn(us)).toEqual(expected);
+    }
+  }
+  await us.promote();
+  await fill(us.client, 8);
+  await us.broker.advance(30_000);
+  expect((await us.admin.describeTopic('t')).partitions[0]!.archived!.firstLocalOffset).toBe(0);
+});
+
+test('a copy is not archived while a promotion would create its queues', async () => {
+  new Archives();
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 't' });
+  await eu.admin.ensureQueue({ topic: 't', name: 'q' });
+  await using mirror = new Mirror(eu, us, { pollMs: 100 });
+  await mirror.round('t');
+  await sleep(nodePlatform.timers, 2_000);
+  await eu.admin.deleteQueue('t', 'q');
+  await eu.admin.setArchive('t', { localMs: 1 });
+  await eu.append('t', 'a');
+  await until('the record', async () => (await us.values('t')).length === 1);
+  expect(await archiveIn(us)).toBeUndefined();
+  expect(await until('the archive', () => archiveIn(us))).toEqual({ localMs: 1 });
+});
+
+test.each(['archive.url is not set', 'needs feature level 15'])(
+  'a mirror warns once, and copies, if %s',
+  async (why) => {
+    const archives = new Archives();
+    await using eu = await Region.start();
+    if (why.includes('url')) archives.hasStore = false;
+    else archives.level = 14;
+    await using us = await Region.start();
+    const { featureLevel } = await us.admin.cluster();
+    await eu.admin.createTopic({ name: 't', archive: { localMs: 1 } });
+    await fill(eu.client, 3);
+    let skippedMs = 0;
+    const clock = { ...nodePlatform.clock, monotonicMs: () => nodePlatform.clock.monotonicMs() + skippedMs };
+    await using mirror = new Mirror(eu, us, { env: { ...nodePlatform, clock }, pollMs: 100 });
+    await mirror.round('t');
+    skippedMs = 60_000;
+    await mirror.round('t');
+    expect(mirror.log.split('\n').filter((line) => line.includes('is not archived'))).toEqual([
+      expect.stringContaining(why),
+    ]);
+    expect(await recordsIn(us.client)).toEqual(await recordsIn(eu.client));
+    expect((await us.admin.cluster()).featureLevel).toBe(featureLevel);
+  },
+);
