@@ -11,7 +11,7 @@ import { eventually } from '../support/eventually.ts';
 const BILLION = 1_000_000_000;
 
 /** The archived topic `t`, with one replica. */
-async function started(nodes: number, spec: Partial<TopicSpec> = {}) {
+async function started(nodes: 1 | 3, spec: Partial<TopicSpec> = {}) {
   const broker = await testBroker({ nodes });
   onTestFinished(() => broker.stop());
   const client = broker.client();
