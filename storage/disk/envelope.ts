@@ -15,7 +15,7 @@ import { crc32c } from './checksum.ts';
 import { StorageError } from './errors.ts';
 
 export const ENVELOPE_BYTES = 20;
-const SUM_AT = 16;
+export const SUM_AT = 16;
 
 export interface EnvelopeKind {
   /** Exactly eight ASCII characters. */

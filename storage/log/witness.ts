@@ -11,10 +11,18 @@
  * A log gets its slot after its standing is durable, so the slot also reveals the loss of both. A crash can leave the
  * slot of a removed log, so it is cleared before a replica returns to the node.
  */
+import { crc32cOfRange } from '../disk/checksum.ts';
 import { type Disk, joinPath } from '../disk/disk.ts';
-import { decodeEnvelope, type EnvelopeKind, encodeEnvelope } from '../disk/envelope.ts';
+import {
+  decodeEnvelope,
+  ENVELOPE_BYTES,
+  type EnvelopeKind,
+  encodeEnvelope,
+  envelopeSum,
+  SUM_AT,
+} from '../disk/envelope.ts';
 import { isUnreadable } from '../disk/errors.ts';
-import { FieldReader, FieldWriter } from '../disk/fields.ts';
+import { FieldReader, putU64 } from '../disk/fields.ts';
 import { Semaphore } from '../disk/semaphore.ts';
 import { readWhole, replaceFile } from '../disk/small-file.ts';
 import type { GroupId, LogIndex } from '../types.ts';
@@ -25,6 +33,10 @@ const KIND: EnvelopeKind = { magic: 'LDWITNS ', version: 1, bodyBytesMax: 20 };
 const SLOT_BYTES = 64;
 /** Free slots have a checksum too, so that zeros count as damage. */
 const FREE_SLOT = encodeEnvelope(KIND, new Uint8Array(0));
+/** A thousand slots may change twice a second, so all are encoded in this buffer, whose start never changes. */
+const SCRATCH = encodeEnvelope(KIND, new Uint8Array(KIND.bodyBytesMax));
+const SCRATCH_VIEW = new DataView(SCRATCH.buffer);
+const START_SUM = envelopeSum(SCRATCH);
 /** Replaces a lost slot until its log is opened. Every log ends before it. */
 const UNKNOWN_END: LogEnd = { segmentId: Number.MAX_SAFE_INTEGER, index: 0 };
 /** No log ends before this. */
@@ -48,7 +60,7 @@ export function provenLoss(end: LogEnd, witnessed: LogEnd | undefined): Loss | u
 
 interface Witnessed {
   readonly slot: number;
-  readonly end: LogEnd;
+  end: LogEnd;
   readonly encoded: Uint8Array;
 }
 
@@ -57,6 +69,15 @@ interface Slots {
   readonly count: number;
   /** A slot is invalid, or repeats another one, as after a misdirected write. */
   readonly isDamaged: boolean;
+}
+
+/** The result is valid until the next call. */
+function encodeSlot(groupId: GroupId, { segmentId, index }: LogEnd): Uint8Array {
+  SCRATCH_VIEW.setUint32(ENVELOPE_BYTES, groupId, true);
+  putU64(SCRATCH_VIEW, ENVELOPE_BYTES + 4, segmentId);
+  putU64(SCRATCH_VIEW, ENVELOPE_BYTES + 12, index);
+  SCRATCH_VIEW.setUint32(SUM_AT, crc32cOfRange(SCRATCH, ENVELOPE_BYTES, SCRATCH.length, START_SUM), true);
+  return SCRATCH;
 }
 
 export function decodeWitness(bytes: Uint8Array, file: string): Slots {
@@ -126,12 +147,17 @@ export class Witness {
     return (this.endOf(groupId) ?? UNKNOWN_END).segmentId !== UNKNOWN_END.segmentId;
   }
 
-  note(groupId: GroupId, { segmentId, index }: LogEnd): void {
+  note(groupId: GroupId, end: LogEnd): void {
     const known = this.#logs.get(groupId);
-    if (known?.end.segmentId === segmentId && known.end.index === index) return;
-    const slot = known?.slot ?? this.#freeSlots.pop() ?? this.#logs.size;
-    const encoded = encodeEnvelope(KIND, new FieldWriter().u32(groupId).u64(segmentId).u64(index).finish());
-    this.#logs.set(groupId, { slot, end: { segmentId, index }, encoded });
+    if (known?.end.segmentId === end.segmentId && known.end.index === end.index) return;
+    const encoded = encodeSlot(groupId, end);
+    if (known === undefined) {
+      this.#logs.set(groupId, { slot: this.#freeSlots.pop() ?? this.#logs.size, end, encoded: encoded.slice() });
+    } else {
+      // A write in progress has its own copy.
+      known.encoded.set(encoded);
+      known.end = end;
+    }
     this.#isChanged = true;
   }
 

@@ -28,8 +28,8 @@ describe('a watchlist', () => {
 
   test('gets a partition with traffic once in five seconds, and misses no traffic', () => {
     const { watchlists, clock } = bench();
-    const list = watchlists.create();
-    list.keep(() => false);
+    const [list, unconcerned] = [watchlists.create(), watchlists.create({ ignoresTraffic: true })];
+    for (const each of [list, unconcerned]) each.keep(() => false);
     const visitedAtMs: number[] = [];
     for (; clock.nowMs < 20_000; clock.nowMs += 100) {
       if (clock.nowMs <= 6_000) watchlists.hadTraffic(2);
@@ -37,7 +37,7 @@ describe('a watchlist', () => {
       if (clock.nowMs === 9_000) expect(watchlists.hasTraffic).toBe(true);
     }
     expect(visitedAtMs).toEqual([0, 5_000, 10_000]);
-    expect(watchlists.hasTraffic).toBe(false);
+    expect([watchlists.hasTraffic, ids(unconcerned.round())]).toEqual([false, []]);
   });
 
   test('misses no change that another list has seen first', () => {
