@@ -39,6 +39,13 @@ const plain = fc.oneof(
     lastIndex: u53,
     isRejoining: fc.constant(true),
   }),
+  message('append-reply', {
+    accepted: fc.boolean(),
+    index: u53,
+    hint: id,
+    lastIndex: u53,
+    isUnread: fc.constant(true),
+  }),
   message('snapshot-reply', { index: u53 }),
   message('snapshot-reply', { index: u53, isRejoining: fc.constant(true) }),
   message('timeout-now', {}),
@@ -234,4 +241,24 @@ describe('memory', () => {
     const own = new Uint8Array(APPEND);
     expect(decode(own).entries[0]!.payload.buffer).toBe(own.buffer);
   });
+});
+
+test('an unread ack differs only in its last byte, in which nodes of 0.9.0 take only the value 1 for a mark', () => {
+  const fields = { from: 'n2', to: 'n1', term: 1, accepted: true, index: 1, lastIndex: 1 };
+  const ack = { kind: 'append-reply', ...fields, hint: { term: 1, index: 1 } } as const;
+  const bytesOf = (each: Message): number[] => [...Buffer.concat(encodePeerMessage(each))];
+  expect(bytesOf({ ...ack, isUnread: true })).toEqual([...bytesOf(ack).slice(0, -1), 2]);
+});
+
+test.each([
+  { what: 'batches that are not cached', list: THREE.slice(1, 2), isCached: false, isView: true },
+  { what: 'cached batches', list: THREE.slice(1, 2), isCached: true, isView: false },
+  { what: 'batches beside a command', list: THREE.slice(1), isCached: false, isView: false },
+])('$what are views of a large frame: $isView', ({ list, isCached, isView }) => {
+  const append = { ...appendOf(list), previous: { term: 7, index: 1 } };
+  const bytes = Buffer.concat(encodePeerMessage(append, { entries: list, previousChain: THREE[0]!.header.chain }));
+  const frame = new Uint8Array(100_000);
+  frame.set(bytes);
+  const decoded = decodePeerMessage(frame.subarray(0, bytes.length), 'n2', 'n1', isCached).entries;
+  expect(decoded.map(({ payload }) => payload.buffer === frame.buffer)).toEqual(list.map(() => isView));
 });
