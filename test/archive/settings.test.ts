@@ -131,6 +131,19 @@ test.for(['queue', 'options', 'streams', 'compaction'] as const)(
   },
 );
 
+test('the Durable Streams protocol and the archive exclude each other', async () => {
+  giveStores();
+  const { httpUrl, admin } = await startNode();
+  const send = (method: string) => fetch(`${httpUrl}/v1/stream/a`, { method });
+  expect((await send('PUT')).status).toBe(201);
+  await expect(admin.setArchive('streams', archive)).rejects.toMatchObject(refusal('the Durable Streams protocol'));
+  await admin.deleteTopic('streams');
+  await admin.createTopic({ name: 'streams', archive });
+  for (const method of ['PUT', 'GET', 'DELETE']) {
+    expect(await (await send(method)).text(), method).toContain('is archived, so it cannot serve Durable Streams');
+  }
+});
+
 test('a refused or validated request keeps the feature level, and an accepted one raises it', async () => {
   giveStores({ initialLevel: 14 });
   const { admin, archiveOf } = await startNode();

@@ -139,7 +139,7 @@ export class DurableStream {
 
   /** Like find(), but also returns a stream that isOver(). Undefined if there is none. */
   async lookUp(): Promise<StreamState | undefined> {
-    const ends = await this.world.broker.streamEnds(this.world.topic, this.name);
+    const ends = await this.#ends();
     if (ends === undefined) return undefined;
     const { first, began } = ends;
     if (first?.[MARKER_HEADER] !== 'create') {
@@ -149,6 +149,14 @@ export class DurableStream {
     const inherited = first[SEGMENTS] === undefined ? [] : segmentsIn(first[SEGMENTS]);
     const segments = [...inherited, { stream: this.name, began, end: Number.POSITIVE_INFINITY }];
     return { ...ends, first, settings: settingsOf(first), segments, salt: await this.salt() };
+  }
+
+  /** Each append reads the first and the last record of its stream, and no append may wait for the archive. */
+  async #ends(): Promise<StreamEnds | undefined> {
+    const { broker, topic } = this.world;
+    if ((await broker.findTopic(topic)).isArchived !== true) return await broker.streamEnds(topic, this.name);
+    const what = `Topic "${topic}" is archived, so it cannot serve Durable Streams.`;
+    throw new LogError('INVALID', `${what} Set http.streamsTopic to another topic.`, { details: { topic } });
   }
 
   async salt(): Promise<number> {
@@ -231,7 +239,7 @@ export class DurableStream {
 
   async delete(conditions: Preconditions | undefined): Promise<void> {
     const { topic, broker } = this.world;
-    const ends = await broker.streamEnds(topic, this.name);
+    const ends = await this.#ends();
     if (ends !== undefined && ends.first?.[MARKER_HEADER] !== 'create') {
       // Without its beginning the stream cannot be read, so it has no entity tag.
       conditions?.expect(() => false);
