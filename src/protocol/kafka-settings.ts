@@ -103,8 +103,9 @@ export function isTrue(text = ''): boolean {
 }
 
 /**
- * Converts the settings of tiered storage. A local retention of -1 is no limit, and -2 stands for the topic's retention,
- * which needs no local limit either. The catalog applies entries with this function, so its results must stay the same.
+ * Converts the settings of tiered storage. A local retention of -1 is no limit, and -2 stands for the topic's
+ * retention, which needs no local limit either. The catalog applies entries with this function, so its results must
+ * stay the same.
  */
 export function archiveIn(textOf: (name: string) => string | undefined): Required<ArchiveSettings> {
   const limitOf = (name: string): number | undefined => {

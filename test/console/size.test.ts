@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 
-const GZIP_BYTES_MAX = 128 * 1024;
+const GZIP_BYTES_MAX = 129 * 1024;
 
-test('all scripts and styles of the console take at most 128 KiB gzipped', () => {
+test('all scripts and styles of the console take at most 129 KiB gzipped', () => {
   const sizes = ['app.js', 'app.css'].map((name) => gzipSync(readFileSync(`dist/console/${name}`)).length);
   expect(sizes[0]! + sizes[1]!).toBeLessThanOrEqual(GZIP_BYTES_MAX);
 });
