@@ -273,6 +273,42 @@ groups:
           description: A client has an invalid or expired token, or is guessing tokens. `.audit` lists the addresses.
           runbook: docs/security.md#audit
 
+      - alert: LogdriveArchiveObjectsMissing
+        expr: logdrive_archive_missing_objects > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The store lacks objects of the archive, so their records may be unreadable.
+          description: Check the node's `archive.url` and the bucket's lifecycle rules, and restore the objects.
+          runbook: docs/operations.md#missing-objects
+
+      - alert: LogdriveArchiveContested
+        expr: max by (job) (logdrive_archive_contested) == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A copy of this cluster has used the archive, so no object is deleted.
+          description: Stop the copy for good, and then run `logdrive archive release`.
+          runbook: docs/operations.md#a-contested-archive
+
+      - alert: LogdriveArchiveFails
+        expr: increase(logdrive_archive_failures_total[5m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A node keeps failing to upload, verify or sweep objects of the archive.
+          description: Its log has the store's error. Run `logdrive doctor` with the node's configuration.
+          runbook: docs/operations.md#failing-uploads
+
+      - alert: LogdriveArchiveBehind
+        expr: logdrive_archive_waiting_seconds > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A segment has waited over 15 minutes for its upload or eviction, so the disk keeps filling.
+          description: Check that the node reaches the store, and that uploads keep up with appends.
+          runbook: docs/operations.md#waiting-segments
+
       # Give the mirrors of each source a job of their own. It counts as one if a mirror has answered within a week, or
       # if its name contains `logdrive-mirror`.
       - alert: LogdriveMirrorBehind

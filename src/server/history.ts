@@ -43,6 +43,9 @@ const FACTS = [
   'logdrive_disk_total_bytes',
   'logdrive_certificate_expiry_time_seconds',
   'logdrive_raft_peer_rtt_seconds',
+  'logdrive_archive_missing_objects',
+  'logdrive_archive_contested',
+  'logdrive_archive_waiting_seconds',
 ] as const;
 
 const NAMES = Object.keys(SOURCES) as SeriesName[];
@@ -127,6 +130,7 @@ export class History implements MeasureNode {
     return {
       missingObjects: this.#sumOf('logdrive_archive_missing_objects'),
       isContested: this.#sumOf('logdrive_archive_contested') === 1,
+      waitingSeconds: this.#sumOf('logdrive_archive_waiting_seconds', Math.max),
     };
   }
 

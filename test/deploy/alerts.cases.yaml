@@ -37,6 +37,10 @@ tests:
       - { series: 'logdrive_relay_stopped{job="a", instance="n2"}', values: '0x20 1 1 0x50' }
       - { series: 'logdrive_limit_used_ratio{job="a", instance="n1", limit="streams.memoryBytes"}', values: '0.5x21 stale _ 0.9 0.9 0.5x40' }
       - { series: 'logdrive_logins_refused_total{job="a", instance="n1"}', values: '500x21 stale _ 0x42' }
+      - { series: 'logdrive_archive_failures_total{job="a", instance="n1"}', values: '7x21 stale _ 0 2 3x40' }
+      - { series: 'logdrive_archive_waiting_seconds{job="a", instance="n1"}', values: '5x21 stale _ 200 260 5x40' }
+      - { series: 'logdrive_archive_missing_objects{job="a", instance="n1"}', values: '0x21 stale _ _ 0x41' }
+      - { series: 'logdrive_archive_contested{job="a", instance="n1"}', values: '0x21 stale _ _ 0x41' }
       - { series: 'logdrive_transactions_stalled{job="a", instance="n2"}', values: '0x20 3 3 3 0x50' }
       - { series: 'logdrive_transactions_log_used_ratio{job="a", instance="n2"}', values: '0x20 0.1 0.2 0.3 0x50' }
     promql_expr_test: &silent
@@ -345,3 +349,22 @@ tests:
           - { labels: '{alertname="LogdriveMirrorBehind", job="unconnected"}', value: 1 }
           - { labels: '{alertname="LogdriveMirrorBehind", job="dead"}', value: 1 }
           - { labels: '{alertname="LogdriveMirrorBehind", job="logdrive-mirror"}', value: 1 }
+
+  - name: lasting faults of the archive, but not a short outage of its store
+    interval: 1m
+    input_series:
+      - { series: 'logdrive_archive_failures_total{job="short", instance="n1"}', values: '0x5 0+20x8 160x40' }
+      - { series: 'logdrive_archive_waiting_seconds{job="short", instance="n1"}', values: '0x5 0+60x9 0x40' }
+      - { series: 'logdrive_archive_failures_total{job="away", instance="n1"}', values: '0x5 0+20x50' }
+      - { series: 'logdrive_archive_waiting_seconds{job="away", instance="n1"}', values: '0x5 0+60x50' }
+      - { series: 'logdrive_archive_missing_objects{job="deleted", instance="n1"}', values: '0x5 2x50' }
+      - { series: 'logdrive_archive_contested{job="cloned", instance="n1"}', values: '0x5 1x50' }
+      - { series: 'logdrive_archive_contested{job="cloned", instance="n2"}', values: '0x9 1x50' }
+    promql_expr_test:
+      - expr: count by (alertname, job) (count_over_time(ALERTS{alertstate="firing"}[40m]))
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="LogdriveArchiveFails", job="away"}', value: 1 }
+          - { labels: '{alertname="LogdriveArchiveBehind", job="away"}', value: 1 }
+          - { labels: '{alertname="LogdriveArchiveObjectsMissing", job="deleted"}', value: 1 }
+          - { labels: '{alertname="LogdriveArchiveContested", job="cloned"}', value: 1 }

@@ -10,7 +10,7 @@ interface StoreOptions {
 }
 
 /** The nodes that the current test starts in this process from now on share a store in memory. */
-export function giveStores({ without = [], initialLevel }: StoreOptions = {}): void {
+export function giveStores({ without = [], initialLevel }: StoreOptions = {}): MemoryObjects {
   const objects = new MemoryObjects();
   const store = { open: () => objects.through(), requestsMax: 4, cacheBytes: 1024 * 1024, deleteAfterMs: 6_000 };
   const { start } = Broker;
@@ -20,4 +20,5 @@ export function giveStores({ without = [], initialLevel }: StoreOptions = {}): v
     return start({ ...options, ...(initialLevel && { initialLevel }) }, { ...dependencies, archive }, ...rest);
   });
   onTestFinished(() => spy.mockRestore());
+  return objects;
 }

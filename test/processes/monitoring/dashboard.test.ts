@@ -13,6 +13,7 @@ import { HAS_PROMETHEUS, Prometheus } from './support/prometheus.ts';
 
 const WAIT = { pollMs: 500 };
 const KAFKA = PANELS.filter(({ title }) => title.includes('Kafka'));
+const ARCHIVE = PANELS.filter(({ title }) => title.startsWith('Archive'));
 const STATS = PANELS.filter(({ type }) => type === 'stat');
 
 async function valuesOf(prometheus: Prometheus, expr: string): Promise<number[]> {
@@ -77,7 +78,7 @@ test.skipIf(!HAS_PROMETHEUS)('every query has data under load, and an outage is 
   await using _scraping = await prometheus.scrape('bench', addresses);
 
   await untilAllHaveData(
-    PANELS.filter((panel) => !KAFKA.includes(panel)),
+    PANELS.filter((panel) => ![...KAFKA, ...ARCHIVE].includes(panel)),
     prometheus,
   );
   await untilAllAre('green', prometheus);
@@ -92,4 +93,15 @@ test.skipIf(!HAS_PROMETHEUS)("the row for Kafka's clients has data once one has 
   await using _scraping = await prometheus.scrape('bench', [new URL(broker.url!).host]);
   expect(KAFKA).toHaveLength(4);
   await untilAllHaveData(KAFKA, prometheus);
+});
+
+test.skipIf(!HAS_PROMETHEUS)('the row for the archive has data once a topic is archived', async (context) => {
+  const url = await mkdtemp(join(tmpdir(), 'logdrive-dashboard-'));
+  context.onTestFinished(() => rm(url, { recursive: true }));
+  const { broker, client } = await startNode({ listen: '127.0.0.1:0', archive: { url } });
+  await client.admin.setArchive('orders', { localMs: 1 });
+  await using prometheus = await Prometheus.start();
+  await using _scraping = await prometheus.scrape('bench', [new URL(broker.url!).host]);
+  expect(ARCHIVE).toHaveLength(4);
+  await untilAllHaveData(ARCHIVE, prometheus);
 });

@@ -3,8 +3,9 @@
  * test/deploy/alerts.cases.yaml for its real durations. If its expression has a limit in seconds, add that to LIMITS.
  */
 import { statfsSync } from 'node:fs';
-import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { cp, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { type Client, utf8 } from '../../../../src/client/index.ts';
 import { testCertificates } from '../../../support/certificates.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -21,6 +22,7 @@ export const LIMITS: Readonly<Record<string, readonly [string, string]>> = {
   LogdriveJobsWait: ['> 3600', '> 3'],
   LogdriveSchedulesLate: ['> 60', '> 2'],
   LogdriveTransactionLogFills: ['>= 0.5', '> 0'],
+  LogdriveArchiveBehind: ['> 900', '> 5'],
 };
 
 /** Alerts without a fault here, which only test/deploy/alerts.cases.yaml shows. */
@@ -70,6 +72,34 @@ async function restartWith({ nodes: [node] }: TestCluster, ...flags: string[]): 
   await node!.drain();
   node!.start({ flags });
   await node!.reportsReady(45_000);
+}
+
+const storeOf = ({ dir }: TestCluster): string => join(dir, 'archive');
+
+/** Restarts the only node with a store, which it sweeps several times a second. */
+async function restartWithStore(cluster: TestCluster, whileStopped?: () => Promise<void>): Promise<void> {
+  const node = cluster.node('n1');
+  await node.drain();
+  await whileStopped?.();
+  node.start({ flags: ['--archive-url', storeOf(cluster), '--archive-delete-after-ms', '2s'] });
+  await node.reportsReady(45_000);
+}
+
+async function appendSegments({ client }: Pick<Scene, 'client'>): Promise<void> {
+  for (let left = 12; left > 0; left--) await client.topic('orders').append({ value: Buffer.alloc(30_000) });
+}
+
+/** @returns the files of the store, once records of `orders` have left the disk. */
+async function archiveOrders({ cluster, client }: Scene): Promise<readonly string[]> {
+  await mkdir(storeOf(cluster));
+  await restartWithStore(cluster);
+  await client.admin.setArchive('orders', { localMs: 1 });
+  const hasEvicted = async (): Promise<boolean> => {
+    await appendSegments({ client });
+    return (await client.admin.describeTopic('orders')).partitions[0]!.archived!.firstLocalOffset > 0;
+  };
+  await eventually(hasEvicted, { what: 'an eviction', pollMs: 1_000 });
+  return await readdir(storeOf(cluster), { recursive: true });
 }
 
 export const FAULTS: readonly Fault[] = [
@@ -280,6 +310,44 @@ export const FAULTS: readonly Fault[] = [
       const outbox = client.outbox('checkout', { check: () => new Promise(() => undefined), checkAfterMs: 1_000 });
       await outbox.prepare([{ topic: 'orders', value: 'a' }], { ref: 'order-1' });
       await client.close();
+    },
+  },
+  {
+    name: 'an object of the archive is deleted',
+    nodes: 1,
+    raises: ['LogdriveArchiveObjectsMissing'],
+    async cause(scene) {
+      const [oldest] = (await archiveOrders(scene)).filter((name) => name.endsWith('.records')).sort();
+      await rm(join(storeOf(scene.cluster), oldest!));
+    },
+  },
+  {
+    name: 'the folder of the archive is gone',
+    nodes: 1,
+    raises: ['LogdriveArchiveFails', 'LogdriveArchiveBehind'],
+    mayRaise: ['LogdriveArchiveObjectsMissing'],
+    async cause(scene) {
+      await archiveOrders(scene);
+      await rename(storeOf(scene.cluster), join(scene.cluster.dir, 'unmounted'));
+      await appendSegments(scene);
+    },
+  },
+  {
+    name: 'the volume of a node with an archive is set back',
+    nodes: 1,
+    raises: ['LogdriveArchiveContested'],
+    async cause(scene) {
+      const { cluster } = scene;
+      const [node, copy] = [cluster.node('n1'), join(cluster.dir, 'copy')];
+      const claims = async (): Promise<string> =>
+        (await readdir(storeOf(cluster), { recursive: true })).filter((name) => name.includes('claim')).join();
+      await archiveOrders(scene);
+      await restartWithStore(cluster, () => cp(node.dataDir, copy, { recursive: true }));
+      const seen = new Set<string>();
+      await eventually(async () => seen.add(await claims()).size > 4, { what: 'renewed claims' });
+      await restartWithStore(cluster, () =>
+        rm(node.dataDir, { recursive: true }).then(() => rename(copy, node.dataDir)),
+      );
     },
   },
   {
