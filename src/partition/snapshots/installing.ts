@@ -82,7 +82,7 @@ export class Installing {
     const { raft, state, pending, cache, eligibility, snapshots, onInstalled, onApplied } = this.#parts;
     pending.truncateSuffix(0);
     cache.clear();
-    snapshots.truncated(0);
+    snapshots.replaced();
     state.adopt(snapshot, decoded);
     // The damaged log is gone. The core acknowledges the snapshot only if it may.
     eligibility.setDivergent(false);

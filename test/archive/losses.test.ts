@@ -1,0 +1,67 @@
+// @module-tag slow
+/** The archive after a loss: of the end of a majority's logs, or of an object. */
+import { expect, test } from 'vitest';
+import { StoreError } from '../../src/base/store.ts';
+import { crc32cPortable, encodeRecordBatch } from '../../src/protocol/index.ts';
+import { nameOf } from '../../storage/archive/index.ts';
+import { acceptEnd } from '../../storage/index.ts';
+import { fileBytes, putFile, segmentsOf } from '../broker/support/files.ts';
+import { NODES } from './support/cluster.ts';
+import { LOG, WatchedCluster } from './support/replicas.ts';
+
+const LOST_RECORDS = 100;
+
+test('a replica that has evicted lost records keeps the new records with their offsets', async () => {
+  const scene = await new WatchedCluster().start();
+  const { cluster, leader: absent, followers: others } = scene;
+  for (const id of NODES) await cluster.wait(scene.replica(id).snapshots.take());
+  const records = Array.from({ length: LOST_RECORDS }, () => ({ value: Buffer.from('lost') }));
+  const batch = encodeRecordBatch(records, { nowMs: 1, crc32c: crc32cPortable });
+  const request = { topic: { name: 't' }, partition: 0, producer: undefined, redirect: false, batch };
+  await cluster.wait(cluster.broker(absent).append(request));
+  await cluster.wait(scene.replica(absent).snapshots.take());
+  await scene.evicted(LOST_RECORDS, [absent]);
+
+  for (const id of others) {
+    cluster.cut.add(`${id}>${absent}`).add(`${absent}>${id}`);
+    await cluster.stop(id);
+    const active = (await segmentsOf(cluster, id, LOG)).at(-1)!;
+    await putFile(cluster, id, active, (await fileBytes(cluster, id, active)).subarray(0, 4096));
+    expect(await acceptEnd(cluster.node(id).disk, '/data', 1)).toBe(true);
+  }
+  for (const id of others) await cluster.start(id);
+  await cluster.until(() => others.some((id) => !scene.replica(id).isClosed && scene.leader === id), 'a new leader');
+  await cluster.time.advance(1_000);
+  await scene.fill(6, others[0]);
+  await scene.evicted(12, others);
+  await scene.run('configureTopic', { archive: { isPaused: true } }, others[0]);
+
+  const replica = scene.replica(absent);
+  cluster.cut.clear();
+  for (const id of others) cluster.connect(id, absent);
+  await cluster.until(() => replica.reads.tail === scene.values.length, 'a snapshot has replaced the log');
+  await scene.fill(3, others[0]);
+  await cluster.time.advance(500);
+  expect(replica.archive.localOffset).toBeLessThanOrEqual(replica.archive.end);
+  expect(await scene.read(absent)).toEqual(scene.values);
+});
+
+test('a follower that alone has the records of a lost object keeps them, and uploads them once it leads', async () => {
+  const scene = await new WatchedCluster().start();
+  const { leader } = scene;
+  const [last, other] = scene.followers as [string, string];
+  scene.before = ({ id }) => {
+    if (id === last) throw new StoreError('unavailable', 'memory/ is away');
+  };
+  await scene.fill(6);
+  await scene.evicted(12, [leader, other]);
+  const { owner, objects } = scene.replica(leader).archive;
+  scene.store.objects.delete(nameOf(owner, [...objects][0]!));
+  scene.before = () => undefined;
+  await scene.cluster.time.advance(2_000);
+  expect(scene.replica(last).archive.localOffset).toBe(0);
+
+  await scene.transferTo(last);
+  await scene.evicted(12);
+  expect(await scene.read(other)).toEqual(scene.values);
+});
