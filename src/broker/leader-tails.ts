@@ -6,7 +6,8 @@
  *   - the leader serves a read whose start the replica does not reach within a moment.
  *
  * Other reads ask no leader, except for a commit notice that it has held back. Without a reachable leader, the replica
- * serves what it has. One query waits for a leader, and later ones do not wait again until the replica has had a leader.
+ * serves what it has. One query waits for a leader, and later ones do not wait again until the replica has had a
+ * leader.
  */
 import { onLogError } from '../base/background.ts';
 import { endOfTick } from '../base/waits.ts';
