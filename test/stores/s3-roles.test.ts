@@ -3,9 +3,12 @@
  * variable of this machine. An invalid endpoint mode makes the providers fail instead of using a default address.
  */
 // @module-tag slow
+import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { inspect } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import type { S3Options } from '../../src/stores/s3/options.ts';
 import { S3_TIMING } from '../../src/stores/s3/requests.ts';
@@ -134,4 +137,21 @@ test('with NODE_USE_ENV_PROXY, requests use the proxy, or a warning says that No
       ? [['proxy for sts', 'proxy for the bucket'], undefined]
       : [['sts'], expect.stringContaining('cannot use a proxy')],
   );
+});
+
+test('no error quotes the password of a proxy that refuses a tunnel', async () => {
+  const { open, webIdentity } = await setUp();
+  const proxy = createServer((socket) => {
+    socket.on('error', () => socket.destroy()).once('data', () => socket.end('HTTP/1.1 407 Denied\r\n\r\n'));
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void proxy.close());
+  const host = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  const endpoints = { AWS_ENDPOINT_URL_S3: `https://${host}`, AWS_ENDPOINT_URL_STS: `https://${host}` };
+  const route = { ...endpoints, NODE_USE_ENV_PROXY: '1', HTTPS_PROXY: `http://ann:hunter2@${host}` };
+  for (const keys of [{ AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 's' }, webIdentity]) {
+    const error = await namesOf(open({ ...keys, ...route }).list()).catch((failure: unknown) => failure);
+    expect.soft(inspect(error, { depth: 9 })).not.toContain('hunter2');
+    if (CAN_USE_PROXY) expect.soft(String(error)).toContain(`via http://${host}: HTTP/1.1 407`);
+  }
 });

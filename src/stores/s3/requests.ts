@@ -10,6 +10,7 @@ import { setImmediate as nextTick, setTimeout as sleep } from 'node:timers/promi
 import { AwsV4Signer } from 'aws4fetch';
 import { escapeControls } from '../../base/control-characters.ts';
 import { StoreError, type StoreErrorKind } from '../../base/store.ts';
+import { withoutProxyLogin } from './route.ts';
 import type { S3Settings } from './settings.ts';
 import { type Element, rootOf, textOf } from './xml.ts';
 
@@ -132,7 +133,10 @@ export class S3Requests {
     } catch (cause) {
       if (cause instanceof StoreError) return cause;
       const { code = '', message } = cause as NodeJS.ErrnoException;
-      return this.errorOf(request, IS_TLS_ERROR.test(code) ? 'refused' : 'unavailable', message.trim() || code, cause);
+      const what = withoutProxyLogin(message);
+      const kind = IS_TLS_ERROR.test(code) ? 'refused' : 'unavailable';
+      // Logs print the cause too.
+      return this.errorOf(request, kind, what.trim() || code, what === message ? cause : undefined);
     }
     const { status, headers, root } = response;
     if (status < 300 && (request.document === undefined || root?.name === request.document)) return response;

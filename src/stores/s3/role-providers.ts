@@ -13,7 +13,7 @@ import { UsageError } from '../../base/usage-error.ts';
 import { credentialsIn } from './credentials.ts';
 import type { S3Context } from './options.ts';
 import type { KeyIssuer, TemporaryKeys } from './renewed-keys.ts';
-import type { Route } from './route.ts';
+import { type Route, withoutProxyLogin } from './route.ts';
 
 const PACKAGE = '@aws-sdk/credential-provider-node';
 const ANSWER_MS_MAX = 30_000;
@@ -38,7 +38,10 @@ const THREAD = `
       aws_session_token: keys.sessionToken,
       expiresAtMs: keys.expiration?.getTime() ?? Infinity,
     }),
-    (error) => parentPort.postMessage({ failure: error.message || error.code, status: error.$metadata?.httpStatusCode }),
+    (error) => parentPort.postMessage({
+      failure: error.message || error.code || error.name,
+      status: error.$metadata?.httpStatusCode,
+    }),
   );
 `;
 
@@ -107,7 +110,8 @@ export class RoleProviders implements KeyIssuer {
 
 function keysIn(answer: Answer): TemporaryKeys {
   if ('failure' in answer) {
-    throw new StoreError(answer.status === 401 || answer.status === 403 ? 'refused' : 'unavailable', answer.failure);
+    const kind = answer.status === 401 || answer.status === 403 ? 'refused' : 'unavailable';
+    throw new StoreError(kind, withoutProxyLogin(answer.failure));
   }
   if (!(answer.expiresAtMs > Date.now())) throw new StoreError('unavailable', 'the keys have expired');
   const keys = credentialsIn(

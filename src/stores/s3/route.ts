@@ -25,3 +25,8 @@ export function routeOf(ca: string | undefined, { env, warn }: S3Context): Route
   );
   return direct;
 }
+
+/** Node.js quotes the whole URL of a proxy that refuses a tunnel, including its user and password. */
+export function withoutProxyLogin(message: string): string {
+  return message.replace(/\/\/\S*@/g, '//');
+}
