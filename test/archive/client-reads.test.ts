@@ -12,7 +12,7 @@ import { ArchivedSite, firstValues, LATENCY_MS, VALUES, valueAt } from './suppor
 test('reads fail with the cause while the store is away, and events tell their client to reconnect', async () => {
   const site = await ArchivedSite.start();
   site.mode = 'failing';
-  const detail = 'The archive cannot be read now: memory/ is away.';
+  const detail = 'The archive cannot be read now: the store is unavailable.';
   for (const node of site.cluster.ids) {
     const url = `http://${addressOf(node)}/v1/topics/cold`;
     const startMs = Date.now();

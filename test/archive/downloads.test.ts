@@ -105,7 +105,8 @@ test('a store that is away gets one request a second for a block, and the log on
   const startMs = Date.now();
   const outcomes = await Promise.all(Array.from({ length: 100 }, () => reads.read(0, MiB)));
   expect(Date.now() - startMs).toBe(5_000);
-  for (const outcome of outcomes) expect(outcome).toMatchObject({ kind: 'busy', archiveProblem: 'memory/ is away' });
+  for (const outcome of outcomes)
+    expect(outcome).toMatchObject({ kind: 'busy', archiveProblem: 'the store is unavailable' });
   expect(history.gets).toBeLessThanOrEqual(5);
   expect(history.warnings).toEqual([expect.stringContaining('reading the archive failed')]);
   history.isAway = false;

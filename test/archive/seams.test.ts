@@ -60,9 +60,9 @@ test('an altered block is damage, a missing object is not, and the other blocks 
   history.store.objects.get(first)![10]! ^= 1;
   history.store.objects.delete(second);
   const { reads } = history.replica();
-  expect(await reads.read(0, MiB)).toMatchObject({ kind: 'damaged', file: `memory/${first}`, position: 0 });
+  expect(await reads.read(0, MiB)).toMatchObject({ kind: 'damaged', file: first, position: 0 });
   expect(await reads.read(4, MiB)).toMatchObject({ nextOffset: 8 });
-  expect(await reads.read(8, MiB)).toMatchObject({ kind: 'busy', archiveProblem: `memory/${second} is missing` });
+  expect(await reads.read(8, MiB)).toMatchObject({ kind: 'busy', archiveProblem: 'an object is missing' });
   expect(await reads.read(16, MiB)).toMatchObject({ nextOffset: 24 });
 });
 
