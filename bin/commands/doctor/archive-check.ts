@@ -5,14 +5,14 @@ import { join } from 'node:path';
 import { claimsIn, contestedNodes } from '../../../src/base/archive-claims.ts';
 import { type Store, StoreError } from '../../../src/base/store.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
-import { type Client, LogError } from '../../../src/client/index.ts';
+import { LogError } from '../../../src/client/index.ts';
 import { type Config, ConfigError, isBucketUrl, loadConfig } from '../../../src/config/config.ts';
 import { CONFIG_KEYS } from '../../../src/config/keys.ts';
 import { FolderStore } from '../../../src/stores/folder-store.ts';
 import { archiveBucketOf } from '../../../src/stores/s3/archive.ts';
 import type { Flags, Invocation } from '../../cli/command.ts';
-import { configFlags } from '../serve.ts';
-import { withCluster } from './cluster-check.ts';
+import { configFlags } from '../../cli/config-flags.ts';
+import type { Cluster, ClusterCheck } from './cluster-check.ts';
 import { type Finding, failure, ok, warning } from './finding.ts';
 
 const [STORE, CLAIMS] = ['archive', 'archive claims'];
@@ -21,12 +21,6 @@ const KEYS = CONFIG_KEYS.filter(({ key, type }) => key.startsWith('archive.') &&
 
 /** The flags of `serve` that say how to reach the store. */
 export const ARCHIVE_FLAGS: Flags = configFlags(KEYS);
-
-interface Cluster {
-  readonly id: string;
-  readonly members: readonly string[];
-  readonly hasArchivedTopic: boolean;
-}
 
 /** Reads the flags and variables of a node. @throws UsageError */
 export function archiveSettingsOf(invocation: Invocation): Config['archive'] {
@@ -43,11 +37,10 @@ export function archiveSettingsOf(invocation: Invocation): Config['archive'] {
 /** Without a URL and without an archived topic, there is no finding. */
 export async function checkArchive(
   invocation: Invocation,
-  dataDir: string,
   settings: Config['archive'],
+  cluster: ClusterCheck['cluster'],
 ): Promise<readonly Finding[]> {
   const { url } = settings;
-  const cluster = await withCluster(invocation, dataDir, clusterOf).catch(expected);
   const known = cluster instanceof Error ? undefined : cluster;
   if (url === undefined) {
     const advice = "Repeat this with the node's --archive-url, and with its other settings of the archive.";
@@ -64,19 +57,12 @@ export async function checkArchive(
     if (cluster instanceof Error) return [probed, warning(CLAIMS, 'unknown', cluster.message)];
     return known === undefined ? [probed] : [probed, await checkClaims(store, known)];
   } catch (error) {
+    if (!(LogError.is(error) || error instanceof UsageError || error instanceof StoreError)) throw error;
     const advice = 'A node must be able to write, read, list and delete objects. Check the URL, keys and permissions.';
-    return [failure(STORE, expected(error).message, advice)];
+    return [failure(STORE, error.message, advice)];
   } finally {
     await store?.close();
   }
-}
-
-async function clusterOf({ admin }: Client): Promise<Cluster | undefined> {
-  const { clusterId, nodes } = await admin.run('cluster', {});
-  if (clusterId === undefined) return undefined;
-  let hasArchivedTopic = false;
-  for await (const { archive } of admin.listTopics()) hasArchivedTopic ||= archive !== undefined;
-  return { id: clusterId, members: nodes.map(({ id }) => id), hasArchivedTopic };
 }
 
 function bucketOf(
@@ -154,10 +140,4 @@ async function checkClaims(store: Store, { members, hasArchivedTopic }: Cluster)
     return warning(CLAIMS, `of nodes that are not members: ${others.join(', ')}`, advice);
   }
   return ok(CLAIMS, hasArchivedTopic ? 'every member has one' : 'none is needed, because no topic is archived');
-}
-
-/** Returns an error of the cluster, the store or their settings, and rethrows any other. */
-function expected(error: unknown): Error {
-  if (LogError.is(error) || error instanceof UsageError || error instanceof StoreError) return error;
-  throw error;
 }

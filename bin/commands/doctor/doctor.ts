@@ -102,8 +102,12 @@ async function examine(invocation: Invocation): Promise<void> {
   if (directory !== dataDir) terminal.info(`${dataDir} does not exist yet; checking ${directory} instead.`);
   terminal.info(`Measuring this machine and the disk of ${directory} for ${Math.ceil((3 * durationMs) / 1e3)} s.`);
   const machine = diagnose(directory, await takeReadings(directory, durationMs), electionMsMin);
-  const findings = [...machine.findings, ...(await checkCluster(invocation, dataDir))];
-  findings.push(...(await checkArchive(invocation, dataDir, archive)));
+  const asked = await checkCluster(invocation, dataDir);
+  const findings = [
+    ...machine.findings,
+    ...asked.findings,
+    ...(await checkArchive(invocation, archive, asked.cluster)),
+  ];
   const diagnosis = { ...machine, verdict: worstOf(findings), findings };
   terminal.out.writeText(renderDocument(output, diagnosis, () => describe(diagnosis)));
   if (diagnosis.verdict === 'failure') throw new ExitError(EXIT_OTHER);
