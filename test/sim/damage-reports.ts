@@ -16,6 +16,7 @@ const OPERATOR_MS = 400;
 const LOST = 'the log of a replica is lost: it has no vote until it has rejoined';
 const DAMAGED = 'stored entries are damaged: they are repaired from other replicas';
 const STOPPED = 'a partition is stopped on this node; other partitions continue';
+const ARCHIVING_FAILED = 'archiving failed; retrying';
 const BROKEN = ['a delivery failed unexpectedly', 'a partition failed while it was being closed'];
 
 interface AlarmFields {
@@ -44,7 +45,10 @@ export class DamageReports {
     return this.#parts.harm.damagedGroups(node).filter((id) => this.#stopped.has(`${node}/${id}`));
   }
 
-  check(node: string, { message, fields }: LogLine): void {
+  check(node: string, { level, message, fields }: LogLine): void {
+    // The archiver reports a failed assertion at this level.
+    if (message === ARCHIVING_FAILED && level === 'error')
+      this.#parts.fail(new Violation(`${node}: ${message}: ${JSON.stringify(fields)}`));
     if (message === STOPPED) this.#partitionStopped(node, fields as AlarmFields);
     if (BROKEN.includes(message))
       this.#parts.fail(new Violation(`${node}: ${message}: ${(fields as AlarmFields).err}`));

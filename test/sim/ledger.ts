@@ -27,6 +27,11 @@ export interface Tally {
   readonly doubtWaits: number;
   /** Logs whose end an operator accepted, because another replica stayed away. */
   readonly acceptedEnds: number;
+  /** Objects that were listed, removals of archived segments, reads from the store, and deleted objects. */
+  readonly uploads: number;
+  readonly evictions: number;
+  readonly coldReads: number;
+  readonly deletions: number;
 }
 
 export interface LedgerLine extends Tally {
@@ -55,6 +60,10 @@ export const NO_TALLY: Tally = {
   powerDoubts: 0,
   doubtWaits: 0,
   acceptedEnds: 0,
+  uploads: 0,
+  evictions: 0,
+  coldReads: 0,
+  deletions: 0,
 };
 
 const PARTITIONS = ['cut', 'one-way', 'isolate', 'bridge', 'partial-mesh', 'flap'] as const;
@@ -94,6 +103,10 @@ export function tallyOf({ simulatedMs, events, acked, effects }: Report): Tally 
     powerDoubts: sum(['doubt after a power cut']),
     doubtWaits: sum(['wait after a crash']),
     acceptedEnds: sum(['end accepted']),
+    uploads: sum(['archive upload', 'archive repair']),
+    evictions: sum(['archive eviction']),
+    coldReads: sum(['archive cold read']),
+    deletions: sum(['archive deletion']),
   };
 }
 

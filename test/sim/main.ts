@@ -176,6 +176,12 @@ function printDoubts({ killStarts, powerStarts, killDoubts, powerDoubts, doubtWa
   );
 }
 
+function printArchive({ uploads, evictions, coldReads, deletions }: Tally): void {
+  print(
+    `the archive had ${uploads} uploads, ${evictions} evictions, ${coldReads} cold reads and ${deletions} deletions`,
+  );
+}
+
 function commitName(): string {
   const git = (...words: string[]): string => execFileSync('git', words, { encoding: 'utf8' }).trim();
   const isClean = git('status', '--porcelain', '--untracked-files=no', '--', ...RESULT_FILES_EXCLUDED) === '';
@@ -219,6 +225,7 @@ async function main(): Promise<number> {
   };
   const code = all.jobs === 1 ? await many(all, onMessage) : await shared(all, onMessage);
   printProgress();
+  if (all.options.losses !== true) printArchive(tally);
   if (all.options.regions !== true && all.options.losses !== true) printDoubts(tally);
   const flags = [...flagsOf(all.options), ...(all.needed.length > 0 ? [`--with ${all.needed}`] : [])].join(' ');
   if (all.hasLedger) recordRun(LEDGER, { commit, from: all.from, flags, failedSeeds, ...tally });

@@ -8,6 +8,7 @@ import { createHash } from 'node:crypto';
 import type { BrokerOptions } from '../../src/api/index.ts';
 import { RELOCATION_LEVEL } from '../../src/protocol/feature-level.ts';
 import { Prng } from '../raft/support/prng.ts';
+import { ARCHIVE, ARCHIVE_KINDS, type ArchivePlan, planArchive } from './archive/plan.ts';
 import type { SimTopic } from './clients/client-world.ts';
 import { IN_PROCESS, type InProcessKind, LATER_IN_PROCESS } from './clients/in-process.ts';
 import { LATER_OPERATIONS, NEW_OPERATIONS, OPERATIONS } from './clients/operators.ts';
@@ -44,6 +45,7 @@ export interface PlanOptions {
   readonly nodes?: number;
 }
 
+const ARCHIVE_CHANCE = 0.15;
 const SCRUB = { scrub: { periodMs: 200, bytesPerSecond: 1024 * 1024 } };
 
 /** All kinds that a seed may switch on and `without` may leave out. */
@@ -61,6 +63,7 @@ export const KINDS: readonly string[] = [
   ...COORDINATED,
   ...LEVEL_KINDS,
   ...JOURNAL_KINDS,
+  ...ARCHIVE_KINDS,
   ...WORKLOADS.map(({ name }) => name),
 ];
 
@@ -71,7 +74,7 @@ const WORKLOAD_SLOWDOWN = 3;
 export const FEATURE_CLIENTS: readonly string[] = [...WORKLOADS.map(({ name }) => name), ...COORDINATED];
 
 /** A run on slow disks lasts for minutes. It omits these clients, so that it costs about as much as any other. */
-const BUSY_CLIENTS = [...FEATURE_CLIENTS, 'scrub', 'compaction'];
+const BUSY_CLIENTS = [...FEATURE_CLIENTS, 'scrub', 'compaction', ARCHIVE];
 
 /** The random stream of a seed that has this name. */
 export function namedStream(seed: number, name: string): Prng {
@@ -95,6 +98,7 @@ export class Plan {
   /** Whether the topic of the stream clients has `retention.trimDeleted`. */
   readonly trimsDeleted: boolean;
   readonly levels: LevelPlan;
+  readonly archive: ArchivePlan | undefined;
   readonly slowDisks: SlowDisks | undefined;
   /** The random stream for growing the cluster from one node; undefined: all nodes found it. */
   readonly growth: Prng | undefined;
@@ -191,11 +195,12 @@ export class Plan {
       .filter((name) => name === 'groups' || name === 'streams' || !hasDrift);
     const isErasing = new Prng(seed * 64 + 54).chance(0.5) && !without.includes('erasing');
     const chaosMs = Math.max(random.pick([1_500, 3_000, 6_000]), ...shapes.map((each) => each?.chaosMsMin ?? 0));
+    this.archive = planArchive(namedStream(seed, ARCHIVE), ARCHIVE_CHANCE, without);
     this.chaosMs = options.chaosMs ?? chaosMs;
     const paceMs = random.pick([15, 40, 120]) * (this.workloads.length > 0 ? WORKLOAD_SLOWDOWN : 1);
     this.paceMs = Math.max(paceMs, (this.slowDisks?.flushMs ?? 0) / 2);
     this.clusterSeed = random.below(2 ** 31);
-    const levelNeeds = this.workloads.map(({ workload }) => workload);
+    const levelNeeds = [...this.workloads.map(({ workload }) => workload), { levelMin: this.archive?.levelMin ?? 0 }];
     const levelStreams = { random: namedStream(seed, 'levels'), recent: namedStream(seed, 'recent-level') };
     this.levels = planLevels(levelStreams, nodeIds, levelNeeds, without);
     const growth = namedStream(seed, 'single-founder');
@@ -222,6 +227,7 @@ export class Plan {
         // Only one read from the disk fits into this memory for readers.
         ...(hasBulk && { backlogBytesMax: Math.max(16 * 1024, 2 * unitBytes), readBytesMax: 4 * 1024 * 1024 }),
         ...compaction?.options,
+        ...this.archive?.options,
         // A new segment takes several flushes, so tiny ones would overload a slow disk.
         ...(this.slowDisks !== undefined && { segmentBytes: 128 * 1024 }),
         ...mergedOptions(this.workloads.map(({ workload, random }) => workload.options?.(random) ?? {})),
@@ -253,6 +259,7 @@ export class Plan {
     const erasing = this.coordinated.includes('streams') && this.cluster.broker.eraseMs ? ['erasing'] : [];
     const storage = [...compaction, ...erasing, ...packing, ...buckets, ...this.cluster.journal.kinds];
     if (this.cluster.broker.scrub !== undefined) storage.push('scrub');
+    storage.push(...(this.archive?.kinds ?? []));
     if (this.trimsDeleted) storage.push('trim-deleted');
     if (this.cluster.bulkUnitBytes !== undefined) storage.push('bulk-load');
     return [...faults, ...this.operations, ...features, ...clients, ...storage, ...interruption];

@@ -282,4 +282,6 @@ const REGION_EFFECTS = [
   'queue repartitioned',
   'delayed record canceled',
   'scheduled run done',
+  'archive eviction',
+  'archive cold read',
 ] as const;

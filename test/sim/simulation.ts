@@ -8,6 +8,7 @@ import { CATALOG_GROUP } from '../../src/machines/catalog/catalog.ts';
 import { REST_FACTOR } from '../../src/node/compaction.ts';
 import { type Counts, checkHistory, describeAnomalies, Recorder } from '../../src/tools/crash-lab/history/index.ts';
 import { Prng } from '../raft/support/prng.ts';
+import { Archive } from './archive/archive.ts';
 import { type ClientWorld, type PlatformChange, SimClient } from './clients/client-world.ts';
 import type { DirectChanges } from './clients/direct-changes.ts';
 import { startInProcessClients } from './clients/in-process.ts';
@@ -102,7 +103,7 @@ const LEADS = 'leads a partition';
 /** Each of their records has to be handled. */
 const KEPT_TOPICS = [CONSUMED_TOPIC, JOBS_TOPIC, DEAD_TOPIC];
 /** Topics whose records no workload reads back. */
-const DISPOSABLE = /^(topics-\d+|grown|tuned|\.coordinator|(delayed|outbox|catalog)-(growing|recreated))$/;
+const DISPOSABLE = /^(topics-\d+|archived|grown|tuned|\.coordinator|(delayed|outbox|catalog)-(growing|recreated))$/;
 
 /** Runs a seed to its end, synchronously. It must be called in a new event-loop tick (scheduler.ts). */
 export function simulate(options: SimulationOptions): Report {
@@ -151,6 +152,7 @@ class Simulation {
   readonly #options: SimulationOptions;
   readonly #plan: Plan;
   readonly #upgrade: Upgrade;
+  readonly #archive: Archive | undefined;
   readonly #cluster: SimCluster;
   readonly #harm: Harm;
   readonly #world: ClientWorld;
@@ -186,6 +188,18 @@ class Simulation {
         fail: (error) => this.#failed(error),
       }),
     }));
+    this.#archive =
+      plan.archive &&
+      new Archive({
+        plan: plan.archive,
+        view: () => this.view,
+        // The store's faults outlast those of the nodes, because no append may wait for the store.
+        hasFaults: () => !this.#world.isOver,
+        isStopped: (node, group) => this.#damageReports.lost(node).includes(group),
+        count: (effect) => this.#count(effect),
+        trace: (line) => this.#trace(line),
+        fail: (error) => this.#failed(error),
+      });
     this.view = new View(
       [
         ...allInvariants(),
@@ -208,6 +222,7 @@ class Simulation {
         ...[this.#logged.invariant, this.#streamOracle.invariant],
         ...[this.#keyOracle.invariant, this.#letterOracle.invariant, this.#upgrade.invariant],
         ...this.#workloads.flatMap(({ run }) => run.invariants ?? []),
+        ...(this.#archive?.invariants ?? []),
       ],
       (error) => this.#failed(error),
     );
@@ -216,6 +231,7 @@ class Simulation {
       onUnexpectedEnd: (node, error) => this.#endedByItself(node, error),
       onGone: ({ id }) => this.view.forget(id),
     });
+    this.#archive?.attach(this.#cluster);
     this.view.onPartition = (node, partition) => this.#cluster.node(node).partitions.set(partition.groupId, partition);
     this.view.onForgedEntry = (node) => {
       this.#cluster.node(node).faults.hasForgedEntry = true;
@@ -294,6 +310,7 @@ class Simulation {
     for (const { run } of this.#workloads) run.check?.();
     const { compacted, forgotten, ...verdict } = this.#checkClients();
     this.#concludeWorkloads();
+    this.#concludeArchive();
     if (this.#plan.nodeFailure !== undefined) {
       this.#startClient(NODE_FAILURE, failOneNode, this.#plan.nodeFailure);
       this.#until(() => this.#clientsAtWork === 0, 'clients continue without one node', NODE_FAILURE_MS);
@@ -355,6 +372,14 @@ class Simulation {
     }
   }
 
+  /** This deletes the archived topics, so it follows every check of their records. */
+  #concludeArchive(): void {
+    const archive = this.#archive;
+    if (archive === undefined) return;
+    this.#startClient('archivist', (it) => archive.conclude(it), this.#plan.archive!.random);
+    this.#until(() => this.#clientsAtWork === 0, 'the archive concludes', CONCLUSION_MS);
+  }
+
   #startClients(): void {
     const paceMs = this.#plan.paceMs;
     const operations = OPERATIONS.filter((name) => this.#plan.operations.includes(name));
@@ -401,6 +426,12 @@ class Simulation {
         ),
       );
     for (const { name, random, run } of this.#workloads) this.#startClient(name, (it) => run.run(it), random);
+    const archive = this.#archive;
+    if (archive !== undefined) {
+      const work = async (it: SimClient) =>
+        void (await Promise.all([archive.create(it), archive.write(it), archive.work(it)]));
+      this.#startClient('archivist', work, this.#plan.archive!.random);
+    }
     this.#directChanges = startInProcessClients({
       inProcess: this.#plan.inProcess,
       world: this.#world,

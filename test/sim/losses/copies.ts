@@ -101,7 +101,12 @@ export class Backups implements Copy {
   async check(): Promise<void> {
     const { world, records, topic, histories } = this.#parts;
     const target = this.#target;
-    const { manifest } = await world.until('a backup', () => orUndefined(this.#writer.save(this.#saver.sdk)));
+    const save = () =>
+      this.#writer.save(this.#saver.sdk).catch((error: unknown) => {
+        this.#report.warn(`has failed: ${error}`);
+        throw error;
+      });
+    const { manifest } = await world.until('a backup', () => orUndefined(save()));
     world.count(manifest.point.chain.number === manifest.number ? 'full backup' : 'increment');
     const { sdk: client } = world.newClient('restore', target);
     const options = { store: this.#store, atMs: trueTimeMs(world.scheduler) + 1, topics: [topic], withoutUsers: true };

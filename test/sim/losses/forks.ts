@@ -10,6 +10,7 @@ import { NETWORK_FAULTS } from '../faults/network-faults.ts';
 import { SESSION_MS } from '../groups/members.ts';
 import { Violation } from '../invariants/view.ts';
 import { HOUR_MS, MINUTE_MS } from '../workloads/skip-time.ts';
+import { archiveRecords, attachStore } from './archive.ts';
 import { loseCatalogEnd, WITNESSED_MS } from './catalog-loss.ts';
 import { Backups, type Copy, JobMirror, Mirror } from './copies.ts';
 import { type Damage, destroyAcceptableEnd, tearEnd } from './damage.ts';
@@ -72,10 +73,18 @@ export class Forks {
     const { cluster, plan, scheduler } = this.#world;
     const { random } = plan;
     this.#setClocks();
+    if (plan.archive !== undefined) attachStore(this.#world, plan.archive);
     for (const id of plan.cluster.nodeIds) cluster.boot(id);
     const replicas = Math.min(plan.cluster.nodeIds.length, random.pick([1, 1, 1, 2, 3]));
     const compaction = plan.has('compaction') && { compaction: { tombstoneRetentionMs: HOUR_MS } };
-    await this.#records.create({ name: TOPIC, partitions: this.#histories.length, replicas, ...compaction });
+    const archive = plan.archive && { archive: { localBytes: 1 } };
+    await this.#records.create({
+      name: TOPIC,
+      partitions: this.#histories.length,
+      replicas,
+      ...compaction,
+      ...archive,
+    });
     await this.#jobs?.create();
     await this.#lock();
     await this.#work();
@@ -96,6 +105,11 @@ export class Forks {
     if (plan.has('moves') && random.chance(0.7))
       await this.#records.move(random.pick([random.pick(this.#places), this.#places.at(-1)!]));
     for (const [at, history] of this.#histories.entries()) await this.#fill(history, this.#formerTails[at] ?? 0);
+    if (plan.archive !== undefined)
+      await archiveRecords(
+        this.#world,
+        this.#histories.map(({ place }) => place),
+      );
     await this.#checkLogs();
     await this.#copy?.check(hasLost || this.#hasNewTimeline);
     if (plan.has('trims') && random.chance(0.6)) {

@@ -1,8 +1,10 @@
 /** What a seed with damage to groups of one and two replicas switches on. */
 import { LOSS_TIMELINES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { Prng } from '../../raft/support/prng.ts';
+import { ARCHIVE, type ArchivePlan, planArchive } from '../archive/plan.ts';
 import { planJournal } from '../journal-plan.ts';
 import { namedStream, type PlanOptions } from '../plan.ts';
+import { HOUR_MS } from '../workloads/skip-time.ts';
 import type { ClusterSettings } from '../world/cluster.ts';
 
 /**
@@ -26,7 +28,11 @@ const FORK_KINDS: Readonly<Record<string, readonly [chance: number, ...unless: s
   mirror: [0.3],
   backups: [0.5, 'mirror'],
   'job-mirror': [0.7, 'mirror', 'backups'],
+  [ARCHIVE]: [0.35, 'compaction', 'earlier-level'],
 };
+
+/** A block that exceeds the cache may wait a second for room, which is the whole time limit of some clients here. */
+const CACHE = { cacheBytes: 64 * 1024 };
 
 export const LOSS_KINDS: readonly string[] = [...OUTAGE_KINDS, 'forks', ...Object.keys(FORK_KINDS)];
 
@@ -36,6 +42,7 @@ export class LossesPlan {
   readonly chaosMs: number;
   readonly cluster: ClusterSettings;
   readonly random: Prng;
+  readonly archive: ArchivePlan | undefined;
 
   constructor({ seed, without = [], nodes, chaosMs }: PlanOptions) {
     const random = namedStream(seed, 'losses');
@@ -43,6 +50,10 @@ export class LossesPlan {
     const outageKinds = OUTAGE_KINDS.filter((kind) => random.chance(0.6) && !without.includes(kind));
     this.kinds = [...outageKinds, ...forkKinds(namedStream(seed, 'forks'), without)];
     this.chaosMs = chaosMs ?? (this.has('forks') ? 15_000 : 8_000);
+    const archive = this.has(ARCHIVE) ? planArchive(namedStream(seed, 'losses archive'), 1, without) : undefined;
+    // A rollback or a lost trim may list objects again that were deleted after `deleteAfterMs`.
+    const delay = (this.has('rollback') || this.has('trims')) && { deleteAfterMs: HOUR_MS };
+    this.archive = archive && { ...archive, kinds: [ARCHIVE], store: { ...archive.store, ...delay, ...CACHE } };
     const drawn = random.pick([1, 1, 2, 2, 3]);
     this.cluster = {
       nodeIds: Array.from(
@@ -54,6 +65,7 @@ export class LossesPlan {
         ...(this.has('earlier-level') && { initialLevel: LOSS_TIMELINES_LEVEL - 1 }),
         ...(this.has('compaction') && { compactionPeriods: { lookMs: 100, retryMs: 200, reportMs: 200 } }),
         ...(this.has('forks') && { compactionMapBytes: 64 * 1024 }),
+        ...archive?.options,
       },
       latencyMs: random.pick([0.3, 1, 5]),
       flushMs: random.pick([0.3, 2, 8]),

@@ -10,6 +10,7 @@ const EFFECTS = [
   'accepted while stopped',
   'topic forgotten',
   'cursor forked by timeline',
+  'records only in the archive',
 ];
 
 test('groups of one and two replicas report every proven loss, and continue', async () => {

@@ -354,6 +354,8 @@ export class Operator {
     await this.#deployment!.stop();
     await this.#lineage.moveTo(this.#active, this.#topics, world.nowMs);
     for (const application of this.#applications.values()) application.checkAtEnd?.();
+    const { archive } = this.#active;
+    if (archive !== undefined) await world.command(this.#active, 'archivist', (it) => archive.conclude(it));
   }
 
   #say(line: string): void {

@@ -1,6 +1,7 @@
 /** What a seed with two clusters switches on. It shares no random stream with the same seed on one cluster. */
 import { FEATURE_LEVEL } from '../../../src/protocol/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
+import { ARCHIVE, ARCHIVE_KINDS, type ArchivePlan, planArchive } from '../archive/plan.ts';
 import type { Fault } from '../faults/fault.ts';
 import { NETWORK_FAULTS } from '../faults/network-faults.ts';
 import { PROCESS_FAULTS } from '../faults/process-faults.ts';
@@ -63,6 +64,7 @@ const APPLICATION_CHANCES: Readonly<Record<string, number>> = {
   'changed-compaction': 0.2,
   transfers: 0.2,
   'extreme-sizes': 0.2,
+  [ARCHIVE]: 0.25,
 };
 
 export const REGION_KINDS: readonly string[] = [
@@ -72,6 +74,7 @@ export const REGION_KINDS: readonly string[] = [
   REPOSITORY,
   ...MIRROR_FAULTS,
   ...JOURNAL_KINDS,
+  ...ARCHIVE_KINDS.filter((kind) => kind !== ARCHIVE),
   ...FAULTS.map(({ name }) => name),
 ];
 
@@ -82,6 +85,8 @@ export class RegionsPlan {
   /** The applications move back and forth: every move but the first returns to a cluster that they have used. */
   readonly moves: readonly Move[];
   readonly faults: readonly Fault[];
+  /** Each cluster has a store of its own. */
+  readonly archive: ArchivePlan | undefined;
   readonly clusters: readonly Required<Omit<ClusterSettings, 'zones' | 'hasSingleFounder' | 'bulkUnitBytes'>>[];
   /** How long the applications work between two steps of the operator, at most. */
   readonly chaosMs: number;
@@ -106,7 +111,8 @@ export class RegionsPlan {
         0.1,
       ),
     ];
-    this.kinds = [...new Set(kinds)].filter((kind) => !without.includes(kind));
+    this.archive = kinds.includes(ARCHIVE) ? planArchive(this.stream('stores'), 1, without) : undefined;
+    this.kinds = [...new Set([...kinds, ...(this.archive?.kinds ?? [])])].filter((kind) => !without.includes(kind));
     this.moves = moves.filter((move): move is Move => this.has(move));
     this.faults = FAULTS.filter(({ name }) => this.has(name));
     const drawnMs = random.pick([700, 1_500, 3_000]);
@@ -127,6 +133,7 @@ export class RegionsPlan {
         ...(this.has('torn-bundles') && { appendBytesMax: 512 }),
         queueLimits: new Map([[CAMPAIGNS_TOPIC, CARRY_SOON]]),
         compactionPeriods: { lookMs: 100, retryMs: 200, reportMs: 200 },
+        ...this.archive?.options,
       },
       latencyMs: random.pick([0.3, 1, 5]),
       flushMs: random.pick([0.3, 2, 8]),

@@ -1,6 +1,7 @@
 /** One of the two clusters, with the invariants that watch its replicas. */
 import { CATALOG_GROUP, type Catalog } from '../../../src/machines/catalog/catalog.ts';
 import type { Prng } from '../../raft/support/prng.ts';
+import { Archive } from '../archive/archive.ts';
 import { DamageReports } from '../damage-reports.ts';
 import { lineText } from '../end/describe-cluster.ts';
 import { Harm } from '../faults/harm.ts';
@@ -17,6 +18,7 @@ export class Region {
   readonly cluster: SimCluster;
   readonly view: View;
   readonly harm: Harm;
+  readonly archive: Archive | undefined;
   readonly #committed: CommittedRecords;
   /** The view decodes the catalog at each use, so it is kept until the next entry is applied. */
   #catalog: Catalog | undefined;
@@ -30,7 +32,18 @@ export class Region {
     };
     const recovery = recoveryIsFaithful((node) => this.cluster.node(node).faults);
     const watchers = [...this.#committed.invariants, { applied }, tornBundles(world, this)];
-    this.view = new View([...allInvariants(), recovery, ...watchers], fail);
+    this.archive =
+      world.plan.archive &&
+      new Archive({
+        plan: world.plan.archive,
+        view: () => this.view,
+        hasFaults: () => world.hasFaults,
+        isStopped: () => false,
+        count: (effect) => world.count(effect),
+        trace: (line) => world.trace(line),
+        fail,
+      });
+    this.view = new View([...allInvariants(), recovery, ...watchers, ...(this.archive?.invariants ?? [])], fail);
     this.cluster = new SimCluster(world.scheduler, random.below(2 ** 31), settings, {
       onLine: (process, line) => {
         world.trace(() => `${process.name} ${lineText(line)}`);
@@ -39,6 +52,7 @@ export class Region {
       onUnexpectedEnd: ({ id }, error) => fail(new Error(`${id} ended by itself: ${error}`, { cause: error })),
       onGone: ({ id }) => this.view.forget(id),
     });
+    this.archive?.attach(this.cluster);
     this.harm = new Harm(settings.nodeIds[0]!, this.view, (node) => this.cluster.nodes.has(node));
     const damageReports = new DamageReports({ cluster: this.cluster, harm: this.harm, view: this.view, fail });
   }

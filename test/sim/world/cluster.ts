@@ -6,6 +6,7 @@
 
 import { Broker, type BrokerOptions } from '../../../src/api/index.ts';
 import type { Metrics } from '../../../src/base/metrics.ts';
+import type { BrokerDependencies } from '../../../src/node/index.ts';
 import type { Partition } from '../../../src/partition/index.ts';
 import { ORDINARY_PORT, sharedPort } from '../../../src/server/kafka/ports.ts';
 import type { KafkaSession } from '../../../src/server/kafka/session.ts';
@@ -118,6 +119,8 @@ export class SimCluster {
   mayLosePower: (node: SimNode) => boolean = () => true;
   /** Called when a power cut removes data that was reported as flushed. */
   onLostFlushes: (node: SimNode) => void = () => undefined;
+  /** The store of the archive, as a node's process reaches it. */
+  archiveOf: (process: SimProcess) => BrokerDependencies['archive'] = () => undefined;
   /** Options that an operator has changed during the run. A node gets them at its next start. */
   reconfigured: Partial<BrokerOptions> = {};
   /** Options of single nodes, which take effect in the same way. */
@@ -270,6 +273,7 @@ export class SimCluster {
       directory,
       peers,
       fetchKeySet: noKeySets,
+      archive: this.archiveOf(process),
     });
     if (!process.isOver) node.broker = broker;
   }

@@ -1,5 +1,6 @@
 import { Accounts } from './accounts.ts';
 import type { Application, ApplicationContext } from './application.ts';
+import { Archiving } from './archiving.ts';
 import { Billing } from './billing.ts';
 import { Campaigns } from './campaigns.ts';
 import { Chats } from './chats.ts';
@@ -34,4 +35,5 @@ export const APPLICATIONS: Readonly<Record<string, (context: ApplicationContext)
   'changed-compaction': (context) => new Profiles(context),
   transfers: (context) => new Transfers(context),
   'extreme-sizes': (context) => new Scans(context),
+  archive: (context) => new Archiving(context),
 };
