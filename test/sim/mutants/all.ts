@@ -1,4 +1,5 @@
 /** All mutants, in the order of ledger.jsonl. */
+import { ARCHIVE_MUTANTS, TESTED_ARCHIVE_MUTANTS } from './list/archive.ts';
 import { ATTEMPT_MUTANTS } from './list/attempts.ts';
 import { BALANCING_MUTANTS, TESTED_BALANCING_MUTANTS } from './list/balancing.ts';
 import { BROKER_MUTANTS } from './list/broker.ts';
@@ -70,6 +71,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_OPTION_MUTANTS,
   ...TESTED_RESTORE_MUTANTS,
   ...TESTED_HISTORY_MUTANTS,
+  ...TESTED_ARCHIVE_MUTANTS,
 ];
 
 /** Those that a seed of the simulator has to find. */
@@ -113,4 +115,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...REGION_MUTANTS,
   ...RESTORE_MUTANTS,
   ...REPOSITORY_MUTANTS,
+  ...ARCHIVE_MUTANTS,
 ];
