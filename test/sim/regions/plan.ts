@@ -64,7 +64,7 @@ const APPLICATION_CHANCES: Readonly<Record<string, number>> = {
   'changed-compaction': 0.2,
   transfers: 0.2,
   'extreme-sizes': 0.2,
-  [ARCHIVE]: 0.25,
+  [ARCHIVE]: 0.12,
 };
 
 export const REGION_KINDS: readonly string[] = [
