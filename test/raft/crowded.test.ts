@@ -37,6 +37,14 @@ describe('a follower that may be unread', () => {
     solo.do((raft) => raft.noteReader());
     expect([marks(solo), solo.raft.unreadAcked]).toEqual([[], 2]);
   });
+
+  test('expects no notice for acked entries that a later leader has removed', () => {
+    const solo = follower();
+    solo.step({ kind: 'append', term: 1, previous: at(1, 1), commit: 1, entries: entries(2, [1, 1]) }).flush();
+    solo.do((raft) => raft.noteReader());
+    solo.step({ kind: 'append', from: 'n3', term: 2, previous: at(1, 1), commit: 2, entries: entries(2, [2]) }).flush();
+    expect([solo.raft.commit, solo.raft.unreadAcked]).toEqual([2, 2]);
+  });
 });
 
 describe('a leader that takes turns', () => {
@@ -92,15 +100,22 @@ describe('a leader that takes turns', () => {
     expect(turnsWithRounds(leader(), ['n2', 'n3'], 30)).toEqual([]);
   });
 
-  test('sends a round at least every 32 heartbeats while a member does not ack', () => {
-    expect(turnsWithRounds(leader(), ['n2'], 30)).toEqual([2, 6, 14, 22]);
+  test('sends a round at least every 16 heartbeats while a member does not ack', () => {
+    expect(turnsWithRounds(leader(), ['n2'], 30)).toEqual([1, 2, 4, 8, 12, 16, 20, 24, 28]);
+  });
+
+  test('sends a round in its next turn after a send has failed, since only a reply resumes the sending', () => {
+    const solo = leader();
+    solo.do((raft) => raft.propose([100]));
+    solo.do((raft) => raft.sendFailed('n3'));
+    expect(turn(solo.flush())).toEqual(['n2', 'n3']);
   });
 
   test('repeats a round that was lost, although all members ack', () => {
     const solo = leader();
     solo.do((raft) => raft.startRound());
     solo.take();
-    expect(turnsWithRounds(solo, ['n2', 'n3'], 3)).toEqual([1]);
+    expect(turnsWithRounds(solo, ['n2', 'n3'], 3)).toEqual([0, 1]);
   });
 
   test('counts only one heartbeat of the turn in which a transfer began', () => {
