@@ -9,14 +9,16 @@ import { testBroker } from '../../src/testing/index.ts';
 import type { BackupSummary } from '../../src/tools/backup/summary.ts';
 import { parseName } from '../../storage/archive/index.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
-import { eventually } from '../support/eventually.ts';
-import { AS_RESTORE, listOf, Scene } from '../tools/backup/support/scene.ts';
+import { eventually, within } from '../support/eventually.ts';
+import { AS_RESTORE, DAY_MS, listOf, Scene } from '../tools/backup/support/scene.ts';
 import { Site } from '../tools/backup/support/site.ts';
 import { intercepted } from '../tools/mirror/support.ts';
 import { SEGMENT_BYTES } from './support/cluster.ts';
-import { Archives, fill, idOf, recordsIn, untilEvicted } from './support/copies.ts';
+import { Archives, fill, idOf, limitDisks, recordsIn, untilEvicted } from './support/copies.ts';
 
 const SKIP = { skipsArchived: true };
+/** The clients of a test broker would retry every few milliseconds. */
+const RETRIES = { minDelayMs: 200, maxDelayMs: 500 };
 
 async function create(client: Client, segments: number, partitions = 1, archive: ArchiveSettings = { localMs: 1 }) {
   await client.admin.createTopic({ name: 't', partitions, archive });
@@ -28,6 +30,16 @@ const firstIn = ({ topics }: BackupSummary) => topics.find(({ name }) => name ==
 const versionOf = (scene: Scene, name = 'backup') => readFileSync(scene.pathOf(name)).readUInt32LE(8);
 const topicsIn = async ({ admin }: Client) => (await listOf(admin.listTopics())).map(({ name }) => name);
 
+/** A client that reads one batch, and is killed at its next read. */
+function dying(client: Client): Client {
+  let reads = 0;
+  return intercepted(client, async (name, [topic, options], call) => {
+    if (name !== 'readBatches') return call();
+    if (++reads > 1) throw new LogError('CLOSED', 'Killed.');
+    return client.topic(topic as string).readBatches({ ...(options as object), maxBytes: 1 });
+  });
+}
+
 describe('a plain backup', () => {
   test('waits out an outage of the store, and has the whole history and the limits in a released format', async () => {
     const archives = new Archives();
@@ -36,7 +48,7 @@ describe('a plain backup', () => {
     await untilEvicted(scene.source, 24);
     await scene.source.admin.setArchive('t', { isPaused: true });
     archives.away.add(await idOf(scene.source));
-    const saving = scene.save('backup', { client: scene.eu.client({ requestTimeoutMs: 6_000 }) });
+    const saving = scene.save('backup', { client: scene.eu.client({ requestTimeoutMs: 6_000, reconnect: RETRIES }) });
     await sleep(nodePlatform.timers, 30_000);
     archives.away.clear();
     expect(firstIn(await saving)).not.toHaveProperty('archivedTo');
@@ -61,6 +73,49 @@ describe('a plain backup', () => {
 });
 
 describe('a backup that skips the archived records', () => {
+  test('restores a lost cluster through smaller disks, which the restore waits for', async () => {
+    const archives = new Archives();
+    await using scene = await Scene.start();
+    await using lost = await testBroker({ nodes: 3 });
+    const source = lost.client();
+    await create(source, 3, 2, { localMs: DAY_MS });
+    const group = source.topic('t').subscribe({ group: 'g', from: 'earliest' });
+    for await (const { offset } of group) if (offset === 20) break;
+    await fill(source, 25);
+    await source.admin.trim('t', 11, 0);
+    const [records, lostId] = [await recordsIn(source), await idOf(source)];
+    const saved = await scene.save('backup', { client: source, ...SKIP });
+    expect(saved.bytes).toBeLessThan(4 * SEGMENT_BYTES);
+    expect([firstIn(saved).earliest, saved.topics[0]!.lostRecords, versionOf(scene)]).toEqual([11, 0, 8]);
+    await lost.stop();
+    const objects = new Map(archives.folderOf(lostId).objects);
+
+    await using next = await testBroker({ nodes: 3 });
+    const target = next.client({ ...AS_RESTORE, requestTimeoutMs: 2_000, reconnect: RETRIES });
+    limitDisks(target, 36 * SEGMENT_BYTES);
+    archives.away.add(await idOf(target));
+    // The disks are measured once a second, and the old archive is slow enough for that.
+    const openArchive = async () =>
+      archives.folderOf(lostId).through(async (_, effect) => {
+        if (archives.away.size > 0) await sleep(nodePlatform.timers, 100);
+        return effect();
+      });
+    const restoring = scene.restore('backup', { client: target, openArchive });
+    await Promise.race([
+      restoring,
+      eventually(() => scene.lines.join().includes('the restore waits'), { what: 'a full disk', timeoutMs: 30_000 }),
+    ]);
+    expect(scene.lines.join()).toContain('the restore waits');
+    archives.away.clear();
+    const restored = await within(restoring, { what: 'the restore', timeoutMs: 40_000 });
+    expect(await recordsIn(target)).toEqual(records);
+    expect(restored.topics[0]!.groups).toEqual(saved.topics[0]!.groups);
+    expect(restored.topics[0]!.groups).toHaveLength(1);
+    const { archive, timelines } = await target.admin.describeTopic('t');
+    expect([archive, timelines!.length]).toEqual([{ localMs: DAY_MS }, 2]);
+    expect(archives.folderOf(lostId).objects).toEqual(objects);
+  });
+
   test('is refused without the archive, before anything changes, unless other topics are selected', async () => {
     new Archives();
     await using scene = await Scene.start();
@@ -116,6 +171,25 @@ describe('a backup that skips the archived records', () => {
     ]);
   });
 
+  test('resumes after more was archived, and is restored beside the live topic', async () => {
+    const archives = new Archives();
+    await using scene = await Scene.startOneCluster();
+    await create(scene.source, 3, 2);
+    await scene.source.admin.setArchive('t', { isPaused: true });
+    for (let count = 0; count < 12; count++) {
+      await scene.source.topic('t', utf8).append({ value: 'large'.padEnd(SEGMENT_BYTES / 2, '.'), partition: 0 });
+    }
+    const records = await recordsIn(scene.source);
+    const client = dying(scene.source);
+    await expect(scene.save('backup', { client, ...SKIP })).rejects.toThrow('Killed');
+    await scene.source.admin.setArchive('t', { isPaused: false });
+    await fill(scene.source, 0);
+    expect(firstIn(await scene.save('backup', { resume: true })).archivedTo).toBeGreaterThan(26);
+    expect(scene.lines).toContain('--resume continues the first attempt, which was made with --skip-archived');
+    await scene.restore('backup', { ...from(archives), topics: ['t'], as: 'beside' });
+    expect(await recordsIn(scene.target, 'beside')).toEqual(records);
+  });
+
   test('refuses records that were appended in a later term than the backup has seen', async () => {
     const archives = new Archives();
     await using scene = await Scene.start();
@@ -131,6 +205,8 @@ describe('a backup that skips the archived records', () => {
     const archives = new Archives();
     await using scene = await Scene.start();
     await create(scene.source, 3);
+    const limit = { retention: { maxBytes: 1_000_000 }, kafka: { settings: { 'retention.bytes': '1000000' } } };
+    await scene.source.admin.run('configureTopic', { topic: 't', ...limit });
     await scene.save('backup', SKIP);
     if (why.includes('url')) archives.hasStore = false;
     else archives.level = 14;
@@ -141,6 +217,9 @@ describe('a backup that skips the archived records', () => {
     expect(scene.lines.find((line) => line.startsWith('t: the copy is not archived'))).toContain(why);
     expect(await recordsIn(client)).toEqual(await recordsIn(scene.source));
     expect((await client.admin.cluster()).featureLevel).toBe(featureLevel);
+    // Level 14 would apply Kafka's limit to the uncompressed size of the skipped records, which is unknown.
+    const { maxBytes } = (await client.admin.describeTopic('t')).retention;
+    expect(maxBytes).toBe(featureLevel === 14 ? Number.MAX_SAFE_INTEGER : 1_000_000);
   });
 });
 

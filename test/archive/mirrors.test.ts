@@ -15,10 +15,10 @@ test('a copy is archived before its first record, waits for a full disk, and doe
   await using eu = await Region.start();
   await using us = await Region.start();
   await eu.admin.createTopic({ name: 't', archive: { localMs: DAY_MS, localBytes: 8 * SEGMENT_BYTES } });
-  await fill(eu.client, 60);
-  await untilEvicted(eu.client, 50 * 8);
+  await fill(eu.client, 45);
+  await untilEvicted(eu.client, 32 * 8);
   await eu.admin.setArchive('t', { localBytes: null });
-  limitDisks(25 * SEGMENT_BYTES);
+  limitDisks(us.client, 22 * SEGMENT_BYTES);
   archives.away.add(await idOf(us.client));
   const seen: unknown[] = [];
   // The disk is measured only once a second, so the mirror reads slowly.
@@ -32,13 +32,13 @@ test('a copy is archived before its first record, waits for a full disk, and doe
   await using mirror = new Mirror(eu, us, { source, pollMs: 100, requestTimeoutMs: 6_000 });
   const isFull = async () => (await us.admin.overview()).nodes[0]!.diskFreeBytes! < 4 * SEGMENT_BYTES;
   await until('a full disk', isFull);
-  await sleep(nodePlatform.timers, 10_000);
-  expect((await us.client.topic('t').tail()).offset).toBeLessThan(50 * 8);
+  await sleep(nodePlatform.timers, 3_000);
+  expect((await us.client.topic('t').tail()).offset).toBeLessThan(40 * 8);
   archives.away.clear();
   await mirror.round('t');
   expect(seen[0]).toEqual({ localMs: DAY_MS });
   expect(await recordsIn(us.client)).toEqual(await recordsIn(eu.client));
-  await untilEvicted(us.client, 50 * 8);
+  await untilEvicted(us.client, 36 * 8);
 });
 
 test('a mirror follows the limits, but not a pause, and a promoted copy keeps its new records for localMs', async () => {

@@ -3,6 +3,7 @@ import { onTestFinished, vi } from 'vitest';
 import { Broker } from '../../../src/api/index.ts';
 import { type Store, StoreError } from '../../../src/base/store.ts';
 import { type Client, utf8 } from '../../../src/client/index.ts';
+import { ignoring } from '../../../src/tools/copy/refusal.ts';
 import { MemoryDisk } from '../../../storage/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { MemoryObjects } from '../../support/memory-store.ts';
@@ -53,14 +54,11 @@ export class Archives {
   }
 }
 
-/** From now on, every disk reports room for this much more than it holds at its next measurement. */
-export function limitDisks(totalBytes: number): void {
-  const firstFree = new Map<MemoryDisk, number>();
-  const { space } = MemoryDisk.prototype;
-  const spy = vi.spyOn(MemoryDisk.prototype, 'space').mockImplementation(async function (this: MemoryDisk, path) {
-    const real = await space.call(this, path);
-    if (!firstFree.has(this)) firstFree.set(this, real.freeBytes);
-    const usedBytes = Math.max(0, firstFree.get(this)! - real.freeBytes);
+/** From now on, every disk has this size, and holds only the segments that `t` has in the client's cluster. */
+export function limitDisks({ admin }: Client, totalBytes: number): void {
+  const spy = vi.spyOn(MemoryDisk.prototype, 'space').mockImplementation(async () => {
+    const topic = await admin.describeTopic('t').catch(ignoring('TOPIC_NOT_FOUND', 'CLOSED'));
+    const usedBytes = topic?.partitions.reduce((sum, { diskBytes = 0 }) => sum + diskBytes, 0) ?? 0;
     return { totalBytes, freeBytes: Math.max(0, totalBytes - usedBytes) };
   });
   onTestFinished(() => spy.mockRestore());
