@@ -34,6 +34,7 @@ const FLAGS: Flags = {
   },
   fault: { kind: 'text', description: 'Only faults whose name contains this text.', placeholder: 'TEXT' },
   pack: { kind: 'switch', description: 'Compress sealed segments on the nodes.' },
+  archive: { kind: 'switch', description: 'Add a topic whose records move to an archive in a folder.' },
   goals: {
     kind: 'text',
     description: 'Stop early once these groups reach these event counts. Their faults run first.',
@@ -57,6 +58,7 @@ export const crashLab: Command = {
       groups: invocation.text('groups')?.split(',').map(parseGroup) ?? GROUPS,
       fault: invocation.text('fault') ?? '',
       isPacking: invocation.isOn('pack'),
+      isArchiving: invocation.isOn('archive'),
       goals: parseGoals(invocation.text('goals')),
       acks: positive(invocation, 'acks') ?? 0,
       out: resolve(invocation.text('out') ?? join(tmpdir(), 'logdrive-crash-lab')),

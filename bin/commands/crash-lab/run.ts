@@ -33,6 +33,8 @@ export interface LabOptions {
   readonly fault: string;
   /** The nodes pack their segments as soon as they are sealed. */
   readonly isPacking: boolean;
+  /** Each cluster also has an archived topic. */
+  readonly isArchiving: boolean;
   readonly goals: Goals;
   /** The minimum number of acknowledged records, which applies only if there are goals. */
   readonly acks: number;
@@ -86,6 +88,7 @@ export async function runLab(options: LabOptions): Promise<LabReport> {
       faults: selected,
       recordsMax: RECORDS_MAX,
       isPacking: options.isPacking,
+      isArchiving: options.isArchiving,
       log: (line) => log(`  ${line}`),
       onLab: (lab) => {
         running = lab;

@@ -5,8 +5,8 @@
 
 import type { Fault } from './faults/fault.ts';
 import { checkHistory, describeAnomalies, type HistoryEvent } from './history/index.ts';
-import { Lab, type LabPlan, TOPIC } from './lab.ts';
-import { readReplica } from './load.ts';
+import { ARCHIVED_TOPIC, Lab, type LabPlan, TOPIC } from './lab.ts';
+import { type Load, readReplica } from './load.ts';
 import { Prng } from './prng.ts';
 import type { EpisodeReport } from './report.ts';
 
@@ -60,8 +60,10 @@ export async function runEpisode(plan: EpisodePlan): Promise<EpisodeResult> {
       faults.push({ name, group, events, ...evidence, recoveredMs });
       plan.log(`${name}: ${evidence.detail}; recovered after ${recoveredMs.toFixed(0)} ms`);
     }
+    step = 'reading the archived records';
+    const wrongArchived = lab.archivedLoad === undefined ? [] : await checkArchive(lab, lab.archivedLoad, plan);
     step = 'reading all records';
-    const { counts, text } = await compareReplicas(lab);
+    const { counts, lines } = await compareReplicas(lab, lab.load, TOPIC);
     const wrongKeys = await lab.wrongKeys();
     const { delivered } = lab.load;
     const seen = delivered / Math.max(1, lab.load.acked);
@@ -79,7 +81,7 @@ export async function runEpisode(plan: EpisodePlan): Promise<EpisodeResult> {
         unknown: counts.unknown,
         delivered,
         faults,
-        anomalies: [...(text === '' ? [] : text.split('\n')), ...wrongKeys],
+        anomalies: [...lines, ...wrongKeys, ...wrongArchived],
         vacuous,
       },
       history: lab.load.history.events,
@@ -92,22 +94,31 @@ export async function runEpisode(plan: EpisodePlan): Promise<EpisodeResult> {
   }
 }
 
+/** No client trims, so each node must serve all records, although its disk lacks the first ones. */
+async function checkArchive(lab: Lab, load: Load, { log }: EpisodePlan): Promise<readonly string[]> {
+  const evicted = await lab.evicted();
+  const { lines } = await compareReplicas(lab, load, ARCHIVED_TOPIC);
+  log(`every node has read ${evicted} or more of ${load.acked} records back from the archive`);
+  return lines;
+}
+
 /** Stops the clients and checks their history against all replicas. */
 async function compareReplicas(
   lab: Lab,
-): Promise<{ readonly text: string; readonly counts: ReturnType<typeof checkHistory>['counts'] }> {
-  const { load } = lab;
+  load: Load,
+  topic: string,
+): Promise<{ readonly lines: readonly string[]; readonly counts: ReturnType<typeof checkHistory>['counts'] }> {
   load.history.note({ kind: 'healed' });
   await load.stopWriting();
-  const tail = await lab.settledTail();
+  const tail = await lab.settledTail(topic);
   await load.stopReading(tail, DRAINED_WITHIN_MS);
   const replicas = await atRest(
-    () => lab.settledTail(),
-    () => Promise.all(lab.nodes.map(async ({ node }) => ({ node: node.id, ...(await readReplica(node, TOPIC)) }))),
+    () => lab.settledTail(topic),
+    () => Promise.all(lab.nodes.map(async ({ node }) => ({ node: node.id, ...(await readReplica(node, topic)) }))),
   );
-  for (const replica of replicas) load.history.note({ kind: 'replica', partition: `${TOPIC}/0`, ...replica });
+  for (const replica of replicas) load.history.note({ kind: 'replica', partition: `${topic}/0`, ...replica });
   const { anomalies, counts } = checkHistory(load.history.events);
-  return { text: describeAnomalies(anomalies), counts };
+  return { lines: anomalies.length === 0 ? [] : describeAnomalies(anomalies).split('\n'), counts };
 }
 
 /**

@@ -9,9 +9,10 @@ import {
   type SegmentReport,
 } from '../../../storage/index.ts';
 
-/** Log numbers of the two topics, in the order in which the lab creates them. The catalog is 0. */
+/** Log numbers of the topics, in the order in which the lab creates them. The catalog is 0. */
 export const TOPIC_LOG = 1;
 export const KEYS_LOG = 2;
+export const ARCHIVED_LOG = 3;
 
 /** All segment files of a log, by id. That is not the order of the log, since a rewritten segment has a new id. */
 export async function segmentsOf(dataDir: string, log: number): Promise<string[]> {

@@ -3,12 +3,13 @@
  * network between them. A fault causes a failure and ends it. The lab then waits until the cluster has recovered by
  * itself.
  */
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect, type TopicSpec } from '../../client/index.ts';
 import { type DiskKind, ImageDisk, type LabDisk, plainDisk } from './disks.ts';
 import { eventually } from './eventually.ts';
+import { ARCHIVED_LOG, listedSegments } from './files.ts';
 import { freePorts } from './free-ports.ts';
 import { KeysLoad } from './keys-load.ts';
 import { Load, readThrough } from './load.ts';
@@ -19,7 +20,8 @@ import type { Prng } from './prng.ts';
 import { Relay } from './relay.ts';
 
 export const TOPIC = 'lab';
-const KEYS_TOPIC = 'lab-keys';
+export const ARCHIVED_TOPIC = 'lab-archived';
+const KEYS_TOPIC = { name: 'lab-keys', compaction: {} };
 const IDS = ['n1', 'n2', 'n3'];
 /** Small segments are sealed frequently. The other limits must not exceed the segment size. */
 const FLAGS = [
@@ -33,6 +35,9 @@ const PLAIN_FLAGS = ['--compaction-io-bytes-per-second', '1048576'];
 /** These flags make packing a segment take two seconds. */
 const PACKING_FLAGS = ['--compaction-io-bytes-per-second', '8388608', '--wal-pack-after-ms', '0'];
 const RECOVERED_WITHIN_MS = 30_000;
+/** The clients may still have to fill two segments. */
+const EVICTED_WITHIN_MS = 120_000;
+const EVICTED_POLL_MS = 500;
 const ACKS_AFTER_RECOVERY = 100;
 /** A failed episode may leave a node suspended. */
 const STATE_WITHIN_MS = 5_000;
@@ -48,6 +53,8 @@ export interface LabPlan {
   readonly network: NetworkKind;
   readonly recordsMax: number;
   readonly isPacking?: boolean;
+  /** Further clients use a topic whose sealed segments move to a folder. No fault hits that folder. */
+  readonly isArchiving?: boolean;
 }
 
 export interface LabNode {
@@ -70,6 +77,8 @@ export class Lab implements AsyncDisposable {
   readonly random: Prng;
   readonly nodes: readonly LabNode[];
   readonly load: Load;
+  /** The clients of the archived topic, if the lab has one. */
+  readonly archivedLoad: Load | undefined;
   readonly #dir: string;
   readonly #namespaces: Namespaces | undefined;
   #keys: Promise<KeysLoad> | undefined;
@@ -82,19 +91,23 @@ export class Lab implements AsyncDisposable {
     namespaces: Namespaces | undefined,
     nodes: readonly LabNode[],
     load: Load,
+    archivedLoad: Load | undefined,
   ) {
     this.random = random;
     this.#dir = dir;
     this.#namespaces = namespaces;
     this.nodes = nodes;
     this.load = load;
+    this.archivedLoad = archivedLoad;
   }
 
   static async create(
     random: Prng,
-    { executable, disk: diskKind, network, recordsMax, isPacking }: LabPlan,
+    { executable, disk: diskKind, network, recordsMax, isPacking, isArchiving }: LabPlan,
   ): Promise<Lab> {
     const dir = await mkdtemp(join(tmpdir(), 'logdrive-lab-'));
+    const archive = join(dir, 'archive');
+    if (isArchiving) await mkdir(archive);
     const namespaces = network === 'namespaces' ? await Namespaces.create(IDS) : undefined;
     const ports = await freePorts(2 * IDS.length);
     const peerPort = (at: number): number => ports[IDS.length + at]!;
@@ -112,17 +125,25 @@ export class Lab implements AsyncDisposable {
       const paths = { dataDir: disk.dataDir, clientPort: ports[at]!, peerPort: peerPort(at) };
       const isolation = namespaces && { host: namespaces.hostOf(id), launcher: namespaces.launcherOf(id) };
       const flags = [...FLAGS, ...(namespaces ? ['--insecure'] : []), ...(isPacking ? PACKING_FLAGS : PLAIN_FLAGS)];
+      if (isArchiving) flags.push('--archive-url', archive);
       const node = new NodeProcess({ executable, id, ...paths, ...isolation, peers: addresses.join(','), flags });
       nodes.push({ node, disk, relays });
     }
     const own = nodes.map(({ node }) => node);
     const servers = own.map(({ address }) => `ws://${address}`);
-    const load = new Load({ servers, nodes: own, topic: TOPIC, random, recordsMax });
-    const lab = new Lab(random, dir, namespaces, nodes, load);
+    const loadOf = (topic: string): Load => new Load({ servers, nodes: own, topic, random, recordsMax });
+    const load = loadOf(TOPIC);
+    const lab = new Lab(random, dir, namespaces, nodes, load, isArchiving ? loadOf(ARCHIVED_TOPIC) : undefined);
     try {
       await lab.startAll();
       await createTopic(servers, { name: TOPIC });
       await load.start();
+      if (lab.archivedLoad !== undefined) {
+        // Faults know the logs by their numbers (files.ts).
+        await createTopic(servers, KEYS_TOPIC);
+        await createTopic(servers, { name: ARCHIVED_TOPIC, archive: { localBytes: 1 } });
+        await lab.archivedLoad.start();
+      }
       await lab.moreAcks(ACKS_AFTER_RECOVERY);
       return lab;
     } catch (error) {
@@ -183,8 +204,8 @@ export class Lab implements AsyncDisposable {
   /** Starts writers on a compacted topic at the first call. They run until the end of the episode. */
   keys(): Promise<KeysLoad> {
     this.#keys ??= (async () => {
-      await createTopic(this.#servers, { name: KEYS_TOPIC, compaction: {} });
-      return KeysLoad.start(this.#servers, KEYS_TOPIC);
+      await createTopic(this.#servers, KEYS_TOPIC);
+      return KeysLoad.start(this.#servers, KEYS_TOPIC.name);
     })();
     return this.#keys;
   }
@@ -224,7 +245,7 @@ export class Lab implements AsyncDisposable {
     await this.moreAcks(count);
     let target: number | undefined;
     const haveCaughtUp = async (): Promise<boolean> => {
-      const tails = await Promise.all(this.nodes.map(tailOn));
+      const tails = await Promise.all(this.nodes.map((node) => tailOn(node, TOPIC)));
       target ??= Math.max(...tails);
       return Math.min(...tails) >= target;
     };
@@ -262,12 +283,23 @@ export class Lab implements AsyncDisposable {
     await this.moreAcks(ACKS_AFTER_RECOVERY);
   }
 
+  /** Waits until no disk has the first records of the archived topic. @returns the lowest offset on any disk. */
+  evicted(): Promise<number> {
+    const firstOffsetOn = async ({ disk }: LabNode): Promise<number> =>
+      (await listedSegments(disk.dataDir, ARCHIVED_LOG))[0]?.before.nextOffset ?? 0;
+    return eventually(async () => Math.min(...(await Promise.all(this.nodes.map(firstOffsetOn)))) || undefined, {
+      what: 'archived records to leave every disk',
+      timeoutMs: EVICTED_WITHIN_MS,
+      pollMs: EVICTED_POLL_MS,
+    });
+  }
+
   /** Waits until all replicas have the same tail. @returns the tail. */
-  async settledTail(): Promise<number> {
-    const { leader } = await this.leadership();
+  async settledTail(topic: string): Promise<number> {
+    await this.leadership();
     return eventually(
       async () => {
-        const [tail, ...rest] = await Promise.all([leader, ...this.others(leader)].map(tailOn));
+        const [tail, ...rest] = await Promise.all(this.nodes.map((node) => tailOn(node, topic)));
         return rest.every((each) => each === tail) && tail;
       },
       { what: 'equal tails on all replicas', timeoutMs: RECOVERED_WITHIN_MS },
@@ -296,7 +328,7 @@ export class Lab implements AsyncDisposable {
   }
 
   async #end(): Promise<void> {
-    const abandoned = this.load.abandon();
+    const abandoned = Promise.all([this.load.abandon(), this.archivedLoad?.abandon()]);
     for (const { node } of this.nodes) node.resume();
     await Promise.all(this.nodes.map(({ node }) => node.kill()));
     await abandoned;
@@ -309,8 +341,8 @@ export class Lab implements AsyncDisposable {
   }
 }
 
-async function tailOn({ node }: LabNode): Promise<number> {
-  const answer = await node.get(`/v1/topics/${TOPIC}/records?offset=0&limit=1`);
+async function tailOn({ node }: LabNode, topic: string): Promise<number> {
+  const answer = await node.get(`/v1/topics/${topic}/records?offset=0&limit=1`);
   return (answer as { readonly tail: number }).tail;
 }
 
