@@ -52,4 +52,12 @@ export const TESTED_ARCHIVE_MUTANTS: readonly TestedMutant[] = [
       { file: 'src/node/archive/claims.ts', from: 'return !this.#isContested && strangers', to: 'return strangers' },
     ],
   },
+  {
+    id: 'evicted-without-index-entries',
+    mistake: "A replica evicts a thinned segment although its index lacks deleted records of the segment's object.",
+    test: 'test/archive/erasing.test.ts',
+    edits: [
+      { file: 'src/partition/archive/archive-eraser.ts', from: 'return isUnindexed === false;', to: 'return true;' },
+    ],
+  },
 ];
