@@ -3,7 +3,14 @@
 import { mkdirSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { sleep } from '../../src/base/sleep.ts';
-import { type ArchiveSettings, type Client, LogError, nodePlatform, utf8 } from '../../src/client/index.ts';
+import {
+  type ArchiveSettings,
+  type Client,
+  LogError,
+  nodePlatform,
+  type TopicInfo,
+  utf8,
+} from '../../src/client/index.ts';
 import { FolderStore } from '../../src/stores/folder-store.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import type { BackupSummary } from '../../src/tools/backup/summary.ts';
@@ -37,6 +44,15 @@ function dying(client: Client): Client {
     if (name !== 'readBatches') return call();
     if (++reads > 1) throw new LogError('CLOSED', 'Killed.');
     return client.topic(topic as string).readBatches({ ...(options as object), maxBytes: 1 });
+  });
+}
+
+/** A client whose first descriptions lack what only a leader reports. */
+function leaderless(client: Client, descriptions: number): Client {
+  return intercepted(client, async (name, [operation], call) => {
+    if (name !== 'run' || operation !== 'describeTopic' || descriptions-- <= 0) return call();
+    const info = (await call()) as TopicInfo;
+    return { ...info, partitions: info.partitions.map(({ archived: _, ...partition }) => partition) };
   });
 }
 
@@ -201,6 +217,63 @@ describe('a backup that skips the archived records', () => {
     await expect(scene.restore('backup', from(archives))).rejects.toMatchObject({ code: 'STALE_TOKEN' });
   });
 
+  test('refuses the records of a later start at the same offsets, as after a rollback of volumes', async () => {
+    const archives = new Archives();
+    await using scene = await Scene.start();
+    await create(scene.source, 3);
+    await scene.save('backup', SKIP);
+    await using rolledBack = await testBroker();
+    await create(rolledBack.client(), 5);
+    const { id } = await scene.source.admin.describeTopic('t');
+    const { objects } = archives.folderOf(await idOf(scene.source));
+    for (const [name, bytes] of archives.folderOf(await idOf(rolledBack.client())).objects) {
+      objects.set(name.replace(/-t\d+-/, `-t${id}-`), bytes);
+    }
+    await expect(scene.restore('backup', from(archives))).rejects.toMatchObject({ code: 'STALE_TOKEN' });
+  });
+
+  test.each([
+    { what: 'outlasts an election', withoutMajority: false, descriptions: 3 },
+    { what: 'has all records without a majority', withoutMajority: true, descriptions: Infinity },
+  ])('$what', async ({ withoutMajority, descriptions }) => {
+    const archives = new Archives();
+    await using scene = await Scene.start();
+    await create(scene.source, 3);
+    const client = leaderless(scene.source, descriptions);
+    const saved = await scene.save('backup', { client, withoutMajority, ...SKIP });
+    expect('archivedTo' in firstIn(saved)).toBe(!withoutMajority);
+    await scene.restore('backup', from(archives));
+    expect(await recordsIn(scene.target)).toEqual(await recordsIn(scene.source));
+  });
+
+  test('gives up all skipped records only without an archive, and not for a wrong URL', async () => {
+    const archives = new Archives();
+    await using scene = await Scene.start();
+    await create(scene.source, 3);
+    const { archivedTo } = firstIn(await scene.save('backup', SKIP));
+    const wrong = { openArchive: async () => archives.open('other'), acceptsMissing: true };
+    await expect(scene.restore('backup', wrong)).rejects.toThrow('Check the URL');
+    expect(await topicsIn(scene.target)).toEqual([]);
+    await scene.restore('backup', { acceptsMissing: true });
+    expect(await recordsIn(scene.target)).toEqual([(await recordsIn(scene.source))[0]!.slice(archivedTo)]);
+  });
+
+  test('stops waiting for a disk that stays full, and can be repeated', async () => {
+    const archives = new Archives();
+    await using scene = await Scene.start();
+    await create(scene.source, 2);
+    await scene.save('backup', SKIP);
+    let refusals = 0;
+    const client = intercepted(scene.target, (name, _, call) =>
+      name === 'batchAppender' && ++refusals < 200 ? Promise.reject(new LogError('STORAGE_FULL')) : call(),
+    );
+    const restoring = scene.restore('backup', { ...from(archives), client });
+    await expect(restoring).rejects.toMatchObject({ code: 'STORAGE_FULL' });
+    expect(refusals).toBe(90);
+    await scene.restore('backup', from(archives));
+    expect(await recordsIn(scene.target)).toEqual(await recordsIn(scene.source));
+  });
+
   test.each(['archive.url is not set', 'needs feature level 15'])('is restored to disk if %s', async (why) => {
     const archives = new Archives();
     await using scene = await Scene.start();
@@ -276,7 +349,7 @@ test('the commands save, inspect and restore with a folder as the archive', asyn
   await eu.stop();
   const restore = (...words: string[]) => logdrive(['snapshot', 'restore', ...words, '-s', us.url!]);
   expect(await restore(file)).toMatchObject({ code: 2, stderr: expect.stringContaining('Add --archive URL') });
-  expect((await restore(file, '--archive', `${url}/other`)).stderr).toContain(`other/${id}/ lacks records`);
+  expect((await restore(file, '--archive', `${url}/other`)).stderr).toContain(`other/${id}/ has no archived`);
   for (const [backup, archive] of [
     [file, `${url}/${id}/`],
     [repository, url],

@@ -3,8 +3,9 @@
 import { expect, test } from 'vitest';
 import { sleep } from '../../src/base/sleep.ts';
 import { type Client, nodePlatform } from '../../src/client/index.ts';
+import { within } from '../support/eventually.ts';
 import { DAY_MS } from '../tools/backup/support/scene.ts';
-import { intercepted, Mirror, Region, until } from '../tools/mirror/support.ts';
+import { copy, intercepted, Mirror, Region, until } from '../tools/mirror/support.ts';
 import { SEGMENT_BYTES } from './support/cluster.ts';
 import { Archives, fill, idOf, limitDisks, recordsIn, untilEvicted } from './support/copies.ts';
 
@@ -106,3 +107,27 @@ test.each(['archive.url is not set', 'needs feature level 15'])(
     expect((await us.admin.cluster()).featureLevel).toBe(featureLevel);
   },
 );
+
+test('a failback reports an archived copy whose source has got a queue, and starts over if it may', async () => {
+  const archives = new Archives();
+  await using eu = await Region.start();
+  archives.hasStore = false;
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 't', archive: { localMs: 1 } });
+  await eu.append('t', 'a');
+  await copy(eu, us, ['t']);
+  await us.promote();
+  await us.admin.ensureQueue({ topic: 't', name: 'q' });
+  let discarded: readonly string[];
+  {
+    await using mirror = new Mirror(us, eu);
+    await mirror.requestRound();
+    await within(mirror.logged('would lose the queues'), { what: 'the problem', timeoutMs: 10_000 });
+    discarded = await mirror.flags();
+    await us.append('t', 'b');
+    await until('the record', async () => (await eu.values('t')).length === 2);
+  }
+  await copy(us, eu, ['t'], { discarded });
+  await eu.promote();
+  expect(await eu.work('t', 'q', 2)).toEqual(['a', 'b']);
+});

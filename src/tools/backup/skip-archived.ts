@@ -8,8 +8,10 @@
  */
 import { LogError } from '../../protocol/index.ts';
 import { mayHaveGaps } from './format.ts';
-import type { Saving } from './plan.ts';
+import { type Saving, tailOf } from './plan.ts';
 import type { PlannedRange, SavedPart } from './save-partition.ts';
+
+const ATTEMPTS_MAX = 5;
 
 /** Whether the backup leaves out the archived records of the topic with this index in its plan. */
 export function skipsArchived({ writer: { plan } }: Saving, topic: number): boolean {
@@ -17,18 +19,32 @@ export function skipsArchived({ writer: { plan } }: Saving, topic: number): bool
   return plan.skipsArchived === true && planned.archive !== undefined && !mayHaveGaps(planned);
 }
 
-/** The log start and the end of the list. @throws LogError NO_LEADER, TOPIC_NOT_FOUND */
+/**
+ * The log start and the end of the list, which only the leader reports. Without a majority there may be no leader, and
+ * then no record counts as archived.
+ * @throws LogError NO_LEADER, TOPIC_NOT_FOUND
+ */
 export async function archivedRangeOf(
-  { lookups, writer }: Saving,
+  saving: Saving,
   topic: number,
   partition: number,
 ): Promise<{ readonly earliest: number; readonly nextOffset: number }> {
+  const { lookups, writer, withoutMajority, report } = saving;
   const { name, id } = writer.plan.topics[topic]!;
-  const info = await lookups.run('describeTopic', { topic: name });
-  if (info.id !== id) throw new LogError('TOPIC_NOT_FOUND', `Topic "${name}" was deleted and created again.`);
-  const { earliest, archived } = info.partitions[partition]!;
-  if (archived !== undefined) return { earliest, nextOffset: archived.nextOffset };
-  throw new LogError('NO_LEADER', `No replica of partition ${partition} of topic "${name}" says what is archived.`);
+  const unknown = `No leader of partition ${partition} of topic "${name}" says what is archived`;
+  for (let attempt = 1; ; attempt++) {
+    const info = await lookups.run('describeTopic', { topic: name });
+    if (info.id !== id) throw new LogError('TOPIC_NOT_FOUND', `Topic "${name}" was deleted and created again.`);
+    const { earliest, archived } = info.partitions[partition]!;
+    if (archived !== undefined) return { earliest, nextOffset: archived.nextOffset };
+    if (withoutMajority) {
+      report.warn(`${unknown}, so its archived records are saved too.`);
+      return { earliest, nextOffset: 0 };
+    }
+    if (attempt === ATTEMPTS_MAX) throw new LogError('NO_LEADER', `${unknown}.`);
+    // Unlike a description, this request waits for an election.
+    await tailOf(saving, name, partition);
+  }
 }
 
 /** @param save Saves the partition without its records below an offset. */

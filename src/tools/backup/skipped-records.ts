@@ -1,8 +1,8 @@
 /**
  * Finds the records that a backup has left in the archive of its cluster. This only reads that archive.
  *
- * A restore takes all of these records, or fails before it changes anything. The archive cannot show whether a missing
- * object was trimmed since the backup or lost, so only the operator may accept that a partition begins later.
+ * If an object is missing, a restore fails before it changes anything. The archive cannot show whether that object was
+ * trimmed since the backup or lost, so only the operator may accept that a partition begins later.
  */
 import { crc32c } from '../../../storage/index.ts';
 import { countOf, groupDigits } from '../../base/format.ts';
@@ -72,6 +72,11 @@ export async function findSkipped(
   }
   const store = await openArchive?.(plan.clusterId);
   const all = store === undefined ? [] : await findPartitions(store);
+  // A wrong URL must not pass for an archive that has lost everything.
+  if (store !== undefined && all.length === 0) {
+    const how = 'To restore only the records in the backup, replace --archive with --accept-missing';
+    throw new LogError('NOT_FOUND', `${store.location} has no archived records. Check the URL. ${how}.`);
+  }
   const located = needs.map((need) => {
     const found = all.find(({ topicId, head }) => topicId === need.topic.id && head?.partition === need.partition);
     return { need, found, gaps: gapsOf(need, found) };
@@ -99,6 +104,7 @@ async function recordsOf(
   const { term: termMax = Number.POSITIVE_INFINITY } = need.topic.partitions[need.partition]!;
   async function* batches(from: number): AsyncGenerator<Uint8Array> {
     for await (const { batch, firstOffset, nextOffset, term } of read(Math.max(from, earliest))) {
+      // Terms do not repeat after an accepted loss or a rollback of volumes (docs/raft.md).
       if (term > termMax || nextOffset > need.nextOffset) {
         const what = `The archive has other records of ${nameOf(need)} from offset ${firstOffset} on than the backup`;
         throw new LogError('STALE_TOKEN', `${what} has skipped: the cluster lost those later. Use a newer backup.`);
@@ -129,7 +135,7 @@ function missingError({ location }: Store, missing: readonly string[]): LogError
   const more = missing.length - GAPS_SHOWN_MAX;
   const lines = [...missing.slice(0, GAPS_SHOWN_MAX), ...(more > 0 ? [`and ${countOf(more, 'other range')}`] : [])];
   const what = [`${location} lacks records that the backup has skipped:`, ...lines].join('\n  ');
-  const why = "Check the URL. Retention, a trim or the topic's deletion may also have removed them since the backup.";
+  const why = "Retention, a trim or the topic's deletion may have removed them since the backup.";
   return new LogError('NOT_FOUND', `${what}\n${why} ${ACCEPT}.`);
 }
 
