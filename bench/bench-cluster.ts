@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { freePorts } from '../src/tools/crash-lab/free-ports.ts';
-import { BenchNode } from './bench-node.ts';
+import { BenchNode, type BenchNodeOptions } from './bench-node.ts';
 import { createCertificates } from './certificates.ts';
 import { isVolatile } from './machine.ts';
 import type { ProcessSample } from './process-use.ts';
@@ -90,15 +90,19 @@ export class BenchCluster {
   }
 
   /** Starts an empty node that knows the members. It is not in `nodes`, and is not a member until it is added. */
-  async startNewcomer(context: BenchContext, id: string): Promise<{ readonly peerAddress: string }> {
+  async startNewcomer(
+    context: BenchContext,
+    id: string,
+    more: Pick<BenchNodeOptions, 'flags' | 'env'> = {},
+  ): Promise<{ readonly node: BenchNode; readonly peerAddress: string }> {
     const [clientPort, peerPort] = (await freePorts(2)) as [number, number];
     const peerAddress = `127.0.0.1:${peerPort}`;
     const peers = `${this.#peers},${id}=${peerAddress}`;
-    const node = new BenchNode({ id, dataDir: join(context.dir, id), clientPort, peerPort, peers });
+    const node = new BenchNode({ id, dataDir: join(context.dir, id), clientPort, peerPort, peers, ...more });
     context.cleanup.defer(`node ${id}`, () => node.end());
     context.nodes.push(node);
     node.start();
-    return { peerAddress };
+    return { node, peerAddress };
   }
 
   /** One URL per node. */

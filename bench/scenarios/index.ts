@@ -4,6 +4,7 @@
  */
 
 import type { Scenario } from '../scenario.ts';
+import { archive } from './archive.ts';
 import { backup } from './backup.ts';
 import { badClients } from './bad-clients.ts';
 import { bullmq } from './bullmq.ts';
@@ -77,6 +78,7 @@ export const SCENARIOS: readonly Scenario[] = [
   large,
   grow,
   pack,
+  archive,
   topics,
   groups,
   streams,
