@@ -1,7 +1,8 @@
 /** The streams of an archived topic: their reads, their index, and who leads while a replica builds that index. */
 // @module-tag slow
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { StoreError } from '../../src/base/store.ts';
+import { IndexFiles } from '../../src/partition/streams/index-files.ts';
 import { Prng } from '../raft/support/prng.ts';
 import { NODES } from './support/cluster.ts';
 import { SPAN, StreamScene } from './support/stream-scene.ts';
@@ -42,6 +43,55 @@ test('a start and appends need no store, and reads of evicted records fail until
   await expect(scene.readStream('ann', scene.leader)).rejects.toMatchObject(AWAY);
   await expect(scene.describe('shut')).rejects.toMatchObject({ code: expect.stringMatching(/NOT_YET|TIMEOUT/) });
   scene.isStoreAway = false;
+  await scene.expectModel();
+});
+
+test('a replica that waits for the store does not collect new index entries in memory', async () => {
+  const scene = await withHistory();
+  const lost = scene.followers[0]!;
+  scene.before = ({ id }) => (id === lost ? Promise.reject(new StoreError('unavailable', 'away')) : undefined);
+  await scene.restart([lost], true);
+  await scene.append(['ann']);
+  await scene.cluster.time.advance(1_000);
+  const { places } = scene.replica(lost).streamsSize!;
+  await scene.fill(8);
+  await scene.cluster.time.advance(8_000);
+  expect(scene.replica(lost).streamsSize!.places).toBeLessThanOrEqual(2 * places);
+  scene.isStoreAway = false;
+  await scene.cluster.until(() => scene.replica(lost).reads.hasStreams, 'the index is rebuilt');
+  await scene.expectModel([lost]);
+});
+
+test('without an archive, a replica does not lead while it indexes the log that follows a snapshot', async () => {
+  const scene = new StreamScene();
+  const { cluster } = scene;
+  await cluster.startAll();
+  await cluster.ready();
+  await cluster.wait(cluster.broker('n1').run('createTopic', { name: 't', streams: true, retention: {} } as never));
+  await cluster.until(() => NODES.every((id) => scene.replica(id)?.status.hasCaughtUp), 'a leader');
+  const [leader, late] = [scene.leader, scene.followers[0]!];
+  await cluster.crash(late);
+  await scene.fill(5);
+  await scene.run('trim', { partition: 0, before: 3 * SPAN });
+  scene.streams.set('bulk', scene.streams.get('bulk')!.slice(3 * SPAN));
+  await scene.evicted(SPAN, scene.running);
+  let release = (): void => undefined;
+  const held = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  const { open } = IndexFiles;
+  const spy = vi.spyOn(IndexFiles, 'open').mockImplementation(async (...request) => {
+    if (scene.replica(late).indexedTo !== undefined) await held;
+    return await open(...request);
+  });
+  onTestFinished(() => spy.mockRestore());
+  await cluster.start(late);
+  await cluster.until(() => scene.replica(late).reads.tail === 5 * SPAN, `${late} catches up`);
+  scene.replica(leader).transferTo(late);
+  await cluster.time.advance(2_000);
+  expect([scene.replica(late).reads.hasStreams, scene.leader]).toEqual([false, leader]);
+  release();
+  await cluster.until(() => scene.replica(late).reads.hasStreams, 'the index is complete');
   await scene.expectModel();
 });
 

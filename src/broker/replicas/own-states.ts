@@ -55,7 +55,7 @@ function faultOf(
   if (status.rejoining !== undefined) return 'has no vote until it has rejoined';
   if (rejoining.isInDoubt) return 'has no full vote until the end of its log is confirmed';
   if (status.damage.length > 0) return 'has damaged entries';
-  if (isIndexing) return 'cannot lead until it has built its stream index from the archive';
+  if (isIndexing) return 'cannot lead until it has built its stream index';
   if (host.diskHealth.isFull) return 'has a full disk';
   if (host.diskHealth.isOutOfFiles) return 'has too many open files';
   return host.diskHealth.flushes.isStalled ? 'has a stalled disk' : undefined;

@@ -59,10 +59,13 @@ export class OlderRecords {
     return history.needsArchive(first) || (hasStore && this.#isCurrent?.() !== true);
   }
 
-  /** Whether the replica has yet to apply the entries that list these records, or trim them. */
-  get areUnlisted(): boolean {
+  /**
+   * Whether the replica has yet to apply the entries that list these records, or trim them. After a restart, it may
+   * also have to repeat a trim that has removed index files. These would count as lost, and so would all later files.
+   */
+  get areUnknown(): boolean {
     const { state } = this.#parts;
-    return this.areIn(state.archive.end(state.logStart));
+    return this.areIn(this.#isCurrent?.() === true ? state.archive.end(state.logStart) : 0);
   }
 
   /** Reads stored batches from an offset on. @throws ArchiveError; StorageError TRIMMED or CLOSED */

@@ -1,6 +1,7 @@
 /**
  * Keeps the leadership away from a replica that builds its stream index from the archive, because it would refuse all
- * appends. The replica votes as usual.
+ * appends. The replica votes as usual. A topic without an archive is affected after a snapshot: its replica reads the
+ * log again once it knows that the offsets before the snapshot were trimmed (older-records.ts).
  *
  * This never blocks an election for good: all replicas may be in that state, or this one may have the longest log.
  * After a few seconds without a leader, the replica campaigns. As the leader, it lets the others catch up, and offers
@@ -14,8 +15,8 @@ export interface StandbyParts {
   readonly streams: Pick<LogStreams, 'lacksOlder' | 'keep'>;
   readonly eligibility: Pick<VotingEligibility, 'setStandby'>;
   readonly timers: Pick<Timers, 'after'>;
-  /** Whether records before the log are known to be archived, and not merely waiting for their trim. */
-  isArchived(): boolean;
+  /** Whether the index has to read the archive or the whole log, and does not merely wait for a trim. */
+  isRebuilt(): boolean;
   hasLeader(): boolean;
   /** Offers the leadership, if this replica has it. @param turn Increases with each call. */
   yieldLeadership(turn: number): void;
@@ -39,8 +40,8 @@ export class Standby {
   }
 
   get isIndexing(): boolean {
-    const { streams, isArchived } = this.#parts;
-    return streams.lacksOlder && isArchived();
+    const { streams, isRebuilt } = this.#parts;
+    return streams.lacksOlder && isRebuilt();
   }
 
   /** To be called when the index has lost or gained its older records. */
