@@ -23,6 +23,18 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    id: 'erased-before-the-store',
+    mistake: 'Streams are reported as erased while objects still have their records.',
+    alone: ['archive', 'streams'],
+    edits: [
+      {
+        file: 'src/node/compaction.ts',
+        from: 'if (isArchived) reached = Math.min(reached, partition.archive.eraser.cleanOffset);',
+        to: '',
+      },
+    ],
+  },
 ];
 
 export const TESTED_ARCHIVE_MUTANTS: readonly TestedMutant[] = [
