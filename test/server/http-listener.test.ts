@@ -36,7 +36,7 @@ describe('unknown routes and methods', () => {
     ['DELETE', '/v1/topics', 405, 'METHOD_NOT_ALLOWED'],
     ['PATCH', '/v1/topics/orders/records', 405, 'METHOD_NOT_ALLOWED'],
     ['POST', '/metrics', 405, 'METHOD_NOT_ALLOWED'],
-    ['GET', '/v1/stream/orders', 404, 'NOT_FOUND'],
+    ['GET', '/v1/stream/orders', 404, 'TOPIC_NOT_FOUND'],
     ['PATCH', '/v1/stream/a/b', 405, 'METHOD_NOT_ALLOWED'],
     ['GET', '/v1/topics/%zz', 400, 'INVALID'],
     ['GET', '/v1/topics?x=1', 400, 'INVALID'],
