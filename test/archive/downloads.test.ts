@@ -76,6 +76,50 @@ test.each([
   expect(Math.max(...endsMs)).toBeLessThanOrEqual(history.gets * LATENCY_MS);
 });
 
+test.each([
+  { large: 'blocks', cacheBytes: 64 * KiB },
+  { large: 'blocks and indexes', cacheBytes: 256 },
+])('readers of the same $large that exceed the cache wait only for the store', async ({ cacheBytes }) => {
+  const history = await ListedHistory.of({ objects: 2, entriesPerObject: 4, valueBytes: 128 * KiB });
+  const { reads } = history.replica({ cacheBytes });
+  const startMs = Date.now();
+  await Promise.all([0, 1, 2].map(() => readRange(reads, 0, history.tail)));
+  expect(Date.now() - startMs).toBeLessThanOrEqual(history.gets * LATENCY_MS);
+  expect(history.gets).toBeLessThanOrEqual(2 * history.tail);
+});
+
+test('a block that exceeds the cache neither waits for small parts nor displaces them', async () => {
+  const history = await ListedHistory.of({ objects: 2, entriesPerObject: 4, valueBytes: 128 * KiB });
+  const { reads } = history.replica({ cacheBytes: 64 * KiB });
+  // This reader leaves, so its index stays held.
+  reads.load(4, 1);
+  const startMs = Date.now();
+  await readRange(reads, 0, 4, 1);
+  expect(Date.now() - startMs).toBe((1 + 4) * LATENCY_MS);
+});
+
+test.each([
+  { partitions: 12, valueBytes: 600 * KiB },
+  { partitions: 1_000, valueBytes: 4 * KiB },
+])('a reader that polls $partitions positions with a small cache gets each block once', async (row) => {
+  const { partitions, valueBytes } = row;
+  const history = await ListedHistory.of({ objects: partitions, entriesPerObject: 2, valueBytes });
+  const { reads } = history.replica({ cacheBytes: MiB });
+  const offsets = new Map(Array.from({ length: partitions }, (_, at) => [at, 2 * at]));
+  const startMs = Date.now();
+  for (; offsets.size > 0 && Date.now() - startMs < 10_000; await sleep(100)) {
+    for (const [at, offset] of offsets) {
+      if (reads.load(offset, MiB) !== undefined) continue;
+      const page = await reads.read(offset, MiB);
+      if (page.kind !== 'batches' || page.appendTimes[0] !== 10 * offset) expect.fail(`${page.kind} at ${offset}`);
+      if (page.nextOffset === 2 * at + 2) offsets.delete(at);
+      else offsets.set(at, page.nextOffset);
+    }
+  }
+  expect(offsets.size).toBe(0);
+  expect(history.gets).toBeLessThanOrEqual(3 * partitions);
+});
+
 test('a seek is served within two rounds of requests beside sequential readers', async () => {
   const history = await ListedHistory.of({ objects: 5, entriesPerObject: 100, valueBytes: 64 * KiB });
   const { reads } = history.replica({ cacheBytes: 16 * MiB, requestsMax: 2 });

@@ -142,13 +142,15 @@ export class ObjectReader {
     const downloads = this.#downloads;
     downloads.expire();
     if (bytesMax > 1 && this.#blockWith(offset - 1)?.isPaged === true) this.#readAhead(offset);
-    const known = downloads.find(nameOf(this.#owner, object), offset);
-    if (known !== undefined) return known;
-    const indexPart = this.#indexPart(object);
-    if (!hasValue(indexPart)) return indexPart;
+    const name = nameOf(this.#owner, object);
+    const known = downloads.find(name, offset);
+    if (hasValue(known)) return known;
+    const indexPart = known === undefined ? this.#indexPart(object) : downloads.find<ObjectIndex>(name, INDEX.from);
+    if (!hasValue(indexPart)) return (known ?? indexPart)!;
     const index = indexPart.outcome.value;
+    // A reader may have waited for the index together with another one, which has requested the block meanwhile.
     downloads.release(indexPart);
-    return downloads.request(this.#blocksFrom(object, index, offset, 'page', bytesMax));
+    return known ?? downloads.request(this.#blocksFrom(object, index, offset, 'page', bytesMax));
   }
 
   #blockWith(offset: Offset): BlockPart | undefined {

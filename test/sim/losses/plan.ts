@@ -31,9 +31,6 @@ const FORK_KINDS: Readonly<Record<string, readonly [chance: number, ...unless: s
   [ARCHIVE]: [0.35, 'compaction', 'earlier-level'],
 };
 
-/** A block that exceeds the cache may wait a second for room, which is the whole time limit of some clients here. */
-const CACHE = { cacheBytes: 64 * 1024 };
-
 export const LOSS_KINDS: readonly string[] = [...OUTAGE_KINDS, 'forks', ...Object.keys(FORK_KINDS)];
 
 export class LossesPlan {
@@ -53,7 +50,7 @@ export class LossesPlan {
     const archive = this.has(ARCHIVE) ? planArchive(namedStream(seed, 'losses archive'), 1, without) : undefined;
     // A rollback or a lost trim may list objects again that were deleted after `deleteAfterMs`.
     const delay = (this.has('rollback') || this.has('trims')) && { deleteAfterMs: HOUR_MS };
-    this.archive = archive && { ...archive, kinds: [ARCHIVE], store: { ...archive.store, ...delay, ...CACHE } };
+    this.archive = archive && { ...archive, kinds: [ARCHIVE], store: { ...archive.store, ...delay } };
     const drawn = random.pick([1, 1, 2, 2, 3]);
     this.cluster = {
       nodeIds: Array.from(
