@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest';
 import { StoreError } from '../../src/base/store.ts';
 import { crc32cPortable, encodeRecordBatch } from '../../src/protocol/index.ts';
+import { Gaps } from '../../src/server/kafka/records/gaps.ts';
 import { nameOf } from '../../storage/archive/index.ts';
 import { acceptEnd } from '../../storage/index.ts';
 import { fileBytes, putFile, segmentsOf } from '../broker/support/files.ts';
@@ -11,17 +12,23 @@ import { LOG, WatchedCluster } from './support/replicas.ts';
 
 const LOST_RECORDS = 100;
 
-test('a replica that has evicted lost records keeps the new records with their offsets', async () => {
+/** Appends records that only the leader keeps through a loss. @returns the cluster before that loss. */
+async function beforeLoss(count: number): Promise<WatchedCluster> {
   const scene = await new WatchedCluster().start();
-  const { cluster, leader: absent, followers: others } = scene;
+  const { cluster, leader } = scene;
   for (const id of NODES) await cluster.wait(scene.replica(id).snapshots.take());
-  const records = Array.from({ length: LOST_RECORDS }, () => ({ value: Buffer.from('lost') }));
+  const records = Array.from({ length: count }, () => ({ value: Buffer.from('lost') }));
   const batch = encodeRecordBatch(records, { nowMs: 1, crc32c: crc32cPortable });
   const request = { topic: { name: 't' }, partition: 0, producer: undefined, redirect: false, batch };
-  await cluster.wait(cluster.broker(absent).append(request));
-  await cluster.wait(scene.replica(absent).snapshots.take());
-  await scene.evicted(LOST_RECORDS, [absent]);
+  await cluster.wait(cluster.broker(leader).append(request));
+  await cluster.wait(scene.replica(leader).snapshots.take());
+  await scene.evicted(count, [leader]);
+  return scene;
+}
 
+/** The followers lose the records, and continue without their leader, which then installs their snapshot. */
+async function lose(scene: WatchedCluster): Promise<void> {
+  const { cluster, leader: absent, followers: others } = scene;
   for (const id of others) {
     cluster.cut.add(`${id}>${absent}`).add(`${absent}>${id}`);
     await cluster.stop(id);
@@ -40,10 +47,32 @@ test('a replica that has evicted lost records keeps the new records with their o
   cluster.cut.clear();
   for (const id of others) cluster.connect(id, absent);
   await cluster.until(() => replica.reads.tail === scene.values.length, 'a snapshot has replaced the log');
+}
+
+test('a replica that has evicted lost records keeps the new records with their offsets', async () => {
+  const scene = await beforeLoss(LOST_RECORDS);
+  const { leader: absent, followers: others } = scene;
+  await lose(scene);
   await scene.fill(3, others[0]);
-  await cluster.time.advance(500);
-  expect(replica.archive.localOffset).toBeLessThanOrEqual(replica.archive.end);
+  await scene.cluster.time.advance(500);
+  const { archive } = scene.replica(absent);
+  expect(archive.localOffset).toBeLessThanOrEqual(archive.end);
   expect(await scene.read(absent)).toEqual(scene.values);
+});
+
+test('a reader that has passed lost records does not continue in the archive of the new ones', async () => {
+  const scene = await beforeLoss(2);
+  const { cluster, leader: absent } = scene;
+  const { reads } = scene.replica(absent);
+  const request = { topic: { name: 't' }, partition: 0, start: { kind: 'offset', offset: 2 }, level: 'any' } as const;
+  const reader = await cluster.wait(cluster.broker(absent).subscribe(request));
+  const gaps = new Gaps();
+  gaps.remember(reads, { start: 0, end: 2 });
+  expect(gaps.skip(reads, 0)).toBe(2);
+  await lose(scene);
+  const outcome = await cluster.wait(reader.next(1).catch((error: unknown) => error));
+  expect.soft(outcome).toMatchObject({ code: 'NOT_YET', message: expect.stringContaining('replaced the log') });
+  expect(gaps.skip(reads, 0)).toBe(0);
 });
 
 test('a follower that alone has the records of a lost object keeps them, and uploads them once it leads', async () => {

@@ -12,15 +12,15 @@ export interface Gap {
 }
 
 export class Gaps {
-  readonly #last = new WeakMap<PartitionLog, Gap>();
+  readonly #last = new WeakMap<object, Gap>();
 
   remember(log: PartitionLog, gap: Gap): void {
-    this.#last.set(log, gap);
+    this.#last.set(log.origin ?? log, gap);
   }
 
   /** Returns the end of the known gap that contains `offset`, or else `offset`. */
   skip(log: PartitionLog, offset: number): number {
-    const gap = this.#last.get(log);
+    const gap = this.#last.get(log.origin ?? log);
     return gap !== undefined && gap.start <= offset && offset < gap.end && gap.end <= log.tail ? gap.end : offset;
   }
 }
