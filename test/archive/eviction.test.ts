@@ -316,6 +316,28 @@ describe('a store that is away', () => {
     await scene.evicted(4);
     await expectHistory(scene);
   });
+
+  test('fills a follower that lags, which evicts once its leader has evicted the records that it lacks', async () => {
+    const space = { warnBelowBytes: MiB, warnBelowPercent: 100, rejectBelowBytes: MiB, rejectBelowPercent: 100 };
+    const scene = new WatchedCluster({ space });
+    const { cluster } = scene;
+    const disks = new Map(NODES.map((id) => [id, new ModelDisk()]));
+    for (const [id, disk] of disks) cluster.node(id).disk = disk;
+    await scene.start({ localMs: 5_000 });
+    const [leader, full] = [scene.leader, scene.followers[0]!];
+    scene.before = away;
+    await scene.fill(3, leader);
+    disks.get(full)!.capacityBytes = disks.get(full)!.usedBytes() + MiB / 2;
+    await cluster.time.advance(5_000);
+    await scene.fill(2, leader);
+    scene.before = () => undefined;
+    await scene.evicted(8, [leader]);
+    await cluster.time.advance(1_000);
+    // The entries that list the objects follow records that the full disk refuses.
+    expect(scene.replica(full).archive.localOffset).toBe(0);
+    await scene.run('configureTopic', { archive: EVICTING }, leader);
+    await scene.evicted(12, [full]);
+  });
 });
 
 describe('a trim', () => {
