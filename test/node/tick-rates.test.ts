@@ -50,11 +50,11 @@ describe('paces', () => {
     expect(Math.max(...counters.map(({ ticks }) => ticks))).toBe(40 * HEARTBEAT_TICKS);
   });
 
-  test('all leaders of a crowded node are ticked at the heartbeat after a stall, and then take turns again', () => {
+  test('all leaders of a crowded node are ticked at the next heartbeat on request, and then take turns again', () => {
     const paces = new TickRates<Counter>(HEARTBEAT_TICKS);
     const counters = Array.from({ length: 100 }, () => new Counter());
     for (const counter of counters) paces.set(counter, 'heartbeats');
-    paces.stalled();
+    paces.skipTurns();
     passing(paces, HEARTBEAT_TICKS);
     expect(new Set(counters.map(({ calls }) => calls))).toEqual(new Set([1]));
     passing(paces, 4 * HEARTBEAT_TICKS);
