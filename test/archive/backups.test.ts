@@ -75,15 +75,15 @@ describe('a plain backup', () => {
     expect((await scene.target.admin.describeTopic('t')).archive).toEqual({ localMs: 1 });
   });
 
-  test('waits only once for a store that stays away', async () => {
+  test.for(['NOT_YET', 'TIMEOUT'] as const)('waits only once for a store that stays away with %s', async (code) => {
     new Archives();
     await using scene = await Scene.start();
     await create(scene.source, 1, 3);
     let reads = 0;
     const client = intercepted(scene.source, (name, _, call) =>
-      name === 'readBatches' && ++reads > 0 ? Promise.reject(new LogError('NOT_YET')) : call(),
+      name === 'readBatches' && ++reads > 0 ? Promise.reject(new LogError(code)) : call(),
     );
-    await expect(scene.save('backup', { client })).rejects.toMatchObject({ code: 'NOT_YET' });
+    await expect(scene.save('backup', { client })).rejects.toMatchObject({ code });
     expect(reads).toBe(2 * (15 + 2));
   });
 

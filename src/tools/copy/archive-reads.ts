@@ -6,7 +6,8 @@ import { isRefusal } from './refusal.ts';
 const FAILURES_MAX = 15;
 
 /**
- * Returns a readFrom() that repeats after NOT_YET. Its calls share the limit, so an outage is waited out only once.
+ * Returns a readFrom() that repeats after NOT_YET, and after the TIMEOUT of a follower that has also tried its leader.
+ * Its calls share the limit, so an outage is waited out only once.
  * @param signal Ends the waiting.
  */
 export function patientReads(warn: (line: string) => void, signal?: AbortSignal): typeof readFrom {
@@ -18,7 +19,7 @@ export function patientReads(warn: (line: string) => void, signal?: AbortSignal)
         failures = 0;
         return read;
       } catch (error) {
-        if (!isRefusal(error, 'NOT_YET') || ++failures >= FAILURES_MAX) throw error;
+        if (!isRefusal(error, 'NOT_YET', 'TIMEOUT') || ++failures >= FAILURES_MAX) throw error;
         signal?.throwIfAborted();
         if (failures === 1) warn(`${source.name}/${partition} is read again. ${error.message}`);
       }
