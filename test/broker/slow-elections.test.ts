@@ -96,8 +96,10 @@ test.each(Object.entries<Trigger>(TRIGGERS))(
       for (const id of IDS) flushMs.set(id, 500);
     };
     await trigger(slow, slowDown, 500);
-    await cluster.time.advance(45_000);
-    const partitions = (await cluster.broker('n2').run('listTopics', {})).topics.flatMap((topic) => topic.partitions);
+    // The listing of a crowded node may wait 100 ms for the leaders.
+    await cluster.time.advance(44_900);
+    const { topics } = await cluster.wait(cluster.broker('n2').run('listTopics', {}), 200);
+    const partitions = topics.flatMap((topic) => topic.partitions);
     expect(partitions.filter(({ leader }) => leader && cluster.node(leader).broker)).toHaveLength(300);
   },
 );
