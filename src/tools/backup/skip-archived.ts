@@ -3,7 +3,7 @@
  *
  * Invariant: the offsets [earliest, archivedTo) of a saved partition were in listed objects when the partition was
  * saved, and the backup has all later ones. A listed object was read back and holds only committed records, so even a
- * lagging replica's list is safe to rely on. The list is read anew for each attempt, so a resumed backup or an
+ * lagging replica's list is safe to rely on. The list is read again for each attempt, so a resumed backup or an
  * increment skips what was archived in the meantime, and its earlier blocks before that point no longer count.
  */
 import { LogError } from '../../protocol/index.ts';
