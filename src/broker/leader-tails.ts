@@ -13,7 +13,7 @@
 import { onLogError } from '../base/background.ts';
 import { endOfTick } from '../base/waits.ts';
 import { type NodeContext, notYet, type ReadLevels, type Route, waitPast } from '../node/index.ts';
-import type { Replica } from '../partition/index.ts';
+import { ArchiveAway, type Replica } from '../partition/index.ts';
 import { LogError, READ_LEVEL_MS, type ReadLevel } from '../protocol/index.ts';
 import type { ReadRequest } from './api.ts';
 import { notIndexed } from './append-errors.ts';
@@ -82,7 +82,10 @@ export class LeaderTails {
     return { level, leaderTail };
   }
 
-  /** Runs `here`, or `there` if the replica lags. Both are repeated once, because the leader may just have failed. */
+  /**
+   * Runs `here`, or `there` if the replica lags or cannot read the archive. Both are repeated once, because the leader
+   * may just have failed. After waits for the archive, the client's request would time out first.
+   */
   async hereOrAtLeader<T>(route: Route, here: () => Promise<T>, there: (leader: string) => Promise<T>): Promise<T> {
     for (let isLast = false; ; isLast = true) {
       try {
@@ -93,7 +96,7 @@ export class LeaderTails {
         try {
           return await there(leader);
         } catch (failure) {
-          if (isLast || !LogError.is(failure) || !failure.retriable) throw failure;
+          if (isLast || error instanceof ArchiveAway || !LogError.is(failure) || !failure.retriable) throw failure;
         }
       }
     }

@@ -13,7 +13,7 @@ import { sleep } from '../base/sleep.ts';
 import { withDeadline } from '../base/waits.ts';
 import { type AnswerOf, ask, type CallOf, type CallSender } from '../cluster/index.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
-import { archiveIsAway, type Replica } from '../partition/index.ts';
+import { ArchiveAway, type Replica } from '../partition/index.ts';
 import {
   isReadToken,
   LogError,
@@ -225,7 +225,7 @@ export class ReadLevels {
     // A later entry of the same term vouches for an archived record, so a reader of the log needs no store.
     if (laterTerm !== undefined && laterTerm % EPOCH_LIMIT === token.term % EPOCH_LIMIT) return;
     const outcome = await partition.reads.termOf(offset);
-    if (outcome.kind === 'busy' && outcome.archiveProblem !== undefined) throw archiveIsAway(outcome.archiveProblem);
+    if (outcome.kind === 'busy' && outcome.archiveProblem !== undefined) throw new ArchiveAway(outcome.archiveProblem);
     // 'trimmed': nothing is left to compare with, or to read. Closed or damaged: the read that follows reports it.
     if (outcome.kind !== 'term' || outcome.term % EPOCH_LIMIT === token.term % EPOCH_LIMIT) return;
     throw await lostRecord(

@@ -58,6 +58,11 @@ export class PartitionMembership {
     return this.#parts.raft.progressOf(node)?.match;
   }
 
+  /** Leader: the first committed entry that another member lacks, if there is one. */
+  firstMissingOf(node: string): number | undefined {
+    return this.#parts.raft.firstMissingOf(node);
+  }
+
   /**
    * Leader: begins a change. 'begun' means that the entry is in this log, no more; the end of the change shows in
    * `committed`, on this replica or on the next leader. It is safe to repeat the call.

@@ -2,12 +2,14 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
+import { StoreError } from '../../src/base/store.ts';
 import { connect, utf8 } from '../../src/client/index.ts';
 import { formatReadToken, parseReadToken } from '../../src/protocol/index.ts';
 import { TIMES } from '../../src/server/kafka/records/list-offsets.ts';
 import { addressOf } from '../server/kafka/shared-port/cluster.ts';
 import { listOf } from '../support/copies.ts';
 import { ArchivedSite, firstValues, LATENCY_MS, VALUES, valueAt } from './support/archived-site.ts';
+import { WatchedCluster } from './support/replicas.ts';
 
 test('reads fail with the cause while the store is away, and events tell their client to reconnect', async () => {
   const site = await ArchivedSite.start();
@@ -18,7 +20,7 @@ test('reads fail with the cause while the store is away, and events tell their c
     const startMs = Date.now();
     const response = await fetch(`${url}/records?offset=0&waitMs=1000`);
     expect([response.status, await response.json()]).toMatchObject([503, { code: 'NOT_YET', detail }]);
-    expect(Date.now() - startMs).toBeLessThan(5_100);
+    expect(Date.now() - startMs).toBeLessThan(4_100);
     const events = await fetch(`${url}/records?offset=0`, { headers: { accept: 'text/event-stream' } });
     expect([events.status, await events.text()]).toEqual([200, expect.stringContaining('retry: ')]);
   }
@@ -61,4 +63,14 @@ test.each(['replica', 'other'] as const)('cold readers starve no append and no h
   await Promise.all(polls);
   // Downloads write no file.
   expect(opens.flatMap(({ mock }) => mock.calls).filter(([, mode]) => mode !== 'read')).toEqual([]);
+});
+
+test('a follower and its leader wait for the store once each, so the cause arrives before a timeout', async () => {
+  const scene = await new WatchedCluster().start();
+  await scene.fill(6);
+  await scene.evicted(8);
+  scene.before = () => Promise.reject(new StoreError('unavailable', 'away'));
+  const request = { topic: { name: 't' }, partition: 0, bytesMax: 1_024, waitMs: 0, level: 'any' } as const;
+  const reading = scene.cluster.broker(scene.followers[0]!).read({ ...request, start: { kind: 'earliest' } });
+  await expect(scene.cluster.wait(reading, 9_000)).rejects.toThrow('The archive cannot be read now');
 });

@@ -148,7 +148,7 @@ test('a store that is away gets one request a second for a block, and the log on
   history.isAway = true;
   const startMs = Date.now();
   const outcomes = await Promise.all(Array.from({ length: 100 }, () => reads.read(0, MiB)));
-  expect(Date.now() - startMs).toBe(5_000);
+  expect(Date.now() - startMs).toBe(4_000);
   for (const outcome of outcomes)
     expect(outcome).toMatchObject({ kind: 'busy', archiveProblem: 'the store is unavailable' });
   expect(history.gets).toBeLessThanOrEqual(5);

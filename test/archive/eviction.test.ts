@@ -317,26 +317,33 @@ describe('a store that is away', () => {
     await expectHistory(scene);
   });
 
-  test('fills a follower that lags, which evicts once its leader has evicted the records that it lacks', async () => {
+  test.each(['the same', 'another'])('fills a follower that lags, which %s leader frees', async (which) => {
     const space = { warnBelowBytes: MiB, warnBelowPercent: 100, rejectBelowBytes: MiB, rejectBelowPercent: 100 };
     const scene = new WatchedCluster({ space });
     const { cluster } = scene;
     const disks = new Map(NODES.map((id) => [id, new ModelDisk()]));
     for (const [id, disk] of disks) cluster.node(id).disk = disk;
-    await scene.start({ localMs: 5_000 });
-    const [leader, full] = [scene.leader, scene.followers[0]!];
+    await scene.start({ localMs: 30_000 });
+    const [first, full, other] = [scene.leader, ...scene.followers];
     scene.before = away;
-    await scene.fill(3, leader);
-    disks.get(full)!.capacityBytes = disks.get(full)!.usedBytes() + MiB / 2;
-    await cluster.time.advance(5_000);
-    await scene.fill(2, leader);
+    await scene.fill(3, first);
+    await cluster.time.advance(30_000);
+    await scene.fill(1.5, first);
+    disks.get(full!)!.capacityBytes = disks.get(full!)!.usedBytes() + MiB / 2;
+    await cluster.time.advance(2_000);
+    await scene.fill(4, first);
+    if (which === 'another') await scene.transferTo(other!);
+    const lacked = scene.replica(full!).reads.tail;
     scene.before = () => undefined;
-    await scene.evicted(8, [leader]);
-    await cluster.time.advance(1_000);
-    // The entries that list the objects follow records that the full disk refuses.
-    expect(scene.replica(full).archive.localOffset).toBe(0);
-    await scene.run('configureTopic', { archive: EVICTING }, leader);
-    await scene.evicted(12, [full]);
+    // The entries that list the objects follow records that the full disk refuses, and that are not due for long.
+    const isFreed = (): boolean => scene.replica(full!).archive.localOffset > lacked;
+    await cluster.until(isFreed, 'the follower loses its segments', 10_000);
+    // The disk stays full, and that costs the leader no further segment.
+    await cluster.time.advance(5_000);
+    expect(scene.replica(scene.leader).archive.localOffset).toBeLessThanOrEqual(lacked + 4);
+    disks.get(full!)!.capacityBytes += 4 * MiB;
+    await cluster.until(() => scene.replica(full!).reads.tail === scene.values.length, 'the follower catches up');
+    await expectHistory(scene);
   });
 });
 

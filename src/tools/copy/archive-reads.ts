@@ -6,7 +6,7 @@ import { isRefusal } from './refusal.ts';
 const FAILURES_MAX = 15;
 
 /**
- * Returns a readFrom() that repeats after NOT_YET, and after the TIMEOUT of a follower that has also tried its leader.
+ * Returns a readFrom() that repeats after NOT_YET, and after a TIMEOUT that ends a request before that error.
  * Its calls share the limit, so an outage is waited out only once.
  * @param signal Ends the waiting.
  */
