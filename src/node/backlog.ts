@@ -44,7 +44,6 @@ export class Backlog {
   #isAwaited(groupId: number, sinceMs: number, nowMs: number): boolean {
     const { host, routes } = this.#parts;
     const partition = host.get(groupId);
-    if (partition?.isIndexAwaited) return true;
     if (partition === undefined || partition.catchUp.isDone || partition.status.damage.length > 0) return false;
     const { progressAtMs } = partition.catchUp;
     // A replica that has heard from a leader is also awaited through the election of the next one.

@@ -227,13 +227,11 @@ export class CompactionDriver {
     }
   }
 
-  /** The offset that every replica and the archive have reached; 0 if any of them does not respond. */
+  /** The offset that every replica has reached; 0 if any of them does not respond. */
   async #reachedByAll(partition: Partition): Promise<number> {
     const { nodeId, peers, gossip, env, host } = this.#parts;
     const { groupId, cleaner } = partition;
     let reached = cleaner.cleanOffset;
-    const isArchived = host.catalog.topicOfGroup(groupId)?.archive !== undefined || partition.archive.count > 0;
-    if (isArchived) reached = Math.min(reached, partition.archive.eraser.cleanOffset);
     const { voters, votersOutgoing, learners } = partition.membership.current;
     // A replica that the group has removed comes back with its old log if its move is canceled.
     const listed = host.catalog.holdersOf(groupId) ?? [];

@@ -27,7 +27,6 @@ export class Filling {
     const own = all.filter(({ replicas }) => replicas.includes(nodeId));
     const missing = [
       ...own.filter(({ groupId }) => host.get(groupId)?.status.rejoining !== undefined),
-      ...own.filter(({ groupId }) => host.get(groupId)?.isIndexAwaited),
       ...all.filter((placed) => inherits(nodeId, placed, host.catalog)),
     ];
     // A replacement joins first, and has no replicas to wait for until the old node is removed.

@@ -23,11 +23,10 @@ import {
 import { isJoint, isMember, type Membership, type Partition } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
 import type { NodeContext } from './context.ts';
-import { IndexWaits, type IndexWaitsParts } from './index-waits.ts';
 import type { LeadershipTransfer } from './leadership-transfer.ts';
 import type { ReadLevels } from './read-levels.ts';
 
-export interface ReassignmentParts extends Pick<NodeContext, 'host'>, IndexWaitsParts {
+export interface ReassignmentParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host'> {
   readonly levels: Pick<ReadLevels, 'catchUpWithCatalog' | 'readIndexHere'>;
   /** Sends a command to the catalog's leader, wherever it is. */
   change(command: CatalogCommand): Promise<CatalogOutcome>;
@@ -46,11 +45,9 @@ export class Reassignment {
   /** Partitions that this node led, with the term, when its catalog was last confirmed to be up to date. */
   #confirmed: ReadonlyMap<number, number> = new Map();
   readonly #confirmations: Background;
-  readonly #indexWaits: IndexWaits;
 
   constructor(parts: ReassignmentParts) {
     this.#parts = parts;
-    this.#indexWaits = new IndexWaits(parts);
     this.#confirmations = new Background(parts.env.logger, 'moving replicas waits until the catalog is up to date');
   }
 
@@ -78,12 +75,10 @@ export class Reassignment {
       const { move, groupId } = placed;
       const partition = host.get(groupId);
       if (move === undefined || partition?.isReadyLeader !== true) continue;
-      const indexedTo = this.#indexWaits.progressOf(partition, move);
-      const step = `${move.id} ${move.to && partition.membership.matchOf(move.to)} ${indexedTo}`;
+      const step = `${move.id} ${move.to && partition.membership.matchOf(move.to)}`;
       const before = this.#steps.get(groupId);
       steps.set(groupId, before?.step === step ? before : { step, sinceMs: nowMs });
       led.set(groupId, partition.term);
-      if (indexedTo !== undefined) continue;
       if (this.#confirmed.get(groupId) !== partition.term || !advance(partition, replicasAfterMove(placed))) continue;
       // The other voters can commit the change without the new one, and the old log is removed after the report.
       if (move.to === undefined || partition.membership.isHeldBy(move.to))

@@ -86,19 +86,6 @@ describe('a plain backup', () => {
     await expect(scene.save('backup', { client })).rejects.toMatchObject({ code });
     expect(reads).toBe(2 * (15 + 2));
   });
-
-  test('of a topic with streams waits for the store too, and says that it skips nothing', async () => {
-    new Archives();
-    await using scene = await Scene.start();
-    await scene.source.admin.createTopic({ name: 't', partitions: 1, streams: true, archive: { localMs: 1 } });
-    await scene.source.topic('t', utf8).append({ key: 'ann', value: 'first' });
-    let reads = 0;
-    const client = intercepted(scene.source, (name, _, call) =>
-      name === 'readBatches' && ++reads <= 4 ? Promise.reject(new LogError('NOT_YET')) : call(),
-    );
-    expect(firstIn(await scene.save('backup', { client, ...SKIP }))).toMatchObject({ earliest: 0, tail: 1 });
-    expect(scene.lines.filter((line) => line.includes('its archived records are saved too'))).toHaveLength(1);
-  });
 });
 
 describe('a backup that skips the archived records', () => {

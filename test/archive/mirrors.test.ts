@@ -2,7 +2,7 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { sleep } from '../../src/base/sleep.ts';
-import { type Client, nodePlatform, utf8 } from '../../src/client/index.ts';
+import { type Client, nodePlatform } from '../../src/client/index.ts';
 import { within } from '../support/eventually.ts';
 import { DAY_MS } from '../tools/backup/support/scene.ts';
 import { copy, intercepted, Mirror, Region, until } from '../tools/mirror/support.ts';
@@ -64,26 +64,6 @@ test('a mirror follows the limits, but not a pause, and a promoted copy keeps it
   await fill(us.client, 8);
   await us.broker.advance(30_000);
   expect((await us.admin.describeTopic('t')).partitions[0]!.archived!.firstLocalOffset).toBe(0);
-});
-
-test('a copy that lags behind the switch to streams is archived only after its own switch', async () => {
-  new Archives();
-  await using eu = await Region.start();
-  await using us = await Region.start();
-  await eu.admin.createTopic({ name: 't' });
-  {
-    await using mirror = new Mirror(eu, us, { pollMs: 100 });
-    await mirror.round('t');
-  }
-  await eu.client.topic('t', utf8).append({ key: 'ann', value: 'before' });
-  await eu.admin.run('enableStreams', { topic: 't' });
-  await eu.admin.setArchive('t', { localMs: 1 });
-  await eu.client.topic('t', utf8).append({ key: 'ann', value: 'after' });
-  await using mirror = new Mirror(eu, us, { pollMs: 100 });
-  await until('the archive', async () => (await archiveIn(us)) !== undefined);
-  expect((await us.admin.describeTopic('t')).streams).toBe(true);
-  await mirror.round('t');
-  expect(await recordsIn(us.client)).toEqual(await recordsIn(eu.client));
 });
 
 test('a copy is not archived while a promotion would create its queues', async () => {

@@ -85,11 +85,14 @@ test('each refusal names its cause, in both directions', { tags: 'slow' }, async
   for (const name of ['t', 'base.steps']) await admin.ensureTopic({ name, archive }, { update: true });
   await admin.createTopic({ name: 'base' });
   await admin.createTopic({ name: 'table', compaction: {} });
+  await admin.createTopic({ name: 'chats', streams: true });
   await admin.ensureQueue({ topic: 'jobs', name: 'q' });
   await client.topic('delayed', utf8).enqueue({ value: 'a', priority: 3 });
   for (const [text, request] of [
     ['it is compacted', () => admin.setArchive('table', archive)],
     ['it is compacted', () => admin.createTopic({ name: 'new', archive, compaction: {} })],
+    ['it has streams', () => admin.setArchive('chats', archive)],
+    ['it has streams', () => admin.createTopic({ name: 'new', archive, streams: true })],
     ['it has work queues', () => admin.setArchive('jobs', archive)],
     ['sends its dead letters there', () => admin.setArchive('jobs.dead', archive)],
     ['it holds the steps', () => admin.setArchive('jobs.steps', archive)],
@@ -149,7 +152,7 @@ test('a refused or validated request keeps the feature level, and an accepted on
   for (const [code, request] of [
     ['INVALID', () => admin.setArchive('table', archive)],
     ['INVALID', () => admin.run('configureTopic', { topic: 't', archive, compaction: {} })],
-    ['INVALID', () => admin.createTopic({ name: 'new', archive, compaction: {} })],
+    ['INVALID', () => admin.createTopic({ name: 'new', archive, streams: true })],
     ['TOPIC_NOT_FOUND', () => admin.setArchive('absent', archive)],
     ['TOPIC_EXISTS', () => admin.createTopic({ name: 't', archive })],
     ['VERSION_CONFLICT', () => admin.run('configureTopic', { topic: 't', archive, ifVersion: 'stale' })],

@@ -44,7 +44,6 @@ class Scene {
       },
       archive: {
         owner: this.owner,
-        eraser: { sweeping: () => undefined },
         get objects() {
           return scene.list.trimmed(scene.logStart).objects;
         },

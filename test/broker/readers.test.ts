@@ -50,8 +50,7 @@ test('a reader of a stream takes the live queue after a read that reached the ta
     run: (_client: unknown, read: () => unknown) => queue('shared', read),
     runLive: (read: () => unknown) => queue('live', read),
   };
-  const watchStream = (_name: unknown, _offset: number, wake: () => void): void => queueMicrotask(wake);
-  const reads = { tail: 5, needsArchive: () => false, watchStream };
+  const reads = { tail: 5, watchStream: (_name: unknown, _offset: number, wake: () => void) => queueMicrotask(wake) };
   const source = { partition: { reads } } as unknown as ReadSource;
   const ends = [3, 5, 4, 5].values();
   const readHere = async (): Promise<ReadResult> => result(ends.next().value!, [new Uint8Array(1)]);

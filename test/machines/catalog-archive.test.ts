@@ -57,7 +57,7 @@ test.for<[string, CatalogCommand]>([
   ['job-options', { kind: 'use-job-options', name: 'a.steps' }],
   ['dead-letters', setQueue('b', 'a.steps')],
   ['steps', setQueue('a')],
-  ['switching', { kind: 'begin-streams', name: 'a.steps' }],
+  ['streams', { kind: 'begin-streams', name: 'a.steps' }],
 ])('of the archive and %s, the later entry is refused and changes nothing', ([obstacle, other]) => {
   const archiving: CatalogCommand = { ...CONFIGURE, archive: {}, retention: { maxBytes: 1 } };
   for (const [first, second] of [
@@ -79,6 +79,7 @@ test('one entry cannot combine the archive with an obstacle', () => {
   const archive = {};
   for (const command of [
     { ...CREATE, name: 'new', archive, compaction: { tombstoneRetentionMs: 1 } },
+    { ...CREATE, name: 'new', archive, streams: true },
     { ...CREATE, name: 'letters', archive },
     { ...CREATE, name: 'b.steps', archive },
     { ...CONFIGURE, archive, compaction: {} },

@@ -60,9 +60,6 @@ class Bench {
       nodeId: 'n1',
       env: simEnv(this.#time, 1, [], { isOver: false, skewMs: 0 }),
       host: host as unknown as Host,
-      // Only a partition with archived streams asks its peers.
-      peers: undefined as never,
-      gossip: undefined as never,
       levels: levels as unknown as ReadLevels,
       change: async (command) => {
         this.said.push(command);

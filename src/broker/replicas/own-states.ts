@@ -47,15 +47,11 @@ export async function ownStates(parts: OwnStatesParts, without: readonly string[
 }
 
 /** Returns what the leader cannot see, or not while the partition is idle. */
-function faultOf(
-  { host, isDraining }: OwnStatesParts,
-  { status, rejoining, isIndexing }: Partition,
-): string | undefined {
+function faultOf({ host, isDraining }: OwnStatesParts, { status, rejoining }: Partition): string | undefined {
   if (isDraining()) return 'is shutting down';
   if (status.rejoining !== undefined) return 'has no vote until it has rejoined';
   if (rejoining.isInDoubt) return 'has no full vote until the end of its log is confirmed';
   if (status.damage.length > 0) return 'has damaged entries';
-  if (isIndexing) return 'cannot lead until it has built its stream index';
   if (host.diskHealth.isFull) return 'has a full disk';
   if (host.diskHealth.isOutOfFiles) return 'has too many open files';
   return host.diskHealth.flushes.isStalled ? 'has a stalled disk' : undefined;

@@ -17,7 +17,7 @@ export type ArchiveObstacle =
   | 'job-options'
   | 'dead-letters'
   | 'steps'
-  | 'switching';
+  | 'streams';
 
 /** A topic that exists, or that a command would create. */
 export type ArchiveCandidate = Pick<CatalogTopic, 'name'> &
@@ -35,8 +35,8 @@ export function obstacleToArchive(
   if (topic.hasJobOptions === true) return 'job-options';
   if (topics.some(({ queues }) => queues?.some(({ deadLetters }) => deadLetters === name))) return 'dead-letters';
   if (topics.some((other) => other.queues !== undefined && stepsTopicOf(other.name) === name)) return 'steps';
-  // Uploads wait for the stream index only in a log that has begun its streams.
-  return topic.wasSwitched === true && topic.streams !== true ? 'switching' : undefined;
+  // The stream index cannot be built from the archive, nor can streams be erased there.
+  return (topic.streams ?? topic.wasSwitched) ? 'streams' : undefined;
 }
 
 /** The archived topic that a queue would use for its jobs, its dead letters or its steps, if there is one. */

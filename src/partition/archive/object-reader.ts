@@ -98,17 +98,6 @@ export class ObjectReader {
     return this.#take(this.#firstPart(object, offset, 1) as BlockPart);
   }
 
-  /** Requests the block with an offset, or first the index, if a request ahead can start. @returns that part. */
-  prefetch(object: ArchivedObject, offset: Offset): object | undefined {
-    const [downloads, name] = [this.#downloads, nameOf(this.#owner, object)];
-    const known = downloads.find(name, offset);
-    if (known !== undefined) return known;
-    const index = downloads.find<ObjectIndex>(name, INDEX.from);
-    if (index === undefined) this.#requestAhead(this.#indexRequest(object, 'ahead'));
-    else if (hasValue(index)) this.#requestAhead(this.#blocksFrom(object, index.outcome.value, offset, 'ahead', 1));
-    return downloads.find(name, offset) ?? downloads.find(name, INDEX.from);
-  }
-
   #take<T>(part: Part<T>): T | Pending {
     const { outcome } = part;
     if (outcome === undefined || 'error' in outcome) return pendingOf(part) ?? rethrow(outcome?.error);

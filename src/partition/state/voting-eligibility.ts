@@ -14,8 +14,6 @@ export class VotingEligibility {
   #isDivergent = false;
   /** The node drains, and takes no new leaderships. */
   #isResigned = false;
-  /** See streams/standby.ts. */
-  #isStandby = false;
   /** The log had damage at the last refresh(). */
   #sawDamage = false;
 
@@ -58,12 +56,6 @@ export class VotingEligibility {
     this.refresh();
   }
 
-  setStandby(isStandby: boolean): void {
-    if (isStandby === this.#isStandby) return;
-    this.#isStandby = isStandby;
-    this.refresh();
-  }
-
   setDivergent(isDivergent: boolean): void {
     this.#isDivergent = isDivergent;
     this.refresh();
@@ -78,7 +70,6 @@ export class VotingEligibility {
     const isWhole = isTailIntact && damage.length === 0;
     // The core must learn this first: an entry that the log refuses would stop the partition.
     this.#raft.setMayAppend(!this.#log.isFull);
-    const isWilling = !this.#isResigned && !this.#isStandby;
-    this.#raft.setMayCampaign(isWhole && isWilling && this.#diskSpace.mayLead(this.#log.groupId));
+    this.#raft.setMayCampaign(isWhole && !this.#isResigned && this.#diskSpace.mayLead(this.#log.groupId));
   }
 }

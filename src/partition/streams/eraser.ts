@@ -21,7 +21,6 @@
  *   - Files are deleted in the background, so `cleanOffset` also waits for the files that the log no longer lists.
  *   - A parcel with copies of records is thinned like a batch. Its writer leaves out what is deleted by then.
  *   - Snapshots hold no records, and a backup reads what readers see.
- *   - An eviction removes segments as retention does. The archive has its own eraser (archive/archive-eraser.ts).
  */
 import { crc32c, type Log, type LogEntry, type LogIndex, type Offset, StorageError } from '../../../storage/index.ts';
 import { hasPlainRecords, type KeyedRecord, LogError, splitBatches, visitKeys } from '../../protocol/index.ts';
@@ -36,7 +35,6 @@ import type { TailCache } from '../state/tail-cache.ts';
 import { type CompactionOutcome, type PassRun, thinSegments } from '../thinning.ts';
 import { MARKS } from './index-range.ts';
 import type { LogStreams } from './log-streams.ts';
-import type { StreamIndex } from './stream-index.ts';
 import { markOf, trimmedBefore } from './stream-records.ts';
 
 export interface EraserParts {
@@ -57,7 +55,7 @@ export interface ErasePolicy {
 }
 
 /** A pass begins when the oldest deletion has waited for this fraction of `eraseMs`. The rest is for the pass. */
-export const DUE_SHARE: number = 1 / 2;
+const DUE_SHARE = 1 / 2;
 
 const FILES_ARE_LEFT: CompactionOutcome = { kind: 'given-up', why: 'obsolete files of the log were not deleted' };
 
@@ -93,13 +91,6 @@ export class Eraser {
     return this.#isPurgeDue || log.hasUnlistedFiles ? this.#done : (this.#next ?? state.highWatermark);
   }
 
-  /** Like `cleanOffset`, but only for what a read of the log returns. */
-  get thinnedOffset(): Offset {
-    const { log, state, streams } = this.#parts;
-    if (streams.whole === undefined || log.damage.length > 0) return state.compactedByAll;
-    return Math.max(state.compactedByAll, this.#next ?? state.highWatermark);
-  }
-
   /** Whether this replica has erased past `compactedByAll`. */
   get isAhead(): boolean {
     const { streams, state } = this.#parts;
@@ -109,18 +100,13 @@ export class Eraser {
   /** How many deletions wait for a pass. */
   get waiting(): number {
     const { streams, state } = this.#parts;
-    return streams.whole?.countDeletions(this.#from, state.highWatermark) ?? 0;
-  }
-
-  /** The index also has the deletions that were evicted. All their records have left the log with them. */
-  get #from(): Offset {
-    return Math.max(this.#done, this.#parts.log.firstOffset);
+    return streams.whole?.countDeletions(this.#done, state.highWatermark) ?? 0;
   }
 
   /** The first deletion whose records are not all gone here. */
   get #next(): Offset | undefined {
     const { streams, state } = this.#parts;
-    const next = streams.whole?.nextDeletion(this.#from);
+    const next = streams.whole?.nextDeletion(this.#done);
     return next !== undefined && next < state.highWatermark ? next : undefined;
   }
 
@@ -172,10 +158,9 @@ export class Eraser {
     const { log, state, reads, streams, cache, segmentBytes, seal } = this.#parts;
     const resets = this.#resets;
     const index = streams.whole;
-    const waiting = index?.deletions(this.#from, state.highWatermark) ?? [];
+    const waiting = index?.deletions(this.#done, state.highWatermark) ?? [];
     if (index === undefined || waiting.length === 0) return { kind: 'nothing' };
-    const noted = await noteNames(waiting, map, { entryAt: (offset) => this.#entryAt(offset), pace });
-    const [end, endIndex] = [Math.max(noted.end, this.#done), noted.endIndex];
+    const { end, endIndex } = await this.#noteNames(waiting, map, pace);
     if (log.segments().at(-1)!.firstOffset < end) {
       const sealed = await seal();
       if (sealed.kind !== 'taken')
@@ -186,12 +171,22 @@ export class Eraser {
     if (segments.some(({ isSealed, lastIndex }) => !isSealed || lastIndex > reads.appliedIndex)) {
       return { kind: 'given-up', why: 'the last of the segments is not applied yet' };
     }
-    const isStaying = stayingIn(index, state);
+    const isStaying = (record: KeyedRecord): boolean => {
+      const { key, offset } = record;
+      if (offset < index.markersFrom) return false;
+      const mark = markOf(record);
+      if (mark === MARKS.delete) return true;
+      // The marker that begins a stream may hold its metadata, so it stays. After a restart, `first` may instead point
+      // to an older stream of that name, which retention has removed.
+      const first = index.row(key!, 0, state.highWatermark)?.first ?? Number.POSITIVE_INFINITY;
+      return mark === MARKS.create ? offset >= first : offset === first;
+    };
     let opaqueBatches = 0;
     let opaqueIndex: LogIndex = 0;
     const keep = (entry: LogEntry): Uint8Array => {
-      const kept = keptWithoutDeleted(entry, map, isStaying);
-      if (kept !== undefined) return kept;
+      const plain = plainOf(entry);
+      const kept = withoutDeleted(plain, map, isStaying);
+      if (kept !== undefined) return kept === plain ? entry.payload : kept;
       // Some entries are read twice.
       if (entry.header.index > opaqueIndex) opaqueBatches += 1;
       opaqueIndex = Math.max(opaqueIndex, entry.header.index);
@@ -217,77 +212,41 @@ export class Eraser {
     return { kind: 'done', ...thinned, opaqueBatches, isComplete };
   }
 
+  /**
+   * Adds the names of deleted streams to the map while they fit.
+   * @returns the offset after the last deletion added, and the index of the last entry read.
+   */
+  async #noteNames(
+    deletions: readonly Offset[],
+    map: KeyMap,
+    pace: PassRun['pace'],
+  ): Promise<{ end: Offset; endIndex: LogIndex }> {
+    let [noted, endIndex, isFull] = [0, 0, false];
+    while (noted < deletions.length) {
+      const entry = await this.#entryAt(deletions[noted]!);
+      const { header, payload } = entry;
+      endIndex = header.index;
+      // Later deletions of the same streams may have removed some of them.
+      const skipTo = (offset: Offset): void => {
+        while (deletions[noted]! < offset) noted += 1;
+      };
+      const note = (record: KeyedRecord): void => {
+        if (isFull) return;
+        skipTo(record.offset);
+        if (record.offset === deletions[noted]) isFull = !map.put(record.key!, endOf(record));
+      };
+      if (payload.length > 0) visitKeys(plainOf(entry), note);
+      if (isFull) break;
+      skipTo(header.baseOffset + header.recordCount);
+      await pace(payload.length);
+    }
+    return { end: noted === 0 ? this.#done : deletions[noted - 1]! + 1, endIndex };
+  }
+
   async #entryAt(offset: Offset): Promise<LogEntry> {
     const { log } = this.#parts;
     return (await log.readFrom(offset, 1))[0]!;
   }
-}
-
-interface Noting extends Pick<PassRun, 'pace'> {
-  entryAt(offset: Offset): Promise<LogEntry>;
-  /** Called for each marker that was added. */
-  onNoted?(marker: KeyedRecord): void;
-}
-
-/**
- * Adds the names of deleted streams to the map while they fit.
- * @returns the offset after the last deletion added, or 0, and the index of the last entry read.
- */
-export async function noteNames(
-  deletions: readonly Offset[],
-  map: KeyMap,
-  { entryAt, pace, onNoted }: Noting,
-): Promise<{ end: Offset; endIndex: LogIndex }> {
-  let [noted, endIndex, isFull] = [0, 0, false];
-  while (noted < deletions.length) {
-    const entry = await entryAt(deletions[noted]!);
-    const { header, payload } = entry;
-    endIndex = header.index;
-    // Later deletions of the same streams may have removed some of them.
-    const skipTo = (offset: Offset): void => {
-      while (deletions[noted]! < offset) noted += 1;
-    };
-    const note = (record: KeyedRecord): void => {
-      if (isFull) return;
-      skipTo(record.offset);
-      if (record.offset !== deletions[noted]) return;
-      isFull = !map.put(record.key!, endOf(record));
-      if (!isFull) onNoted?.(record);
-    };
-    if (payload.length > 0) visitKeys(plainOf(entry), note);
-    if (isFull) break;
-    skipTo(header.baseOffset + header.recordCount);
-    await pace(payload.length);
-  }
-  return { end: noted === 0 ? 0 : deletions[noted - 1]! + 1, endIndex };
-}
-
-/** Returns a test for the markers that stay although they precede a deletion or trim of their stream. */
-export function stayingIn(
-  index: StreamIndex,
-  state: Pick<PartitionState, 'highWatermark'>,
-): (record: KeyedRecord) => boolean {
-  return (record) => {
-    const { key, offset } = record;
-    if (offset < index.markersFrom) return false;
-    const mark = markOf(record);
-    if (mark === MARKS.delete) return true;
-    // The marker that begins a stream may hold its metadata, so it stays. After a restart, `first` may instead point
-    // to an older stream of that name, which retention has removed.
-    const first = index.row(key!, 0, state.highWatermark)?.first ?? Number.POSITIVE_INFINITY;
-    return mark === MARKS.create ? offset >= first : offset === first;
-  };
-}
-
-/** Like withoutDeleted(), for the payload of an entry, which stays compressed if it loses nothing. */
-export function keptWithoutDeleted(
-  entry: LogEntry,
-  deleted: KeyMap,
-  isStaying: (record: KeyedRecord) => boolean,
-): Uint8Array | undefined {
-  const plain = plainOf(entry);
-  const kept = withoutDeleted(plain, deleted, isStaying);
-  return kept === plain ? entry.payload : kept;
 }
 
 /**
@@ -299,7 +258,7 @@ function whenReadable(error: unknown): undefined {
 }
 
 /** The first offset that a deletion or trim keeps. */
-export function endOf(deletion: KeyedRecord): Offset {
+function endOf(deletion: KeyedRecord): Offset {
   return markOf(deletion) === MARKS.delete ? deletion.offset : trimmedBefore(deletion);
 }
 

@@ -7,14 +7,11 @@ import {
   type LogIndex,
   type Offset,
 } from '../../../storage/index.ts';
-import type { Env } from '../../base/env.ts';
-import { endOfTick } from '../../base/waits.ts';
 import { readBatchHeader } from '../../protocol/index.ts';
 import { plainOf } from '../compressed-entries.ts';
 import type { EntryRepair } from '../repair/entry-repair.ts';
 import { type BatchVisitor, IndexFiles, type IndexFilesParts } from './index-files.ts';
 import type { HashSecret } from './key-hash.ts';
-import type { OlderRecords } from './older-records.ts';
 import { StreamIndex } from './stream-index.ts';
 
 /** Reads are small, because the event loop is blocked while their records are indexed. */
@@ -82,8 +79,6 @@ async function loaded(
 
 export interface LogReadParts {
   readonly log: Log;
-  readonly older: OlderRecords;
-  readonly env: Pick<Env, 'timers'>;
   readonly state: { readonly logStart: Offset };
   readonly entryRepair: Pick<EntryRepair, 'repair' | 'whyBeyondRepair'>;
 }
@@ -99,20 +94,18 @@ export async function readLog(
   visit: BatchVisitor,
   onGap: ((index: LogIndex) => void) | undefined,
 ): Promise<void> {
-  const { log, older, entryRepair } = parts;
+  const { log, entryRepair } = parts;
   // The first entry is read by its offset, and the others by their index.
   let next: LogIndex | undefined;
   let repaired: LogIndex | undefined;
-  for (let reached = from; ; ) {
-    const isOlder = next === undefined && older.areIn(reached, to);
-    const first = Math.max(reached, log.firstOffset);
-    if (!isOlder && (next === undefined ? first >= log.nextOffset : next > log.lastIndex)) return;
+  for (;;) {
+    const first = Math.max(from, log.firstOffset);
+    if (next === undefined ? first >= log.nextOffset : next > log.lastIndex) return;
     let entries: readonly LogEntry[] = [];
     try {
-      if (isOlder) entries = await older.read(reached, READ_BYTES);
-      else entries = await (next === undefined ? log.readFrom(first, READ_BYTES) : log.read(next, READ_BYTES));
+      entries = await (next === undefined ? log.readFrom(first, READ_BYTES) : log.read(next, READ_BYTES));
     } catch (error) {
-      // Retention or an eviction may remove records meanwhile.
+      // Retention may remove records meanwhile.
       if (isStorageError(error, 'TRIMMED')) next = undefined;
       else if (!isStorageError(error, 'CORRUPT') || error.index === undefined) throw error;
       // An entry that fails again right after its repair counts as not repaired.
@@ -130,12 +123,8 @@ export async function readLog(
       if (header.baseOffset >= to) return;
       const waits = header.kind === 'batch' && payload.length > 0 ? visit(plainOf(entry)) : undefined;
       if (waits !== undefined) await waits;
-      reached = header.baseOffset + header.recordCount;
-      // Objects have only batches, so they are read by offset.
-      next = isOlder ? undefined : header.index + 1;
+      next = header.index + 1;
     }
-    // Downloaded blocks are read without a wait.
-    if (isOlder) await endOfTick(parts.env.timers);
   }
 }
 

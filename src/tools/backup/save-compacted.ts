@@ -31,7 +31,6 @@ export async function saveCompacted(
   partition: number,
   { earliest: plannedEarliest, tail }: PlannedRange,
   tailNow: () => Promise<number>,
-  readSome: typeof readFrom = readFrom,
 ): Promise<CompactedPart> {
   const planned = writer.plan.topics[topic]!;
   const source = client.topic(planned.name);
@@ -59,7 +58,7 @@ export async function saveCompacted(
   let step = FIRST_STEP;
   for (let end = progress?.firstOffset ?? tail; end > earliest; ) {
     const from = Math.max(earliest, end - step);
-    const read = await readSome(source, partition, from, planned.id);
+    const read = await readFrom(source, partition, from, planned.id);
     if (isTrimmed(read)) earliest = Math.min(read.details.earliest, end);
     else if (end - from > 1 && (LogError.is(read) || read.nextOffset < end)) step = Math.ceil((end - from) / 2);
     else if (LogError.is(read)) {
@@ -75,7 +74,7 @@ export async function saveCompacted(
   let hasNewGaps = false;
   let offset = progress?.nextOffset ?? tail;
   while (offset < saveUpTo) {
-    const read = await readSome(source, partition, offset, planned.id);
+    const read = await readFrom(source, partition, offset, planned.id);
     if (isTrimmed(read)) {
       earliest = read.details.earliest;
       offset = Math.max(offset, earliest);

@@ -14,10 +14,9 @@ import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import type { Invariant, View } from '../invariants/view.ts';
 import { none, settle } from '../queues/settling.ts';
-import { CHATS_TOPIC } from '../streams/names.ts';
 import { fromRange } from '../workloads/ranges.ts';
 import { trueTimeMs } from '../workloads/skip-time.ts';
-import { type SimCluster, STREAM_SPAN } from '../world/cluster.ts';
+import type { SimCluster } from '../world/cluster.ts';
 import { ArchiveOracle } from './oracle.ts';
 import { type ReadTarget, readSomewhere, readThrough } from './readers.ts';
 import { SimStore, type StoreParts } from './store.ts';
@@ -147,8 +146,7 @@ export class Archive {
       const topics = this.#hasLevel ? [...this.#oracle.catalog.topics()] : [];
       for (const topic of topics) {
         const { name, compaction, streams } = topic;
-        const isEligible = streams === true ? name === CHATS_TOPIC : ELIGIBLE.test(name) && compaction === undefined;
-        if (!isEligible || changes.has(name)) continue;
+        if (!ELIGIBLE.test(name) || (compaction ?? streams) !== undefined || changes.has(name)) continue;
         const changed = change(topic).catch(none);
         changes.set(
           name,
@@ -199,7 +197,7 @@ export class Archive {
   }
 
   /** Describes the sealed segments that a leader has not uploaded, and the due ones that a replica keeps. */
-  #backlogsOf({ process }: SimClient, { name, archive, partitions, streams }: CatalogTopic): string[] {
+  #backlogsOf({ process }: SimClient, { name, archive, partitions }: CatalogTopic): string[] {
     const { view, isStopped, plan } = this.#parts;
     return partitions.flatMap(({ partition, groupId, replicas }) =>
       replicas.flatMap((node) => {
@@ -208,11 +206,9 @@ export class Archive {
         const { log } = replica.observed;
         const [where, { end }] = [`${name}/${partition} on ${node}`, this.#oracle.of(groupId)];
         const segments = log.segments();
-        const indexedTo = streams === true ? log.nextOffset - (log.nextOffset % STREAM_SPAN) : Infinity;
-        const sealed = segments.filter(({ isSealed, nextOffset }) => isSealed && nextOffset <= indexedTo);
-        if (replica.core?.role === 'leader' && (sealed.at(-1)?.nextOffset ?? log.firstOffset) > end)
+        if (replica.core?.role === 'leader' && segments.at(-1)!.firstOffset > end)
           return `${where} has sealed segments beyond the list's end ${end}`;
-        const bytes = dueBytes(log, indexedTo, archive!, trueTimeMs(process.scheduler));
+        const bytes = dueBytes(log, archive!, trueTimeMs(process.scheduler));
         const segmentBytes = Math.max(plan.options.segmentBytes, ...segments.map((segment) => segment.bytes));
         if (bytes <= WAITING_SEGMENTS_MAX * segmentBytes) return [];
         return `${where} keeps ${bytes} due bytes from offset ${log.firstOffset} on`;
@@ -247,18 +243,13 @@ function settingsOf(random: Prng): ArchiveSettings {
 }
 
 /** The size of the oldest sealed segments that either limit lets go. */
-function dueBytes(
-  log: Log,
-  indexedTo: number,
-  { localMs = Infinity, localBytes = Infinity }: ArchiveSettings,
-  nowMs: number,
-): number {
+function dueBytes(log: Log, { localMs = Infinity, localBytes = Infinity }: ArchiveSettings, nowMs: number): number {
   const segments = log.segments();
   const total = segments.reduce((sum, { bytes }) => sum + bytes, 0);
   let due = 0;
-  for (const { isSealed, bytes, nextOffset, lastAppendTimeMs } of segments) {
+  for (const { isSealed, bytes, lastAppendTimeMs } of segments) {
     const isOld = localMs <= SHORT_MS || lastAppendTimeMs + localMs < nowMs;
-    if (!isSealed || nextOffset > indexedTo || (!isOld && total - due - bytes < localBytes)) break;
+    if (!isSealed || (!isOld && total - due - bytes < localBytes)) break;
     due += bytes;
   }
   return due;

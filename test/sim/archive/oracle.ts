@@ -4,15 +4,10 @@
  * oracle compares the committed list with the store whenever a replica does that, the list changes, or an object is
  * deleted. It takes only the rows and the log start from the product, and none of its verdicts.
  */
-
 import { CATALOG_GROUP, type Catalog } from '../../../src/machines/catalog/catalog.ts';
 import type { PartitionState } from '../../../src/partition/state/partition-state.ts';
-import { MARKS } from '../../../src/partition/streams/index-range.ts';
-import { decodeRecords } from '../../../src/protocol/index.ts';
-import { batchesIn } from '../../../src/tools/archive/reader.ts';
 import { nameOf, parseName } from '../../../storage/archive/index.ts';
 import type { EntryHeader } from '../../../storage/index.ts';
-import { MemoryObjects } from '../../support/memory-store.ts';
 import { type LoggedRecord, LoggedRecords } from '../invariants/logged-records.ts';
 import { type Invariant, type ReplicaView, type View, Violation } from '../invariants/view.ts';
 import type { SimStore } from './store.ts';
@@ -34,20 +29,11 @@ export class Committed {
   snapshotIndex = 0;
   logStart = 0;
   tail = 0;
-  erasedBelow = 0;
-  /** The markers that delete or trim a stream. */
-  readonly removals: LoggedRecord[] = [];
   rows: readonly Row[] = [];
   /** Every row that was ever listed, by name. */
   readonly listed: Map<string, Row> = new Map();
   readonly records: Map<number, LoggedRecord> = new Map();
   readonly batches: { readonly offset: number; readonly timeMs: number }[] = [];
-
-  /** Whether a marker below `before` has deleted or trimmed the record at an offset. */
-  isRemoved(offset: number, before: number = this.tail): boolean {
-    const key = this.records.get(offset)?.key;
-    return this.removals.some((one) => one.key === key && one.offset < before && offset < (one.first ?? one.offset));
-  }
 
   /** The first offset that needs a new object. */
   get end(): number {
@@ -126,34 +112,10 @@ export class ArchiveOracle {
     committed.logStart = state.logStart;
     committed.tail = state.highWatermark;
     if (header.kind === 'control') this.#listChanged(group, header.index, state);
-    if (state.compactedByAll > committed.erasedBelow) this.#erased(group, state.compactedByAll).catch(this.#parts.fail);
     if (header.kind !== 'batch') return;
     committed.batches.push({ offset: header.baseOffset, timeMs: header.appendTimeMs });
-    for (const record of this.#logged.of(group, header.index, header.term)) {
+    for (const record of this.#logged.of(group, header.index, header.term))
       committed.records.set(record.offset, record);
-      if (record.mark === MARKS.delete || record.first !== undefined) committed.removals.push(record);
-    }
-  }
-
-  /** The log reports deletions as erased, so no object may have their records now. */
-  async #erased(group: number, before: number): Promise<void> {
-    const { store, count } = this.#parts;
-    const committed = this.of(group);
-    committed.erasedBelow = before;
-    const copy = new MemoryObjects();
-    for (const [name, bytes] of store.shared.objects) {
-      if (parseName(name)?.groupId === group && store.holds(name) && !store.overdue.has(name))
-        copy.objects.set(name, bytes);
-    }
-    for (const [name, { length: bytes }] of copy.objects) {
-      const object = { ...parseName(name)!, name, bytes };
-      count('archive searched after erasing');
-      for await (const { batch } of batchesIn(copy.through(), object, object.firstOffset)) {
-        const records = batch.length === 0 ? [] : decodeRecords(batch);
-        const left = records.find(({ offset, value }) => value.length > 0 && committed.isRemoved(offset, before));
-        if (left !== undefined) throw new Violation(`${name} holds the erased record ${left.offset}`);
-      }
-    }
   }
 
   #listChanged(group: number, index: number, { archive }: PartitionState): void {

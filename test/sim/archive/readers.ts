@@ -64,14 +64,13 @@ async function read(target: ReadTarget, offset: number, bytesMax: number, timeMs
   const { batches, fromOffset, nextOffset, earliest } = result;
   if (earliest > committed.logStart)
     throw new Violation(`${what} names ${earliest} as the log start, which is ${committed.logStart}`);
-  if (batches.length === 0) return timeMs === undefined && result.compacted ? nextOffset : offset;
+  if (batches.length === 0) return offset;
   if (fromOffset < offset || fromOffset > Math.max(offset, committed.logStart))
     throw new Violation(`${what} begins at ${fromOffset}`);
   const records = batches.flatMap((batch) => decodeRecords(batch));
   const values = new Map(records.map((record) => [record.offset, TEXT.decode(record.value)]));
   for (let at = fromOffset; at < nextOffset; at += 1)
-    if (values.get(at) !== committed.records.get(at)?.value && (values.has(at) || !committed.isRemoved(at)))
-      throw new Violation(`${what} has another record at ${at}`);
+    if (values.get(at) !== committed.records.get(at)?.value) throw new Violation(`${what} has another record at ${at}`);
   if (fromOffset < localOffset) count('archive cold read');
   return nextOffset;
 }

@@ -46,11 +46,8 @@ export class IndexComparison {
     if (last?.high === high && last.low === low && last.logStart === logStart) return undefined;
     this.#compared.set(partition, { high, low, logStart });
     const streams = new Map<string, LoggedRecord[]>();
-    const { committedTerms } = this.#view.groups.get(group)!;
-    // The index also has the evicted records.
-    for (let index = partition.archive.count > 0 ? 1 : log.firstIndex; index <= log.lastIndex; index += 1) {
-      const term = index < log.firstIndex ? (committedTerms.get(index) ?? 0) : log.termAt(index)!;
-      for (const record of this.#logged.of(group, index, term)) {
+    for (let index = log.firstIndex; index <= log.lastIndex; index += 1) {
+      for (const record of this.#logged.of(group, index, log.termAt(index)!)) {
         if (record.key === undefined) continue;
         if (!streams.has(record.key)) streams.set(record.key, []);
         streams.get(record.key)!.push(record);

@@ -26,9 +26,6 @@ import { PeerNetwork, peerAddressOf } from './peer-network.ts';
 import { type LineListener, SimProcess } from './process.ts';
 import type { Scheduler } from './scheduler.ts';
 
-/** The offsets in one file of a stream index. */
-export const STREAM_SPAN = 64;
-
 export const TIMING: BrokerOptions['timing'] = { electionTicksMin: 20, electionTicksMax: 40, heartbeatTicks: 4 };
 const SILENT: Metrics = { add: () => undefined, set: () => undefined, observe: () => undefined };
 export const DATA_PATH = '/data';
@@ -495,7 +492,7 @@ export class SimCluster {
       compactionBytesPerSecond: 8 * 1024 * 1024,
       compactionMapBytes: 8 * 1024 * 1024,
       // Short ranges, so that many of them move to files.
-      streamSpan: STREAM_SPAN,
+      streamSpan: 64,
       ...this.#settings.broker,
       ...this.#snapshotOptions(),
       ...this.reconfigured,

@@ -23,18 +23,6 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
-  {
-    id: 'erased-before-the-store',
-    mistake: 'Streams are reported as erased while objects still have their records.',
-    alone: ['archive', 'streams'],
-    edits: [
-      {
-        file: 'src/node/compaction.ts',
-        from: 'if (isArchived) reached = Math.min(reached, partition.archive.eraser.cleanOffset);',
-        to: '',
-      },
-    ],
-  },
 ];
 
 export const TESTED_ARCHIVE_MUTANTS: readonly TestedMutant[] = [
@@ -62,14 +50,6 @@ export const TESTED_ARCHIVE_MUTANTS: readonly TestedMutant[] = [
     test: 'test/archive/sweeping.test.ts',
     edits: [
       { file: 'src/node/archive/claims.ts', from: 'return !this.#isContested && strangers', to: 'return strangers' },
-    ],
-  },
-  {
-    id: 'evicted-without-index-entries',
-    mistake: "A replica evicts a thinned segment although its index lacks deleted records of the segment's object.",
-    test: 'test/archive/erasing.test.ts',
-    edits: [
-      { file: 'src/partition/archive/archive-eraser.ts', from: 'return isUnindexed === false;', to: 'return true;' },
     ],
   },
 ];
