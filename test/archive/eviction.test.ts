@@ -317,12 +317,36 @@ describe('a store that is away', () => {
     await expectHistory(scene);
   });
 
-  test.each(['the same', 'another'])('fills a follower that lags, which %s leader frees', async (which) => {
+  function withDisks() {
     const space = { warnBelowBytes: MiB, warnBelowPercent: 100, rejectBelowBytes: MiB, rejectBelowPercent: 100 };
     const scene = new WatchedCluster({ space });
-    const { cluster } = scene;
     const disks = new Map(NODES.map((id) => [id, new ModelDisk()]));
-    for (const [id, disk] of disks) cluster.node(id).disk = disk;
+    for (const [id, disk] of disks) scene.cluster.node(id).disk = disk;
+    return { scene, cluster: scene.cluster, disks };
+  }
+
+  test('fills a follower of a quiet partition, whose leader then seals early, but not forever', async () => {
+    const { scene, cluster, disks } = withDisks();
+    await scene.start({ localMs: 1 });
+    const [leader, full] = [scene.leader, scene.followers[0]!];
+    scene.before = away;
+    await scene.fill(1.25, leader);
+    disks.get(full)!.capacityBytes = disks.get(full)!.usedBytes() + MiB / 2;
+    await cluster.time.advance(2_000);
+    await scene.fill(0.25, leader);
+    scene.before = () => undefined;
+    await cluster.until(() => scene.replica(full).archive.localOffset > 0, 'the follower loses its segments', 10_000);
+    // The disk stays full. Records that trickle in must not get an object each.
+    const { end } = scene.replica(leader).archive;
+    for (let count = 0; count < 10; count++) {
+      await append(cluster, leader, 'small');
+      await cluster.time.advance(1_000);
+    }
+    expect(scene.replica(leader).archive.end).toBeLessThanOrEqual(end + 2);
+  });
+
+  test.each(['the same', 'another'])('fills a follower that lags, which %s leader frees', async (which) => {
+    const { scene, cluster, disks } = withDisks();
     await scene.start({ localMs: 30_000 });
     const [first, full, other] = [scene.leader, ...scene.followers];
     scene.before = away;
