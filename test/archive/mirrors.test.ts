@@ -2,7 +2,7 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { sleep } from '../../src/base/sleep.ts';
-import { type Client, nodePlatform } from '../../src/client/index.ts';
+import { type Client, nodePlatform, utf8 } from '../../src/client/index.ts';
 import { within } from '../support/eventually.ts';
 import { DAY_MS } from '../tools/backup/support/scene.ts';
 import { copy, intercepted, Mirror, Region, until } from '../tools/mirror/support.ts';
@@ -83,6 +83,24 @@ test('a copy is not archived while a promotion would create its queues', async (
   expect(await until('the archive', () => archiveIn(us))).toEqual({ localMs: 1 });
 });
 
+test('a promotion keeps its queue right after a former dead-letter topic was archived', async () => {
+  new Archives();
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 't' });
+  await eu.admin.ensureQueue({ topic: 't', name: 'q' });
+  {
+    await using mirror = new Mirror(eu, us, { pollMs: 100 });
+    await mirror.round('t', 't.dead');
+    await sleep(nodePlatform.timers, 2_000);
+    await eu.admin.run('setQueue', { topic: 't', queue: 'q', deadLetters: false });
+    await eu.admin.setArchive('t.dead', { localMs: 1 });
+    await sleep(nodePlatform.timers, 1_000);
+  }
+  await us.promote();
+  expect(await us.queues('t')).toEqual(['q']);
+});
+
 test.each(['archive.url is not set', 'needs feature level 15'])(
   'a mirror warns once, and copies, if %s',
   async (why) => {
@@ -130,4 +148,25 @@ test('a failback reports an archived copy whose source has got a queue, and star
   await copy(us, eu, ['t'], { discarded });
   await eu.promote();
   expect(await eu.work('t', 'q', 2)).toEqual(['a', 'b']);
+});
+
+test.each(['streams', 'compaction'])('a failback starts over if it may, once the source has got %s', async (kind) => {
+  const archives = new Archives();
+  await using eu = await Region.start();
+  archives.hasStore = false;
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 't', archive: { localMs: 1 } });
+  await eu.client.topic('t', utf8).append({ key: 'one', value: 'a' });
+  await copy(eu, us, ['t']);
+  await us.promote();
+  await (kind === 'streams' ? us.admin.enableStreams('t') : us.admin.setCompaction('t', {}));
+  await us.client.topic('t', utf8).append({ key: 'two', value: 'b' });
+  let discarded: readonly string[];
+  {
+    await using mirror = new Mirror(us, eu);
+    await within(mirror.logged(`cannot get the ${kind}`), { what: 'the problem', timeoutMs: 10_000 });
+    discarded = await mirror.flags();
+  }
+  await copy(us, eu, ['t'], { discarded });
+  expect(await eu.values('t')).toEqual(['a', 'b']);
 });

@@ -22,7 +22,15 @@
 import { createHash } from 'node:crypto';
 import type { Client, Tail, Timeline } from '../../client/index.ts';
 import { MIRROR_STATE_TOPIC } from '../../protocol/index.ts';
-import { GROUPS, type GroupValue, groupsIn, type ItemId, type StateItem } from '../state/index.ts';
+import {
+  deadLetterTopicsOf,
+  GROUPS,
+  type GroupValue,
+  groupsIn,
+  type ItemId,
+  isSettingsItem,
+  type StateItem,
+} from '../state/index.ts';
 import type { LockHolder } from './row-writer.ts';
 import { type RowChange, type RowKey, Rows } from './rows.ts';
 
@@ -103,14 +111,14 @@ export function lockOf(clusterId: string): string {
   return `${MIRROR_STATE_TOPIC}.${clusterId}`;
 }
 
-/** The table of a cluster. The bodies of items stay in memory only for groups, and where `keepsBody` says so. */
+/** The table of a cluster. It keeps the bodies of groups, of the settings of queues, and where `keepsBody` says so. */
 export function stateRows(
   client: Client,
   keepsBody: (kind: string, topic: string) => boolean = () => false,
   holder?: LockHolder,
 ): Rows {
-  const retain = ([, kind, topic, feature]: RowKey, value: Uint8Array): Uint8Array => {
-    if (feature === GROUPS || keepsBody(kind, topic)) return value;
+  const retain = ([, kind, topic, feature = '', key = '']: RowKey, value: Uint8Array): Uint8Array => {
+    if (feature === GROUPS || isSettingsItem({ feature, key }) || keepsBody(kind, topic)) return value;
     if (kind === 'item') return value.subarray(0, value.indexOf(NEWLINE) + 1);
     return kind === 'part' || kind === LEGACY_DELAYED ? NO_BYTES : value;
   };
@@ -150,6 +158,12 @@ export class MirrorState {
   committingGroupsOf(topic: string): readonly GroupValue[] {
     const ids = this.itemsOf(topic).filter(({ feature }) => feature === GROUPS);
     return groupsIn(this.load(ids)).filter(({ targets }) => targets !== undefined);
+  }
+
+  /** Whether a stored queue has its jobs in a topic, or sends its dead letters there. */
+  isUsedByQueues(topic: string): boolean {
+    const queues = this.rows.topics().flatMap((name) => this.itemsOf(name).filter(isSettingsItem));
+    return [...this.load(queues)].some((item) => item.topic === topic || deadLetterTopicsOf(item).includes(topic));
   }
 
   /** A topic, and the topics that its records reach through the stored groups. */

@@ -48,6 +48,7 @@ export {
   deadLetterTopicsOf,
   hasDrops,
   isRestorable,
+  isSettingsItem,
   lettersItem,
   partitionOfItem,
   pausedItem,

@@ -107,6 +107,10 @@ export function settingsItem(topic: string, value: Omit<SettingsValue, 'kind'>):
   };
 }
 
+export function isSettingsItem({ feature, key }: Pick<StateItem, 'feature' | 'key'>): boolean {
+  return feature === QUEUES && !key.includes('/');
+}
+
 export function lettersItem(topic: string, value: Omit<LettersValue, 'kind'>): StateItem<QueueValue> {
   const key = `${encodeURIComponent(value.queue)}/letters/${encodeURIComponent(value.deadLetters)}`;
   return { feature: QUEUES, topic, key, value: { kind: 'letters', ...value } };
