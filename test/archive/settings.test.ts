@@ -81,13 +81,16 @@ test('invalid settings are refused', async () => {
 test('each refusal names its cause, in both directions', { tags: 'slow' }, async () => {
   giveStores();
   const { admin, client } = await startNode();
-  for (const name of ['t', 'other', 'jobs', 'delayed', 'jobs.steps']) await admin.createTopic({ name });
+  for (const name of ['t', 'other', 'jobs', 'delayed', 'due', 'jobs.steps']) await admin.createTopic({ name });
   for (const name of ['t', 'base.steps']) await admin.ensureTopic({ name, archive }, { update: true });
   await admin.createTopic({ name: 'base' });
   await admin.createTopic({ name: 'table', compaction: {} });
   await admin.createTopic({ name: 'chats', streams: true });
   await admin.ensureQueue({ topic: 'jobs', name: 'q' });
   await client.topic('delayed', utf8).enqueue({ value: 'a', priority: 3 });
+  const schedule = (topic: string) =>
+    admin.storeSchedule(topic, { cron: '0 0 1 1 *' }, { topic: client.topic(topic, utf8), value: 'a', priority: 3 });
+  await schedule('due');
   for (const [text, request] of [
     ['it is compacted', () => admin.setArchive('table', archive)],
     ['it is compacted', () => admin.createTopic({ name: 'new', archive, compaction: {} })],
@@ -97,6 +100,8 @@ test('each refusal names its cause, in both directions', { tags: 'slow' }, async
     ['sends its dead letters there', () => admin.setArchive('jobs.dead', archive)],
     ['it holds the steps', () => admin.setArchive('jobs.steps', archive)],
     ['jobs with options', () => admin.setArchive('delayed', archive)],
+    ['jobs with options', () => admin.setArchive('due', archive)],
+    ['cannot have jobs with options', () => schedule('t')],
     ['it is archived', () => admin.setCompaction('t', {})],
     ['"t" is archived, so it cannot have streams', () => admin.enableStreams('t')],
     ['"t" is archived, so it cannot have work queues', () => admin.ensureQueue({ topic: 't', name: 'q' })],
