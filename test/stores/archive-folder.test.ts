@@ -38,6 +38,16 @@ test('a folder that a node has used is never created again, and is not taken for
   expect(await namesOf(running.list())).toEqual(['a', 'b']);
 });
 
+test('a listing fails if the folder goes away meanwhile', async () => {
+  const { root, open } = setUp();
+  const store = open('share');
+  for (const name of ['a', 'b']) await put(store, name, 'x');
+  const listing = store.list();
+  await listing.next();
+  renameSync(join(root, 'share'), join(root, 'away'));
+  await expect(listing.next()).rejects.toMatchObject({ kind: 'unavailable' });
+});
+
 test('the first write to a place creates its folder, with a warning unless the share exists', async () => {
   const { root, open, warnings } = setUp();
   mkdirSync(join(root, 'mounted'));
