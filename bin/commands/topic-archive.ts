@@ -88,7 +88,7 @@ export async function confirmArchive(
   change: ArchiveChange,
 ): Promise<void> {
   if (invocation.isOn('compact')) throw new UsageError('a topic has an archive or compaction, not both');
-  if (invocation.isOn('streams')) throw new UsageError('change the archive and --streams in separate commands');
+  if (invocation.isOn('streams')) throw new UsageError('a topic has an archive or streams, not both');
   if (archive !== undefined) return;
   expectLimit(change, name);
   await admin.run('configureTopic', { topic: name, archive: change, validateOnly: true }).catch((cause: unknown) => {
@@ -97,7 +97,7 @@ export async function confirmArchive(
   });
   const { terminal } = invocation;
   const what = `The store will hold the only copy of the older records of ${name}.`;
-  terminal.caution(`${what} The topic can then never have work queues or compaction, or be switched to streams.`);
+  terminal.caution(`${what} The topic can then never have work queues, compaction or streams.`);
   await confirmChange(invocation, name, `Archive ${terminal.bold(name)}?`);
 }
 

@@ -68,7 +68,7 @@ export class Switching {
       const what = `Topic "${name}" is compacted, which keeps only the last record of each key: it has no streams.`;
       throw new LogError('INVALID', what);
     }
-    if (topic.streams !== true) expectNoArchive(topic, 'streams');
+    expectNoArchive(topic, 'streams');
     if (topic.streams !== true && topic.wasSwitched !== true) await this.#expectPartitionedByKey(topic, deadlineMs);
     const outcome = await this.#context.topics.change({ kind: 'begin-streams', name }, deadlineMs, layoutOf(topic));
     if (outcome === 'invalid') expectNoArchive(this.#context.routes.topic({ name }), 'streams');

@@ -7,7 +7,6 @@
  * increment skips what was archived in the meantime, and its earlier blocks before that point no longer count.
  */
 import { LogError } from '../../protocol/index.ts';
-import { mayHaveGaps } from './format.ts';
 import { type Saving, tailOf } from './plan.ts';
 import type { PlannedRange, SavedPart } from './save-partition.ts';
 
@@ -15,8 +14,7 @@ const ATTEMPTS_MAX = 5;
 
 /** Whether the backup leaves out the archived records of the topic with this index in its plan. */
 export function skipsArchived({ writer: { plan } }: Saving, topic: number): boolean {
-  const planned = plan.topics[topic]!;
-  return plan.skipsArchived === true && planned.archive !== undefined && !mayHaveGaps(planned);
+  return plan.skipsArchived === true && plan.topics[topic]!.archive !== undefined;
 }
 
 /**

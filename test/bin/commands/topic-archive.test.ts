@@ -47,7 +47,7 @@ test('topic set changes nothing if it cannot archive the topic, or was not told 
     ['t --archive-after none', 't is not archived'],
     ['t --archive-after 1d --archive-pause --archive-resume', 'not both'],
     ['t --archive-after 1d --compact --yes', 'not both'],
-    ['t --archive-after 1d --streams', 'separate commands'],
+    ['t --archive-after 1d --streams', 'not both'],
     ['table --archive-after 1d', 'it is compacted'],
     ['old --compact --yes', 'old is archived'],
   ]) {
