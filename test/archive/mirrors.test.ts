@@ -81,6 +81,7 @@ test('a copy is not archived while a promotion would create its queues', async (
   await until('the record', async () => (await us.values('t')).length === 1);
   expect(await archiveIn(us)).toBeUndefined();
   expect(await until('the archive', () => archiveIn(us))).toEqual({ localMs: 1 });
+  expect(mirror.log.match(/a copied queue uses it/g)).toHaveLength(1);
 });
 
 test('a promotion keeps its queue right after a former dead-letter topic was archived', async () => {
@@ -125,6 +126,22 @@ test.each(['archive.url is not set', 'needs feature level 15'])(
     expect((await us.admin.cluster()).featureLevel).toBe(featureLevel);
   },
 );
+
+test('a failback reports an archived copy that gets dead letters in its source', async () => {
+  const archives = new Archives();
+  await using eu = await Region.start();
+  archives.hasStore = false;
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 't' });
+  await eu.admin.createTopic({ name: 'letters', archive: { localMs: 1 } });
+  await copy(eu, us, ['t', 'letters']);
+  await us.promote();
+  await us.admin.ensureQueue({ topic: 't', name: 'q', deadLetters: 'letters' });
+  await using mirror = new Mirror(us, eu);
+  await mirror.requestRound();
+  await within(mirror.logged('"letters" is archived'), { what: 'the problem', timeoutMs: 10_000 });
+  expect(await mirror.flags()).toEqual([expect.stringMatching(/^letters\/copy:/)]);
+});
 
 test('a failback reports an archived copy whose source has got a queue, and starts over if it may', async () => {
   const archives = new Archives();

@@ -3,6 +3,8 @@ import type { TopicInfo } from '../../client/index.ts';
 import { LogError } from '../../protocol/index.ts';
 import { startOverFlag } from './topics.ts';
 
+export const AWAITS_QUEUES = 'the copy is not archived while a copied queue uses it';
+
 /** Why the records of the source cannot be copied. */
 export function archiveConflict(source: TopicInfo, copy: TopicInfo): LogError | undefined {
   const excluded = source.streams === true ? 'streams' : source.compaction && 'compaction';

@@ -21,7 +21,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { Client, Tail, Timeline } from '../../client/index.ts';
-import { MIRROR_STATE_TOPIC } from '../../protocol/index.ts';
+import { MIRROR_STATE_TOPIC, stepsTopicOf } from '../../protocol/index.ts';
 import {
   deadLetterTopicsOf,
   GROUPS,
@@ -160,10 +160,12 @@ export class MirrorState {
     return groupsIn(this.load(ids)).filter(({ targets }) => targets !== undefined);
   }
 
-  /** Whether a stored queue has its jobs in a topic, or sends its dead letters there. */
+  /** Whether a stored queue has its jobs, its steps or its dead letters in a topic. */
   isUsedByQueues(topic: string): boolean {
     const queues = this.rows.topics().flatMap((name) => this.itemsOf(name).filter(isSettingsItem));
-    return [...this.load(queues)].some((item) => item.topic === topic || deadLetterTopicsOf(item).includes(topic));
+    return [...this.load(queues)].some((item) =>
+      [item.topic, stepsTopicOf(item.topic), ...deadLetterTopicsOf(item)].includes(topic),
+    );
   }
 
   /** A topic, and the topics that its records reach through the stored groups. */
