@@ -274,6 +274,29 @@ describe('a backup that skips the archived records', () => {
     expect(await recordsIn(scene.target)).toEqual(await recordsIn(scene.source));
   });
 
+  test('continues after an append that timed out, and arrives during the next attempt', async () => {
+    const archives = new Archives();
+    await using scene = await Scene.start();
+    await create(scene.source, 2);
+    await scene.save('backup', SKIP);
+    let sendLate: (() => Promise<unknown>) | undefined;
+    let first: unknown[] | undefined;
+    let [appenders, hasArrived] = [0, false];
+    const client = intercepted(scene.target, async (name, [topic, ...words], call) => {
+      if (name === 'batchAppender' && ++appenders === 1) {
+        const other = await scene.target.topic(topic as string).batchAppender(0, words[1]!);
+        sendLate = () => other.append(...(first as [Uint8Array, number]));
+      } else if (name === 'append' && appenders === 1) {
+        first ??= words;
+        throw new LogError('TIMEOUT');
+      } else if (name === 'batchAppender' && appenders === 2) hasArrived = (await sendLate!()) === 0;
+      return await call();
+    });
+    await scene.restore('backup', { ...from(archives), client });
+    expect({ appenders, hasArrived }).toEqual({ appenders: 3, hasArrived: true });
+    expect(await recordsIn(scene.target)).toEqual(await recordsIn(scene.source));
+  });
+
   test.each(['archive.url is not set', 'needs feature level 15'])('is restored to disk if %s', async (why) => {
     const archives = new Archives();
     await using scene = await Scene.start();
