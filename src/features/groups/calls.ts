@@ -9,7 +9,7 @@ const ROWS = {
     isAbandonedOnDrain: true,
     form: 'classic',
     fields: { partition: 'count', classic: 'anything', id: 'text', node: 'text', tag: 'text', rights: 'anything' },
-    answer: { answer: 'anything?', refusal: 'text?' },
+    answer: { answer: 'anything?', refusal: 'text?', advice: 'text?' },
   },
   // The sender of the `classic` call with this id has gone.
   abandon: {

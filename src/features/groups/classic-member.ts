@@ -6,6 +6,7 @@ import type { CoordinatorCommand, Group, GroupConsumer } from './machine/index.t
 const STORED_PREFIX = 'kafka:';
 /** An estimate of the memory for a member, a protocol or a group, without its bytes. */
 export const OVERHEAD_BYTES = 512;
+const CLIENT_ID_CHARS_MAX = 100;
 export const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 export interface Subscriber extends JoinRequest {
@@ -66,6 +67,11 @@ export function recoveredMember({ id, instance, sessionMs, revokeMs }: GroupCons
 export function describeMember(from: Member, protocol: string): DescribedMember {
   const { member, instance, clientId, host, assignment = NO_BYTES } = from;
   return { member, instance, clientId, host, assignment, metadata: metadataOf(from, protocol) ?? NO_BYTES };
+}
+
+/** Kafka's protocol has no process id, so the client id stands for it. */
+export function processOf({ host, clientId }: Pick<JoinRequest, 'host' | 'clientId'>): string | undefined {
+  return host === '' ? undefined : `${host} (${clientId.slice(0, CLIENT_ID_CHARS_MAX)})`;
 }
 
 export function metadataOf({ protocols }: JoinRequest, protocol: string): Uint8Array | undefined {

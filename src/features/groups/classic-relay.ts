@@ -72,7 +72,7 @@ export class ClassicRelay {
     try {
       const timeoutMs = isWaiting ? SESSION_MS_MAX : REQUEST_MS;
       const { head } = await sendCall(peers, leader, GROUP_CALLS.classic, call, { timeoutMs });
-      if (head.refusal !== undefined) throw new ClassicRefusal(head.refusal as ClassicRefusal['reason']);
+      if (head.refusal !== undefined) throw new ClassicRefusal(head.refusal as ClassicRefusal['reason'], head.advice);
       return fromJson(head.answer);
     } catch (error) {
       throw LogError.is(error) && error.code === 'FORBIDDEN' ? deny() : error;
@@ -95,7 +95,8 @@ export class ClassicRelay {
       const caller = callerOf({ signal: gone.signal, tag, rights: call.rights as Rights, deny });
       return { answer: toJson(await leader.answerClassic(request, caller)) };
     } catch (error) {
-      if (error instanceof ClassicRefusal) return { refusal: error.reason };
+      if (error instanceof ClassicRefusal)
+        return { refusal: error.reason, ...(error.advice !== '' && { advice: error.advice }) };
       throw error;
     } finally {
       if (this.#served.get(id)?.gone === gone) this.#served.delete(id);

@@ -11,6 +11,8 @@ const TAIL_MS = 1_000;
 export interface KnownTopics {
   /** Changes whenever the catalog does. */
   readonly version: number;
+  /** All topics, including the internal ones. A later topic has a higher id. */
+  all(): readonly { readonly id: number; readonly name: string }[];
   /** The number of partitions, or 0 if the topic is unknown. */
   partitionsOf(topicId: number): number;
   isDeleted(topicId: number): boolean;
@@ -39,6 +41,7 @@ export function knownTopics(context: Pick<Context, 'env' | 'host' | 'topics' | '
     get version() {
       return appliedIndex();
     },
+    all: () => host.catalog.topics(),
     partitionsOf: (topicId) => host.catalog.topicById(topicId)?.partitions.length ?? 0,
     isDeleted: (topicId) =>
       host.catalog.topicById(topicId) === undefined && host.catalog.topicIdAt(appliedIndex()) >= topicId,

@@ -8,6 +8,7 @@ import { uuidOf } from '../../../src/server/kafka/wire/ids.ts';
 import { APIS } from '../../../src/server/kafka/wire/messages.ts';
 import { SharedCluster, sleep } from './shared-port/cluster.ts';
 import { coordinates, joinAlone, scram, startNode } from './support/connect.ts';
+import { firstHeartbeat, Member } from './support/member.ts';
 import {
   batchOf,
   commit,
@@ -61,7 +62,7 @@ const run =
 const read: Counterpart = (client) => client.topic('secret').read();
 const consume = run('syncConsumer', { group: 'native', consumer: 'c', topics: ['secret'] });
 
-function rowsOf(member: Message, topicId: string, replicas: readonly number[]): readonly Row[] {
+function rowsOf(member: Message, modern: Message, topicId: string, replicas: readonly number[]): readonly Row[] {
   const [name, topic] = ['secret', 'secret'];
   const resources = [{ resourceType: 2, resourceName: name, configs: [{ name: 'retention.ms', value: '777000777' }] }];
   const [describeTopic, describeGroup] = [run('describeTopic', { topic }), run('describeGroup', { group: 'billing' })];
@@ -91,7 +92,6 @@ function rowsOf(member: Message, topicId: string, replicas: readonly number[]): 
     append('theirs'),
     ['InitProducerId', { transactionalId: null }, run('whoami')],
     ['DescribeCluster', {}, run('cluster')],
-    ['ConsumerGroupHeartbeat', member, run('cluster'), /secret/],
     ['Fetch', fetchRequest(name, 0), read],
     ['Fetch', { topics: [{ ...fetchRequest('', 0).topics[0], topicId }] }, read, undefined, 17],
     ...[-1, -2].map((time): Row => ['ListOffsets', searchRequest(name, time), describeTopic, /"offset":\d|diskBytes/]),
@@ -129,6 +129,13 @@ function rowsOf(member: Message, topicId: string, replicas: readonly number[]): 
     ['JoinGroup', { ...joinRequest('billing', []), ...member }, consume],
     ['LeaveGroup', { ...member, members: [member] }, consume],
     ['JoinGroup', joinRequest('billing', ['other']), consume],
+    ['ConsumerGroupDescribe', { groupIds: ['modern'] }, describeGroup],
+    ['ConsumerGroupDescribe', { groupIds: ['modern'] }, describeGroup, /(Names?|topic)":\[?"secret/],
+    ['OffsetCommit', commitRequest(modern, name, 1), consume],
+    ['ConsumerGroupHeartbeat', { ...modern, memberEpoch: modern.generationId }, consume],
+    ['ConsumerGroupHeartbeat', firstHeartbeat('own-modern', 'a', [name]), consume],
+    ['ConsumerGroupHeartbeat', firstHeartbeat('modern', modern.memberId, ['other']), consume],
+    ['ConsumerGroupHeartbeat', { ...modern, memberEpoch: -1 }, consume],
     ['OffsetDelete', { groupId: 'spare', topics: [{ name, partitions: [{}] }] }, consume],
     ['DeleteGroups', { groupsNames: ['idle'] }, run('deleteGroup', { group: 'twin' })],
     ...changes(true),
@@ -176,6 +183,11 @@ async function begin(port: string) {
   const root = await node.connectAs('root', { admin: true });
   await produce(root, 'secret', batchOf([{ key: 'theirs', value: 'v' }]));
   const member = await joinAlone(root, 'billing', 'secret');
+  await coordinates(root, 'modern');
+  const { claim: modern } = await new Member(root, 'a', {
+    groupId: 'modern',
+    subscribedTopicNames: ['secret'],
+  }).settle();
   for (const each of [member, { groupId: 'idle' }, { groupId: 'twin' }, { groupId: 'spare' }])
     await commit(root, each, 'secret', 4242);
   // This position keeps the group in existence when the secret topic is deleted.
@@ -187,7 +199,12 @@ async function begin(port: string) {
     if (port === 'shared') await sleep(20);
     return textOf([await admin.run('listTopics', {}), await admin.run('listGroups', {}), await root.ask('ListGroups')]);
   };
-  return { ...node, root, state, rows: rowsOf(member, uuidOf(Number(id)), port === 'shared' ? [0, 0, 0] : [1]) };
+  return {
+    ...node,
+    root,
+    state,
+    rows: rowsOf(member, modern, uuidOf(Number(id)), port === 'shared' ? [0, 0, 0] : [1]),
+  };
 }
 
 describe.each(['ordinary', 'shared'])('on the %s port', (port) => {

@@ -56,7 +56,8 @@ export function codecOf(fields: readonly Field[], version: number, isFlexible: b
 
 function structOf(fields: readonly Field[], version: number, isFlexible: boolean): Codec {
   const parts = fields.map(([name, type, isList, first, last, nullableFrom, given]) => {
-    const item = typeof type === 'string' ? scalarOf(type, isFlexible) : structOf(type, version, isFlexible);
+    let item = typeof type === 'string' ? scalarOf(type, isFlexible) : structOf(type, version, isFlexible);
+    if (typeof type !== 'string' && !isList && version >= nullableFrom) item = nullableOf(item);
     const empty = isList ? [] : (EMPTY[type as string] ?? 0);
     const codec = version < first || version > last ? undefined : isList ? listOf(item, isFlexible) : item;
     return { name, codec, empty, fallback: given === undefined ? empty : given, isNullable: version >= nullableFrom };
@@ -79,6 +80,17 @@ function structOf(fields: readonly Field[], version: number, isFlexible: boolean
         codec?.write(output, value ?? (isNullable ? null : empty));
       }
       if (isFlexible) output.int(0, 1);
+    },
+  };
+}
+
+/** A struct that may be null follows the byte 1, and null is the byte -1. */
+function nullableOf(struct: Codec): Codec {
+  return {
+    read: (input) => (input.int(1) < 0 ? null : struct.read(input)),
+    write(output, value) {
+      output.int(value === null ? -1 : 1, 1);
+      if (value !== null) struct.write(output, value);
     },
   };
 }

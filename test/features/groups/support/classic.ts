@@ -10,6 +10,7 @@ import { subscriptionOf } from '../../../server/kafka/support/requests.ts';
 export const CALLER: ClassicCaller = {
   signal: new AbortController().signal,
   tag: '',
+  rights: { admin: true },
   mayRead: () => true,
   mayDescribe: () => true,
   expectReader: () => undefined,

@@ -26,6 +26,10 @@ class Topics implements KnownTopics {
     this.version += 1;
   }
 
+  all(): readonly { readonly id: number; readonly name: string }[] {
+    return Array.from(this.#partitions.keys(), (id) => ({ id, name: this.nameOf(id) }));
+  }
+
   partitionsOf(topicId: number): number {
     return this.#partitions.get(topicId) ?? 0;
   }
@@ -103,6 +107,7 @@ export class Led {
       metrics,
       topics: this.topics,
       classicExpiryMs: () => 0,
+      appliedIndex: () => this.entries,
       removalClock: new RemovalClock(env.clock),
       machine,
       nextTick: async () => {

@@ -362,6 +362,7 @@ export class LaterLogs {
       watch: () => ({ cancel: () => undefined }),
       markersFrom: 0,
       rewrites: 0,
+      appliedIndex: 0,
       hasStreams: true,
       offsetOfTime: async (timeMs) => ({ kind: 'offset', offset: logs.#times.filter((atMs) => atMs < timeMs).length }),
       streamRow: (name) => {

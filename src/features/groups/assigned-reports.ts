@@ -1,0 +1,104 @@
+/** What the members of Kafka's consumer protocol have told this leader. It is only in memory, which is limited. */
+import { usedFraction } from '../../base/shares.ts';
+import { LogError } from '../../protocol/index.ts';
+import { MEMORY_BYTES_MAX, REQUEST_BYTES_MAX } from './classic-groups.ts';
+import type { BeatRequest } from './classic-requests.ts';
+import type { PartitionKey } from './machine/index.ts';
+import type { TopicMatch } from './topic-patterns.ts';
+
+/** Estimates of the memory for a report, and for each of its topics and partitions. */
+const [REPORT_BYTES, ITEM_BYTES] = [512, 48];
+/** How long the leader waits for a member to confirm an assignment. See hasReleased(). */
+const CONFIRMATION_MS = 10_000;
+
+/** The sum of a member's heartbeats, each of which omits the fields that have not changed. */
+export interface Report extends Pick<BeatRequest, 'clientId' | 'host'> {
+  /** Identifies the member's user. */
+  readonly tag: string;
+  readonly names: readonly string[];
+  readonly pattern: string;
+  readonly match?: TopicMatch | undefined;
+  /** The partitions that the member last listed as its own, and its epoch at that time, as a log index. */
+  readonly owned: { readonly keys: ReadonlySet<string>; readonly index: number };
+  /** The assignment in the last response, and the log index and the running time at which it was first sent. */
+  readonly offer?: { readonly keys: string; readonly index: number; readonly atMs: number };
+  /** A static member has left, and its partitions wait for its instance. */
+  readonly isPaused?: true;
+}
+
+export class Reports {
+  /** The reports of each group, by stored id, and their size. */
+  readonly #groups = new Map<string, { readonly byId: Map<string, Report>; bytes: number }>();
+  #bytes = 0;
+
+  get(group: string, id: string): Report | undefined {
+    return this.#groups.get(group)?.byId.get(id);
+  }
+
+  /** @throws LogError TOO_LARGE */
+  set(group: string, id: string, report: Report): void {
+    const own = this.#groups.get(group) ?? { byId: new Map<string, Report>(), bytes: 0 };
+    const [before, bytes] = [own.byId.get(id), bytesOf(report)];
+    const added = bytes - (before === undefined ? 0 : bytesOf(before));
+    const isShort = added > 0 && usedFraction(own.bytes + added, this.#bytes + added, MEMORY_BYTES_MAX) > 1;
+    if (isShort || bytes > REQUEST_BYTES_MAX) {
+      const what = `The coordinator has ${REQUEST_BYTES_MAX} bytes of memory for a member, and ${MEMORY_BYTES_MAX}`;
+      throw new LogError('TOO_LARGE', `${what} for all. Use fewer members, or fewer topics for each.`);
+    }
+    own.byId.set(id, report);
+    own.bytes += added;
+    this.#bytes += added;
+    this.#groups.set(group, own);
+  }
+
+  keepOnly(isKept: (group: string, id: string) => boolean): void {
+    for (const [group, own] of this.#groups) {
+      for (const [id, report] of own.byId) {
+        if (isKept(group, id)) continue;
+        own.byId.delete(id);
+        own.bytes -= bytesOf(report);
+        this.#bytes -= bytesOf(report);
+      }
+      if (own.byId.size === 0) this.#groups.delete(group);
+    }
+  }
+
+  findMatch(group: string, key: string): TopicMatch | undefined {
+    return [...(this.#groups.get(group)?.byId.values() ?? [])].find(({ match }) => match?.key === key)?.match;
+  }
+}
+
+export function keyOf({ topicId, partition }: PartitionKey): string {
+  return `${topicId}/${partition}`;
+}
+
+export function emptyReport({ clientId, host }: BeatRequest, tag: string): Report {
+  return { clientId, host, tag, names: [], pattern: '', owned: { keys: new Set(), index: 0 } };
+}
+
+/** Whether a heartbeat omits no field, as after an error. A subscription may lack either its names or its pattern. */
+export function isFull({ rebalanceMs, owned, topics, pattern }: BeatRequest): boolean {
+  return rebalanceMs >= 0 && owned !== null && (topics ?? pattern) !== null;
+}
+
+/** Adds a heartbeat to the report, unless it is delayed. @param index The heartbeat's epoch, as a log index. */
+export function withHeartbeat(report: Report, request: BeatRequest, index: number): Report {
+  if (index < report.owned.index) return report;
+  const owned = request.owned === null ? report.owned : { keys: new Set(request.owned.map(keyOf)), index };
+  return { ...report, owned, names: request.topics ?? report.names, pattern: request.pattern ?? report.pattern };
+}
+
+/**
+ * A list from before the latest assignment may lack a partition that the member is about to take. But a client that has
+ * skipped an assignment sends no new list.
+ */
+export function hasReleased({ owned, offer }: Report, row: PartitionKey, nowMs: number): boolean {
+  if (owned.keys.has(keyOf(row))) return false;
+  return offer === undefined || owned.index >= offer.index || nowMs - offer.atMs >= CONFIRMATION_MS;
+}
+
+function bytesOf({ clientId, names, pattern, match, owned }: Report): number {
+  const texts = [clientId, pattern, match?.key ?? '', ...names];
+  const items = texts.length + (match?.topicIds.length ?? 0) + owned.keys.size;
+  return texts.reduce((sum, text) => sum + text.length, REPORT_BYTES + ITEM_BYTES * items);
+}

@@ -1,0 +1,284 @@
+/** How members of the consumer protocol (KIP-848) get, keep and lose their partitions. */
+// @module-tag slow
+import { describe, expect, test } from 'vitest';
+import { epochOf, indexOf } from '../../../../src/features/groups/assigned-member.ts';
+import type { GroupConsumer } from '../../../../src/features/groups/machine/index.ts';
+import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
+import { stallCommits } from '../../../features/transactions/support/stalls.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { SharedCluster, sleep } from '../shared-port/cluster.ts';
+import { coordinates } from '../support/connect.ts';
+import { firstHeartbeat } from '../support/member.ts';
+import { commit, committed } from '../support/requests.ts';
+import type { Message } from '../support/wire.ts';
+import { begin, described, PORTS, pair, sceneOf } from './scene.ts';
+
+const { STALE_MEMBER_EPOCH, FENCED_MEMBER_EPOCH, UNKNOWN_MEMBER_ID, NOT_COORDINATOR } = CODES;
+
+test('an epoch stands for its log index, also when the 31 bits wrap around', () => {
+  const stored = { startedAtMs: 2 ** 31 - 10, changed: 2 ** 31 + 5 } as GroupConsumer;
+  const indexes = [2 ** 31 - 9, 2 ** 31 - 2, 2 ** 31 - 1, stored.changed];
+  expect(indexes.map(epochOf)).toEqual([2 ** 31 - 8, 2 ** 31 - 1, 1, 7]);
+  expect(indexes.map((index) => indexOf(epochOf(index), stored))).toEqual(indexes);
+  for (const epoch of [epochOf(stored.startedAtMs), 0, -1]) expect(indexOf(epoch, stored)).toBeUndefined();
+});
+
+describe.each(PORTS)('on the %s port', (port) => {
+  test('a partition moves after its owner has reported it gone, and the owner commits until then', async () => {
+    const { member, wire } = await begin(port);
+    const first = await member('a').settle();
+    const { claim } = first;
+    const second = await member('b').settle();
+    await first.beat();
+    await first.beat();
+    await second.beat();
+    expect([first.partitions, second.partitions]).toEqual([[0], []]);
+    expect([await first.commit(1, 5), await second.commit(1, 6)]).toEqual([0, STALE_MEMBER_EPOCH]);
+    const early = second.claim;
+    await first.confirm();
+    await second.beat();
+    expect(second.partitions).toEqual([1]);
+    const late = [await first.commit(1, 9), await first.commit(1, 9, claim), await second.commit(1, 9, early)];
+    expect(late).toEqual([STALE_MEMBER_EPOCH, STALE_MEMBER_EPOCH, STALE_MEMBER_EPOCH]);
+    // An old epoch is good for a partition that has stayed, and a commit may move a position back.
+    expect([await first.commit(0, 7, claim), await first.commit(0, 3)]).toEqual([0, 0]);
+    expect(await committed(wire, 'billing', 'orders')).toMatchObject({ committedOffset: 3 });
+  });
+
+  test('a static member gets its partitions back, but not while its instance runs', async () => {
+    const scene = await begin(port);
+    const [first, second] = await pair(scene, { instanceId: 'one' });
+    const [{ claim }, { epoch }] = [first, second];
+    const successor = scene.member('c', { instanceId: 'one' });
+    expect(await successor.confirm()).toBe(CODES.UNRELEASED_INSTANCE_ID);
+    expect(scene.log()).toContain('Another member has this group.instance.id');
+    expect(await first.beat({ memberEpoch: -2 })).toBe(0);
+    expect(await first.beat({ memberEpoch: claim.generationId })).toBe(FENCED_MEMBER_EPOCH);
+    await sleep(30_000);
+    await successor.settle();
+    await second.beat();
+    expect([successor.partitions, second.partitions, second.epoch]).toEqual([[0], [1], epoch]);
+    expect(await first.commit(0, 1, { ...claim, groupInstanceId: 'one' })).toBe(CODES.FENCED_INSTANCE_ID);
+  });
+});
+
+test('a commit saves the partitions that the member owns, and refuses the others', async () => {
+  const scene = await begin();
+  const [{ claim }] = await pair(scene);
+  const partitions = [0, 1].map((partitionIndex) => ({ partitionIndex, committedOffset: 4 }));
+  const request = { ...claim, generationIdOrMemberEpoch: claim.generationId, topics: [{ name: 'orders', partitions }] };
+  const { topics } = await scene.wire.ask('OffsetCommit', request);
+  expect(topics[0].partitions).toMatchObject([{ errorCode: 0 }, { errorCode: STALE_MEMBER_EPOCH }]);
+  expect((await scene.admin.describeGroup('billing')).partitions.map(({ next }) => next)).toEqual([4, undefined]);
+  expect(await commit(scene.wire, { groupId: 'billing' }, 'orders', 1)).toBe(UNKNOWN_MEMBER_ID);
+});
+
+test('OffsetFetch checks the member and its epoch, if it names them', async () => {
+  const { member, wire } = await begin();
+  const first = await member('a').settle();
+  await first.commit(0, 4);
+  const fetch = async (fields: object): Promise<number> => {
+    const [group] = (await wire.ask('OffsetFetch', { groups: [{ groupId: 'billing', topics: null, ...fields }] }))
+      .groups;
+    return group.errorCode || group.topics[0].partitions[0].committedOffset;
+  };
+  const own = { memberId: 'a', memberEpoch: first.epoch };
+  const asked = [own, {}, { ...own, memberId: 'b' }, { ...own, memberEpoch: first.epoch + 1 }];
+  expect(await Promise.all(asked.map(fetch))).toEqual([4, 4, UNKNOWN_MEMBER_ID, STALE_MEMBER_EPOCH]);
+});
+
+test('a lost response costs nothing, and a heartbeat with an old epoch releases nothing', async () => {
+  const { member } = await begin();
+  const first = await member('a').settle();
+  const { epoch } = first;
+  const second = await member('b').settle();
+  await first.beat();
+  await first.beat({ memberEpoch: epoch, topicPartitions: [] });
+  await sleep(11_000);
+  await first.beat({ memberEpoch: epoch });
+  await second.beat();
+  expect([first.partitions, second.partitions]).toEqual([[0], []]);
+});
+
+test('a delayed heartbeat changes neither the subscription nor the list of partitions', async () => {
+  const { member } = await begin();
+  const first = member('a');
+  await first.confirm();
+  const delayed = { memberEpoch: first.epoch, subscribedTopicNames: [], topicPartitions: [] };
+  await first.settle();
+  await first.beat(delayed);
+  await first.beat();
+  expect(first.partitions).toEqual([0, 1]);
+});
+
+test.each([
+  ['confirms its next assignment', 0],
+  ['skips both assignments', 10_000],
+])('a partition that a member may be about to take is released when it %s', async (_, waitMs) => {
+  const { member } = await begin();
+  const first = member('a');
+  await first.confirm();
+  await first.beat();
+  expect(first.partitions).toEqual([0, 1]);
+  const second = await member('b').settle();
+  await first.beat();
+  await first.beat();
+  await second.beat();
+  expect(second.partitions).toEqual([]);
+  await sleep(waitMs);
+  await (waitMs === 0 ? first.confirm() : first.beat());
+  await second.beat();
+  expect(second.partitions).toEqual([1]);
+});
+
+test('a member that lists a partition of another member has to join again', async () => {
+  const [first, second] = await pair(await begin());
+  expect(await first.beat({ topicPartitions: second.assigned })).toBe(FENCED_MEMBER_EPOCH);
+  expect((await second.settle()).partitions).toEqual([0, 1]);
+});
+
+test('a member that has not noticed the absence of a partition has to join again', async () => {
+  const scene = await begin();
+  const [first, second] = await pair(scene);
+  const { epoch } = first;
+  await second.beat({ memberEpoch: -1 });
+  await first.beat();
+  expect(await first.beat({ memberEpoch: epoch, topicPartitions: first.assigned })).toBe(FENCED_MEMBER_EPOCH);
+});
+
+test('a member that does not release a partition within its rebalance timeout is removed', async () => {
+  const { member } = await begin();
+  const first = await member('a', { rebalanceTimeoutMs: 5_000 }).settle();
+  const second = await member('b').settle();
+  await sleep(2_500);
+  expect(await first.beat()).toBe(0);
+  await sleep(1_500);
+  expect([await first.beat(), await first.commit(0, 1)]).toEqual([UNKNOWN_MEMBER_ID, UNKNOWN_MEMBER_ID]);
+  expect((await second.settle()).partitions).toEqual([0, 1]);
+});
+
+test('the epoch 0 replaces a member of that id, whose earlier epochs are refused', async () => {
+  const { member } = await begin();
+  // The group has no position, so it disappears with its only member.
+  const first = await member('a').settle();
+  const again = await member('a').settle();
+  expect([await first.beat(), await first.commit(0, 1)]).toEqual([FENCED_MEMBER_EPOCH, STALE_MEMBER_EPOCH]);
+  expect([again.partitions, await again.commit(0, 1)]).toEqual([[0, 1], 0]);
+});
+
+test('a session lasts 45 s, and heartbeats come every 2 s, or every 200 ms during a change', async () => {
+  const scene = await begin();
+  const [first, second] = await pair(scene);
+  await first.beat();
+  expect(first.intervalMs).toBe(2_000);
+  await sleep(42_000);
+  await first.beat();
+  expect(first.partitions).toEqual([0]);
+  await sleep(3_000);
+  await first.beat();
+  expect([first.partitions, first.intervalMs, await second.beat()]).toEqual([[0, 1], 200, UNKNOWN_MEMBER_ID]);
+});
+
+test.each([
+  ['leaves', { memberEpoch: -1 }, undefined],
+  ['is removed by its instance', undefined, { groupInstanceId: 'one' }],
+  ['is removed by its id', undefined, { memberId: 'a' }],
+])('the partition of a member that %s moves at once', async (_, last, removed) => {
+  const scene = await begin();
+  const [first, second] = await pair(scene, { instanceId: 'one' });
+  if (last !== undefined) expect([await first.beat(last), first.epoch]).toEqual([0, -1]);
+  else await scene.wire.ask('LeaveGroup', { groupId: 'billing', members: [removed] });
+  expect((await second.settle()).partitions).toEqual([0, 1]);
+});
+
+test('a member follows its topics as they appear, grow and disappear', async () => {
+  const { member, admin } = await begin();
+  const first = await member('a', { subscribedTopicNames: ['later', '.coordinator'] }).settle();
+  expect(first.partitions).toEqual([]);
+  await admin.createTopic({ name: 'later' });
+  expect((await first.settle()).partitions).toEqual([0]);
+  await admin.run('setPartitions', { topic: 'later', partitions: 2 });
+  await sleep(1_000);
+  expect((await first.settle()).partitions).toEqual([0, 1]);
+  await admin.deleteTopic('later');
+  expect((await first.settle()).partitions).toEqual([]);
+});
+
+test('a successor gets a partition only after the stalled commit of a logdrive consumer', async () => {
+  const { member, admin, wire } = await begin();
+  await admin.createTopic({ name: 'invoices' });
+  const native = { group: 'billing', consumer: 'c1' };
+  const { partitions } = await admin.run('syncConsumer', { ...native, topics: ['orders'], waitMs: 10_000 });
+  const batch = { ...native, topic: 'orders', partition: 0, grant: partitions[0]!.grant, from: 0, next: 5 };
+  const stall = stallCommits('billing');
+  void Promise.allSettled([admin.run('commitBatch', { ...batch, records: [{ topic: 'invoices', value: 'a' }] })]);
+  await eventually(() => stall.isReached, { what: 'the hold' });
+  await admin.run('removeConsumer', native);
+  const successor = await member('a').settle();
+  expect(successor.partitions).toEqual([1]);
+  stall.end();
+  expect((await successor.settle()).partitions).toEqual([0, 1]);
+  expect(await committed(wire, 'billing', 'orders')).toMatchObject({ committedOffset: 5 });
+});
+
+test('a new coordinator accepts commits, asks for a full heartbeat, and moves no partition', async () => {
+  const cluster = await SharedCluster.start(3);
+  const { admin } = cluster.client;
+  const scene = await sceneOf(admin, cluster.connect('n1'), () => '');
+  const members = await pair(scene, { instanceId: 'one' });
+  const stateOf = () => members.map(({ epoch, partitions }) => [epoch, partitions]);
+  const before = stateOf();
+  // Each node stops once, so one of them is the coordinator.
+  let asked = 0;
+  for (const id of cluster.ids) {
+    await cluster.kill(id);
+    await sleep(3_000);
+    const wire = cluster.connect(cluster.othersOf(id)[0]!);
+    await coordinates(wire, 'billing');
+    for (const [partition, each] of members.entries()) {
+      each.wire = wire;
+      expect(await each.commit(partition, 1)).toBe(0);
+      if ((await each.beat()) === NOT_COORDINATOR) asked += 1;
+      await each.settle();
+    }
+    expect(stateOf()).toEqual(before);
+    await cluster.startNode(id);
+  }
+  expect(asked).toBeGreaterThanOrEqual(2);
+});
+
+test('a static member that has left before a restart of the coordinator can return', async () => {
+  const cluster = await SharedCluster.start(1);
+  const scene = await sceneOf(cluster.client.admin, cluster.connect('n1'), () => '');
+  const [first] = await pair(scene, { instanceId: 'one' });
+  await first.beat({ memberEpoch: -2 });
+  await cluster.kill('n1');
+  await cluster.startNode('n1');
+  const successor = scene.member('c', { instanceId: 'one' });
+  successor.wire = cluster.connect('n1');
+  await coordinates(successor.wire, 'billing');
+  expect((await successor.settle()).partitions).toEqual([0]);
+});
+
+test('version 0 gets its member id from the coordinator', async () => {
+  const { wire } = await begin();
+  const { memberId } = await wire.ask('ConsumerGroupHeartbeat', firstHeartbeat('billing', '', ['orders']), 0);
+  expect((await described(wire)).members.map((each: Message) => each.memberId)).toEqual([memberId]);
+});
+
+test.each([
+  [{ memberId: '' }, 'INVALID_REQUEST'],
+  [{ memberId: 'a b' }, 'INVALID_REQUEST'],
+  [{ memberEpoch: -3 }, 'INVALID_REQUEST'],
+  [{ instanceId: 'i'.repeat(256) }, 'INVALID_REQUEST'],
+  [{ rebalanceTimeoutMs: -1 }, 'INVALID_REQUEST'],
+  [{ subscribedTopicNames: null }, 'INVALID_REQUEST'],
+  [{ topicPartitions: null }, 'INVALID_REQUEST'],
+  [{ serverAssignor: 'range' }, 'UNSUPPORTED_ASSIGNOR'],
+  [{ groupId: '.hidden' }, 'INVALID_GROUP_ID'],
+  [{ memberEpoch: 5 }, 'UNKNOWN_MEMBER_ID'],
+] as const)('a first heartbeat with %j gets %s, and stores nothing', async (fields, error) => {
+  const { member, admin } = await begin();
+  expect(await member('a').beat({ ...firstHeartbeat('billing', 'a', ['orders']), ...fields })).toBe(CODES[error]);
+  expect(await admin.run('listGroups', {})).toEqual({ groups: [] });
+});

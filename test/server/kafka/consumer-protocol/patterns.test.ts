@@ -1,0 +1,84 @@
+/** Subscriptions by pattern, which the coordinator matches. */
+// @module-tag slow
+import { RE2JS } from 're2js';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import type { KnownTopics } from '../../../../src/features/groups/known-topics.ts';
+import { matchTopics } from '../../../../src/features/groups/topic-patterns.ts';
+import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
+import { CALLER } from '../../../features/groups/support/classic.ts';
+import { coordinates, startNode } from '../support/connect.ts';
+import { Member } from '../support/member.ts';
+import { begin, described, PORTS } from './scene.ts';
+
+const only = (pattern: string) => ({ subscribedTopicNames: null, subscribedTopicRegex: pattern });
+
+async function topicsOf(member: Member): Promise<string[]> {
+  const [{ assignment }] = (await described((await member.settle()).wire)).members;
+  return assignment.topicPartitions.map(({ topicName }: { topicName: string }) => topicName).sort();
+}
+
+test.each(PORTS)('on the %s port, a pattern matches whole names, and follows the catalog', async (port) => {
+  const { member, admin, log } = await begin(port);
+  for (const name of ['eu-1', 'eu-1-old']) await admin.createTopic({ name });
+  const first = member('a', { subscribedTopicRegex: '(^eu-\\d+)|(\\..*)' });
+  expect(await topicsOf(first)).toEqual(['eu-1', 'orders']);
+  await admin.createTopic({ name: 'eu-2' });
+  await admin.deleteTopic('eu-1');
+  expect(await topicsOf(first)).toEqual(['eu-2', 'orders']);
+  first.fields.subscribedTopicRegex = '';
+  expect(await topicsOf(first)).toEqual(['orders']);
+  expect(await member('b', only('eu-(')).confirm()).toBe(CODES.INVALID_REGULAR_EXPRESSION);
+  expect(log()).toContain('missing closing )');
+});
+
+test('a pattern matches only the topics that the user may read now', async () => {
+  const { client, connectAs } = await startNode({ listen: '127.0.0.1:0', auth: { anonymous: 'no' } });
+  for (const name of ['mine', 'secret']) await client.admin.createTopic({ name });
+  const wire = await connectAs('ann', { read: ['mine'], append: ['secret'], names: ['*'] });
+  await coordinates(wire, 'billing');
+  const member = new Member(wire, 'a', only('.*'));
+  expect(await topicsOf(member)).toEqual(['mine']);
+  await client.admin.setUser({ name: 'ann', read: ['orders'], monitor: true, names: ['*'] });
+  expect(await topicsOf(member)).toEqual(['orders']);
+});
+
+test('the members of a group share their matches, and only a new topic is tested again', async () => {
+  const { member, admin } = await begin();
+  const tested = vi.spyOn(RE2JS.prototype, 'testExact');
+  onTestFinished(() => tested.mockRestore());
+  const first = await member('a', only('ord.*')).settle();
+  await member('b', only('ord.*')).settle();
+  await admin.createTopic({ name: 'other' });
+  await first.settle();
+  expect(tested.mock.calls).toEqual([['orders'], ['other']]);
+});
+
+/** @returns how many topics match, and how often the matcher has yielded to the event loop. */
+async function matchAmong(count: number, pattern: string): Promise<readonly number[]> {
+  const all = Array.from({ length: count }, (_, at) => ({ id: at + 1, name: `${'a'.repeat(190)}-${at}` }));
+  let turns = 0;
+  const nextTick = async () => {
+    turns += 1;
+  };
+  const topics = { version: 1, all: () => all } as unknown as KnownTopics;
+  const { topicIds } = await matchTopics({ topics, nextTick }, pattern, CALLER, () => undefined);
+  return [topicIds.length, turns];
+}
+
+test('a pattern that backtracks exponentially takes linear time, in many turns', async () => {
+  const [matches, turns] = await matchAmong(2_000, '(a+)+b|(a*)*-7');
+  expect(matches).toBe(1);
+  expect(turns).toBeGreaterThan(10);
+});
+
+test.each([
+  ['a'.repeat(4_097), 1, 'at most 4096 characters'],
+  ['a{1000}'.repeat(5), 1, 'at most 4096 characters'],
+  ['(abcdefgh){1,999}', 1, 'at most 4096 characters'],
+  ['(abcdefgh)\\Q\\E{999,}', 1, 'at most 4096 characters'],
+  ['(?i)[B-\\x{1E942}]', 1, 'only printable ASCII'],
+  ['a{1000}', 10_000, 'too large for 10000 topics'],
+  ['(a)\\1', 0, 'invalid escape sequence'],
+])('the costly or invalid pattern %# is refused', async (pattern, count, advice) => {
+  await expect(matchAmong(count, pattern)).rejects.toMatchObject({ advice: expect.stringContaining(advice) });
+});
