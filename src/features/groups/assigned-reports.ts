@@ -19,7 +19,7 @@ export interface Report extends Pick<BeatRequest, 'clientId' | 'host'> {
   readonly pattern: string;
   readonly match?: TopicMatch | undefined;
   /** The partitions that the member last listed as its own, and its epoch at that time, as a log index. */
-  readonly owned: { readonly keys: ReadonlySet<string>; readonly index: number };
+  readonly owned: { readonly keys: ReadonlySet<string>; readonly topicIds: readonly number[]; readonly index: number };
   /** The assignment in the last response, and the log index and the running time at which it was first sent. */
   readonly offer?: { readonly keys: string; readonly index: number; readonly atMs: number };
   /** A static member has left, and its partitions wait for its instance. */
@@ -72,8 +72,12 @@ export function keyOf({ topicId, partition }: PartitionKey): string {
   return `${topicId}/${partition}`;
 }
 
+function ownedOf(rows: readonly PartitionKey[], index: number): Report['owned'] {
+  return { keys: new Set(rows.map(keyOf)), topicIds: [...new Set(rows.map(({ topicId }) => topicId))], index };
+}
+
 export function emptyReport({ clientId, host }: BeatRequest, tag: string): Report {
-  return { clientId, host, tag, names: [], pattern: '', owned: { keys: new Set(), index: 0 } };
+  return { clientId, host, tag, names: [], pattern: '', owned: ownedOf([], 0) };
 }
 
 /** Whether a heartbeat omits no field, as after an error. A subscription may lack either its names or its pattern. */
@@ -84,7 +88,7 @@ export function isFull({ rebalanceMs, owned, topics, pattern }: BeatRequest): bo
 /** Adds a heartbeat to the report, unless it is delayed. @param index The heartbeat's epoch, as a log index. */
 export function withHeartbeat(report: Report, request: BeatRequest, index: number): Report {
   if (index < report.owned.index) return report;
-  const owned = request.owned === null ? report.owned : { keys: new Set(request.owned.map(keyOf)), index };
+  const owned = request.owned === null ? report.owned : ownedOf(request.owned, index);
   return { ...report, owned, names: request.topics ?? report.names, pattern: request.pattern ?? report.pattern };
 }
 

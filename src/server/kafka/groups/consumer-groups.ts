@@ -89,7 +89,7 @@ async function describe(group: string, call: Call) {
       }),
     }));
     const identity = { memberId: member, instanceId: instance || null, clientId, clientHost: host && `/${host}` };
-    const subscription = { subscribedTopicNames: names, subscribedTopicRegex: pattern || null };
+    const subscription = { subscribedTopicNames: names, subscribedTopicRegex: pattern };
     return {
       ...identity,
       ...subscription,

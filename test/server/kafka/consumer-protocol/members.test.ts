@@ -202,6 +202,17 @@ test('a member follows its topics as they appear, grow and disappear', async () 
   expect((await first.settle()).partitions).toEqual([0, 1]);
   await admin.deleteTopic('later');
   expect((await first.settle()).partitions).toEqual([]);
+  await admin.createTopic({ name: 'later' });
+  expect((await first.settle()).partitions).toEqual([0]);
+});
+
+test('a member that would take a recreated topic for the deleted one has to join again', async () => {
+  const { member, admin } = await begin();
+  const first = await member('a').settle();
+  await admin.deleteTopic('orders');
+  await admin.createTopic({ name: 'orders' });
+  expect([await first.commit(0, 9), await first.beat()]).toEqual([STALE_MEMBER_EPOCH, FENCED_MEMBER_EPOCH]);
+  expect((await member('a').settle()).partitions).toEqual([0]);
 });
 
 test('a successor gets a partition only after the stalled commit of a logdrive consumer', async () => {
