@@ -55,8 +55,8 @@ export class KafkaClient {
     });
   }
 
-  coordinator(): Promise<string | undefined> {
-    return this.#find('FindCoordinator', { key: GROUP }, ({ host }) => host || undefined);
+  coordinator(key: string = GROUP): Promise<string | undefined> {
+    return this.#find('FindCoordinator', { key }, ({ host }) => host || undefined);
   }
 
   close(): void {

@@ -14,7 +14,7 @@ import { type Invariant, Violation } from '../invariants/view.ts';
 import type { WorkloadContext } from '../workloads/workload.ts';
 import { GROUP, PARTITIONS, TOPIC } from './kafka-client.ts';
 
-const RETRIABLE: readonly number[] = [
+export const RETRIABLE: readonly number[] = [
   ...[CODES.NONE, CODES.CORRUPT_MESSAGE, CODES.NOT_LEADER_OR_FOLLOWER, CODES.REQUEST_TIMED_OUT],
   ...[CODES.NOT_ENOUGH_REPLICAS, CODES.KAFKA_STORAGE_ERROR],
   ...[CODES.NOT_COORDINATOR, CODES.COORDINATOR_NOT_AVAILABLE, CODES.COORDINATOR_LOAD_IN_PROGRESS],

@@ -3,6 +3,7 @@ import { CATALOG_WORKLOADS } from '../catalog/workloads.ts';
 import { DELAYED } from '../delayed/workload.ts';
 import { MALFORMED_JSON } from '../groups/malformed-json.ts';
 import { MOVING_KEYS } from '../groups/moving-keys.ts';
+import { ASSIGNED_MEMBERS } from '../kafka/assigned/workload.ts';
 import { KAFKA } from '../kafka/workload.ts';
 import { LAG_WORKLOADS } from '../lag/workloads.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
@@ -24,6 +25,7 @@ export const WORKLOADS: readonly Workload[] = [
   SHARED_NAMES,
   MALFORMED_JSON,
   KAFKA,
+  ASSIGNED_MEMBERS,
   PLAIN_SIZES,
   EXTREME_SIZES,
   TRANSFERS,

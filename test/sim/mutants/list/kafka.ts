@@ -2,9 +2,14 @@
 import type { Mutant } from '../mutant.ts';
 
 const GROUP = 'src/features/groups/classic-group.ts';
+const MEMBERS = 'src/features/groups/assigned-members.ts';
 
 function mutant(id: string, mistake: string, file: string, from: string, to: string): Mutant {
   return { id, mistake, edits: [{ file, from, to }], alone: ['kafka'] };
+}
+
+function consumerMutant(...fields: Parameters<typeof mutant>): Mutant {
+  return { ...mutant(...fields), alone: ['assigned-members'] };
 }
 
 export const KAFKA_MUTANTS: readonly Mutant[] = [
@@ -91,5 +96,19 @@ export const KAFKA_MUTANTS: readonly Mutant[] = [
     'src/features/groups/machine/coordinator.ts',
     '{ ...row, position: undefined }',
     'row',
+  ),
+  consumerMutant(
+    'kafka-old-epoch-commits',
+    'A late commit is accepted for a partition that has left its member and come back.',
+    MEMBERS,
+    'row?.owner === id && row.grant <= index',
+    'row?.owner === id',
+  ),
+  consumerMutant(
+    'kafka-failover-drops-subscriptions',
+    'A new coordinator takes the omitted fields of a heartbeat for empty.',
+    MEMBERS,
+    'before === undefined && !isFull(request)',
+    'false',
   ),
 ];

@@ -1,0 +1,139 @@
+/**
+ * Compares what the members of the consumer protocol do with the committed log of their coordinator:
+ * - No partition has two owners whose commits are accepted: between the position at which a member has taken a
+ *   partition and each of its commits, the log has no commit of another member.
+ * - An acknowledged commit is in the log, and a fetched position is no older.
+ * - A failover moves no partition: only a join or a removal changes the assignment, and each removal has a cause.
+ */
+import { ASSIGNED_PREFIX } from '../../../../src/features/groups/assigned-member.ts';
+import { decodeCommand } from '../../../../src/features/groups/machine/commands.ts';
+import { type GroupPartition, rowsOf } from '../../../../src/features/groups/machine/index.ts';
+import type { Invariant } from '../../invariants/view.ts';
+import type { CoordinatorStep } from '../../world/observer.ts';
+import { must } from '../kafka-oracle.ts';
+
+export const TOPIC = 'kafka-assigned';
+export const GROUP = 'kafka-assigned';
+export const PARTITIONS: readonly number[] = [0, 1, 2];
+const NO_POSITION = { note: '', member: '' };
+
+/** The partitions that a heartbeat lists. */
+export interface Listing {
+  readonly epoch: number;
+  readonly partitions: readonly number[];
+}
+
+/** The causes for which the coordinator may remove a member. */
+export interface Causes {
+  /** It has stopped, or a request to join or leave may be on its way. */
+  isUnsure: boolean;
+  /** It has a short rebalance timeout. */
+  readonly isImpatient: boolean;
+  /** The listings that may still arrive. */
+  readonly listings: Set<Listing>;
+  /** Whether it has been silent for a session, by the fastest clock of a node. */
+  isSilent(): boolean;
+}
+
+export class AssignedOracle {
+  readonly invariant: Invariant;
+  readonly #partitions = PARTITIONS.map(() => ({ saves: [NO_POSITION], acked: 0 }));
+  /** For each commit, by its note: the member, and the note of the position at which it has taken the partition. */
+  readonly #commits = new Map<string, { readonly member: string; readonly taken: string }>();
+  readonly #causes = new Map<string, Causes>();
+  /** The members that have had to release a partition. */
+  readonly #revoked = new Set<string>();
+  readonly #applied = new Set<string>();
+  #rows: readonly GroupPartition[] = [];
+  #subscriptions = new Map<string, string>();
+  #assignedEpoch = 0;
+
+  constructor() {
+    this.invariant = {
+      coordinated: ({ id }, step) => {
+        const key = `${id} ${step.index} ${step.at}`;
+        if (!this.#applied.has(key)) this.#onCommand(step);
+        this.#applied.add(key);
+      },
+    };
+  }
+
+  add(member: string, causes: Causes): void {
+    this.#causes.set(ASSIGNED_PREFIX + member, causes);
+  }
+
+  /** @returns the note that identifies a commit in the log. */
+  beginCommit(member: string, taken: string): string {
+    const note = `${member} ${this.#commits.size}`;
+    this.#commits.set(note, { member, taken });
+    return note;
+  }
+
+  onCommitted(partition: number, note: string): void {
+    const state = this.#partitions[partition]!;
+    const at = state.saves.findIndex((save) => save.note === note);
+    must(at > 0, `the acknowledged commit ${note} is not in the log`);
+    state.acked = Math.max(state.acked, at);
+  }
+
+  /** @returns the check of the response. */
+  beginPositionRead(partition: number): (note: string) => void {
+    const { saves, acked } = this.#partitions[partition]!;
+    return (note) =>
+      must(
+        saves.slice(acked).some((save) => save.note === note),
+        `the position "${note}" is stale`,
+      );
+  }
+
+  #onCommand({ command: bytes, machine }: CoordinatorStep): void {
+    const [command, group] = [decodeCommand(bytes), machine.group(GROUP)];
+    // The workload `kafka` may set a short expiry.
+    if (command.kind === 'expire' && command.groups.some(({ name }) => name === GROUP) && group === undefined)
+      for (const { saves } of this.#partitions) saves.push(NO_POSITION);
+    if (!('group' in command) || command.group !== GROUP) return;
+    const rows = group === undefined ? [] : rowsOf(group);
+    const subscriptions = new Map(Array.from(group?.consumers ?? [], ([id, { topics }]) => [id, `${topics}`]));
+    for (const [id, topics] of this.#subscriptions) {
+      must((subscriptions.get(id) ?? topics) === topics, `the subscription of ${id} has changed`);
+      if (!subscriptions.has(id)) must(this.#hasCause(id), `${id} was removed without a cause`);
+    }
+    if (command.kind === 'assign' && command.epoch === group?.epoch) {
+      const targetsOf = (all: typeof rows) => `${PARTITIONS.map((at) => rowAt(all, at)?.wanted)}`;
+      const isSame = targetsOf(rows) === targetsOf(this.#rows);
+      must(isSame || this.#assignedEpoch !== group.epoch, 'partitions have moved, and the members are the same');
+      this.#assignedEpoch = group.epoch;
+    }
+    for (const { partition, owner, wanted, position } of rows) {
+      if (owner !== undefined && owner !== wanted) this.#revoked.add(owner);
+      if (position !== undefined) this.#onPosition(partition, position.note);
+    }
+    this.#rows = rows;
+    this.#subscriptions = subscriptions;
+  }
+
+  #onPosition(partition: number, note: string): void {
+    const { saves } = this.#partitions[partition]!;
+    if (saves.at(-1)!.note === note) return;
+    const { member, taken } = this.#commits.get(note)!;
+    const rival = saves
+      .slice(saves.findLastIndex((save) => save.note === taken) + 1)
+      .find((save) => save.member !== member);
+    must(rival === undefined, `partition ${partition} has two owners: the commit ${note} follows ${rival?.note}`);
+    saves.push({ note, member });
+  }
+
+  #hasCause(id: string): boolean {
+    const { isUnsure, isImpatient, listings, isSilent } = this.#causes.get(id)!;
+    const listsLost = ({ epoch, partitions }: Listing): boolean =>
+      partitions.some((partition) => {
+        const row = rowAt(this.#rows, partition);
+        return row?.owner !== id || row.grant >= epoch;
+      });
+    return isUnsure || isSilent() || (isImpatient && this.#revoked.has(id)) || [...listings].some(listsLost);
+  }
+}
+
+function rowAt(rows: readonly GroupPartition[], partition: number): GroupPartition | undefined {
+  return rows.find((row) => row.partition === partition);
+}
