@@ -2,8 +2,11 @@
 import { Kafka, logLevel, type SASLOptions } from 'kafkajs';
 import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
+import { CODES } from '../../src/server/kafka/wire/errors.ts';
 import { TestCluster } from '../processes/support/test-cluster.ts';
-import { connectTo } from '../server/kafka/support/connect.ts';
+import { connectTo, coordinates, joinAlone } from '../server/kafka/support/connect.ts';
+import { Member } from '../server/kafka/support/member.ts';
+import { commit, committed } from '../server/kafka/support/requests.ts';
 import { testCertificates } from '../support/certificates.ts';
 import { logdrive } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
@@ -75,6 +78,39 @@ test.runIf(hasReleased)(
     expect([...values].sort()).toEqual(['new 0', 'new 1', 'new 2', 'unread']);
   },
 );
+
+test.runIf(hasReleased)('beside nodes of 0.9.0, the consumer protocol waits for `cluster upgrade`', async () => {
+  await using cluster = await TestCluster.create({ isNear: true, released: { n1: '0.9.0', n2: '0.9.0', n3: '0.9.0' } });
+  await using client = await connect(cluster.nodes.map(({ address }) => address));
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const upgrade = async (id: string, flags: string[] = []): Promise<void> => {
+    await cluster.node(id).drain();
+    cluster.node(id).start({ flags });
+    await cluster.node(id).ready();
+  };
+  await client.admin.ensureTopic({ name: 'orders' });
+  await upgrade('n1', ['--kafka-shared-listen', address]);
+  // The new node then relays every request to a coordinator of 0.9.0.
+  await client.admin.run('drainNode', { node: 'n1' });
+  const wire = await connectTo(address);
+  const classic = await joinAlone(wire, 'old', 'orders');
+  await expect.poll(() => commit(wire, classic, 'orders', 3)).toBe(0);
+  const describe = async () => (await wire.ask('ConsumerGroupDescribe', { groupIds: ['old'] })).groups[0].errorCode;
+  await expect.poll(describe).toBe(CODES.GROUP_ID_NOT_FOUND);
+  const member = new Member(wire, 'a', { groupId: 'old' });
+  await expect.poll(() => member.confirm()).toBe(CODES.UNSUPPORTED_VERSION);
+  await expect
+    .poll(async () => (await wire.ask('LeaveGroup', classic, 2)).errorCode)
+    .toBeOneOf([0, CODES.UNKNOWN_MEMBER_ID]);
+
+  for (const id of ['n2', 'n3']) await upgrade(id);
+  expect(await client.admin.run('cluster', {})).toMatchObject({ featureLevel: 14 });
+  await eventually(() => client.admin.upgradeCluster(), { what: 'the upgrade' });
+  member.wire = await connectTo(address);
+  await coordinates(member.wire, 'old');
+  await expect.poll(async () => [await member.confirm(), member.partitions]).toEqual([0, [0]]);
+  await expect.poll(() => committed(member.wire, 'old', 'orders')).toMatchObject({ committedOffset: 3 });
+});
 
 test.runIf(hasReleased).each([
   ['0.2.0', 'plain'],

@@ -28,11 +28,6 @@ const NO_TRANSACTIONS: readonly (readonly [ClientName, RegExp])[] = [
   ['Sarama', /authorization failed/],
   ['aiokafka', /TransactionalIdAuthorizationFailed/],
 ];
-const NO_CONSUMER_PROTOCOL: readonly (readonly [ClientName, RegExp])[] = [
-  ['confluent-kafka', /API version not supported: ConsumerGroupHeartbeat/],
-  ['@platformatic/kafka', /group\.protocol/],
-  ['Java', /group\.protocol/],
-];
 
 describe.skipIf(!HAS_CLIENTS)('one node', () => {
   let node: MeteredNode;
@@ -105,11 +100,5 @@ describe.skipIf(!HAS_CLIENTS)('one node', () => {
     const producer = driverOf(client, node)('produce', 'refused', { ...IDEMPOTENT, 'transactional.id': 'payments' });
     expect(await producer.write(LINES.slice(0, 1)).failure()).toMatch(reason);
     expect(await node.cluster.read('refused')).toEqual([]);
-  });
-
-  test.for(NO_CONSUMER_PROTOCOL)('%s fails with group.protocol=consumer', async ([client, reason]) => {
-    const settings = { 'group.id': 'refused', 'group.protocol': 'consumer' };
-    expect(await driverOf(client, node)('consume', 'refused', settings).failure()).toMatch(reason);
-    await expect.poll(() => node.cluster.nodes[0]!.log).toContain('group.protocol');
   });
 });

@@ -5,7 +5,8 @@
  *
  * - `produce` sends each input line `KEY VALUE` and prints `acked KEY`. Without settings, it has the client's defaults.
  * - `consume` reads in a group, and prints `record PARTITION OFFSET KEY VALUE`. At the end of its input it commits and
- *   leaves. The drivers of MAIN_CLIENTS also print `assigned PARTITIONS` and `revoked PARTITIONS`, with commas.
+ *   leaves. The drivers of MAIN_CLIENTS also print `assigned PARTITIONS` and `revoked PARTITIONS`, with commas. So do
+ *   those of CONSUMER_PROTOCOL_CLIENTS with `group.protocol=consumer`, for which a topic with a leading ^ is a pattern.
  * - `create` creates the topic with three partitions and a retention of an hour, and `delete` deletes it.
  * - `describe` prints `partitions COUNT`.
  *
@@ -38,6 +39,12 @@ export type ClientName = (typeof CLIENTS)[number];
 
 /** librdkafka and Java, on which most programs are built. */
 export const MAIN_CLIENTS: readonly ClientName[] = ['confluent-kafka', 'Java'];
+
+export const CONSUMER_PROTOCOL_CLIENTS: readonly ClientName[] = [
+  ...MAIN_CLIENTS,
+  '@confluentinc/kafka-javascript',
+  'franz-go',
+];
 
 export const HAS_CLIENTS: boolean =
   HAS_KAFKA &&

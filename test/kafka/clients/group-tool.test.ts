@@ -2,7 +2,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { connectTo, joinAlone } from '../../server/kafka/support/connect.ts';
+import { connectTo, coordinates, joinAlone } from '../../server/kafka/support/connect.ts';
+import { Member } from '../../server/kafka/support/member.ts';
 import { batchOf, commit, produce } from '../../server/kafka/support/requests.ts';
 import { HAS_KAFKA } from '../../support/apache-kafka.ts';
 import { javaCommand } from '../support/java.ts';
@@ -42,6 +43,20 @@ test.skipIf(!HAS_KAFKA)('kafka-consumer-groups lists, describes, resets and dele
     expect.soft(await run(flags), flags).toMatch(output);
   }
 
+  await coordinates(wire, 'modern');
+  const modern = await new Member(wire, 'a', { groupId: 'modern' }).settle();
+  await modern.commit(0, 3);
+  for (const [flags, output] of [
+    ['--list --type consumer', /^GROUP TYPE\s+modern Consumer$/],
+    ['--describe --group modern', /^modern orders 0 3 4 1 a /m],
+    ['--describe --group modern --members --verbose', /127\.0\.0\.1 .* orders:0 .* orders:0/],
+    ['--describe --group modern --state', /uniform Stable 1$/],
+  ] as const) {
+    await modern.beat();
+    expect.soft(await run(flags), flags).toMatch(output);
+  }
+
+  await modern.beat({ memberEpoch: -1 });
   await wire.ask('LeaveGroup', member, 2);
   const file = join(cluster.dir, 'offsets.csv');
   writeFileSync(file, await run('--reset-offsets --group billing --topic orders --to-offset 2 --dry-run --export'));

@@ -50,6 +50,10 @@ export const DIFFERENCES: readonly Difference[] = [
   { quote: "A group's name has 1 to 255 bytes", allowedIn: ['oracle.test.ts', 'GROUP_NAMES'] },
   { quote: 'a new member gets its id without `MEMBER_ID_REQUIRED`', allowedIn: ['groups.ts', 'MEMBER_ID_REQUIRED'] },
   { quote: 'Generation numbers and leaders may differ', allowedIn: ['groups.ts', 'leads === leadsHere'] },
+  { quote: 'Epochs and the choice of partitions differ', allowedIn: ['consumer-groups.ts', 'Math.sign('] },
+  { quote: 'Heartbeats come every 2 seconds', fields: ['heartbeatIntervalMs'] },
+  { quote: 'A member can commit only for its own partitions', allowedIn: ['consumer-groups.ts', 'ownPartition'] },
+  { quote: 'An earlier epoch stays valid', allowedIn: ['consumer-groups.ts', 'random.pick([0, 0, 1])'] },
   {
     quote: 'Tools see no assignments during a rebalance',
     masks: {

@@ -6,6 +6,7 @@ import { Prng } from '../../raft/support/prng.ts';
 import { amount, firstSeed } from '../../support/amount.ts';
 import { type ApacheKafka, HAS_KAFKA, startKafka } from '../../support/apache-kafka.ts';
 import { freePorts } from '../../support/free-ports.ts';
+import { ConsumerGroupComparison } from './consumer-groups.ts';
 import { GroupComparison } from './groups.ts';
 import { Pair, SEEN } from './pair.ts';
 import { compareRecords } from './records.ts';
@@ -37,7 +38,9 @@ const EXPECTED = {
   JoinGroup: [0, 23, 24, 25, 26],
   SyncGroup: [0, 22, 25, 27],
   Heartbeat: [0, 22, 25, 27],
-  OffsetCommit: [0, 3, 12, 22, 25, 27],
+  OffsetCommit: [0, 3, 12, 22, 25, 27, 113],
+  ConsumerGroupHeartbeat: [0, 25, 42, 110, 111],
+  ConsumerGroupDescribe: [0, 69],
   OffsetDelete: [0, 3, 69, 86],
   DeleteGroups: [0, 68, 69],
 };
@@ -81,6 +84,10 @@ describe.runIf(HAS_KAFKA)('beside Apache Kafka', () => {
     await new GroupComparison(await open(-seed), name, `g${seed}`).run(20);
   });
 
+  test.each(SEEDS)('a group of the consumer protocol, seed %i', async (seed) => {
+    await new ConsumerGroupComparison(await open(-seed), `modern${seed}`, `c${seed}`).run(20);
+  });
+
   test('groups on a node that relays their requests', async () => {
     const peers = Object.fromEntries((await freePorts(3)).map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]));
     const start = ([nodeId, peerListen]: [string, string]) =>
@@ -92,6 +99,7 @@ describe.runIf(HAS_KAFKA)('beside Apache Kafka', () => {
     await nodes[0]!.client().admin.run('drainNode', { node: 'n1' });
     for (const seed of SEEDS.slice(0, 2)) {
       await new GroupComparison(await open(2 * seed, nodes[0]), `relayed${seed}`, `r${seed}`).run(20);
+      await new ConsumerGroupComparison(await open(2 * seed, nodes[0]), `relayed-c${seed}`, `rc${seed}`).run(10);
     }
   });
 

@@ -69,10 +69,12 @@ public class Driver {
     settings.put("auto.offset.reset", "earliest");
     var endOfInput = CompletableFuture.supplyAsync(() -> input.lines().count());
     try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
-      consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {
+      var listener = new ConsumerRebalanceListener() {
         public void onPartitionsAssigned(Collection<TopicPartition> partitions) { report("assigned", partitions); }
         public void onPartitionsRevoked(Collection<TopicPartition> partitions) { report("revoked", partitions); }
-      });
+      };
+      if (topic.startsWith("^")) consumer.subscribe(new SubscriptionPattern(topic), listener);
+      else consumer.subscribe(List.of(topic), listener);
       while (!endOfInput.isDone()) {
         for (var each : consumer.poll(Duration.ofMillis(100))) {
           System.out.println("record %d %d %s %s".formatted(each.partition(), each.offset(), each.key(), each.value()));

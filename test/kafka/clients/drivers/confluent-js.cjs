@@ -12,9 +12,13 @@ async function produce() {
 }
 
 async function consume() {
-  const consumer = kafka.consumer({ 'auto.offset.reset': 'earliest', ...settings });
+  const rebalance_cb = ({ code }, partitions) => {
+    const event = code === KafkaJS.ErrorCodes.ERR__ASSIGN_PARTITIONS ? 'assigned' : 'revoked';
+    console.log(`${event} ${partitions.map(({ partition }) => partition)}`);
+  };
+  const consumer = kafka.consumer({ 'auto.offset.reset': 'earliest', rebalance_cb, ...settings });
   await consumer.connect();
-  await consumer.subscribe({ topics: [topic] });
+  await consumer.subscribe({ topics: [topic.startsWith('^') ? new RegExp(topic) : topic] });
   await consumer.run({ eachMessage: async ({ partition, message }) => printRecord(partition, message) });
   await endOfInput();
   await consumer.disconnect();

@@ -4,6 +4,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	. "drivers/driver"
@@ -48,8 +49,33 @@ func produce() {
 	Check(client.Flush(background))
 }
 
+func reporter(event string) func(context.Context, *kgo.Client, map[string][]int32) {
+	return func(_ context.Context, _ *kgo.Client, topics map[string][]int32) {
+		for _, partitions := range topics {
+			fmt.Println(event, strings.ReplaceAll(strings.Trim(fmt.Sprint(partitions), "[]"), " ", ","))
+		}
+	}
+}
+
+// This replaces the default callback, which commits too.
+func onRevoked(_ context.Context, client *kgo.Client, topics map[string][]int32) {
+	Check(client.CommitUncommittedOffsets(background))
+	reporter("revoked")(background, client, topics)
+}
+
 func consume() {
-	client := connect(kgo.ConsumerGroup(Settings["group.id"]), kgo.ConsumeTopics(Topic), kgo.FetchMaxWait(time.Second))
+	options := []kgo.Opt{kgo.ConsumerGroup(Settings["group.id"]), kgo.ConsumeTopics(Topic), kgo.FetchMaxWait(time.Second)}
+	if Settings["group.protocol"] == "consumer" {
+		options = append(options, kgo.ServerSideBalancer(), kgo.OnPartitionsAssigned(reporter("assigned")))
+		options = append(options, kgo.OnPartitionsRevoked(onRevoked), kgo.OnPartitionsLost(reporter("revoked")))
+	}
+	if id, isStatic := Settings["group.instance.id"]; isStatic {
+		options = append(options, kgo.InstanceID(id))
+	}
+	if strings.HasPrefix(Topic, "^") {
+		options = append(options, kgo.ConsumeRegex())
+	}
+	client := connect(options...)
 	defer client.Close()
 	running := UntilEndOfInput()
 	for fetches := client.PollFetches(running); running.Err() == nil; fetches = client.PollFetches(running) {
