@@ -69,7 +69,7 @@ export class ConsumerGroupComparison {
 
   async #join(memberId: string, instanceId: string | null): Promise<void> {
     const byPattern = { subscribedTopicNames: [], subscribedTopicRegex: `${this.#topic}|missing.*` };
-    const fields = { ...firstHeartbeat(this.#name, memberId, [this.#topic]), instanceId };
+    const fields = { ...firstHeartbeat(this.#name, memberId, [this.#topic]), instanceId, subscribedTopicRegex: '' };
     const states = await both(async () => ({ epoch: 0, assigned: [] }));
     const member = { fields: { ...fields, ...(this.#pair.random.chance(0.3) && byPattern) }, states };
     this.#members.push(member);
@@ -80,11 +80,11 @@ export class ConsumerGroupComparison {
     const { instanceId, memberId } = member.fields;
     const kind = this.#pair.random.pick(instanceId === null ? ['leave', 'again'] : ['leave', 'restart', 'remove']);
     this.#members = this.#members.filter((each) => each !== member);
-    if (kind === 'again') return await this.#join(memberId, null);
-    this.#former.push(member);
+    if (kind !== 'again') this.#former.push(member);
     const removal = { groupId: this.#name, members: [{ groupInstanceId: instanceId }] };
     if (kind === 'remove') await this.#pair.ask('LeaveGroup', removal, this.#pair.version('LeaveGroup', 3));
-    else await this.#leave(member, kind === 'leave' ? -1 : -2);
+    else await this.#leave(member, kind === 'restart' ? -2 : -1);
+    if (kind === 'again') await this.#join(memberId, null);
     if (kind === 'restart') await this.#join(`m${step}`, instanceId);
   }
 

@@ -53,6 +53,8 @@ export const DIFFERENCES: readonly Difference[] = [
   { quote: 'Epochs and the choice of partitions differ', allowedIn: ['consumer-groups.ts', 'Math.sign('] },
   { quote: 'Heartbeats come every 2 seconds', fields: ['heartbeatIntervalMs'] },
   { quote: 'A member can commit only for its own partitions', allowedIn: ['consumer-groups.ts', 'ownPartition'] },
+  { quote: 'The epoch 0 replaces a member', allowedIn: ['consumer-groups.ts', "kind === 'again'"] },
+  { quote: 'does not inherit the pattern', allowedIn: ['consumer-groups.ts', "subscribedTopicRegex: ''"] },
   { quote: 'An earlier epoch stays valid', allowedIn: ['consumer-groups.ts', 'random.pick([0, 0, 1])'] },
   {
     quote: 'Tools see no assignments during a rebalance',
