@@ -112,6 +112,40 @@ test.runIf(hasReleased)('beside nodes of 0.9.0, the consumer protocol waits for 
   await expect.poll(() => committed(member.wire, 'old', 'orders')).toMatchObject({ committedOffset: 3 });
 });
 
+test.runIf(hasReleased)('transactions are refused beside a node of 0.9.0, and work after the upgrade', async () => {
+  await using cluster = await TestCluster.create({ isNear: true, released: { n1: '0.9.0', n2: '0.9.0', n3: '0.9.0' } });
+  await using client = await connect(cluster.nodes.map(({ address }) => address));
+  const brokers = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
+  await client.admin.createTopic({ name: 'orders' });
+  for (const [at, node] of cluster.nodes.entries()) {
+    await node.drain();
+    node.start({ flags: ['--kafka-listen', brokers[at]!, '--kafka-transactions'] });
+    await node.ready();
+    expect(await client.admin.run('cluster', {})).toMatchObject({ featureLevel: 14 });
+    const wanted = at < 2 ? CODES.TRANSACTIONAL_ID_AUTHORIZATION_FAILED : CODES.NONE;
+    const isAnswered = async () => {
+      using wire = await connectTo(brokers[at]!);
+      return (await wire.ask('FindCoordinator', { key: 'payments', keyType: 1 }, 3)).errorCode === wanted;
+    };
+    await eventually(isAnswered, { what: `the error code ${wanted}` });
+  }
+  const commit = async () => {
+    const producer = new Kafka({ brokers, ...QUIET }).producer({ transactionalId: 'payments', idempotent: true });
+    try {
+      await producer.connect();
+      const transaction = await producer.transaction();
+      await transaction.send({ topic: 'orders', messages: [{ value: 'paid' }] });
+      await transaction.commit();
+      return true;
+    } finally {
+      await producer.disconnect();
+    }
+  };
+  // KafkaJS does not repeat a commit when its coordinator moves.
+  await eventually(commit, { what: 'a commit' });
+  expect((await client.topic('orders', utf8).read()).records[0]).toMatchObject({ value: 'paid' });
+});
+
 test.runIf(hasReleased).each([
   ['0.2.0', 'plain'],
   ['0.3.0', 'scram-sha-256'],

@@ -9,7 +9,7 @@ import { encodeRecordBatch } from '../../src/protocol/index.ts';
 import { Routes, type RoutesWorld } from '../../src/server/http/routes.ts';
 import { crc32c } from '../../storage/index.ts';
 import { LiveCluster } from '../e2e/support/live-cluster.ts';
-import { nodeWithLostCommit } from '../features/transactions/support/unfinished.ts';
+import { nodeWithTransactions } from '../features/transactions/support/unfinished.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
 import { hasReleased } from '../support/released.ts';
@@ -123,8 +123,9 @@ test('every operation responds as documented', async () => {
 
 /** @returns the operations that have succeeded. */
 async function endTransactions(): Promise<ReadonlySet<string>> {
-  const client = new CheckedClient(await nodeWithLostCommit());
-  const [lost] = (await client.send('listTransactions')).json.transactions;
+  const client = new CheckedClient(await nodeWithTransactions());
+  const [lost, open] = (await client.send('listTransactions')).json.transactions;
+  await client.send('abortTransaction', { transactionalId: open.transactionalId });
   await client.send('resolveTransaction', { commit: lost.commit });
   return client.succeeded;
 }

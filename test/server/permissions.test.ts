@@ -101,6 +101,7 @@ const FIELDS = {
   iss: 'https://login.example',
   grants: [{ monitor: true }],
   outbox: 'billing',
+  transactionalId: 'shop',
   commit: '0-1',
   records: [],
   schedule: 'billing',

@@ -3,23 +3,25 @@ import { mapBounded } from '../../base/map-bounded.ts';
 import { LogError } from '../../protocol/index.ts';
 import { checked, type Handlers } from './call.ts';
 import { clusterOf } from './topics/metadata.ts';
-import { attempt, GROUP_ERRORS, NO_TRANSACTIONS, Refusal } from './wire/errors.ts';
+import { expectTransactionalId, TRANSACTION_ERRORS } from './transactions/refusals.ts';
+import { attempt, GROUP_ERRORS, Refusal } from './wire/errors.ts';
 
 /** From this version, FindCoordinator takes a list of keys (KIP-699). */
 const MANY_COORDINATORS_VERSION = 4;
 const KEY_TYPES = { group: 0, transaction: 1 } as const;
 
 export const COORDINATOR_HANDLERS: Handlers<'FindCoordinator'> = checked({
-  async FindCoordinator({ key: only, keyType, coordinatorKeys }, { api, version, port }) {
+  async FindCoordinator({ key: only, keyType, coordinatorKeys }, { api, version, port, options }) {
+    const isTransaction = keyType === KEY_TYPES.transaction;
+    const errors = isTransaction ? TRANSACTION_ERRORS : GROUP_ERRORS;
     const { byNode } = clusterOf(api, port);
     const coordinators = await mapBounded(
       version >= MANY_COORDINATORS_VERSION ? coordinatorKeys : [only],
       async (key) => {
-        const result = await attempt({ ...GROUP_ERRORS, retriable: 'COORDINATOR_NOT_AVAILABLE' }, async () => {
-          if (keyType === KEY_TYPES.transaction)
-            throw new Refusal(NO_TRANSACTIONS.error!, NO_TRANSACTIONS.errorMessage!);
-          if (keyType !== KEY_TYPES.group) throw new Refusal('INVALID_REQUEST', 'logdrive has no share groups.');
-          const node = await api.coordinatorOf(key);
+        const result = await attempt({ ...errors, retriable: 'COORDINATOR_NOT_AVAILABLE' }, async () => {
+          if (isTransaction) expectTransactionalId(key, options);
+          else if (keyType !== KEY_TYPES.group) throw new Refusal('INVALID_REQUEST', 'logdrive has no share groups.');
+          const node = await (isTransaction ? api.homeOf(key) : api.coordinatorOf(key));
           const broker = byNode.get(node) ?? port.brokerFor(undefined);
           if (broker === undefined) throw new LogError('NO_LEADER', `Node ${node} is down, or has no kafka.listen.`);
           return { nodeId: broker.nodeId, host: broker.host, port: broker.port };

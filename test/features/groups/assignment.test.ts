@@ -20,7 +20,8 @@ function groupOf(reads: Reads, before: readonly AssignedRow[] = []): Group {
       rows.set(partition, { topicId, partition, owner, wanted: owner, grant: 1, position: undefined }),
     );
   }
-  return { name: 'g', isLock: false, epoch: 1, consumers: new Map(consumers), topics, expiry: undefined, targets: [] };
+  const unused = { expiry: undefined, targets: [], hasClaims: false };
+  return { name: 'g', isLock: false, epoch: 1, consumers: new Map(consumers), topics, ...unused };
 }
 
 const sizes =

@@ -13,6 +13,7 @@ import {
   SLOTS,
   TransactionMachine,
 } from '../../../src/features/transactions/machine/index.ts';
+import { Predictions } from '../../../src/features/transactions/predictions.ts';
 import { Publisher } from '../../../src/features/transactions/publisher.ts';
 import { awaitsTopic, targetsToStore } from '../../../src/features/transactions/targets.ts';
 import { encode } from '../../../src/machines/index.ts';
@@ -54,7 +55,8 @@ function led(keptBytes = 0) {
   const home = new Home({ groupId: 9, partition: 0 }, machine, log);
   const delays = (content: Content) => awaitsRoom(home, { running: new Set() }, content);
   const apply = (command: Command) => applied(encode(COMMAND, command));
-  return { context, time, home, machine, counts, delays, apply, publisher: new Publisher(context, home) };
+  const publisher = new Publisher(context, home, new Predictions(context));
+  return { context, time, home, machine, counts, delays, apply, publisher };
 }
 
 test('a home above its byte limit begins nothing', () => {
@@ -94,7 +96,7 @@ test('publishing has bounded memory, and retries take none from first attempts',
   const { time, counts, publisher } = led();
   const commit = { slot: 0, serial: 1, index: 1, parts: [], claim: CLAIM };
   const part = { ...HEAD, bytes: MIB, at: 0 };
-  for (const isRetry of [true, false]) for (let n = 0; n < 50; n += 1) void publisher.publish(commit, part, isRetry);
+  for (const isRetry of [true, false]) for (let n = 0; n < 50; n += 1) void publisher.publish(commit, [part], isRetry);
   await time.advance(1);
   expect(counts).toMatchObject({ appends: 2 + 8, reads: 1 });
 });
@@ -103,10 +105,10 @@ test.each([false, true])('topics that hang delay no batch for another topic (ret
   const { time, counts, publisher } = led();
   const commit = { slot: 0, serial: 1, index: 1, parts: [], claim: CLAIM };
   const part = { ...HEAD, bytes: 4 * MIB, at: 0 };
-  for (let n = 0; n < 30; n += 1) void publisher.publish(commit, { ...part, target: 10 + (n % 3) }, isRetry);
+  for (let n = 0; n < 30; n += 1) void publisher.publish(commit, [{ ...part, target: 10 + (n % 3) }], isRetry);
   await time.advance(1);
   const hanging = counts.appends;
-  void publisher.publish(commit, part, isRetry);
+  void publisher.publish(commit, [part], isRetry);
   await time.advance(1);
   expect([hanging, counts.appends]).toEqual([3, 4]);
 });
@@ -119,7 +121,7 @@ test('a target that accepts batches again delays no commit while the rest is pub
     .mockReturnValueOnce(new Promise(() => undefined))
     .mockResolvedValueOnce({ isDuplicate: true } as AppendResult);
   const positions: Positions = { hold: async () => ({ verdict: 'held' }), settle: async () => undefined };
-  const commits = new Commits(context, positions, home);
+  const commits = new Commits(context, positions, home, new Predictions(context));
   await time.advance(1);
   expect(awaitsRoom(home, commits, COMMIT)).toBe(true);
   await time.advance(100);

@@ -8,9 +8,15 @@ import { Allowance } from '../../../src/features/transactions/allowance.ts';
 import { commitBatch } from '../../../src/features/transactions/commit-batch.ts';
 import { Commits } from '../../../src/features/transactions/commits.ts';
 import { Home } from '../../../src/features/transactions/home.ts';
-import { COMMAND, type Commit, SLOTS, TransactionMachine } from '../../../src/features/transactions/machine/index.ts';
+import {
+  COMMAND,
+  type NativeCommit,
+  SLOTS,
+  TransactionMachine,
+} from '../../../src/features/transactions/machine/index.ts';
 import { assertSlotChange } from '../../../src/features/transactions/machine/invariants.ts';
 import { encodeState } from '../../../src/features/transactions/machine/state.ts';
+import { Predictions } from '../../../src/features/transactions/predictions.ts';
 import { type Claim, encode, NO_CLAIM } from '../../../src/machines/index.ts';
 import type { ParcelLog } from '../../../src/node/index.ts';
 import { type ProducerRow, ProducerRows } from '../../../src/partition/state/producer-rows.ts';
@@ -24,7 +30,7 @@ import { join, Log, lock, remove, save, TOPIC } from '../groups/machine/support/
 const ROW = { topicId: TOPIC, partition: 0, next: 9, term: 1, grant: 2, from: 6 };
 const CLAIM: Claim = { group: 'g', consumer: 'a', rows: [ROW] };
 const PART = { target: 5, count: 1, bytes: 90, at: 0 };
-const COMMIT: Commit = { slot: 0, serial: 7, index: 1, parts: [PART], claim: CLAIM };
+const COMMIT: NativeCommit = { slot: 0, serial: 7, index: 1, parts: [PART], claim: CLAIM };
 const HOLD: Hold = { slot: 0, serial: 7, verdict: 'held', claim: CLAIM };
 const ENDED: Hold = { ...HOLD, claim: NO_CLAIM };
 
@@ -44,7 +50,7 @@ describe('a home', () => {
   });
 
   test('checks the commits of a snapshot', () => {
-    const bytes = atOnce(encodeState({ serials: [6], commits: [COMMIT] }));
+    const bytes = atOnce(encodeState({ serials: [6], commits: [COMMIT], producers: [] }));
     expect(() => restoreMachine(new TransactionMachine(), bytes)).toThrow(broken('serialGrowsWithEachCommit'));
   });
 
@@ -60,7 +66,12 @@ describe('a home', () => {
     const context = { env, host: { catalog: { level: FEATURE_LEVEL } } } as Context;
     const home = new Home({ groupId: 9, partition: 0 }, new TransactionMachine(), {} as ParcelLog);
     const settle = async () => [...commits.running][0]!.failures.set(PART.target, new Error('no leader'));
-    const commits: Commits = new Commits(context, { hold: async () => ({ verdict: 'held' }), settle }, home);
+    const commits: Commits = new Commits(
+      context,
+      { hold: async () => ({ verdict: 'held' }), settle },
+      home,
+      new Predictions(context),
+    );
     await expect(commits.complete({ ...COMMIT, parts: [] })).rejects.toThrow('all its steps have succeeded');
   });
 

@@ -96,6 +96,25 @@ test('a commit that ends during a list is not lost', async () => {
   expect(await listed()).toEqual([]);
 });
 
+test('abort discards an open transaction and fences its producer, but leaves a commit alone', async () => {
+  const abort = (): Promise<unknown> => billing.run('abortTransaction', { transactionalId: 'shop' });
+  const first = await billing.open();
+  await first.stage('mails', 'aborted');
+  await billing.cluster.time.advance(1_000);
+  expect(await listed()).toMatchObject([{ state: 'open', transactionalId: 'shop', topics: ['mails'], records: 1 }]);
+  expect(billing.gauge('logdrive_transactions_open')).toBe(1);
+  await abort();
+  await expect(first.commit()).rejects.toMatchObject({ reason: 'fenced' });
+
+  const second = await billing.open();
+  await second.stage('mails', 'committed');
+  await billing.stopMails();
+  await expect(second.commit()).rejects.toMatchObject({ reason: 'busy' });
+  await expect(abort()).rejects.toMatchObject(NOT_FOUND);
+  await billing.startMails();
+  expect(await billing.values('mails')).toEqual(['committed']);
+});
+
 test('a list names the partitions that it could not ask', async () => {
   for (const id of THREE) if (id !== billing.on) await billing.cluster.crash(id);
   await billing.cluster.time.advance(1_500);

@@ -6,6 +6,7 @@ import { nodePlatform } from '../../../src/client/index.ts';
 import { Home } from '../../../src/features/transactions/home.ts';
 import { TransactionLeader } from '../../../src/features/transactions/leader.ts';
 import { TransactionMachine } from '../../../src/features/transactions/machine/index.ts';
+import { Predictions } from '../../../src/features/transactions/predictions.ts';
 import { TargetGate } from '../../../src/features/transactions/target-gate.ts';
 import { Catalog, type CatalogCommand, NO_CLAIM } from '../../../src/machines/index.ts';
 import type { ParcelLog } from '../../../src/node/index.ts';
@@ -87,6 +88,7 @@ test('a commit waits for a target that was demoted after its sender had checked 
   const demotion = { reason: 'switch', clusterId: 'other' } as const;
   missed = [{ kind: 'set-demotion', topicId, epoch: 1, demotion }];
   const positions = { hold: async () => ({ verdict: 'gone' as const }), settle: async () => undefined };
-  expect(await new TransactionLeader(context, positions, home).answer(COMMIT, [])).toEqual({});
+  const leader = new TransactionLeader(context, positions, home, new Predictions(context));
+  expect(await leader.answer(COMMIT, [])).toEqual({});
   expect(home.machine.commits.size).toBe(0);
 });

@@ -141,3 +141,49 @@ describe('a demotion', () => {
     expect(await outcome()).toEqual([['invoice'], ['mail'], 1]);
   });
 });
+
+describe('for the open transaction of a Kafka producer', () => {
+  test('the switch to streams waits, and then refuses its batches', async () => {
+    const enable = (): Promise<unknown> => billing.run('enableStreams', { topic: 'invoices' });
+    const open = await billing.open();
+    await open.stage('invoices', 'a');
+    await expect(enable()).rejects.toMatchObject({ code: 'NOT_YET' });
+    await open.stage('invoices', 'b');
+    await open.commit();
+    await enable();
+    await expect((await billing.open()).stage('invoices', 'c')).rejects.toThrow('has streams');
+    expect(await billing.values('invoices')).toEqual(['a', 'b']);
+  });
+
+  test('a deleted target loses its records, and the rest commits', async () => {
+    const open = await billing.open();
+    for (const name of ['invoices', 'mails']) await open.stage(name, 'a');
+    await billing.run('deleteTopic', { topic: 'invoices' });
+    await billing.cluster.createTopic('invoices');
+    await open.commit();
+    expect([await billing.values('invoices'), await billing.values('mails')]).toEqual([[], ['a']]);
+  });
+
+  test('a demotion does not wait, and the commit waits instead', async () => {
+    const open = await billing.open();
+    for (const topic of ['invoices', 'mails']) await open.stage(topic, 'a');
+    await billing.setDemoted('mails');
+    await expect(open.commit()).rejects.toMatchObject({ reason: 'busy' });
+    expect(await billing.values('invoices')).toEqual([]);
+    await billing.setDemoted('mails', false);
+    await open.commit();
+    expect([await billing.values('invoices'), await billing.values('mails')]).toEqual([['a'], ['a']]);
+  });
+
+  test('no commit is possible after a failback', async () => {
+    const topic = 'invoices';
+    const open = await billing.open();
+    await open.stage(topic, 'a');
+    await billing.setDemoted(topic);
+    await billing.run('setMirror', { topic, mirror: { source: 'us', clusterId: 'other', topicId: 1, epoch: 1 } });
+    await billing.cluster.time.advance(1_000);
+    await billing.run('promoteTopic', { topic });
+    await expect(open.commit()).rejects.toMatchObject({ reason: 'fenced' });
+    expect(await billing.values(topic)).toEqual([]);
+  });
+});

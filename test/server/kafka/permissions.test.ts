@@ -21,6 +21,7 @@ import {
   searchRequest,
 } from './support/requests.ts';
 import { resourcesOf } from './support/topic-admin.ts';
+import { addPartitionRequest, type ProducerFields, stageRequest, Transactional } from './support/transactional.ts';
 import { type ApiName, Disconnected, type Message } from './support/wire.ts';
 
 const ALL = ['*'];
@@ -32,6 +33,8 @@ const USERS: Readonly<Record<string, Rights>> = {
   monitor: { monitor: true },
   admin: { admin: true },
   consumer: { read: ALL, names: ALL },
+  processor: { read: ALL, append: ALL, names: ALL },
+  'other-id': { read: ALL, append: ALL, names: ['billing', 'native', 'idle', 'own', 'spare', 'twin', 'modern', 'own-modern'] },
   cleaner: { read: ALL, manage: ALL },
   'other-topic': { read: ['other'], append: ['other'], manage: ['other'], names: ALL },
   'stream-reader': { read: ['secret/mine'], names: ALL },
@@ -43,6 +46,7 @@ const DENIALS: readonly number[] = [
   CODES.UNKNOWN_TOPIC_ID,
   CODES.TOPIC_AUTHORIZATION_FAILED,
   CODES.GROUP_AUTHORIZATION_FAILED,
+  CODES.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
 ];
 
 type Counterpart = (client: Client) => Promise<unknown>;
@@ -61,6 +65,26 @@ const run =
     client.admin.run(name as never, fields as never);
 const read: Counterpart = (client) => client.topic('secret').read();
 const consume = run('syncConsumer', { group: 'native', consumer: 'c', topics: ['secret'] });
+
+/** A transactional id needs the permission that a group of that name needs. */
+function transactionRowsOf(producer: ProducerFields, member: Message): readonly Row[] {
+  const { transactionalId } = producer;
+  const useId = run('removeConsumer', { group: transactionalId, consumer: 'c' });
+  const append: Counterpart = (client) => client.topic('ledger', utf8).append({ value: 'v' });
+  return [
+    ['FindCoordinator', { coordinatorKeys: [transactionalId], keyType: 1 }, useId],
+    ['InitProducerId', { transactionalId: 'refunds', transactionTimeoutMs: 1_000 }, useId],
+    ['AddPartitionsToTxn', addPartitionRequest(producer, 'secret'), useId],
+    ['AddOffsetsToTxn', { ...producer, ...member }, useId],
+    ['Produce', stageRequest(producer, 'ledger', ['v']), (client) => useId(client).then(() => append(client))],
+    [
+      'TxnOffsetCommit',
+      { ...producer, ...commitRequest(member, 'secret', 1) },
+      (client) => useId(client).then(() => consume(client)),
+    ],
+    ['EndTxn', { ...producer, committed: false }, useId],
+  ];
+}
 
 function rowsOf(member: Message, modern: Message, topicId: string, replicas: readonly number[]): readonly Row[] {
   const [name, topic] = ['secret', 'secret'];
@@ -152,7 +176,11 @@ function rowsOf(member: Message, modern: Message, topicId: string, replicas: rea
 const textOf = (value: unknown) =>
   JSON.stringify(value, (_, each) => (each instanceof Uint8Array ? Buffer.from(each).toString() : each));
 
-const CONFIG = { listen: '127.0.0.1:0', auth: { anonymous: 'no' }, kafka: { createTopics: true } } as const;
+const CONFIG = {
+  listen: '127.0.0.1:0',
+  auth: { anonymous: 'no' },
+  kafka: { createTopics: true, transactions: true },
+} as const;
 
 /** A drained node of three. It leads nothing, so it relays every request. */
 async function startRelay() {
@@ -180,6 +208,7 @@ async function begin(port: string) {
   const { admin } = node.client;
   const { id } = await admin.createTopic({ name: 'secret', streams: true, retention: { maxAgeMs: 777_000_777 } });
   await admin.createTopic({ name: 'other' });
+  await admin.createTopic({ name: 'ledger' });
   const root = await node.connectAs('root', { admin: true });
   await produce(root, 'secret', batchOf([{ key: 'theirs', value: 'v' }]));
   const member = await joinAlone(root, 'billing', 'secret');
@@ -192,6 +221,7 @@ async function begin(port: string) {
     await commit(root, each, 'secret', 4242);
   // This position keeps the group in existence when the secret topic is deleted.
   await commit(root, { groupId: 'spare' }, 'other', 0);
+  const { fields } = await Transactional.start(root);
   // The drained node hands over its partitions.
   if (port === 'shared') await sleep(3_000);
   const state = async () => {
@@ -199,12 +229,8 @@ async function begin(port: string) {
     if (port === 'shared') await sleep(20);
     return textOf([await admin.run('listTopics', {}), await admin.run('listGroups', {}), await root.ask('ListGroups')]);
   };
-  return {
-    ...node,
-    root,
-    state,
-    rows: rowsOf(member, modern, uuidOf(Number(id)), port === 'shared' ? [0, 0, 0] : [1]),
-  };
+  const rows = rowsOf(member, modern, uuidOf(Number(id)), port === 'shared' ? [0, 0, 0] : [1]);
+  return { ...node, root, state, rows: [...transactionRowsOf(fields, member), ...rows] };
 }
 
 describe.each(['ordinary', 'shared'])('on the %s port', (port) => {
@@ -225,7 +251,7 @@ describe.each(['ordinary', 'shared'])('on the %s port', (port) => {
     for (const [api, request, counterpart, shown, version] of rows) {
       const before = await state();
       const response = textOf(await wire.ask(api, request, version));
-      const errors = [...response.matchAll(/"errorCode":(-?[1-9]\d*)/g)].map(([, code]) => Number(code));
+      const errors = [...response.matchAll(/[eE]rrorCode":(-?[1-9]\d*)/g)].map(([, code]) => Number(code));
       const hasChanged = (await state()) !== before;
       const native = await counterpart(client).then(
         (result) => textOf({ result }),
@@ -245,7 +271,7 @@ describe.each(['ordinary', 'shared'])('on the %s port', (port) => {
       Promise.all(
         rows.map(
           ([api, request, , , version]) =>
-            /Group|InitProducerId/.test(api) || 'memberId' in request || wire.ask(api, request, version),
+            /Group|InitProducerId|EndTxn/.test(api) || 'memberId' in request || wire.ask(api, request, version),
         ),
       );
     const before = await answers();

@@ -106,7 +106,14 @@ test('a Snappy literal whose length is -5 as a signed number is refused, and doe
 test('every accepted batch can be read, and damage in transit still fails its checksum', () => {
   const context = {
     crc32c,
-    options: { createTopics: false, partitions: 1, fetchCodecs: [], recordBytesMax: 1_000, batchBytesMax: 4_000 },
+    options: {
+      createTopics: false,
+      transactions: true,
+      partitions: 1,
+      fetchCodecs: [],
+      recordBytesMax: 1_000,
+      batchBytesMax: 4_000,
+    },
   };
   const records = [
     { key: 'k', value: null, header: 'h' },

@@ -121,6 +121,8 @@ export class FakeBroker implements BrokerApi, Operations {
   readonly readableTopic: () => never = onlyForKafka;
   readonly ledPartition: () => never = onlyForKafka;
   readonly coordinatorOf: () => never = onlyForKafka;
+  readonly homeOf: () => never = onlyForKafka;
+  readonly transact: () => never = onlyForKafka;
   readonly relayedNodes: () => never = onlyForKafka;
   readonly hasLevel: () => never = onlyForKafka;
   readonly keepingUp: () => never = onlyForKafka;

@@ -1,6 +1,7 @@
-/** Invariants of the slots of a home, one function each. They run for each commit that is stored, changed or loaded. */
+/** Invariants of a home, one function each. They run for each commit or producer that is stored, changed or loaded. */
 import { assertEach } from '../../../machines/index.ts';
-import { type Commit, SLOTS } from './commands.ts';
+import { type Commit, type Part, SLOTS } from './commands.ts';
+import type { Phase, Producer } from './producer-commands.ts';
 
 export interface SlotChange {
   readonly commit: Commit;
@@ -29,7 +30,7 @@ function serialGrowsWithEachCommit({ commit, running, lastSerial }: SlotChange):
 /** An operator may drop parts. All else must be the same for each leader that repeats the commit. */
 function contentNeverChanges({ commit, running }: SlotChange): string | undefined {
   if (running === undefined || running === commit) return undefined;
-  const stored = new Set(running.parts);
+  const stored = new Set<Part>(running.parts);
   const isSame = commit.index === running.index && commit.claim === running.claim;
   return isSame && commit.parts.every((part) => stored.has(part)) ? undefined : `the commit of entry ${running.index}`;
 }
@@ -38,4 +39,32 @@ const OF_SLOT = [slotWithinHome, slotRunsOneCommit, serialGrowsWithEachCommit, c
 
 export function assertSlotChange(change: SlotChange): void {
   assertEach('transactions', OF_SLOT, change);
+}
+
+export interface ProducerChange {
+  readonly before: Pick<Producer, 'producerId' | 'epoch' | 'phase' | 'opened'> | undefined;
+  readonly after: Producer;
+}
+
+function epochNeverFalls({ before, after }: ProducerChange): string | undefined {
+  if (before?.producerId !== after.producerId || before.epoch <= after.epoch) return undefined;
+  return `${after.id} had epoch ${before.epoch}, now ${after.epoch}`;
+}
+
+/** The unanswered requests of any other transaction could enter its successor. */
+function onlyCommitsPrecedeInAnEpoch({ before, after }: ProducerChange): string | undefined {
+  if (before?.producerId !== after.producerId || before.epoch !== after.epoch || after.phase !== 'open')
+    return undefined;
+  const allowed: readonly Phase[] = before.opened === after.opened ? ['idle', 'open'] : ['idle', 'committed'];
+  return allowed.includes(before.phase) ? undefined : `${after.id} opens a transaction after ${before.phase}`;
+}
+
+function onlyOpenTransactionsHaveContent({ after: { id, phase, parts, claim } }: ProducerChange): string | undefined {
+  return phase === 'open' || (parts.length === 0 && claim.group === '') ? undefined : `${id} is ${phase}`;
+}
+
+const OF_PRODUCER = [epochNeverFalls, onlyCommitsPrecedeInAnEpoch, onlyOpenTransactionsHaveContent];
+
+export function assertProducerChange(change: ProducerChange): void {
+  assertEach('transactions', OF_PRODUCER, change);
 }

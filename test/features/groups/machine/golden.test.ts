@@ -85,6 +85,20 @@ const OF_TARGETS: readonly CoordinatorCommand[] = [
   { kind: 'add-targets', group: 'unknown', added: [invoices], forgotten: [] },
 ];
 
+const offsets = { group: 'billing', consumer: 'c1', generation: consumer.startedAtMs, rows: [{ ...row, note: 'é' }] };
+const outside = { group: 'report', consumer: '', generation: 15, rows: [{ ...row, grant: 0, note: 'n' }] };
+const OF_CLAIMS: readonly CoordinatorCommand[] = [
+  { kind: 'allow-claims', group: 'billing' },
+  { kind: 'allow-claims', group: 'report' },
+  { kind: 'allow-claims', group: 'nightly' },
+  { kind: 'hold-offsets', slot: 0, serial: 1, verdict: 'held', claim: outside },
+  { kind: 'settle', group: 'report', slot: 0, serial: 1 },
+  { kind: 'hold-offsets', slot: 1, serial: 1, verdict: 'held', claim: { ...offsets, generation: 1 } },
+  { kind: 'hold-offsets', slot: 2, serial: 1, verdict: 'held', claim: { ...offsets, consumer: 'c3' } },
+  { kind: 'hold-offsets', slot: 3, serial: 1, verdict: 'stale', claim: offsets },
+  { kind: 'hold-offsets', slot: 4, serial: 1, verdict: 'held', claim: offsets },
+];
+
 function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }
@@ -102,6 +116,7 @@ test.each([
   { version: 2, commands: [...COMMANDS, ...OF_EXPIRY] },
   { version: 3, commands: [...COMMANDS, ...OF_TRANSACTIONS] },
   { version: 4, commands: [...COMMANDS, ...OF_TARGETS] },
+  { version: 5, commands: [...COMMANDS, ...OF_CLAIMS] },
 ])('commands and states of version $version have the bytes that they always had', ({ version, commands }) => {
   const written = commands.map(encodeCommand);
   const lines = [
@@ -115,6 +130,7 @@ test.each([
   expect(lines).toEqual(golden);
   const stored = golden.map((line) => new Uint8Array(Buffer.from(line.split(' ')[1]!, 'hex')));
   expect(stored.slice(0, -1).map(decodeCommand)).toEqual(commands);
+  expect(stored.at(-1)![0]).toBe(version);
   const copy = new Coordinator();
   restoreMachine(copy, stored.at(-1)!);
   expect(encodeMachine(copy)).toEqual(stored.at(-1));

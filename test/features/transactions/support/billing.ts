@@ -1,7 +1,14 @@
 /** Three nodes, on which transactions read `orders`, and append to `invoices` and to `mails`, which has one replica. */
 import { expect } from 'vitest';
 import type { BrokerApi, BrokerOptions } from '../../../../src/api/index.ts';
-import type { FieldsOf, OperationName, ResultOf } from '../../../../src/protocol/index.ts';
+import {
+  crc32cPortable,
+  encodeRecordBatch,
+  type FieldsOf,
+  type NewRecord,
+  type OperationName,
+  type ResultOf,
+} from '../../../../src/protocol/index.ts';
 import { append, leaderOf, started, THREE, valuesOn } from '../../../broker/support/clients.ts';
 import type { SimCluster } from '../../../broker/support/sim-cluster.ts';
 import { stallCommits } from './stalls.ts';
@@ -10,6 +17,12 @@ export const BOTH: readonly object[] = [
   { topic: 'invoices', value: 'invoice' },
   { topic: 'mails', value: 'mail' },
 ];
+
+/** The open transaction of a Kafka producer. */
+export interface Open {
+  stage(topic: string, record: string | NewRecord): Promise<unknown>;
+  commit(): Promise<unknown>;
+}
 
 export class Billing {
   readonly cluster: SimCluster;
@@ -67,6 +80,26 @@ export class Billing {
     const joining = { ...member, topics: ['orders'], waitMs: 10_000, sessionMs: 120_000 };
     const { grant } = (await this.run('syncConsumer', joining)).partitions[0]!;
     return { ...member, topic: 'orders', partition: 0, grant, from, next: from + 1 };
+  }
+
+  async open(id = 'shop'): Promise<Open> {
+    const transact: BrokerApi['transact'] = (...request) => this.cluster.wait(this.api.transact(...request));
+    const init = { kind: 'init', id, producerId: 0, epoch: 0, timeoutMs: 600_000, freshId: 7 } as const;
+    const { producerId, epoch } = await transact(init, 'any');
+    const writer = { id, producerId: producerId!, epoch: epoch! };
+    const { opened } = await transact({ kind: 'open', ...writer }, 'any');
+    const sequences = new Map<string, number>();
+    return {
+      stage: (name, given) => {
+        const record = typeof given === 'string' ? { value: Buffer.from(given) } : given;
+        const batch = encodeRecordBatch([record], { nowMs: 1, crc32c: crc32cPortable });
+        const producer = { id: 'ab'.repeat(16), epoch: 0, sequence: sequences.get(name) ?? 0 };
+        sequences.set(name, producer.sequence + 1);
+        const request = { topic: { name }, partition: 0, batch, producer, writer, redirect: false };
+        return this.cluster.wait(this.api.append(request));
+      },
+      commit: () => transact({ kind: 'end', ...writer, isCommit: true, opened: opened! }, 'any'),
+    };
   }
 
   async stopMails(): Promise<void> {

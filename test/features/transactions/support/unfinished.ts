@@ -2,8 +2,8 @@ import { vi } from 'vitest';
 import { Groups } from '../../../../src/features/groups/index.ts';
 import { openNode } from '../../../server/support/real-node.ts';
 
-/** Starts a node with a lost commit of the group `billing`. @returns its URL. */
-export async function nodeWithLostCommit(): Promise<string> {
+/** Starts a node with a lost commit of the group `billing`, and an open transaction of `shop/1`. @returns its URL. */
+export async function nodeWithTransactions(): Promise<string> {
   const node = await openNode();
   const broker = node.broker!;
   await broker.run('createTopic', { name: 'orders' });
@@ -13,5 +13,8 @@ export async function nodeWithLostCommit(): Promise<string> {
   // The coordinator's log loses the entry of step 4.
   using _settle = vi.spyOn(Groups.prototype, 'settle').mockResolvedValue({});
   await broker.run('commitBatch', { ...member, ...batch, records: [{ topic: 'orders', value: 'a' }] });
+  const writer = { id: 'shop/1', epoch: 0 };
+  await broker.transact({ kind: 'init', ...writer, producerId: 0, timeoutMs: 600_000, freshId: 7 }, 'any');
+  await broker.transact({ kind: 'open', ...writer, producerId: 7 }, 'any');
   return node.httpUrl!;
 }

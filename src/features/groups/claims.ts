@@ -1,0 +1,34 @@
+/** The claims of Kafka's transactions, as the coordinator's leader sees them. api/claimed-positions.ts has the rest. */
+import type { KafkaClaim } from '../../machines/index.ts';
+import { LogError } from '../../protocol/index.ts';
+import type { AssignedMembers } from './assigned-members.ts';
+import { expectCommitSize } from './classic-groups.ts';
+import { ClassicRefusal, type ClassicRequest } from './classic-requests.ts';
+import type { Coordinator } from './machine/index.ts';
+
+/**
+ * @returns whether the caller has to look up the claims on the group, and ask again.
+ * @throws LogError NOT_YET if one of the claims in the request is valid.
+ */
+export function needsClaims(machine: Coordinator, request: Extract<ClassicRequest, { kind: 'positions' }>): boolean {
+  if (request.claims?.some((claim) => machine.verdictOn(claim) === 'held'))
+    throw new LogError('NOT_YET', 'An unfinished transaction may still commit these offsets.');
+  return request.stable !== undefined && machine.group(request.group)?.hasClaims === true;
+}
+
+/**
+ * The claim of a member of the consumer protocol. The commit checks the grants again, so a rebalance refuses only a
+ * transaction whose own partitions have moved. @throws ClassicRefusal, LogError
+ */
+export function claimWithGrants(
+  { group, rows }: Extract<ClassicRequest, { kind: 'claim' }>,
+  { consumer, grantOf }: ReturnType<AssignedMembers['claim']>,
+): KafkaClaim {
+  expectCommitSize(rows);
+  const claimed = rows.map((row) => {
+    const grant = grantOf(row);
+    if (grant === undefined) throw new ClassicRefusal('old-epoch');
+    return { ...row, term: 0, grant, from: 0 };
+  });
+  return { group, consumer: consumer.id, generation: consumer.startedAtMs, rows: claimed };
+}
