@@ -1,10 +1,13 @@
 // Kafka's Java client with its defaults. The argument is a file of events. It reads one command per line, so that its
 // JVM stays warm, and answers each with "done RECORDS SECONDS RECEIVED_BYTES".
-//   produce BROKERS TOPIC SECONDS  as fast as it can
-//   follow  BROKERS TOPIC SECONDS  up to 100 records a second to one partition, and a consumer of all partitions
+//   produce  BROKERS TOPIC SECONDS  as fast as it can
+//   follow   BROKERS TOPIC SECONDS  up to 100 records a second to one partition, and a consumer of all partitions
+//   transact BROKERS TOPIC SECONDS  one transaction after the other, with a record for each partition
+//     Its RECORDS are the number of transactions.
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Scanner;
@@ -22,10 +25,15 @@ public record JavaLoad(List<String[]> events, KafkaProducer<String, String> prod
     var events = Files.readAllLines(Path.of(args[0])).stream().map(line -> line.split("\t")).toList();
     for (var input = new Scanner(System.in); input.hasNextLine(); ) {
       var words = input.nextLine().split(" ");
-      Map<String, Object> settings = Map.of("bootstrap.servers", words[1]);
+      Map<String, Object> settings = new HashMap<>(Map.of("bootstrap.servers", words[1]));
+      if (words[0].equals("transact")) settings.put("transactional.id", words[2]);
       try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
         var load = new JavaLoad(events, producer, words[2], Double.parseDouble(words[3]));
-        System.out.println("done " + (words[0].equals("produce") ? load.produce() : load.follow(settings)));
+        System.out.println("done " + switch (words[0]) {
+          case "produce" -> load.produce();
+          case "transact" -> load.transact();
+          default -> load.follow(settings);
+        });
       }
     }
   }
@@ -38,6 +46,22 @@ public record JavaLoad(List<String[]> events, KafkaProducer<String, String> prod
     while (now() - began < seconds) send(null, sent++);
     producer.flush();
     return sent + " " + (now() - began) + " 0";
+  }
+
+  String transact() {
+    int partitions = producer.partitionsFor(topic).size();
+    producer.initTransactions();
+    commit(partitions, 0);
+    double began = now();
+    int committed = 0;
+    while (now() - began < seconds) commit(partitions, ++committed);
+    return committed + " " + (now() - began) + " 0";
+  }
+
+  void commit(int partitions, int number) {
+    producer.beginTransaction();
+    for (int partition = 0; partition < partitions; partition++) send(partition, number * partitions + partition);
+    producer.commitTransaction();
   }
 
   String follow(Map<String, Object> settings) throws InterruptedException {

@@ -63,6 +63,9 @@ export async function formatKafkaNodes(cleanup: Cleanup, options: KafkaNodesOpti
       'default.replication.factor': nodes,
       'offsets.topic.replication.factor': nodes,
       'offsets.topic.num.partitions': 1,
+      'transaction.state.log.replication.factor': nodes,
+      'transaction.state.log.min.isr': Math.min(nodes, 2),
+      'transaction.state.log.num.partitions': 1,
       // Disables delays that are intended for large installations.
       'group.initial.rebalance.delay.ms': 0,
       'log.segment.delete.delay.ms': 1_000,

@@ -9,7 +9,7 @@ import { brokersOf, type Target, type Transfer, transferOf } from './transfer.ts
 
 export interface JavaLoad {
   readonly label: string;
-  run(command: 'produce' | 'follow', target: Target, seconds: number): Promise<Transfer>;
+  run(command: 'produce' | 'follow' | 'transact', target: Target, seconds: number): Promise<Transfer>;
 }
 
 export function javaLoad({ cleanup }: BenchContext, tools: PeersDir, eventsPath: string): JavaLoad {

@@ -2,6 +2,7 @@
 //   librdkafka-load create  BROKERS TOPIC PARTITIONS  with three replicas; waits for the cluster
 //   librdkafka-load produce BROKERS TOPIC SECONDS EVENTS [SETTING VALUE]...
 //     Idempotent, with acks=all; one record if SECONDS is 0. EVENTS is a file of keys and values, or - for 100 bytes.
+//     With the setting transactional.id, it commits after every 100,000 records.
 //   librdkafka-load consume BROKERS TOPIC RECORDS     in a new group
 //   librdkafka-load delete  BROKERS TOPIC
 //   librdkafka-load version
@@ -15,6 +16,7 @@
 
 enum { PARTITIONS_MAX = 256, REPLICAS = 3, RETRY_MICROSECONDS = 50000, RECORDS_PER_CLOCK_READ = 1000 };
 enum { VALUE_BYTES = 100, UNKEYED_PARTITIONS = 3, RECORDS_MAX = 100000, UNTIMED_RECORDS = 100 };
+enum { RECORDS_PER_TRANSACTION = 100000 };
 
 static char reason[512];
 static _Atomic long received_bytes;
@@ -30,6 +32,10 @@ static void fail(const char *message) {
 
 static void check(rd_kafka_resp_err_t error) {
   if (error) fail(rd_kafka_err2str(error));
+}
+
+static void check_transaction(rd_kafka_error_t *error) {
+  if (error) fail(rd_kafka_error_string(error));
 }
 
 static double now(void) {
@@ -98,12 +104,24 @@ static int prepare(const char *path) {
   return count;
 }
 
+static void commit_and_begin(rd_kafka_t *client) {
+  check_transaction(rd_kafka_commit_transaction(client, -1));
+  check_transaction(rd_kafka_begin_transaction(client));
+}
+
 static void produce(rd_kafka_conf_t *settings, const char *name, double seconds, const char *path) {
   int count = prepare(path);
   set(settings, "enable.idempotence", "true");
   rd_kafka_conf_set_dr_msg_cb(settings, on_delivery);
+  size_t id_bytes = 0;
+  rd_kafka_conf_get(settings, "transactional.id", NULL, &id_bytes);
+  int is_transactional = id_bytes > 1;
   rd_kafka_t *client = open_client(RD_KAFKA_PRODUCER, settings);
   rd_kafka_topic_t *topic = rd_kafka_topic_new(client, name, NULL);
+  if (is_transactional) {
+    check_transaction(rd_kafka_init_transactions(client, -1));
+    check_transaction(rd_kafka_begin_transaction(client));
+  }
   double began = now();
   long sent = 0;
   for (int is_over = 0; !is_over; sent++) {
@@ -119,6 +137,7 @@ static void produce(rd_kafka_conf_t *settings, const char *name, double seconds,
       began = now();
     }
     is_over = sent % RECORDS_PER_CLOCK_READ == 0 && now() - began >= seconds;
+    if (is_transactional && (is_over || (sent + 1) % RECORDS_PER_TRANSACTION == 0)) commit_and_begin(client);
   }
   check(rd_kafka_flush(client, -1));
   report(sent, began);

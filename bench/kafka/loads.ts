@@ -1,5 +1,6 @@
 /** The loads of the scenario `kafka`. Each runs one round on a new topic, and returns its figures. */
 import type { FigureSpec } from '../result.ts';
+import type { Properties } from './apache-kafka.ts';
 import type { JavaLoad } from './java-load.ts';
 import type { LibrdkafkaLoad } from './librdkafka-load.ts';
 import { type System, storedBytes, usageOf } from './systems.ts';
@@ -32,6 +33,8 @@ export const LOADS: Readonly<Record<string, Load>> = {
   zstd: compressed('zstd'),
   java: { client: 'java', partitions: 12, run: javaDefaults },
   idle: { client: 'java', partitions: 250, run: idlePartitions },
+  'small-transactions': { client: 'java', partitions: 3, run: smallTransactions },
+  'bulk-transactions': { client: 'librdkafka', partitions: 3, run: bulkTransactions },
   'shared-batches': bothPorts(500, 1.4),
   'shared-singles': bothPorts(1, 2.5),
 };
@@ -69,6 +72,27 @@ async function javaDefaults(round: Round): Promise<Sample[]> {
 async function idlePartitions(round: Round): Promise<Sample[]> {
   const { bytes, records } = await round.java.run('follow', round, round.seconds);
   return [size('sent with idle partitions', bytes / records)];
+}
+
+async function smallTransactions(round: Round): Promise<Sample[]> {
+  const { records: transactions, seconds } = await round.java.run('transact', round, round.seconds);
+  return [[{ name: 'transactions of 3 records', unit: 'transactions/s', better: 'higher' }, transactions / seconds]];
+}
+
+async function bulkTransactions(round: Round): Promise<Sample[]> {
+  const produce = async (settings: Properties): Promise<{ perSecond: number; micros: number }> => {
+    const before = await usageOf(round.system, 'cpuSeconds');
+    const { records, seconds } = await round.librdkafka.produce(round, round.seconds, 'bytes', settings);
+    const cpuSeconds = (await usageOf(round.system, 'cpuSeconds')) - before;
+    return { perSecond: Math.round(records / seconds), micros: (cpuSeconds * 1e6) / records };
+  };
+  const plain = await produce({});
+  const { perSecond, micros } = await produce({ 'transactional.id': round.topic });
+  return [
+    [{ name: 'transactions of 100,000 records', unit: 'records/s', better: 'higher' }, perSecond],
+    [{ name: 'CPU time in transactions', unit: 'µs/record', better: 'lower' }, micros],
+    [{ name: 'CPU time relative to plain appends', unit: 'times', better: 'lower' }, micros / plain.micros],
+  ];
 }
 
 function bothPorts(batch: number, target: number): Load {

@@ -31,7 +31,7 @@ export async function startLogdrive(context: BenchContext): Promise<[ordinary: S
   const [name, ports, sharedPorts] = ['logdrive', await freePorts(NODES), await freePorts(NODES)];
   const flagsOf = (at: number): string[] => [
     ...['--kafka-listen', `127.0.0.1:${ports[at]}`, '--kafka-shared-listen', `127.0.0.1:${sharedPorts[at]}`],
-    ...['--kafka-fetch-codecs', FETCH_CODECS],
+    ...['--kafka-fetch-codecs', FETCH_CODECS, '--kafka-transactions'],
   ];
   const startedAtMs = performance.now();
   const { nodes } = await BenchCluster.start(context, { name, nodes: NODES, flagsOf });

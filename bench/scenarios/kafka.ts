@@ -95,6 +95,7 @@ export const kafka: Scenario = defineScenario({
       ratios: comparisons.flatMap(ratiosOf),
       notes: [
         'Each round has a new topic, an idempotent producer, and one consumer. Stored bytes are those of one replica.',
+        'The loads with transactions have no consumer, and their producer runs one transaction at a time.',
         `logdrive has kafka.fetchCodecs=${FETCH_CODECS}.`,
         "The start is measured once. It includes the client's own waits, but not the formatting of Kafka's directories.",
         'Memory is the resident memory of three nodes. Kafka has the JVM options of its start script: a heap of 1 GiB.',
