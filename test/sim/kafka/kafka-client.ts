@@ -6,8 +6,11 @@ export const TOPIC = 'kafka';
 export const GROUP = 'kafka-readers';
 export const PARTITIONS: readonly number[] = [0, 1];
 
+type Body = object | ((version: number) => object);
+export type Versions = Partial<Record<ApiName, readonly [number, number]>>;
+
 /** The versions whose fields the simulated clients use. */
-const VERSIONS: Partial<Record<ApiName, readonly [number, number]>> = {
+const VERSIONS: Versions = {
   Fetch: [4, 12],
   FindCoordinator: [0, 3],
   OffsetFetch: [2, 7],
@@ -18,18 +21,30 @@ export class KafkaClient {
   readonly it: SimClient;
   /** Selects the port. */
   readonly #scheme: string;
+  readonly #versions: Versions;
   readonly #wires = new Map<string, Wire>();
 
-  constructor(it: SimClient, scheme: 'kafka' | 'kafka-shared') {
+  constructor(it: SimClient, scheme: 'kafka' | 'kafka-shared', versions: Versions = {}) {
+    this.#versions = { ...VERSIONS, ...versions };
     this.#scheme = scheme;
     this.it = it;
   }
 
   /** Returns undefined if the connection fails, or is closed because the response is late. */
-  async ask(node: string, name: ApiName, body: object | ((version: number) => object), waitMs = 0): Promise<Message> {
-    const { random, process, world } = this.it;
+  ask(node: string, name: ApiName, body: Body, waitMs = 0): Promise<Message> {
+    return this.#askOn(this.wireTo(node), name, body, waitMs);
+  }
+
+  /** Abandons a connection while a request is stuck in it. @returns the function that lets the request arrive. */
+  holdBack(node: string, name: ApiName, body: object): () => void {
     const wire = this.wireTo(node);
-    const [first, last] = VERSIONS[name] ?? [apiOf(name).first, apiOf(name).last];
+    this.#wires.delete(node);
+    return () => void (wire.isClosed || this.#askOn(wire, name, body, 0).then(wire.close));
+  }
+
+  async #askOn(wire: Wire, name: ApiName, body: Body, waitMs: number): Promise<Message> {
+    const { random, process, world } = this.it;
+    const [first, last] = this.#versions[name] ?? [apiOf(name).first, apiOf(name).last];
     const timeoutMs = waitMs + Math.max(random.pick([500, 3_000]), world.slowRequestMs ?? 0);
     const timer = process.env.timers.after(timeoutMs, wire.close);
     this.it.countOperation();
@@ -49,14 +64,14 @@ export class KafkaClient {
     return wire?.isClosed === false ? wire : this.#open(node);
   }
 
-  leaderOf(partition: number): Promise<string | undefined> {
-    return this.#find('Metadata', { topics: [{ name: TOPIC }] }, ({ topics, brokers }) => {
+  leaderOf(partition: number, name: string = TOPIC): Promise<string | undefined> {
+    return this.#find('Metadata', { topics: [{ name }] }, ({ topics, brokers }) => {
       return brokers.find(({ nodeId }: Message) => nodeId === topics[0].partitions[partition]?.leaderId)?.host;
     });
   }
 
-  coordinator(key: string = GROUP): Promise<string | undefined> {
-    return this.#find('FindCoordinator', { key }, ({ host }) => host || undefined);
+  coordinator(key: string = GROUP, keyType = 0): Promise<string | undefined> {
+    return this.#find('FindCoordinator', { key, keyType }, ({ host }) => host || undefined);
   }
 
   close(): void {

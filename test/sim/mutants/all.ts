@@ -17,6 +17,7 @@ import { HISTORY_MUTANTS, TESTED_HISTORY_MUTANTS } from './list/history.ts';
 import { JOB_MUTANTS } from './list/jobs.ts';
 import { JOURNAL_MUTANTS, TESTED_JOURNAL_MUTANTS } from './list/journal.ts';
 import { KAFKA_MUTANTS } from './list/kafka.ts';
+import { KAFKA_TRANSACTION_MUTANTS, TESTED_KAFKA_TRANSACTION_MUTANTS } from './list/kafka-transactions.ts';
 import { LAG_MUTANTS } from './list/lag.ts';
 import { TESTED_LATER_MUTANTS } from './list/later.ts';
 import { LEVEL_MUTANTS } from './list/levels.ts';
@@ -65,6 +66,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_STORED_SCHEDULE_MUTANTS,
   ...TESTED_STREAM_MUTANTS,
   ...TESTED_TRANSACTION_MUTANTS,
+  ...TESTED_KAFKA_TRANSACTION_MUTANTS,
   ...TESTED_READ_MUTANTS,
   ...TESTED_MEMBERSHIP_MUTANTS,
   ...TESTED_OPEN_JOB_MUTANTS,
@@ -98,6 +100,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...GROUP_MUTANTS,
   ...KAFKA_MUTANTS,
   ...TRANSACTION_MUTANTS,
+  ...KAFKA_TRANSACTION_MUTANTS,
   ...COMPRESSION_MUTANTS,
   ...QUEUE_MUTANTS,
   ...STREAM_MUTANTS,

@@ -15,7 +15,7 @@ export class Bank {
   ledger: Ledger;
   /** Whether new attempts also append to the audit topic. */
   isAudited = false;
-  /** Whether the pipelines have stopped failing and stalling on purpose. */
+  /** Whether the pipelines have stopped failing, stalling and aborting on purpose. */
   isCalm = false;
 
   constructor(name: string, ledger: Ledger) {

@@ -2,8 +2,8 @@
  * The oracle of transactions. Each transfer in an input partition becomes a debit, a credit and a receipt, whose values
  * name the attempt that made them. The ledger compares those attempts with the committed logs:
  * - One attempt of each transfer arrives. Its outputs arrive once, in the order of their input partition.
- * - Nothing arrives of an attempt whose handler has not returned.
- * - A saved position follows all its outputs, and never goes back.
+ * - Nothing arrives of an attempt that was not committed, or whose commit was refused.
+ * - A saved position and an acknowledged commit follow all their outputs, and a position never goes back.
  * - A new owner of a partition starts after the last output of its predecessors.
  */
 
@@ -22,6 +22,8 @@ export interface Output {
   readonly key: string;
   readonly value: string;
   readonly transfer: Transfer;
+  /** The offset that a Produce response has predicted. */
+  offsetMin: number;
 }
 
 export interface Owner {
@@ -33,7 +35,7 @@ export interface Owner {
 export interface Attempt {
   readonly owner: Owner;
   readonly outputs: readonly Output[];
-  /** Whether its handler has returned. */
+  /** Whether a commit was requested, and has not been refused. */
   mayArrive: boolean;
 }
 
@@ -80,7 +82,7 @@ export class Ledger {
       const [from, to] = transfer.value.split(' ') as [string, string];
       const output = (what: string, target: Output['target'], key: string): Output => {
         const value = `${what} of ${idOf(transfer)} by attempt ${this.#attempts}`.padEnd(valueBytes);
-        return { target, key, value, transfer };
+        return { target, key, value, transfer, offsetMin: 0 };
       };
       return [
         output('debit', 'accounts', from),
@@ -103,11 +105,12 @@ export class Ledger {
       return;
     }
     const { owner, outputs } = attempt;
-    const { transfer } = output;
+    const { transfer, offsetMin } = output;
     const winner = this.#winners.get(idOf(transfer)) ?? attempt;
     if (winner !== attempt || this.#arrived.has(output)) report('duplicate', 'repeats a transfer');
     this.#winners.set(idOf(transfer), winner);
     this.#arrived.add(output);
+    if (offset < offsetMin) report('high-prediction', `was predicted at ${offsetMin}`);
 
     const route = `${place} ${transfer.partition}`;
     const before = this.#latest.get(route) ?? output;
@@ -128,15 +131,28 @@ export class Ledger {
       const id = idOf({ partition, offset });
       const winner = this.#winners.get(id);
       if (winner === undefined) this.#report('lost-output', `the position has passed ${id}, which has no output`);
-      else if (winner !== VOID) this.#expectWhole(winner);
+      else if (winner !== VOID) this.#expectWhole(winner, 'its position is saved');
     }
     this.#positions.set(partition, next);
   }
 
-  #expectWhole({ outputs }: Attempt): void {
+  onAcknowledged(attempt: Attempt): void {
+    this.#expectWhole(attempt, 'its commit was acknowledged');
+    const unsaved = attempt.outputs.find(({ transfer }) => transfer.offset >= this.positionOf(transfer.partition));
+    if (unsaved !== undefined)
+      this.#report('lost-position', `the commit of ${idOf(unsaved.transfer)} was acknowledged without its position`);
+  }
+
+  onRefused(attempt: Attempt): void {
+    attempt.mayArrive = false;
+    const arrived = attempt.outputs.find((output) => this.#arrived.has(output));
+    if (arrived !== undefined)
+      this.#report('aborted-output', `"${arrived.value.trim()}" has arrived, although its commit was refused`);
+  }
+
+  #expectWhole({ outputs }: Attempt, reason: string): void {
     const lost = outputs.find((one) => !this.#arrived.has(one) && !(one.target === 'audit' && this.mayDropAudit));
-    if (lost !== undefined)
-      this.#report('lost-output', `"${lost.value.trim()}" has not arrived, although its position is saved`);
+    if (lost !== undefined) this.#report('lost-output', `"${lost.value.trim()}" has not arrived, although ${reason}`);
   }
 }
 

@@ -55,10 +55,10 @@ async function changeAudit(it: SimClient, bank: Bank): Promise<void> {
   it.count(`target of transactions ${change}`);
 }
 
-/** Describes a commit or a hold that has not ended. */
+/** Describes a commit or a hold that has not ended. The open transactions of dead producers wait for their timeout. */
 export async function unfinishedCommit({ sdk }: SimClient, bank: Bank): Promise<string | undefined> {
   const list = await sdk.admin.run('listTransactions', {}).catch(none);
   if (list === undefined || list.missing !== undefined) return 'the transactions cannot be listed';
-  const left = list.transactions.find(({ group }) => group === bank.name);
+  const left = list.transactions.find(({ state, group }) => state !== 'open' && group === bank.name);
   return left && `a commit has not ended: ${JSON.stringify(left)}`;
 }

@@ -3,7 +3,7 @@ import { utf8 } from '../../../src/client/records/codec.ts';
 import { TRANSACTIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
-import { Members } from '../groups/members.ts';
+import { Members, type Work } from '../groups/members.ts';
 import { Violation } from '../invariants/view.ts';
 import { settle, untilOver } from '../queues/settling.ts';
 import { trueTimeMs } from '../workloads/skip-time.ts';
@@ -20,11 +20,26 @@ const NAME = 'transfers';
 /** Few commits get through the faults of the nodes, so those of the pipelines last this much longer. */
 const OVERTIME_MS = 3_000;
 
-export const TRANSFERS: Workload = { name: NAME, chance: 0.06, levelMin: TRANSACTIONS_LEVEL, create: transfers };
+/** What differs between logdrive's consumers and Kafka's clients. */
+interface Protocol {
+  /** During the faults, their creation can take most of a run. */
+  createInternalTopics(it: SimClient): Promise<void>;
+  pipelineOf(it: SimClient, slot: number, bank: Bank, logs: BankLogs): Work;
+  /** Runs beside the pipelines, and ends after they have calmed down. */
+  beside?(it: SimClient, bank: Bank): Promise<void>;
+}
 
-function transfers(context: WorkloadContext): WorkloadRun {
-  const ledger = new Ledger((kind, text) => context.fail(new Violation(`${kind} in ${NAME}: ${text}`)));
-  const bank = new Bank(NAME, ledger);
+export const TRANSFERS: Workload = {
+  name: NAME,
+  chance: 0.06,
+  levelMin: TRANSACTIONS_LEVEL,
+  create: (context) =>
+    transfers(NAME, context, { createInternalTopics, pipelineOf: (it, _, bank) => new NativePipeline(it, bank) }),
+};
+
+export function transfers(name: string, context: WorkloadContext, protocol: Protocol): WorkloadRun {
+  const ledger = new Ledger((kind, text) => context.fail(new Violation(`${kind} in ${name}: ${text}`)));
+  const bank = new Bank(name, ledger);
   let scheduler: Scheduler;
   const logs = new BankLogs(context, bank, () => trueTimeMs(scheduler));
 
@@ -34,18 +49,19 @@ function transfers(context: WorkloadContext): WorkloadRun {
     // With two replicas, the loss of either node stalls a commit.
     await retry(it, [], () => it.sdk.admin.ensureTopic({ name: bank.topicOf('audit'), replicas: 2 }));
     bank.isAudited = true;
-    if (it.random.chance(0.8)) await createInternalTopics(it);
+    if (it.random.chance(0.8)) await protocol.createInternalTopics(it);
   };
 
   const run = async (it: SimClient): Promise<void> => {
     const { random, world } = it;
-    const slots = INPUT_PARTITIONS.map((at) => `${NAME}-${at}`);
-    const workOf = (client: SimClient): NativePipeline => new NativePipeline(client, bank);
+    const slots = INPUT_PARTITIONS.map((at) => `${name}-${at}`);
+    const workOf = (client: SimClient, slot: string): Work => protocol.pipelineOf(client, slots.indexOf(slot), bank, logs);
     const members = new Members({ it, slots, newClient: context.newClient, workOf });
     const disturbances = Promise.all([
       calmDown(it, bank),
       members.disturbUntil(() => bank.isCalm),
       random.chance(0.8) && stallCommits(it, context.view(), bank, () => members.start(random.pick(slots))),
+      protocol.beside?.(it, bank),
     ]);
     for (; !bank.isCalm; await it.sleep(random.below(250))) {
       members.startAll();
@@ -57,18 +73,18 @@ function transfers(context: WorkloadContext): WorkloadRun {
     await settle(it, () => {
       members.startAll();
       const open = logs.inputs.flat().find(({ partition, offset }) => offset >= ledger.positionOf(partition));
-      if (open !== undefined) return `${NAME}/${open.partition}@${open.offset} is not committed`;
+      if (open !== undefined) return `${name}/${open.partition}@${open.offset} is not committed`;
       return logs.unmailed.size > 0 ? `${logs.unmailed.size} receipts have reached no worker` : undefined;
     });
     await Promise.all([members.drain(), worker.drain()]);
     await settle(it, () => unfinishedCommit(it, bank));
-    world.done[`${NAME} committed`] = logs.inputs.flat().length;
+    world.done[`${name} committed`] = logs.inputs.flat().length;
   };
 
   return { invariants: [logs.invariant], prepare, run };
 }
 
-/** A refused commit creates the internal topics. During the faults, their creation can take most of a run. */
+/** A refused commit creates the internal topics. */
 async function createInternalTopics(it: SimClient): Promise<void> {
   const commit = { group: NAME, consumer: 'stranger', topic: NAME, partition: 0, grant: 1, from: 0, next: 1 };
   await retry(it, ['CONSUMER_FENCED'], () => it.sdk.admin.run('commitBatch', commit));

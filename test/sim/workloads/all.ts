@@ -8,6 +8,7 @@ import { KAFKA } from '../kafka/workload.ts';
 import { LAG_WORKLOADS } from '../lag/workloads.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
+import { KAFKA_TRANSFERS } from '../transfers/kafka-workload.ts';
 import { TRANSFERS } from '../transfers/workload.ts';
 import { CROWDED_NODES } from './crowded-nodes.ts';
 import { EXTREME_SIZES } from './extreme-sizes.ts';
@@ -32,4 +33,5 @@ export const WORKLOADS: readonly Workload[] = [
   ...LAG_WORKLOADS,
   MOVING_KEYS,
   CROWDED_NODES,
+  KAFKA_TRANSFERS,
 ];

@@ -14,6 +14,7 @@ import { crc32c } from '../../../storage/index.ts';
 const WINDOW_BYTES = 600;
 const OPTIONS = {
   createTopics: false,
+  transactions: true,
   partitions: 1,
   fetchCodecs: ['snappy'] as const,
   recordBytesMax: 8 * 1024,

@@ -1,0 +1,86 @@
+/** Mistakes in Kafka's transactions, in the order of their rules (docs/feature-internals.md#kafkas-transactions). */
+import type { Edit, Mutant, TestedMutant } from '../mutant.ts';
+
+const FEATURE = 'src/features/transactions';
+const PRODUCERS = `${FEATURE}/machine/producers.ts`;
+const COORDINATOR = 'src/features/groups/machine/coordinator.ts';
+const TESTS = 'test/server/kafka/transactions';
+
+const TRANSFERS = { alone: ['kafka-transfers'] };
+
+function edit(file: string, from: string, to: string): Edit {
+  return { file, from, to };
+}
+
+export const KAFKA_TRANSACTION_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'abort-keeps-the-epoch',
+    mistake: 'A further transaction can follow an abort in the same epoch.',
+    edits: [edit(PRODUCERS, "this.#close(producer, 'aborted')", "this.#close(producer, 'committed')")],
+    ...TRANSFERS,
+  },
+  {
+    id: 'any-connection-commits',
+    mistake: 'A delayed EndTxn commits a later transaction of its epoch.',
+    edits: [edit(PRODUCERS, '!producer.isFirst && opened !== producer.opened', 'false')],
+    ...TRANSFERS,
+  },
+  {
+    id: 'used-sequence-is-staged',
+    mistake: 'A delayed batch of a committed transaction enters the next one.',
+    edits: [
+      edit(
+        PRODUCERS,
+        'const last = producer.lastParts.get(target);',
+        `let last = producer.lastParts.get(target);
+        if (last && last.index < producer.opened) last = { ...last, sequence: sequence - last.count };`,
+      ),
+    ],
+    ...TRANSFERS,
+  },
+  {
+    id: 'claim-ignores-the-generation',
+    mistake: "A Kafka member's commit is accepted after its group has rebalanced.",
+    edits: [edit(COORDINATOR, "given === 'held' ? this.verdictOn(claim) : given", 'given')],
+    ...TRANSFERS,
+  },
+];
+
+export const TESTED_KAFKA_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'offsets-have-no-floor',
+    mistake: 'Delayed offsets of a committed transaction move a position back.',
+    edits: [edit(PRODUCERS, 'producer.floors.get(key) ?? -1', '-1')],
+    test: `${TESTS}/late-requests.test.ts`,
+  },
+  {
+    id: 'init-takes-the-next-epoch',
+    mistake: 'InitProducerId takes the epoch that EndTxn has given to a zombie.',
+    edits: [edit(PRODUCERS, 'successorOf(successorOf(present))', 'successorOf(present)')],
+    test: `${TESTS}/late-requests.test.ts`,
+  },
+  {
+    id: 'verdict-ends-with-its-epoch',
+    mistake: 'A commit that is repeated after a raised epoch is fenced.',
+    edits: [edit(PRODUCERS, "before.phase === 'committed' ? present : before.committed", 'NOBODY')],
+    test: `${TESTS}/producers.test.ts`,
+  },
+  {
+    id: 'stable-read-ignores-claims',
+    mistake: 'A stable read of a flagged group does not ask the homes.',
+    edits: [edit('src/features/groups/claims.ts', 'request.stable !== undefined &&', 'false &&')],
+    test: `${TESTS}/late-requests.test.ts`,
+  },
+  {
+    id: 'flagged-group-keeps-epoch-0',
+    mistake: 'A claim without a member is valid again in a recreated group.',
+    edits: [edit(COORDINATOR, 'group.epoch ||= index;', '')],
+    test: `${TESTS}/late-requests.test.ts`,
+  },
+  {
+    id: 'recreated-topic-takes-old-batches',
+    mistake: 'A delayed batch of a committed transaction enters a recreated topic.',
+    edits: [edit(`${FEATURE}/producer-leader.ts`, '!lastParts.has(request.target) &&', 'false &&')],
+    test: `${TESTS}/faults.test.ts`,
+  },
+];

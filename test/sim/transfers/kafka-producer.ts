@@ -1,0 +1,177 @@
+/** A transactional Kafka producer. It takes a new epoch only when the real client of its kind does. */
+import { compress } from 'snappyjs';
+import { groupBy } from '../../../src/base/group-by.ts';
+import { CODES } from '../../../src/server/kafka/wire/errors.ts';
+import { batchOf, produceRequest } from '../../server/kafka/support/requests.ts';
+import type { ApiName, Message } from '../../server/kafka/support/wire.ts';
+import { must } from '../kafka/kafka-oracle.ts';
+import { ACCOUNT_PARTITIONS, ACCOUNTS, type Bank } from './bank.ts';
+import { GIVEN_UP, type KafkaRequests, type Route, resultIn } from './kafka-requests.ts';
+import type { Output } from './ledger.ts';
+
+/**
+ * - Java 4 adds nothing explicitly, and gets its next epoch from each EndTxn (KIP-890).
+ * - Java 3 raises its epoch after UNKNOWN_PRODUCER_ID, and after it has given up a batch (KIP-360).
+ * - KafkaJS never raises its epoch, and uses the sequence numbers of a failed batch again.
+ */
+export type ClientKind = 'Java 4' | 'Java 3' | 'KafkaJS';
+
+/** The application has to create a new producer. A requested commit may have succeeded. */
+export class Fenced extends Error {}
+
+/** The type of a transactional id in FindCoordinator. */
+export const TRANSACTION_KEY = 1;
+const [SNAPPY, TRANSACTIONAL] = [2, 16];
+const ABORTABLE: readonly number[] = [CODES.UNKNOWN_PRODUCER_ID, CODES.TRANSACTION_ABORTABLE];
+/** The audit topic can be deleted, or get streams. */
+const AUDIT_CODES: readonly number[] = [CODES.UNKNOWN_TOPIC_OR_PARTITION, CODES.INVALID_RECORD];
+
+export class KafkaProducer {
+  readonly #requests: KafkaRequests;
+  readonly #bank: Bank;
+  readonly #kind: ClientKind;
+  readonly #home: Route;
+  readonly #leaders = new Map<string, Route>();
+  readonly #sequences = new Map<Route, number>();
+  #writer: { readonly transactionalId: string; readonly producerId: number; readonly producerEpoch: number };
+  /** Whether the client has to end the transaction with EndTxn. */
+  #isStarted = false;
+  #needsEpoch = false;
+
+  constructor(requests: KafkaRequests, bank: Bank, kind: ClientKind, transactionalId: string) {
+    this.#requests = requests;
+    this.#bank = bank;
+    this.#kind = kind;
+    this.#home = { find: () => requests.client.coordinator(transactionalId, TRANSACTION_KEY) };
+    this.#writer = { transactionalId, producerId: -1, producerEpoch: -1 };
+  }
+
+  async init(): Promise<void> {
+    const transactionTimeoutMs = this.#bank.strikes(this.#requests.client.it, 0.1) ? 300 : 10_000;
+    this.#beginEpoch(await this.#ask(this.#home, 'InitProducerId', { transactionTimeoutMs }));
+  }
+
+  #beginEpoch({ producerId, producerEpoch }: Message): void {
+    this.#writer = { ...this.#writer, producerId, producerEpoch };
+    this.#sequences.clear();
+    this.#needsEpoch = false;
+  }
+
+  /** Begins a transaction with these records. @returns false if it must be aborted. */
+  async send(outputs: readonly Output[]): Promise<boolean> {
+    if (outputs.length === 0) return true;
+    const parts = [...groupBy(outputs, (output) => `${output.target} ${partitionOf(output)}`).values()];
+    const isAdded = await this.#add('AddPartitionsToTxn', {
+      v3AndBelowTransactionalId: this.#writer.transactionalId,
+      v3AndBelowProducerId: this.#writer.producerId,
+      v3AndBelowProducerEpoch: this.#writer.producerEpoch,
+      v3AndBelowTopics: Array.from(
+        groupBy(outputs, ({ target }) => this.#bank.topicOf(target)),
+        ([name, own]) => ({ name, partitions: [...new Set(own.map(partitionOf))] }),
+      ),
+    });
+    if (!isAdded) return false;
+    const codes = await Promise.all(parts.map((part) => this.#produce(part)));
+    const isSent = codes.every((code) => code === CODES.NONE);
+    this.#needsEpoch ||= !isSent && this.#kind === 'Java 3';
+    return isSent;
+  }
+
+  /** @returns the error code: NONE, one of `finalCodes`, or GIVEN_UP if the transaction has failed otherwise. */
+  async sendOffsets(coordinator: Route, request: Message, finalCodes: readonly number[]): Promise<number> {
+    if (!(await this.#add('AddOffsetsToTxn', { groupId: request.groupId }))) return GIVEN_UP;
+    return (await this.#ask(coordinator, 'TxnOffsetCommit', request, [...finalCodes, GIVEN_UP])).errorCode;
+  }
+
+  async #add(name: ApiName, body: object): Promise<boolean> {
+    const isAdded = this.#kind === 'Java 4' || this.#accepts(await this.#ask(this.#home, name, body, ABORTABLE));
+    this.#isStarted ||= isAdded;
+    return isAdded;
+  }
+
+  /** @returns false if the commit is refused. */
+  async commit(): Promise<boolean> {
+    return await this.#end(true);
+  }
+
+  async abort(): Promise<void> {
+    if (this.#isStarted) await this.#end(false);
+    if (this.#needsEpoch && this.#kind === 'KafkaJS') throw new Fenced();
+    if (this.#needsEpoch) await this.init();
+  }
+
+  async #end(committed: boolean): Promise<boolean> {
+    const response = await this.#ask(this.#home, 'EndTxn', { committed }, committed ? ABORTABLE : []);
+    if (!this.#accepts(response)) return false;
+    this.#isStarted = false;
+    if (this.#kind === 'Java 4') this.#beginEpoch(response);
+    return true;
+  }
+
+  #accepts({ errorCode }: Message): boolean {
+    this.#needsEpoch ||= errorCode === CODES.UNKNOWN_PRODUCER_ID;
+    return errorCode === CODES.NONE;
+  }
+
+  /** Sends the batches for one partition at once, and repeats the failed ones in order. @returns the error code. */
+  async #produce(outputs: readonly Output[]): Promise<number> {
+    const { client } = this.#requests;
+    const { random } = client.it;
+    const { target } = outputs[0]!;
+    const [topic, partition] = [this.#bank.topicOf(target), partitionOf(outputs[0]!)];
+    const route = this.#routeTo(topic, partition);
+    const { transactionalId, producerId: id, producerEpoch: epoch } = this.#writer;
+    const size = Math.ceil(outputs.length / random.pick([1, 1, this.#kind === 'KafkaJS' ? 1 : 3]));
+    const batches = Array.from({ length: Math.ceil(outputs.length / size) }, (_, at) => {
+      const records = outputs.slice(at * size, (at + 1) * size);
+      const sequence = this.#sequences.get(route) ?? 0;
+      this.#sequences.set(route, sequence + records.length);
+      const codec = random.chance(0.3) && { attributes: TRANSACTIONAL | SNAPPY, transform: compress<Buffer> };
+      const bytes = batchOf(records, { id, epoch, sequence, attributes: TRANSACTIONAL, ...codec });
+      return { records, sequence, request: { ...produceRequest(topic, bytes, partition), transactionalId } };
+    });
+    const node = batches.length > 1 ? route.node : undefined;
+    const responses = await Promise.all(batches.map(({ request }) => node && client.ask(node, 'Produce', request)));
+    const results = responses.map((response) => resultIn('Produce', response));
+    const failed = results.find(({ errorCode }) => errorCode !== CODES.NONE);
+    must(failed?.errorCode !== CODES.OUT_OF_ORDER_SEQUENCE_NUMBER, 'a batch of a transaction overtook an earlier one');
+    const finalCodes = [
+      CODES.INVALID_PRODUCER_EPOCH,
+      CODES.INVALID_TXN_STATE,
+      GIVEN_UP,
+      ...(target === 'audit' ? AUDIT_CODES : []),
+    ];
+    for (const [at, { records, sequence, request }] of batches.entries()) {
+      let result = results[at];
+      if (result.errorCode !== CODES.NONE) result = await this.#requests.insist(route, 'Produce', request, finalCodes);
+      if (result.errorCode !== CODES.NONE) {
+        if (this.#kind === 'KafkaJS') this.#sequences.set(route, sequence);
+        return result.errorCode;
+      }
+      for (const [delta, record] of records.entries()) record.offsetMin = result.baseOffset + delta;
+    }
+    return CODES.NONE;
+  }
+
+  /** Any node can say that a topic without a leader is deleted. */
+  #routeTo(topic: string, partition: number): Route {
+    const { client } = this.#requests;
+    const { random, world } = client.it;
+    const route = this.#leaders.get(`${topic}/${partition}`) ?? {
+      find: async () => (await client.leaderOf(partition, topic)) ?? random.pick([...world.cluster.nodes.keys()]),
+    };
+    this.#leaders.set(`${topic}/${partition}`, route);
+    return route;
+  }
+
+  async #ask(route: Route, name: ApiName, body: object, finalCodes: readonly number[] = []): Promise<Message> {
+    const codes = [CODES.INVALID_PRODUCER_EPOCH, ...finalCodes];
+    const result = await this.#requests.insist(route, name, { ...this.#writer, ...body }, codes);
+    if (result.errorCode === CODES.INVALID_PRODUCER_EPOCH) throw new Fenced();
+    return result;
+  }
+}
+
+function partitionOf({ target, key }: Output): number {
+  return target === 'accounts' ? ACCOUNTS.indexOf(key) % ACCOUNT_PARTITIONS : 0;
+}
