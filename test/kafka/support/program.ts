@@ -59,9 +59,13 @@ export class Program {
   }
 
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    this.signal(signal);
+    await this.#closed;
+  }
+
+  signal(signal: NodeJS.Signals): void {
     const { pid, exitCode, signalCode } = this.#child;
     if (pid !== undefined && exitCode === null && signalCode === null) process.kill(-pid, signal);
-    await this.#closed;
   }
 
   async #exitCode(): Promise<number | null> {

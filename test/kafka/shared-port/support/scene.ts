@@ -15,7 +15,7 @@ export const FAULTS = ['restarted', 'killed', 'hung', 'cut off', 'cut off from o
 export type Fault = (typeof FAULTS)[number];
 
 /** With these variables, SIGUSR2 fills and frees a node's disk. */
-const FILLABLE = {
+export const FILLABLE: Readonly<Record<string, string>> = {
   NODE_OPTIONS: `--import=${resolve('test/processes/support/fail-writes.mjs')}`,
   FAIL_WRITES_WITH: 'ENOSPC',
 };
