@@ -243,7 +243,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: An unfinished transaction retains half of the log size at which new transactions must wait.
-          description: Find the oldest transaction with `logdrive transaction ls`, and remove the cause of its stall.
+          description: Find the oldest transaction with `logdrive transaction ls`, and let it finish or abort it.
           runbook: docs/troubleshooting.md#stalled-transactions
 
       - alert: LogdriveRelayStopped

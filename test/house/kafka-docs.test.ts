@@ -1,12 +1,13 @@
 /** The manual lists every difference that the comparison with Kafka allows. */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { DIFFERENCES } from '../kafka/oracle/differences.ts';
 
 const textOf = (path: string): string => readFileSync(path, 'utf8').replaceAll(/\s+/g, ' ');
 
-test('each allowed difference quotes kafka-differences.md', () => {
-  const list = textOf('docs/kafka-differences.md');
+test('each allowed difference quotes a page on Kafka', () => {
+  const pages = readdirSync('docs').filter((name) => /^kafka-(differences|transactions)\.md$/.test(name));
+  const list = pages.map((name) => textOf(`docs/${name}`)).join(' ');
   expect(DIFFERENCES.map(({ quote }) => quote).filter((quote) => !list.includes(quote))).toEqual([]);
 });
 
