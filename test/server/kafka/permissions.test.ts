@@ -34,7 +34,11 @@ const USERS: Readonly<Record<string, Rights>> = {
   admin: { admin: true },
   consumer: { read: ALL, names: ALL },
   processor: { read: ALL, append: ALL, names: ALL },
-  'other-id': { read: ALL, append: ALL, names: ['billing', 'native', 'idle', 'own', 'spare', 'twin', 'modern', 'own-modern'] },
+  'other-id': {
+    read: ALL,
+    append: ALL,
+    names: ['billing', 'native', 'idle', 'own', 'spare', 'twin', 'modern', 'own-modern'],
+  },
   cleaner: { read: ALL, manage: ALL },
   'other-topic': { read: ['other'], append: ['other'], manage: ['other'], names: ALL },
   'stream-reader': { read: ['secret/mine'], names: ALL },

@@ -55,7 +55,8 @@ export function transfers(name: string, context: WorkloadContext, protocol: Prot
   const run = async (it: SimClient): Promise<void> => {
     const { random, world } = it;
     const slots = INPUT_PARTITIONS.map((at) => `${name}-${at}`);
-    const workOf = (client: SimClient, slot: string): Work => protocol.pipelineOf(client, slots.indexOf(slot), bank, logs);
+    const workOf = (client: SimClient, slot: string): Work =>
+      protocol.pipelineOf(client, slots.indexOf(slot), bank, logs);
     const members = new Members({ it, slots, newClient: context.newClient, workOf });
     const disturbances = Promise.all([
       calmDown(it, bank),
