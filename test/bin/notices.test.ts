@@ -5,6 +5,7 @@ test.each([
   ['console', 'preact'],
   ['console', '@preact/signals'],
   ['bin/chunks', '@rgrove/parse-xml'],
+  ['bin/chunks', 're2js'],
   ['bin/chunks', 'yargs'],
   ['browser', 'protobufjs'],
   ['commonjs', 'prom-client'],

@@ -1,13 +1,12 @@
 /** The manual lists every difference that the comparison with Kafka allows. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { DIFFERENCES } from '../kafka/oracle/differences.ts';
 
 const textOf = (path: string): string => readFileSync(path, 'utf8').replaceAll(/\s+/g, ' ');
 
 test('each allowed difference quotes a page on Kafka', () => {
-  const pages = readdirSync('docs').filter((name) => /^kafka-(differences|transactions)\.md$/.test(name));
-  const list = pages.map((name) => textOf(`docs/${name}`)).join(' ');
+  const list = ['docs/kafka-differences.md', 'docs/kafka-transactions.md'].map(textOf).join(' ');
   expect(DIFFERENCES.map(({ quote }) => quote).filter((quote) => !list.includes(quote))).toEqual([]);
 });
 
