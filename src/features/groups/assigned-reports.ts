@@ -8,8 +8,11 @@ import type { TopicMatch } from './topic-patterns.ts';
 
 /** Estimates of the memory for a report, and for each of its topics and partitions. */
 const [REPORT_BYTES, ITEM_BYTES] = [512, 48];
-/** How long the leader waits for a member to confirm an assignment. See hasReleased(). */
-const CONFIRMATION_MS = 10_000;
+
+interface PartitionSet {
+  readonly keys: ReadonlySet<string>;
+  readonly topicIds: readonly number[];
+}
 
 /** The sum of a member's heartbeats, each of which omits the fields that have not changed. */
 export interface Report extends Pick<BeatRequest, 'clientId' | 'host'> {
@@ -19,9 +22,9 @@ export interface Report extends Pick<BeatRequest, 'clientId' | 'host'> {
   readonly pattern: string;
   readonly match?: TopicMatch | undefined;
   /** The partitions that the member last listed as its own, and its epoch at that time, as a log index. */
-  readonly owned: { readonly keys: ReadonlySet<string>; readonly topicIds: readonly number[]; readonly index: number };
-  /** The assignment in the last response, and the log index and the running time at which it was first sent. */
-  readonly offer?: { readonly keys: string; readonly index: number; readonly atMs: number };
+  readonly owned: PartitionSet & { readonly index: number };
+  /** The assignment in the last response. */
+  readonly offer: PartitionSet;
   /** A static member has left, and its partitions wait for its instance. */
   readonly isPaused?: true;
 }
@@ -68,16 +71,16 @@ export class Reports {
   }
 }
 
-export function keyOf({ topicId, partition }: PartitionKey): string {
+function keyOf({ topicId, partition }: PartitionKey): string {
   return `${topicId}/${partition}`;
 }
 
-function ownedOf(rows: readonly PartitionKey[], index: number): Report['owned'] {
-  return { keys: new Set(rows.map(keyOf)), topicIds: [...new Set(rows.map(({ topicId }) => topicId))], index };
+export function setOf(rows: readonly PartitionKey[]): PartitionSet {
+  return { keys: new Set(rows.map(keyOf)), topicIds: [...new Set(rows.map(({ topicId }) => topicId))] };
 }
 
 export function emptyReport({ clientId, host }: BeatRequest, tag: string): Report {
-  return { clientId, host, tag, names: [], pattern: '', owned: ownedOf([], 0) };
+  return { clientId, host, tag, names: [], pattern: '', owned: { ...setOf([]), index: 0 }, offer: setOf([]) };
 }
 
 /** Whether a heartbeat omits no field, as after an error. A subscription may lack either its names or its pattern. */
@@ -88,17 +91,20 @@ export function isFull({ rebalanceMs, owned, topics, pattern }: BeatRequest): bo
 /** Adds a heartbeat to the report, unless it is delayed. @param index The heartbeat's epoch, as a log index. */
 export function withHeartbeat(report: Report, request: BeatRequest, index: number): Report {
   if (index < report.owned.index) return report;
-  const owned = request.owned === null ? report.owned : ownedOf(request.owned, index);
+  const owned = request.owned === null ? report.owned : { ...setOf(request.owned), index };
   return { ...report, owned, names: request.topics ?? report.names, pattern: request.pattern ?? report.pattern };
 }
 
 /**
- * A list from before the latest assignment may lack a partition that the member is about to take. But a client that has
- * skipped an assignment sends no new list.
+ * Whether the member may be about to take a partition. A client applies an assignment only at its next poll, and sends
+ * no list if that assignment is withdrawn first. Such a partition therefore stays in the assignment until it is listed.
  */
-export function hasReleased({ owned, offer }: Report, row: PartitionKey, nowMs: number): boolean {
-  if (owned.keys.has(keyOf(row))) return false;
-  return offer === undefined || owned.index >= offer.index || nowMs - offer.atMs >= CONFIRMATION_MS;
+export function isUnconfirmed({ owned, offer }: Report, row: PartitionKey): boolean {
+  return offer.keys.has(keyOf(row)) && !owned.keys.has(keyOf(row));
+}
+
+export function hasReleased({ owned, offer }: Report, row: PartitionKey): boolean {
+  return !offer.keys.has(keyOf(row)) && !owned.keys.has(keyOf(row));
 }
 
 function bytesOf({ clientId, names, pattern, match, owned }: Report): number {

@@ -2,7 +2,7 @@
 import type { KafkaClaim } from '../../machines/index.ts';
 import { LogError } from '../../protocol/index.ts';
 import type { AssignedMembers } from './assigned-members.ts';
-import { expectCommitSize } from './classic-groups.ts';
+import { claimedRowOf, expectCommitSize } from './classic-groups.ts';
 import { ClassicRefusal, type ClassicRequest } from './classic-requests.ts';
 import type { Coordinator } from './machine/index.ts';
 
@@ -21,6 +21,7 @@ export function needsClaims(machine: Coordinator, request: Extract<ClassicReques
  * transaction whose own partitions have moved. @throws ClassicRefusal, LogError
  */
 export function claimWithGrants(
+  machine: Coordinator,
   { group, rows }: Extract<ClassicRequest, { kind: 'claim' }>,
   { consumer, grantOf }: ReturnType<AssignedMembers['claim']>,
 ): KafkaClaim {
@@ -28,7 +29,7 @@ export function claimWithGrants(
   const claimed = rows.map((row) => {
     const grant = grantOf(row);
     if (grant === undefined) throw new ClassicRefusal('old-epoch');
-    return { ...row, term: 0, grant, from: 0 };
+    return claimedRowOf(machine.group(group), row, grant);
   });
   return { group, consumer: consumer.id, generation: consumer.startedAtMs, rows: claimed };
 }

@@ -3,12 +3,14 @@
  * the matcher takes linear time, the size of a pattern is limited before it is compiled, and each topic is tested once.
  */
 import type { RE2JS } from 're2js';
+import type { SerialQueue } from '../../base/serial-queue.ts';
+import { LogError } from '../../protocol/index.ts';
 import { type ClassicCaller, ClassicRefusal } from './classic-requests.ts';
 import type { KnownTopics } from './known-topics.ts';
 
 /** The limit for the characters of a pattern, with its counted repetitions written out. */
 const PATTERN_CHARS_MAX = 4_096;
-/** A step is one instruction of a pattern for one character of a name. Most patterns need far less than the worst case. */
+/** A step is one instruction of a pattern for one character of a name. Most patterns need far fewer steps. */
 const STEPS_MAX = 2 ** 28;
 const STEPS_AT_ONCE = 2 ** 18;
 /** A counted repetition. It may repeat a whole group if it follows a parenthesis or the end of a quotation. */
@@ -27,43 +29,61 @@ export interface TopicMatch {
 
 export interface PatternParts {
   readonly topics: KnownTopics;
+  /** A node runs one match at a time, because each takes megabytes, and shares `nextTick` with all rebalances. */
+  readonly matcher: SerialQueue;
   nextTick(): Promise<void>;
 }
 
 /**
  * Returns the readable topics whose whole name matches.
  * @param earlier Earlier results. One with the same pattern and permissions leaves only the newer topics to test.
- * @throws ClassicRefusal
+ * @throws ClassicRefusal, LogError
  */
 export async function matchTopics(
-  { topics, nextTick }: PatternParts,
+  { topics, matcher, nextTick }: PatternParts,
   pattern: string,
-  { rights, mayRead }: ClassicCaller,
+  { rights, mayRead, signal }: ClassicCaller,
   earlier: (key: string) => TopicMatch | undefined,
 ): Promise<TopicMatch> {
-  const { version } = topics;
   const key = JSON.stringify([pattern, rights.admin, rights.read]);
-  const before = earlier(key);
-  if (before?.version === version) return before;
-  const added = topics.all().filter(({ id }) => id > (before?.newestId ?? 0));
-  const newestId = added.reduce((newest, { id }) => Math.max(newest, id), before?.newestId ?? 0);
-  const readable = added.filter(({ name }) => !name.startsWith('.') && mayRead(name));
-  const topicIds = before?.topicIds.filter((id) => !topics.isDeleted(id)) ?? [];
-  if (before !== undefined && readable.length === 0) return { key, version, newestId, topicIds };
-  await nextTick();
+  const known = earlier(key);
+  if (known?.version === topics.version) return known;
+  const pause = async (): Promise<void> => {
+    await nextTick();
+    if (signal.aborted) throw new LogError('DRAINING');
+  };
+  return await matcher.run(async () => {
+    await pause();
+    // Another member of the group may have matched the pattern meanwhile.
+    const [before, { version }] = [earlier(key), topics];
+    const added = topics.all().filter(({ id }) => id > (before?.newestId ?? 0));
+    const newestId = added.reduce((newest, { id }) => Math.max(newest, id), before?.newestId ?? 0);
+    const readable = added.filter(({ name }) => !name.startsWith('.') && mayRead(name));
+    const kept = before?.topicIds.filter((id) => !topics.isDeleted(id)) ?? [];
+    const found = before !== undefined && readable.length === 0 ? [] : await matchAll(pattern, readable, pause);
+    return { key, version, newestId, topicIds: [...kept, ...found] };
+  });
+}
+
+async function matchAll(
+  pattern: string,
+  topics: ReturnType<KnownTopics['all']>,
+  pause: () => Promise<void>,
+): Promise<readonly number[]> {
   const compiled = await compile(pattern);
   const stepsFor = (name: string): number => compiled.programSize() * name.length;
-  if (readable.reduce((sum, { name }) => sum + stepsFor(name), 0) > STEPS_MAX)
-    throw invalid(`The pattern is too large for ${readable.length} topics. Shorten it, or subscribe by name.`);
+  if (topics.reduce((sum, { name }) => sum + stepsFor(name), 0) > STEPS_MAX)
+    throw invalid(`The pattern is too large for ${topics.length} topics. Shorten it, or subscribe by name.`);
+  const topicIds: number[] = [];
   let steps = 0;
-  for (const { id, name } of readable) {
+  for (const { id, name } of topics) {
     if (compiled.testExact(name)) topicIds.push(id);
     steps += stepsFor(name);
     if (steps < STEPS_AT_ONCE) continue;
     steps = 0;
-    await nextTick();
+    await pause();
   }
-  return { key, version, newestId, topicIds };
+  return topicIds;
 }
 
 async function compile(pattern: string): Promise<RE2JS> {

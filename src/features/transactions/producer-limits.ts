@@ -7,9 +7,9 @@ import type { Home } from './home.ts';
 import { isFull } from './limits.ts';
 import { type Command, memoryOf, memoryOfClaim, type ProducerRequest, type Refusal } from './machine/index.ts';
 
-/** Above this memory for producers, a home forgets the ids that have been idle longest. */
+/** Above this memory for producers without an open transaction, a home forgets the ids that were idle longest. */
 export const MEMORY_BYTES_MAX: number = 32 * 1024 * 1024;
-/** Open transactions are not forgotten. If they fill this much memory, the home lets nothing grow. */
+/** Open transactions are not forgotten. If all producers take this much memory, the home lets nothing grow. */
 const CROWDED_BYTES = 2 * MEMORY_BYTES_MAX;
 const FORGOTTEN_AT_ONCE = 1_000;
 const IDLE_MS_MAX = 7 * 24 * 3_600_000;
@@ -25,6 +25,7 @@ export function refusalByLimits(home: Home, request: ProducerRequest): Refusal |
     // Concurrent claims may each have passed their check.
     return request.isCommit && producer && memoryOfClaim(producer.claim) > CLAIM_BYTES_MAX ? 'too-large' : undefined;
   }
+  if (request.kind === 'claim' && memoryOfClaim(request.claim) > CLAIM_BYTES_MAX) return 'too-large';
   // A batch or offsets can open a transaction too.
   if (producer?.phase !== 'open') return isCrowded || isFull(home) ? 'busy' : undefined;
   if (request.kind === 'open') return undefined;
@@ -39,6 +40,7 @@ export function refusalByLimits(home: Home, request: ProducerRequest): Refusal |
 export function forgettable({ machine: { producers } }: Home, clock: RemovalClock): readonly Command[] {
   const due: Command[] = [];
   let keptBytes = producers.memoryBytes;
+  for (const producer of producers.open) keptBytes -= memoryOf(producer);
   for (const producer of producers.all.values()) {
     const { id, opened, openedAtMs, phase } = producer;
     if (keptBytes <= MEMORY_BYTES_MAX && !clock.isExpired(IDLE_MS_MAX, openedAtMs)) break;

@@ -21,7 +21,7 @@ const WRITER = { id: 'shop', producerId: 7, epoch: 0 };
 const INIT = { kind: 'init', ...WRITER, producerId: 0, timeoutMs: 60_000, freshId: 7 } as const;
 const OPEN = { kind: 'open', ...WRITER } as const;
 const STAGE = { kind: 'stage', ...WRITER, target: 5, count: 2, bytes: 90, sequence: 0 } as const;
-const ROW = { topicId: 1, partition: 2, next: 9, term: 0, grant: 0, from: 0, note: 'é' };
+const ROW = { topicId: 1, partition: 2, next: 9, term: 0, grant: 0, from: 0, note: 'é', isSaved: false };
 const CLAIM = { kind: 'claim', ...WRITER, claim: { group: 'g', consumer: 'm', generation: 3, rows: [ROW] } } as const;
 const COMMIT = { kind: 'end', ...WRITER, isCommit: true, opened: 0 } as const;
 const CONCLUDE = { kind: 'conclude', slot: 0, serial: 1_000, verdict: 'held' } as const;
@@ -113,7 +113,8 @@ test('a home above its byte limit lets no request open a transaction, and lets a
 test.each([
   [{ ...STAGE, bytes: 2 ** 30 + 1 }, STAGE],
   [{ ...CLAIM, claim: { ...CLAIM.claim, rows: [{ ...ROW, note: 'x'.repeat(2 ** 20) }] } }, COMMIT],
-  [CLAIM, { ...CLAIM, claim: { ...CLAIM.claim, rows: [{ ...ROW, note: 'x'.repeat(2 ** 20) }] } }],
+  [CLAIM, { ...CLAIM, claim: { ...CLAIM.claim, rows: [{ ...ROW, note: 'x'.repeat(2 ** 20 - 100) }] } }],
+  [INIT, { ...CLAIM, claim: { ...CLAIM.claim, rows: [{ ...ROW, note: 'x'.repeat(2 ** 20) }] } }],
 ])('the size of a transaction is limited (%#)', (first, second) => {
   const { home, apply } = led();
   for (const command of [INIT, first]) apply(command);
@@ -137,6 +138,15 @@ test('a crowded home forgets the ids that were idle longest, and never an open t
   expect(forgettable(home, { isExpired: () => true } as never)).toHaveLength(31);
 });
 
+test('large open transactions make a home forget no other id', () => {
+  const { home, machine, apply } = led();
+  const claim = { ...CLAIM.claim, rows: [{ ...ROW, note: 'x'.repeat(1_000_000) }] };
+  for (let at = 0; at < 40; at += 1) for (const each of [INIT, { ...CLAIM, claim }]) apply({ ...each, id: `${at}` });
+  apply(INIT);
+  expect(machine.producers.memoryBytes).toBeGreaterThan(MEMORY_BYTES_MAX);
+  expect(forgettable(home, NEVER)).toEqual([]);
+});
+
 test('a late timeout, or a late decision to forget an id, spares a later transaction', () => {
   const { machine, apply } = led();
   for (const command of [INIT, STAGE]) apply(command);
@@ -148,6 +158,7 @@ test('a late timeout, or a late decision to forget an id, spares a later transac
 test.each([
   ['epochNeverFalls', { epoch: 1 }, {}],
   ['onlyCommitsPrecedeInAnEpoch', { phase: 'aborted', opened: 1 }, {}],
+  ['onlyCommitsPrecedeInAnEpoch', { opened: 1 }, {}],
   ['onlyOpenTransactionsHaveContent', {}, { phase: 'aborted' }],
 ] as const)('asserts %s', (invariant, before, after) => {
   const { machine, apply } = led();

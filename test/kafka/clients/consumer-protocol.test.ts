@@ -1,4 +1,4 @@
-/** Real clients with `group.protocol=consumer` (KIP-848). Its session is fixed, so a pause of 45 s fails these tests. */
+/** Real clients with `group.protocol=consumer` (KIP-848). A session is fixed, so a pause of 45 s fails a test. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Properties } from '../../../bench/kafka/apache-kafka.ts';

@@ -42,8 +42,12 @@ export function assertSlotChange(change: SlotChange): void {
 }
 
 export interface ProducerChange {
-  readonly before: Pick<Producer, 'producerId' | 'epoch' | 'phase' | 'opened'> | undefined;
+  readonly before: Pick<Producer, 'producerId' | 'epoch' | 'phase' | 'opened' | 'parts' | 'claim'> | undefined;
   readonly after: Producer;
+}
+
+export function isEmpty({ parts, claim }: Pick<Producer, 'parts' | 'claim'>): boolean {
+  return parts.length + claim.rows.length === 0;
 }
 
 function epochNeverFalls({ before, after }: ProducerChange): string | undefined {
@@ -55,6 +59,8 @@ function epochNeverFalls({ before, after }: ProducerChange): string | undefined 
 function onlyCommitsPrecedeInAnEpoch({ before, after }: ProducerChange): string | undefined {
   if (before?.producerId !== after.producerId || before.epoch !== after.epoch || after.phase !== 'open')
     return undefined;
+  // The commit of an empty transaction can leave it open under a new index.
+  if (before.phase === 'open' && isEmpty(before)) return undefined;
   const allowed: readonly Phase[] = before.opened === after.opened ? ['idle', 'open'] : ['idle', 'committed'];
   return allowed.includes(before.phase) ? undefined : `${after.id} opens a transaction after ${before.phase}`;
 }

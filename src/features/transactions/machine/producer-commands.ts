@@ -53,7 +53,7 @@ export interface Producer extends Writer {
   readonly committed: Incarnation;
   readonly timeoutMs: number;
   phase: Phase;
-  /** The index and the time of the entry that began the epoch or its latest transaction. */
+  /** The index and the time of the entry that began the epoch, or began or renamed its latest transaction. */
   opened: number;
   openedAtMs: number;
   /** Whether the latest transaction is the first of the epoch, so that the epoch alone identifies it. */

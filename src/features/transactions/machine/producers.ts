@@ -9,6 +9,7 @@
  *   2. A later transaction therefore follows only commits, whose requests were all acknowledged. So a batch of an
  *      earlier transaction has a used sequence number, and its offsets do not exceed the floors.
  *   3. The commit of a later transaction must name it. Only a connection that has added to the transaction can.
+ *      Once a commit has succeeded, no name from before that commit is valid.
  *
  * test/features/transactions/model checks these rules for all orders of events. Change the model before a rule.
  */
@@ -16,7 +17,7 @@ import assert from 'node:assert';
 import type { Chunked } from '../../../base/chunks.ts';
 import { type AppliedAt, type HoldVerdict, type KafkaClaim, type KafkaRow, NO_CLAIM } from '../../../machines/index.ts';
 import type { Commit, Outcome } from './commands.ts';
-import { assertProducerChange } from './invariants.ts';
+import { assertProducerChange, isEmpty } from './invariants.ts';
 import type {
   Incarnation,
   Phase,
@@ -161,7 +162,7 @@ export class Producers {
   }
 
   #end(producer: Producer, { isCommit, opened }: CommandOf<'end'>, at: AppliedAt): Outcome {
-    const { phase, parts, claim } = producer;
+    const { phase, claim } = producer;
     if (phase === 'committing') return { refusal: 'busy' };
     if (phase === 'committed') return isCommit ? {} : { refusal: 'state' };
     // An abort also ends an idle epoch, because the first batch may still be on its way.
@@ -169,9 +170,10 @@ export class Producers {
     if (phase !== 'open') return { refusal: phase === 'refused' || phase === 'fenced' ? phase : 'state' };
     if (!producer.isFirst && opened !== producer.opened) {
       // A late request may have opened this transaction, while the client repeats the commit of the previous one.
-      if (parts.length + claim.rows.length === 0) return {};
-      this.#close(producer, 'refused');
-      return { refusal: 'refused' };
+      if (!isEmpty(producer)) return { ...this.#close(producer, 'refused'), refusal: 'refused' };
+      // If the transaction is the client's own instead, its delayed commit must not name the client's next content.
+      this.#use(producer, at);
+      return {};
     }
     const commit = this.#beginCommit(producer, at);
     if (commit === undefined) return { refusal: 'busy' };
@@ -245,7 +247,10 @@ function addPart(producer: Producer, { target, count, bytes, sequence }: Command
   return { part };
 }
 
-/** The highest offsets count, so that a delayed request moves nothing back. An offset at its floor is saved already. */
+/**
+ * A delayed request must move nothing back, so a lower offset is refused. An offset at its floor may be delayed too,
+ * and is never saved again. It is dropped if the group still has that offset, and refused otherwise.
+ */
 function addClaim(producer: Producer, added: KafkaClaim): Outcome {
   const first = producer.claim.group === '' ? { ...added, rows: [] } : producer.claim;
   if (first.group !== added.group || first.consumer !== added.consumer) return { refusal: 'two-claims' };
@@ -254,8 +259,9 @@ function addClaim(producer: Producer, added: KafkaClaim): Outcome {
   for (const row of added.rows) {
     const key = floorKeyOf(added, row);
     const [floor, known] = [producer.floors.get(key) ?? -1, rows.get(key)];
-    if (row.next < floor || (known ?? row).grant !== row.grant) return { refusal: 'refused' };
-    if (row.next > floor && row.next >= (known ?? row).next) rows.set(key, row);
+    if (row.next < (known?.next ?? floor) || (known ?? row).grant !== row.grant) return { refusal: 'refused' };
+    if (row.next > floor) rows.set(key, row);
+    else if (!row.isSaved) return { refusal: 'refused' };
   }
   producer.claim = { ...first, rows: [...rows.values()] };
   return {};

@@ -1,6 +1,7 @@
 /** The consumer protocol (KIP-848), in which the coordinator assigns the partitions. */
 import { groupBy } from '../../../base/group-by.ts';
 import { mapBounded } from '../../../base/map-bounded.ts';
+import { CONSUMER_PROTOCOL_LEVEL } from '../../../protocol/feature-level.ts';
 import { type Call, checked, type Handlers } from '../call.ts';
 import { attempt, type ErrorMapping, GROUP_ERRORS, Refusal } from '../wire/errors.ts';
 import { topicIdOf, uuidOf } from '../wire/ids.ts';
@@ -41,7 +42,7 @@ async function beat(request: Heartbeat, call: Call) {
   const { groupId: group, memberEpoch: generation, instanceId } = request;
   const needsId = request.memberId === '' && generation === 0 && call.version < OWN_ID_VERSION;
   const member = needsId ? Buffer.from(call.env.random.bytes(16)).toString('base64url') : request.memberId;
-  expectValid({ ...request, memberId: member });
+  expectValid({ ...request, memberId: member }, call);
   const owned = request.topicPartitions?.flatMap(({ topicId, partitions }) =>
     partitions.map((partition) => ({ topicId: topicIdOf(topicId), partition })),
   );
@@ -63,7 +64,7 @@ async function beat(request: Heartbeat, call: Call) {
 }
 
 /** @throws Refusal */
-function expectValid(request: Heartbeat): void {
+function expectValid(request: Heartbeat, { api }: Call): void {
   const { memberId, memberEpoch, rebalanceTimeoutMs, topicPartitions, serverAssignor } = request;
   if (!MEMBER_ID.test(memberId)) throw new Refusal('INVALID_REQUEST', 'A member id has 1 to 100 ASCII characters.');
   if (memberEpoch < PAUSE_EPOCH) throw new Refusal('INVALID_REQUEST', `No member has the epoch ${memberEpoch}.`);
@@ -73,7 +74,9 @@ function expectValid(request: Heartbeat): void {
     throw new Refusal('INVALID_REQUEST', 'A member joins with a rebalance timeout, a subscription and no partitions.');
   if (serverAssignor !== null && serverAssignor !== ASSIGNOR) {
     const remedy = 'Remove group.remote.assignor, or set group.protocol=classic.';
-    throw new Refusal('UNSUPPORTED_ASSIGNOR', `logdrive has only the assignor "${ASSIGNOR}". ${remedy}`);
+    // Below its feature level, the protocol is refused in the way that lets franz-go fall back.
+    const error = api.hasLevel(CONSUMER_PROTOCOL_LEVEL) ? 'UNSUPPORTED_ASSIGNOR' : 'UNSUPPORTED_VERSION';
+    throw new Refusal(error, `logdrive has only the assignor "${ASSIGNOR}". ${remedy}`);
   }
 }
 

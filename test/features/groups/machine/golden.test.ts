@@ -85,8 +85,18 @@ const OF_TARGETS: readonly CoordinatorCommand[] = [
   { kind: 'add-targets', group: 'unknown', added: [invoices], forgotten: [] },
 ];
 
-const offsets = { group: 'billing', consumer: 'c1', generation: consumer.startedAtMs, rows: [{ ...row, note: 'é' }] };
-const outside = { group: 'report', consumer: '', generation: 15, rows: [{ ...row, grant: 0, note: 'n' }] };
+const offsets = {
+  group: 'billing',
+  consumer: 'c1',
+  generation: consumer.startedAtMs,
+  rows: [{ ...row, note: 'é', isSaved: true }],
+};
+const outside = {
+  group: 'report',
+  consumer: '',
+  generation: 15,
+  rows: [{ ...row, grant: 0, note: 'n', isSaved: false }],
+};
 const OF_CLAIMS: readonly CoordinatorCommand[] = [
   { kind: 'allow-claims', group: 'billing' },
   { kind: 'allow-claims', group: 'report' },

@@ -1,5 +1,6 @@
 /** The leader's side of the coordinator on simulated time, with a log that a test can stop. */
 
+import { SerialQueue } from '../../../../src/base/serial-queue.ts';
 import { RemovalClock } from '../../../../src/broker/removal-clock.ts';
 import { TICK_MS } from '../../../../src/broker/running-time.ts';
 import { CoordinatorLeader } from '../../../../src/features/groups/coordinator-leader.ts';
@@ -110,6 +111,7 @@ export class Led {
       appliedIndex: () => this.entries,
       removalClock: new RemovalClock(env.clock),
       machine,
+      matcher: new SerialQueue(),
       nextTick: async () => {
         this.turns += 1;
       },

@@ -36,8 +36,8 @@ export function restart(state: State, at: number): void {
   state.clients[at] = { ...newClient(client, 'init'), attempt: client.attempt };
 }
 
-function begin(state: State, client: Client, input: number): void {
-  Object.assign(client, { input, attempt: client.attempt + 1, seen: null });
+function begin(state: State, client: Client, input: number, isIdle = false): void {
+  Object.assign(client, { input, isIdle, attempt: client.attempt + 1, seen: null });
   client.step = client.protocol === 'new' ? 'produce' : 'add';
   if (input === state.inputs) client.step = 'done';
   must(client.attempt <= ATTEMPTS_MAX, 'a client makes no progress');
@@ -66,14 +66,15 @@ export function receive(state: State, at: number, { error, epoch, opened }: Answ
   if (step === 'add') client.token = opened!;
   if (step === 'produce') client.sequence += 1;
   const next: Partial<Record<Client['step'], Client['step']>> = {
-    add: 'produce',
+    add: client.isIdle ? 'commit' : 'produce',
     produce: 'offsets',
     offsets: 'commit',
   };
   client.step = next[step] ?? (step === 'init' && client.joins ? 'join' : 'read');
   if (step !== 'commit') return;
-  must(state.output.includes(tag), 'an acknowledged commit was lost');
-  begin(state, client, client.input + 1);
+  must(client.isIdle || state.output.includes(tag), 'an acknowledged commit was lost');
+  if (client.isIdle) begin(state, client, client.input);
+  else begin(state, client, client.input + 1, client.idles);
 }
 
 /** The client replaces any other member. */

@@ -21,6 +21,7 @@ const STEP = fc.record({
   epoch: fc.constantFrom(0, 0, 0, 0, 0, 0, 1, -2),
   lag: fc.constantFrom(0, 0, 0, 1),
   input: fc.nat(INPUTS.length - 1),
+  isSaved: fc.boolean(),
 });
 const ERRORS: Partial<Record<Refusal, Answer['error']>> = { fenced: 'fenced', state: 'fatal' };
 
@@ -31,10 +32,10 @@ function resultOf({ refusal, commit, epoch }: Outcome): Result {
   return epoch === undefined ? {} : { epoch };
 }
 
-function commandOf({ kind, id, epoch, sequence, input, claimant }: Request, opened: number): Command {
+function commandOf({ kind, id, epoch, sequence, input, claimant, isSaved = false }: Request, opened: number): Command {
   const writer = { id, producerId: epoch === null ? 0 : 7, epoch: epoch ?? 0 };
   const [partition, next] = INPUTS[input!]!;
-  const rows = [{ topicId: 1, partition, next, term: 0, grant: 0, from: 0, note: '' }];
+  const rows = [{ topicId: 1, partition, next, term: 0, grant: 0, from: 0, note: '', isSaved }];
   if (kind === 'init') return { kind, ...writer, timeoutMs: 1, freshId: 7 };
   if (kind === 'add') return { kind: 'open', ...writer };
   if (kind === 'produce') return { kind: 'stage', ...writer, target: 1, count: 1, bytes: 1, sequence: sequence! };
@@ -48,8 +49,8 @@ test('the model has the rules of the code', () => {
     const [machine, state] = [new TransactionMachine(), { homes: {}, net: [] } as Pick<State, 'homes' | 'net'>];
     let index = 0;
     const apply = (command: Command) => machine.apply(encode(COMMAND, command), { index: ++index, appendTimeMs: 1 });
-    for (const { kind, epoch: distance, lag, input } of [
-      { kind: 'init', epoch: 0, lag: 1, input: 0 } as const,
+    for (const { kind, epoch: distance, lag, input, isSaved } of [
+      { kind: 'init', epoch: 0, lag: 1, input: 0, isSaved: false } as const,
       ...steps,
     ]) {
       const [model, real] = [state.homes.a, machine.producers.all.get('a')];
@@ -67,7 +68,7 @@ test('the model has the rules of the code', () => {
         close(model!, lag === 0 ? 'committed' : 'refused');
       } else {
         const request: Request = {
-          ...({ kind, id: 'a', hop: 'home', waiter: null, tag: '', input } as const),
+          ...({ kind, id: 'a', hop: 'home', waiter: null, tag: '', input, isSaved } as const),
           epoch: kind === 'init' && lag === 1 ? null : Math.max(0, model!.epoch + distance),
           sequence: Math.max(0, (model?.sequence ?? 0) - lag),
           claimant: { member: 1, generation: lag },

@@ -63,14 +63,16 @@ function stage(producer: Producer, { sequence, tag, input }: Part, rules: Rules)
   return {};
 }
 
-function claim(producer: Producer, { claimant, input, tag, named }: Request, rules: Rules): Answer {
+function claim(producer: Producer, { claimant, input, tag, named, isSaved }: Request, rules: Rules): Answer {
   const [partition, next] = INPUTS[input!]!;
   const floor = rules.risingOffsets ? producer.floor[partition]! : 0;
   const isOther = producer.claim !== null && JSON.stringify(producer.claim.claimant) !== JSON.stringify(claimant);
   if ((named ?? producer.opened) !== producer.opened || next < floor || isOther) return { error: 'abortable' };
+  if (next === floor && !isSaved) return { error: 'abortable' };
+  if (next < (producer.claim?.rows[partition] ?? 0)) return { error: 'abortable' };
   producer.claim ??= { claimant: claimant!, rows: [0, 0], tag: null };
   if (next === floor) return {};
-  producer.claim.rows[partition] = Math.max(producer.claim.rows[partition]!, next);
+  producer.claim.rows[partition] = next;
   producer.claim.tag ??= tag!;
   return {};
 }
@@ -94,7 +96,10 @@ function end(net: readonly Request[], producer: Producer, { kind, named, id }: R
   if (phase !== 'open') return { error: phase === 'fenced' ? 'fenced' : 'fatal' };
   if (named !== producer.opened && (producer.opened > 1 || !rules.provenCommit)) {
     const isEmpty = producer.parts.length === 0 && !producer.claim?.rows.some(Boolean);
-    if (isEmpty && rules.emptyIsRepeat) return {};
+    if (isEmpty && rules.emptyIsRepeat) {
+      if (rules.emptyIsRenamed) producer.opened += 1;
+      return {};
+    }
     close(producer, 'refused');
     return { error: 'abortable' };
   }

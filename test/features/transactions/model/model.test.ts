@@ -1,7 +1,7 @@
 /** The rules of machine/producers.ts hold for all orders of events, and each rule is needed. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { alone, GROUP, members, outsider, sameId, scenesWith } from './scenes.ts';
+import { alone, GROUP, idling, members, outsider, sameId, scenesWith } from './scenes.ts';
 import { search } from './search.ts';
 import { RULES, type Rules, type Scene } from './state.ts';
 
@@ -35,6 +35,7 @@ test.each<[string, Partial<Rules>, Scene, string]>([
   ['an abort keeps the epoch', { abortEndsEpoch: 'never' }, alone('old', 1), ABORTED],
   ['any connection commits', { provenCommit: false }, alone('old', 2, ['reconnect']), TORN],
   ['an empty transaction is refused', { emptyIsRepeat: false }, alone('old', 2, ['retry', 'reconnect']), DENIED],
+  ['an empty transaction keeps its proofs after its commit', { emptyIsRenamed: false }, idling(1), TORN],
   ['a batch has any sequence number', { sequences: false }, alone('old', 1), TORN],
   ['offsets have no floor', { risingOffsets: false }, alone('old', 1), BACK],
   ['InitProducerId takes the next epoch', { initSkips: false }, sameId('new', 0), TORN],

@@ -7,11 +7,15 @@ const NETWORK: readonly Fault[] = ['retry', 'reconnect', 'repeat', 'abort', 'tim
 export const GROUP: readonly Fault[] = ['expel', 'failover'];
 
 function client(protocol: Protocol, id: string, joins = false, sendsMember = joins): ClientKind {
-  return { id, protocol, joins, sendsMember };
+  return { id, protocol, joins, sendsMember, idles: false };
 }
 
 export function alone(protocol: Protocol, budget: number, faults: readonly Fault[] = NETWORK): Scene {
   return { clients: [client(protocol, 'a')], budget, faults };
+}
+
+export function idling(budget: number): Scene {
+  return { clients: [{ ...client('old', 'a'), idles: true }], budget, faults: ['reconnect', 'abort'] };
 }
 
 export function sameId(protocol: Protocol, budget: number, joins = false): Scene {
@@ -33,6 +37,7 @@ export function scenesWith(more: 0 | 1): readonly (readonly [string, Scene])[] {
   return [
     ['KIP-890', alone('new', 1 + more)],
     ['an older client', alone('old', 1 + more)],
+    ['an older client with empty transactions', idling(1 + more)],
     ['a client that cannot raise its epoch', alone('plain', 1 + more)],
     ['a zombie with the same id, KIP-890', sameId('new', more)],
     ['a zombie with the same id, an older client', sameId('old', more)],

@@ -5,6 +5,7 @@ import { admit, applyAtHome, close, finish, hold } from './home.ts';
 import {
   type Coordinator,
   type Fault,
+  INPUTS,
   initialState,
   type Request,
   type Rules,
@@ -80,6 +81,8 @@ function relay(state: State, index: number, coordinator: Coordinator, rules: Rul
   if (kind !== 'offsets') return;
   request.claimant = admit(coordinator, request, rules);
   if (request.claimant !== undefined) {
+    const [partition, next] = INPUTS[request.input!]!;
+    request.isSaved = state.group.position[partition] === next;
     state.group.isFlagged ||= rules.flagsFirst;
     return;
   }

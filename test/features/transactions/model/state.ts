@@ -21,6 +21,8 @@ export interface Rules {
   readonly provenCommit: boolean;
   /** Without that proof, the commit of an empty transaction repeats the previous commit. */
   readonly emptyIsRepeat: boolean;
+  /** That commit voids the proofs of the empty transaction, which may have been the client's own. */
+  readonly emptyIsRenamed: boolean;
   /** Sequence numbers continue through the transactions of an epoch. */
   readonly sequences: boolean;
   /** A transaction takes only offsets above those that its epoch has committed. */
@@ -45,6 +47,7 @@ export const RULES: Rules = {
   abortEndsEpoch: 'always',
   provenCommit: true,
   emptyIsRepeat: true,
+  emptyIsRenamed: true,
   sequences: true,
   risingOffsets: true,
   initSkips: true,
@@ -64,6 +67,8 @@ export interface ClientKind {
   readonly id: string;
   readonly joins: boolean;
   readonly sendsMember: boolean;
+  /** Each commit is followed by a transaction without content, such as one that repeats the committed offsets. */
+  readonly idles: boolean;
 }
 
 export interface Scene {
@@ -85,6 +90,7 @@ export interface Membership {
 export interface Client extends ClientKind, Membership {
   step: RequestKind | 'bump' | 'absent' | 'join' | 'read' | 'done';
   isWaiting: boolean;
+  isIdle: boolean;
   epoch: number | null;
   /** The transaction to which its connection has added. */
   token: number | null;
@@ -117,6 +123,8 @@ export interface Request extends Partial<Part>, Partial<Membership> {
   waiter: number | null;
   named?: number | null;
   claimant?: Membership | undefined;
+  /** Whether the coordinator had the request's offset when it admitted the request. */
+  isSaved?: boolean;
 }
 
 export interface Answer {
@@ -179,9 +187,9 @@ export function newProducer(epoch: number, previous: number | null, committed: n
   return { epoch, previous, committed, phase: 'idle', opened: 0, ...empty };
 }
 
-export function newClient({ protocol, id, joins, sendsMember }: ClientKind, step: Client['step']): Client {
+export function newClient({ protocol, id, joins, sendsMember, idles }: ClientKind, step: Client['step']): Client {
   const empty = { isWaiting: false, epoch: null, token: null, sequence: 0, input: 0, attempt: 0, seen: null };
-  return { protocol, id, joins, sendsMember, step, member: null, generation: 0, ...empty };
+  return { protocol, id, joins, sendsMember, idles, step, isIdle: false, member: null, generation: 0, ...empty };
 }
 
 export function initialState({ clients, budget }: Scene): State {

@@ -4,9 +4,9 @@ import { expect, test } from 'vitest';
 import { assignedTopics } from '../../../../src/features/groups/consumer-protocol.ts';
 import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
 import { foundClustersAt } from '../../../support/initial-level.ts';
-import { sleep } from '../shared-port/cluster.ts';
-import { joinAlone } from '../support/connect.ts';
-import { firstHeartbeat } from '../support/member.ts';
+import { SharedCluster, sleep } from '../shared-port/cluster.ts';
+import { coordinates, joinAlone, startNode } from '../support/connect.ts';
+import { firstHeartbeat, Member } from '../support/member.ts';
 import { committed, joinRequest } from '../support/requests.ts';
 import type { Message } from '../support/wire.ts';
 import { begin, described, PORTS, pair } from './scene.ts';
@@ -63,6 +63,33 @@ test('a group changes its kind only while it is empty, and keeps its offsets', a
   expect(await committed(wire, 'billing', 'orders')).toMatchObject({ committedOffset: 4 });
 });
 
+async function withReaders(readable: readonly string[]) {
+  const { client, connectAs } = await startNode({ listen: '127.0.0.1:0', auth: { anonymous: 'no' } });
+  const ann = await connectAs('ann', { read: readable, names: ['*'] });
+  await coordinates(ann, 'billing');
+  return { admin: client.admin, ann, bob: await connectAs('bob', { read: ['orders'], names: ['*'] }) };
+}
+
+test('a user cannot change the subscription of a member that waits for an unreadable topic', async () => {
+  const { admin, ann, bob } = await withReaders(['secret']);
+  const waiting = await new Member(ann, 'a', { subscribedTopicNames: ['secret'] }).settle();
+  const unsubscribe = { memberEpoch: waiting.epoch, subscribedTopicNames: [] };
+  expect(await new Member(bob, 'a').beat(unsubscribe)).toBe(CODES.GROUP_AUTHORIZATION_FAILED);
+  await admin.createTopic({ name: 'secret' });
+  expect((await waiting.settle()).partitions).toEqual([0]);
+});
+
+test('a refused heartbeat does not renew the session of a user who may no longer read', async () => {
+  const { admin, ann, bob } = await withReaders(['orders']);
+  const [first, second] = [await new Member(ann, 'a').settle(), await new Member(bob, 'b').settle()];
+  await admin.setUser({ name: 'ann', read: ['other'], names: ['*'] });
+  for (const endMs = Date.now() + 55_000; Date.now() < endMs; await sleep(4_000)) {
+    expect(await first.confirm()).not.toBe(0);
+    expect(await second.confirm()).toBe(0);
+  }
+  expect(second.partitions).toEqual([0]);
+});
+
 test('an unused group expires', async () => {
   const { member, admin } = await begin('ordinary', { kafka: { groupExpiryMs: 60_000 } });
   const first = await member('a').settle();
@@ -89,7 +116,17 @@ test('an upgraded cluster refuses members until its operator raises the feature 
   const scene = await begin();
   expect(await scene.member('a').confirm()).toBe(CODES.UNSUPPORTED_VERSION);
   expect(scene.log()).toContain('needs feature level 15');
+  expect(await scene.member('a', { serverAssignor: 'range' }).confirm()).toBe(CODES.UNSUPPORTED_VERSION);
   expect(await scene.admin.run('cluster', {})).toMatchObject({ featureLevel: 14 });
   await scene.admin.upgradeCluster();
   await pair(scene);
+});
+
+test('an upgraded cluster refuses members in the same way while its catalog has no leader', async () => {
+  foundClustersAt(14);
+  const cluster = await SharedCluster.start(3);
+  const member = new Member(cluster.connect('n1'), 'a');
+  await coordinates(member.wire, 'billing');
+  await cluster.cut('n1', ['n2', 'n3']);
+  expect(await member.confirm()).toBe(CODES.UNSUPPORTED_VERSION);
 });

@@ -9,7 +9,7 @@ import { eventually } from '../../../support/eventually.ts';
 import { SharedCluster, sleep } from '../shared-port/cluster.ts';
 import { coordinates } from '../support/connect.ts';
 import { firstHeartbeat } from '../support/member.ts';
-import { commit, committed } from '../support/requests.ts';
+import { batchOf, commit, committed, produce } from '../support/requests.ts';
 import type { Message } from '../support/wire.ts';
 import { begin, described, PORTS, pair, sceneOf } from './scene.ts';
 
@@ -111,24 +111,29 @@ test('a delayed heartbeat changes neither the subscription nor the list of parti
   expect(first.partitions).toEqual([0, 1]);
 });
 
-test.each([
-  ['confirms its next assignment', 0],
-  ['skips both assignments', 10_000],
-])('a partition that a member may be about to take is released when it %s', async (_, waitMs) => {
+test('a partition stays with a member that is slow to apply it, until that member has taken and released it', async () => {
   const { member } = await begin();
   const first = member('a');
   await first.confirm();
   await first.beat();
-  expect(first.partitions).toEqual([0, 1]);
   const second = await member('b').settle();
-  await first.beat();
-  await first.beat();
-  await second.beat();
-  expect(second.partitions).toEqual([]);
-  await sleep(waitMs);
-  await (waitMs === 0 ? first.confirm() : first.beat());
+  for (const endMs = Date.now() + 20_000; Date.now() < endMs; await sleep(2_000)) {
+    expect([await first.beat(), await second.beat()]).toEqual([0, 0]);
+    expect([first.partitions, second.partitions]).toEqual([[0, 1], []]);
+  }
+  expect([await first.confirm(), first.partitions, await first.confirm()]).toEqual([0, [0], 0]);
   await second.beat();
   expect(second.partitions).toEqual([1]);
+});
+
+test('a member that is still applying a deleted topic has to join again for the recreated topic', async () => {
+  const { member, admin } = await begin();
+  const first = member('a');
+  await first.confirm();
+  await first.beat();
+  await admin.deleteTopic('orders');
+  await admin.createTopic({ name: 'orders' });
+  expect(await first.beat()).toBe(FENCED_MEMBER_EPOCH);
 });
 
 test('a member that lists a partition of another member has to join again', async () => {
@@ -204,6 +209,24 @@ test('a member follows its topics as they appear, grow and disappear', async () 
   expect((await first.settle()).partitions).toEqual([]);
   await admin.createTopic({ name: 'later' });
   expect((await first.settle()).partitions).toEqual([0]);
+});
+
+test('a restart neither holds back a partition without a commit, nor invents its offset', async () => {
+  const { member, wire, admin } = await begin();
+  for (const partition of [0, 1]) await produce(wire, 'orders', batchOf(['a', 'b', 'c']), partition);
+  const first = await member('a').settle();
+  expect([await first.commit(0, 1), await first.beat({ memberEpoch: -1 })]).toEqual([0, 0]);
+  expect((await member('b').settle()).partitions).toEqual([0, 1]);
+  expect((await admin.describeGroup('billing')).partitions.map(({ next }) => next)).toEqual([1, undefined]);
+});
+
+test('the successor of a static member gets no topic to which it has not subscribed', async () => {
+  const { member, admin } = await begin();
+  await admin.createTopic({ name: 'other' });
+  await (await member('a', { instanceId: 'one' }).settle()).beat({ memberEpoch: -2 });
+  const successor = member('b', { instanceId: 'one', subscribedTopicNames: ['other'] });
+  expect([await successor.confirm(), successor.partitions]).toEqual([0, []]);
+  expect((await successor.settle()).partitions).toEqual([0]);
 });
 
 test('a member that would take a recreated topic for the deleted one has to join again', async () => {

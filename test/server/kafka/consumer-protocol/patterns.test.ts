@@ -2,6 +2,7 @@
 // @module-tag slow
 import { RE2JS } from 're2js';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { SerialQueue } from '../../../../src/base/serial-queue.ts';
 import type { KnownTopics } from '../../../../src/features/groups/known-topics.ts';
 import { matchTopics } from '../../../../src/features/groups/topic-patterns.ts';
 import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
@@ -10,6 +11,7 @@ import { coordinates, startNode } from '../support/connect.ts';
 import { Member } from '../support/member.ts';
 import { begin, described, PORTS } from './scene.ts';
 
+const matcher = new SerialQueue();
 const only = (pattern: string) => ({ subscribedTopicNames: null, subscribedTopicRegex: pattern });
 
 async function topicsOf(member: Member): Promise<string[]> {
@@ -23,6 +25,7 @@ test.each(PORTS)('on the %s port, a pattern matches whole names, and follows the
   const first = member('a', { subscribedTopicRegex: '(^eu-\\d+)|(\\..*)' });
   expect(await topicsOf(first)).toEqual(['eu-1', 'orders']);
   await admin.createTopic({ name: 'eu-2' });
+  expect(await topicsOf(first)).toEqual(['eu-1', 'eu-2', 'orders']);
   await admin.deleteTopic('eu-1');
   expect(await topicsOf(first)).toEqual(['eu-2', 'orders']);
   first.fields.subscribedTopicRegex = '';
@@ -54,14 +57,14 @@ test('the members of a group share their matches, and only a new topic is tested
 });
 
 /** @returns how many topics match, and how often the matcher has yielded to the event loop. */
-async function matchAmong(count: number, pattern: string): Promise<readonly number[]> {
+async function matchAmong(count: number, pattern: string, caller = CALLER): Promise<readonly number[]> {
   const all = Array.from({ length: count }, (_, at) => ({ id: at + 1, name: `${'a'.repeat(190)}-${at}` }));
   let turns = 0;
   const nextTick = async () => {
     turns += 1;
   };
   const topics = { version: 1, all: () => all } as unknown as KnownTopics;
-  const { topicIds } = await matchTopics({ topics, nextTick }, pattern, CALLER, () => undefined);
+  const { topicIds } = await matchTopics({ topics, matcher, nextTick }, pattern, caller, () => undefined);
   return [topicIds.length, turns];
 }
 
@@ -69,6 +72,15 @@ test('a pattern that backtracks exponentially takes linear time, in many turns',
   const [matches, turns] = await matchAmong(2_000, '(a+)+b|(a*)*-7');
   expect(matches).toBe(1);
   expect(turns).toBeGreaterThan(10);
+});
+
+test('one pattern is matched at a time, and none for a caller that has gone', async () => {
+  const tested = vi.spyOn(RE2JS.prototype, 'testExact');
+  onTestFinished(() => tested.mockRestore());
+  const gone = { ...CALLER, signal: AbortSignal.abort() };
+  await Promise.allSettled([matchAmong(500, 'a+-1'), matchAmong(500, 'a+-2', gone), matchAmong(500, 'a+-3')]);
+  const patterns = tested.mock.contexts.map((each) => (each as RE2JS).pattern());
+  expect(patterns).toEqual(['a+-1', 'a+-3'].flatMap((pattern) => Array(500).fill(pattern)));
 });
 
 test.each([

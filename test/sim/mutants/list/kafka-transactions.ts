@@ -25,6 +25,9 @@ export const KAFKA_TRANSACTION_MUTANTS: readonly Mutant[] = [
     edits: [edit(PRODUCERS, '!producer.isFirst && opened !== producer.opened', 'false')],
     ...TRANSFERS,
   },
+];
+
+export const TESTED_KAFKA_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'used-sequence-is-staged',
     mistake: 'A delayed batch of a committed transaction enters the next one.',
@@ -36,21 +39,24 @@ export const KAFKA_TRANSACTION_MUTANTS: readonly Mutant[] = [
         if (last && last.index < producer.opened) last = { ...last, sequence: sequence - last.count };`,
       ),
     ],
-    ...TRANSFERS,
+    test: `${TESTS}/producers.test.ts`,
   },
   {
     id: 'claim-ignores-the-generation',
     mistake: "A Kafka member's commit is accepted after its group has rebalanced.",
     edits: [edit(COORDINATOR, "given === 'held' ? this.verdictOn(claim) : given", 'given')],
-    ...TRANSFERS,
+    test: `${TESTS}/groups.test.ts`,
   },
-];
-
-export const TESTED_KAFKA_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'offsets-have-no-floor',
     mistake: 'Delayed offsets of a committed transaction move a position back.',
     edits: [edit(PRODUCERS, 'producer.floors.get(key) ?? -1', '-1')],
+    test: `${TESTS}/late-requests.test.ts`,
+  },
+  {
+    id: 'empty-transaction-keeps-its-name',
+    mistake: 'The delayed commit of an empty transaction commits a part of the next one.',
+    edits: [edit(PRODUCERS, 'this.#use(producer, at);\n      return {};', 'return {};')],
     test: `${TESTS}/late-requests.test.ts`,
   },
   {
