@@ -93,11 +93,18 @@ async function eachBatch({ batch, resolveOffset }) {
 }
 
 async function run() {
-  consumer.on(consumer.events.CRASH, ({ payload }) => payload.restart || process.exit(1));
   await consumer.connect();
   await consumer.subscribe({ topic, fromBeginning: true });
   await consumer.run({ autoCommit: false, eachBatchAutoResolve: false, eachBatch });
 }
 
+/** KafkaJS does not restart a consumer that has failed to find its coordinator, as it can during an election. */
+function onCrash({ payload: { restart, error } }) {
+  if (restart) return;
+  if ((error.cause ?? error).name !== 'KafkaJSGroupCoordinatorNotFound') process.exit(1);
+  run();
+}
+
+consumer.on(consumer.events.CRASH, onCrash);
 process.stdin.resume().on('end', () => process.exit());
 run();
