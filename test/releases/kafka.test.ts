@@ -105,7 +105,7 @@ test.runIf(hasReleased)('beside nodes of 0.9.0, the consumer protocol waits for 
 
   for (const id of ['n2', 'n3']) await upgrade(id);
   expect(await client.admin.run('cluster', {})).toMatchObject({ featureLevel: 14 });
-  await eventually(() => client.admin.upgradeCluster(), { what: 'the upgrade' });
+  await eventually(() => client.admin.upgradeCluster().then(() => true), { what: 'the upgrade' });
   member.wire = await connectTo(address);
   await coordinates(member.wire, 'old');
   await expect.poll(async () => [await member.confirm(), member.partitions]).toEqual([0, [0]]);

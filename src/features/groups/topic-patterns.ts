@@ -48,6 +48,8 @@ export async function matchTopics(
   const key = JSON.stringify([pattern, rights.admin, rights.read]);
   const known = earlier(key);
   if (known?.version === topics.version) return known;
+  const { match: updated, untested: added } = withCatalog(known, topics, key, mayRead);
+  if (known !== undefined && added.length === 0) return updated;
   const pause = async (): Promise<void> => {
     await nextTick();
     if (signal.aborted) throw new LogError('DRAINING');
@@ -55,14 +57,25 @@ export async function matchTopics(
   return await matcher.run(async () => {
     await pause();
     // Another member of the group may have matched the pattern meanwhile.
-    const [before, { version }] = [earlier(key), topics];
-    const added = topics.all().filter(({ id }) => id > (before?.newestId ?? 0));
-    const newestId = added.reduce((newest, { id }) => Math.max(newest, id), before?.newestId ?? 0);
-    const readable = added.filter(({ name }) => !name.startsWith('.') && mayRead(name));
-    const kept = before?.topicIds.filter((id) => !topics.isDeleted(id)) ?? [];
-    const found = before !== undefined && readable.length === 0 ? [] : await matchAll(pattern, readable, pause);
-    return { key, version, newestId, topicIds: [...kept, ...found] };
+    const before = earlier(key);
+    const { match, untested } = withCatalog(before, topics, key, mayRead);
+    if (before !== undefined && untested.length === 0) return match;
+    return { ...match, topicIds: [...match.topicIds, ...(await matchAll(pattern, untested, pause))] };
   });
+}
+
+/** Brings a match to the present catalog, except for the readable topics that are new. */
+function withCatalog(
+  before: TopicMatch | undefined,
+  topics: KnownTopics,
+  key: string,
+  mayRead: ClassicCaller['mayRead'],
+): { readonly match: TopicMatch; readonly untested: ReturnType<KnownTopics['all']> } {
+  const added = topics.all().filter(({ id }) => id > (before?.newestId ?? 0));
+  const newestId = added.reduce((newest, { id }) => Math.max(newest, id), before?.newestId ?? 0);
+  const topicIds = before?.topicIds.filter((id) => !topics.isDeleted(id)) ?? [];
+  const untested = added.filter(({ name }) => !name.startsWith('.') && mayRead(name));
+  return { match: { key, version: topics.version, newestId, topicIds }, untested };
 }
 
 async function matchAll(

@@ -138,6 +138,12 @@ test('a crowded home forgets the ids that were idle longest, and never an open t
   expect(forgettable(home, { isExpired: () => true } as never)).toHaveLength(31);
 });
 
+test('a claim without rows refuses another consumer with an abortable error', () => {
+  const { apply } = led();
+  for (const command of [INIT, { ...CLAIM, claim: { ...CLAIM.claim, rows: [] } }]) apply(command);
+  expect(apply({ ...CLAIM, claim: { ...CLAIM.claim, consumer: 'other' } })).toEqual({ refusal: 'refused' });
+});
+
 test('large open transactions make a home forget no other id', () => {
   const { home, machine, apply } = led();
   const claim = { ...CLAIM.claim, rows: [{ ...ROW, note: 'x'.repeat(1_000_000) }] };

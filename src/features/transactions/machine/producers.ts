@@ -253,7 +253,9 @@ function addPart(producer: Producer, { target, count, bytes, sequence }: Command
  */
 function addClaim(producer: Producer, added: KafkaClaim): Outcome {
   const first = producer.claim.group === '' ? { ...added, rows: [] } : producer.claim;
-  if (first.group !== added.group || first.consumer !== added.consumer) return { refusal: 'two-claims' };
+  // A claim without rows may come from a late request, or from a renamed transaction.
+  if (first.group !== added.group || first.consumer !== added.consumer)
+    return { refusal: first.rows.length === 0 ? 'refused' : 'two-claims' };
   if (first.generation !== added.generation) return { refusal: 'refused' };
   const rows = new Map(first.rows.map((row) => [floorKeyOf(first, row), row]));
   for (const row of added.rows) {

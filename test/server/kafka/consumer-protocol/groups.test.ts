@@ -79,6 +79,13 @@ test('a user cannot change the subscription of a member that waits for an unread
   expect((await waiting.settle()).partitions).toEqual([0]);
 });
 
+test("a user cannot change the pattern of another user's member", async () => {
+  const { ann, bob } = await withReaders(['secret']);
+  const waiting = await new Member(ann, 'a', { subscribedTopicNames: [], subscribedTopicRegex: 'sec.*' }).settle();
+  const unsubscribe = { memberEpoch: waiting.epoch, subscribedTopicRegex: '' };
+  expect(await new Member(bob, 'a').beat(unsubscribe)).toBe(CODES.UNKNOWN_MEMBER_ID);
+});
+
 test('a refused heartbeat does not renew the session of a user who may no longer read', async () => {
   const { admin, ann, bob } = await withReaders(['orders']);
   const [first, second] = [await new Member(ann, 'a').settle(), await new Member(bob, 'b').settle()];

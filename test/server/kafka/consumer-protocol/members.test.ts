@@ -126,6 +126,41 @@ test('a partition stays with a member that is slow to apply it, until that membe
   expect(second.partitions).toEqual([1]);
 });
 
+test('a new coordinator leaves a partition with a member that is slow to apply it', async () => {
+  const cluster = await SharedCluster.start(1);
+  const { member } = await sceneOf(cluster.client.admin, cluster.connect('n1'), () => '');
+  const first = member('a');
+  await first.confirm();
+  await first.beat();
+  const second = await member('b').settle();
+  await cluster.kill('n1');
+  await cluster.startNode('n1');
+  [first.wire, second.wire] = [cluster.connect('n1'), cluster.connect('n1')];
+  await coordinates(first.wire, 'billing');
+  for (let left = 2; left > 0; left -= 1) await first.beat({ ...first.fields, memberEpoch: first.epoch });
+  expect([(await second.settle()).partitions, await first.confirm(), first.partitions]).toEqual([[], 0, [0]]);
+});
+
+test('a member that drops a topic while it applies that topic stays in its group', async () => {
+  const first = (await begin()).member('a');
+  await first.confirm();
+  await first.beat();
+  const applying = first.assigned;
+  for (let left = 3; left > 0; left -= 1) await first.beat({ subscribedTopicNames: [] });
+  expect([await first.beat({ topicPartitions: applying }), first.partitions]).toEqual([0, []]);
+});
+
+test('the eviction of the last member invents no offset', async () => {
+  const { member, admin } = await begin();
+  await admin.createTopic({ name: 'other' });
+  const first = await member('a').settle();
+  expect([await first.commit(0, 1), await first.beat({ memberEpoch: -1 })]).toEqual([0, 0]);
+  await member('b', { subscribedTopicNames: ['other'] }).settle();
+  await sleep(50_000);
+  const { partitions } = await admin.describeGroup('billing');
+  expect(partitions.flatMap(({ next }) => next ?? [])).toEqual([1]);
+});
+
 test('a member that is still applying a deleted topic has to join again for the recreated topic', async () => {
   const { member, admin } = await begin();
   const first = member('a');

@@ -7,6 +7,7 @@ import type { KnownTopics } from '../../../../src/features/groups/known-topics.t
 import { matchTopics } from '../../../../src/features/groups/topic-patterns.ts';
 import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
 import { CALLER } from '../../../features/groups/support/classic.ts';
+import { sleep } from '../shared-port/cluster.ts';
 import { coordinates, startNode } from '../support/connect.ts';
 import { Member } from '../support/member.ts';
 import { begin, described, PORTS } from './scene.ts';
@@ -54,6 +55,28 @@ test('the members of a group share their matches, and only a new topic is tested
   await admin.createTopic({ name: 'other' });
   await first.settle();
   expect(tested.mock.calls).toEqual([['orders'], ['other']]);
+});
+
+test('a member keeps its session while it waits for the patterns of other groups', async () => {
+  const { client, connect } = await startNode();
+  const member = new Member(await connect(), 'a', only('ord.*'));
+  await coordinates(member.wire, 'billing');
+  await member.settle();
+  const { run } = SerialQueue.prototype;
+  const queued = vi.spyOn(SerialQueue.prototype, 'run');
+  onTestFinished(() => queued.mockRestore());
+  await client.admin.createTopic({ name: 'other' });
+  await sleep(1_000);
+  queued.mockImplementationOnce(function (this: SerialQueue, task) {
+    return sleep(60_000).then(() => run.call(this, task));
+  });
+  const waiting = member.beat();
+  member.wire = await connect();
+  for (let left = 5; left > 0; left -= 1) {
+    await sleep(10_000);
+    expect(await member.beat()).toBe(CODES.COORDINATOR_LOAD_IN_PROGRESS);
+  }
+  expect([await waiting, member.partitions]).toEqual([0, [0]]);
 });
 
 /** @returns how many topics match, and how often the matcher has yielded to the event loop. */
