@@ -119,7 +119,7 @@ test.runIf(hasReleased)('transactions are refused beside a node of 0.9.0, and wo
   await client.admin.createTopic({ name: 'orders' });
   for (const [at, node] of cluster.nodes.entries()) {
     await node.drain();
-    node.start({ flags: ['--kafka-listen', brokers[at]!, '--kafka-transactions'] });
+    node.start({ flags: ['--kafka-listen', brokers[at]!, '--kafka-transactions', 'true'] });
     await node.ready();
     expect(await client.admin.run('cluster', {})).toMatchObject({ featureLevel: 14 });
     const wanted = at < 2 ? CODES.TRANSACTIONAL_ID_AUTHORIZATION_FAILED : CODES.NONE;
