@@ -10,7 +10,7 @@ import type { TopicMatch } from './topic-patterns.ts';
 const [REPORT_BYTES, ITEM_BYTES] = [512, 48];
 
 interface PartitionSet {
-  readonly keys: ReadonlySet<string>;
+  readonly keys: ReadonlyMap<string, PartitionKey>;
   readonly topicIds: readonly number[];
 }
 
@@ -76,7 +76,8 @@ function keyOf({ topicId, partition }: PartitionKey): string {
 }
 
 export function setOf(rows: readonly PartitionKey[]): PartitionSet {
-  return { keys: new Set(rows.map(keyOf)), topicIds: [...new Set(rows.map(({ topicId }) => topicId))] };
+  const keys = new Map(rows.map((row) => [keyOf(row), row]));
+  return { keys, topicIds: [...new Set(rows.map(({ topicId }) => topicId))] };
 }
 
 export function emptyReport({ clientId, host }: BeatRequest, tag: string): Report {

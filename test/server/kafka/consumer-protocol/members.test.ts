@@ -8,7 +8,7 @@ import { stallCommits } from '../../../features/transactions/support/stalls.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { SharedCluster, sleep } from '../shared-port/cluster.ts';
 import { coordinates } from '../support/connect.ts';
-import { firstHeartbeat } from '../support/member.ts';
+import { firstHeartbeat, Member } from '../support/member.ts';
 import { batchOf, commit, committed, produce } from '../support/requests.ts';
 import type { Message } from '../support/wire.ts';
 import { begin, described, PORTS, pair, sceneOf } from './scene.ts';
@@ -148,6 +148,51 @@ test('a member that drops a topic while it applies that topic stays in its group
   const applying = first.assigned;
   for (let left = 3; left > 0; left -= 1) await first.beat({ subscribedTopicNames: [] });
   expect([await first.beat({ topicPartitions: applying }), first.partitions]).toEqual([0, []]);
+});
+
+test('a partition moves at once from a member that drops its topic before it has taken it', async () => {
+  const { member } = await begin();
+  const first = member('a');
+  await first.confirm();
+  await first.beat();
+  const applying = first.assigned;
+  const second = await member('b').settle();
+  for (let left = 3; left > 0; left -= 1) expect(await first.beat({ subscribedTopicNames: [] })).toBe(0);
+  expect([first.partitions, (await second.settle()).partitions]).toEqual([[], [0, 1]]);
+  // If the member has taken them after all, it must not keep them through a new subscription.
+  expect(await first.beat({ topicPartitions: applying })).toBe(0);
+  expect(await first.beat({ subscribedTopicNames: ['orders'] })).toBe(FENCED_MEMBER_EPOCH);
+});
+
+test('a new coordinator offers the successor of a static member no topic of its predecessor', async () => {
+  const cluster = await SharedCluster.start(1);
+  const { member, admin } = await sceneOf(cluster.client.admin, cluster.connect('n1'), () => '');
+  await admin.createTopic({ name: 'other' });
+  await (await member('a', { instanceId: 'one' }).settle()).beat({ memberEpoch: -2 });
+  const successor = member('b', { instanceId: 'one', subscribedTopicNames: ['other'] });
+  await successor.confirm();
+  await cluster.kill('n1');
+  await cluster.startNode('n1');
+  successor.wire = cluster.connect('n1');
+  await coordinates(successor.wire, 'billing');
+  expect([await successor.confirm(), successor.partitions]).toEqual([0, [0]]);
+  expect(await (await successor.settle()).commit(1, 77)).toBe(STALE_MEMBER_EPOCH);
+});
+
+test('a join that takes longer than a tick invents no offset', async () => {
+  const cluster = await SharedCluster.start(3);
+  const { member, admin } = await sceneOf(cluster.client.admin, cluster.connect('n1'), () => '');
+  const first = await member('a').settle();
+  expect([await first.commit(0, 1), await first.beat({ memberEpoch: -1 })]).toEqual([0, 0]);
+  // One of the nodes is the coordinator, which gets the join at once and commits it after the delay.
+  for (const id of cluster.ids) {
+    const next = new Member(cluster.connect(id), `b-${id}`);
+    await sleep(1_000);
+    for (const a of cluster.ids)
+      for (const b of cluster.othersOf(a)) cluster.network.stalledUntilMs.set(`${a}>${b}`, Date.now() + 300);
+    await (await next.settle()).beat({ memberEpoch: -1 });
+  }
+  expect((await admin.describeGroup('billing')).partitions.flatMap(({ next }) => next ?? [])).toEqual([1]);
 });
 
 test('the eviction of the last member invents no offset', async () => {

@@ -7,10 +7,10 @@ import type { KnownTopics } from '../../../../src/features/groups/known-topics.t
 import { matchTopics } from '../../../../src/features/groups/topic-patterns.ts';
 import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
 import { CALLER } from '../../../features/groups/support/classic.ts';
-import { sleep } from '../shared-port/cluster.ts';
+import { SharedCluster, sleep } from '../shared-port/cluster.ts';
 import { coordinates, startNode } from '../support/connect.ts';
 import { Member } from '../support/member.ts';
-import { begin, described, PORTS } from './scene.ts';
+import { begin, described, PORTS, sceneOf } from './scene.ts';
 
 const matcher = new SerialQueue();
 const only = (pattern: string) => ({ subscribedTopicNames: null, subscribedTopicRegex: pattern });
@@ -77,6 +77,29 @@ test('a member keeps its session while it waits for the patterns of other groups
     expect(await member.beat()).toBe(CODES.COORDINATOR_LOAD_IN_PROGRESS);
   }
   expect([await waiting, member.partitions]).toEqual([0, [0]]);
+});
+
+test('a member keeps its session while a new coordinator matches the patterns of other groups', async () => {
+  const cluster = await SharedCluster.start(1);
+  const scene = await sceneOf(cluster.client.admin, cluster.connect('n1'), () => '');
+  const member = await scene.member('a', only('ord.*')).settle();
+  await cluster.kill('n1');
+  await cluster.startNode('n1');
+  member.wire = cluster.connect('n1');
+  await coordinates(member.wire, 'billing');
+  const { run } = SerialQueue.prototype;
+  const queued = vi.spyOn(SerialQueue.prototype, 'run');
+  onTestFinished(() => queued.mockRestore());
+  queued.mockImplementationOnce(function (this: SerialQueue, task) {
+    return sleep(50_000).then(() => run.call(this, task));
+  });
+  const waiting = member.confirm();
+  member.wire = cluster.connect('n1');
+  for (let left = 4; left > 0; left -= 1) {
+    await sleep(10_000);
+    expect(await member.confirm()).toBe(CODES.COORDINATOR_LOAD_IN_PROGRESS);
+  }
+  expect([await waiting, member.partitions]).toEqual([0, [0, 1]]);
 });
 
 /** @returns how many topics match, and how often the matcher has yielded to the event loop. */
