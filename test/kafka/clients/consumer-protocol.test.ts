@@ -126,7 +126,8 @@ describe.skipIf(!HAS_CLIENTS)('one node', () => {
     const { admin } = cluster.client;
     await admin.ensureTopic({ name: 'platformatic' });
     await cluster.client.topic('platformatic', utf8).append({ key: 'key', value: 'v' });
-    const member = consume('@platformatic/kafka', 'platformatic');
+    // With automatic commits, this client ignores the last commit of its driver.
+    const member = consume('@platformatic/kafka', 'platformatic', { 'auto.commit.interval.ms': 0 });
     await member.until('the record', () => member.events('record').length === 1);
     await member.finish();
     expect((await admin.describeGroup('platformatic')).partitions).toMatchObject([{ next: 1 }]);
