@@ -2,7 +2,7 @@
 // @module-tag slow
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { getPriority, tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 
@@ -195,6 +195,12 @@ test('a computing stage runs at a low priority beside a waiting one, and a measu
   expect(ran.slice(2)).toEqual(['virtual-ends-at-19', 'scenarios']);
   // Four of the passes are the checks of the installation.
   expect({ code, last: stdout.split('\n').at(-2) }).toEqual({ code: 1, last: '7 passed, 1 failed' });
+});
+
+test('the first stage ends before the others begin, and keeps its priority', () => {
+  const { run } = repository('virtual gate computes a\nsockets gate first b\n');
+  const DURING = '[ $TEST_STAGE != sockets ] || { sleep 0.5; echo "ends-at-$(nice)" >> ../ran; }';
+  expect(run([], { DURING }).ran).toEqual(['sockets', `ends-at-${getPriority()}`, 'virtual']);
 });
 
 test('a skipped test fails its stage alone', () => {

@@ -18,7 +18,7 @@ test('each test file belongs to one stage, and each stage has test files or a co
   expect([...owners, 'random'].filter((stage) => filesOf(stage).length === 0)).toEqual([]);
   expect([...TIERS.keys()]).toEqual(expect.arrayContaining(OWN_COMMANDS));
   expect(new Set(TIERS.values())).toEqual(new Set(['gate', 'all', 'advisory']));
-  expect(new Set(ROWS.map(([, , , pace]) => pace))).toEqual(new Set(['computes', 'waits', 'measures']));
+  expect(new Set(ROWS.map(([, , , pace]) => pace))).toEqual(new Set(['first', 'computes', 'waits', 'measures']));
 });
 
 test('the gate has no file of the long suite, whose deadlines depend on the machine', () => {

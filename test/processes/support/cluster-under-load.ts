@@ -1,15 +1,18 @@
 /** A cluster under load, and the check that all replicas keep what it acknowledged. */
 import { expect } from 'vitest';
+import { connect } from '../../../src/client/index.ts';
 import { type Counts, checkHistory, describeAnomalies } from '../../../src/tools/crash-lab/history/index.ts';
-import { logdriveOk } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
+import { HANG_MS } from '../../support/real-time.ts';
 import { Load, partitionOf, type ReadRecord, readAll } from './load.ts';
 import type { TestCluster } from './test-cluster.ts';
 
 /** Running writers to a new topic. All nodes run, also after a test that has failed. */
 export async function underLoad(cluster: TestCluster, topic: string): Promise<Load> {
   await cluster.start();
-  await logdriveOk(['topic', 'create', topic, '-s', cluster.servers]);
+  await using client = await connect(cluster.servers.split(','), { connectTimeoutMs: HANG_MS });
+  // A node gives up a creation after ten seconds, which a stall can exceed.
+  await eventually(() => client.admin.ensureTopic({ name: topic }), { what: `the topic ${topic}` });
   const load = new Load({ servers: cluster.servers, topic });
   load.start();
   await load.moreAcks(200);
