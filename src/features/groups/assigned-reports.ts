@@ -29,26 +29,32 @@ export interface Report extends Pick<BeatRequest, 'clientId' | 'host'> {
   readonly isPaused?: true;
 }
 
+/** A report, and its size when it was stored. Its match can grow afterward. */
+interface SizedReport {
+  readonly report: Report;
+  readonly bytes: number;
+}
+
 export class Reports {
   /** The reports of each group, by stored id, and their size. */
-  readonly #groups = new Map<string, { readonly byId: Map<string, Report>; bytes: number }>();
+  readonly #groups = new Map<string, { readonly byId: Map<string, SizedReport>; bytes: number }>();
   #bytes = 0;
 
   get(group: string, id: string): Report | undefined {
-    return this.#groups.get(group)?.byId.get(id);
+    return this.#groups.get(group)?.byId.get(id)?.report;
   }
 
   /** @throws LogError TOO_LARGE */
   set(group: string, id: string, report: Report): void {
-    const own = this.#groups.get(group) ?? { byId: new Map<string, Report>(), bytes: 0 };
-    const [before, bytes] = [own.byId.get(id), bytesOf(report)];
-    const added = bytes - (before === undefined ? 0 : bytesOf(before));
+    const own = this.#groups.get(group) ?? { byId: new Map<string, SizedReport>(), bytes: 0 };
+    const bytes = bytesOf(report);
+    const added = bytes - (own.byId.get(id)?.bytes ?? 0);
     const isShort = added > 0 && usedFraction(own.bytes + added, this.#bytes + added, MEMORY_BYTES_MAX) > 1;
     if (isShort || bytes > REQUEST_BYTES_MAX) {
       const what = `The coordinator has ${REQUEST_BYTES_MAX} bytes of memory for a member, and ${MEMORY_BYTES_MAX}`;
       throw new LogError('TOO_LARGE', `${what} for all. Use fewer members, or fewer topics for each.`);
     }
-    own.byId.set(id, report);
+    own.byId.set(id, { report, bytes });
     own.bytes += added;
     this.#bytes += added;
     this.#groups.set(group, own);
@@ -56,18 +62,32 @@ export class Reports {
 
   keepOnly(isKept: (group: string, id: string) => boolean): void {
     for (const [group, own] of this.#groups) {
-      for (const [id, report] of own.byId) {
+      for (const [id, { bytes }] of own.byId) {
         if (isKept(group, id)) continue;
         own.byId.delete(id);
-        own.bytes -= bytesOf(report);
-        this.#bytes -= bytesOf(report);
+        own.bytes -= bytes;
+        this.#bytes -= bytes;
       }
       if (own.byId.size === 0) this.#groups.delete(group);
     }
   }
 
   findMatch(group: string, key: string): TopicMatch | undefined {
-    return [...(this.#groups.get(group)?.byId.values() ?? [])].find(({ match }) => match?.key === key)?.match;
+    for (const { report } of this.#groups.get(group)?.byId.values() ?? []) {
+      if (report.match?.key === key) return report.match;
+    }
+    return undefined;
+  }
+
+  /** The matches that have not been updated for this version of the catalog, each with its group. */
+  staleMatches(version: number): ReadonlyMap<TopicMatch, string> {
+    const stale = new Map<TopicMatch, string>();
+    for (const [group, { byId }] of this.#groups) {
+      for (const { report } of byId.values()) {
+        if (report.match !== undefined && report.match.version !== version) stale.set(report.match, group);
+      }
+    }
+    return stale;
   }
 }
 
@@ -104,12 +124,16 @@ export function isUnconfirmed({ owned, offer }: Report, row: PartitionKey): bool
   return offer.keys.has(keyOf(row)) && !owned.keys.has(keyOf(row));
 }
 
+export function awaitsMatch({ match }: Report): boolean {
+  return match !== undefined && match.topicIds === undefined;
+}
+
 export function hasReleased({ owned, offer }: Report, row: PartitionKey): boolean {
   return !offer.keys.has(keyOf(row)) && !owned.keys.has(keyOf(row));
 }
 
 function bytesOf({ clientId, names, pattern, match, owned }: Report): number {
   const texts = [clientId, pattern, match?.key ?? '', ...names];
-  const items = texts.length + (match?.topicIds.length ?? 0) + owned.keys.size;
+  const items = texts.length + (match?.topicIds?.length ?? 0) + owned.keys.size;
   return texts.reduce((sum, text) => sum + text.length, REPORT_BYTES + ITEM_BYTES * items);
 }

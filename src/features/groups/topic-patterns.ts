@@ -4,7 +4,6 @@
  */
 import type { RE2JS } from 're2js';
 import type { SerialQueue } from '../../base/serial-queue.ts';
-import { LogError } from '../../protocol/index.ts';
 import { type ClassicCaller, ClassicRefusal } from './classic-requests.ts';
 import type { KnownTopics } from './known-topics.ts';
 
@@ -18,15 +17,6 @@ const REPETITION = /(\)|\\E)?\{(?:(\d+),?|\d+,(\d+))\}/g;
 /** No topic has a name beyond ASCII, and the compiler takes long to fold the case of such a range. */
 const BEYOND_ASCII = /[^ -~]|\\x\{/;
 
-export interface TopicMatch {
-  /** The pattern, and the permissions with which it was matched. */
-  readonly key: string;
-  /** The version of the catalog, and the highest id of a topic in that version. */
-  readonly version: number;
-  readonly newestId: number;
-  readonly topicIds: readonly number[];
-}
-
 export interface PatternParts {
   readonly topics: KnownTopics;
   /** A node runs one match at a time, because each takes megabytes, and shares `nextTick` with all rebalances. */
@@ -34,69 +24,62 @@ export interface PatternParts {
   nextTick(): Promise<void>;
 }
 
-/**
- * Returns the readable topics whose whole name matches.
- * @param earlier Earlier results. One with the same pattern and permissions leaves only the newer topics to test.
- * @throws ClassicRefusal, LogError
- */
-export async function matchTopics(
-  { topics, matcher, nextTick }: PatternParts,
-  pattern: string,
-  { rights, mayRead, signal }: ClassicCaller,
-  earlier: (key: string) => TopicMatch | undefined,
-): Promise<TopicMatch> {
-  const key = JSON.stringify([pattern, rights.admin, rights.read]);
-  const known = earlier(key);
-  if (known?.version === topics.version) return known;
-  const { match: updated, untested: added } = withCatalog(known, topics, key, mayRead);
-  if (known !== undefined && added.length === 0) return updated;
-  const pause = async (): Promise<void> => {
-    await nextTick();
-    if (signal.aborted) throw new LogError('DRAINING');
-  };
-  return await matcher.run(async () => {
-    await pause();
-    // Another member of the group may have matched the pattern meanwhile.
-    const before = earlier(key);
-    const { match, untested } = withCatalog(before, topics, key, mayRead);
-    if (before !== undefined && untested.length === 0) return match;
-    return { ...match, topicIds: [...match.topicIds, ...(await matchAll(pattern, untested, pause))] };
-  });
+/** @throws ClassicRefusal if the pattern is invalid or too costly. */
+export async function expectPattern(pattern: string, topics: KnownTopics, { mayRead }: ClassicCaller): Promise<void> {
+  const size = (await compile(pattern)).programSize();
+  const names = topics.all().flatMap(({ name }) => (isCandidate(name, mayRead) ? name : []));
+  if (names.reduce((sum, name) => sum + size * name.length, 0) > STEPS_MAX)
+    throw invalid(`The pattern is too large for ${names.length} topics. Shorten it, or subscribe by name.`);
 }
 
-/** Brings a match to the present catalog, except for the readable topics that are new. */
-function withCatalog(
-  before: TopicMatch | undefined,
-  topics: KnownTopics,
-  key: string,
-  mayRead: ClassicCaller['mayRead'],
-): { readonly match: TopicMatch; readonly untested: ReturnType<KnownTopics['all']> } {
-  const added = topics.all().filter(({ id }) => id > (before?.newestId ?? 0));
-  const newestId = added.reduce((newest, { id }) => Math.max(newest, id), before?.newestId ?? 0);
-  const topicIds = before?.topicIds.filter((id) => !topics.isDeleted(id)) ?? [];
-  const untested = added.filter(({ name }) => !name.startsWith('.') && mayRead(name));
-  return { match: { key, version: topics.version, newestId, topicIds }, untested };
-}
+/** The topics that a user may read, and whose whole name matches a pattern. */
+export class TopicMatch {
+  /** Matches with the same key have the same topics. */
+  readonly key: string;
+  /** Undefined until the first update has ended. */
+  topicIds: readonly number[] | undefined;
+  /** The version of the catalog at the last update. */
+  version: number | undefined;
+  /** The highest id of a topic in that version. */
+  #newestId = 0;
+  readonly #pattern: string;
+  readonly #mayRead: ClassicCaller['mayRead'];
 
-async function matchAll(
-  pattern: string,
-  topics: ReturnType<KnownTopics['all']>,
-  pause: () => Promise<void>,
-): Promise<readonly number[]> {
-  const compiled = await compile(pattern);
-  const stepsFor = (name: string): number => compiled.programSize() * name.length;
-  if (topics.reduce((sum, { name }) => sum + stepsFor(name), 0) > STEPS_MAX)
-    throw invalid(`The pattern is too large for ${topics.length} topics. Shorten it, or subscribe by name.`);
-  const topicIds: number[] = [];
-  let steps = 0;
-  for (const { id, name } of topics) {
-    if (compiled.testExact(name)) topicIds.push(id);
-    steps += stepsFor(name);
-    if (steps < STEPS_AT_ONCE) continue;
-    steps = 0;
-    await pause();
+  /** @param pattern A pattern that expectPattern() has accepted. */
+  constructor(pattern: string, { rights, mayRead }: ClassicCaller) {
+    this.key = JSON.stringify([pattern, rights.admin, rights.read]);
+    this.#pattern = pattern;
+    this.#mayRead = mayRead;
   }
-  return topicIds;
+
+  /** Tests the topics that are new. It changes nothing if the match is no longer needed. */
+  update({ topics, matcher, nextTick }: PatternParts, isNeeded: () => boolean): Promise<void> {
+    return matcher.run(async () => {
+      const { version } = topics;
+      const added = topics.all().filter(({ id }) => id > this.#newestId);
+      const topicIds = this.topicIds?.filter((id) => !topics.isDeleted(id)) ?? [];
+      let compiled: RE2JS | undefined;
+      let steps = STEPS_AT_ONCE;
+      for (const { id, name } of added.filter(({ name }) => isCandidate(name, this.#mayRead))) {
+        if (steps >= STEPS_AT_ONCE) {
+          steps = 0;
+          await nextTick();
+          if (!isNeeded()) return;
+        }
+        compiled ??= await compile(this.#pattern);
+        if (compiled.testExact(name)) topicIds.push(id);
+        steps += compiled.programSize() * name.length;
+      }
+      this.#newestId = added.reduce((newest, { id }) => Math.max(newest, id), this.#newestId);
+      this.topicIds = topicIds;
+      this.version = version;
+      await nextTick();
+    });
+  }
+}
+
+function isCandidate(name: string, mayRead: ClassicCaller['mayRead']): boolean {
+  return !name.startsWith('.') && mayRead(name);
 }
 
 async function compile(pattern: string): Promise<RE2JS> {

@@ -4,13 +4,13 @@ import { RE2JS } from 're2js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { SerialQueue } from '../../../../src/base/serial-queue.ts';
 import type { KnownTopics } from '../../../../src/features/groups/known-topics.ts';
-import { matchTopics } from '../../../../src/features/groups/topic-patterns.ts';
+import { expectPattern, TopicMatch } from '../../../../src/features/groups/topic-patterns.ts';
 import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
 import { CALLER } from '../../../features/groups/support/classic.ts';
 import { SharedCluster, sleep } from '../shared-port/cluster.ts';
 import { coordinates, startNode } from '../support/connect.ts';
 import { Member } from '../support/member.ts';
-import { begin, described, PORTS, sceneOf } from './scene.ts';
+import { begin, described, PORTS, pair, sceneOf } from './scene.ts';
 
 const matcher = new SerialQueue();
 const only = (pattern: string) => ({ subscribedTopicNames: null, subscribedTopicRegex: pattern });
@@ -43,6 +43,7 @@ test('a pattern matches only the topics that the user may read now', async () =>
   const member = new Member(wire, 'a', only('.*'));
   expect(await topicsOf(member)).toEqual(['mine']);
   await client.admin.setUser({ name: 'ann', read: ['orders'], monitor: true, names: ['*'] });
+  expect(await member.confirm()).toBe(CODES.COORDINATOR_LOAD_IN_PROGRESS);
   expect(await topicsOf(member)).toEqual(['orders']);
 });
 
@@ -57,61 +58,71 @@ test('the members of a group share their matches, and only a new topic is tested
   expect(tested.mock.calls).toEqual([['orders'], ['other']]);
 });
 
-test('a member keeps its session while it waits for the patterns of other groups', async () => {
-  const { client, connect } = await startNode();
-  const member = new Member(await connect(), 'a', only('ord.*'));
-  await coordinates(member.wire, 'billing');
-  await member.settle();
-  const { run } = SerialQueue.prototype;
-  const queued = vi.spyOn(SerialQueue.prototype, 'run');
-  onTestFinished(() => queued.mockRestore());
-  await client.admin.createTopic({ name: 'other' });
-  await sleep(1_000);
-  queued.mockImplementationOnce(function (this: SerialQueue, task) {
-    return sleep(60_000).then(() => run.call(this, task));
+/** Lets the next match wait, as if behind the patterns of other groups. */
+function delayNextMatch(delayMs: number): void {
+  const { update } = TopicMatch.prototype;
+  const spy = vi.spyOn(TopicMatch.prototype, 'update');
+  onTestFinished(() => spy.mockRestore());
+  spy.mockImplementationOnce(function (this: TopicMatch, ...args) {
+    return sleep(delayMs).then(() => update.apply(this, args));
   });
-  const waiting = member.beat();
-  member.wire = await connect();
-  for (let left = 5; left > 0; left -= 1) {
-    await sleep(10_000);
-    expect(await member.beat()).toBe(CODES.COORDINATOR_LOAD_IN_PROGRESS);
-  }
-  expect([await waiting, member.partitions]).toEqual([0, [0]]);
+}
+
+test('a member rebalances with its earlier topics while a new topic waits to be matched', async () => {
+  const { member, admin } = await begin();
+  const first = await member('a', only('ord.*')).settle();
+  delayNextMatch(30_000);
+  await admin.createTopic({ name: 'ordinals' });
+  const second = await member('b').settle();
+  await first.settle();
+  expect([first.partitions, (await second.settle()).partitions]).toEqual([[0], [1]]);
+  await sleep(30_000);
+  expect(await topicsOf(first)).toContain('ordinals');
 });
 
-test('a member keeps its session while a new coordinator matches the patterns of other groups', async () => {
+test('a member keeps its session and its partitions until a new coordinator has matched its pattern', async () => {
   const cluster = await SharedCluster.start(1);
   const scene = await sceneOf(cluster.client.admin, cluster.connect('n1'), () => '');
   const member = await scene.member('a', only('ord.*')).settle();
+  const { epoch } = member;
   await cluster.kill('n1');
   await cluster.startNode('n1');
   member.wire = cluster.connect('n1');
   await coordinates(member.wire, 'billing');
-  const { run } = SerialQueue.prototype;
-  const queued = vi.spyOn(SerialQueue.prototype, 'run');
-  onTestFinished(() => queued.mockRestore());
-  queued.mockImplementationOnce(function (this: SerialQueue, task) {
-    return sleep(50_000).then(() => run.call(this, task));
-  });
-  const waiting = member.confirm();
-  member.wire = cluster.connect('n1');
-  for (let left = 4; left > 0; left -= 1) {
-    await sleep(10_000);
+  delayNextMatch(60_000);
+  for (let left = 6; left > 0; left -= 1) {
     expect(await member.confirm()).toBe(CODES.COORDINATOR_LOAD_IN_PROGRESS);
+    await sleep(10_000);
   }
-  expect([await waiting, member.partitions]).toEqual([0, [0, 1]]);
+  expect([await member.confirm(), member.epoch, member.partitions]).toEqual([0, epoch, [0, 1]]);
 });
 
-/** @returns how many topics match, and how often the matcher has yielded to the event loop. */
-async function matchAmong(count: number, pattern: string, caller = CALLER): Promise<readonly number[]> {
+test("a static member's partitions wait for the pattern of its successor, which is offered none meanwhile", async () => {
+  const scene = await begin();
+  const [first, second] = await pair(scene, { instanceId: 'pod' });
+  expect(await first.beat({ memberEpoch: -2, instanceId: 'pod' })).toBe(0);
+  delayNextMatch(10_000);
+  const successor = scene.member('c', { instanceId: 'pod', ...only('ord.*') });
+  expect([await successor.confirm(), successor.partitions]).toEqual([0, []]);
+  expect((await second.settle()).partitions).toEqual([1]);
+  await sleep(10_000);
+  expect((await successor.settle()).partitions).toEqual([0]);
+});
+
+function catalogOf(count: number): KnownTopics {
   const all = Array.from({ length: count }, (_, at) => ({ id: at + 1, name: `${'a'.repeat(190)}-${at}` }));
+  return { version: 1, all: () => all } as unknown as KnownTopics;
+}
+
+/** @returns how many topics match, and how often the matcher has yielded to the event loop. */
+async function matchAmong(count: number, pattern: string, isNeeded = true): Promise<readonly unknown[]> {
   let turns = 0;
   const nextTick = async () => {
     turns += 1;
   };
-  const topics = { version: 1, all: () => all } as unknown as KnownTopics;
-  const { topicIds } = await matchTopics({ topics, matcher, nextTick }, pattern, caller, () => undefined);
-  return [topicIds.length, turns];
+  const match = new TopicMatch(pattern, CALLER);
+  await match.update({ topics: catalogOf(count), matcher, nextTick }, () => isNeeded);
+  return [match.topicIds?.length, turns];
 }
 
 test('a pattern that backtracks exponentially takes linear time, in many turns', async () => {
@@ -120,11 +131,10 @@ test('a pattern that backtracks exponentially takes linear time, in many turns',
   expect(turns).toBeGreaterThan(10);
 });
 
-test('one pattern is matched at a time, and none for a caller that has gone', async () => {
+test('one pattern is matched at a time, and none that is no longer needed', async () => {
   const tested = vi.spyOn(RE2JS.prototype, 'testExact');
   onTestFinished(() => tested.mockRestore());
-  const gone = { ...CALLER, signal: AbortSignal.abort() };
-  await Promise.allSettled([matchAmong(500, 'a+-1'), matchAmong(500, 'a+-2', gone), matchAmong(500, 'a+-3')]);
+  await Promise.all([matchAmong(500, 'a+-1'), matchAmong(500, 'a+-2', false), matchAmong(500, 'a+-3')]);
   const patterns = tested.mock.contexts.map((each) => (each as RE2JS).pattern());
   expect(patterns).toEqual(['a+-1', 'a+-3'].flatMap((pattern) => Array(500).fill(pattern)));
 });
@@ -138,5 +148,6 @@ test.each([
   ['a{1000}', 10_000, 'too large for 10000 topics'],
   ['(a)\\1', 0, 'invalid escape sequence'],
 ])('the costly or invalid pattern %# is refused', async (pattern, count, advice) => {
-  await expect(matchAmong(count, pattern)).rejects.toMatchObject({ advice: expect.stringContaining(advice) });
+  const checked = expectPattern(pattern, catalogOf(count), CALLER);
+  await expect(checked).rejects.toMatchObject({ advice: expect.stringContaining(advice) });
 });
