@@ -7,8 +7,10 @@ import type { Group, GroupConsumer } from './machine/index.ts';
 
 /** The prefix of a member's stored id. No id of a logdrive consumer has a colon. */
 export const ASSIGNED_PREFIX = 'kafka-consumer:';
-/** The epochs with which a member joins, leaves, and leaves until its instance returns. */
-export const EPOCHS: Readonly<Record<'join' | 'leave' | 'pause', number>> = { join: 0, leave: -1, pause: -2 };
+/** Kafka's name for the only assignor. */
+export const ASSIGNOR = 'uniform';
+/** The epochs with which a member joins, and leaves until its instance returns. With -1, it leaves for good. */
+export const EPOCHS: Readonly<Record<'join' | 'pause', number>> = { join: 0, pause: -2 };
 const EPOCH_MAX = 2 ** 31 - 1;
 
 export function isAssignedId(storedId: string): boolean {

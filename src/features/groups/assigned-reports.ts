@@ -3,7 +3,7 @@ import { usedFraction } from '../../base/shares.ts';
 import { LogError } from '../../protocol/index.ts';
 import { MEMORY_BYTES_MAX, REQUEST_BYTES_MAX } from './classic-groups.ts';
 import type { BeatRequest } from './classic-requests.ts';
-import type { PartitionKey } from './machine/index.ts';
+import { keyText, type PartitionKey } from './machine/index.ts';
 import type { TopicMatch } from './topic-patterns.ts';
 
 /** Estimates of the memory for a report, and for each of its topics and partitions. */
@@ -91,12 +91,8 @@ export class Reports {
   }
 }
 
-function keyOf({ topicId, partition }: PartitionKey): string {
-  return `${topicId}/${partition}`;
-}
-
 export function setOf(rows: readonly PartitionKey[]): PartitionSet {
-  const keys = new Map(rows.map((row) => [keyOf(row), row]));
+  const keys = new Map(rows.map((row) => [keyText(row), row]));
   return { keys, topicIds: [...new Set(rows.map(({ topicId }) => topicId))] };
 }
 
@@ -121,7 +117,7 @@ export function withHeartbeat(report: Report, request: BeatRequest, index: numbe
  * no list if that assignment is withdrawn first. Such a partition therefore stays in the assignment until it is listed.
  */
 export function isUnconfirmed({ owned, offer }: Report, row: PartitionKey): boolean {
-  return offer.keys.has(keyOf(row)) && !owned.keys.has(keyOf(row));
+  return offer.keys.has(keyText(row)) && !owned.keys.has(keyText(row));
 }
 
 export function awaitsMatch({ match }: Report): boolean {
@@ -129,7 +125,7 @@ export function awaitsMatch({ match }: Report): boolean {
 }
 
 export function hasReleased({ owned, offer }: Report, row: PartitionKey): boolean {
-  return !offer.keys.has(keyOf(row)) && !owned.keys.has(keyOf(row));
+  return !offer.keys.has(keyText(row)) && !owned.keys.has(keyText(row));
 }
 
 function bytesOf({ clientId, names, pattern, match, owned }: Report): number {

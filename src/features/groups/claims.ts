@@ -3,14 +3,14 @@ import type { KafkaClaim } from '../../machines/index.ts';
 import { LogError } from '../../protocol/index.ts';
 import type { AssignedMembers } from './assigned-members.ts';
 import { claimedRowOf, expectCommitSize } from './classic-groups.ts';
-import { ClassicRefusal, type ClassicRequest } from './classic-requests.ts';
+import { ClassicRefusal, type RequestOf } from './classic-requests.ts';
 import type { Coordinator } from './machine/index.ts';
 
 /**
  * @returns whether the caller has to look up the claims on the group, and ask again.
  * @throws LogError NOT_YET if one of the claims in the request is valid.
  */
-export function needsClaims(machine: Coordinator, request: Extract<ClassicRequest, { kind: 'positions' }>): boolean {
+export function needsClaims(machine: Coordinator, request: RequestOf<'positions'>): boolean {
   if (request.claims?.some((claim) => machine.verdictOn(claim) === 'held'))
     throw new LogError('NOT_YET', 'An unfinished transaction may still commit these offsets.');
   return request.stable !== undefined && machine.group(request.group)?.hasClaims === true;
@@ -22,7 +22,7 @@ export function needsClaims(machine: Coordinator, request: Extract<ClassicReques
  */
 export function claimWithGrants(
   machine: Coordinator,
-  { group, rows }: Extract<ClassicRequest, { kind: 'claim' }>,
+  { group, rows }: RequestOf<'claim'>,
   { consumer, grantOf }: ReturnType<AssignedMembers['claim']>,
 ): KafkaClaim {
   expectCommitSize(rows);

@@ -1,4 +1,6 @@
 /** The consumer protocol (KIP-848), in which the coordinator assigns the partitions. */
+
+import { ASSIGNOR, EPOCHS } from '../../../api/index.ts';
 import { groupBy } from '../../../base/group-by.ts';
 import { mapBounded } from '../../../base/map-bounded.ts';
 import { CONSUMER_PROTOCOL_LEVEL } from '../../../protocol/feature-level.ts';
@@ -11,8 +13,6 @@ import { askGroup, expectInstance, hostOf } from './groups.ts';
 /** From this version, a client chooses its member id (KIP-1082). */
 const OWN_ID_VERSION = 1;
 const MEMBER_ID = /^[!-~]{1,100}$/;
-const PAUSE_EPOCH = -2;
-const ASSIGNOR = 'uniform';
 /** The member type of this protocol in ConsumerGroupDescribe. */
 const CONSUMER_MEMBER = 1;
 /** A member hears of a change only in the response to its heartbeat. */
@@ -67,7 +67,7 @@ async function beat(request: Heartbeat, call: Call) {
 function expectValid(request: Heartbeat, { api }: Call): void {
   const { memberId, memberEpoch, rebalanceTimeoutMs, topicPartitions, serverAssignor } = request;
   if (!MEMBER_ID.test(memberId)) throw new Refusal('INVALID_REQUEST', 'A member id has 1 to 100 ASCII characters.');
-  if (memberEpoch < PAUSE_EPOCH) throw new Refusal('INVALID_REQUEST', `No member has the epoch ${memberEpoch}.`);
+  if (memberEpoch < EPOCHS.pause) throw new Refusal('INVALID_REQUEST', `No member has the epoch ${memberEpoch}.`);
   expectInstance(request.instanceId);
   const isSubscribed = (request.subscribedTopicNames ?? request.subscribedTopicRegex) !== null;
   if (memberEpoch === 0 && (rebalanceTimeoutMs < 0 || !isSubscribed || topicPartitions?.length !== 0))
