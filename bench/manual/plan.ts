@@ -159,20 +159,6 @@ function bullmqLoad(label: string, load: string): Comparison[] {
 export const PLAN: readonly Step[] = [
   inReadme(peer('kafka', 'batches-1k', 145, '--client platformatic --warm-ups 5')),
   inReadme({
-    ...own(
-      'kafka',
-      270,
-      `kafka --loads small ${WINDOWS}`,
-      kafkaRow('Start to the first consumed record', 'start to the first consumed record'),
-      kafkaRow('Resident memory of all nodes after that record', 'memory after the first record'),
-      kafkaRow('The same after the load', 'memory after the load'),
-    ),
-    comparisons: [
-      kafkaLoad('Producing with librdkafka on both systems', 'produce 100 B'),
-      kafkaLoad('Consuming with librdkafka on both systems', 'consume 100 B'),
-    ],
-  }),
-  inReadme({
     // Both rates rise throughout the first load, so it serves as a warm-up, and only its sizes are published.
     ...own('kafka', 720, `kafka --loads java,lz4,zstd,idle --warmups 3 ${WINDOWS}`),
     comparisons: [
@@ -185,6 +171,16 @@ export const PLAN: readonly Step[] = [
   }),
   inReadme(peer('nats-always', 'append', 100, '--client single')),
   inReadme(peer('redis', 'singles', 70)),
+  inReadme({
+    ...peer('nats', 'partitions', 150, '--client single --partitions 1000'),
+    rows: [
+      [
+        'Peak memory of all three servers: logdrive; NATS',
+        'peak memory of all servers: logdrive, beside nats',
+        'peak memory of all servers: nats',
+      ],
+    ],
+  }),
   {
     ...own('log', 40, `http ${WINDOWS}`, ['HTTP POST, 100 connections', HTTP_POSTS]),
     headline: { label: 'HTTP appends under autocannon, 100 connections', figure: HTTP_POSTS, nodes: 3 },
@@ -203,6 +199,20 @@ export const PLAN: readonly Step[] = [
   inReadme(peer('bullmq', 'bulk', 80)),
   inReadme(peer('bullmq', 'named', 85)),
   inReadme(peer('bullmq', 'arrivals', 100)),
+  {
+    ...own(
+      'kafka',
+      270,
+      `kafka --loads small ${WINDOWS}`,
+      kafkaRow('Start to the first consumed record', 'start to the first consumed record'),
+      kafkaRow('Resident memory of all nodes after that record', 'memory after the first record'),
+      kafkaRow('The same after the load', 'memory after the load'),
+    ),
+    comparisons: [
+      kafkaLoad('Producing with librdkafka on both systems', 'produce 100 B'),
+      kafkaLoad('Consuming with librdkafka on both systems', 'consume 100 B'),
+    ],
+  },
   peer('redis', 'reading', 80),
   own('kafka', 220, `kafka --loads shared-batches,shared-singles --warmups 1 ${WINDOWS}`, portsRow(500), portsRow(1)),
   peer('kafka', 'batches', 145, '--client platformatic --warm-ups 5'),
@@ -322,14 +332,4 @@ export const PLAN: readonly Step[] = [
   ]),
   peer('bullmq', 'enqueue', 100, '--warm 6000'),
   peer('pg-boss', 'enqueue', 125, '--warm 6000'),
-  {
-    ...peer('nats', 'partitions', 150, '--client single --partitions 1000'),
-    rows: [
-      [
-        'Peak memory of all three servers: logdrive; NATS',
-        'peak memory of all servers: logdrive, beside nats',
-        'peak memory of all servers: nats',
-      ],
-    ],
-  },
 ];

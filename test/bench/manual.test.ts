@@ -162,6 +162,17 @@ describe('the README', () => {
     const alone = PLAN.filter((step) => step.headline !== undefined);
     expect(compared.length + alone.length).toBeLessThanOrEqual(10);
   });
+
+  test.each([
+    ['Single appends to 1,000 partitions', 'NATS JetStream, 3 nodes, not flushed'],
+    ['Producing keyed JSON with zstd', 'Kafka, 3 nodes, not flushed'],
+    ['Single appends from 200 connections', 'One Redis, flushed'],
+    ['Named jobs from 50 awaiting callers', 'BullMQ, one Redis, flushed each second'],
+    ['Time to start a job at 200 arrivals/s, p50', 'BullMQ, one Redis, flushed each second'],
+  ])('keeps a load that the other system may win: %s', (label, other) => {
+    const comparisons = PLAN.flatMap((step) => step.comparisons);
+    expect(comparisons).toContainEqual(expect.objectContaining({ label, other, isInReadme: true }));
+  });
 });
 
 test.each(PLAN.map(({ command }) => command))('the plan names a scenario and valid options in "%s"', (command) => {
