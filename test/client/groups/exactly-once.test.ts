@@ -4,6 +4,7 @@ import { deepStrictEqual } from 'node:assert';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
+import { NodePool } from '../../../src/client/connection/node-pool.ts';
 import { Requests } from '../../../src/client/connection/requests.ts';
 import {
   type ClientEvent,
@@ -555,4 +556,46 @@ test.for([
   await finish();
   const { records } = await client.topic('invoices', utf8).read();
   expect([records.map(({ timestamp }) => timestamp), failures()]).toEqual([timestamps, []]);
+});
+
+test.for([Number.NaN, 1.7e18])(
+  'a handler that catches the refusal of the timestamp %d commits the rest',
+  async (bad) => {
+    const { start, valuesOf, failures } = await setUp(1);
+    const codes: string[] = [];
+    const { finish } = start(({ attempt, append }) => {
+      if (attempt > 1) return;
+      for (const [value, timestamp] of [bad, 1_000, bad, 1_000].entries()) {
+        try {
+          append({ topic: 'invoices', value: `${value}`, timestamp });
+        } catch (error) {
+          codes.push((error as LogError).code);
+        }
+      }
+    });
+    await finish();
+    expect([codes, await valuesOf(), failures()]).toEqual([['INVALID', 'INVALID'], [1, 3], []]);
+  },
+);
+
+test('output that outgrows the limit through a distant timestamp is not committed, even if that is caught', async () => {
+  const { start, valuesOf, failures } = await setUp(1);
+  // The first record leaves 7 bytes, which suit an empty record. Its re-encoding needs 8 more bytes.
+  const value = `"${'.'.repeat(8_178)}"`;
+  const alone = encodeRecordBatch([{ value: Buffer.from(value) }], { nowMs: 1, crc32c: crc32cPortable });
+  const batchBytesMax = alone.length + 7;
+  const limitsOf = Object.getOwnPropertyDescriptor(NodePool.prototype, 'limits')!.get!;
+  const spy = vi.spyOn(NodePool.prototype, 'limits', 'get').mockImplementation(function (this: NodePool) {
+    return { ...limitsOf.call(this), batchBytesMax };
+  });
+  onTestFinished(() => spy.mockRestore());
+  await start(({ attempt, records, append }) => {
+    append({ topic: 'invoices', value, timestamp: Number.MAX_SAFE_INTEGER });
+    if (attempt > 1) return;
+    const distant = { ...records[0]!, topic: 'invoices', value: '1', timestamp: Number.MIN_SAFE_INTEGER };
+    expect(() => append(distant)).toThrow('makes a batch of');
+    append({ topic: 'invoices', value: '', timestamp: 0 });
+  }).finish();
+  expect(failures()).toMatchObject([{ code: 'TOO_LARGE', message: expect.stringContaining('A commit takes at most') }]);
+  expect(await valuesOf()).toEqual([JSON.parse(value)]);
 });
