@@ -2,6 +2,7 @@
 /** The archive after a loss: of the end of a majority's logs, or of an object. */
 import { expect, test } from 'vitest';
 import { StoreError } from '../../src/base/store.ts';
+import { seenIn } from '../../src/protocol/cursor.ts';
 import { crc32cPortable, encodeRecordBatch } from '../../src/protocol/index.ts';
 import { Gaps } from '../../src/server/kafka/records/gaps.ts';
 import { nameOf } from '../../storage/archive/index.ts';
@@ -27,7 +28,7 @@ async function beforeLoss(count: number): Promise<WatchedCluster> {
 }
 
 /** The followers lose the records, and continue without their leader, which then installs their snapshot. */
-async function lose(scene: WatchedCluster): Promise<void> {
+async function lose(scene: WatchedCluster, beforeReturn?: () => void): Promise<void> {
   const { cluster, leader: absent, followers: others } = scene;
   for (const id of others) {
     cluster.cut.add(`${id}>${absent}`).add(`${absent}>${id}`);
@@ -44,6 +45,7 @@ async function lose(scene: WatchedCluster): Promise<void> {
   await scene.run('configureTopic', { archive: { isPaused: true } }, others[0]);
 
   const replica = scene.replica(absent);
+  beforeReturn?.();
   cluster.cut.clear();
   for (const id of others) cluster.connect(id, absent);
   await cluster.until(() => replica.reads.tail === scene.values.length, 'a snapshot has replaced the log');
@@ -73,6 +75,25 @@ test('a reader that has passed lost records does not continue in the archive of 
   const outcome = await cluster.wait(reader.next(1).catch((error: unknown) => error));
   expect.soft(outcome).toMatchObject({ code: 'NOT_YET', message: expect.stringContaining('replaced the log') });
   expect(gaps.skip(reads, 0)).toBe(0);
+});
+
+test('a read that waits for the store while a snapshot replaces the log has its cursor checked again', async () => {
+  const scene = await beforeLoss(2);
+  const { cluster, leader: absent } = scene;
+  const request = { topic: { name: 't' }, partition: 0, bytesMax: 1_024, waitMs: 0, level: 'any' } as const;
+  const seen = seenIn(await cluster.wait(cluster.broker(absent).read({ ...request, start: { kind: 'latest' } })));
+  let release!: () => void;
+  const released = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  let outcome!: Promise<unknown>;
+  await lose(scene, () => {
+    scene.before = ({ id }) => id === absent && released;
+    const reading = cluster.broker(absent).read({ ...request, start: { kind: 'offset', offset: 1 }, seen });
+    outcome = reading.catch((error: unknown) => error);
+  });
+  release();
+  expect(await cluster.wait(outcome)).toMatchObject({ code: 'STALE_TOKEN' });
 });
 
 test('a follower that alone has the records of a lost object keeps them, and uploads them once it leads', async () => {
