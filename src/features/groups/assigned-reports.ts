@@ -3,6 +3,7 @@ import { usedFraction } from '../../base/shares.ts';
 import { LogError } from '../../protocol/index.ts';
 import { MEMORY_BYTES_MAX, REQUEST_BYTES_MAX } from './classic-groups.ts';
 import type { BeatRequest } from './classic-requests.ts';
+import type { KnownTopics } from './known-topics.ts';
 import { keyText, type PartitionKey } from './machine/index.ts';
 import type { TopicMatch } from './topic-patterns.ts';
 
@@ -25,6 +26,8 @@ export interface Report extends Pick<BeatRequest, 'clientId' | 'host'> {
   readonly owned: PartitionSet & { readonly index: number };
   /** The assignment in the last response. */
   readonly offer: PartitionSet;
+  /** The names of the listed and offered topics. The catalog forgets the name of a deleted topic. */
+  readonly topicNames: ReadonlyMap<number, string | undefined>;
   /** A static member has left, and its partitions wait for its instance. */
   readonly isPaused?: true;
 }
@@ -91,13 +94,14 @@ export class Reports {
   }
 }
 
-export function setOf(rows: readonly PartitionKey[]): PartitionSet {
+function setOf(rows: readonly PartitionKey[]): PartitionSet {
   const keys = new Map(rows.map((row) => [keyText(row), row]));
   return { keys, topicIds: [...new Set(rows.map(({ topicId }) => topicId))] };
 }
 
 export function emptyReport({ clientId, host }: BeatRequest, tag: string): Report {
-  return { clientId, host, tag, names: [], pattern: '', owned: { ...setOf([]), index: 0 }, offer: setOf([]) };
+  const partitions = { owned: { ...setOf([]), index: 0 }, offer: setOf([]), topicNames: new Map() };
+  return { clientId, host, tag, names: [], pattern: '', ...partitions };
 }
 
 /** Whether a heartbeat omits no field, as after an error. A subscription may lack either its names or its pattern. */
@@ -110,6 +114,25 @@ export function withHeartbeat(report: Report, request: BeatRequest, index: numbe
   if (index < report.owned.index) return report;
   const owned = request.owned === null ? report.owned : { ...setOf(request.owned), index };
   return { ...report, owned, names: request.topics ?? report.names, pattern: request.pattern ?? report.pattern };
+}
+
+export function withOffer(report: Report, rows: readonly PartitionKey[], topics: KnownTopics): Report {
+  const offer = setOf(rows);
+  const nameOf = (id: number): string | undefined =>
+    topics.partitionsOf(id) > 0 ? topics.nameOf(id) : report.topicNames.get(id);
+  const topicNames = new Map([...report.owned.topicIds, ...offer.topicIds].map((id) => [id, nameOf(id)]));
+  return { ...report, offer, topicNames };
+}
+
+/**
+ * Whether a topic that the member gains may have the name of a deleted topic that it still has. Clients know topics
+ * by name, and would continue at their old offsets in a restored or recreated topic.
+ */
+export function mayConfuse(report: Report, gainedIds: readonly number[], topics: KnownTopics): boolean {
+  if (gainedIds.length === 0) return false;
+  const gained = new Set(gainedIds.map((id) => topics.nameOf(id)));
+  const deleted = [...report.owned.topicIds, ...report.offer.topicIds].filter((id) => topics.isDeleted(id));
+  return deleted.map((id) => report.topicNames.get(id)).some((name) => name === undefined || gained.has(name));
 }
 
 /**
@@ -128,8 +151,8 @@ export function hasReleased({ owned, offer }: Report, row: PartitionKey): boolea
   return !offer.keys.has(keyText(row)) && !owned.keys.has(keyText(row));
 }
 
-function bytesOf({ clientId, names, pattern, match, owned }: Report): number {
+function bytesOf({ clientId, names, pattern, match, owned, topicNames }: Report): number {
   const texts = [clientId, pattern, match?.key ?? '', ...names];
-  const items = texts.length + (match?.topicIds?.length ?? 0) + owned.keys.size;
+  const items = texts.length + (match?.topicIds?.length ?? 0) + owned.keys.size + topicNames.size;
   return texts.reduce((sum, text) => sum + text.length, REPORT_BYTES + ITEM_BYTES * items);
 }

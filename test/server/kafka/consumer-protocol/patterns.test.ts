@@ -58,6 +58,20 @@ test('the members of a group share their matches, and only a new topic is tested
   expect(tested.mock.calls).toEqual([['orders'], ['other']]);
 });
 
+test.each([
+  ['orders-tue', 0],
+  ['orders-mon', CODES.FENCED_MEMBER_EPOCH],
+])('a member that loses the topic orders-mon and gains %s gets the code %i', async (name, code) => {
+  const { member, admin } = await begin();
+  await admin.createTopic({ name: 'orders-mon' });
+  const first = await member('a', only('orders.*')).settle();
+  await first.settle();
+  await admin.deleteTopic('orders-mon');
+  await admin.createTopic({ name });
+  await sleep(1_000);
+  expect(await first.beat()).toBe(code);
+});
+
 /** Lets the next match wait, as if behind the patterns of other groups. */
 function delayNextMatch(delayMs: number): void {
   const { update } = TopicMatch.prototype;
