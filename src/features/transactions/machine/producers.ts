@@ -262,7 +262,7 @@ function addClaim(producer: Producer, added: KafkaClaim): Outcome {
     const key = floorKeyOf(added, row);
     const [floor, known] = [producer.floors.get(key) ?? -1, rows.get(key)];
     if (row.next < (known?.next ?? floor) || (known ?? row).grant !== row.grant) return { refusal: 'refused' };
-    if (row.next > floor) rows.set(key, row);
+    if (row.next > floor) rows.set(key, { ...row, from: (known ?? row).from });
     else if (!row.isSaved) return { refusal: 'refused' };
   }
   producer.claim = { ...first, rows: [...rows.values()] };
