@@ -8,7 +8,14 @@ export const PARTITIONS: readonly number[] = [0, 1];
 
 type Body = object | ((version: number) => object);
 export type Versions = Partial<Record<ApiName, readonly [number, number]>>;
+/** What a client says about itself in ApiVersions. */
+export interface Software {
+  readonly clientSoftwareName: string;
+  readonly clientSoftwareVersion: string;
+}
 
+/** The first version of ApiVersions that names the client's software. */
+const SOFTWARE_VERSION = 3;
 /** The versions whose fields the simulated clients use. */
 const VERSIONS: Versions = {
   Fetch: [4, 12],
@@ -22,10 +29,12 @@ export class KafkaClient {
   /** Selects the port. */
   readonly #scheme: string;
   readonly #versions: Versions;
+  readonly #software: Software | undefined;
   readonly #wires = new Map<string, Wire>();
 
-  constructor(it: SimClient, scheme: 'kafka' | 'kafka-shared', versions: Versions = {}) {
+  constructor(it: SimClient, scheme: 'kafka' | 'kafka-shared', versions: Versions = {}, software?: Software) {
     this.#versions = { ...VERSIONS, ...versions };
+    this.#software = software;
     this.#scheme = scheme;
     this.it = it;
   }
@@ -52,8 +61,7 @@ export class KafkaClient {
       const version = first + random.below(last - first + 1);
       return await wire.ask(name, typeof body === 'function' ? body(version) : body, version);
     } catch (error) {
-      if (!(error instanceof Disconnected)) throw error;
-      return undefined;
+      return noResponse(error);
     } finally {
       timer.cancel();
     }
@@ -104,6 +112,13 @@ export class KafkaClient {
     socket.onMessage = (bytes) => wire.onData(Buffer.from(bytes));
     socket.onClose = () => wire.onClose();
     this.#wires.set(node, wire);
+    if (this.#software !== undefined) void wire.ask('ApiVersions', this.#software, SOFTWARE_VERSION).catch(noResponse);
     return wire;
   }
+}
+
+/** @throws any error but that of a closed connection. */
+function noResponse(error: unknown): undefined {
+  if (!(error instanceof Disconnected)) throw error;
+  return undefined;
 }

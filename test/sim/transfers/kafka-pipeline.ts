@@ -7,10 +7,10 @@ import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { joinRequest } from '../../server/kafka/support/requests.ts';
 import type { ApiName, Message } from '../../server/kafka/support/wire.ts';
 import { SESSION_MS, type Work } from '../groups/members.ts';
-import type { Versions } from '../kafka/kafka-client.ts';
 import { trueTimeMs } from '../workloads/skip-time.ts';
 import { INPUT_PARTITIONS } from './bank.ts';
-import { type ClientKind, Fenced, KafkaProducer } from './kafka-producer.ts';
+import { CLIENTS, type ClientKind } from './kafka-clients.ts';
+import { Fenced, KafkaProducer } from './kafka-producer.ts';
 import { GIVEN_UP, KafkaRequests, type KafkaRequestsParts, type Route } from './kafka-requests.ts';
 import type { Owner, Transfer } from './ledger.ts';
 
@@ -26,40 +26,30 @@ interface Assignment {
   positions?: ReadonlyMap<number, number>;
 }
 
-/** The versions with transactional ids, the producer's own epoch (KIP-360), and the member (KIP-447). */
-const OLDER: Versions = {
-  Produce: [3, 11],
-  FindCoordinator: [1, 3],
-  InitProducerId: [3, 4],
-  TxnOffsetCommit: [3, 4],
-  EndTxn: [0, 4],
-};
-const VERSIONS: Readonly<Record<ClientKind, Versions>> = {
-  'Java 4': { ...OLDER, Produce: [12, 12], TxnOffsetCommit: [5, 5], EndTxn: [5, 5], OffsetFetch: [7, 7] },
-  'Java 3': { ...OLDER, OffsetFetch: [7, 7] },
-  KafkaJS: { ...OLDER, InitProducerId: [0, 1], TxnOffsetCommit: [0, 1], OffsetFetch: [2, 4] },
-};
 const OUTDATED: readonly number[] = [CODES.UNKNOWN_MEMBER_ID, CODES.ILLEGAL_GENERATION];
 
 export class KafkaPipeline implements Work {
   readonly #parts: KafkaPipelineParts;
   readonly #name: string;
   readonly #requests: KafkaRequests;
-  readonly #producer: KafkaProducer;
+  readonly #kind: ClientKind;
+  readonly #transactionalId: string;
   readonly #coordinator: Route;
   readonly #member: { readonly groupId: string; memberId: string; generationId: number };
+  #producer: KafkaProducer | undefined;
   #assignment: Assignment | undefined;
   #isDraining = false;
 
   constructor(parts: KafkaPipelineParts) {
     const { it, bank, assigned } = parts;
     // KafkaJS sends offsets without a member, so only a fixed partition's id can fence it.
-    const kind = it.random.pick<ClientKind>(['Java 4', 'Java 3', assigned === undefined ? 'Java 3' : 'KafkaJS']);
+    const last = assigned === undefined ? 'librdkafka' : 'KafkaJS';
+    this.#kind = it.random.pick<ClientKind>(['Java 4', 'Java 3', 'librdkafka', last]);
     this.#parts = parts;
     this.#name = `${it.name}-${it.process.number}`;
-    this.#requests = new KafkaRequests(parts, VERSIONS[kind]);
+    this.#requests = new KafkaRequests(parts, CLIENTS[this.#kind]);
     const hasStableId = assigned !== undefined || it.random.chance(0.5);
-    this.#producer = new KafkaProducer(this.#requests, bank, kind, hasStableId ? it.name : this.#name);
+    this.#transactionalId = hasStableId ? it.name : this.#name;
     this.#coordinator = { find: () => this.#requests.client.coordinator(bank.name) };
     this.#member = { groupId: bank.name, memberId: '', generationId: -1 };
   }
@@ -67,11 +57,10 @@ export class KafkaPipeline implements Work {
   async run(): Promise<void> {
     const { it, assigned } = this.#parts;
     try {
-      await this.#producer.init();
-      if (assigned !== undefined) this.#own([assigned]);
       while (!this.#isDraining) {
+        this.#producer ??= await this.#createProducer();
         if (this.#assignment === undefined) await this.#join();
-        if (this.#assignment !== undefined) await this.#transact(this.#assignment);
+        if (this.#assignment !== undefined) await this.#transact(this.#producer, this.#assignment);
         await it.sleep(it.random.below(60));
         if (assigned === undefined && this.#assignment !== undefined) await this.#askGroup('Heartbeat', {});
       }
@@ -85,6 +74,15 @@ export class KafkaPipeline implements Work {
 
   drain(): void {
     this.#isDraining = true;
+  }
+
+  /** A fixed partition is owned from now on, so its position has to be read again. */
+  async #createProducer(): Promise<KafkaProducer> {
+    const { bank, assigned } = this.#parts;
+    const producer = new KafkaProducer(this.#requests, bank, this.#kind, this.#transactionalId);
+    await producer.init();
+    if (assigned !== undefined) this.#own([assigned]);
+    return producer;
   }
 
   #own(partitions: readonly number[]): void {
@@ -111,7 +109,7 @@ export class KafkaPipeline implements Work {
     if (synced !== undefined) this.#own([...synced.assignment]);
   }
 
-  async #transact(assignment: Assignment): Promise<void> {
+  async #transact(producer: KafkaProducer, assignment: Assignment): Promise<void> {
     const { it, bank, inputs, assigned } = this.#parts;
     if (assignment.partitions.length === 0) return;
     assignment.positions ??= await this.#fetchPositions(assignment.partitions);
@@ -121,13 +119,13 @@ export class KafkaPipeline implements Work {
     if (transfers.length === 0) return;
     for (const { partition, offset } of transfers) positions.set(partition, offset + 1);
     const attempt = bank.begin(it, assignment.owner, transfers);
-    const isSent = (await this.#producer.send(attempt.outputs)) && (await this.#sendOffsets(positions));
+    const isSent = (await producer.send(attempt.outputs)) && (await this.#sendOffsets(producer, positions));
     if (isSent && !bank.strikes(it, 0.15)) {
       // The consumer of a real client can rejoin in the background.
       if (assigned === undefined && bank.strikes(it, 0.1)) await this.#join();
       if (bank.strikes(it, 0.1)) await it.sleep(it.random.below(500));
       attempt.mayArrive = true;
-      if (await this.#producer.commit()) {
+      if (await producer.commit()) {
         bank.ledger.onAcknowledged(attempt);
         assignment.positions = positions;
         it.count('Kafka transaction committed');
@@ -136,8 +134,12 @@ export class KafkaPipeline implements Work {
       bank.ledger.onRefused(attempt);
       it.count('Kafka commit refused');
     }
-    await this.#producer.abort();
+    const isUsable = await producer.abort();
     it.count('Kafka transaction aborted');
+    if (isUsable) return;
+    this.#requests.client.close();
+    this.#producer = undefined;
+    it.count(`producer of ${this.#kind} replaced`);
   }
 
   async #fetchPositions(partitionIndexes: readonly number[]): Promise<ReadonlyMap<number, number>> {
@@ -147,13 +149,13 @@ export class KafkaPipeline implements Work {
     return new Map(topics[0].partitions.map((row: Message) => [row.partitionIndex, Math.max(0, row.committedOffset)]));
   }
 
-  async #sendOffsets(positions: ReadonlyMap<number, number>): Promise<boolean> {
+  async #sendOffsets(producer: KafkaProducer, positions: ReadonlyMap<number, number>): Promise<boolean> {
     const partitions = Array.from(positions, ([partitionIndex, committedOffset]) => ({
       partitionIndex,
       committedOffset,
     }));
     const request = { ...this.#member, topics: [{ name: this.#parts.bank.name, partitions }] };
-    const errorCode = await this.#producer.sendOffsets(this.#coordinator, request, OUTDATED);
+    const errorCode = await producer.sendOffsets(this.#coordinator, request, OUTDATED);
     return (
       errorCode !== GIVEN_UP && (this.#parts.assigned === undefined ? this.#isCurrent(errorCode) : errorCode === 0)
     );

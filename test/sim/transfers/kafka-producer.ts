@@ -6,17 +6,11 @@ import { batchOf, produceRequest } from '../../server/kafka/support/requests.ts'
 import type { ApiName, Message } from '../../server/kafka/support/wire.ts';
 import { must } from '../kafka/kafka-oracle.ts';
 import { ACCOUNT_PARTITIONS, ACCOUNTS, type Bank } from './bank.ts';
+import { CLIENTS, type ClientKind } from './kafka-clients.ts';
 import { GIVEN_UP, type KafkaRequests, type Route, resultIn } from './kafka-requests.ts';
 import type { Output } from './ledger.ts';
 
-/**
- * - Java 4 adds nothing explicitly, and gets its next epoch from each EndTxn (KIP-890).
- * - Java 3 raises its epoch after UNKNOWN_PRODUCER_ID, and after it has given up a batch (KIP-360).
- * - KafkaJS never raises its epoch, and uses the sequence numbers of a failed batch again.
- */
-export type ClientKind = 'Java 4' | 'Java 3' | 'KafkaJS';
-
-/** The application has to create a new producer. A requested commit may have succeeded. */
+/** The producer was replaced or has timed out, so its process ends. A requested commit may have succeeded. */
 export class Fenced extends Error {}
 
 /** The type of a transactional id in FindCoordinator. */
@@ -72,9 +66,7 @@ export class KafkaProducer {
     });
     if (!isAdded) return false;
     const codes = await Promise.all(parts.map((part) => this.#produce(part)));
-    const isSent = codes.every((code) => code === CODES.NONE);
-    this.#needsEpoch ||= !isSent && this.#kind === 'Java 3';
-    return isSent;
+    return codes.every((code) => code === CODES.NONE);
   }
 
   /** @returns the error code: NONE, one of `finalCodes`, or GIVEN_UP if the transaction has failed otherwise. */
@@ -84,33 +76,44 @@ export class KafkaProducer {
   }
 
   async #add(name: ApiName, body: object): Promise<boolean> {
-    const isAdded = this.#kind === 'Java 4' || this.#accepts(await this.#ask(this.#home, name, body, ABORTABLE));
+    const isAdded = this.#kind === 'Java 4' || (await this.#askHome(name, body, ABORTABLE)).errorCode === CODES.NONE;
     this.#isStarted ||= isAdded;
     return isAdded;
   }
 
   /** @returns false if the commit is refused. */
   async commit(): Promise<boolean> {
-    return await this.#end(true);
+    const response = await this.#askHome('EndTxn', { committed: true }, ABORTABLE);
+    if (response.errorCode === CODES.NONE) this.#onEnded(response);
+    return response.errorCode === CODES.NONE;
   }
 
-  async abort(): Promise<void> {
-    if (this.#isStarted) await this.#end(false);
-    if (this.#needsEpoch && this.#kind === 'KafkaJS') throw new Fenced();
-    if (this.#needsEpoch) await this.init();
-  }
-
-  async #end(committed: boolean): Promise<boolean> {
-    const response = await this.#ask(this.#home, 'EndTxn', { committed }, committed ? ABORTABLE : []);
-    if (!this.#accepts(response)) return false;
-    this.#isStarted = false;
-    if (this.#kind === 'Java 4') this.#beginEpoch(response);
+  /** @returns false if the application has to create a new producer. */
+  async abort(): Promise<boolean> {
+    if (this.#isStarted) {
+      const { afterAbort } = CLIENTS[this.#kind];
+      const response = await this.#askHome('EndTxn', { committed: false }, [afterAbort]);
+      must(response.errorCode === afterAbort, `the abort of ${this.#kind} has got the code ${response.errorCode}`);
+      if (response.errorCode === CODES.INVALID_TXN_STATE) return false;
+      this.#onEnded(response);
+    }
+    if (!this.#needsEpoch) return true;
+    if (this.#kind === 'KafkaJS') return false;
+    await this.init();
+    this.#requests.client.it.count(`epoch raised by ${this.#kind}`);
     return true;
   }
 
-  #accepts({ errorCode }: Message): boolean {
-    this.#needsEpoch ||= errorCode === CODES.UNKNOWN_PRODUCER_ID;
-    return errorCode === CODES.NONE;
+  #onEnded(response: Message): void {
+    this.#isStarted = false;
+    if (this.#kind === 'Java 4') this.#beginEpoch(response);
+  }
+
+  async #askHome(name: ApiName, body: object, finalCodes: readonly number[]): Promise<Message> {
+    const result = await this.#ask(this.#home, name, body, finalCodes);
+    const isIgnored = this.#kind === 'librdkafka' && name === 'AddOffsetsToTxn';
+    this.#needsEpoch ||= result.errorCode === CODES.UNKNOWN_PRODUCER_ID && !isIgnored;
+    return result;
   }
 
   /** Sends the batches for one partition at once, and repeats the failed ones in order. @returns the error code. */

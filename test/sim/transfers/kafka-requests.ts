@@ -6,9 +6,10 @@
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import type { ApiName, Message } from '../../server/kafka/support/wire.ts';
 import type { SimClient } from '../clients/client-world.ts';
-import { KafkaClient, type Versions } from '../kafka/kafka-client.ts';
+import { KafkaClient } from '../kafka/kafka-client.ts';
 import { must, RETRIABLE } from '../kafka/kafka-oracle.ts';
 import type { Bank } from './bank.ts';
+import type { ClientTraits } from './kafka-clients.ts';
 
 export type Scheme = 'kafka' | 'kafka-shared';
 
@@ -45,14 +46,14 @@ export interface KafkaRequestsParts {
 export class KafkaRequests {
   readonly client: KafkaClient;
   readonly #parts: KafkaRequestsParts;
-  readonly #versions: Versions;
+  readonly #traits: ClientTraits;
   /** The requests that are stuck in this process's own connections. */
   readonly #stuck: (() => void)[] = [];
 
-  constructor(parts: KafkaRequestsParts, versions: Versions) {
+  constructor(parts: KafkaRequestsParts, traits: ClientTraits) {
     this.#parts = parts;
-    this.#versions = versions;
-    this.client = new KafkaClient(parts.it, parts.scheme, versions);
+    this.#traits = traits;
+    this.client = new KafkaClient(parts.it, parts.scheme, traits.versions, traits.software);
   }
 
   /**
@@ -95,7 +96,7 @@ export class KafkaRequests {
       return;
     }
     strays.push(async (proxy) => {
-      const client = new KafkaClient(proxy, scheme, this.#versions);
+      const client = new KafkaClient(proxy, scheme, this.#traits.versions, this.#traits.software);
       proxy.count(`${name} delayed by a proxy`);
       await client.ask(proxy.random.pick([...proxy.world.cluster.nodes.keys(), node]), name, body);
       client.close();
