@@ -15,6 +15,7 @@ export class Fenced extends Error {}
 
 /** The type of a transactional id in FindCoordinator. */
 export const TRANSACTION_KEY = 1;
+export const TIMEOUT_MS_MAX = 10_000;
 const [SNAPPY, TRANSACTIONAL] = [2, 16];
 const ABORTABLE: readonly number[] = [CODES.UNKNOWN_PRODUCER_ID, CODES.TRANSACTION_ABORTABLE];
 /** The audit topic can be deleted, or get streams. */
@@ -41,7 +42,7 @@ export class KafkaProducer {
   }
 
   async init(): Promise<void> {
-    const transactionTimeoutMs = this.#bank.strikes(this.#requests.client.it, 0.1) ? 300 : 10_000;
+    const transactionTimeoutMs = this.#bank.strikes(this.#requests.client.it, 0.1) ? 300 : TIMEOUT_MS_MAX;
     this.#beginEpoch(await this.#ask(this.#home, 'InitProducerId', { transactionTimeoutMs }));
   }
 

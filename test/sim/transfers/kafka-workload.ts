@@ -4,7 +4,7 @@ import type { SimClient } from '../clients/client-world.ts';
 import { KafkaClient } from '../kafka/kafka-client.ts';
 import type { Workload } from '../workloads/workload.ts';
 import { KafkaPipeline } from './kafka-pipeline.ts';
-import { TRANSACTION_KEY } from './kafka-producer.ts';
+import { TIMEOUT_MS_MAX, TRANSACTION_KEY } from './kafka-producer.ts';
 import { deliverStrays, type Stray } from './kafka-requests.ts';
 import { transfers } from './workload.ts';
 
@@ -14,6 +14,8 @@ export const KAFKA_TRANSFERS: Workload = {
   name: NAME,
   chance: 0.06,
   levelMin: KAFKA_TRANSACTIONS_LEVEL,
+  // After the usual time, an abandoned transaction has to time out, on a clock that may run half as fast.
+  settleMs: 40_000 + 2 * TIMEOUT_MS_MAX,
   // A group that expires loses its positions.
   options: () => ({ kafkaGroupExpiryMs: 0 }),
   create(context) {

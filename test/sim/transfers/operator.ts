@@ -55,10 +55,10 @@ async function changeAudit(it: SimClient, bank: Bank): Promise<void> {
   it.count(`target of transactions ${change}`);
 }
 
-/** Describes a commit or a hold that has not ended. The open transactions of dead producers wait for their timeout. */
-export async function unfinishedCommit({ sdk }: SimClient, bank: Bank): Promise<string | undefined> {
+/** Describes a transaction, a commit or a hold that has not ended. A transaction without offsets has no group. */
+export async function unfinishedTransaction({ sdk }: SimClient, bank: Bank): Promise<string | undefined> {
   const list = await sdk.admin.run('listTransactions', {}).catch(none);
   if (list === undefined || list.missing !== undefined) return 'the transactions cannot be listed';
-  const left = list.transactions.find(({ state, group }) => state !== 'open' && group === bank.name);
-  return left && `a commit has not ended: ${JSON.stringify(left)}`;
+  const left = list.transactions.find((each) => each.group === bank.name || each.transactionalId?.startsWith(bank.name));
+  return left && `a transaction has not ended: ${JSON.stringify(left)}`;
 }

@@ -13,7 +13,7 @@ import { Bank, INPUT_PARTITIONS, QUEUE } from './bank.ts';
 import { BankLogs } from './bank-logs.ts';
 import { Ledger } from './ledger.ts';
 import { NativePipeline } from './native-pipeline.ts';
-import { stallCommits, unfinishedCommit } from './operator.ts';
+import { stallCommits, unfinishedTransaction } from './operator.ts';
 
 const NAME = 'transfers';
 
@@ -78,7 +78,7 @@ export function transfers(name: string, context: WorkloadContext, protocol: Prot
       return logs.unmailed.size > 0 ? `${logs.unmailed.size} receipts have reached no worker` : undefined;
     });
     await Promise.all([members.drain(), worker.drain()]);
-    await settle(it, () => unfinishedCommit(it, bank));
+    await settle(it, () => unfinishedTransaction(it, bank));
     world.done[`${name} committed`] = logs.inputs.flat().length;
   };
 

@@ -25,6 +25,12 @@ export const KAFKA_TRANSACTION_MUTANTS: readonly Mutant[] = [
     edits: [edit(PRODUCERS, '!producer.isFirst && opened !== producer.opened', 'false')],
     ...TRANSFERS,
   },
+  {
+    id: 'transaction-never-times-out',
+    mistake: 'The open transaction of a dead producer stays forever.',
+    edits: [edit(`${FEATURE}/open-transactions.ts`, '> producer.timeoutMs', '> Infinity')],
+    ...TRANSFERS,
+  },
 ];
 
 export const TESTED_KAFKA_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
