@@ -89,6 +89,7 @@ export interface Invariant {
   applied?(group: GroupView, header: EntryHeader, state: PartitionState): void;
   coordinated?(group: GroupView, step: CoordinatorStep): void;
   syncing?(...request: Parameters<ObserverEvents['syncing']>): void;
+  beating?(...request: Parameters<ObserverEvents['beating']>): void;
   dispatching?(...dispatch: Parameters<ObserverEvents['dispatching']>): void;
   jobsUnread?(offsets: readonly number[]): void;
   timeRead?(node: string, nowMs: number): void;
@@ -127,6 +128,7 @@ function rulesOf(invariants: readonly Invariant[]): Rules {
     applied: all('applied'),
     coordinated: all('coordinated'),
     syncing: all('syncing'),
+    beating: all('beating'),
     dispatching: all('dispatching'),
     jobsUnread: all('jobsUnread'),
     timeRead: all('timeRead'),
@@ -379,6 +381,10 @@ export class View implements ObserverEvents {
 
   syncing(...request: Parameters<ObserverEvents['syncing']>): void {
     this.#check(this.#rules.syncing, ...request);
+  }
+
+  beating(...request: Parameters<ObserverEvents['beating']>): void {
+    this.#check(this.#rules.beating, ...request);
   }
 
   dispatching(...dispatch: Parameters<ObserverEvents['dispatching']>): void {

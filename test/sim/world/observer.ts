@@ -7,6 +7,8 @@
 
 import { Requests } from '../../../src/client/connection/requests.ts';
 import { ClusterClock } from '../../../src/cluster/index.ts';
+import { AssignedMembers } from '../../../src/features/groups/assigned-members.ts';
+import type { ClassicRequest } from '../../../src/features/groups/classic-requests.ts';
 import { Groups } from '../../../src/features/groups/groups.ts';
 import { Coordinator } from '../../../src/features/groups/machine/coordinator.ts';
 import type { GroupConsumer, GroupPartition } from '../../../src/features/groups/machine/types.ts';
@@ -74,6 +76,8 @@ export interface ObserverEvents {
   coordinated(group: number, applied: CoordinatorStep): void;
   /** A consumer issues a request to join or stay, or a node begins to handle it. */
   syncing(side: 'client' | 'node', fields: FieldsOf<'syncConsumer'>): void;
+  /** A heartbeat of Kafka's consumer protocol has reached a coordinator. */
+  beating(request: Heartbeat): void;
   /** A replica has applied a command of its work queues, or a trim. */
   queued(group: number, applied: QueueStep): void;
   /**
@@ -104,6 +108,8 @@ export interface ObserverEvents {
   /** A snapshot is about to be offered to a follower, with its membership. */
   offering(replica: Observed, message: InstallSnapshot): void;
 }
+
+export type Heartbeat = Extract<ClassicRequest, { readonly kind: 'beat' }>;
 
 export interface BegunDispatch {
   /** Identifies the leader of one queue in one partition. */
@@ -585,6 +591,15 @@ function wrapConsumers(): void {
       function (this: Groups, fields, ...others) {
         watch?.events.syncing('node', fields);
         return sync.call(this, fields, ...others);
+      },
+  );
+  wrap(
+    AssignedMembers.prototype,
+    'beat',
+    (beat) =>
+      function (this: AssignedMembers, request, ...others) {
+        watch?.events.beating(request);
+        return beat.call(this, request, ...others);
       },
   );
 }

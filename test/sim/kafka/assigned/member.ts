@@ -44,7 +44,7 @@ export class AssignedMember {
     this.#fields = { ...firstHeartbeat(GROUP, id, [TOPIC]), instanceId, rebalanceTimeoutMs };
     this.#heardMs = world.cluster.scheduler.nowMs;
     const isSilent = (): boolean => world.cluster.scheduler.nowMs - this.#heardMs >= SHORTEST_SESSION_MS;
-    this.#causes = { isUnsure: true, isImpatient, listings: new Set(), isSilent };
+    this.#causes = { isUnsure: true, isImpatient, listing: { epoch: 0, partitions: [] }, isSilent };
     oracle.add(id, this.#causes);
   }
 
@@ -76,14 +76,13 @@ export class AssignedMember {
     const listing: Listing = { epoch: this.#epoch, partitions: [...this.#owned.keys()] };
     const topicPartitions = this.#owned.size === 0 ? [] : [{ topicId: this.#topicId, partitions: listing.partitions }];
     const fields = { all: { ...this.#fields, topicPartitions }, partitions: { topicPartitions }, nothing: {} };
-    if (this.#mustSend !== 'nothing') causes.listings.add(listing);
+    if (this.#mustSend !== 'nothing') causes.listing = listing;
     if (this.#epoch === 0) causes.isUnsure = true;
     const response = await this.#ask('ConsumerGroupHeartbeat', { ...fields[this.#mustSend], ...this.#claim });
     this.#mustSend = response.errorCode === CODES.NONE ? 'nothing' : 'all';
     if (LOST.includes(response.errorCode)) this.#loseAll();
     else if (response.errorCode !== CODES.NONE) this.#hasLostRequest ||= this.#epoch === 0 && response.wasSent;
     if (response.errorCode !== CODES.NONE) return !FATAL.includes(response.errorCode);
-    causes.listings.delete(listing);
     causes.isUnsure = this.#hasLostRequest;
     this.#heardMs = sentMs;
     this.#epoch = response.memberEpoch;

@@ -9,7 +9,7 @@ import { ASSIGNED_PREFIX } from '../../../../src/features/groups/assigned-member
 import { decodeCommand } from '../../../../src/features/groups/machine/commands.ts';
 import { type GroupPartition, rowsOf } from '../../../../src/features/groups/machine/index.ts';
 import type { Invariant } from '../../invariants/view.ts';
-import type { CoordinatorStep } from '../../world/observer.ts';
+import type { CoordinatorStep, Heartbeat } from '../../world/observer.ts';
 import { must } from '../kafka-oracle.ts';
 
 export const TOPIC = 'kafka-assigned';
@@ -29,8 +29,8 @@ export interface Causes {
   isUnsure: boolean;
   /** It has a short rebalance timeout. */
   readonly isImpatient: boolean;
-  /** The listings that may still arrive. */
-  readonly listings: Set<Listing>;
+  /** The last listing that it has sent. A heartbeat that arrives with another listing was delayed. */
+  listing: Listing;
   /** Whether it has been silent for a session, by the fastest clock of a node. */
   isSilent(): boolean;
 }
@@ -43,6 +43,10 @@ export class AssignedOracle {
   readonly #causes = new Map<string, Causes>();
   /** The members that have had to release a partition. */
   readonly #revoked = new Set<string>();
+  /** For each member, the partitions that it had when a delayed heartbeat omitted them. */
+  readonly #omitted = new Map<string, Set<number>>();
+  /** The members that have reported a lost partition because of a delayed heartbeat. */
+  readonly #misreported = new Set<string>();
   readonly #applied = new Set<string>();
   #rows: readonly GroupPartition[] = [];
   #subscriptions = new Map<string, string>();
@@ -55,11 +59,13 @@ export class AssignedOracle {
         if (!this.#applied.has(key)) this.#onCommand(step);
         this.#applied.add(key);
       },
+      beating: (request) => this.#onHeartbeat(request),
     };
   }
 
   add(member: string, causes: Causes): void {
     this.#causes.set(ASSIGNED_PREFIX + member, causes);
+    this.#omitted.set(ASSIGNED_PREFIX + member, new Set());
   }
 
   /** @returns the note that identifies a commit in the log. */
@@ -86,6 +92,21 @@ export class AssignedOracle {
       );
   }
 
+  /** A delayed heartbeat can list a partition that was released since, or release one that the member lists later. */
+  #onHeartbeat({ group, member, generation: epoch, owned }: Heartbeat): void {
+    if (group !== GROUP || owned === null || epoch <= 0) return;
+    const id = ASSIGNED_PREFIX + member;
+    const [{ listing }, omitted] = [this.#causes.get(id)!, this.#omitted.get(id)!];
+    const listed = owned.map(({ partition }) => partition);
+    const isDelayed = epoch !== listing.epoch || `${listed}` !== `${listing.partitions}`;
+    for (const partition of listing.partitions) if (!listed.includes(partition)) omitted.add(partition);
+    const lost = listed.filter((partition) => {
+      const row = rowAt(this.#rows, partition);
+      return row?.owner !== id || row.grant >= epoch;
+    });
+    if (lost.some((partition) => isDelayed || omitted.has(partition))) this.#misreported.add(id);
+  }
+
   #onCommand({ command: bytes, machine }: CoordinatorStep): void {
     const [command, group] = [decodeCommand(bytes), machine.group(GROUP)];
     // The workload `kafka` may set a short expiry.
@@ -96,7 +117,7 @@ export class AssignedOracle {
     const subscriptions = new Map(Array.from(group?.consumers ?? [], ([id, { topics }]) => [id, `${topics}`]));
     for (const [id, topics] of this.#subscriptions) {
       must((subscriptions.get(id) ?? topics) === topics, `the subscription of ${id} has changed`);
-      if (!subscriptions.has(id)) must(this.#hasCause(id), `${id} was removed without a cause`);
+      if (!subscriptions.has(id)) this.#onRemoval(id);
     }
     if (command.kind === 'assign' && command.epoch === group?.epoch) {
       const targetsOf = (all: typeof rows) => `${PARTITIONS.map((at) => rowAt(all, at)?.wanted)}`;
@@ -123,14 +144,12 @@ export class AssignedOracle {
     saves.push({ note, member });
   }
 
-  #hasCause(id: string): boolean {
-    const { isUnsure, isImpatient, listings, isSilent } = this.#causes.get(id)!;
-    const listsLost = ({ epoch, partitions }: Listing): boolean =>
-      partitions.some((partition) => {
-        const row = rowAt(this.#rows, partition);
-        return row?.owner !== id || row.grant >= epoch;
-      });
-    return isUnsure || isSilent() || (isImpatient && this.#revoked.has(id)) || [...listings].some(listsLost);
+  #onRemoval(id: string): void {
+    const { isUnsure, isImpatient, isSilent } = this.#causes.get(id)!;
+    const hasCause = isUnsure || isSilent() || (isImpatient && this.#revoked.has(id)) || this.#misreported.has(id);
+    must(hasCause, `${id} was removed without a cause`);
+    this.#misreported.delete(id);
+    this.#omitted.get(id)!.clear();
   }
 }
 

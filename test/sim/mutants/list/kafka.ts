@@ -111,4 +111,11 @@ export const KAFKA_MUTANTS: readonly Mutant[] = [
     'before === undefined && !isFull(request)',
     'false',
   ),
+  consumerMutant(
+    'kafka-offered-partition-is-released',
+    'A partition is released while its member is about to take it.',
+    'src/features/groups/assigned-reports.ts',
+    '!offer.keys.has(keyText(row)) && ',
+    '',
+  ),
 ];
