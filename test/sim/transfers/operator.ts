@@ -1,8 +1,9 @@
 /** What happens to the topics of transactions while they commit. */
 import type { SimClient } from '../clients/client-world.ts';
+import { inProcessOf, type LocalReplica } from '../clients/in-process-client.ts';
 import { retry } from '../clients/operators.ts';
 import type { View } from '../invariants/view.ts';
-import { moveLeaders, none } from '../queues/settling.ts';
+import { none } from '../queues/settling.ts';
 import { ACCOUNTS, type Bank } from './bank.ts';
 
 const HOMES = '.transactions';
@@ -12,14 +13,10 @@ const HOMES = '.transactions';
  * and meanwhile replaces a pipeline, a leader or the settings of a target.
  */
 export async function stallCommits(it: SimClient, view: View, bank: Bank, replacePipeline: () => void): Promise<void> {
-  const { random, sdk, world } = it;
+  const { random, world } = it;
   const { stalledGroups } = world.cluster.network;
   const partitionsOf = (topic: string) => view.catalog.topic(topic)?.partitions ?? [];
-  const begun: unknown[] = [];
   let auditChange: Promise<void> | undefined;
-  const moveHomes = () => partitionsOf(HOMES).length > 0 && moveLeaders(it, view, HOMES);
-  const snapshotHomes = () =>
-    Promise.all(partitionsOf(HOMES).map(({ partition }) => sdk.admin.snapshot(HOMES, partition).catch(none)));
   for (;;) {
     await it.sleep(500 + random.below(1_000));
     if (bank.isCalm) break;
@@ -29,11 +26,38 @@ export async function stallCommits(it: SimClient, view: View, bank: Bank, replac
     await it.sleep(400);
     if (random.chance(0.8)) replacePipeline();
     if (topic === HOMES) auditChange ??= changeAudit(it, bank);
-    else if (random.chance(0.5)) begun.push(random.pick([moveHomes, snapshotHomes])());
+    else if (random.chance(0.4)) inEachReplica(it, partitionsOf(HOMES), moveHome);
+    if (random.chance(0.5)) inEachReplica(it, partitionsOf(HOMES), snapshotHome);
     await it.sleep(300 + random.below(700));
     for (const { groupId } of stalled) stalledGroups.delete(groupId);
   }
-  await Promise.all([...begun, auditChange]);
+  await auditChange;
+}
+
+/** Acts inside the nodes, because the API neither moves the leaders of an internal topic nor takes its snapshots. */
+function inEachReplica(
+  it: SimClient,
+  homes: readonly { readonly groupId: number }[],
+  act: (it: SimClient, replica: LocalReplica) => unknown,
+): void {
+  for (const node of it.world.cluster.running()) {
+    for (const { groupId } of homes) {
+      const partition = node.partitions.get(groupId);
+      if (partition === undefined) continue;
+      const replica = { node, broker: node.broker, partition };
+      inProcessOf(replica, () => void (partition.isClosed || act(it, replica)));
+    }
+  }
+}
+
+function moveHome(it: SimClient, { node, partition }: LocalReplica): void {
+  const others = partition.membership.voters.filter((voter) => voter !== node.id);
+  if (others.length > 0 && partition.transferTo(it.random.pick(others))) it.count('home of transactions handed over');
+}
+
+async function snapshotHome(it: SimClient, { partition }: LocalReplica): Promise<void> {
+  const { kind } = await partition.snapshots.take();
+  it.count(`snapshot of a home of transactions: ${kind}`);
 }
 
 /** Changes a target in a way that must neither tear nor stall a commit. Pipelines hear of it only afterward. */
