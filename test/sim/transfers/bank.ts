@@ -53,4 +53,10 @@ export class Bank {
   begin({ random }: SimClient, owner: Owner, transfers: readonly Transfer[]): Attempt {
     return this.ledger.begin(owner, transfers, this.isAudited, random.pick([0, 0, 400]));
   }
+
+  /** An attempt that leaves these positions unchanged. Like a punctuation of Kafka Streams, it may have outputs. */
+  beginIdle({ random }: SimClient, owner: Owner, positions: ReadonlyMap<number, number>): Attempt {
+    const [partition, next] = random.pick([...positions]);
+    return this.ledger.beginIdle(owner, partition, next, ACCOUNTS.slice(0, random.pick([0, 0, 2, 3])));
+  }
 }

@@ -114,11 +114,14 @@ export class KafkaPipeline implements Work {
     if (assignment.partitions.length === 0) return;
     assignment.positions ??= await this.#fetchPositions(assignment.partitions);
     const positions = new Map(assignment.positions);
-    const count = bank.strikes(it, 0.5) ? 2 : 10;
+    // A poll can return nothing, and many applications then commit their unchanged positions.
+    const isIdle = bank.strikes(it, 0.3);
+    const count = isIdle ? 0 : bank.strikes(it, 0.5) ? 2 : 10;
     const transfers = [...positions].flatMap(([partition, next]) => inputs[partition]!.slice(next, next + count));
-    if (transfers.length === 0) return;
+    if (transfers.length === 0 && !isIdle) return;
     for (const { partition, offset } of transfers) positions.set(partition, offset + 1);
-    const attempt = bank.begin(it, assignment.owner, transfers);
+    const { owner } = assignment;
+    const attempt = isIdle ? bank.beginIdle(it, owner, positions) : bank.begin(it, owner, transfers);
     const isSent = (await producer.send(attempt.outputs)) && (await this.#sendOffsets(producer, positions));
     if (isSent && !bank.strikes(it, 0.15)) {
       // The consumer of a real client can rejoin in the background.
@@ -129,6 +132,7 @@ export class KafkaPipeline implements Work {
         bank.ledger.onAcknowledged(attempt);
         assignment.positions = positions;
         it.count('Kafka transaction committed');
+        if (isIdle) it.count(`idle commit ${attempt.outputs.length > 0 ? 'with' : 'without'} records`);
         return;
       }
       bank.ledger.onRefused(attempt);

@@ -5,6 +5,7 @@
  * - Nothing arrives of an attempt that was not committed, or whose commit was refused.
  * - A saved position and an acknowledged commit follow all their outputs, and a position never goes back.
  * - A new owner of a partition starts after the last output of its predecessors.
+ * - An attempt arrives whole or not at all. That includes an idle attempt, whose outputs advance no position.
  */
 
 export interface Transfer {
@@ -21,7 +22,7 @@ export interface Output {
   readonly target: 'accounts' | 'receipts' | 'audit';
   readonly key: string;
   readonly value: string;
-  readonly transfer: Transfer;
+  readonly transfer: Omit<Transfer, 'value'>;
   /** The offset that a Produce response has predicted. */
   offsetMin: number;
 }
@@ -35,6 +36,8 @@ export interface Owner {
 export interface Attempt {
   readonly owner: Owner;
   readonly outputs: readonly Output[];
+  /** Whether it handles no transfer. Its outputs then name the last transfer before the position that it repeats. */
+  readonly isIdle: boolean;
   /** Whether a commit was requested, and has not been refused. */
   mayArrive: boolean;
 }
@@ -91,8 +94,22 @@ export class Ledger {
         ...(isAudited ? [output('audit', 'audit', from)] : []),
       ];
     });
-    const attempt = { owner, outputs, mayArrive: false };
-    for (const output of outputs) this.#made.set(output.value, { attempt, output });
+    return this.#remember({ owner, outputs, isIdle: false, mayArrive: false });
+  }
+
+  /** Begins an attempt that writes a statement of each account, while the position of `partition` stays at `next`. */
+  beginIdle(owner: Owner, partition: number, next: number, accounts: readonly string[]): Attempt {
+    this.#attempts += 1;
+    const transfer = { partition, offset: next - 1 };
+    const outputs = accounts.map((key): Output => {
+      const value = `statement of ${key} after ${idOf(transfer)} by attempt ${this.#attempts}`;
+      return { target: 'accounts', key, value, transfer, offsetMin: 0 };
+    });
+    return this.#remember({ owner, outputs, isIdle: true, mayArrive: false });
+  }
+
+  #remember(attempt: Attempt): Attempt {
+    for (const output of attempt.outputs) this.#made.set(output.value, { attempt, output });
     return attempt;
   }
 
@@ -106,9 +123,9 @@ export class Ledger {
     }
     const { owner, outputs } = attempt;
     const { transfer, offsetMin } = output;
-    const winner = this.#winners.get(idOf(transfer)) ?? attempt;
+    const winner = attempt.isIdle ? attempt : (this.#winners.get(idOf(transfer)) ?? attempt);
     if (winner !== attempt || this.#arrived.has(output)) report('duplicate', 'repeats a transfer');
-    this.#winners.set(idOf(transfer), winner);
+    if (!attempt.isIdle) this.#winners.set(idOf(transfer), winner);
     this.#arrived.add(output);
     if (offset < offsetMin) report('high-prediction', `was predicted at ${offsetMin}`);
 
@@ -148,6 +165,12 @@ export class Ledger {
     const arrived = attempt.outputs.find((output) => this.#arrived.has(output));
     if (arrived !== undefined)
       this.#report('aborted-output', `"${arrived.value.trim()}" has arrived, although its commit was refused`);
+  }
+
+  /** No position shows that an unacknowledged idle attempt is torn, so this is checked after all commits have ended. */
+  onEnd(): void {
+    const arrived = new Set(Array.from(this.#arrived, ({ value }) => this.#made.get(value)!.attempt));
+    for (const attempt of arrived) this.#expectWhole(attempt, 'another output of its attempt has');
   }
 
   #expectWhole({ outputs }: Attempt, reason: string): void {

@@ -82,7 +82,7 @@ export function transfers(name: string, context: WorkloadContext, protocol: Prot
     world.done[`${name} committed`] = logs.inputs.flat().length;
   };
 
-  return { invariants: [logs.invariant], prepare, run };
+  return { invariants: [logs.invariant], prepare, run, check: () => ledger.onEnd() };
 }
 
 /** A refused commit creates the internal topics. */

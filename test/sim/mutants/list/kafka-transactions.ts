@@ -26,6 +26,12 @@ export const KAFKA_TRANSACTION_MUTANTS: readonly Mutant[] = [
     ...TRANSFERS,
   },
   {
+    id: 'empty-transaction-keeps-its-name',
+    mistake: 'The delayed commit of an empty transaction commits a part of the next one.',
+    edits: [edit(PRODUCERS, 'this.#use(producer, at);\n      return {};', 'return {};')],
+    ...TRANSFERS,
+  },
+  {
     id: 'transaction-never-times-out',
     mistake: 'The open transaction of a dead producer stays forever.',
     edits: [edit(`${FEATURE}/open-transactions.ts`, '> producer.timeoutMs', '> Infinity')],
@@ -57,12 +63,6 @@ export const TESTED_KAFKA_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
     id: 'offsets-have-no-floor',
     mistake: 'Delayed offsets of a committed transaction move a position back.',
     edits: [edit(PRODUCERS, 'producer.floors.get(key) ?? -1', '-1')],
-    test: `${TESTS}/late-requests.test.ts`,
-  },
-  {
-    id: 'empty-transaction-keeps-its-name',
-    mistake: 'The delayed commit of an empty transaction commits a part of the next one.',
-    edits: [edit(PRODUCERS, 'this.#use(producer, at);\n      return {};', 'return {};')],
     test: `${TESTS}/late-requests.test.ts`,
   },
   {
