@@ -55,8 +55,8 @@ export class Bank {
   }
 
   /** An attempt that leaves these positions unchanged. Like a punctuation of Kafka Streams, it may have outputs. */
-  beginIdle({ random }: SimClient, owner: Owner, positions: ReadonlyMap<number, number>): Attempt {
+  beginIdle({ random }: SimClient, owner: Owner, positions: ReadonlyMap<number, number>, mayWrite: boolean): Attempt {
     const [partition, next] = random.pick([...positions]);
-    return this.ledger.beginIdle(owner, partition, next, ACCOUNTS.slice(0, random.pick([0, 0, 2, 3])));
+    return this.ledger.beginIdle(owner, partition, next, ACCOUNTS.slice(0, mayWrite ? random.pick([0, 0, 2, 3]) : 0));
   }
 }

@@ -4,115 +4,103 @@
  * workload `kafka` covers Fetch.
  */
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
-import { joinRequest } from '../../server/kafka/support/requests.ts';
-import type { ApiName, Message } from '../../server/kafka/support/wire.ts';
-import { SESSION_MS, type Work } from '../groups/members.ts';
-import { trueTimeMs } from '../workloads/skip-time.ts';
-import { INPUT_PARTITIONS } from './bank.ts';
+import type { Message } from '../../server/kafka/support/wire.ts';
+import type { Work } from '../groups/members.ts';
 import { CLIENTS, type ClientKind } from './kafka-clients.ts';
+import {
+  AssignedConsumer,
+  type Assignment,
+  ClassicConsumer,
+  FixedConsumer,
+  type KafkaConsumer,
+  OUTDATED,
+} from './kafka-consumers.ts';
 import { Fenced, KafkaProducer } from './kafka-producer.ts';
 import { GIVEN_UP, KafkaRequests, type KafkaRequestsParts, type Route } from './kafka-requests.ts';
-import type { Owner, Transfer } from './ledger.ts';
+import type { Transfer } from './ledger.ts';
+
+/** A fixed partition, or the protocol of the group. */
+export type Membership = 'fixed' | 'classic' | 'consumer';
 
 export interface KafkaPipelineParts extends KafkaRequestsParts {
   readonly inputs: readonly (readonly Transfer[])[];
-  /** Its fixed partition. Undefined for a member. */
-  readonly assigned: number | undefined;
+  readonly membership: Membership;
+  /** Its partition, if that is fixed. */
+  readonly slot: number;
 }
 
-interface Assignment {
-  readonly owner: Owner;
-  readonly partitions: readonly number[];
-  positions?: ReadonlyMap<number, number>;
-}
-
-const OUTDATED: readonly number[] = [CODES.UNKNOWN_MEMBER_ID, CODES.ILLEGAL_GENERATION];
+/** KafkaJS sends offsets without a member, so only a fixed partition's id can fence it. */
+const KINDS: Readonly<Record<Membership, readonly ClientKind[]>> = {
+  fixed: ['Java 4', 'Java 3', 'librdkafka', 'KafkaJS'],
+  classic: ['Java 4', 'Java 3', 'librdkafka'],
+  consumer: ['Java 4', 'librdkafka'],
+};
 
 export class KafkaPipeline implements Work {
+  /** Its member id in the consumer protocol. */
+  readonly name: string;
   readonly #parts: KafkaPipelineParts;
-  readonly #name: string;
-  readonly #requests: KafkaRequests;
   readonly #kind: ClientKind;
   readonly #transactionalId: string;
+  readonly #requests: KafkaRequests;
   readonly #coordinator: Route;
-  readonly #member: { readonly groupId: string; memberId: string; generationId: number };
+  readonly #consumer: KafkaConsumer;
   #producer: KafkaProducer | undefined;
-  #assignment: Assignment | undefined;
   #isDraining = false;
+  #hasEnded = false;
 
   constructor(parts: KafkaPipelineParts) {
-    const { it, bank, assigned } = parts;
-    // KafkaJS sends offsets without a member, so only a fixed partition's id can fence it.
-    const last = assigned === undefined ? 'librdkafka' : 'KafkaJS';
-    this.#kind = it.random.pick<ClientKind>(['Java 4', 'Java 3', 'librdkafka', last]);
+    const { it, bank, membership, slot } = parts;
+    this.name = `${it.name}-${it.process.number}`;
     this.#parts = parts;
-    this.#name = `${it.name}-${it.process.number}`;
+    this.#kind = it.random.pick(KINDS[membership]);
+    this.#transactionalId = membership === 'fixed' || it.random.chance(0.5) ? it.name : this.name;
     this.#requests = new KafkaRequests(parts, CLIENTS[this.#kind]);
-    const hasStableId = assigned !== undefined || it.random.chance(0.5);
-    this.#transactionalId = hasStableId ? it.name : this.#name;
     this.#coordinator = { find: () => this.#requests.client.coordinator(bank.name) };
-    this.#member = { groupId: bank.name, memberId: '', generationId: -1 };
+    const own = { name: this.name, bank, requests: this.#requests, coordinator: this.#coordinator };
+    if (membership === 'fixed') this.#consumer = new FixedConsumer(own, slot);
+    else this.#consumer = membership === 'classic' ? new ClassicConsumer(own) : new AssignedConsumer(own);
+  }
+
+  /** Whether it has ended or was killed. */
+  get isGone(): boolean {
+    return this.#hasEnded || this.#parts.it.process.isOver;
   }
 
   async run(): Promise<void> {
-    const { it, assigned } = this.#parts;
+    const { it } = this.#parts;
     try {
       while (!this.#isDraining) {
         this.#producer ??= await this.#createProducer();
-        if (this.#assignment === undefined) await this.#join();
-        if (this.#assignment !== undefined) await this.#transact(this.#producer, this.#assignment);
+        const assignment = await this.#consumer.poll();
+        if (assignment !== undefined) await this.#transact(this.#producer, assignment);
         await it.sleep(it.random.below(60));
-        if (assigned === undefined && this.#assignment !== undefined) await this.#askGroup('Heartbeat', {});
       }
     } catch (error) {
       if (!(error instanceof Fenced)) throw error;
       it.count('Kafka producer fenced');
     }
-    if (this.#member.memberId !== '') await this.#askGroup('LeaveGroup', { members: [this.#member] });
+    await this.#consumer.leave?.();
     this.#requests.client.close();
+    this.#hasEnded = true;
   }
 
   drain(): void {
     this.#isDraining = true;
   }
 
-  /** A fixed partition is owned from now on, so its position has to be read again. */
   async #createProducer(): Promise<KafkaProducer> {
-    const { bank, assigned } = this.#parts;
-    const producer = new KafkaProducer(this.#requests, bank, this.#kind, this.#transactionalId);
+    const producer = new KafkaProducer(this.#requests, this.#parts.bank, this.#kind, this.#transactionalId);
     await producer.init();
-    if (assigned !== undefined) this.#own([assigned]);
+    this.#consumer.onNewProducer?.();
     return producer;
   }
 
-  #own(partitions: readonly number[]): void {
-    const sinceMs = trueTimeMs(this.#parts.it.process.scheduler);
-    this.#assignment = { owner: { name: this.#name, sinceMs }, partitions };
-  }
-
-  async #join(): Promise<void> {
-    const { it, bank } = this.#parts;
-    const joined = await this.#askGroup('JoinGroup', {
-      ...joinRequest(bank.name, [bank.name]),
-      sessionTimeoutMs: 2 * SESSION_MS,
-      // A short timeout evicts members in the middle of their transactions.
-      rebalanceTimeoutMs: bank.isCalm ? SESSION_MS : it.random.pick([50, 150]),
-    });
-    if (joined === undefined) return;
-    const { memberId, generationId, members } = joined;
-    Object.assign(this.#member, { memberId, generationId });
-    const assignments = members.map((member: Message, at: number) => {
-      const partitions = INPUT_PARTITIONS.filter((partition) => (partition + generationId) % members.length === at);
-      return { ...member, assignment: Uint8Array.from(partitions) };
-    });
-    const synced = await this.#askGroup('SyncGroup', { assignments });
-    if (synced !== undefined) this.#own([...synced.assignment]);
-  }
-
   async #transact(producer: KafkaProducer, assignment: Assignment): Promise<void> {
-    const { it, bank, inputs, assigned } = this.#parts;
+    const { it, bank, inputs, membership } = this.#parts;
     if (assignment.partitions.length === 0) return;
-    assignment.positions ??= await this.#fetchPositions(assignment.partitions);
+    await this.#fetchPositions(assignment);
+    const { owner } = assignment;
     const positions = new Map(assignment.positions);
     // A poll can return nothing, and many applications then commit their unchanged positions.
     const isIdle = bank.strikes(it, 0.3);
@@ -120,18 +108,18 @@ export class KafkaPipeline implements Work {
     const transfers = [...positions].flatMap(([partition, next]) => inputs[partition]!.slice(next, next + count));
     if (transfers.length === 0 && !isIdle) return;
     for (const { partition, offset } of transfers) positions.set(partition, offset + 1);
-    const { owner } = assignment;
-    const attempt = isIdle ? bank.beginIdle(it, owner, positions) : bank.begin(it, owner, transfers);
+    // Without KIP-890, a member of the consumer protocol is not fenced in a partition whose offset is unchanged.
+    const mayWrite = membership !== 'consumer' || this.#kind === 'Java 4';
+    const attempt = isIdle ? bank.beginIdle(it, owner, positions, mayWrite) : bank.begin(it, owner, transfers);
     const isSent = (await producer.send(attempt.outputs)) && (await this.#sendOffsets(producer, positions));
     if (isSent && !bank.strikes(it, 0.15)) {
-      // The consumer of a real client can rejoin in the background.
-      if (assigned === undefined && bank.strikes(it, 0.1)) await this.#join();
+      if (bank.strikes(it, 0.1)) await this.#consumer.runInBackground?.();
       if (bank.strikes(it, 0.1)) await it.sleep(it.random.below(500));
       attempt.mayArrive = true;
       if (await producer.commit()) {
         bank.ledger.onAcknowledged(attempt);
         assignment.positions = positions;
-        it.count('Kafka transaction committed');
+        it.count(`Kafka transaction committed by a ${membership} pipeline`);
         if (isIdle) it.count(`idle commit ${attempt.outputs.length > 0 ? 'with' : 'without'} records`);
         return;
       }
@@ -146,11 +134,14 @@ export class KafkaPipeline implements Work {
     it.count(`producer of ${this.#kind} replaced`);
   }
 
-  async #fetchPositions(partitionIndexes: readonly number[]): Promise<ReadonlyMap<number, number>> {
+  async #fetchPositions(assignment: Assignment): Promise<void> {
     const { name } = this.#parts.bank;
+    const partitionIndexes = assignment.partitions.filter((partition) => !assignment.positions.has(partition));
+    if (partitionIndexes.length === 0) return;
     const request = { groupId: name, topics: [{ name, partitionIndexes }], requireStable: true };
     const { topics } = await this.#requests.insist(this.#coordinator, 'OffsetFetch', request);
-    return new Map(topics[0].partitions.map((row: Message) => [row.partitionIndex, Math.max(0, row.committedOffset)]));
+    const fetched = topics[0].partitions.map((row: Message) => [row.partitionIndex, Math.max(0, row.committedOffset)]);
+    assignment.positions = new Map([...assignment.positions, ...fetched]);
   }
 
   async #sendOffsets(producer: KafkaProducer, positions: ReadonlyMap<number, number>): Promise<boolean> {
@@ -158,23 +149,9 @@ export class KafkaPipeline implements Work {
       partitionIndex,
       committedOffset,
     }));
-    const request = { ...this.#member, topics: [{ name: this.#parts.bank.name, partitions }] };
+    const request = { ...this.#consumer.member, topics: [{ name: this.#parts.bank.name, partitions }] };
     const errorCode = await producer.sendOffsets(this.#coordinator, request, OUTDATED);
-    return (
-      errorCode !== GIVEN_UP && (this.#parts.assigned === undefined ? this.#isCurrent(errorCode) : errorCode === 0)
-    );
-  }
-
-  /** Returns undefined if the member has to join again. */
-  async #askGroup(name: ApiName, body: object): Promise<Message> {
-    const codes = [...OUTDATED, CODES.REBALANCE_IN_PROGRESS];
-    const response = await this.#requests.insist(this.#coordinator, name, { ...this.#member, ...body }, codes);
-    return this.#isCurrent(response.errorCode) ? response : undefined;
-  }
-
-  #isCurrent(errorCode: number): boolean {
-    if (errorCode === CODES.UNKNOWN_MEMBER_ID) this.#member.memberId = '';
-    if (errorCode !== CODES.NONE) this.#assignment = undefined;
+    if (errorCode !== CODES.NONE && errorCode !== GIVEN_UP) this.#consumer.onRefusedOffsets?.(errorCode);
     return errorCode === CODES.NONE;
   }
 }

@@ -1,9 +1,11 @@
 /** The transfers with Kafka's transactions, on both ports, while abandoned requests arrive at any time. */
+import { ASSIGNED_PREFIX } from '../../../src/features/groups/assigned-member.ts';
 import { KAFKA_TRANSACTIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { KafkaClient } from '../kafka/kafka-client.ts';
+import { none } from '../queues/settling.ts';
 import type { Workload } from '../workloads/workload.ts';
-import { KafkaPipeline } from './kafka-pipeline.ts';
+import { KafkaPipeline, type Membership } from './kafka-pipeline.ts';
 import { TIMEOUT_MS_MAX, TRANSACTION_KEY } from './kafka-producer.ts';
 import { deliverStrays, type Stray } from './kafka-requests.ts';
 import { transfers } from './workload.ts';
@@ -20,18 +22,31 @@ export const KAFKA_TRANSFERS: Workload = {
   options: () => ({ kafkaGroupExpiryMs: 0 }),
   create(context) {
     const sharedChance = context.random.pick([0, 0.5, 1]);
-    const hasMembers = context.random.chance(0.55);
+    const membership = context.random.pick<Membership>(['fixed', 'classic', 'consumer']);
+    const pipelines = new Map<string, KafkaPipeline>();
     const strays: Stray[] = [];
     return transfers(NAME, context, {
       createInternalTopics,
       beside: (it, bank) => deliverStrays(it, bank, strays),
+      ...(membership === 'consumer' && { tend: (it) => removeGone(it, pipelines) }),
       pipelineOf(it, slot, bank, { inputs }) {
         const scheme = it.random.chance(sharedChance) ? 'kafka-shared' : 'kafka';
-        return new KafkaPipeline({ it, bank, inputs, scheme, strays, assigned: hasMembers ? undefined : slot });
+        const pipeline = new KafkaPipeline({ it, bank, inputs, scheme, strays, membership, slot });
+        pipelines.set(ASSIGNED_PREFIX + pipeline.name, pipeline);
+        return pipeline;
       },
     });
   },
 };
+
+/** An operator removes the members whose pipelines are gone, because a session of 45 s outlasts the run. */
+async function removeGone(it: SimClient, pipelines: ReadonlyMap<string, KafkaPipeline>): Promise<void> {
+  const { admin } = it.sdk;
+  const group = await admin.describeGroup(NAME).catch(none);
+  for (const { consumer } of group?.consumers ?? []) {
+    if (pipelines.get(consumer)!.isGone) await admin.run('removeConsumer', { group: NAME, consumer }).catch(none);
+  }
+}
 
 async function createInternalTopics(it: SimClient): Promise<void> {
   const client = new KafkaClient(it, 'kafka', { FindCoordinator: [1, 3] });

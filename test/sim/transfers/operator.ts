@@ -83,6 +83,8 @@ async function changeAudit(it: SimClient, bank: Bank): Promise<void> {
 export async function unfinishedTransaction({ sdk }: SimClient, bank: Bank): Promise<string | undefined> {
   const list = await sdk.admin.run('listTransactions', {}).catch(none);
   if (list === undefined || list.missing !== undefined) return 'the transactions cannot be listed';
-  const left = list.transactions.find((each) => each.group === bank.name || each.transactionalId?.startsWith(bank.name));
+  const left = list.transactions.find(
+    (each) => each.group === bank.name || each.transactionalId?.startsWith(bank.name),
+  );
   return left && `a transaction has not ended: ${JSON.stringify(left)}`;
 }

@@ -27,6 +27,8 @@ interface Protocol {
   pipelineOf(it: SimClient, slot: number, bank: Bank, logs: BankLogs): Work;
   /** Runs beside the pipelines, and ends after they have calmed down. */
   beside?(it: SimClient, bank: Bank): Promise<void>;
+  /** Is called again and again until the pipelines have ended. */
+  tend?(it: SimClient): Promise<void>;
 }
 
 export const TRANSFERS: Workload = {
@@ -58,6 +60,11 @@ export function transfers(name: string, context: WorkloadContext, protocol: Prot
     const workOf = (client: SimClient, slot: string): Work =>
       protocol.pipelineOf(client, slots.indexOf(slot), bank, logs);
     const members = new Members({ it, slots, newClient: context.newClient, workOf });
+    let hasDrained = false;
+    const tend = async (): Promise<void> => {
+      for (; protocol.tend !== undefined && !hasDrained; await it.sleep(random.below(1_000))) await protocol.tend(it);
+    };
+    const tending = tend();
     const disturbances = Promise.all([
       calmDown(it, bank),
       members.disturbUntil(() => bank.isCalm),
@@ -78,6 +85,8 @@ export function transfers(name: string, context: WorkloadContext, protocol: Prot
       return logs.unmailed.size > 0 ? `${logs.unmailed.size} receipts have reached no worker` : undefined;
     });
     await Promise.all([members.drain(), worker.drain()]);
+    hasDrained = true;
+    await tending;
     await settle(it, () => unfinishedTransaction(it, bank));
     world.done[`${name} committed`] = logs.inputs.flat().length;
   };
