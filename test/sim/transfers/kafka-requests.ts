@@ -33,6 +33,10 @@ const DELAY_CHANCES: Partial<Record<ApiName, number>> = {
   TxnOffsetCommit: 0.15,
   Produce: 0.08,
 };
+/** Few transactions have no records, and the delayed EndTxn of such a transaction can meet the next one still open. */
+const IDLE_END_DELAY_CHANCE = 0.8;
+/** A stuck request does most harm if it arrives between the records and the offsets of a transaction. */
+const ARRIVAL_CHANCES: Partial<Record<ApiName, number>> = { AddOffsetsToTxn: 0.5, TxnOffsetCommit: 0.5 };
 /** How long a coordinator may keep a request waiting. */
 const WAITS_MS: Partial<Record<ApiName, number>> = { JoinGroup: 4_000, SyncGroup: 4_000 };
 
@@ -49,6 +53,8 @@ export class KafkaRequests {
   readonly #traits: ClientTraits;
   /** The requests that are stuck in this process's own connections. */
   readonly #stuck: (() => void)[] = [];
+  /** What the present transaction has sent so far. */
+  #sent: 'records' | 'nothing' | 'offsets alone' = 'nothing';
 
   constructor(parts: KafkaRequestsParts, traits: ClientTraits) {
     this.#parts = parts;
@@ -77,8 +83,13 @@ export class KafkaRequests {
   async #send(node: string, name: ApiName, body: object): Promise<Message> {
     const { client } = this;
     const { it, bank } = this.#parts;
-    if (this.#stuck.length > 0 && it.random.chance(0.25)) takeAny(it, this.#stuck)();
-    if (bank.strikes(it, DELAY_CHANCES[name] ?? 0)) return await this.#abandon(node, name, body);
+    if (this.#stuck.length > 0 && it.random.chance(ARRIVAL_CHANCES[name] ?? 0.12)) takeAny(it, this.#stuck)();
+    const isIdleEnd = name === 'EndTxn' && this.#sent === 'offsets alone';
+    if (name === 'EndTxn') this.#sent = 'nothing';
+    else if (name === 'Produce') this.#sent = 'records';
+    else if (name === 'TxnOffsetCommit' && this.#sent === 'nothing') this.#sent = 'offsets alone';
+    const delayChance = isIdleEnd ? IDLE_END_DELAY_CHANCE : (DELAY_CHANCES[name] ?? 0);
+    if (bank.strikes(it, delayChance)) return await this.#abandon(node, name, body);
     const response = await client.ask(node, name, body, WAITS_MS[name]);
     if (!(name in DELAY_CHANCES) || !bank.strikes(it, 0.03)) return response;
     client.wireTo(node).close();
