@@ -50,8 +50,8 @@ export class Bank {
   }
 
   /** Long values fill segments, and can make a batch too large for one commit. */
-  begin({ random }: SimClient, owner: Owner, transfers: readonly Transfer[]): Attempt {
-    return this.ledger.begin(owner, transfers, this.isAudited, random.pick([0, 0, 400]));
+  begin({ random }: SimClient, owner: Owner, transfers: readonly Transfer[], valueBytesMax = 400): Attempt {
+    return this.ledger.begin(owner, transfers, this.isAudited, Math.min(random.pick([0, 0, 400]), valueBytesMax));
   }
 
   /** An attempt that leaves these positions unchanged. Like a punctuation of Kafka Streams, it may have outputs. */

@@ -36,6 +36,9 @@ const KINDS: Readonly<Record<Membership, readonly ClientKind[]>> = {
   consumer: ['Java 4', 'librdkafka'],
 };
 
+/** The values for one partition fit into one batch, also after another workload has lowered its limit to 5 KiB. */
+const VALUES_BYTES_MAX = 4_400;
+
 export class KafkaPipeline implements Work {
   /** Its member id in the consumer protocol. */
   readonly name: string;
@@ -110,7 +113,9 @@ export class KafkaPipeline implements Work {
     for (const { partition, offset } of transfers) positions.set(partition, offset + 1);
     // Without KIP-890, a member of the consumer protocol is not fenced in a partition whose offset is unchanged.
     const mayWrite = membership !== 'consumer' || this.#kind === 'Java 4';
-    const attempt = isIdle ? bank.beginIdle(it, owner, positions, mayWrite) : bank.begin(it, owner, transfers);
+    const attempt = isIdle
+      ? bank.beginIdle(it, owner, positions, mayWrite)
+      : bank.begin(it, owner, transfers, Math.floor(VALUES_BYTES_MAX / (2 * transfers.length)));
     const isSent = (await producer.send(attempt.outputs)) && (await this.#sendOffsets(producer, positions));
     if (isSent && !bank.strikes(it, 0.15)) {
       if (bank.strikes(it, 0.1)) await this.#consumer.runInBackground?.();

@@ -74,7 +74,7 @@ export class KafkaRequests {
       const { errorCode } = result;
       if (errorCode === CODES.NONE || finalCodes.includes(errorCode)) return result;
       const isRetriable = errorCode === CODES.CONCURRENT_TRANSACTIONS || RETRIABLE.includes(errorCode);
-      must(isRetriable, `${name} failed with the final error ${errorCode}`);
+      must(isRetriable, `${name} failed with the final error ${errorCode}: ${result.errorMessage ?? 'no message'}`);
       route.node = undefined;
       if (finalCodes.includes(GIVEN_UP) && bank.strikes(it, 0.3)) return { errorCode: GIVEN_UP };
     }
