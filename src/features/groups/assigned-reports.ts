@@ -53,9 +53,9 @@ export class Reports {
     const bytes = bytesOf(report);
     const added = bytes - (own.byId.get(id)?.bytes ?? 0);
     const isShort = added > 0 && usedFraction(own.bytes + added, this.#bytes + added, MEMORY_BYTES_MAX) > 1;
-    if (isShort || bytes > REQUEST_BYTES_MAX) {
-      const what = `The coordinator has ${REQUEST_BYTES_MAX} bytes of memory for a member, and ${MEMORY_BYTES_MAX}`;
-      throw new LogError('TOO_LARGE', `${what} for all. Use fewer members, or fewer topics for each.`);
+    if (isShort || subscriptionBytesOf(report) > REQUEST_BYTES_MAX) {
+      const what = `The coordinator has ${REQUEST_BYTES_MAX} bytes for a subscription, and ${MEMORY_BYTES_MAX}`;
+      throw new LogError('TOO_LARGE', `${what} for all members. Use fewer members, or fewer topics for each.`);
     }
     own.byId.set(id, { report, bytes });
     own.bytes += added;
@@ -143,6 +143,11 @@ export function isUnconfirmed({ owned, offer }: Report, row: PartitionKey): bool
   return offer.keys.has(keyText(row)) && !owned.keys.has(keyText(row));
 }
 
+/** Whether the member has neither listed partitions since its join, nor been offered any. */
+export function isUnused({ owned, offer, isPaused }: Report): boolean {
+  return owned.index === 0 && offer.keys.size === 0 && isPaused !== true;
+}
+
 export function awaitsMatch({ match }: Report): boolean {
   return match !== undefined && match.topicIds === undefined;
 }
@@ -151,8 +156,13 @@ export function hasReleased({ owned, offer }: Report, row: PartitionKey): boolea
   return !offer.keys.has(keyText(row)) && !owned.keys.has(keyText(row));
 }
 
-function bytesOf({ clientId, names, pattern, match, owned, topicNames }: Report): number {
+function subscriptionBytesOf({ clientId, names, pattern, match }: Report): number {
   const texts = [clientId, pattern, match?.key ?? '', ...names];
-  const items = texts.length + (match?.topicIds?.length ?? 0) + owned.keys.size + topicNames.size;
-  return texts.reduce((sum, text) => sum + text.length, REPORT_BYTES + ITEM_BYTES * items);
+  return texts.reduce((sum, text) => sum + ITEM_BYTES + text.length, REPORT_BYTES);
+}
+
+function bytesOf(report: Report): number {
+  const { match, owned, topicNames } = report;
+  const items = (match?.topicIds?.length ?? 0) + owned.keys.size + topicNames.size;
+  return subscriptionBytesOf(report) + ITEM_BYTES * items;
 }

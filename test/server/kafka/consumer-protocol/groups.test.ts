@@ -1,7 +1,11 @@
 /** Groups of the consumer protocol (KIP-848) beside other kinds of consumers, tools, limits and feature levels. */
 // @module-tag slow
 import { expect, test } from 'vitest';
+import { emptyReport, Reports, withHeartbeat, withOffer } from '../../../../src/features/groups/assigned-reports.ts';
+import type { BeatRequest } from '../../../../src/features/groups/classic-requests.ts';
 import { assignedTopics } from '../../../../src/features/groups/consumer-protocol.ts';
+import type { KnownTopics } from '../../../../src/features/groups/known-topics.ts';
+import { TOPICS_MAX } from '../../../../src/protocol/index.ts';
 import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
 import { foundClustersAt } from '../../../support/initial-level.ts';
 import { SharedCluster, sleep } from '../shared-port/cluster.ts';
@@ -116,6 +120,15 @@ test('the memory for subscriptions is limited, and a member that leaves frees it
   await send({ groupId: 'billing', memberId: 'm0', memberEpoch: -1 });
   await sleep(500);
   expect(await join(16)).toBe(0);
+});
+
+test('one member can read as many topics as a cluster has', () => {
+  const topics = { partitionsOf: () => 3, nameOf: (id: number) => `t-${id}` } as unknown as KnownTopics;
+  const owned = Array.from({ length: 3 * TOPICS_MAX }, (_, at) => ({ topicId: Math.floor(at / 3), partition: at % 3 }));
+  const request = { clientId: 'c', host: '', owned, topics: null, pattern: 't-.*' } as unknown as BeatRequest;
+  const reports = new Reports();
+  reports.set('billing', 'a', withOffer(withHeartbeat(emptyReport(request, 'tag'), request, 1), owned, topics));
+  expect(reports.get('billing', 'a')!.topicNames.size).toBe(TOPICS_MAX);
 });
 
 test('an upgraded cluster refuses members until its operator raises the feature level', async () => {

@@ -251,6 +251,13 @@ test('the epoch 0 replaces a member of that id, whose earlier epochs are refused
   expect([again.partitions, await again.commit(0, 1)]).toEqual([[0, 1], 0]);
 });
 
+test('a repeated join keeps the member that the first join has stored', async () => {
+  const { member } = await begin();
+  await member('a').confirm();
+  const again = member('a');
+  expect([await again.confirm(), again.partitions]).toEqual([0, [0, 1]]);
+});
+
 test('a session lasts 45 s, and heartbeats come every 2 s, or every 200 ms during a change', async () => {
   const scene = await begin();
   const [first, second] = await pair(scene);
