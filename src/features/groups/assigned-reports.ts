@@ -7,8 +7,8 @@ import type { KnownTopics } from './known-topics.ts';
 import { keyText, type PartitionKey } from './machine/index.ts';
 import type { TopicMatch } from './topic-patterns.ts';
 
-/** Estimates of the memory for a report, and for each of its topics and partitions. */
-const [REPORT_BYTES, ITEM_BYTES] = [512, 48];
+/** Estimates of the memory for a report, for each of its names and partitions, and for the id of a matched topic. */
+const [REPORT_BYTES, ITEM_BYTES, ID_BYTES] = [512, 48, 8];
 
 interface PartitionSet {
   readonly keys: ReadonlyMap<string, PartitionKey>;
@@ -143,9 +143,10 @@ export function isUnconfirmed({ owned, offer }: Report, row: PartitionKey): bool
   return offer.keys.has(keyText(row)) && !owned.keys.has(keyText(row));
 }
 
-/** Whether the member has neither listed partitions since its join, nor been offered any. */
-export function isUnused({ owned, offer, isPaused }: Report): boolean {
-  return owned.index === 0 && offer.keys.size === 0 && isPaused !== true;
+/** Whether a join changes nothing for a member that has neither listed partitions, nor been offered any. */
+export function isRepeat({ tag, names, pattern, owned, offer, isPaused }: Report, join: Report): boolean {
+  const isSame = tag === join.tag && pattern === join.pattern && names.join() === join.names.join();
+  return isSame && owned.index === 0 && offer.keys.size === 0 && isPaused !== true;
 }
 
 export function awaitsMatch({ match }: Report): boolean {
@@ -163,6 +164,6 @@ function subscriptionBytesOf({ clientId, names, pattern, match }: Report): numbe
 
 function bytesOf(report: Report): number {
   const { match, owned, topicNames } = report;
-  const items = (match?.topicIds?.length ?? 0) + owned.keys.size + topicNames.size;
-  return subscriptionBytesOf(report) + ITEM_BYTES * items;
+  const matchBytes = ID_BYTES * (match?.topicIds?.length ?? 0);
+  return subscriptionBytesOf(report) + matchBytes + ITEM_BYTES * (owned.keys.size + topicNames.size);
 }

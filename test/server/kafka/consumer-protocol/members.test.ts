@@ -258,6 +258,15 @@ test('a repeated join keeps the member that the first join has stored', async ()
   expect([await again.confirm(), again.partitions]).toEqual([0, [0, 1]]);
 });
 
+test('a delayed join with an earlier subscription is no repeat, so the member learns of it', async () => {
+  const { member } = await begin();
+  const first = member('a', { subscribedTopicNames: ['later'] });
+  await first.confirm();
+  expect(await first.beat({ subscribedTopicNames: ['orders', 'later'] })).toBe(0);
+  await member('a', { subscribedTopicNames: ['later'] }).confirm();
+  expect(await first.beat()).toBe(FENCED_MEMBER_EPOCH);
+});
+
 test('a session lasts 45 s, and heartbeats come every 2 s, or every 200 ms during a change', async () => {
   const scene = await begin();
   const [first, second] = await pair(scene);
