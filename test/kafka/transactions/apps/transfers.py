@@ -14,7 +14,12 @@ name, settings, bugs = options["name"], options["settings"], options["bugs"]
 # A transaction stays open this long, so that most faults hit one.
 OPEN_SECONDS = 0.3
 # committed() reports these errors, and does not mark them as retriable.
-COORDINATOR_MOVED = (KafkaError.NOT_COORDINATOR, KafkaError.COORDINATOR_NOT_AVAILABLE, KafkaError._TRANSPORT)
+COORDINATOR_LOST = (
+    KafkaError.NOT_COORDINATOR,
+    KafkaError.COORDINATOR_NOT_AVAILABLE,
+    KafkaError._TRANSPORT,
+    KafkaError._TIMED_OUT,
+)
 
 
 def retry(call, *arguments):
@@ -22,7 +27,7 @@ def retry(call, *arguments):
         try:
             return call(*arguments)
         except KafkaException as exception:
-            if not exception.args[0].retriable() and exception.args[0].code() not in COORDINATOR_MOVED:
+            if not exception.args[0].retriable() and exception.args[0].code() not in COORDINATOR_LOST:
                 raise
             print(exception, file=sys.stderr)
 
