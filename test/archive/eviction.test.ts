@@ -369,6 +369,33 @@ describe('a store that is away', () => {
     await cluster.until(() => scene.replica(full!).reads.tail === scene.values.length, 'the follower catches up');
     await expectHistory(scene);
   });
+
+  test('fills a follower that lags, and after the loss of the other one, a lower threshold frees it', async () => {
+    const { scene, cluster, disks } = withDisks();
+    await scene.start({ localMs: 1 });
+    const [leader, full, lost] = [scene.leader, ...scene.followers];
+    const fillDisk = async (id: string): Promise<void> => {
+      disks.get(id)!.capacityBytes = disks.get(id)!.usedBytes() + MiB / 2;
+      await cluster.time.advance(2_000);
+    };
+    scene.before = away;
+    await scene.fill(3, leader);
+    await fillDisk(full!);
+    await scene.fill(1, leader);
+    await fillDisk(leader);
+    await cluster.stop(lost!);
+    scene.before = () => undefined;
+    // No object can be listed, because its entry follows records that the only other replica refuses.
+    await cluster.time.advance(30_000);
+    expect([leader, full!].map((id) => scene.replica(id).archive.localOffset)).toEqual([0, 0]);
+
+    await cluster.stop(full!);
+    const space = { warnBelowBytes: MiB, warnBelowPercent: 100, rejectBelowBytes: 0, rejectBelowPercent: 0 };
+    await cluster.start(full!, { space });
+    await scene.evicted(12, [leader, full!]);
+    await cluster.start(lost!);
+    await expectHistory(scene);
+  });
 });
 
 describe('a trim', () => {
