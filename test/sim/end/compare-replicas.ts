@@ -1,6 +1,7 @@
 /** Reads every replica to its end through its own broker, for the history checker. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Broker } from '../../../src/api/index.ts';
+import { ArchiveAway } from '../../../src/partition/index.ts';
 import { decodeRecords, LogError } from '../../../src/protocol/index.ts';
 import type { Recorder, Sighting } from '../../../src/tools/crash-lab/history/index.ts';
 import type { SimTopic } from '../clients/client-world.ts';
@@ -22,7 +23,7 @@ export async function compareReplicas(
     for (const { id, broker } of cluster.running()) {
       const description = await broker.api.run('describeTopic', { topic: name });
       if (!description.partitions[0]!.replicas.includes(id) || isLost(id)) continue;
-      const replica = await retryOverloaded(cluster, () => read(broker, name)).catch((error: unknown) => {
+      const replica = await retryBusy(cluster, () => read(broker, name)).catch((error: unknown) => {
         // The other replicas may have trimmed what was damaged here, so it cannot be repaired.
         if (!isDamaged(id)) throw error;
         return undefined;
@@ -32,13 +33,17 @@ export async function compareReplicas(
   }
 }
 
-/** A node may still shed load after the faults have ended. The history checker's deadline bounds the retries. */
-async function retryOverloaded<T>({ scheduler }: SimCluster, read: () => Promise<T>): Promise<T> {
+/**
+ * After the faults have ended, a node may still shed load, or have a queue of downloads from the archive. The history
+ * checker's deadline bounds the retries.
+ */
+async function retryBusy<T>({ scheduler }: SimCluster, read: () => Promise<T>): Promise<T> {
   for (;;) {
     try {
       return await read();
     } catch (error) {
-      if (!LogError.is(error) || error.code !== 'OVERLOADED') throw error;
+      const isBusy = error instanceof ArchiveAway || (LogError.is(error) && error.code === 'OVERLOADED');
+      if (!isBusy) throw error;
       await new Promise<void>((resolve) => scheduler.in(RETRY_MS, 'world', undefined, resolve));
     }
   }

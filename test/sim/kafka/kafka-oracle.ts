@@ -1,7 +1,7 @@
 /**
  * Compares what Kafka clients are told with the committed logs of their topic and of the coordinator:
  * - Each acknowledged or fetched record is at its offset, and a careful producer's records are there once, in order.
- * - A fetch session returns nothing only to a consumer at the tail that it has reported.
+ * - A fetch session returns nothing only to a consumer at the tail that it has reported, or at an evicted offset.
  * - A member hears only of a stored generation, and a commit takes effect only in the latest one.
  * - A fetched position is no older than any acknowledged commit, and the group skips no record.
  * - A position is deleted only while the group has no stored member, and an acknowledged deletion is in the log.
@@ -23,6 +23,7 @@ const NO_POSITION = { note: '', next: 0 };
 
 export class KafkaOracle {
   readonly invariant: Invariant;
+  readonly #view: WorkloadContext['view'];
   readonly #mayExpire: boolean;
   readonly #partitions = PARTITIONS.map(() => ({ log: [] as string[], consumed: 0, saves: [NO_POSITION], acked: 0 }));
   readonly #nextOf = new Map<string, number>();
@@ -31,6 +32,7 @@ export class KafkaOracle {
   #notes = 0;
 
   constructor({ logged, view, options }: WorkloadContext) {
+    this.#view = view;
     this.#mayExpire = options.kafkaGroupExpiryMs !== 0;
     const partitionOf = (group: number) =>
       view()
@@ -79,7 +81,11 @@ export class KafkaOracle {
     state.consumed = Math.max(state.consumed, offset + values.length);
   }
 
-  onEmptyFetch(offset: number, reportedTail: number | undefined): void {
+  onEmptyFetch(node: string, partition: number, offset: number, reportedTail: number | undefined): void {
+    const { catalog, groups } = this.#view();
+    const log = groups.get(catalog.topic(TOPIC)!.partitions[partition]!.groupId)?.replicas.get(node)?.observed.log;
+    // A fetch does not wait for the archive. The topic is never trimmed, so only an eviction moves this offset.
+    if (log !== undefined && offset < log.firstOffset) return;
     must(offset === reportedTail, `a fetch session has no news for offset ${offset}, and its tail is ${reportedTail}`);
   }
 

@@ -110,7 +110,7 @@ export class Member {
     this.#oracle.expectRetriable('Fetch', response.errorCode);
     const named: Message[] = response.responses[0]?.partitions ?? [];
     for (const { partitionIndex, highWatermark } of named) tails.set(partitionIndex, highWatermark);
-    if (named.length === 0) this.#oracle.onEmptyFetch(offset, tails.get(partition));
+    if (named.length === 0) this.#oracle.onEmptyFetch(node, partition, offset, tails.get(partition));
     const unchanged = { errorCode: CODES.NONE, records: new Uint8Array(0) };
     return named.find(({ partitionIndex }) => partitionIndex === partition) ?? unchanged;
   }
