@@ -3,11 +3,12 @@
  * are violations. It also acts as the operator who attends to a stopped partition (docs/troubleshooting.md).
  */
 import { CATALOG_GROUP } from '../../src/machines/catalog/catalog.ts';
+import { isPlacedOn } from '../../src/machines/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { isStorageError } from '../../storage/index.ts';
 import type { Harm } from './faults/harm.ts';
 import { isMarked, isWitnessed, loseLog, loseReplica } from './faults/log-files.ts';
-import { type View, Violation } from './invariants/view.ts';
+import { type ReplicaView, type View, Violation } from './invariants/view.ts';
 import type { SimCluster } from './world/cluster.ts';
 import type { LogLine } from './world/process.ts';
 
@@ -35,6 +36,8 @@ export class DamageReports {
   readonly #parts: DamageReportsParts;
   /** Partitions that a node has stopped because of damage whose extent recovery cannot know. */
   readonly #stopped = new Set<string>();
+  /** The replicas whose logs the operator has removed. */
+  readonly #removed: ReplicaView[] = [];
 
   constructor(parts: DamageReportsParts) {
     this.#parts = parts;
@@ -43,6 +46,17 @@ export class DamageReports {
   /** Groups that this node has stopped because of unrepaired damage. */
   lost(node: string): readonly number[] {
     return this.#parts.harm.damagedGroups(node).filter((id) => this.#stopped.has(`${node}/${id}`));
+  }
+
+  /** A node reports a removed log only when it opens that log, which it never does if the replica has moved away. */
+  forgetMoved(): void {
+    const { view } = this.#parts;
+    for (const replica of this.#removed) {
+      const { node, group } = replica.observed;
+      if (view.groups.get(group)?.replicas.get(node) !== replica) continue;
+      const placed = view.catalog.partitionOf(group);
+      if (placed !== undefined && !isPlacedOn(placed, node)) view.lose(node, group);
+    }
   }
 
   check(node: string, { level, message, fields }: LogLine): void {
@@ -108,6 +122,8 @@ export class DamageReports {
     const extent = (['file', 'log', 'replica'] as const)[crashes.length % 3];
     if (extent === 'file' || !isWitnessed(node, group)) return;
     (extent === 'log' ? loseLog : loseReplica)(node, group);
+    const replica = this.#parts.view.groups.get(group)?.replicas.get(id);
+    if (replica !== undefined) this.#removed.push(replica);
     // A marked replica has no vote already, so it gets an empty log without another report.
     if (isMarked(node, group)) this.#parts.view.lose(id, group);
   }

@@ -652,6 +652,7 @@ class Simulation {
   }
 
   #isConverged(): boolean {
+    this.#damageReports.forgetMoved();
     return isConverged(this.view.groups.values(), {
       exists: (node) => this.#cluster.nodes.has(node),
       mayDiffer: (node, group) => this.#damageReports.lost(node).includes(group),
