@@ -163,8 +163,10 @@ export class SimStore {
     const restMs = Math.max(0, (this.#outage?.untilMs ?? 0) - scheduler.nowMs);
     scheduler.in(restMs + random.below(2 * OUTAGE_EVERY_MS), 'world', undefined, () => {
       if (hasFaults()) {
-        const kind = random.pick(OUTAGES);
-        const node = kind === 'unmounted' || random.chance(0.5) ? random.pick([...cluster.nodes.keys()]) : undefined;
+        const drawn = random.pick(OUTAGES);
+        const node = drawn === 'unmounted' || random.chance(0.5) ? random.pick([...cluster.nodes.keys()]) : undefined;
+        // A single node has no peer to compare claims with. It relies on ArchiveFolder, which reports an outage.
+        const kind = drawn === 'unmounted' && cluster.nodes.size === 1 ? 'unavailable' : drawn;
         const forMs = 50 + random.below(random.pick([500, 1_500, 6_000]));
         this.#outage = { kind, node, untilMs: scheduler.nowMs + forMs };
         trace(() => `FAULT archive-outage: ${kind} for ${node ?? 'all nodes'}, for ${forMs} ms`);
