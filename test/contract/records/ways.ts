@@ -128,15 +128,18 @@ const posted = (source: Source, lines: readonly string[]): Promise<Content[]> =>
 
 /** Copies an uncompacted topic whose empty values have no mark, as those of Kafka's clients. */
 function intoCompacted(gaps: readonly Gap[], isNullOf: (read: LogRecord<Uint8Array>) => boolean | undefined): Way {
+  const withKey = (record: Content): Content => ({ ...record, key: record.key ?? NO_KEY });
+  // The added key counts toward the limit.
+  const leaves: Gap['leaves'] = (record, topic) => GAPS.recordLimit.leaves(withKey(record), topic) && record;
   return {
-    gaps: [...APPENDED_AGAIN.gaps, ...gaps],
+    gaps: [GAPS.headerNames, { ...GAPS.recordLimit, leaves }, ...gaps],
     covers: [],
     topics: ['plain'],
     async follow(source) {
       const { site, records } = source;
       const [topic, target] = [await site.newTopic('plain'), await site.newTopic('compacted')];
       const appender = await site.client.topic(topic).batchAppender(0);
-      for (const record of records) await appender.append(batchOf({ ...record, key: record.key ?? NO_KEY }), 1);
+      for (const record of records) await appender.append(batchOf(withKey(record)), 1);
       appender.close();
       for (const read of await subscribed({ ...source, topic })) {
         const copy = { ...read, partition: undefined, isNull: isNullOf(read) };
