@@ -75,6 +75,8 @@ class World {
   logStart = 0;
   /** Streams that were deleted below this offset may be unknown. */
   forgotten = 0;
+  /** Streams that were deleted below this offset may have lost their trims, even to a pass that gave up. */
+  erased = 0;
   readonly profile: Profile;
 
   constructor(seed: number) {
@@ -166,6 +168,7 @@ class World {
     const { cleaner } = replica.partition;
     this.commit();
     await replica.settle(50);
+    this.erased = this.records.length;
     const policy = { eraseMs: 0, tombstoneRetentionMs: 0 };
     await replica.wait(cleaner.run({ policy, map: new KeyMap(24 * 1024), nowMs: 1, pace: async () => undefined }));
     const before = cleaner.cleanOffset;
@@ -288,9 +291,8 @@ class World {
       // A stream whose earlier records are gone may seem to begin after its `clear` marker, which clients hide.
       const isShown = (offset: number): boolean => records[offset]!.mark !== MARKS.clear;
       const visible = stored.filter(({ offset }) => offset >= start && isShown(offset));
-      // The trims of a forgotten stream are forgotten too.
       const deleted = records.findLastIndex(
-        (record, offset) => record.key === key && record.mark === MARKS.delete && offset < this.forgotten,
+        (record, offset) => record.key === key && record.mark === MARKS.delete && offset < this.erased,
       );
       expect(Math.max(deleted, reads.earliestOf(name)), `start of ${key}`).toBe(Math.max(deleted, start));
       if (row.first >= earliest && records[row.first]!.mark === MARKS.create) {
