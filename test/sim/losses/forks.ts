@@ -123,6 +123,7 @@ export class Forks {
     await this.#jobs?.work();
     if (this.#jobMirror !== undefined) await this.#jobMirror.renew();
     await this.#lock();
+    await this.#world.endCalls();
     if (random.chance(0.8)) await this.#world.sleep(WITNESSED_MS);
   }
 

@@ -66,6 +66,7 @@ export class Outages {
     for (const topic of this.#topics)
       for (let count = random.below(5); count >= 0; count -= 1) await this.#append(topic);
     for (const topic of this.#topics) await this.#cursors.checkAndSave(topic);
+    await world.endCalls();
     if (random.chance(0.3)) return;
     await world.sleep(WITNESSED_MS);
     for (const { id } of this.#topics) this.#witnessedIds.add(id);

@@ -29,6 +29,8 @@ export class World {
   /** The first error, which ends the run. */
   failure: { readonly error: unknown } | undefined;
   readonly #onTrace: SimulationOptions['onTrace'];
+  /** For each call that has not returned, whether its process still runs. */
+  readonly #calls = new Set<() => boolean>();
 
   constructor(options: SimulationOptions) {
     this.#onTrace = options.onTrace;
@@ -67,12 +69,22 @@ export class World {
     const { broker } = cluster.node(id);
     if (broker === undefined) return undefined;
     try {
-      return await Promise.race([request(broker.api), this.sleep(CALL_MS).then(() => undefined)]);
+      const answer = request(broker.api);
+      const isRunning = (): boolean => cluster.node(id).broker === broker;
+      const forget = (): boolean => this.#calls.delete(isRunning);
+      this.#calls.add(isRunning);
+      answer.then(forget, forget);
+      return await Promise.race([answer, this.sleep(CALL_MS).then(() => undefined)]);
     } catch (error) {
       if (!LogError.is(error) || error.code === 'INTERNAL') throw error;
       this.trace(() => `${id} refuses: ${error.message}`);
       return undefined;
     }
+  }
+
+  /** Waits for the calls that were given up. After a loss, such an append would store its lost record again. */
+  async endCalls(): Promise<void> {
+    await this.until('the end of all calls', async () => ![...this.#calls].some((is) => is()) || undefined);
   }
 
   /** Repeats a request on any node. @throws LivenessFailure */
