@@ -23,8 +23,8 @@ import { listOf, none, settleDelayed } from './settling.ts';
 
 const TOPIC = 'renders';
 const QUEUE = 'renderer';
-const QUIET_TOPIC = 'invoices';
-const QUIET_QUEUE = 'invoicer';
+const QUIET_TOPIC = 'licenses';
+const QUIET_QUEUE = 'licenser';
 const QUIET_JOBS = 3;
 const SMALL_SHARE = 12;
 
@@ -104,7 +104,7 @@ class Renders implements WorkloadRun {
     const quietWorker = quiet.queue(QUIET_QUEUE).work(({ id }) => id, { signal: stopping.signal });
     const submitQuiet = async (): Promise<void> => {
       for (let left = QUIET_JOBS; left > 0; left -= 1) {
-        const job = await quiet.enqueue({ value: 'invoice' }).catch(none);
+        const job = await quiet.enqueue({ value: 'license' }).catch(none);
         if (job !== undefined) this.#quietJobs.push(job.id);
       }
     };
