@@ -46,7 +46,7 @@ test.runIf(hasReleased).each(VERSIONS)('a node of %s gets what it can hold of a 
   expect(said.includes('Schedule report was not restored')).toBe(!hasDelayedRecords);
 });
 
-test.runIf(hasReleased).each(['0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'] as const)(
+test.runIf(hasReleased).each(['0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0', '0.10.0'] as const)(
   "the command line of %s restores today's backup",
   async (version) => {
     await using scene = await Scene.start();

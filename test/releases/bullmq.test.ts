@@ -29,6 +29,8 @@ describe.runIf(hasReleased).for([
   ['0.8.0', 'today'],
   ['0.9.0', '0.9.0'],
   ['0.9.0', 'today'],
+  ['0.10.0', '0.10.0'],
+  ['0.10.0', 'today'],
 ] as const)('with %s, on a node of %s', ([version, node]) => {
   test('their workers share one rate limit', async () => {
     const apps = await start(version, node);

@@ -21,7 +21,7 @@ function signaturesOf(document: string) {
   );
 }
 
-test.runIf(hasReleased).each(['0.6.0', '0.7.0', '0.8.0', '0.9.0'] as const)(
+test.runIf(hasReleased).each(['0.6.0', '0.7.0', '0.8.0', '0.9.0', '0.10.0'] as const)(
   'the operations of %s keep their parameters; new options go into the body',
   (version) => {
     const released = execFileSync('git', ['show', `${commitOf(version)}:${FILE}`], { encoding: 'utf8' });

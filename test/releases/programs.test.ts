@@ -343,6 +343,7 @@ test.runIf(hasReleased).each([
   ['0.7.0', 13],
   ['0.8.0', 13],
   ['0.9.0', 14],
+  ['0.10.0', 15],
 ] as const)(
   'no program of %s raises the level of an upgraded node, so that release still runs on its data',
   async (version, level) => {

@@ -7,7 +7,7 @@ import { hasReleased, Released } from '../support/released.ts';
 
 const TOPICS = ['orders', 'refunds'];
 
-test.runIf(hasReleased).each(['0.2.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'] as const)(
+test.runIf(hasReleased).each(['0.2.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0', '0.10.0'] as const)(
   'it shares a group with a client of %s',
   async (version) => {
     await using cluster = await TestCluster.create({ nodes: 1, released: { n1: version } });

@@ -37,6 +37,7 @@ const OTHER_ROUTES: Readonly<Record<Version, readonly string[]>> = {
   '0.7.0': ROUTES_SINCE_0_5,
   '0.8.0': ROUTES_SINCE_0_5,
   '0.9.0': ROUTES_SINCE_0_5,
+  '0.10.0': ROUTES_SINCE_0_5,
 };
 
 /** What `today` lacks. */

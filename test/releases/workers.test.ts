@@ -8,10 +8,9 @@ import * as today from '../../src/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';
 
-const PAIRS = (['0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'] as const).flatMap((version) => [
-  { node: version, worker: 'today' } as const,
-  { node: 'today', worker: version } as const,
-]);
+const PAIRS = (['0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0', '0.10.0'] as const).flatMap(
+  (version) => [{ node: version, worker: 'today' } as const, { node: 'today', worker: version } as const],
+);
 const FAN_OUT = 3_000;
 
 type Pair = (typeof PAIRS)[number];

@@ -60,7 +60,17 @@ interface Release {
   readonly modules: readonly ModuleName[];
 }
 
-export type Version = '0.1.0' | '0.2.0' | '0.3.0' | '0.4.0' | '0.5.0' | '0.6.0' | '0.7.0' | '0.8.0' | '0.9.0';
+export type Version =
+  | '0.1.0'
+  | '0.2.0'
+  | '0.3.0'
+  | '0.4.0'
+  | '0.5.0'
+  | '0.6.0'
+  | '0.7.0'
+  | '0.8.0'
+  | '0.9.0'
+  | '0.10.0';
 
 const RELEASES: Readonly<Record<Version, Release>> = {
   '0.1.0': {
@@ -121,6 +131,13 @@ const RELEASES: Readonly<Record<Version, Release>> = {
   },
   '0.9.0': {
     commit: '57717f81d54960bf398ea196dd1421e42fe7e411',
+    textWidth: './bin/build/text-width.ts',
+    globalFlags: './bin/cli/command.ts',
+    tables: TABLE_FILES,
+    modules: ALL_MODULES,
+  },
+  '0.10.0': {
+    commit: '0c875a3e7cad17b9d74eac9733d11ef68ac49893',
     textWidth: './bin/build/text-width.ts',
     globalFlags: './bin/cli/command.ts',
     tables: TABLE_FILES,
