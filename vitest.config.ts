@@ -26,12 +26,11 @@ for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete
 
 /** Simulated nodes get the settings for memory that `npm run sim` has. */
 const PRINT = 'JSON.stringify([process.execArgv.slice(0, -2), process.env.GLIBC_TUNABLES])';
-const [execArgv, GLIBC_TUNABLES]: [string[], string] = JSON.parse(
-  execFileSync('sh', ['test/sim/node.sh', '--print', PRINT], {
-    env: { ...process.env, NODE: process.execPath },
-    encoding: 'utf8',
-  }),
-);
+const env = { ...process.env, NODE: process.execPath };
+const [execArgv, GLIBC_TUNABLES]: [string[], string] =
+  process.platform === 'win32'
+    ? [[], '']
+    : JSON.parse(execFileSync('sh', ['test/sim/node.sh', '--print', PRINT], { env, encoding: 'utf8' }));
 const simulating = { execArgv, env: { GLIBC_TUNABLES } };
 
 const usesProcesses = (path: string): boolean => path.startsWith('test/processes/') && needsRealTime(path);

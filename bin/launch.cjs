@@ -11,7 +11,8 @@ const root = join(__dirname, '..');
 const built = join(root, 'dist/bin/logdrive.cjs');
 if (!existsSync(built)) {
   // Output of the build goes to stderr: stdout of a command may be piped.
-  const { status } = spawnSync('sh', ['bin/build/build-if-needed.sh'], { cwd: root, stdio: ['ignore', 2, 2] });
+  const script = 'bin/build/build-if-needed.cjs';
+  const { status } = spawnSync(process.execPath, [script], { cwd: root, stdio: ['ignore', 2, 2] });
   if (status !== 0) process.exit(status ?? 1);
 }
 require(built);

@@ -9,7 +9,7 @@ work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 # The tests start many interpreters, which share their bytecode outside the clone.
 export PYTHONPYCACHEPREFIX="$work/bytecode"
-sh bin/build/build-if-needed.sh
+node bin/build/build-if-needed.cjs
 
 source .ci/env
 python="${PYTHON:-python3}"

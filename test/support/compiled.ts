@@ -7,7 +7,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, relative, resolve } from 'node:path';
 import type { Plugin } from 'vitest/config';
 
@@ -30,9 +30,11 @@ export function setup(): void {
   const output = ['--outDir', dir, '--sourceMap', '--declaration', 'false', '--isolatedDeclarations', 'false'];
   const once = ['--noCheck', '--incremental', 'false', '--tsBuildInfoFile', 'null'];
   try {
-    execFileSync('node_modules/.bin/tsc', ['-p', 'tsconfig.build.json', ...output, ...once], { stdio: 'inherit' });
-    // A node looks for the files of the console beside its sources.
-    symlinkSync('../console', `${dir}/console`);
+    const tsc = ['node_modules/typescript/bin/tsc', '-p', 'tsconfig.build.json'];
+    execFileSync(process.execPath, [...tsc, ...output, ...once], { stdio: 'inherit' });
+    // A node looks for the files of the console beside its sources. On Windows, only administrators can create links.
+    if (process.platform === 'win32') cpSync('dist/console', `${dir}/console`, { recursive: true });
+    else symlinkSync('../console', `${dir}/console`);
     writeFileSync(`${dir}/${stamp}`, '');
     if (!existsSync(`${OUT_DIR}/${stamp}`)) renameSync(dir, OUT_DIR);
   } finally {
@@ -56,8 +58,8 @@ export function importCompiled(): Plugin {
     enforce: 'pre',
     resolveId(specifier, importer) {
       if (importer === undefined || !specifier.startsWith('.')) return undefined;
-      const path = relative('.', resolve(dirname(importer), specifier));
-      return SOURCE.test(path) ? resolve(OUT_DIR, path.replace(/\.ts$/, '.js')) : undefined;
+      const path = relative('.', resolve(dirname(importer), specifier)).replaceAll('\\', '/');
+      return SOURCE.test(path) ? resolve(OUT_DIR, path.replace(/\.ts$/, '.js')).replaceAll('\\', '/') : undefined;
     },
   };
 }
