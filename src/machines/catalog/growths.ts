@@ -1,0 +1,49 @@
+/**
+ * The growths of a topic: when partitions were added, and the tails that readers pass before they start those
+ * partitions. broker/growth-tails.ts explains the rule. A topic keeps its last GROWTHS_MAX growths until it is deleted.
+ */
+import { GROWTHS_MAX, type Growth } from '../../protocol/index.ts';
+import type { CatalogOutcome, CatalogTopic } from './types.ts';
+
+/** Completes the growth from as many partitions as there are tails, unless an earlier entry has. */
+export interface GrowthTailsCommand {
+  readonly kind: 'set-growth-tails';
+  readonly topicId: number;
+  readonly tails: readonly number[];
+  /** The topic's lastTimelineOf() before the tails were read. */
+  readonly timeline: number;
+}
+
+/** Changes whenever a loss or a promotion may have moved the end of a partition back. */
+export function lastTimelineOf({ timelines }: CatalogTopic): number {
+  return timelines?.at(-1)?.number ?? 0;
+}
+
+/** The growths after partitions were added to this topic. */
+export function growthsAfterAdding({ growths = [], partitions }: CatalogTopic): readonly Growth[] {
+  return [...growths, { from: partitions.length }].slice(-GROWTHS_MAX);
+}
+
+/** @returns the changed topic, or why it stays as it is. */
+export function withGrowthTails(topic: CatalogTopic, command: GrowthTailsCommand): CatalogTopic | CatalogOutcome {
+  const { tails, timeline } = command;
+  const growth = topic.growths?.find(({ from }) => from === tails.length);
+  if (growth === undefined) return 'not-found';
+  if (growth.tails !== undefined) return 'exists';
+  if (timeline !== lastTimelineOf(topic)) return 'changed';
+  return { ...topic, growths: topic.growths?.map((each) => (each === growth ? { from: each.from, tails } : each)) };
+}
+
+/**
+ * Lowers each tail to the end of its partition, because no reader could pass a higher one.
+ * @param endOf Returns the offset at which a partition continues, or Infinity if it has lost nothing.
+ */
+export function growthsEndingAt(
+  { growths }: CatalogTopic,
+  endOf: (partition: number) => number,
+): readonly Growth[] | undefined {
+  return growths?.map(({ from, tails }) => ({
+    from,
+    ...(tails && { tails: tails.map((tail, partition) => Math.min(tail, endOf(partition))) }),
+  }));
+}
