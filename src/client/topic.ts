@@ -26,6 +26,7 @@ import { checkData, type ReceivedBatch } from './connection/received-data.ts';
 import { type Cursor, type StartAt, wireStartAt } from './connection/start-at.ts';
 import type { PartitionRef } from './connection/topic-directory.ts';
 import { toLeader } from './connection/topic-directory.ts';
+import { warnIfBeforeCopy } from './consumer/copied-times.ts';
 import { ConsumerSubscription } from './consumer/group-subscription.ts';
 import { type EndAt, endOffsetIn, wireEndAt } from './consumer/partition-reader.ts';
 import type {
@@ -456,6 +457,9 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
           );
           const { earliest, tail, level, node, appliedOffset, term } = body;
           const endOffset = (end && endOffsetIn(received, end, body.node)) ?? body.nextOffset;
+          warnIfBeforeCopy(this.#host, info, partition, start, { offset: from, earliest, tail });
+          if (end !== undefined)
+            warnIfBeforeCopy(this.#host, info, partition, end, { offset: endOffset, earliest, tail });
           const nextOffset = Math.max(from, Math.min(body.nextOffset, endOffset));
           const batches = received.filter(({ fromOffset }) => fromOffset < nextOffset);
           const page = { topic: info.name, topicId: info.id, partition, batches, nextOffset, earliest, tail };

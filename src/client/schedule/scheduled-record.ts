@@ -7,7 +7,7 @@ import { epochOf, newTarget, optionsOfRun, type Target } from '../../protocol/sc
 import { jobOptionsOf, type NewJobOptions } from '../enqueue.ts';
 import { encodeJobList } from '../job-list.ts';
 import { PartitionSender, type SenderHost } from '../producer/partition-sender.ts';
-import { type WarningHost, warnIfAstray } from '../records/astray.ts';
+import { warnIfAstray } from '../records/astray.ts';
 import {
   encodeContent,
   encodeHeaders,
@@ -17,6 +17,7 @@ import {
   typeNameOf,
 } from '../records/record.ts';
 import { type KeyOf, type TopicOrName, typedTopicOf, type ValueOf } from '../topic-record.ts';
+import type { WarningHost } from '../warn-once.ts';
 
 /**
  * What is appended to a topic at each run. The codec of a topic handle encodes and checks the key and the value. With

@@ -5,7 +5,7 @@ import { type FieldsOf, JOB_OPTION_NAMES, LogError, shown, TIME_MS_MAX } from '.
 import type { Times } from '../../protocol/schedule/index.ts';
 import { checkOptions, type OptionNames } from '../connection/options.ts';
 import { jobOptionsOf } from '../enqueue.ts';
-import type { WarningHost } from '../records/astray.ts';
+import type { WarningHost } from '../warn-once.ts';
 import { type AnyScheduledRecord, contentOf } from './scheduled-record.ts';
 
 /** The times are those of `schedule()`. */

@@ -12,7 +12,6 @@
  * A lock lets one promotion run at a time, because step 1 of a second one would delete the queues of the first.
  */
 
-import { onLogError } from '../../base/background.ts';
 import { shellWord } from '../../base/format.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Client, Lock } from '../../client/index.ts';
@@ -21,6 +20,7 @@ import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
 import { ifSameTopic } from '../copy/same-topic.ts';
+import { PRODUCERS_START_OVER, TOKENS_START_OVER } from '../copy/start-over.ts';
 import {
   copyCondition,
   DELAYED,
@@ -30,10 +30,10 @@ import {
   importState,
   STORED_SCHEDULES,
   type StateItem,
-  storedSchedulesIn,
 } from '../state/index.ts';
 import { hasLetters } from './dead-letters.ts';
 import { skipWarning } from './held-export.ts';
+import { type CopiedTopic, warnOfLeftovers } from './leftovers.ts';
 import { convertTopic, hasPromotion, lastReport, legacySchedules } from './legacy-state.ts';
 import type { Rows } from './rows.ts';
 import { MirrorState, stateRows } from './state.ts';
@@ -73,6 +73,9 @@ export interface Promoted {
   /** The number of delayed records. */
   readonly waiting: number;
 }
+
+/** What an operator must know after every promotion. */
+export const PROMOTION_NOTICES: readonly string[] = [TOKENS_START_OVER, PRODUCERS_START_OVER];
 
 const LOCK = `${MIRROR_STATE_TOPIC}.promotion`;
 /** How long the other nodes may take to learn of a promotion. */
@@ -208,7 +211,8 @@ class Promotion {
     for (const [name, tails] of await tailsOf(target, copies)) this.#tails.set(name, tails);
     await concurrently(copies, (topic) => this.#finishTrims(topic));
     await this.#warnOfLosses(copies);
-    await this.#warnOfOwnSchedules(copies);
+    const copied = (topic: Marked): CopiedTopic => ({ source: topic.mirror.source, state: stateOf(this.#rows, topic) });
+    await warnOfLeftovers(target, new Map(copies.map((topic) => [topic.name, copied(topic)])), warn);
     const conditions = new Map(copies.map((topic) => [topic.name, copyCondition(topic)]));
     const prepared = await importState(
       { client: target, stage: 'prepare', tails: this.#tails, conditions, signal: this.#signal, warn },
@@ -336,23 +340,6 @@ class Promotion {
       }
       const steps = stepsTopicOf(name);
       if (staysCopy(steps)) warn(`${name}: its steps go to ${steps}, which stays a copy. Promote that topic too.`);
-    }
-  }
-
-  /** The source may have deleted such a schedule, or never received it. Only the operator knows which. */
-  async #warnOfOwnSchedules(copies: readonly Marked[]): Promise<void> {
-    const { target, warn } = this.#parts;
-    const unknown = 'Could not look for stored schedules that the source lacks. Check with: logdrive schedule ls';
-    const ids = await storedSchedulesIn(target).catch(
-      onLogError(({ message }) => void warn(`${unknown} (${message})`)),
-    );
-    for (const id of ids ?? []) {
-      const copy = copies.find(({ name }) => name === id.topic);
-      if (copy === undefined) continue;
-      const state = stateOf(this.#rows, copy);
-      if (state.has(id) && [...state.load([id])].length > 0) continue;
-      const what = `${id.topic}: schedule ${id.key} was not copied from ${copy.mirror.source}, and continues here`;
-      warn(`${what}. To remove it, run against this cluster: logdrive schedule rm ${id.key}`);
     }
   }
 
