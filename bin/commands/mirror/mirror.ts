@@ -5,6 +5,7 @@ import { UsageError } from '../../../src/base/usage-error.ts';
 import { type Client, connect, createClient, nodePlatform } from '../../../src/client/index.ts';
 import { itemsOf } from '../../../src/config/text.ts';
 import { isCovered } from '../../../src/protocol/index.ts';
+import { runMirror } from '../../../src/tools/mirror/mirror.ts';
 import { PROMOTION_NOTICES, type Promoted, promote } from '../../../src/tools/mirror/promotion.ts';
 import { demotedIn, reinstate, reinstateUnchecked } from '../../../src/tools/mirror/reinstatement.ts';
 import type { Lags } from '../../../src/tools/mirror/session.ts';
