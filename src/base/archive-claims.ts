@@ -44,8 +44,7 @@ export function covers(lineage: Lineage, claim: ClaimKey): boolean {
 /** @throws StoreError */
 export async function claimsIn(store: Store): Promise<readonly Claim[]> {
   const claims: Claim[] = [];
-  for await (const stored of store.list(PREFIX)) {
-    if (!stored.name.startsWith(PREFIX)) break;
+  for await (const stored of store.list('', PREFIX)) {
     const key = parseClaimName(stored.name);
     if (key !== undefined) claims.push({ ...key, ...stored });
   }
@@ -65,8 +64,11 @@ export async function contestedNodes(store: Store, claims: readonly Claim[]): Pr
 }
 
 async function areRelated(store: Store, claims: readonly Claim[]): Promise<boolean> {
-  if (claims.every(({ run }) => run === claims[0]!.run)) return true;
-  for (const claim of claims) {
+  // A lock keeps many claims of a run. Only the last of them can cover the others.
+  const runs = groupBy(claims, ({ run }) => run);
+  if (runs.size <= 1) return true;
+  for (const ofRun of runs.values()) {
+    const claim = ofRun.reduce((last, each) => (each.count > last.count ? each : last));
     const lineage = await lineageOf(store, claim);
     if (lineage !== undefined) {
       if (claims.every((other) => covers(lineage, other))) return true;

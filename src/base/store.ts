@@ -48,8 +48,9 @@ export interface Store {
    * Lists objects in ascending order of their names, including those of other programs, but none in subfolders.
    * A folder or prefix that does not exist has no objects.
    * @param after Only names that sort after this one are listed.
+   * @param prefix Only names that begin with this text are listed.
    */
-  list(after?: string): AsyncIterable<StoredObject>;
+  list(after?: string, prefix?: string): AsyncIterable<StoredObject>;
   /** Lists the partial objects in any order, including those whose writers still run. */
   listPartial(): AsyncIterable<PartialObject>;
   /** Succeeds if there is no such object. */
@@ -70,4 +71,11 @@ export class StoreError extends Error {
     super(message, options);
     this.kind = kind;
   }
+}
+
+/** The store has no room for a write, or has reached its quota. */
+export class StoreFullError extends StoreError {}
+
+export function isRefusedByStore(error: unknown): error is StoreError {
+  return error instanceof StoreError && error.kind === 'refused';
 }

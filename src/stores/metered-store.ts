@@ -49,8 +49,8 @@ export class MeteredStore implements Store {
     return range;
   }
 
-  list(after?: string): AsyncIterable<StoredObject> {
-    return this.#rowsOf(this.#store.list(after));
+  list(after?: string, prefix?: string): AsyncIterable<StoredObject> {
+    return this.#rowsOf(this.#store.list(after, prefix));
   }
 
   async *listPartial(): AsyncGenerator<PartialObject> {

@@ -23,8 +23,8 @@ export class MemoryStore implements Store {
     return Buffer.from(object.subarray(position, position + bytes));
   }
 
-  async *list(after = ''): AsyncGenerator<StoredObject> {
-    const names = [...this.#objects.keys()].filter((name) => name > after).sort();
+  async *list(after = '', prefix = ''): AsyncGenerator<StoredObject> {
+    const names = [...this.#objects.keys()].filter((name) => name > after && name.startsWith(prefix)).sort();
     yield* names.map((name) => ({ name, bytes: this.#objects.get(name)!.length }));
   }
 

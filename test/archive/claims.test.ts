@@ -8,6 +8,7 @@ import { type LogLine, SimTime, seededRandom, simEnv } from '../broker/support/s
 import { type Link, MemoryObjects } from '../support/memory-store.ts';
 
 const GAP_MS = 5_000;
+const CLAIMS_MAX = 50;
 const DIRECT: Link = async (_, effect) => effect();
 const diskOf = (node: string): string => node.slice(1).padStart(32, '0');
 
@@ -43,6 +44,7 @@ class Scene {
           }),
       },
       gapMsMax: GAP_MS,
+      claimsMax: CLAIMS_MAX,
       catalog: () => ({
         nodes: this.members.map((id) => ({ ...member, id, diskUuid: diskOf(id) })),
         isGone: (id) => this.gone.includes(id),
@@ -161,6 +163,63 @@ describe('a renewal that does not finish', () => {
   });
 });
 
+describe('a store that refuses to remove claims', () => {
+  /** Refuses to remove an object before it has this age. */
+  function lockOf(scene: Scene, lockMs: number): Link {
+    const storedMs = new Map<string, number>();
+    return async ({ kind, name }, effect) => {
+      if (kind === 'commit') storedMs.set(name, scene.time.nowMs);
+      const isLocked = storedMs.has(name) && scene.time.nowMs < storedMs.get(name)! + lockMs;
+      if (kind === 'remove' && isLocked) throw new StoreError('refused', 'locked');
+      return effect();
+    };
+  }
+
+  test('allows deletions, and loses each claim when its lock ends', async () => {
+    const scene = new Scene();
+    const node = scene.start({}, { link: lockOf(scene, 4_000) });
+    await scene.run(20, node);
+    await node.claims.expectRemovable();
+    expect([node.claims.aloneForMs, scene.names.length]).toEqual([19_000, 4]);
+    await node.claims.withdraw();
+    await scene.time.advance(4_000);
+    await node.claims.withdraw();
+    expect([scene.names, scene.lines]).toEqual([[], []]);
+  });
+
+  test('is no conflict after more restarts than a lineage keeps otherwise, and still shows a copy', async () => {
+    const scene = new Scene();
+    const volume: Volume = {};
+    const link = lockOf(scene, Number.POSITIVE_INFINITY);
+    for (let starts = 0; starts < 40; starts++) await scene.run(1, scene.start(volume, { link }));
+    expect([scene.names.length, await scene.contested(), scene.lines]).toEqual([40, [], []]);
+    const original = scene.start(volume, { link });
+    await scene.run(2, scene.start({ ...volume }, { link }), original);
+    expect([original.claims.aloneForMs, original.contested]).toEqual([0, 1]);
+  });
+
+  test('holds a bounded number of claims, and renewals continue when the lock ends', async () => {
+    const scene = new Scene();
+    const node = scene.start({}, { link: lockOf(scene, 100_000) });
+    await expect(scene.run(60, node)).rejects.toMatchObject({ stallCause: 'undeletable' });
+    expect(scene.names).toHaveLength(CLAIMS_MAX + 1);
+    await scene.time.advance(49_000);
+    await scene.run(10, node);
+    expect(node.claims.aloneForMs).toBe(9_000);
+  });
+
+  test('is reported if it refuses every removal', async () => {
+    const scene = new Scene();
+    const link: Link = async ({ kind }, effect) => {
+      if (kind === 'remove') throw new StoreError('refused', 'no permission');
+      return effect();
+    };
+    const node = scene.start({}, { link });
+    await scene.run(2, node);
+    await expect(node.claims.expectRemovable()).rejects.toMatchObject({ stallCause: 'undeletable' });
+  });
+});
+
 describe('another copy', () => {
   async function copied() {
     const [scene, volume] = [new Scene(), {} as Volume];
@@ -239,8 +298,9 @@ describe('another copy', () => {
     [scene.members, scene.gone] = [['n1'], ['n2']];
     await scene.run(3, other, original);
     expect(original.claims.aloneForMs).toBe(0);
+    expect(original.claims.blockage).toMatchObject({ cause: 'removed-node', nodes: ['n2'] });
     await scene.run(3, original);
-    expect(original.claims.aloneForMs).toBe(2_000);
+    expect([original.claims.aloneForMs, original.claims.blockage]).toEqual([2_000, undefined]);
     await original.claims.removeDeparted();
     expect(scene.names).toEqual([expect.stringMatching(/-n1$/)]);
   });

@@ -24,7 +24,12 @@ class Scene {
   readonly objects = new MemoryObjects();
   readonly lines: LogLine[] = [];
   readonly owner: ObjectOwner = { groupId: 1, topicId: 2 };
-  readonly claims = { aloneForMs: DELAY_MS, isAbandoned: () => false, removeDeparted: async () => undefined };
+  readonly claims = {
+    aloneForMs: DELAY_MS,
+    isAbandoned: () => false,
+    removeDeparted: async () => undefined,
+    expectRemovable: async () => undefined,
+  };
   catalog = new Catalog();
   list = ObjectList.EMPTY;
   logStart = 0;

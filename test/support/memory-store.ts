@@ -34,11 +34,11 @@ export class MemoryObjects {
           if (position >= object.length || bytes < 1) throw new Error(`${name} is read at ${position}, beyond its end`);
           return Buffer.from(object.subarray(position, position + bytes));
         }),
-      async *list(after = ''): AsyncGenerator<StoredObject> {
+      async *list(after = '', prefix = ''): AsyncGenerator<StoredObject> {
         for (let name: string | undefined = after; name !== undefined; ) {
           const last: string = name;
           const page: StoredObject[] = await link({ kind: 'list', name }, () => {
-            const names = [...objects.keys()].filter((each) => each > last).sort();
+            const names = [...objects.keys()].filter((each) => each > last && each.startsWith(prefix)).sort();
             return names.slice(0, PAGE).map((each) => ({ name: each, bytes: objects.get(each)!.length }));
           });
           yield* page;

@@ -1,6 +1,6 @@
 import type { GroupFailure, GroupLag } from '../../features/groups/index.ts';
 import type { QueueUse } from '../../features/queues/index.ts';
-import type { ArchiveHealth } from '../../node/index.ts';
+import type { ArchiveHealth, ArchiveStall } from '../../node/index.ts';
 import type { NodeOverview, TopicOverview, TransactionInfo } from '../../protocol/index.ts';
 import type { ScheduleReport } from './schedule-health.ts';
 
@@ -22,6 +22,12 @@ export interface NodeReport extends NodeOverview {
   readonly stalledCommits?: readonly TransactionInfo[] | undefined;
   /** Only the leaders of `.schedules` and of the stored schedules report them, from version 0.4.0 on. */
   readonly schedules?: ScheduleReport | undefined;
-  /** Present if a topic is archived. No node of 0.9.0 is a member then, which would pass it on to callers. */
-  readonly archive?: (ArchiveHealth & { readonly hasStore: boolean }) | undefined;
+  /** Present if the archive is in use. No node of 0.9.0 is a member then, which would pass it on to callers. */
+  readonly archive?: ArchiveReport | undefined;
+}
+
+interface ArchiveReport extends ArchiveHealth {
+  readonly hasStore: boolean;
+  /** Nodes of 0.10.0 do not report them. */
+  readonly stalls?: readonly ArchiveStall[] | undefined;
 }

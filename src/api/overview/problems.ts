@@ -4,7 +4,7 @@ import type { GroupFailure } from '../../features/groups/index.ts';
 import { type QueueUse, STALL_REASONS, STALL_SECONDS } from '../../features/queues/index.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import type { ClusterInfo, Problem, ReplicaLagList } from '../../protocol/index.ts';
-import { archiveProblems } from './archive-problems.ts';
+import { archiveProblems, pausedArchives } from './archive-problems.ts';
 import { downReason } from './down-reason.ts';
 import {
   failingAppends,
@@ -60,6 +60,7 @@ export function problemsOf(facts: Facts): readonly Problem[] {
     ...facts.reports.flatMap(failingAppends),
     ...facts.reports.flatMap(stalledCommits),
     ...facts.reports.flatMap(archiveProblems),
+    ...pausedArchives(facts.topics),
     ...protectionProblems(facts),
     ...facts.placement,
     ...consumerProblems(facts),

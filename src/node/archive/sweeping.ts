@@ -13,6 +13,7 @@ import { CATALOG_GROUP, type CatalogCommand } from '../../machines/index.ts';
 import type { DataDirectory } from '../../partition/index.ts';
 import type { NodeContext } from '../context.ts';
 import { Claims } from './claims.ts';
+import { type Blockage, BlockedError, blockageOf } from './stalls.ts';
 import { Sweeper } from './sweeper.ts';
 
 export interface SweepingParts extends Pick<NodeContext, 'env' | 'metrics' | 'host'> {
@@ -29,17 +30,24 @@ interface Loop {
   readonly backoff: Backoff;
   /** When the loop runs next. Infinity while it runs. */
   dueMs: number;
+  /** When the latest attempt began. */
+  startedMs: number;
+  /** Present from a failure until the next success. */
+  blockage: Blockage | undefined;
 }
 
 /** How often the catalog is searched for an archived topic. */
 const LOOK_MS = 250;
 const RETRY_MS = 3_000;
+const RETRY_MS_MAX = 60_000;
 /** Claims are renewed, and the store is swept, at least this often within `deleteAfterMs`. */
 const PERIODS_PER_DELAY = 6;
 const PERIOD_MS_MAX = 600_000;
 /** A gap of so many periods between two renewals restarts the delay. The minimum allows for slow requests. */
 const GAP_PERIODS = 3;
 const GAP_MS_MIN = 5_000;
+/** The locked claims that a node may have, besides those of two delays. With the default delay, that is two days. */
+const LOCKED_CLAIMS_MAX = 300;
 /** How long the first upload waits for the first claims of the other members. */
 const FIRST_CLAIMS_MS = 5_000;
 
@@ -63,15 +71,27 @@ export class Sweeping {
     this.#claims = new Claims({
       ...parts,
       gapMsMax: Math.max(GAP_MS_MIN, GAP_PERIODS * periodMs),
+      claimsMax: LOCKED_CLAIMS_MAX + 2 * Math.ceil(deleteAfterMs / periodMs),
       catalog: () => host.catalog,
       leadsCatalog: () => host.get(CATALOG_GROUP)?.isReadyLeader === true,
     });
     this.#sweeper = new Sweeper({ ...parts, claims: this.#claims, signal: this.#stopped.signal });
     const loop = (failure: string): Loop => {
-      return { failure, backoff: new Backoff(Math.min(RETRY_MS, periodMs), periodMs), dueMs: 0 };
+      const backoff = new Backoff(Math.min(RETRY_MS, periodMs), Math.min(RETRY_MS_MAX, periodMs));
+      return { failure, backoff, dueMs: 0, startedMs: 0, blockage: undefined };
     };
     this.#claiming = loop('claiming the archive failed; retrying');
     this.#sweeping = loop('sweeping the archive failed; retrying');
+  }
+
+  /** What keeps this node from deleting objects, other than a contested archive. */
+  get blockages(): readonly Blockage[] {
+    const { dueMs, startedMs: sinceMs, blockage } = this.#claiming;
+    // A mount that hangs fails no request. Only a renewal shows that, because a sweep may take long anyway.
+    const isRunning = dueMs === Number.POSITIVE_INFINITY;
+    const silence: Blockage | undefined = isRunning ? { work: 'deletion', cause: 'unavailable', sinceMs } : undefined;
+    const sweep = this.#usedSinceMs === undefined ? undefined : this.#sweeping.blockage;
+    return [blockage ?? silence, sweep, this.#claims.blockage].filter((each) => each !== undefined);
   }
 
   tick(): void {
@@ -105,9 +125,8 @@ export class Sweeping {
       if (absent.length < nodes.length / 2) return;
       if (env.clock.monotonicMs() >= untilMs) {
         const remedy = 'Give all nodes the same archive.url, and check that a shared folder is mounted on each.';
-        throw new Error(
-          `Nothing is uploaded, because ${store.location} has no claim of ${absent.join(', ')}. ${remedy}`,
-        );
+        const what = `Nothing is uploaded, because ${store.location} has no claim of ${absent.join(', ')}`;
+        throw new BlockedError('unshared', `${what}. ${remedy}`, absent);
       }
       await sleep(env.timers, LOOK_MS, this.#stopped.signal);
       this.#stopped.signal.throwIfAborted();
@@ -131,13 +150,16 @@ export class Sweeping {
   #run(loop: Loop, work: Promise<void>): void {
     const { env, metrics } = this.#parts;
     loop.dueMs = Number.POSITIVE_INFINITY;
+    loop.startedMs = env.clock.monotonicMs();
     work.then(
       () => {
+        loop.blockage = undefined;
         loop.backoff.reset();
         loop.dueMs = env.clock.monotonicMs() + this.#periodMs;
       },
       (err: unknown) => {
         if (this.#stopped.signal.aborted) return;
+        loop.blockage = blockageOf('deletion', err, loop.blockage?.sinceMs ?? loop.startedMs);
         metrics.add('logdrive_archive_failures_total');
         env.logger.warn({ err }, loop.failure);
         loop.dueMs = env.clock.monotonicMs() + loop.backoff.next();

@@ -9,7 +9,7 @@ import * as https from 'node:https';
 import { setImmediate as nextTick, setTimeout as sleep } from 'node:timers/promises';
 import { AwsV4Signer } from 'aws4fetch';
 import { escapeControls } from '../../base/control-characters.ts';
-import { StoreError, type StoreErrorKind } from '../../base/store.ts';
+import { StoreError, type StoreErrorKind, StoreFullError } from '../../base/store.ts';
 import { withoutProxyLogin } from './route.ts';
 import type { S3Settings } from './settings.ts';
 import { type Element, rootOf, textOf } from './xml.ts';
@@ -71,6 +71,8 @@ const PASSING_CODES: readonly string[] = [
   'BadDigest',
   'XAmzContentSHA256Mismatch',
 ];
+/** Matches the codes for a full store or bucket. Amazon has none, and each other store has its own. */
+const IS_FULL = /Quota|StorageFull|InsufficientStorage|InsufficientCapacity/;
 const MISSING_CODES: readonly string[] = ['NoSuchKey', 'NoSuchUpload'];
 /** Matches the errors of a TLS handshake that only an operator can end. */
 const IS_TLS_ERROR = /CERT|SIGNATURE|^ERR_SSL_WRONG_VERSION|^EPROTO$/;
@@ -149,6 +151,7 @@ export class S3Requests {
     const error = this.errorOf(request, kindOf(status, code), what);
     // After this conflict, Amazon requires a new multipart upload. The caller has the data for it.
     if (code === 'ConditionalRequestConflict' && request.method === 'POST') throw error;
+    if (status === 507 || IS_FULL.test(code)) return new StoreFullError(error.kind, error.message);
     return status === 501 || code === 'NotImplemented' ? new NotImplementedError('refused', error.message) : error;
   }
 

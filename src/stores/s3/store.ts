@@ -38,8 +38,9 @@ export class S3Store implements Store {
     throw this.#requests.errorOf(request, 'refused', 'the store ignores the header Range');
   }
 
-  async *list(after = ''): AsyncGenerator<StoredObject> {
-    const query = { 'list-type': '2', ...(after !== '' && { 'start-after': this.#prefix + after }) };
+  async *list(after = '', prefix = ''): AsyncGenerator<StoredObject> {
+    const start = after === '' ? undefined : { 'start-after': this.#prefix + after };
+    const query = { 'list-type': '2', prefix: this.#prefix + prefix, ...start };
     for await (const page of this.#pages('ListBucketResult', query, continuationOf)) {
       for (const object of childrenOf(page, 'Contents')) {
         const name = this.#nameOf(page, object);

@@ -266,7 +266,7 @@ function unstarted(id: string): Omit<SimNode, 'life'> {
 }
 
 function gaugesOf({ metrics }: SimNode): Metrics {
-  const set: Metrics['set'] = (name, value, labels) => void metrics.set(labels?.limit ?? name, value);
+  const set: Metrics['set'] = (name, value, labels) => void metrics.set(labels?.limit ?? labels?.cause ?? name, value);
   return { add: () => undefined, set, observe: () => undefined };
 }
 

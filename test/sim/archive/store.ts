@@ -101,7 +101,7 @@ export class SimStore {
       ...shared,
       create: (name) => current().create(name),
       read: (name, position, bytes) => current().read(name, position, bytes),
-      list: (after) => current().list(after),
+      list: (after, prefix) => current().list(after, prefix),
       listPartial: () => current().listPartial(),
       remove: (name) => current().remove(name),
     };
