@@ -291,6 +291,15 @@ groups:
           description: Stop the copy for good, and then run `logdrive archive release`.
           runbook: docs/operations.md#a-contested-archive
 
+      - alert: LogdriveArchiveStalled
+        expr: logdrive_archive_stalled == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Uploads, evictions or deletions of the archive have stopped on a node.
+          description: The label `cause` says why, and `logdrive cluster info` has the remedy.
+          runbook: docs/operations.md#a-stalled-archive
+
       - alert: LogdriveArchiveFails
         expr: increase(logdrive_archive_failures_total[5m]) > 0
         for: 15m

@@ -234,5 +234,6 @@ test('a running node without a store prevents an archive, and the overview repor
   const { problems } = await admin.overview();
   expect(problems.filter(({ kind }) => kind.startsWith('archive'))).toMatchObject([
     { kind: 'archive-no-store', node: 'n3' },
+    { kind: 'archive-paused', topic: 't' },
   ]);
 });

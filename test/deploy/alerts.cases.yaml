@@ -357,6 +357,8 @@ tests:
       - { series: 'logdrive_archive_waiting_seconds{job="short", instance="n1"}', values: '0x5 0+60x9 0x40' }
       - { series: 'logdrive_archive_failures_total{job="away", instance="n1"}', values: '0x5 0+20x50' }
       - { series: 'logdrive_archive_waiting_seconds{job="away", instance="n1"}', values: '0x5 0+60x50' }
+      - { series: 'logdrive_archive_stalled{job="short", instance="n1", cause="unavailable"}', values: '_x6 1x8 0x40' }
+      - { series: 'logdrive_archive_stalled{job="removed", instance="n1", cause="removed-node"}', values: '_x6 1x50' }
       - { series: 'logdrive_archive_missing_objects{job="deleted", instance="n1"}', values: '0x5 2x50' }
       - { series: 'logdrive_archive_contested{job="cloned", instance="n1"}', values: '0x5 1x50' }
       - { series: 'logdrive_archive_contested{job="cloned", instance="n2"}', values: '0x9 1x50' }
@@ -366,5 +368,6 @@ tests:
         exp_samples:
           - { labels: '{alertname="LogdriveArchiveFails", job="away"}', value: 1 }
           - { labels: '{alertname="LogdriveArchiveBehind", job="away"}', value: 1 }
+          - { labels: '{alertname="LogdriveArchiveStalled", job="removed"}', value: 1 }
           - { labels: '{alertname="LogdriveArchiveObjectsMissing", job="deleted"}', value: 1 }
           - { labels: '{alertname="LogdriveArchiveContested", job="cloned"}', value: 1 }

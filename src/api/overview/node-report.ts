@@ -1,3 +1,4 @@
+/** What the nodes tell each other for the overview. */
 import type { GroupFailure, GroupLag } from '../../features/groups/index.ts';
 import type { QueueUse } from '../../features/queues/index.ts';
 import type { ArchiveHealth, ArchiveStall } from '../../node/index.ts';

@@ -324,7 +324,7 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'the folder of the archive is gone',
     nodes: 1,
-    raises: ['LogdriveArchiveFails', 'LogdriveArchiveBehind'],
+    raises: ['LogdriveArchiveStalled', 'LogdriveArchiveFails', 'LogdriveArchiveBehind'],
     mayRaise: ['LogdriveArchiveObjectsMissing'],
     async cause(scene) {
       await archiveOrders(scene);
