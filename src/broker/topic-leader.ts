@@ -52,7 +52,7 @@ export class TopicLeader {
         catalog: (request) => this.#propose(this.#led(request.groupId), request),
         transfer: ({ groupId, to }) => this.#transfer(this.#led(groupId), to),
         'final-tail': (request) => this.#finalTail(request),
-        'fence-count': ({ groupId, partitions }) => this.#fenceCount(this.#led(groupId), partitions),
+        'fence-count': (request) => this.#fenceCount(this.#led(request.groupId), request),
         trim: ({ groupId, before }) => this.#trim(this.#led(groupId), before),
         snapshot: ({ groupId }) => this.#snapshot(this.#led(groupId)),
       },
@@ -100,10 +100,13 @@ export class TopicLeader {
     return { tail: expectAppended(await this.#led(groupId).proposeTrim(0)).baseOffset! };
   }
 
-  async #fenceCount(partition: Partition, partitions: number): Promise<AnswerOf<'fence-count'>> {
+  async #fenceCount(partition: Partition, request: CallOf<'fence-count'>): Promise<AnswerOf<'fence-count'>> {
+    const { partitions, marks = false, producer } = request;
+    const committed = marks ? partition.markedCount : partition.fencedCount;
     // On a slow disk, a new fence never commits within the caller's time limit, so a retry must find the earlier one.
-    if (partition.fencedCount < partitions) expectAppended(await partition.fenceCount(partitions));
-    return {};
+    if (committed < partitions) expectAppended(await partition.fenceCount(partitions, marks));
+    // No later entry changes what precedes a committed mark, so even a deposed leader may answer.
+    return { precedesMark: producer && partition.precedesMark(producer) };
   }
 
   async #snapshot(partition: Partition): Promise<AnswerOf<'snapshot'>> {

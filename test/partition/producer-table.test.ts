@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/byte-fields.ts';
 import { clusterProducerId, isClusterProducer, isSlotProducer } from '../../src/broker/cluster-producers.ts';
+import { countFenceOf } from '../../src/partition/state/count-fence.ts';
 import { PRODUCER_EXPIRY_MS, ProducerTable } from '../../src/partition/state/producer-table.ts';
 import { slotProducer } from '../../src/partition/state/slot-producers.ts';
 import type { EntryHeader } from '../../storage/index.ts';
@@ -16,7 +17,7 @@ interface Fields {
   readonly sequence: number;
   readonly recordCount?: number;
   readonly appendTimeMs?: number;
-  readonly countsBatches?: boolean;
+  readonly countsBatches?: boolean | undefined;
 }
 
 /** Builds headers with consecutive indexes and offsets, like a leader. */
@@ -262,4 +263,46 @@ test('the senders of dead letters are no slots, and expire as in earlier release
   }
   const slot = { ...slotProducer(7, 1_023, 2 ** 41), sequence: 0 };
   expect([slot.id, isClusterProducer(slot)]).toEqual(['000000000000000700000073ff000200', true]);
+});
+
+describe('the mark of a growth', () => {
+  const fence = (count: number, marks: boolean, appendTimeMs = 1): Fields => ({
+    ...countFenceOf(count, marks),
+    recordCount: 0,
+    appendTimeMs,
+  });
+  /** How many records of each of the two producers precede the mark, in the table and in its snapshot. */
+  function marked(table: ProducerTable, epoch = 0): number[] {
+    const countsIn = (one: ProducerTable): number[] =>
+      [A, B].map((id) => [0, 1, 2, 3, 4].findIndex((sequence) => !one.precedesMark({ id, epoch, sequence })));
+    expect(countsIn(copyOf(table))).toEqual(countsIn(table));
+    return countsIn(table);
+  }
+
+  test('counts the records before it, whether or not their producer continues', () => {
+    const before = [{ sequence: 0, recordCount: 2 }, fence(2, true), { id: B, sequence: 0 }];
+    expect(marked(applied(...before))).toEqual([2, 0]);
+    expect(marked(applied(...before, { sequence: 2 }, { sequence: 3 }))).toEqual([2, 0]);
+    expect(marked(applied(...before, { sequence: 2 }, fence(4, true)))).toEqual([3, 1]);
+  });
+
+  test('does not apply to a new epoch', () => {
+    const table = applied({ sequence: 0 }, fence(2, true), { sequence: 1 }, { epoch: 1, sequence: 0 });
+    expect(marked(table, 1)).toEqual([0, 0]);
+  });
+
+  test('stays in place when its fence has expired and is appended again', () => {
+    const appendTimeMs = PRODUCER_EXPIRY_MS + 2;
+    const table = applied(fence(2, true), { sequence: 0, appendTimeMs }, fence(2, true, appendTimeMs));
+    expect(marked(table)).toEqual([0, 0]);
+    expect(copyOf(table).markedCount).toBe(2);
+  });
+
+  test.each([false, true])('changes the version of a snapshot only if the fence marks: %s', (marks) => {
+    const frozen = applied({ sequence: 0 }, fence(2, marks)).freeze();
+    const writer = new ByteWriter();
+    atOnce(frozen.encode(writer));
+    const bytes = writer.finish();
+    expect([bytes[0], bytes.length]).toEqual([marks ? 2 : 1, frozen.bytes]);
+  });
 });

@@ -172,6 +172,7 @@ async function useTopics(call: Call): Promise<void> {
   await call('holdRetention', { topic, holder: 1, leaseMs: 0 });
   await call('trim', { topic, partition: 0, before: 1 });
   await call('takeSnapshot', { topic, partition: 0 });
+  await call('checkReplay', { topic, producerId: 'ab'.repeat(16), epochs: [1], sequences: [0] });
   await call('transferLeader', { topic, partition: 0, to: 'n2' });
   await call('describeTopic', { topic, linearizable: true });
 }

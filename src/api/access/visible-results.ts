@@ -36,6 +36,7 @@ export const VISIBLE: {
     topics: topics.filter(({ name }) => mayKnowTopic(rights, name)).map((topic) => visibleTopic(topic, rights)),
   }),
   describeTopic: visibleTopic,
+  checkReplay: (result) => result,
   createQueue: visibleQueue,
   setQueue: visibleQueue,
   describeQueue: visibleQueue,

@@ -31,6 +31,8 @@ export interface ReturnedRecord {
   /** The partition that the application has chosen. */
   readonly partition: number | undefined;
   readonly waiter: Waiter | undefined;
+  /** The record's place in the input of a producer with an id. */
+  readonly number: number | undefined;
 }
 
 export class OpenBatch {
@@ -41,6 +43,8 @@ export class OpenBatch {
   readonly #rejects: ((error: LogError) => void)[] = [];
   /** The indexes of the records whose partition the application has chosen. */
   #explicit: number[] = [];
+  /** Each record's place in the input. Empty unless the producer has an id. */
+  #numbers: number[] = [];
   /** The batch as it is being sent. */
   #built: Uint8Array | undefined;
 
@@ -61,10 +65,11 @@ export class OpenBatch {
   }
 
   /** @returns false if the batch is full. @throws LogError TOO_LARGE if the record does not fit into an empty batch. */
-  tryAdd(record: RecordScratch, waiter: Waiter | undefined, isExplicit: boolean): boolean {
+  tryAdd(record: RecordScratch, waiter: Waiter | undefined, isExplicit: boolean, number: number | undefined): boolean {
     const index = this.#builder.recordCount;
     if (!this.#builder.tryAdd(record, record.timestampMs)) return false;
     if (isExplicit) this.#explicit.push(index);
+    if (number !== undefined) this.#numbers.push(number);
     if (waiter !== undefined) {
       this.#indexes.push(index);
       this.#resolves.push(waiter.resolve);
@@ -89,6 +94,7 @@ export class OpenBatch {
       record: { key, value, headers, timestampMs, isNull, offset, checked: undefined, ownHeaders: headers.length },
       partition: explicit.has(index) ? partition : undefined,
       waiter: waiters.get(index),
+      number: this.#numbers[index],
     }));
   }
 
@@ -109,6 +115,7 @@ export class OpenBatch {
     if (keptIndexes.length === 0) return undefined;
     const explicit = new Set(this.#explicit);
     this.#explicit = keptIndexes.flatMap((index, at) => (explicit.has(index) ? at : []));
+    this.#numbers = this.#numbers.filter((_, index) => !refused.has(index));
     const waiters = this.#indexes.map((index, at) => [index, this.#resolves[at]!, this.#rejects[at]!] as const);
     for (const list of [this.#indexes, this.#resolves, this.#rejects]) list.length = 0;
     let [at, passed] = [0, 0];

@@ -14,24 +14,42 @@
  *
  * The entry is the ordinary fence of a reserved producer, with one epoch per count. It expires with that producer, and
  * the leader's catalog decides from then on.
+ *
+ * From GROWTHS_LEVEL on, the fence of a growth also *marks* the log. The producer table then knows how many records of
+ * each producer precede the mark, and keeps that after the fence has expired. A producer with an id has the mark
+ * committed before it places a record by the new count. So its records before the mark are exactly those that it has
+ * placed by an earlier count, and a process that has yet to send them would place them differently: it is refused.
  */
 import type { ProducerTuple } from '../../../storage/index.ts';
-import type { ProducerTable } from './producer-table.ts';
 
 /** The id that broker/cluster-producers.ts reserves for the Raft group 2^32 - 1, which no cluster reaches. */
 const FENCE_ID = '00000000ffffffff0000000000000000';
 
+/** The sequence number of a fence that marks the log. */
+const MARKING = 1;
+
+/** The part of the producer table that knows the fences. */
+interface Epochs {
+  epochOf(id: string): number | undefined;
+  committedEpochOf(id: string): number | undefined;
+}
+
 /** The producer in the header of a count fence. */
-export function countFenceOf(partitions: number): ProducerTuple {
-  return { id: FENCE_ID, epoch: partitions, sequence: 0 };
+export function countFenceOf(partitions: number, marks = false): ProducerTuple {
+  return { id: FENCE_ID, epoch: partitions, sequence: marks ? MARKING : 0 };
+}
+
+/** The partition count with which an entry of this producer marks the log, or 0 if it does not. */
+export function countMarkedBy({ id, epoch, sequence }: ProducerTuple): number {
+  return sequence === MARKING && id === FENCE_ID ? epoch : 0;
 }
 
 /** The count of the last fence in the log, committed or not, or 0 if there is none. */
-export function fencedCountIn(producers: ProducerTable): number {
+export function fencedCountIn(producers: Epochs): number {
   return producers.epochOf(FENCE_ID) ?? 0;
 }
 
 /** The count of the last committed fence, or 0 if there is none. */
-export function committedCountIn(producers: ProducerTable): number {
+export function committedCountIn(producers: Epochs): number {
   return producers.committedEpochOf(FENCE_ID) ?? 0;
 }

@@ -23,6 +23,8 @@ export interface ProducerRow {
   readonly lastAppendTimeMs: number;
   /** The last batches of this epoch, or of the fenced one while `nextSequence` is 0. */
   readonly batches: BatchWindow;
+  /** The number of this epoch's records that precede a growth. Only a committed row that has outlived one has it. */
+  readonly grownAt?: number;
 }
 
 interface Link {

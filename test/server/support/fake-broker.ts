@@ -306,6 +306,10 @@ export class FakeBroker implements BrokerApi, Operations {
     throw new LogError('UNSUPPORTED');
   }
 
+  async checkReplay({ topic }: FieldsOf<'checkReplay'>): Promise<object> {
+    return { topic };
+  }
+
   async setMirror({ topic, mirror }: FieldsOf<'setMirror'>): Promise<object> {
     return this.#note(`mirror ${topic} ${mirror?.source}`);
   }
