@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/byte-fields.ts';
 import { clusterProducerId, isClusterProducer, isSlotProducer } from '../../src/broker/cluster-producers.ts';
-import { countFenceOf } from '../../src/partition/state/count-fence.ts';
+import { countFenceOf, nextFenceIn } from '../../src/partition/state/count-fence.ts';
 import { PRODUCER_EXPIRY_MS, ProducerTable } from '../../src/partition/state/producer-table.ts';
 import { slotProducer } from '../../src/partition/state/slot-producers.ts';
 import type { EntryHeader } from '../../storage/index.ts';
@@ -296,6 +296,16 @@ describe('the mark of a growth', () => {
     const table = applied(fence(2, true), { sequence: 0, appendTimeMs }, fence(2, true, appendTimeMs));
     expect(marked(table)).toEqual([0, 0]);
     expect(copyOf(table).markedCount).toBe(2);
+  });
+
+  test('is repeated by later fences of its count, even before it is committed', () => {
+    const table = new ProducerTable();
+    table.appended(headers(fence(2, true))[0]!);
+    expect([1, 2, 3].map((count) => nextFenceIn(table, count, false))).toEqual([
+      countFenceOf(2, true),
+      countFenceOf(2, true),
+      countFenceOf(3, false),
+    ]);
   });
 
   test.each([false, true])('changes the version of a snapshot only if the fence marks: %s', (marks) => {

@@ -30,6 +30,8 @@ const MARKING = 1;
 
 /** The part of the producer table that knows the fences. */
 interface Epochs {
+  readonly markedCount: number;
+  check(producer: ProducerTuple, count: number): { readonly kind: string };
   epochOf(id: string): number | undefined;
   committedEpochOf(id: string): number | undefined;
 }
@@ -37,6 +39,16 @@ interface Epochs {
 /** The producer in the header of a count fence. */
 export function countFenceOf(partitions: number, marks = false): ProducerTuple {
   return { id: FENCE_ID, epoch: partitions, sequence: marks ? MARKING : 0 };
+}
+
+/**
+ * The producer of the next fence for at least this many partitions. A sender with an old catalog must not lower the
+ * count. A fence that repeats a marking one marks too, so that the producer's sequence number never goes back.
+ */
+export function nextFenceIn(producers: Epochs, partitions: number, marks: boolean): ProducerTuple {
+  const count = Math.max(partitions, fencedCountIn(producers));
+  const isMarked = producers.markedCount >= count || producers.check(countFenceOf(count, true), 1).kind === 'new';
+  return countFenceOf(count, marks || isMarked);
 }
 
 /** The partition count with which an entry of this producer marks the log, or 0 if it does not. */
