@@ -157,6 +157,7 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
               isNumber: true,
             },
             { title: 'Last saved', cell: ({ savedAtMs }) => <Time ms={savedAtMs} /> },
+            ...(value.partitions.some(({ waitsFor }) => waitsFor) ? [{ title: 'Waits for', cell: awaitedBy }] : []),
           ]}
         />
       )}
@@ -180,6 +181,13 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
       )}
     </>
   );
+}
+
+/** An added partition starts after the records that preceded it. */
+function awaitedBy({ waitsFor }: GroupInfo['partitions'][number]): string {
+  if (!waitsFor) return '–';
+  if (waitsFor.offset == null) return 'the tails of the earlier partitions';
+  return `partition ${waitsFor.partition} to reach offset ${count(waitsFor.offset)}`;
 }
 
 interface GroupLag {

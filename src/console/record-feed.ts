@@ -138,6 +138,7 @@ export class RecordFeed {
       ...(this.isSearch && { to: 'tail' }),
       maxBufferedBytes: BUFFER_BYTES,
       onTrimmed: 'earliest',
+      keepKeyOrder: false,
       signal,
     });
     if (this.isSearch) {

@@ -35,6 +35,8 @@ export interface AssignedPartition extends GrantedPartition {
   readonly position?: GroupPosition | undefined;
   /** In a compacted topic, the time since the group began to read the partition, if the coordinator knows it. */
   readonly beganAgoMs?: number | undefined;
+  /** Whether one of the topic's `growths` has added the partition. Present if the request had `progress`. */
+  readonly isAdded?: boolean | undefined;
 }
 
 /** Everything that a consumer owns. */
@@ -49,6 +51,34 @@ export interface Assignment {
   readonly awaited?: readonly { readonly topic: string; readonly partition: number }[] | undefined;
   /** The topics of the request's `awaitsSave` in which the group has saved a position. Absent: none. */
   readonly saved?: readonly string[] | undefined;
+  /**
+   * The topics in which a member waits for another member, if the request had `progress`. The consumer reports its
+   * partitions of these topics in its next request. A consumer that waits gets the partitions of the others.
+   */
+  readonly progress?: readonly TopicProgress[] | undefined;
+}
+
+/** The earlier partition that an added partition waits for. */
+export interface GrowthWait {
+  readonly partition: number;
+  /** The records below this offset must be handled first. Absent until the cluster has stored that offset. */
+  readonly offset?: number | undefined;
+}
+
+/** How far the owner of a partition has come. */
+export interface PartitionProgress {
+  readonly partition: number;
+  /** All records below this offset are handled. Absent if that is not known yet. */
+  readonly handled?: number | undefined;
+  /** Whether a wait for it ends after a minute without progress, because it is paused or its owner sends no reports. */
+  readonly maySkip?: boolean | undefined;
+  /** Present if the partition was added, and has not started for that reason. */
+  readonly waitsFor?: GrowthWait | undefined;
+}
+
+export interface TopicProgress {
+  readonly topic: string;
+  readonly partitions: readonly PartitionProgress[];
 }
 
 /** Why a consumer does not advance in a partition. The consumer has chosen the strings, so show them only as text. */
@@ -103,6 +133,8 @@ export interface GroupPartitionInfo {
   readonly lagMs?: number | undefined;
   /** Why its consumer does not advance. Present with `details`, if the caller may read the topic. */
   readonly failure?: PartitionFailure | undefined;
+  /** The earlier partition that this added partition waits for. Present with `details`. */
+  readonly waitsFor?: GrowthWait | undefined;
 }
 
 export interface GroupInfo {

@@ -1,49 +1,182 @@
-/** Partitions that are added to a topic while a client uses it. */
-import { expect, test } from 'vitest';
-import { utf8 } from '../../src/client/records/codec.ts';
-import { batches, subscribe, values } from './support/reading.ts';
-import { fill, scene } from './support/setup.ts';
+/** A subscription starts an added partition after the records that preceded it. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, test, vi } from 'vitest';
+import { GrowthTails } from '../../src/broker/growth-tails.ts';
+import { Requests } from '../../src/client/connection/requests.ts';
+import type { LogError, Subscription } from '../../src/client/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { foundClustersAt } from '../support/initial-level.ts';
+import { type Entry, grownTopic, Projection, startTopic, waitsOf } from './support/grown-topic.ts';
 
-const MINUTE_MS = 60_000;
+const WAYS = {
+  records: (subscription) => subscription,
+  'a web stream': (subscription) => subscription.readable,
+  async *batches(subscription) {
+    for await (const { records } of subscription.batches({ maxRecords: 7 })) yield* records;
+  },
+} satisfies Record<string, (subscription: Subscription<number, string>) => AsyncIterable<Entry>>;
 
-test('a subscription to all partitions also reads the new one, from its first record', async () => {
-  const it = await scene();
-  fill(it.partition, batches(1));
-  const all = subscribe(it, { from: 'latest' });
-  const some = subscribe(it, { partitions: [0] });
-  await it.world.run(all.started());
-  const seen: string[] = [];
-  const reading = (async () => {
-    for await (const { partition, value } of all) seen.push(`${partition}:${value}`);
-  })();
-  fill(it.cluster.addPartition(it.topic), batches(1));
-  await it.world.advance(2 * MINUTE_MS);
-  expect(seen).toEqual(values(1).map((value) => `1:${value}`));
-  expect([...some.position.keys()]).toEqual([0]);
-  await it.client.close();
-  await reading;
+test.each(Object.entries(WAYS))('a rebuild with %s follows three growths on three nodes', async (_, way) => {
+  const { open, write, grow, written, warnings } = await startTopic(1, 3);
+  await write(10);
+  for (const count of [2, 4, 8]) await grow(count);
+  const projection = await new Projection().read(way(open().subscribe({ to: 'tail' })));
+  expect(projection).toMatchObject({ ...written, overtaken: 0 });
+  expect(warnings()).toEqual([]);
 });
 
-test('a producer and append() use the new partition for its keys', async () => {
-  const it = await scene();
-  const orders = it.client.topic('orders', utf8);
-  const producer = orders.producer();
-  const keys = Array.from({ length: 20 }, (_, at) => `k${at}`);
-  const partitionsOf = (): Promise<number[]> =>
-    it.world.run(
-      Promise.all(
-        keys.map(async (key) => {
-          const [sent, appended] = await Promise.all([
-            producer.send({ key, value: 'x' }),
-            orders.append({ key, value: 'x' }),
-          ]);
-          expect(sent.partition).toBe(appended.partition);
-          return sent.partition;
-        }),
-      ),
-    );
-  expect(new Set(await partitionsOf())).toEqual(new Set([0]));
-  it.cluster.addPartition(it.topic);
-  await it.world.advance(2 * MINUTE_MS);
-  expect(new Set(await partitionsOf())).toEqual(new Set([0, 1]));
+test('with keepKeyOrder: false, all partitions start immediately', async () => {
+  const { open, written } = await grownTopic();
+  const projection = await new Projection().read(open().subscribe({ to: 'tail', keepKeyOrder: false }));
+  expect(projection.count).toBe(written.count);
+  expect(projection.overtaken).toBeGreaterThan(0);
+  expect(() => open().subscribe({ keepKeyOrder: 'no' as never })).toThrow(/keepKeyOrder/);
+});
+
+test('a reader that starts at a time or a cursor before the growth waits, and one at the tail does not', async () => {
+  const { open, write, grow, written } = await startTopic();
+  await write(1);
+  const first = open().subscribe({ to: 'tail' });
+  await new Projection().read(first);
+  await sleep(10);
+  const timestamp = Date.now();
+  await write(10);
+  await grow(4);
+  for (const from of [{ timestamp }, first.cursor!, first.position]) {
+    const projection = await new Projection().read(open().subscribe({ from, to: 'tail' }));
+    expect(projection).toMatchObject({ latest: written.latest, count: written.count - 16, overtaken: 0 });
+  }
+  await grow(8, 0);
+  const live = new Projection();
+  const latest = open().subscribe({ from: 'latest' });
+  void live.read(latest);
+  await latest.started();
+  await write(2);
+  await sleep(1_500);
+  expect(live).toMatchObject({ latest: written.latest, count: 32, overtaken: 0 });
+});
+
+test('a read that ends before the tails of the growth does not wait for them', async () => {
+  const { open } = await grownTopic();
+  expect(await new Projection().read(open().subscribe({ to: { offset: 3 } }))).toMatchObject({ count: 6 });
+});
+
+test('after a seek back, the added partitions wait again', async () => {
+  const { open, written } = await grownTopic(4);
+  const subscription = open().subscribe();
+  const [first, second] = [new Projection(), new Projection()];
+  for await (const record of subscription) {
+    await (first.count < written.count ? first : second).apply(record);
+    if (first.count === written.count && second.count === 0) subscription.seek('earliest');
+    if (second.count === written.count) break;
+  }
+  expect(second).toMatchObject({ ...written, overtaken: 0 });
+});
+
+test('while the tails are missing, only a reader of an earlier partition waits, and an event says so', async () => {
+  const { broker, open, write, grow, written } = await startTopic(2);
+  const tick = vi.spyOn(GrowthTails.prototype, 'tick').mockReturnValue();
+  await write(3);
+  await grow(4);
+  const chosen = await new Projection().read(open().subscribe({ partitions: [2, 3], to: 'tail' }));
+  expect(chosen.partitions).toEqual(new Set([2, 3]));
+  const client = broker.client();
+  const events = waitsOf(client);
+  const projection = new Projection();
+  void projection.read(open(client).subscribe());
+  await sleep(90_000);
+  expect(projection.partitions).toEqual(new Set([0, 1]));
+  expect(events[0]).toEqual({
+    kind: 'held-back',
+    topic: 'accounts',
+    partition: expect.any(Number),
+    waitsFor: { partition: 0 },
+  });
+  tick.mockRestore();
+  await sleep(1_000);
+  expect(projection).toMatchObject({ ...written, overtaken: 0 });
+});
+
+test('a paused partition holds back the added ones for a minute, and then the client warns', async () => {
+  const { broker, open, tail, warnings } = await grownTopic();
+  const client = broker.client();
+  const events = waitsOf(client);
+  const subscription = open(client).subscribe();
+  subscription.pause(0);
+  const projection = new Projection();
+  void projection.read(subscription);
+  await sleep(59_000);
+  expect([projection.count, warnings()]).toEqual([0, []]);
+  expect(events).toEqual([
+    { kind: 'held-back', topic: 'accounts', partition: 1, waitsFor: { partition: 0, offset: tail } },
+  ]);
+  await sleep(2_000);
+  expect(projection.partitions).toEqual(new Set([1]));
+  expect(warnings()).toEqual([
+    expect.stringMatching(/Partition 1 .* no longer waits for partition 0, which is paused.* out of order/),
+  ]);
+});
+
+test.each([[[undefined]], [[0, 1]]])('a long pause of everything, as %j, does not end the wait', async (paused) => {
+  const { open, written, warnings } = await grownTopic();
+  const subscription = open().subscribe({ to: 'tail' });
+  const reading = new Projection().read(subscription);
+  await sleep(200);
+  for (const partition of paused) subscription.pause(partition);
+  await sleep(120_000);
+  for (const partition of paused.toReversed()) subscription.resume(partition);
+  expect(await reading).toMatchObject({ ...written, overtaken: 0 });
+  expect(warnings()).toEqual([]);
+});
+
+test('a slow partition holds back the added ones for as long as it takes, which is logged once', async () => {
+  const { open, written, tail, warnings } = await grownTopic(4);
+  const projection = new Projection();
+  for await (const record of open().subscribe({ to: 'tail' })) {
+    await sleep(record.partition === 0 ? 2_000 : 0);
+    await projection.apply(record);
+  }
+  expect(projection).toMatchObject({ ...written, overtaken: 0 });
+  expect(warnings()).toEqual([expect.stringContaining(`waits until partition 0 is handled up to offset ${tail}.`)]);
+});
+
+test('a trim beyond the tails ends the wait', async () => {
+  const { admin, open, tail } = await grownTopic();
+  await admin.run('trim', { topic: 'accounts', partition: 0, before: tail });
+  const projection = await new Projection().read(open().subscribe({ to: 'tail' }));
+  expect(projection.partitions).toContain(1);
+});
+
+test('a reader whose topic is deleted during the wait fails', async () => {
+  const { admin, open } = await grownTopic();
+  const subscription = open().subscribe();
+  subscription.pause(0);
+  const failure = new Projection().read(subscription).catch((error: LogError) => error.code);
+  await sleep(1_000);
+  await admin.deleteTopic('accounts');
+  expect(await failure).toBe('TOPIC_NOT_FOUND');
+});
+
+test('a topic that never grew costs a reader no further request', async () => {
+  const { open, write, written } = await startTopic(4);
+  await write(2);
+  const run = vi.spyOn(Requests.prototype, 'run');
+  await new Projection().read(open().subscribe({ to: 'tail' }));
+  const projection = new Projection();
+  void projection.read(open().subscribe({ group: 'billing' }));
+  await eventually(() => projection.count === written.count, { what: 'all records' });
+  await sleep(5_000);
+  const count = (name: string): number => run.mock.calls.filter(([called]) => called === name).length;
+  expect([count('describeTopic'), count('syncConsumer')]).toEqual([2, 3]);
+});
+
+test('below feature level 16, no growth is listed and nobody waits', async () => {
+  foundClustersAt(15);
+  const { admin, open, write, grow, written } = await startTopic();
+  await write(2);
+  await grow(2);
+  expect(await admin.describeTopic('accounts')).not.toHaveProperty('growths');
+  expect(await new Projection().read(open().subscribe({ to: 'tail' }))).toMatchObject({ count: written.count });
+  expect(await admin.cluster()).toMatchObject({ featureLevel: 15 });
 });

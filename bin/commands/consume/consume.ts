@@ -59,6 +59,11 @@ export const consume: Command = {
       kind: 'switch',
       description: 'Also print the markers that close, trim or delete streams; --json and %h show their kind.',
     },
+    'any-order': {
+      kind: 'switch',
+      description:
+        'Read added partitions immediately. By default they wait for earlier records, so that keys stay in order.',
+    },
     level: {
       kind: 'text',
       description: 'Read level: any, atLeast (requires --token), linearizable, lease.',
@@ -105,6 +110,7 @@ async function runConsume(invocation: Invocation): Promise<void> {
   const plan: Plan = {
     format: markers ? withMarkers(formatOf(invocation)) : formatOf(invocation),
     markers,
+    keepKeyOrder: !invocation.isOn('any-order'),
     // Reading from the latest record to the current end would return nothing.
     from:
       offset === undefined
@@ -137,6 +143,7 @@ async function runConsume(invocation: Invocation): Promise<void> {
 interface Plan {
   readonly format: RecordFormat;
   readonly markers: boolean;
+  readonly keepKeyOrder: boolean;
   readonly from: ReturnType<typeof parseStartPosition>;
   /** The value of --from, which replaces `from`. */
   readonly cursor: string | undefined;
@@ -270,7 +277,7 @@ async function runInGroup(
     const format = await formatForTopic(invocation, client, plan);
     await consumeInGroup(client, invocation, {
       topic: invocation.argument('topic'),
-      options: { ...group, from: plan.from, markers: plan.markers },
+      options: { ...group, from: plan.from, markers: plan.markers, keepKeyOrder: plan.keepKeyOrder },
       countMax: plan.countMax ?? Number.POSITIVE_INFINITY,
       write: (record) => format(record, write),
       stalls,
@@ -291,6 +298,7 @@ async function consumeUntilInterrupt(
   const subscription = client.topic(invocation.argument('topic')).subscribe({
     from: plan.cursor ?? from,
     markers: plan.markers,
+    keepKeyOrder: plan.keepKeyOrder,
     ...(partitions !== undefined && { partitions }),
     ...(to !== undefined && { to }),
     ...(level !== undefined && { level }),

@@ -1,5 +1,5 @@
 /** Events of a client, for logs and status displays. Nothing depends on them. */
-import type { LogError } from '../../protocol/index.ts';
+import type { GrowthWait, LogError } from '../../protocol/index.ts';
 import { onAbort } from './on-abort.ts';
 
 /** An event of client.events(). */
@@ -27,6 +27,17 @@ export type ClientEvent =
       /** How long it has been waiting. */
       readonly waitedMs: number;
       readonly error: LogError;
+    }
+  /**
+   * An added partition has records, but waits for an earlier partition to keep the order of each key. Emitted when the
+   * wait begins, and when it moves on to another earlier partition.
+   */
+  | {
+      readonly kind: 'held-back';
+      readonly topic: string;
+      readonly partition: number;
+      readonly group: string | undefined;
+      readonly waitsFor: GrowthWait;
     }
   /**
    * A consumer in a group cannot save its positions at the moment. It keeps reading, and the next save covers them.

@@ -7,6 +7,7 @@
  */
 
 import { orAfter, wait, withDeadline } from '../../base/waits.ts';
+import { GROWTHS_LEVEL } from '../../protocol/feature-level.ts';
 import {
   type AssignedPartition,
   type Assignment,
@@ -14,6 +15,7 @@ import {
   type GrantedPartition,
   LogError,
   type PositionUpdate,
+  type TopicProgress,
 } from '../../protocol/index.ts';
 import { Changes } from '../changes.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
@@ -35,7 +37,7 @@ export interface MemberOptions {
   readonly revokeMs: number;
 }
 
-/** The limit of positions, or of released partitions, in one request. */
+/** The limit of positions, of released partitions, or of reported ones, in one request. */
 const ROWS_MAX = 400;
 /** The group evicts a member whose requests it refuses within this many sessions. Saves can renew the first one. */
 const EVICTION_SESSIONS = 3;
@@ -314,7 +316,7 @@ export class GroupMember {
     const ifAny = <T>(list: readonly T[]): readonly T[] | undefined => (list.length > 0 ? list : undefined);
     const lists = { failures: ifAny(failures), awaitsSave: ifAny(awaitsSave), draining: ifAny(draining) };
     const assignment = await withEachNewField(
-      { ...lists, process: this.#host.platform.processName, startedAgoMs },
+      { progress: this.#progressOf(seats), ...lists, process: this.#host.platform.processName, startedAgoMs },
       send,
     );
     if (this.#isOver) return;
@@ -337,8 +339,23 @@ export class GroupMember {
     for (const seat of seats) await this.#setExpiry(seat);
   }
 
+  /** Even an empty list tells the group that this member holds back added partitions. Older nodes would refuse it. */
+  #progressOf(seats: readonly Seat[]): readonly TopicProgress[] | undefined {
+    const reports: TopicProgress[] = [];
+    let rowsLeft = ROWS_MAX;
+    // If not all topics fit, every member must prefer the same ones.
+    for (const seat of [...seats].sort((a, b) => (a.topic < b.topic ? -1 : 1))) {
+      const partitions = seat.progress.report();
+      if (partitions.length === 0 || partitions.length > rowsLeft) continue;
+      rowsLeft -= partitions.length;
+      reports.push({ topic: seat.topic, partitions });
+    }
+    const { featureLevel = GROWTHS_LEVEL } = this.#host.pool.limits ?? {};
+    return reports.length > 0 || featureLevel >= GROWTHS_LEVEL ? reports : undefined;
+  }
+
   /** @param seats The subscriptions at the time of the request. A later one might get an outdated position. */
-  #distribute({ seen, partitions, awaited = [], saved = [] }: Assignment, seats: readonly Seat[]): void {
+  #distribute({ seen, partitions, awaited = [], saved = [], progress = [] }: Assignment, seats: readonly Seat[]): void {
     const granted = new Set(partitions.map(keyOf));
     this.#released = this.#released.filter((row) => granted.has(keyOf(row)));
     const released = new Set(this.#released.map(keyOf));
@@ -354,6 +371,7 @@ export class GroupMember {
       if (!this.#topics.has(seat)) continue;
       if (seen > 0) this.#joining.delete(seat);
       if (saved.includes(seat.topic)) seat.onGroupSaved();
+      seat.progress.onRelayed(progress.find(({ topic }) => topic === seat.topic)?.partitions);
       const own = awaited.filter(({ topic }) => topic === seat.topic).map(({ partition }) => partition);
       seat.onAssignment(rowsByTopic.get(seat.topic) ?? [], seen > 0 ? own : undefined);
     }

@@ -6,7 +6,7 @@
  * Several loops over the same subscription share its records.
  */
 
-import { type CursorParts, formatCursor, type LogError, shown } from '../../protocol/index.ts';
+import { type CursorParts, FIELD_CHECKS, formatCursor, type LogError, shown } from '../../protocol/index.ts';
 import { Changes } from '../changes.ts';
 import type { AckedTails } from '../connection/acked-tails.ts';
 import { closedError } from '../connection/operation.ts';
@@ -18,11 +18,18 @@ import type { LogRecord } from '../records/record.ts';
 import type { TimeSlicer } from '../time-slicer.ts';
 import { batchIterator } from './batch-iterator.ts';
 import { Batcher, batchSizeOf } from './batcher.ts';
+import { type EarlierProgress, GrowthGate } from './growth-gate.ts';
 import type { PartitionReader, ReaderHost } from './partition-reader.ts';
 import type { Decoding } from './pending-records.ts';
 import { RecordIterator } from './record-iterator.ts';
 import type { RecordSource } from './record-source.ts';
-import { BATCH_OPTIONS, type BatchOptions, type Position } from './subscription.ts';
+import {
+  BATCH_OPTIONS,
+  type BatchOptions,
+  type Position,
+  type ReadingOptions,
+  SUBSCRIBE_DEFAULTS,
+} from './subscription.ts';
 import type { PassOver } from './undecodable.ts';
 
 export abstract class MergedRecords<V, K> implements RecordSource {
@@ -36,6 +43,8 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   /** The error that the iteration throws. */
   protected failure: LogError | undefined;
   protected readonly pausedPartitions: Set<number> = new Set();
+  /** Undefined without `keepKeyOrder`. */
+  protected gate: GrowthGate | undefined;
   readonly #ackedTails: AckedTails;
   readonly #changes = new Changes();
   /** The index of the reader that is checked first for the next batch, so that partitions are served round robin. */
@@ -60,8 +69,28 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   protected abstract hasStarted(): boolean;
   /** Whether the subscription reads the partition. If not, it warns or throws. */
   protected abstract mayPause(partition: number): boolean;
+  /** How far a partition is handled, for the added partitions that wait for it. */
+  protected abstract progressOf(partition: number): EarlierProgress;
   abstract close(): Promise<void>;
   abstract fail(error: LogError): void;
+
+  /** @throws LogError INVALID */
+  protected setUpGate(host: ReaderHost, options: ReadingOptions, group?: string): void {
+    if (!FIELD_CHECKS.flag(options.keepKeyOrder ?? SUBSCRIBE_DEFAULTS.keepKeyOrder, 'keepKeyOrder')) return;
+    this.gate = new GrowthGate({
+      host,
+      topic: this.topicName,
+      group,
+      activeReaders: () => this.readers.filter((reader) => this.#isActive(reader)),
+      progressOf: (partition) => this.progressOf(partition),
+      onWaitsChanged: () => this.onWaitsChanged(),
+      onFailure: (error) => this.fail(error),
+    });
+  }
+
+  protected onWaitsChanged(): void {
+    this.onChange();
+  }
 
   get position(): Position {
     return this.byPartition((reader) => reader.position);
@@ -187,7 +216,11 @@ export abstract class MergedRecords<V, K> implements RecordSource {
 
   // Methods that the iterators call.
 
-  mayDeliver({ partition }: PartitionReader): boolean {
+  mayDeliver(reader: PartitionReader): boolean {
+    return this.#isActive(reader) && (reader.position !== 0 || this.gate?.holds(reader) !== true);
+  }
+
+  #isActive({ partition }: PartitionReader): boolean {
     return !this.#isPaused && !this.isClosed && this.failure === undefined && !this.pausedPartitions.has(partition);
   }
 

@@ -93,6 +93,11 @@ export class PositionSaver {
     return this.#saves.run(() => this.#save(this.#parts.saveMs === false ? new Map() : undefined));
   }
 
+  /** Like flush(), but it reports a failure instead of rejecting. */
+  flushOrReport(): Promise<void> {
+    return this.flush().catch((error: LogError) => this.report(error));
+  }
+
   #expectOwned(chosen: ReadonlyMap<number, number> | undefined): void {
     const { topic, partitions } = this.#parts;
     const owned = new Set(partitions().map(({ partition }) => partition));
@@ -153,9 +158,7 @@ export class PositionSaver {
     const { host, saveMs } = this.#parts;
     if (this.#isStopped) return;
     this.#timer = host.platform.timers.after(saveMs === false ? IMPLIED_MS : saveMs, () => {
-      this.flush()
-        .catch((error: LogError) => this.report(error))
-        .finally(() => this.#saveLater());
+      void this.flushOrReport().finally(() => this.#saveLater());
     });
   }
 

@@ -25,6 +25,7 @@ import type { Ending } from '../ending.ts';
 import type { Decoder } from '../records/codec.ts';
 import type { ShutdownWaits, Work } from '../shutdown-waits.ts';
 import type { MemberHost } from './group-member.ts';
+import type { EarlierProgress } from './growth-gate.ts';
 import { MergedRecords } from './merged-records.ts';
 import { PartitionReader, type ReadEnd, type ReaderStart, wireEndAt } from './partition-reader.ts';
 import { type ReaderSettings, readerSettings } from './reader-settings.ts';
@@ -110,6 +111,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     for (const partition of partitions ?? []) checkedCount(partition, 'A partition');
     const settings = readerSettings(options, () => this.readers.length);
     this.#settings = stream === undefined ? settings : { ...settings, hasMarkers: true };
+    this.setUpGate(host, options);
     this.#backoff = new Backoff(host.platform.random, host.settings.backoff);
     this.#register();
     // 'latest' uses cached metadata if possible, so that it means the tail at the time of this call.
@@ -160,6 +162,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     this.isClosed = true;
     this.failure = error;
     this.#retryTimer?.cancel();
+    this.gate?.end();
     for (const reader of this.readers) reader.stop();
     this.#unregister();
     this.onChange();
@@ -191,6 +194,13 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
   protected mayPause(partition: number): boolean {
     this.#expectRead(partition);
     return true;
+  }
+
+  protected progressOf(partition: number): EarlierProgress {
+    const isAtIndex = this.readers[partition]?.partition === partition;
+    const reader = isAtIndex ? this.readers[partition] : this.readers.find((each) => each.partition === partition);
+    if (reader === undefined || reader.isFinished) return { handled: Number.POSITIVE_INFINITY };
+    return { handled: reader.position, maySkip: this.pausedPartitions.has(partition) };
   }
 
   #expectRead(partition: number): void {

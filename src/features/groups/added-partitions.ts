@@ -4,12 +4,16 @@
  * could be handled out of order. If the new partition count is not a multiple of the old one, keys also move between
  * the earlier partitions, which are not held back; the manual warns of that.
  *
+ * Consumers since 0.11.0 wait by themselves for a growth that the catalog lists (client/consumer/growth-gate.ts), so a
+ * group that has only such consumers gets its partitions immediately.
+ *
  * None of this is stored. A partition that was ever assigned has a grant, so the next leader knows which ones wait. It
  * fetches the tails again and finds later ones, so the new partitions may start late, but never too early.
  */
 
+import type { GrowthWait } from '../../protocol/index.ts';
 import type { KnownTopics } from './known-topics.ts';
-import type { Group } from './machine/index.ts';
+import type { Group, PartitionKey } from './machine/index.ts';
 
 interface Waiting {
   /** The partitions in [from, to) are held back. */
@@ -19,6 +23,8 @@ interface Waiting {
   nextCheckMs: number;
   /** The tails that the group must reach in the earlier partitions. Undefined until they are known. */
   tails: readonly number[] | undefined;
+  /** The first earlier partition that the group had not handled at the last check. */
+  waitsFor?: GrowthWait;
 }
 
 /** Producers use new partitions within this time. */
@@ -64,25 +70,41 @@ export class AddedPartitions {
     return from;
   }
 
-  /** @returns whether partitions that were held back have become assignable. */
-  async check({ topics }: Group): Promise<boolean> {
+  waitOf({ topicId, partition }: PartitionKey): GrowthWait | undefined {
+    const waiting = this.#waiting.get(topicId);
+    return waiting !== undefined && partition >= waiting.from ? waiting.waitsFor : undefined;
+  }
+
+  /**
+   * @param doConsumersWait Whether all consumers of a topic hold back added partitions themselves.
+   * @returns whether partitions that were held back have become assignable.
+   */
+  async check({ topics }: Group, doConsumersWait: (topicId: number) => boolean): Promise<boolean> {
     let hasMore = false;
     for (const [topicId, waiting] of this.#waiting) {
       if (this.#topics.isDeleted(topicId)) {
         this.#waiting.delete(topicId);
         continue;
       }
-      waiting.tails ??= await this.#tails(topicId, waiting);
-      const rows = topics.get(topicId);
-      const keepsOwn = this.#nowMs() - waiting.sinceMs >= OWN_POSITIONS_MS;
-      const isHandled = (tail: number, partition: number): boolean =>
-        (rows?.get(partition)?.position?.next ?? (keepsOwn ? tail : 0)) >= tail;
-      if (waiting.tails?.every(isHandled) !== true) continue;
+      const isLeftToConsumers = this.#topics.listsGrowth(topicId, waiting.from) && doConsumersWait(topicId);
+      if (!isLeftToConsumers && !(await this.#isHandled(topics, topicId, waiting))) continue;
       this.#waiting.delete(topicId);
       this.#assignable.set(topicId, waiting.to);
       hasMore = true;
     }
     return hasMore;
+  }
+
+  async #isHandled(topics: Group['topics'], topicId: number, waiting: Waiting): Promise<boolean> {
+    waiting.tails ??= await this.#tails(topicId, waiting);
+    const { tails } = waiting;
+    if (tails === undefined) return false;
+    const rows = topics.get(topicId);
+    const keepsOwn = this.#nowMs() - waiting.sinceMs >= OWN_POSITIONS_MS;
+    const partition = tails.findIndex((tail, at) => (rows?.get(at)?.position?.next ?? (keepsOwn ? tail : 0)) < tail);
+    if (partition === -1) return true;
+    waiting.waitsFor = { partition, offset: tails[partition] };
+    return false;
   }
 
   /** Fetches the tails once a new partition has a record, so that they cover its producer's earlier appends. */

@@ -15,6 +15,8 @@ export interface KnownTopics {
   all(): readonly { readonly id: number; readonly name: string }[];
   /** The number of partitions, or 0 if the topic is unknown. */
   partitionsOf(topicId: number): number;
+  /** Whether the catalog lists the growth from this number of partitions. */
+  listsGrowth(topicId: number, from: number): boolean;
   isDeleted(topicId: number): boolean;
   nameOf(topicId: number): string;
   idOf(name: string): number | undefined;
@@ -43,6 +45,7 @@ export function knownTopics(context: Pick<Context, 'env' | 'host' | 'topics' | '
     },
     all: () => host.catalog.topics(),
     partitionsOf: (topicId) => host.catalog.topicById(topicId)?.partitions.length ?? 0,
+    listsGrowth: (topicId, from) => host.catalog.topicById(topicId)?.growths?.some((one) => one.from === from) === true,
     isDeleted: (topicId) =>
       host.catalog.topicById(topicId) === undefined && host.catalog.topicIdAt(appliedIndex()) >= topicId,
     nameOf: (topicId) => host.catalog.topicById(topicId)?.name ?? `id ${topicId}`,

@@ -27,6 +27,7 @@ test('a consumer sets again when its group expires, once the group may have expi
     expiresAfterMs: 60_000,
     isDraining: () => false,
     failures: () => [],
+    progress: { report: () => [], onRelayed: () => undefined },
     awaitsSave: () => false,
     onGroupSaved: () => undefined,
     onAssignment: () => undefined,

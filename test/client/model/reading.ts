@@ -28,7 +28,7 @@ export type Handler = (delivery: Delivery) => Promise<boolean>;
 
 type SharedOptions = Pick<
   SubscribeOptions,
-  'maxBufferedBytes' | 'onTrimmed' | 'onMissedDeletions' | 'onUndecodable' | 'markers'
+  'maxBufferedBytes' | 'onTrimmed' | 'onMissedDeletions' | 'onUndecodable' | 'markers' | 'keepKeyOrder'
 >;
 
 export function drawShared(world: World): SharedOptions {
@@ -38,6 +38,7 @@ export function drawShared(world: World): SharedOptions {
     onTrimmed: random.pick(['error', 'earliest', 'earliest'] as const),
     onUndecodable: random.pick(['error', 'skip', { parkIn: PARKED }] as const),
     markers: random.chance(0.8),
+    keepKeyOrder: random.chance(0.5),
   });
   // The topic is not compacted, so no trim or marker may be taken for a missed deletion.
   return { ...drawn, onMissedDeletions: 'error' };

@@ -31,6 +31,10 @@ class Topics implements KnownTopics {
     return Array.from(this.#partitions.keys(), (id) => ({ id, name: this.nameOf(id) }));
   }
 
+  listsGrowth(): boolean {
+    return false;
+  }
+
   partitionsOf(topicId: number): number {
     return this.#partitions.get(topicId) ?? 0;
   }

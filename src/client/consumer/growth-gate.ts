@@ -1,0 +1,206 @@
+/**
+ * Holds back the first record of an added partition until the records that preceded it are handled, so that the keys
+ * that have moved keep their order. broker/growth-tails.ts stores the offsets to pass.
+ *
+ * Invariant: only a reader at offset 0 waits, and only for partitions with lower numbers. So no cycle can form, and a
+ * reader that has begun its partition never waits.
+ *
+ * Time alone ends no wait, unless the earlier partition may never advance: see PartitionProgress.maySkip.
+ */
+import type { TimerHandle } from '../../base/env.ts';
+import { describeGrowthWait } from '../../base/failure-text.ts';
+import type { Growth, GrowthWait, LogError, PartitionProgress, TopicInfo } from '../../protocol/index.ts';
+import { asLogError } from '../connection/requests.ts';
+import type { PartitionReader, ReaderHost } from './partition-reader.ts';
+
+export interface EarlierProgress extends Pick<PartitionProgress, 'handled' | 'maySkip'> {
+  /** Whether another member of the group has the partition. */
+  readonly isRemote?: boolean;
+}
+
+export interface GrowthGateParts {
+  readonly host: ReaderHost;
+  readonly topic: string;
+  readonly group: string | undefined;
+  /** The readers that would deliver without this gate. */
+  activeReaders(): readonly PartitionReader[];
+  /** A partition that nobody will read any further has `handled: Infinity`. */
+  progressOf(partition: number): EarlierProgress;
+  /** Called when a wait has begun or ended, or concerns another partition. */
+  onWaitsChanged(): void;
+  onFailure(error: LogError): void;
+}
+
+/** An earlier partition that may be skipped, and has had this progress since this monotonic time. */
+interface Standstill {
+  readonly handled: number | undefined;
+  readonly sinceMs: number;
+}
+
+const CHECK_MS = 250;
+/** How often stored tails are requested again during a wait, because an accepted loss lowers them. */
+const TAILS_REFRESH_MS = 5_000;
+/** After this time, a wait is logged, and a partition that stands still is skipped if it may be. */
+const PATIENCE_MS = 60_000;
+
+export class GrowthGate {
+  readonly #parts: GrowthGateParts;
+  /** The generation in which each reader has passed the gate. A seek starts another generation. */
+  readonly #passed = new WeakMap<PartitionReader, number>();
+  /** The waits at the last check, by waiting partition. */
+  #waits: ReadonlyMap<number, GrowthWait & { readonly sinceMs: number }> = new Map();
+  #standstills: ReadonlyMap<number, Standstill> = new Map();
+  /** The last metadata. The directory may drop its own copy. */
+  #topic: TopicInfo | undefined;
+  #refreshedMs = 0;
+  #isRefreshing = false;
+  #timer: TimerHandle | undefined;
+  #hasLoggedWait = false;
+  #hasLoggedSkip = false;
+
+  constructor(parts: GrowthGateParts) {
+    this.#parts = parts;
+  }
+
+  /** @param reader An active reader at offset 0. */
+  holds(reader: PartitionReader): boolean {
+    const growth = this.#growthBefore(reader);
+    if (growth === undefined) return false;
+    // An empty partition must not pass yet, because an earlier one may be rewound before it has a record.
+    if (!hasRecords(reader)) return true;
+    if (this.#waitOf(reader, growth) === undefined) return false;
+    if (this.#timer === undefined) {
+      this.#refreshedMs = this.#nowMs;
+      this.#timer = this.#parts.host.platform.timers.after(0, () => this.#check());
+    }
+    return true;
+  }
+
+  waitOf(partition: number): GrowthWait | undefined {
+    const wait = this.#waits.get(partition);
+    return wait && { partition: wait.partition, offset: wait.offset };
+  }
+
+  end(): void {
+    this.#timer?.cancel();
+  }
+
+  /** The growth that added the reader's partition, unless the reader has passed it. */
+  #growthBefore(reader: PartitionReader): Growth | undefined {
+    const { topicId, partition, generation } = reader;
+    if (partition === 0 || this.#passed.get(reader) === generation) return undefined;
+    this.#topic = this.#parts.host.directory.known(this.#parts.topic) ?? this.#topic;
+    // A group can assign a partition that is newer than the client's metadata.
+    if (this.#topic?.id !== topicId || partition >= this.#topic.partitions.length) return { from: partition };
+    return this.#topic.growths?.findLast(({ from }) => from <= partition);
+  }
+
+  /**
+   * Returns what the reader waits for, or lets it pass. It names the subscription's own partitions first, because other
+   * members report their progress only while a wait names one of their partitions.
+   */
+  #waitOf(reader: PartitionReader, { from, tails }: Growth): GrowthWait | undefined {
+    let remote: GrowthWait | undefined;
+    let skipped: GrowthWait | undefined;
+    for (let partition = 0; partition < from; partition++) {
+      const offset = tails?.[partition];
+      const progress = this.#parts.progressOf(partition);
+      if ((progress.handled ?? 0) >= (offset ?? Number.POSITIVE_INFINITY)) continue;
+      if (this.#hasStoodStill(partition, progress)) skipped ??= { partition, offset };
+      else if (progress.isRemote === true) remote ??= { partition, offset };
+      else return { partition, offset };
+    }
+    if (remote !== undefined) return remote;
+    if (skipped !== undefined) this.#warnOfSkip(reader.partition, skipped.partition);
+    this.#passed.set(reader, reader.generation);
+    return undefined;
+  }
+
+  #hasStoodStill(partition: number, { handled, maySkip }: EarlierProgress): boolean {
+    const standstill = this.#standstills.get(partition);
+    if (maySkip !== true || standstill === undefined || standstill.handled !== handled) return false;
+    return this.#nowMs - standstill.sinceMs >= PATIENCE_MS;
+  }
+
+  /** Runs while a reader waits. */
+  #check(): void {
+    const { host, topic, group, activeReaders, onWaitsChanged } = this.#parts;
+    const before = this.#waits;
+    const waits = new Map<number, GrowthWait & { readonly sinceMs: number }>();
+    let hasChanged = false;
+    for (const reader of activeReaders()) {
+      const { partition } = reader;
+      const growth = reader.position === 0 && hasRecords(reader) ? this.#growthBefore(reader) : undefined;
+      const waitsFor = growth && this.#waitOf(reader, growth);
+      if (waitsFor === undefined) continue;
+      const earlier = before.get(partition);
+      const sinceMs = earlier?.sinceMs ?? this.#nowMs;
+      waits.set(partition, { ...waitsFor, sinceMs });
+      if (this.#nowMs - sinceMs >= PATIENCE_MS) this.#logWait(partition, waitsFor);
+      if (earlier?.partition === waitsFor.partition && earlier.offset === waitsFor.offset) continue;
+      hasChanged = true;
+      host.hub.emit({ kind: 'held-back', topic, partition, group, waitsFor });
+    }
+    this.#waits = waits;
+    this.#noteStandstills(Math.max(0, ...waits.keys()));
+    this.#timer = waits.size === 0 ? undefined : host.platform.timers.after(CHECK_MS, () => this.#check());
+    const lacksTails = [...waits.values()].some(({ offset }) => offset === undefined);
+    if (lacksTails || (waits.size > 0 && this.#nowMs - this.#refreshedMs >= TAILS_REFRESH_MS)) void this.#refresh();
+    if (hasChanged || waits.size !== before.size || waits.size === 0) onWaitsChanged();
+  }
+
+  #noteStandstills(end: number): void {
+    const standstills = new Map<number, Standstill>();
+    for (let partition = 0; partition < end; partition++) {
+      const { handled, maySkip } = this.#parts.progressOf(partition);
+      if (maySkip !== true) continue;
+      const earlier = this.#standstills.get(partition);
+      const isSame = earlier !== undefined && earlier.handled === handled;
+      standstills.set(partition, isSame ? earlier : { handled, sinceMs: this.#nowMs });
+    }
+    this.#standstills = standstills;
+  }
+
+  async #refresh(): Promise<void> {
+    const { host, topic, onFailure } = this.#parts;
+    if (this.#isRefreshing) return;
+    this.#isRefreshing = true;
+    const sentMs = this.#nowMs;
+    try {
+      this.#topic = await host.directory.refresh(topic);
+    } catch (caught) {
+      const error = asLogError(caught);
+      if (!error.retriable) onFailure(error);
+      else host.hub.emit({ kind: 'waiting', topic, partition: undefined, waitedMs: this.#nowMs - sentMs, error });
+    }
+    this.#refreshedMs = this.#nowMs;
+    this.#isRefreshing = false;
+  }
+
+  #logWait(partition: number, waitsFor: GrowthWait): void {
+    if (this.#hasLoggedWait) return;
+    this.#hasLoggedWait = true;
+    const what = `Partition ${partition} of topic "${this.#parts.topic}" ${describeGrowthWait(waitsFor)}`;
+    const remedy = 'It has waited for a minute. To read it without that order, subscribe with keepKeyOrder: false.';
+    this.#parts.host.platform.warn(`logdrive: ${what} ${remedy}`);
+  }
+
+  #warnOfSkip(partition: number, earlier: number): void {
+    if (this.#hasLoggedSkip) return;
+    this.#hasLoggedSkip = true;
+    const { host, topic, group } = this.#parts;
+    const cause = group === undefined ? 'is paused' : 'is paused, or whose consumer does not report its progress';
+    host.platform.warn(
+      `logdrive: Partition ${partition} of topic "${topic}" no longer waits for partition ${earlier}, which ${cause}. ` +
+        'That partition has not advanced for a minute. The records of a key may now arrive out of order.',
+    );
+  }
+
+  get #nowMs(): number {
+    return this.#parts.host.platform.clock.monotonicMs();
+  }
+}
+
+function hasRecords({ tail = 0, isFinished }: PartitionReader): boolean {
+  return tail > 0 && !isFinished;
+}
