@@ -338,3 +338,20 @@ test('the target of a forgotten move keeps the only copy, with which the move ca
   await append(cluster, 'n1', 'new');
   expect(await valuesOn(cluster, 'n2', 't')).toEqual(['0:paid', '1:new']);
 });
+
+test('an accepted loss lowers the tail that the readers of an added partition wait for', async () => {
+  const cluster = await started(['n1'], { anonymous: 'yes' });
+  await cluster.createTopic('t', { replicas: 1 });
+  for (const value of ['early', 'paid', 'shipped']) await append(cluster, 'n1', value);
+  await cluster.run('setPartitions', { topic: 't', partitions: 2 });
+  await append(cluster, 'n1', 'later', 't', 1);
+  await cluster.time.advance(1_000);
+  const growths = async () => (await cluster.run('describeTopic', { topic: 't' })).growths;
+  expect(await growths()).toEqual([{ from: 1, tails: [3] }]);
+  await cluster.stop('n1');
+  await zero(cluster, 'n1', 1, 'paid');
+  await start(cluster);
+  await accept(cluster);
+  await cluster.time.advance(1_000);
+  expect(await growths()).toEqual([{ from: 1, tails: [1] }]);
+});

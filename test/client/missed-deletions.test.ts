@@ -99,3 +99,16 @@ test('a group that was away gets a problem and an event, unlike a group that beg
   expect(warnings().join()).toContain('logdrive group rm old');
   expect(events).toMatchObject([{ from: 2, to: 3 }]);
 });
+
+test('a group whose first batch has failed is not new, although its position is 0', async () => {
+  const { broker, client, table, events, compact } = await setUp();
+  await put(client, 'ann=1');
+  const failing = table.subscribe({ group: 'cache' });
+  void failing.run(() => Promise.reject(new Error('a bug')));
+  await broker.advance(1_500);
+  await failing.drain();
+  await put(client, 'ann=');
+  await compact();
+  await table.subscribe({ group: 'cache' }).started();
+  expect(events).toMatchObject([{ from: 0, to: 2 }]);
+});

@@ -1,7 +1,6 @@
 /** The topics of a group member: those of its subscriptions, and those that it keeps for a while without one. */
 import type { Clock } from '../../base/env.ts';
-import type { AssignedPartition, FailingPartition, LogError } from '../../protocol/index.ts';
-import type { GroupProgress } from './group-progress.ts';
+import type { AssignedPartition, FailingPartition, LogError, PartitionProgress } from '../../protocol/index.ts';
 
 /** A subscription's place in a member. */
 export interface Seat {
@@ -9,7 +8,11 @@ export interface Seat {
   readonly expiresAfterMs: number | undefined;
   isDraining(): boolean;
   failures(): readonly FailingPartition[];
-  readonly progress: Pick<GroupProgress, 'report' | 'onRelayed'>;
+  /** See group-progress.ts. */
+  readonly progress: {
+    report(): readonly PartitionProgress[];
+    onRelayed(others: readonly PartitionProgress[] | undefined): void;
+  };
   /** Whether the subscription saves nothing until a member of its group has saved. */
   awaitsSave(): boolean;
   onGroupSaved(): void;

@@ -22,7 +22,8 @@ export function noteBeginning(
   if ((position?.next ?? 0) > 0) return;
   const rows = group.topics.get(topicId)!;
   const known = BEGINNINGS.get(rows) ?? new Map<number, Beginning>();
-  if (known.get(partition)?.grant !== grant) known.set(partition, { grant, atMs });
+  // The consumer that saved the position 0 may have kept what it read afterward.
+  if (known.get(partition)?.grant !== grant) known.set(partition, { grant, atMs: position?.savedAtMs ?? atMs });
   BEGINNINGS.set(rows, known);
 }
 

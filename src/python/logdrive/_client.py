@@ -287,6 +287,7 @@ class Client(ScheduleCalls):
         on_trimmed: Literal["error", "earliest"] = "error",
         on_undecodable: OnUndecodable = "error",
         on_missed_deletions: OnMissedDeletions = "warn",
+        keep_key_order: bool = True,
     ) -> Subscription:
         """Read a topic as a member of a consumer group, which divides the partitions and remembers its positions.
 
@@ -301,12 +302,13 @@ class Client(ScheduleCalls):
             on_undecodable: What to do with a value that is not JSON. With "error", `record.value` raises INVALID.
                 "skip" omits the record, and `ParkIn(topic)` first copies it to that topic.
             on_missed_deletions: If compaction has removed unread tombstones, log one warning, or raise TRIMMED.
+            keep_key_order: Start a partition that was added to the topic only after the records that preceded it.
         """
         limits = Limits(stop, timeout_ms)
         screen = screen_for(self._transport, self._topics, topic, on_undecodable, group)
         missed = MissedDeletions(on_missed_deletions, group)
         return Subscription(
-            Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen, missed)
+            Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen, missed, keep_key_order)
         )
 
     def stream(self, topic: str, name: str) -> Stream:

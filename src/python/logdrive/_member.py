@@ -17,6 +17,7 @@ from typing import Literal
 
 from ._batches import Batches, BatchSize, Page
 from ._errors import LogError, is_unknown_field, milliseconds, needing_route
+from ._growths import CHECK_INTERVAL, GrowthGate, GrowthWait, Progress
 from ._readers import POLL_MS, FollowingPager, Limits, MissedDeletions, Start, try_to_pass_over
 from ._records import Json, Record
 from ._runtime import Mailbox, Task
@@ -30,6 +31,8 @@ _SHORT_WAIT_MS = 50
 _POSITIONS_PER_REQUEST = 400
 #: With more partitions than this, only so many have a full page fetched ahead. The others have one record.
 _PAGES_AHEAD = 4
+#: After an older node has refused the report of progress, the member omits it for this many seconds.
+_REPORT_PAUSE = 60.0
 
 
 @dataclass(eq=False)
@@ -55,6 +58,10 @@ class _Claim:
     is_abandoned: bool = False
     #: Why the commit of its batch waits, or why the batch has ended the subscription.
     failure: Json | None = None
+    #: The partition was added to its topic, and may have to wait for the earlier ones.
+    may_wait: bool = False
+    #: The earlier partition and offset that it waits for.
+    waits_for: Json | None = None
     #: When the group began to read the partition, if the coordinator knows that.
     began_at: float | None = None
     #: A term, and positions whose preceding record has it. A saved term lets the next consumer detect a fork.
@@ -96,7 +103,10 @@ class Member:
         on_trimmed: Literal["error", "earliest"],
         screen: Screen | None,
         missed: MissedDeletions,
+        keep_key_order: bool,
     ) -> None:
+        if not isinstance(keep_key_order, bool):
+            raise LogError("INVALID", f"keep_key_order must be True or False, not {keep_key_order!r}.")
         if on_trimmed not in ("error", "earliest"):
             raise LogError("INVALID", f'on_trimmed must be "error" or "earliest", not {on_trimmed!r}.')
         if start not in ("earliest", "latest"):
@@ -110,6 +120,11 @@ class Member:
         self._skips_trimmed = on_trimmed == "earliest"
         self._screen = screen
         self._missed = missed
+        self._keeps_key_order = keep_key_order
+        self._gate = GrowthGate(transport, topic, self._progress_of)
+        #: The progress of the other members, by partition. None unless a member waits for another one.
+        self._others: dict[int, Json] | None = None
+        self._reports_from = 0.0
         self._session_ms = milliseconds("session_ms", session_ms, 1_000, 3_600_000)
         #: A dead connection must be given up while another one can still renew the session.
         self._patience = self._session_ms / 4_000
@@ -353,6 +368,7 @@ class Member:
 
     async def _fetch_page(self, claim: _Claim, pager: FollowingPager, wait_ms: int, limit: int | None) -> bool:
         """Fetch a page, wait until the caller's loop begins it, and tell whether more records follow."""
+        is_first = pager.is_at_start
         request = pager.next_request(wait_ms, limit)
         request.is_canceled = lambda: claim.is_revoked
         try:
@@ -371,9 +387,37 @@ class Member:
             # The loop may be busy until the partition moves. Its next owner must not begin at a later "latest".
             if self._start == "latest" and claim.position is None and not claim.is_revoked:
                 claim.position = records[0].offset if records else page["nextOffset"]
+        if is_first and claim.may_wait and page["tail"] > 0:
+            await self._wait_for_earlier(claim)
+        if claim.is_revoked:
+            return False
         self._inbox.put(Page(claim, records, page["nextOffset"], request.response_size))
         await claim.demand.get()
         return bool(page["nextOffset"] < page["tail"])
+
+    async def _wait_for_earlier(self, claim: _Claim) -> None:
+        """The first page with records is fetched without a permit, so this wait blocks no other partition."""
+        wait = GrowthWait(self._gate, claim.partition, lambda: claim.is_revoked)
+        while not claim.is_revoked:
+            claim.waits_for = await wait.check()
+            if claim.waits_for is None:
+                break
+            await claim.demand.get(CHECK_INTERVAL)
+        claim.may_wait, claim.waits_for = False, None
+
+    def _progress_of(self, partition: int) -> Progress:
+        claim = next((claim for claim in list(self._claims.values()) if claim.partition == partition), None)
+        if claim is not None:
+            # The next owner of a revoked partition continues at its saved position.
+            return Progress((claim.saved if claim.is_revoked else claim.position) or 0, is_remote=False)
+        row = (self._others or {}).get(partition, {})
+        return Progress(row.get("handled") or 0, is_remote=True, may_skip=bool(row.get("maySkip")))
+
+    def _report(self) -> list[Json]:
+        """Report only saved positions, because a crash repeats the later records after the newer ones of their keys."""
+        claims = [claim for claim in self._claims.values() if claim.waits_for or self._others is not None]
+        rows = [{"partition": one.partition, "handled": one.saved, "waitsFor": one.waits_for} for one in claims]
+        return [{"topic": self._topic, "partitions": rows}] if rows else []
 
     async def _keep_membership(self) -> None:
         try:
@@ -402,22 +446,30 @@ class Member:
         body = {**self._heartbeat(seen), "released": released}
         optional = {"process": f"{socket.gethostname()}:{os.getpid()}", "failures": self._failures()}
         body |= {name: value for name, value in optional.items() if value and name not in refused}
+        if "progress" in refused:
+            self._reports_from = time.monotonic() + _REPORT_PAUSE
+        # Even an empty report tells the group that this member holds back added partitions.
+        if time.monotonic() >= self._reports_from:
+            body["progress"] = self._report()
         request = Request("POST", self._path, {**body, "waitMs": wait_ms}, idempotent=True, wait_ms=wait_ms)
         request.is_canceled = lambda: self._is_closed
         request.patience = self._patience
         try:
             assignment = await self._transport.try_send(request)
         except LogError as error:
-            if unknown := [name for name in optional if name in body and is_unknown_field(error, name)]:
+            if unknown := [name for name in (*optional, "progress") if name in body and is_unknown_field(error, name)]:
                 return await self._sync(seen, (*refused, *unknown))
             if error.code != "CONSUMER_FENCED":
                 raise
             logger.warning("The session in group %s has expired. Joining again.", self._group)
             self._expired |= {key[:2]: claim.predecessor or claim for key, claim in self._claims.items()}
+            self._others = None
             self._assign([])
             return 0
         if assignment is None:
             return seen
+        relayed = assignment.get("progress")
+        self._others = {row["partition"]: row for row in relayed[0]["partitions"]} if relayed else None
         self._assign(assignment["partitions"])
         if assignment["seen"]:
             self._expired.clear()
@@ -440,6 +492,7 @@ class Member:
     def _claim(self, row: Json) -> _Claim:
         saved = None if row["position"] is None else row["position"]["next"]
         claim = _Claim(row["partition"], row["grant"], self._runtime.mailbox(), position=saved, saved=saved, sent=saved)
+        claim.may_wait = self._keeps_key_order and bool(row.get("isAdded"))
         if row.get("beganAgoMs") is not None:
             claim.began_at = time.time() - row["beganAgoMs"] / 1000
         if saved and (term := row["position"].get("term")):

@@ -274,6 +274,10 @@ class FollowingPager(_PartitionPager):
     token: str | None = None
     _has_begun = False
 
+    @property
+    def is_at_start(self) -> bool:
+        return self._next in (0, "earliest")
+
     async def fetch(self, limits: Limits) -> list[Record]:
         page = await self.send(limits.limit(self.next_request(limits.wait_ms())))
         return self.records_of(page) if page else []

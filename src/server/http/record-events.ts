@@ -100,6 +100,9 @@ export abstract class RecordEvents extends Readable {
   /** Called before each sign of life. Returns its `id` line, or '' to keep the client's last id. */
   protected abstract pulse(): string;
 
+  /** Resolves when a partition may send its first record. */
+  protected untilDue?(one: Followed): Promise<void>;
+
   /** The part of a result that is sent. */
   protected partOf(result: ReadResult, _one: Followed): ReadResult {
     return result;
@@ -141,6 +144,7 @@ export abstract class RecordEvents extends Readable {
 
   async #follow(one: Followed): Promise<void> {
     try {
+      if (one.next === 0) await this.untilDue?.(one);
       while (one.next < one.end && (await this.#hasRoom())) {
         const following = one.reader.follow((result) => this.#take(one, result));
         if (following !== undefined) await following;

@@ -7,15 +7,19 @@ import {
   checkNames,
   type DecodedRecord,
   type Fields,
+  type Growth,
   LogError,
   startAtCursor,
   withResumeCursor,
 } from '../../protocol/index.ts';
+import { AddedPartitions } from './added-partitions.ts';
 import { cursorOf } from './cursors.ts';
+import { isOptedIn } from './opt-ins.ts';
 import { appendedBefore, type ReadDependencies, shownRecord, untilOf } from './read.ts';
 import { type EventsOptions, eventsMemory, type Followed, RecordEvents } from './record-events.ts';
 import { levelOf, numberOf, STARTS, startOf } from './values.ts';
 
+const PARAMETERS = ['partition', 'from', ...STARTS, 'until', 'level', 'token', 'idle', 'nulls', 'anyOrder'];
 /** Maximum partitions of one event stream. Each event id has an offset for each, and browsers send it in a header. */
 const PARTITIONS_MAX = 64;
 /** The end time is checked at least this often: timers last 24 days at most, and the clock may be adjusted. */
@@ -32,12 +36,13 @@ export async function streamRecords(
   options: EventsOptions,
 ): Promise<Readable | undefined> {
   const { broker, env } = dependencies;
-  checkNames(query, ['partition', 'from', ...STARTS, 'until', 'level', 'token', 'idle', 'nulls'], 'parameter');
+  checkNames(query, PARAMETERS, 'parameter');
+  const isInAnyOrder = isOptedIn({ query }, 'anyOrder');
   const untilMs = untilOf(query);
   const level = levelOf(query);
   const saved = cursorOf(query, STARTS, options.lastEventId);
   const start = startOf(saved === undefined ? query : {});
-  const { id, partitions: count } = await broker.findTopic(topic);
+  const { id, partitions: count, growths } = await broker.findTopic(topic);
   const partitions =
     query.partition === undefined
       ? Array.from({ length: count }, (_, partition) => partition)
@@ -85,7 +90,12 @@ export async function streamRecords(
   const sinceMs = resumed === undefined && start.kind === 'timestamp' ? start.timestampMs : 0;
   const end = { sinceMs, untilMs, findEnd, isOutdated };
   const cursor = saved ?? (query.from === undefined ? undefined : new Map());
-  if (refused === undefined && !isOver) return new TopicEvents(dependencies, followed, end, { ...options, cursor });
+  if (refused === undefined && !isOver) {
+    const keepsOrder = growths !== undefined && query.partition === undefined && !isInAnyOrder;
+    const findGrowths = async (): Promise<readonly Growth[]> => (await broker.findTopic(topic, id)).growths ?? [];
+    const added = keepsOrder ? new AddedPartitions(env.timers, followed, growths, findGrowths) : undefined;
+    return new TopicEvents(dependencies, followed, end, { ...options, cursor }, added);
+  }
   for (const { reader } of followed) reader.close();
   if (refused !== undefined) throw withResumeCursor(refused.reason, saved);
   return undefined;
@@ -115,10 +125,18 @@ interface StreamEnd {
 
 class TopicEvents extends RecordEvents {
   readonly #end: StreamEnd;
+  readonly #added: AddedPartitions | undefined;
   #endTimer: TimerHandle | undefined;
 
-  constructor(dependencies: ReadDependencies, followed: readonly Followed[], end: StreamEnd, options: EventsOptions) {
+  constructor(
+    dependencies: ReadDependencies,
+    followed: readonly Followed[],
+    end: StreamEnd,
+    options: EventsOptions,
+    added: AddedPartitions | undefined,
+  ) {
     super(dependencies, followed, options);
+    this.#added = added;
     this.#end = end;
     // A connection that breaks before the first record must not make a stream from the latest one begin again.
     // A stream from a future time must begin again, because an id does not have that time.
@@ -142,6 +160,10 @@ class TopicEvents extends RecordEvents {
       if (one.next >= one.end) one.reader.close();
     }
     if (ends.includes(Number.POSITIVE_INFINITY)) this.#awaitEnd();
+  }
+
+  protected override async untilDue(one: Followed): Promise<void> {
+    while (!this.isOver && one.next < one.end && this.#added?.holds(one) === true) await this.#added.nextCheck();
   }
 
   protected override partOf(result: ReadResult, one: Followed): ReadResult {

@@ -2,8 +2,14 @@
 import type { AppendResult } from '../../../src/api/index.ts';
 import { batchOf, type SimCluster } from './sim-cluster.ts';
 
-export function append(cluster: SimCluster, on: string, value: string, topic = 't'): Promise<AppendResult> {
-  const request = { topic: { name: topic }, partition: 0, producer: undefined };
+export function append(
+  cluster: SimCluster,
+  on: string,
+  value: string,
+  topic = 't',
+  partition = 0,
+): Promise<AppendResult> {
+  const request = { topic: { name: topic }, partition, producer: undefined };
   return cluster.wait(cluster.broker(on).append({ ...request, batch: batchOf([value]), redirect: false }));
 }
 

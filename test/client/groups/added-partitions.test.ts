@@ -198,3 +198,25 @@ test('members exchange their progress only during a wait', async () => {
   await sleep(30_000);
   expect(report.mock.results.map(({ value }) => value)).toEqual(Array(8).fill([]));
 });
+
+test('a member that sends no reports is represented by its saved position, which may stand still for a minute', async () => {
+  const topic = await grownTopic(4);
+  const silent = { group: 'billing', consumer: 'silent', topics: ['accounts'], sessionMs: 3_600_000 };
+  await topic.admin.run('syncConsumer', { ...silent, waitMs: 1_000 });
+  const { members } = await join(topic, [{}]);
+  const { partitions } = await topic.admin.run('syncConsumer', silent);
+  const released = partitions
+    .filter((row) => row.isLeaving)
+    .map(({ topic, partition, grant }) => ({ topic, partition, grant }));
+  await topic.admin.run('syncConsumer', { ...silent, released });
+  const projection = new Projection();
+  void projection.read(members[0]!);
+  await sleep(50_000);
+  const positions = [{ topic: 'accounts', partition: 0, grant: partitions[0]!.grant, next: 1 }];
+  await topic.admin.run('savePositions', { group: 'billing', consumer: 'silent', positions });
+  await sleep(59_000);
+  expect(projection.count).toBe(0);
+  await sleep(3_000);
+  expect(projection.partitions).toEqual(new Set([2, 3]));
+  expect(topic.warnings().at(-1)).toMatch(/no longer waits for partition 0.*does not report its progress/);
+});

@@ -3,7 +3,7 @@
 import { Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type GroupSubscription, utf8 } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 
@@ -20,19 +20,36 @@ const PIPES: Record<string, Pipe> = {
 };
 
 /** A group that starts at offset 1, and has 50 batches to read. */
-async function setUp() {
+async function setUp(options: { saveMs?: false } = {}) {
   const broker = await testBroker();
   onTestFinished(() => broker.stop());
   const client = broker.client();
   await client.admin.createTopic({ name: 'orders' });
   const orders = client.topic('orders', utf8);
   await orders.append({ value: 'earlier' });
-  const subscription = orders.subscribe({ group: 'warehouse', from: 'latest' });
+  const subscription = orders.subscribe({ group: 'warehouse', from: 'latest', ...options });
   await subscription.started();
   for (let at = 0; at < 50; at++) await orders.append({ value: 'book' });
   const saved = async () => (await client.admin.describeGroup('warehouse')).partitions[0]?.next;
   return { subscription, saved };
 }
+
+const LOOP: Pipe = async (from, write) => {
+  for await (const _ of from) await write();
+};
+
+test.each<[string, Pipe, { saveMs?: false }, number]>([
+  ...Object.entries(PIPES).map(([name, pipe]): [string, Pipe, object, number] => [name, pipe, {}, 1]),
+  ['pipeline()', (from, write) => pipeline(from, sinkOf(write)), {}, 1],
+  ['pipeline()', (from, write) => pipeline(from, sinkOf(write)), { saveMs: false }, 0],
+  ['a loop', LOOP, {}, 0],
+])('the client warns of a stream that could skip records: %s, case %#', async (_name, pipe, options, count) => {
+  const { subscription } = await setUp(options);
+  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => stderr.mockRestore());
+  await Promise.all([pipe(subscription, () => sleep(1)), sleep(100).then(() => subscription.drain())]);
+  expect(stderr.mock.calls.filter(([line]) => /"warehouse".*saveMs: false/.test(String(line)))).toHaveLength(count);
+});
 
 describe.each(Object.entries(PIPES))('when the sink of %s fails', (_name, pipe) => {
   test.each([false, true])('its records stay unhandled; the group had a position: %s', async (hasPosition) => {

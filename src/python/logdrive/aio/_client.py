@@ -267,13 +267,14 @@ class Client(ScheduleCalls):
         on_trimmed: Literal["error", "earliest"] = "error",
         on_undecodable: OnUndecodable = "error",
         on_missed_deletions: OnMissedDeletions = "warn",
+        keep_key_order: bool = True,
     ) -> Subscription:
         """Read a topic as a member of a consumer group, which divides the partitions and remembers its positions."""
         limits = Limits(stop, timeout_ms)
         screen = screen_for(self._transport, self._topics, topic, on_undecodable, group)
         missed = MissedDeletions(on_missed_deletions, group)
         subscription = Subscription(
-            Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen, missed)
+            Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen, missed, keep_key_order)
         )
         self._consumers.add(subscription)
         return subscription
