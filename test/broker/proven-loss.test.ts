@@ -343,10 +343,10 @@ test('an accepted loss lowers the tail that the readers of an added partition wa
   const cluster = await started(['n1'], { anonymous: 'yes' });
   await cluster.createTopic('t', { replicas: 1 });
   for (const value of ['early', 'paid', 'shipped']) await append(cluster, 'n1', value);
-  await cluster.run('setPartitions', { topic: 't', partitions: 2 });
+  await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: 't', partitions: 2 }));
   await append(cluster, 'n1', 'later', 't', 1);
   await cluster.time.advance(1_000);
-  const growths = async () => (await cluster.run('describeTopic', { topic: 't' })).growths;
+  const growths = async () => (await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }))).growths;
   expect(await growths()).toEqual([{ from: 1, tails: [3] }]);
   await cluster.stop('n1');
   await zero(cluster, 'n1', 1, 'paid');

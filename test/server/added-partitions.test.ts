@@ -15,7 +15,7 @@ const CONFIG = { wal: { segmentBytes: 256 * 1024 }, limits: { batchBytesMax: 128
 
 /** Each value begins with a number that is higher than all earlier ones. */
 async function grown(settings: object = {}) {
-  const store = new MemoryObjects().through((_, effect) => effect());
+  const store = new MemoryObjects().through(async (_, effect) => effect());
   const cluster = await SharedCluster.start(3, { ...CONFIG, compaction: { lagMsMax: 1_000 } }, store);
   const { admin } = cluster.client;
   await admin.createTopic({ name: 'accounts', ...settings });
@@ -37,7 +37,7 @@ async function grown(settings: object = {}) {
   return { cluster, accounts, latest, count };
 }
 
-const stateOf = (records: readonly { key?: string; value: string }[]) =>
+const stateOf = (records: readonly { key?: string | undefined; value: string }[]) =>
   new Map(records.map(({ key, value }) => [key, Number.parseInt(value, 10)]));
 
 async function eventsOf(query: string, headers: object = {}) {

@@ -63,7 +63,7 @@ export async function grownTopic(count = 2, nodes: 1 | 3 = 1, settings: object =
   await topic.write(10);
   await topic.grow(count);
   await sleep(1_000);
-  const [{ tails }] = (await topic.admin.describeTopic('accounts')).growths!;
+  const { tails } = (await topic.admin.describeTopic('accounts')).growths![0]!;
   return { ...topic, tail: tails![0]! };
 }
 
