@@ -1,4 +1,4 @@
-/** Every reader of a whole topic follows its growths: also events and `consume`, and also after compaction or eviction. */
+/** Events and `consume` follow the growths of a topic, and so do readers after compaction or eviction. */
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';

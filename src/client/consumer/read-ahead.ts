@@ -1,4 +1,4 @@
-/** Warns of a stream that reads a group whose positions are saved automatically, because a failure then skips records. */
+/** Warns of a stream that reads a group with automatic saves, because a failure then skips records. */
 import type { Platform } from '../connection/platform.ts';
 
 /** The functions of Node.js that take records from an iterator before their sink has handled the earlier ones. */

@@ -44,7 +44,8 @@ const OPTIONAL_BODY: ReadonlySet<OperationName> = new Set([
   'deleteGroup',
 ]);
 
-const OPTIONAL_LIST = /^(numbers|texts|objects|grants|failures|positions|timelines|publicKeys|accessGrants)\?$/;
+const OPTIONAL_LIST =
+  /^(numbers|texts|objects|grants|failures|progress|positions|timelines|publicKeys|accessGrants)\?$/;
 /** What HTTP libraries send when they have nothing to send. */
 const BLANK_BODY = /^(\{\s*\}|\[\]|""|null)?$/;
 

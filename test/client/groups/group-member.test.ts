@@ -18,7 +18,7 @@ test('a consumer sets again when its group expires, once the group may have expi
     return { partitions: [], ...answer };
   };
   const settings = { backoff: { minDelayMs: 1, maxDelayMs: 1, factor: 1 } };
-  const host = { platform, settings, requests: { run }, members: new Set() } as unknown as Parameters<
+  const host = { platform, settings, requests: { run }, pool: {}, members: new Set() } as unknown as Parameters<
     typeof GroupMember.join
   >[0];
   const times = { sessionMs: 10_000, revokeMs: 10_000 };
