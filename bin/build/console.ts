@@ -15,6 +15,7 @@ import { writeNotices } from './notices.ts';
 const UNUSED: Readonly<Record<string, readonly string[]>> = {
   'src/client/awaiters.ts': ['LoopSite', 'currentAwaiters', 'currentCallers', 'nameHandler'],
   'src/client/consumer/group-subscription.ts': ['ConsumerSubscription'],
+  'src/client/consumer/growth-gate.ts': ['GrowthGate'],
   'src/client/consumer/undecodable.ts': ['passOverFor'],
   'src/client/job-list.ts': ['JobList'],
   'src/client/later.ts': ['laterOf', 'whenOf'],

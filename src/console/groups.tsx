@@ -229,7 +229,7 @@ function Move({ client, group, topic, refresh }: MoveProps): JSX.Element {
   const [planned, setPlanned] = useState<readonly PositionUpdate[]>();
   const rows = group.partitions.filter((row) => row.topic === topic);
   const plan = async (start: StartAt): Promise<readonly PositionUpdate[]> => {
-    const subscription = client.topic(topic).subscribe({ from: start });
+    const subscription = client.topic(topic).subscribe({ from: start, keepKeyOrder: false });
     try {
       const starts = await subscription.started();
       return [...starts].map(([partition, next]) => {
