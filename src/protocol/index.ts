@@ -15,6 +15,7 @@ export { FEATURE_LEVEL } from './feature-level.ts';
 export * from './fields.ts';
 export * from './frame.ts';
 export * from './groups.ts';
+export * from './growths.ts';
 export type * from './job-copies.ts';
 export type * from './job-details.ts';
 export * from './job-history.ts';

@@ -309,6 +309,7 @@ async function useCopies(call: Call): Promise<void> {
   const { schedules } = await call('exportSchedules');
   await call('deleteSchedule', daily);
   await call('importSchedules', { ...copy, schedules, hold: true });
+  await call('setGrowths', { ...copy, partitions: 2, growths: [{ from: 1, tails: [0] }] });
   await call('promoteTopic', copy);
   await call('appendRecords', { topic, records: ONE, deliverAtMs: new Date(Date.now() + 600_000).toISOString() });
   const [{ id, dueMs, batch }] = (await call('listLater', { topic, batches: true })).later;

@@ -124,6 +124,7 @@ const OTHERS: { readonly [Name in OperationName]?: object } = {
   deleteTopicWithRelated: { topic: 'orders.none' },
   setMirror: { topic: 'orders.none' },
   checkReplay: { producerId: 'ab'.repeat(16), epochs: [0], sequences: [0] },
+  setGrowths: { topic: 'orders.none', growths: [] },
   setDemotion: { topic: 'orders.none', topicId: 1, epoch: 1 },
   promoteTopic: { topic: 'orders.none' },
   importParcel: { topic: 'orders.none', batches: '' },

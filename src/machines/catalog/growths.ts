@@ -2,7 +2,7 @@
  * The growths of a topic: when partitions were added, and the tails that readers pass before they start those
  * partitions. broker/growth-tails.ts explains the rule. A topic keeps its last GROWTHS_MAX growths until it is deleted.
  */
-import { GROWTHS_MAX, type Growth } from '../../protocol/index.ts';
+import { GROWTHS_MAX, type Growth, mergedGrowths, type SourceGrowths } from '../../protocol/index.ts';
 import type { CatalogOutcome, CatalogTopic } from './types.ts';
 
 /** Completes the growth from as many partitions as there are tails, unless an earlier entry has. */
@@ -11,6 +11,15 @@ export interface GrowthTailsCommand {
   readonly topicId: number;
   readonly tails: readonly number[];
   /** The topic's lastTimelineOf() before the tails were read. */
+  readonly timeline: number;
+}
+
+/** Gives a copy the growths of its source. */
+export interface CopiedGrowthsCommand {
+  readonly kind: 'set-growths';
+  readonly topicId: number;
+  readonly source: SourceGrowths;
+  /** The topic's lastTimelineOf() when the request arrived. The tails describe the records of that history. */
   readonly timeline: number;
 }
 
@@ -46,4 +55,34 @@ export function growthsEndingAt(
     from,
     ...(tails && { tails: tails.map((tail, partition) => Math.min(tail, endOf(partition))) }),
   }));
+}
+
+export function withCopiedGrowths(copy: CatalogTopic, command: CopiedGrowthsCommand): CatalogTopic | CatalogOutcome {
+  if (command.timeline !== lastTimelineOf(copy)) return 'changed';
+  const growths = mergedGrowths(copy.growths ?? [], command.source);
+  return { ...copy, growths: growths.length === 0 ? undefined : growths };
+}
+
+/** The growths of a copy that opens with these tails. Its mirror may have ended before it added all partitions. */
+export function openedGrowths(
+  copy: CatalogTopic,
+  tails: readonly number[],
+): Pick<CatalogTopic, 'growths' | 'multipliedFrom'> {
+  const lowered = growthsEndingAt(copy, (partition) => tails[partition] ?? 0) ?? [];
+  const growths = lowered.filter(({ from }) => from < copy.partitions.length);
+  if (growths.length === 0) return { growths: undefined };
+  return { growths, multipliedFrom: multipliedFromOf(copy, growths) };
+}
+
+/** A copy is created with the partitions that its source has by then, so only the growths show the earlier counts. */
+function multipliedFromOf(
+  { partitions, multipliedFrom }: CatalogTopic,
+  growths: readonly Growth[],
+): number | undefined {
+  let count = partitions.length;
+  for (const { from } of growths.toReversed()) {
+    if (count % from !== 0) break;
+    count = from;
+  }
+  return count < (multipliedFrom ?? partitions.length) ? count : multipliedFrom;
 }

@@ -25,6 +25,7 @@ import {
 import { isTooOld } from '../../protocol/refusals.ts';
 import { losesEmptyValues, sendOptions } from '../copy/compaction.ts';
 import { demotionObstacle, setDemotion } from '../copy/demotion.ts';
+import { growthsOf, growthsSpecOf } from '../copy/growths.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
 import { sendRetention, settingsOf, specOf, withoutTrimDeleted } from '../copy/topic-settings.ts';
@@ -355,15 +356,15 @@ export class Adoption {
     const { name, partitions } = topic;
     await expectKnownStarts(this.#parts.source, topic, 'source');
     const settings = settingsOf(topic);
-    const { nodes } = await admin.cluster();
+    const { nodes, featureLevel } = await admin.cluster();
     const firstOffsets = partitions.map(({ earliest }) => earliest);
     const spec = specOf(settings, firstOffsets, Math.min(settings.replicas, nodes.length));
     const mirror = this.#markOf(topic);
     const create = (wanted: TopicSpec): Promise<TopicInfo> =>
       sendOptions(wanted, (each) => admin.createTopic(each), this.#parts.log);
     try {
-      const timelines = this.#historyOf(topic);
-      return await sendRetention(spec.retention, (retention) => create({ ...spec, retention, mirror, timelines }));
+      const past = { timelines: this.#historyOf(topic), ...growthsSpecOf(growthsOf(topic), featureLevel) };
+      return await sendRetention(spec.retention, (retention) => create({ ...spec, retention, mirror, ...past }));
     } catch (error) {
       await this.#expectNoTimelines(error);
     }

@@ -314,6 +314,10 @@ export class FakeBroker implements BrokerApi, Operations {
     return this.#note(`mirror ${topic} ${mirror?.source}`);
   }
 
+  async setGrowths({ topic }: FieldsOf<'setGrowths'>): Promise<object> {
+    return this.#note(`growths ${topic}`);
+  }
+
   async setDemotion({ topic, reason }: FieldsOf<'setDemotion'>): Promise<object> {
     return this.#note(`demotion ${topic} ${reason}`);
   }

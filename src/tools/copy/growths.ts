@@ -1,0 +1,46 @@
+/**
+ * Carries the growths of a topic to a copy, so that readers of the copy start an added partition after the records that
+ * preceded it. The promotion lowers each tail to what was copied, and the topic takes missing tails from then on.
+ *
+ * Invariant: a copy lists a growth no later than it has the added partitions, because a reader caches what it sees. A
+ * copy is created with its growths, and a mirror sends a later growth before it adds the partitions. A promotion finds
+ * both, or drops a growth whose partitions are missing. That change is one idempotent entry, which a tool that is
+ * killed sends when it resumes.
+ */
+import type { Client, TopicInfo, TopicSpec } from '../../client/index.ts';
+import { GROWTHS_LEVEL } from '../../protocol/feature-level.ts';
+import { mergedGrowths, type SourceGrowths } from '../../protocol/index.ts';
+
+export const WITHOUT_GROWTHS: string =
+  `the target needs feature level ${GROWTHS_LEVEL} to store where partitions were added, ` +
+  'so a replay of the copy can get the records of a key out of order';
+
+/** A topic that is a copy itself may list a growth whose partitions it has not got yet. */
+export function growthsOf(
+  topic: Pick<TopicInfo, 'growths'> & { readonly partitions: readonly unknown[] },
+): SourceGrowths {
+  const partitions = topic.partitions.length;
+  return { partitions, growths: topic.growths?.filter(({ from }) => from < partitions) ?? [] };
+}
+
+/** The field with which a copy is created. It is absent if it would raise the feature level of the target. */
+export function growthsSpecOf({ growths }: SourceGrowths, featureLevel = 0): Pick<TopicSpec, 'growths'> {
+  return growths.length > 0 && featureLevel >= GROWTHS_LEVEL ? { growths } : {};
+}
+
+export function hasGrowths({ growths: own = [] }: TopicInfo, source: SourceGrowths): boolean {
+  return JSON.stringify(mergedGrowths(own, source)) === JSON.stringify(own);
+}
+
+/** @returns false if the target has a lower feature level, which this never raises. */
+export async function sendGrowths(
+  { admin }: Client,
+  copy: TopicInfo,
+  ifCopy: string,
+  source: SourceGrowths,
+): Promise<boolean> {
+  const { featureLevel = 0 } = await admin.cluster();
+  if (featureLevel < GROWTHS_LEVEL) return false;
+  await admin.run('setGrowths', { topic: copy.name, ...source, ifCopy });
+  return true;
+}
