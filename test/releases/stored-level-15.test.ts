@@ -1,0 +1,211 @@
+/** What needs feature level 15, as 0.10.0 has stored it, through an upgrade, a rollback and `cluster upgrade`. */
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import * as today from '../../src/index.ts';
+import { FEATURE_LEVEL } from '../../src/protocol/feature-level.ts';
+import { CODES } from '../../src/server/kafka/wire/errors.ts';
+import { connectTo, coordinates } from '../server/kafka/support/connect.ts';
+import { Member } from '../server/kafka/support/member.ts';
+import { committed, searchRequest } from '../server/kafka/support/requests.ts';
+import { Transactional } from '../server/kafka/support/transactional.ts';
+import type { Wire } from '../server/kafka/support/wire.ts';
+import { logdriveOk } from '../support/command.ts';
+import { listOf } from '../support/copies.ts';
+import { eventually } from '../support/eventually.ts';
+import { hasReleased, Released } from '../support/released.ts';
+
+/** `upgraded` is today's node after `cluster upgrade`. */
+type Side = '0.10.0' | 'today' | 'upgraded';
+
+interface Node {
+  readonly client: today.Client;
+  readonly wire: Wire;
+  readonly address: string;
+}
+
+const LATER_SIDES = ['today', '0.10.0', 'upgraded'] as const;
+/** The time that stands for the first offset on the disk in Kafka's ListOffsets. */
+const EARLIEST_LOCAL = -4;
+const SEGMENT_BYTES = 1024 * 1024;
+const KEYS = [...'abcdefghijkl'];
+
+function newFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'logdrive-stored-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+/** @returns a function that runs one version on the test's data directory and archive. */
+function newNode(store: string = newFolder()): <T>(side: Side, work: (node: Node) => Promise<T>) => Promise<T> {
+  const dataDir = newFolder();
+  return async (side, work) => {
+    const { createBroker } = side === '0.10.0' ? await (await Released.build(side)).module('logdrive') : today;
+    await using broker = await createBroker({
+      dataDir,
+      listen: '127.0.0.1:0',
+      kafka: { listen: '127.0.0.1:0', transactions: true },
+      wal: { segmentBytes: SEGMENT_BYTES },
+      limits: { batchBytesMax: SEGMENT_BYTES / 4, recordBytesMax: SEGMENT_BYTES / 8 },
+      archive: { url: store },
+      log: { level: 'silent' },
+    });
+    await broker.ready();
+    const client = broker.client();
+    if (side === 'upgraded') await client.admin.upgradeCluster();
+    using wire = await connectTo(broker.kafkaAddress!);
+    const result = await work({ client, wire, address: new URL(broker.url!).host });
+    expect((await client.admin.cluster()).featureLevel).toBe(side === 'upgraded' ? FEATURE_LEVEL : 15);
+    return result;
+  };
+}
+
+function recordsOf(client: today.Client) {
+  return listOf(client.topic('orders', today.utf8).subscribe({ from: 'earliest', to: 'tail' }));
+}
+
+async function valuesOf(client: today.Client): Promise<string[]> {
+  return (await recordsOf(client)).map(({ value }) => value);
+}
+
+async function writeKeys(client: today.Client, value: string): Promise<void> {
+  for (const key of KEYS) await client.topic('orders', today.utf8).append({ key, value });
+}
+
+async function valuesByKey(client: today.Client): Promise<string[][]> {
+  const records = await recordsOf(client);
+  return KEYS.map((key) => records.flatMap((record) => (record.key === key ? record.value : [])));
+}
+
+describe.runIf(hasReleased)('from 0.10.0 to today, back, and to the new feature level', () => {
+  test('an archived topic serves its evicted records, and archives further ones', async () => {
+    const store = newFolder();
+    const run = newNode(store);
+    const values: string[] = [];
+    const appendAndEvict = async ({ client, wire }: Node): Promise<void> => {
+      const before = values.length;
+      // A segment leaves the disk only after a later one was sealed.
+      const isEvicted = async (): Promise<boolean> => {
+        values.push(`${values.length}`.padEnd(SEGMENT_BYTES / 10, '.'));
+        await client.topic('orders', today.utf8).append({ value: values.at(-1)! });
+        const { topics } = await wire.ask('ListOffsets', searchRequest('orders', EARLIEST_LOCAL));
+        return topics[0].partitions[0].offset > before;
+      };
+      await eventually(isEvicted, { what: 'the eviction of new records', timeoutMs: 120_000, pollMs: 1_000 });
+    };
+    await run('0.10.0', async (node) => {
+      await node.client.admin.createTopic({ name: 'orders', archive: { localMs: 1 } });
+      await appendAndEvict(node);
+    });
+    expect(readdirSync(store)).not.toEqual([]);
+    for (const side of LATER_SIDES) {
+      await run(side, async (node) => {
+        await appendAndEvict(node);
+        expect((await valuesOf(node.client)).join() === values.join(), side).toBe(true);
+      });
+    }
+  });
+
+  test("a member of Kafka's consumer protocol keeps its epoch, its partitions and its position", async () => {
+    const run = newNode();
+    const member = await run('0.10.0', async ({ client, wire }) => {
+      await client.admin.createTopic({ name: 'orders', partitions: 2 });
+      await coordinates(wire, 'billing');
+      const joined = await new Member(wire, 'a').settle();
+      expect(await joined.commit(0, 1)).toBe(0);
+      return joined;
+    });
+    const { epoch } = member;
+    for (const [at, side] of LATER_SIDES.entries()) {
+      await run(side, async ({ wire }) => {
+        member.wire = wire;
+        await coordinates(wire, 'billing');
+        expect([await member.confirm(), member.epoch, member.partitions], side).toEqual([0, epoch, [0, 1]]);
+        expect(await committed(wire, 'billing', 'orders')).toMatchObject({ committedOffset: at + 1 });
+        expect(await member.commit(0, at + 2)).toBe(0);
+      });
+    }
+  });
+
+  test("Kafka's transactions keep their verdicts and their producer, and one that was open never arrives", async () => {
+    const run = newNode();
+    const values: string[] = [];
+    /** Commits a record with an offset, and leaves the next transaction open. */
+    const commitAndBegin = async (wire: Wire, producer: Transactional, value: string): Promise<void> => {
+      await coordinates(wire, 'billing');
+      await producer.write('orders', [value]);
+      expect(await producer.sendOffset({ groupId: 'billing' }, 'orders', values.push(value))).toBe(0);
+      expect(await producer.end(true)).toBe(0);
+      await producer.write('orders', ['open']);
+    };
+    let producer = await run('0.10.0', async ({ client, wire }) => {
+      await client.admin.createTopic({ name: 'orders' });
+      const first = await Transactional.start(wire);
+      await commitAndBegin(wire, first, 'first');
+      return first;
+    });
+    for (const side of LATER_SIDES) {
+      await run(side, async ({ client, wire }) => {
+        await coordinates(wire, 'billing');
+        expect(await committed(wire, 'billing', 'orders')).toMatchObject({ committedOffset: values.length });
+        const replaced = producer;
+        producer = await Transactional.start(wire);
+        expect(producer.fields.producerId).toBe(replaced.fields.producerId);
+        expect(await replaced.end(true, wire)).toBe(CODES.INVALID_PRODUCER_EPOCH);
+        await commitAndBegin(wire, producer, side);
+        expect(await valuesOf(client)).toEqual(values);
+      });
+    }
+  });
+
+  test('a topic that has gained partitions keeps its records, and replays wait only after later growths', async () => {
+    const run = newNode();
+    const values = ['1', '2'];
+    await run('0.10.0', async ({ client }) => {
+      await client.admin.createTopic({ name: 'orders' });
+      await writeKeys(client, '1');
+      await client.admin.setPartitions('orders', 2);
+      await writeKeys(client, '2');
+    });
+    for (const side of LATER_SIDES) {
+      await run(side, async ({ client }) => {
+        values.push(side);
+        await writeKeys(client, side);
+        expect((await valuesByKey(client)).map((ofKey) => ofKey.sort())).toEqual(KEYS.map(() => values.toSorted()));
+        expect(await client.admin.describeTopic('orders')).not.toHaveProperty('growths');
+      });
+    }
+    await run('upgraded', async ({ client }) => {
+      await client.admin.setPartitions('orders', 4);
+      await writeKeys(client, '4');
+      expect((await valuesByKey(client)).map((ofKey) => ofKey.at(-1))).toEqual(KEYS.map(() => '4'));
+    });
+  });
+
+  test('the command line and the client of 0.10.0 save, restore and read a topic that lists growths', async () => {
+    const release = await Released.build('0.10.0');
+    const commandLine = await release.commandLine();
+    const folder = newFolder();
+    await newNode()('upgraded', async ({ client, address }) => {
+      await client.admin.createTopic({ name: 'orders' });
+      await writeKeys(client, '1');
+      await client.admin.setPartitions('orders', 2);
+      await writeKeys(client, '2');
+      await using released = await (await release.client()).connect(address);
+      expect(await valuesOf(released)).toHaveLength(2 * KEYS.length);
+      await logdriveOk(['snapshot', 'save', join(folder, 'today'), '-s', address]);
+      await logdriveOk(['snapshot', 'save', join(folder, 'released'), '-s', address], { run: commandLine });
+    });
+    for (const [file, side, options] of [
+      ['today', '0.10.0', { run: commandLine }],
+      ['today', '0.10.0', {}],
+      ['released', 'upgraded', {}],
+    ] as const) {
+      await newNode()(side, async ({ client, address }) => {
+        await logdriveOk(['snapshot', 'restore', join(folder, file), '-s', address], options);
+        expect((await valuesByKey(client)).map((ofKey) => ofKey.sort())).toEqual(KEYS.map(() => ['1', '2']));
+      });
+    }
+  });
+});
