@@ -16,6 +16,7 @@ import { availableParallelism } from 'node:os';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { IS_LONG, IS_WHOLE } from './test/support/amount.ts';
 import { COMPILED, importCompiled } from './test/support/compiled.ts';
+import { LINUX_TAGS } from './test/support/linux-tags.ts';
 import { HANG_MS, needsRealTime } from './test/support/real-time.ts';
 import { SlowestFirst } from './test/support/slowest-first.ts';
 import { filesOf, STAGE, TEST_FILES } from './test/support/stages.ts';
@@ -124,7 +125,7 @@ export default defineConfig({
     ...(SUITE !== 'fast' && { sequence: { sequencer: SlowestFirst } }),
     // Transformed modules are kept in node_modules, for the other projects and for the next run.
     experimental: { fsModuleCache: true },
-    tags: [{ name: 'slow' }],
+    tags: [{ name: 'slow' }, ...LINUX_TAGS],
     ...(SUITE !== undefined && {
       globalSetup: ['test/support/compiled.ts', ...(SUITE === 'fast' ? [] : ['test/support/build-releases.ts'])],
       silent: 'passed-only',

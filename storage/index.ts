@@ -10,6 +10,7 @@ export * from './disk/memory-disk.ts';
 export * from './disk/node-disk.ts';
 export * from './disk/semaphore.ts';
 export { readWhole, replaceFile } from './disk/small-file.ts';
+export { syncFolder, whileInUse } from './disk/windows.ts';
 export { zeroBudgets } from './disk/zero-budget.ts';
 export type { JournalBlock, JournalRecord } from './journal/block.ts';
 export { generationOf, type JournalScan, journalName, readJournal } from './journal/journal-file.ts';

@@ -25,6 +25,11 @@ export type OpenMode =
 export type WriteThread = 'pool' | 'main';
 
 export interface Disk {
+  /**
+   * Whether the disk has the rules of Windows: rename() neither replaces an open file nor moves a directory with one,
+   * and a removed file may keep its name until it is closed. A call waits for some seconds, and then throws InUseError.
+   */
+  readonly pinsOpenFiles?: boolean | undefined;
   /** Opens a file. IO with cause ENOENT when it is missing, or EEXIST when 'create' finds one. Files get mode 0600. The
    *  hint only affects speed: 'durable-writes' is for files that mostly use writeDurable. */
   open(path: string, mode: OpenMode, hint?: 'durable-writes'): Promise<File>;
@@ -98,6 +103,7 @@ export function joinPath(directory: string, name: string): string {
   return directory.endsWith('/') ? directory + name : `${directory}/${name}`;
 }
 
+/** @param path Is absolute, or has a slash. */
 export function parentPath(path: string): string {
   const cut = path.lastIndexOf('/');
   return cut <= 0 ? '/' : path.slice(0, cut);

@@ -68,6 +68,22 @@ export class RemovalError extends StorageError {
   }
 }
 
+/** Windows has refused a call by name for some seconds, because the file is open. The call has changed nothing. */
+export class InUseError extends StorageError {
+  constructor(action: string, file: string, cause: unknown) {
+    const what = `${action} failed: ${codeOf(cause)} (another program has the file open, or permission is denied)`;
+    super('IO', what, { file, cause });
+  }
+}
+
+/** The pid in a lock is alive, and this system cannot tell whether the pid still belongs to the holder. */
+export class UnprovenLockError extends StorageError {
+  constructor(file: string, pid: number) {
+    super('LOCKED', `process ${pid} is alive and holds the lock`, { file, pid });
+    this.message += '. If that process is not logdrive, delete this file';
+  }
+}
+
 export function isStorageError(error: unknown, code?: StorageErrorCode): error is StorageError {
   return error instanceof StorageError && (code === undefined || error.code === code);
 }
@@ -116,9 +132,13 @@ export function isOutOfHandles(error: unknown): boolean {
   return code === 'EMFILE' || code === 'ENFILE';
 }
 
-/** The caller may repeat its work later: there was no space or no free file handle, or obsolete files have stayed. */
+/**
+ * The caller may repeat its work later: there was no space or no free file handle, a file was in use, or obsolete files
+ * have stayed.
+ */
 export function isTransient(error: unknown): error is StorageError {
-  return isStorageError(error) && (error.code === 'FULL' || isOutOfHandles(error) || error instanceof RemovalError);
+  if (error instanceof RemovalError || error instanceof InUseError) return true;
+  return isStorageError(error) && (error.code === 'FULL' || isOutOfHandles(error));
 }
 
 function codeOf(error: unknown): string | undefined {

@@ -4,10 +4,10 @@
  */
 
 import assert from 'node:assert/strict';
-import { parentPath, type ReadableFile } from './disk.ts';
+import { type Disk, parentPath, type ReadableFile } from './disk.ts';
 import { isOutOfHandles } from './errors.ts';
 
-interface Opener {
+interface Opener extends Pick<Disk, 'pinsOpenFiles'> {
   open(path: string, mode: 'read'): Promise<ReadableFile>;
 }
 
@@ -24,6 +24,8 @@ export class HandleCache {
   readonly #openMax: number;
   /** The open files by path, least recently used first. */
   readonly #handles = new Map<string, Handle>();
+  /** The renames that reads wait for, by the path of the file or directory. They never reject. */
+  readonly #renames = new Map<string, Promise<unknown>>();
   #isClosed = false;
 
   constructor(disk: Opener, openMax: number) {
@@ -66,6 +68,18 @@ export class HandleCache {
     for (const path of [...this.#handles.keys()]) if (parentPath(path) === directory) await this.drop(path);
   }
 
+  /**
+   * Runs a rename that replaces the file at `path`, or moves the directory at `path`. If the disk pins open files, they
+   * are dropped first, and new reads wait. The disk itself waits for the reads in flight.
+   */
+  renaming(path: string, rename: () => Promise<void>): Promise<void> {
+    if (!this.#disk.pinsOpenFiles) return rename();
+    const dropped = [...this.#handles.keys()].filter((file) => file === path || parentPath(file) === path);
+    const renaming = Promise.all(dropped.map((file) => this.drop(file))).then(rename);
+    this.#renames.set(path, Promise.allSettled([renaming]));
+    return renaming.finally(() => this.#renames.delete(path));
+  }
+
   /** Drops all files. Reads that are running close what they open after this. */
   async closeAll(): Promise<void> {
     this.#isClosed = true;
@@ -84,6 +98,7 @@ export class HandleCache {
 
   /** When no file handle is free, closes all unused files and tries once more. */
   async #open(path: string): Promise<ReadableFile> {
+    if (this.#renames.size > 0) await (this.#renames.get(path) ?? this.#renames.get(parentPath(path)));
     try {
       return await this.#disk.open(path, 'read');
     } catch (error) {

@@ -4,13 +4,19 @@
  * network namespaces. So, unlike a pid, it proves whether the holder is alive or dead.
  *
  * The name identifies the listening process: held.<lock>.<boot id>.<pid>.<start time>.<number>.
+ *
+ * On Windows, an empty file has that name, and the process listens on a named pipe of the same name. On macOS, a
+ * refused connection proves less, because a paused process whose backlog is full refuses connections too.
  */
 
+import { randomInt } from 'node:crypto';
 import fs from 'node:fs';
 import net from 'node:net';
-import { baseName, type FileOwner, joinPath, parentPath } from './disk.ts';
+import { basename, dirname } from 'node:path';
+import { type FileOwner, joinPath } from './disk.ts';
 import { diskError } from './errors.ts';
 import { ownStamp, type ProcessStamp } from './process-stamp.ts';
+import { IS_WINDOWS, whileInUse } from './windows.ts';
 
 const IS_LINUX = process.platform === 'linux';
 /** Socket addresses have at most 104 bytes on macOS and 108 on Linux, with the final zero. Longer ones are truncated
@@ -27,7 +33,8 @@ export interface FoundSocket {
   readonly state: 'alive' | 'dead' | 'unknown';
 }
 
-let count = 0;
+/** The pipes of all directories share one namespace, and Windows soon reuses a pid. */
+let count = IS_WINDOWS ? randomInt(2 ** 40) : 0;
 
 export class LockSocket {
   readonly path: string;
@@ -43,21 +50,19 @@ export class LockSocket {
   /** Listens beside the lock at `lockPath`; undefined where sockets are not supported, as on some network file
    *  systems. */
   static async listen(lockPath: string, owner?: FileOwner): Promise<LockSocket | undefined> {
-    const directory = await openDirectory(parentPath(lockPath));
+    const directory = await openDirectory(dirname(lockPath));
     for (let tried = 0; tried < NAMES_TRIED_MAX; tried++) {
-      const path = joinPath(parentPath(lockPath), nameOf(lockPath, ownStamp(), ++count));
+      const path = joinPath(dirname(lockPath), nameOf(lockPath, ownStamp(), ++count));
       const temporary = `${path}.new`;
-      const server = await listenAt(addressOf(directory, temporary));
+      const server = await listenAt(addressOf(directory, IS_WINDOWS ? path : temporary));
       if (server === 'taken') continue;
       if (server === undefined) break;
       const socket = new LockSocket(path, server, directory);
       try {
-        await fs.promises.chmod(temporary, 0o600);
-        if (owner !== undefined) await fs.promises.lchown(temporary, owner.uid, owner.gid);
         // The socket gets its final name only once it is listening. Until then it refuses connections, like that of a
         // dead process.
-        await fs.promises.link(temporary, path);
-        await fs.promises.unlink(temporary);
+        if (IS_WINDOWS) await fs.promises.writeFile(path, '', { flag: 'wx' });
+        else await publish(temporary, path, owner);
         return socket;
       } catch (error) {
         await closeServer(server);
@@ -69,7 +74,7 @@ export class LockSocket {
   }
 
   async close(): Promise<void> {
-    await fs.promises.rm(this.path, { force: true });
+    await whileInUse(() => fs.promises.rm(this.path, { force: true }));
     await closeServer(this.#server);
     // The directory is closed after the server, which removes its first name through this handle.
     await this.#directory.close();
@@ -78,16 +83,18 @@ export class LockSocket {
 
 /** The sockets beside the lock at `lockPath`, in name order, with the state of each. */
 export async function findSockets(lockPath: string, own?: LockSocket): Promise<FoundSocket[]> {
-  const directory = await openDirectory(parentPath(lockPath));
+  const directory = await openDirectory(dirname(lockPath));
   try {
-    const names = await fs.promises.readdir(parentPath(lockPath));
+    const names = await fs.promises.readdir(dirname(lockPath));
     const found: FoundSocket[] = [];
     for (const name of names.sort()) {
-      const path = joinPath(parentPath(lockPath), name);
+      const path = joinPath(dirname(lockPath), name);
       const stamp = path === own?.path ? undefined : stampIn(name, lockPath);
       if (stamp === undefined) continue;
       const state = await tryToConnect(addressOf(directory, path));
       if (state !== 'gone') found.push({ path, stamp, state });
+      // A pipe ends with its process, and only the file stays.
+      else if (IS_WINDOWS && fs.existsSync(path)) found.push({ path, stamp, state: 'dead' });
     }
     return found;
   } finally {
@@ -95,12 +102,19 @@ export async function findSockets(lockPath: string, own?: LockSocket): Promise<F
   }
 }
 
+async function publish(temporary: string, path: string, owner: FileOwner | undefined): Promise<void> {
+  await fs.promises.chmod(temporary, 0o600);
+  if (owner !== undefined) await fs.promises.lchown(temporary, owner.uid, owner.gid);
+  await fs.promises.link(temporary, path);
+  await fs.promises.unlink(temporary);
+}
+
 function nameOf(lockPath: string, { bootId, pid, startTime }: ProcessStamp, number: number): string {
-  return `held.${baseName(lockPath)}.${bootId}.${pid}.${startTime}.${number}`;
+  return `held.${basename(lockPath)}.${bootId}.${pid}.${startTime}.${number}`;
 }
 
 function stampIn(name: string, lockPath: string): ProcessStamp | undefined {
-  const prefix = `held.${baseName(lockPath)}.`;
+  const prefix = `held.${basename(lockPath)}.`;
   const match = /^([0-9a-f-]*)\.(\d+)\.(\d*)\.\d+$/.exec(name.startsWith(prefix) ? name.slice(prefix.length) : '');
   return match === null ? undefined : { bootId: match[1]!, pid: Number(match[2]), startTime: match[3]! };
 }
@@ -117,7 +131,8 @@ async function openDirectory(path: string): Promise<fs.promises.FileHandle> {
  * The socket address of `path`. It goes through an open handle, so it is short however long the directory's path is.
  */
 function addressOf(directory: fs.promises.FileHandle, path: string): string {
-  return IS_LINUX ? `/proc/self/fd/${directory.fd}/${baseName(path)}` : path;
+  if (IS_WINDOWS) return `\\\\.\\pipe\\logdrive.${basename(path)}`;
+  return IS_LINUX ? `/proc/self/fd/${directory.fd}/${basename(path)}` : path;
 }
 
 /** 'taken': the file exists. Undefined: the system or file system does not support sockets. */
@@ -149,8 +164,8 @@ function tryToConnect(address: string): Promise<FoundSocket['state'] | 'gone'> {
       else if (code === 'ENOENT') resolve('gone');
       // The socket was closed right after the connection, so the next attempt is refused.
       else if (code === 'ECONNRESET') resolve(tryToConnect(address));
-      // EAGAIN: a stalled process has not accepted earlier connections.
-      else resolve(code === 'EAGAIN' ? 'alive' : 'unknown');
+      // A stalled process has not accepted earlier connections. Windows reports that after 30 seconds.
+      else resolve(code === 'EAGAIN' || code === 'ETIMEDOUT' ? 'alive' : 'unknown');
     });
   });
 }

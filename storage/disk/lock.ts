@@ -8,13 +8,17 @@
  *   one.
  * - A process that finds traces of a holder, and no proof that it is dead, writes its own stamp. Then it waits for
  *   longer than that second before it writes anything else.
+ * - Outside Linux, a stamp is only a pid, which another process may have by now. A living pid counts as the holder
+ *   unless isReused() shows otherwise.
  */
 import fs from 'node:fs';
 import type { DiskLock, FileOwner } from './disk.ts';
-import { diskError, isStorageError, StorageError } from './errors.ts';
+import { diskError, isStorageError, StorageError, UnprovenLockError } from './errors.ts';
 import { type FoundSocket, findSockets, LockSocket } from './lock-socket.ts';
-import { decodeStamp, encodeStamp, isSeenAlive, ownStamp } from './process-stamp.ts';
+import { decodeStamp, encodeStamp, isSeenAlive, isYoungerThan, ownStamp, type ProcessStamp } from './process-stamp.ts';
+import { IS_WINDOWS, whileInUse } from './windows.ts';
 
+const IS_LINUX = process.platform === 'linux';
 /** How often a holder checks that the lock is still its own. */
 const CHECK_MS = 1_000;
 /** How long a holder that may be alive gets to notice that it lost the lock, and to exit. */
@@ -56,7 +60,7 @@ export async function acquireLock(
 /** The pid of the living process that holds the lock; undefined when there is none. Changes nothing. */
 export async function lockHolder(path: string): Promise<number | undefined> {
   const holder = decodeStamp((await read(path)) ?? '');
-  if (holder !== undefined && isSeenAlive(holder)) return holder.pid;
+  if (holder !== undefined && isSeenAlive(holder) && !(await isReused(holder, path))) return holder.pid;
   return (await findSockets(path)).find(({ state }) => state === 'alive')?.stamp.pid;
 }
 
@@ -151,17 +155,40 @@ async function removeStaleStamp(path: string, others: readonly FoundSocket[]): P
   const dead = others.filter(isProvenDead);
   const isProven = dead.length === others.length;
   const text = await read(path);
+  const holder = decodeStamp(text ?? '');
+  if (holder !== undefined && isSeenAlive(holder) && !(await isReused(holder, path))) throw lockedByPid(path, holder);
+  await rejectPaused(others);
   if (text === undefined) return isProven;
-  const holder = decodeStamp(text);
-  if (holder !== undefined && isSeenAlive(holder)) throw lockedBy(path, text);
   await remove(path);
   return isProven && dead.some(({ stamp }) => encodeStamp(stamp) === text);
+}
+
+/** Whether the living process with the holder's pid is proven to be another one. On Linux, the stamp tells that. */
+async function isReused(holder: ProcessStamp, path: string): Promise<boolean> {
+  if (IS_LINUX) return false;
+  if (!IS_WINDOWS) return isYoungerThan(holder.pid, path);
+  // A pipe exists as long as its process does, even if the process is paused.
+  const pipes = (await findSockets(path)).filter(({ stamp }) => encodeStamp(stamp) === encodeStamp(holder));
+  return pipes.length > 0 && pipes.every(({ state }) => state === 'dead');
+}
+
+/** On macOS, a socket that refuses connections may belong to a paused holder that has no stamp, as on a full disk. */
+async function rejectPaused(sockets: readonly FoundSocket[]): Promise<void> {
+  if (IS_LINUX || IS_WINDOWS) return;
+  for (const { stamp, path } of sockets) {
+    if (isSeenAlive(stamp) && !(await isYoungerThan(stamp.pid, path))) throw lockedByPid(path, stamp);
+  }
 }
 
 /** A refused connection is a proof only on the machine on which the process ran: others refuse it in any case. */
 function isProvenDead({ state, stamp }: FoundSocket): boolean {
   const { bootId } = ownStamp();
-  return state === 'dead' && stamp.bootId === bootId && (bootId !== '' || process.platform !== 'linux');
+  return state === 'dead' && stamp.bootId === bootId && (IS_LINUX ? bootId !== '' : !isSeenAlive(stamp));
+}
+
+/** No socket answers, but the pid in this file is alive. */
+function lockedByPid(file: string, holder: ProcessStamp): StorageError {
+  return IS_LINUX ? lockedBy(file, encodeStamp(holder)) : new UnprovenLockError(file, holder.pid);
 }
 
 /** @param text The present content of the lock file; undefined when it is gone. */
@@ -183,7 +210,7 @@ function lockedBy(path: string, text: string | undefined): StorageError {
 async function createExclusive(path: string, text: string, owner: FileOwner | undefined): Promise<boolean> {
   let file: fs.promises.FileHandle;
   try {
-    file = await fs.promises.open(path, 'wx', 0o600);
+    file = await whileInUse(() => fs.promises.open(path, 'wx', 0o600));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EEXIST') return false;
     throw diskError(error, 'create', path);
@@ -203,7 +230,7 @@ async function createExclusive(path: string, text: string, owner: FileOwner | un
 
 async function read(path: string): Promise<string | undefined> {
   try {
-    return await fs.promises.readFile(path, 'utf8');
+    return await whileInUse(() => fs.promises.readFile(path, 'utf8'));
   } catch (error) {
     if (isGone(error)) return undefined;
     throw diskError(error, 'read', path);
@@ -213,7 +240,7 @@ async function read(path: string): Promise<string | undefined> {
 /** Does nothing when the file is gone. */
 async function remove(path: string): Promise<void> {
   try {
-    await fs.promises.unlink(path);
+    await whileInUse(() => fs.promises.unlink(path));
   } catch (error) {
     if (!isGone(error)) throw diskError(error, 'unlink', path);
   }

@@ -1,8 +1,8 @@
 /**
- * The real disk. In this folder only this file and those of the lock use node:fs.
+ * The real disk. In this folder only this file, windows.ts and those of the lock use node:fs.
  *
  * On Linux a file with the hint 'durable-writes' is opened with O_DSYNC: one pwritev then writes and flushes, in one
- * system call. Other files, and other systems (macOS, for development), use write and fdatasync. Every
+ * system call. Other files, and other systems (for development), use write and fdatasync. Every
  * write goes through writeAll, which checks counts: on a full disk libuv reports a short write only by its count.
  * Nothing is repeated after a failed flush; the caller ends the process.
  */
@@ -22,8 +22,9 @@ import {
   totalBytes,
   type WriteThread,
 } from './disk.ts';
-import { diskError, isOutOfHandles, StorageError } from './errors.ts';
+import { diskError, InUseError, isOutOfHandles, StorageError } from './errors.ts';
 import { acquireLock, lockHolder } from './lock.ts';
+import { IS_WINDOWS, isRefused, syncFolder, whileInUse } from './windows.ts';
 
 const IS_LINUX = process.platform === 'linux';
 
@@ -37,6 +38,14 @@ type Done<T> = (error: NodeJS.ErrnoException | null, value: T) => void;
 function call<T>(action: string, file: string, start: (done: Done<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     start((error, value) => (error ? reject(diskError(error, action, file)) : resolve(value)));
+  });
+}
+
+/** Like call(), for a call that takes a name. Windows refuses those while another program has the file open. */
+function callByName<T>(action: string, file: string, start: (done: Done<T>) => void): Promise<T> {
+  if (!IS_WINDOWS) return call(action, file, start);
+  return whileInUse(() => call(action, file, start)).catch((error: StorageError) => {
+    throw isRefused(error) ? new InUseError(action, file, error.cause) : error;
   });
 }
 
@@ -159,6 +168,7 @@ class NodeFile implements File {
 }
 
 export class NodeDisk implements Disk {
+  readonly pinsOpenFiles: boolean = IS_WINDOWS;
   readonly #fileOwner: FileOwner | undefined;
 
   /** The number of files that are open on all disks of this process. */
@@ -175,7 +185,7 @@ export class NodeDisk implements Disk {
     const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL, O_NOFOLLOW, O_DSYNC } = fs.constants;
     const isSynchronous = IS_LINUX && mode !== 'read' && hint === 'durable-writes';
     const flags = mode === 'read' ? O_RDONLY : mode === 'write' ? O_RDWR : O_RDWR | O_CREAT | O_EXCL;
-    const fd = await call<number>(mode === 'read' ? 'open' : 'open to write', path, (done) =>
+    const fd = await callByName<number>(mode === 'read' ? 'open' : 'open to write', path, (done) =>
       fs.open(path, flags | O_NOFOLLOW | (isSynchronous ? O_DSYNC : 0), 0o600, done),
     );
     const file = new NodeFile(path, fd, isSynchronous);
@@ -193,7 +203,7 @@ export class NodeDisk implements Disk {
 
   /** A missing path is a usual answer. The promise API would build a stack trace for it. */
   stat(path: string): Promise<{ kind: 'file' | 'directory'; bytes: number } | undefined> {
-    return call('stat', path, (done) =>
+    return callByName('stat', path, (done) =>
       fs.lstat(path, (error, stat) => {
         if (error) done(hasCode(error, 'ENOENT') ? null : error, undefined);
         else done(null, { kind: stat.isDirectory() ? 'directory' : 'file', bytes: stat.size });
@@ -224,20 +234,21 @@ export class NodeDisk implements Disk {
   }
 
   async removeDirectory(path: string): Promise<void> {
-    await call<void>('rmdir', path, (done) => fs.rmdir(path, (error) => done(error, undefined)));
+    await callByName<void>('rmdir', path, (done) => fs.rmdir(path, (error) => done(error, undefined)));
   }
 
   async remove(path: string): Promise<void> {
-    await call<void>('unlink', path, (done) => fs.unlink(path, (error) => done(error, undefined)));
+    await callByName<void>('unlink', path, (done) => fs.unlink(path, (error) => done(error, undefined)));
   }
 
   async rename(from: string, to: string): Promise<void> {
     assert(parentPath(from) === parentPath(to), `rename across directories: ${from} to ${to}`);
-    await call<void>('rename', from, (done) => fs.rename(from, to, (error) => done(error, undefined)));
+    await callByName<void>('rename', from, (done) => fs.rename(from, to, (error) => done(error, undefined)));
   }
 
-  /** A directory is flushed by opening it read-only and calling fsync. */
+  /** Outside Windows, a directory is flushed by opening it read-only and calling fsync. */
   async syncDirectory(path: string): Promise<void> {
+    if (IS_WINDOWS) return syncFolder(path).catch((error) => Promise.reject(diskError(error, 'fsync', path)));
     spare.refill();
     const flags = fs.constants.O_RDONLY | fs.constants.O_DIRECTORY;
     let fd: number;

@@ -3,7 +3,11 @@
  * another process by now, as all of them do after a reboot. Only processes in the caller's own pid namespace are
  * visible: a process in another container looks dead.
  */
+import { execFile } from 'node:child_process';
 import fs from 'node:fs';
+
+/** Allows for rounding: ps shows whole seconds. */
+const START_MARGIN_MS = 1_000;
 
 export interface ProcessStamp {
   readonly pid: number;
@@ -40,6 +44,21 @@ export function isSeenAlive(stamp: ProcessStamp): boolean {
     // EPERM: a living process of another user. Without /proc, a reused pid cannot be detected.
     return (error as NodeJS.ErrnoException).code === 'EPERM';
   }
+}
+
+/**
+ * Whether ps shows that a process started after a file was created, and so did not create the file. This detects a
+ * reused pid without /proc. False if ps or the file gives no answer.
+ */
+export async function isYoungerThan(pid: number, path: string): Promise<boolean> {
+  const file = await fs.promises.lstat(path).catch(() => undefined);
+  if (file === undefined) return false;
+  const shown = await new Promise<string>((resolve) => {
+    const env = { LC_ALL: 'C', TZ: 'UTC' };
+    execFile('/bin/ps', ['-o', 'lstart=', '-p', String(pid)], { env }, (error, out) => resolve(error ? '' : out));
+  });
+  // The time of birth is 0 if the file system does not record it.
+  return Date.parse(`${shown.trim()} UTC`) > (file.birthtimeMs || file.mtimeMs) + START_MARGIN_MS;
 }
 
 /** The kernel's id of this boot. */

@@ -20,7 +20,10 @@ const PASS_CACHE_BYTES: ByteCount = 256 * 1024;
 /** The open segments of a data directory. */
 export function segmentHandles(disk: Disk, openMax: number): HandleCache {
   const cache = new BlockCache(SHARED_CACHE_BYTES);
-  return new HandleCache({ open: (path) => openSegment(disk, path, cache) }, openMax);
+  return new HandleCache(
+    { pinsOpenFiles: disk.pinsOpenFiles, open: (path) => openSegment(disk, path, cache) },
+    openMax,
+  );
 }
 
 /** Opens a segment, runs `read` on it, and closes it. */

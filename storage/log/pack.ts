@@ -8,6 +8,7 @@
  *
  * Both files read alike, so readers and recovery may find either. The caller runs this in the queue of the Rewriter.
  */
+import type { ReadableFile } from '../disk/disk.ts';
 import { isStorageError, isTransient } from '../disk/errors.ts';
 import type { ByteCount, LogIndex } from '../types.ts';
 import type { DamageList } from './damage.ts';
@@ -85,9 +86,9 @@ async function replace(
     log.assertOpen();
     if (isPreempted() || !parts.segments.isListed(segment)) throw new Abandoned();
   };
-  // The old file stays open until the end, so that the file system frees its blocks outside the write queue.
-  return withSegment(disk, segment.path, async (source) => {
-    const sizes = await copySegment({ disk, own, segment, source, form: 'packed', writing, throttle });
+  const copy = (source: ReadableFile): Promise<CopySizes> =>
+    copySegment({ disk, own, segment, source, form: 'packed', writing, throttle });
+  const install = async (sizes: CopySizes): Promise<Packed | undefined> => {
     // On a full disk the step would wait, and with it the rewrites that free space.
     parts.commit.assertOpen();
     // The swap is an ordinary step, which waits for a pending cut: that may have been requested before the commit hint
@@ -97,10 +98,13 @@ async function replace(
     if (!outcome) return undefined;
     await writing(() => disk.syncDirectory(directory));
     return sizes;
-  });
+  };
+  if (disk.pinsOpenFiles) return install(await withSegment(disk, segment.path, copy));
+  // The old file stays open until the end, so that the file system frees its blocks outside the write queue.
+  return withSegment(disk, segment.path, async (source) => install(await copy(source)));
 }
 
-/** Returns the error of a full disk. If it were thrown, the write queue would stop and repeat this step. */
+/** Returns a transient error, such as a full disk. If it were thrown, the write queue would repeat this step. */
 async function swap(parts: PackParts, segment: StoredSegment, sizes: CopySizes): Promise<boolean | Error> {
   if (!parts.segments.isListed(segment) || parts.damage.hasIn(segment.segmentId)) return false;
   try {

@@ -81,6 +81,8 @@ async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSeg
     if (!(await reader.recreateIfMissing(segment, error))) throw error;
     return openSegment(context.disk, segment.path);
   });
+  let closing: Promise<void> | undefined;
+  const close = (): Promise<void> => (closing ??= file.close());
   try {
     const paced = throttledFile(file, async (bytes) => {
       await pace(bytes);
@@ -104,7 +106,10 @@ async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSeg
       return found;
     }
     if (file instanceof PackedFile) {
-      if (await needsRepacking(file, { own: context.own, segment })) await replaceFile(log, segment, 'pack');
+      if (await needsRepacking(file, { own: context.own, segment })) {
+        if (context.disk.pinsOpenFiles) await close();
+        await replaceFile(log, segment, 'pack');
+      }
     } else {
       const footer = await readIndex(segment, paced);
       if (footer.isUnreadable) await replaceFile(log, segment, 'rewrite');
@@ -116,7 +121,7 @@ async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSeg
     }
     return 0;
   } finally {
-    await file.close();
+    await close();
   }
 }
 

@@ -301,7 +301,7 @@ export class Segments {
     if (this.#manifest.commitHint < commitHint) {
       await this.#storeManifest({ sealed: this.#summaries(), active: this.#active, commitHint });
     }
-    await disk.rename(temporaryOf(segment.path), segment.path);
+    await handles.renaming(segment.path, () => disk.rename(temporaryOf(segment.path), segment.path));
     const packed = this.#stored(segment, plainBytes, diskBytes);
     this.#sealed = this.#sealed.map((other) => (other.segmentId === segment.segmentId ? packed : other));
     await handles.drop(segment.path);

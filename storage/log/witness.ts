@@ -216,15 +216,19 @@ export class Witness {
     const exists = (await this.#disk.stat(path)) !== undefined;
     this.#isNameDurable &&= exists;
     const file = await this.#disk.open(path, exists ? 'write' : 'create');
+    let isWritten = false;
     try {
       await file.writeDurable(0, [bytes]);
+      isWritten = true;
     } catch (error) {
       if (!isUnreadable(error)) throw error;
+    } finally {
+      await file.close();
+    }
+    if (!isWritten) {
       // A part of an unreadable page can never be written in place.
       this.#isNameDurable = false;
       await replaceFile(this.#disk, this.#directory, WITNESS_NAME, [bytes]);
-    } finally {
-      await file.close();
     }
     if (!this.#isNameDurable) await this.#disk.syncDirectory(this.#directory);
     this.#isNameDurable = true;

@@ -157,18 +157,18 @@ async function repairRecovered(context: LogContext, { segments, damage }: Recove
 
 /** Scans a sealed segment, and restores its derived data if its entries are intact. Returns the damage. */
 async function repairSealed(
-  { disk, own }: LogContext,
+  { disk, own, handles }: LogContext,
   segments: Segments,
   segment: StoredSegment,
 ): Promise<readonly Fault[]> {
-  return withSegment(disk, segment.path, async (file) => {
+  let isRepacked = false;
+  const damage = await withSegment(disk, segment.path, async (file) => {
     const marks = new IndexTable();
     const { faults } = await scanProven(file, own, segment, (...found) => marks.add(...found));
     // The marks of damaged entries would be missing, so the index waits until these are repaired.
     if (faults.length > 0) return faults;
     if (file instanceof PackedFile) {
-      const copy = { disk, own, segment, source: file, form: 'packed' } as const;
-      if (await needsRepacking(file, copy)) await replaceByCopy(copy);
+      isRepacked = await needsRepacking(file, { own, segment });
     } else {
       const footer = await readIndex(segment, file);
       // An unreadable page cannot be written in place. A node's scrub replaces the file.
@@ -176,4 +176,9 @@ async function repairSealed(
     }
     return [];
   });
+  if (isRepacked) {
+    await handles.drop(segment.path);
+    await replaceByCopy({ disk, own, segment, form: 'packed' });
+  }
+  return damage;
 }

@@ -43,27 +43,32 @@ export async function* unpackLog(
   for (const summary of loaded.manifest.sealed) {
     const file = segmentPath(directory, summary.segmentId);
     if ((await disk.stat(file)) === undefined) continue;
-    const result = await withSegment(disk, file, async (source): Promise<UnpackResult | undefined> => {
-      const segment = { ...summary, path: file };
-      // This throws for a segment of another log, or of a newer format.
-      const isHeaderIntact = await hasOwnHeader({ own }, source, segment);
-      if (!(source instanceof PackedFile)) {
-        return isHeaderIntact
-          ? undefined
-          : { kind: 'refused', file, what: 'its header is damaged, so it may be packed' };
-      }
-      const { plainBytes } = await replaceByCopy({ disk, own, segment, source, form: 'plain' });
-      return { kind: 'unpacked', file, packedBytes: source.diskBytes, bytes: plainBytes };
-    }).catch(contentError);
+    const result = await unpackSegment({ disk, own, segment: { ...summary, path: file } }).catch(contentError);
     if (result !== undefined) yield result instanceof Error ? { kind: 'refused', file, what: result.message } : result;
   }
 }
 
-/** Replaces a segment of a log that is not open. Durable when it resolves. */
-export async function replaceByCopy(copy: SegmentCopy): Promise<CopySizes> {
+/** Returns undefined for a plain segment. */
+async function unpackSegment(parts: Pick<SegmentCopy, 'disk' | 'own' | 'segment'>): Promise<UnpackResult | undefined> {
+  const { disk, own, segment } = parts;
+  const file = segment.path;
+  const { isHeaderIntact, packedBytes } = await withSegment(disk, file, async (source) => ({
+    // This throws for a segment of another log, or of a newer format.
+    isHeaderIntact: await hasOwnHeader({ own }, source, segment),
+    packedBytes: source instanceof PackedFile ? source.diskBytes : undefined,
+  }));
+  if (packedBytes === undefined) {
+    return isHeaderIntact ? undefined : { kind: 'refused', file, what: 'its header is damaged, so it may be packed' };
+  }
+  const { plainBytes } = await replaceByCopy({ ...parts, form: 'plain' });
+  return { kind: 'unpacked', file, packedBytes, bytes: plainBytes };
+}
+
+/** Replaces a segment that is not open, since Windows replaces no open file. Durable when it resolves. */
+export async function replaceByCopy(copy: Omit<SegmentCopy, 'source'>): Promise<CopySizes> {
   const { disk, segment } = copy;
   try {
-    const sizes = await copySegment(copy);
+    const sizes = await withSegment(disk, segment.path, (source) => copySegment({ ...copy, source }));
     await disk.rename(temporaryOf(segment.path), segment.path);
     await disk.syncDirectory(parentPath(segment.path));
     return sizes;

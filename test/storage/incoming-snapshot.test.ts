@@ -65,7 +65,9 @@ describe('an incoming snapshot', () => {
     await first.begin(KEY);
     await first.write(STATE.subarray(0, 5_000));
     await first.close();
-    expect(await on(disk).begin(KEY)).toBe(5_000);
+    const second = on(disk);
+    expect(await second.begin(KEY)).toBe(5_000);
+    await second.close();
     for (const other of [{ index: 10 }, { term: 3 }, { stateCrc: 1 }, { stateBytes: 4_999 }]) {
       const incoming = on(disk);
       await incoming.begin(KEY);

@@ -86,7 +86,7 @@ describe('a lock', () => {
     expect(readdirSync(path)).toEqual([]);
   });
 
-  test.runIf(process.platform === 'linux')('of a zombie process is acquired', { tags: 'slow' }, async () => {
+  test('of a zombie process is acquired', { tags: ['slow', 'needs-proc'] }, async () => {
     const file = join(temporaryPath(), 'lock');
     // `cat` never reaps its child, like the first process of a container without an init.
     const parent = spawn('sh', ['-c', '"$@" & exec cat', 'sh', process.execPath, ...holderArguments(file)], {
@@ -102,7 +102,7 @@ describe('a lock', () => {
     await (await lock(file)).release();
   });
 
-  test.runIf(process.platform === 'linux')('of a zombie process stays while another of its threads runs', async () => {
+  test('of a zombie process stays while another of its threads runs', { tags: 'needs-proc' }, async () => {
     const file = join(temporaryPath(), 'lock');
     writeFileSync(file, encodeStamp(ownStamp()));
     const read = fs.readFileSync;

@@ -100,27 +100,32 @@ describe('a short write', () => {
 });
 
 describe('a directory', () => {
-  test('is created with its parents, even if it exists, and through links', async () => {
+  test('is created with its parents, even if it exists, but not in place of a file', async () => {
     const disk = new NodeDisk();
     await disk.makeDirectory(join(directory, 'a/b/c'));
+    await disk.makeDirectory(join(directory, 'a/b/c'));
+    expect(fs.readdirSync(join(directory, 'a/b'))).toEqual(['c']);
+    await expect(disk.makeDirectory(path)).rejects.toMatchObject({ code: 'IO', file: path });
+  });
+
+  test('is created through links', { tags: 'needs-symlinks' }, async () => {
+    const disk = new NodeDisk();
     await disk.makeDirectory(join(directory, 'a/b/c'));
     fs.symlinkSync(join(directory, 'a'), join(directory, 'link'));
     await disk.makeDirectory(join(directory, 'link'));
     await disk.makeDirectory(join(directory, 'link/b/d'));
     expect(fs.readdirSync(join(directory, 'a/b'))).toEqual(['c', 'd']);
-    await expect(disk.makeDirectory(path)).rejects.toMatchObject({ code: 'IO', file: path });
   });
 
-  test.skipIf(process.platform !== 'linux')(
-    'that cannot be created although its parent exists is an error, not a loop',
-    async () => {
-      // Here a kernel returns ENOENT for a name, although its parent exists.
-      await expect(new NodeDisk().makeDirectory('/proc/logdrive')).rejects.toMatchObject({
-        code: 'IO',
-        cause: { code: 'ENOENT' },
-      });
-    },
-  );
+  test('that cannot be created although its parent exists is an error, not a loop', {
+    tags: 'needs-proc',
+  }, async () => {
+    // Here a kernel returns ENOENT for a name, although its parent exists.
+    await expect(new NodeDisk().makeDirectory('/proc/logdrive')).rejects.toMatchObject({
+      code: 'IO',
+      cause: { code: 'ENOENT' },
+    });
+  });
 });
 
 describe('system errors', () => {
@@ -157,7 +162,7 @@ describe('system errors', () => {
     },
   );
 
-  test('too many open files do not prevent the flush of a directory', async () => {
+  test('too many open files do not prevent the flush of a directory', { tags: 'needs-devices' }, async () => {
     const disk = new NodeDisk();
     await disk.syncDirectory(directory);
     vi.spyOn(fs, 'open').mockImplementation(((...args: unknown[]) =>
@@ -171,7 +176,7 @@ describe('system errors', () => {
     vi.restoreAllMocks();
   });
 
-  test('the spare handle for that cannot be taken by other code', async () => {
+  test('the spare handle for that cannot be taken by other code', { tags: 'needs-devices' }, async () => {
     const disk = new NodeDisk();
     await disk.syncDirectory(directory);
     let free = 0;
@@ -205,7 +210,7 @@ describe('system errors', () => {
 });
 
 describe('a durable write on Linux', () => {
-  test.runIf(process.platform === 'linux')('is one call, since the file is open with O_DSYNC', async () => {
+  test('is one call, since the file is open with O_DSYNC', { tags: 'needs-o-dsync' }, async () => {
     const writev = vi.spyOn(fs, 'writev');
     const fdatasync = vi.spyOn(fs, 'fdatasync');
     const fsync = vi.spyOn(fs, 'fsync');
@@ -235,6 +240,7 @@ describe('a disk with a file owner', () => {
 
   test.runIf(process.geteuid?.() === 0)(
     'changes the owner of new files, the lock stamp and the lock socket',
+    { tags: 'needs-owners' },
     async () => {
       const disk = new NodeDisk(owner);
       await (await disk.open(path, 'write')).close();

@@ -36,7 +36,7 @@ describe('a scrub', () => {
       // Every byte, and about a page of the footer.
       expect(read).toBeGreaterThanOrEqual(fileBytes);
       expect(read).toBeLessThan(fileBytes * 1.5);
-      const victim = join(path, 'logs/0000000001/0000000000000002.segment');
+      const victim = `${path}/logs/0000000001/0000000000000002.segment`;
       flip(victim, 12_000);
       const before = events.length;
       expect(await log.scrub(AT_ONCE)).toBe(1);

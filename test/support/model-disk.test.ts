@@ -1,6 +1,7 @@
 /** The model disk must lose what a real disk may lose, or the tests that use it prove nothing. */
 import { describe, expect, test } from 'vitest';
 import { PAGE_BYTES } from '../../storage/disk/disk.ts';
+import { InUseError } from '../../storage/disk/errors.ts';
 import { ModelDisk } from './model-disk.ts';
 
 const page = (value: number) => new Uint8Array(PAGE_BYTES).fill(value);
@@ -124,5 +125,35 @@ describe('failures of the model disk', () => {
     expect(disk.peek('/a').length).toBe(2 * PAGE_BYTES);
     await file.write(0, [page(4)]);
     expect((await disk.space('/')).freeBytes).toBe(0);
+  });
+});
+
+describe('a model disk with the rules of Windows', () => {
+  async function withOpenFile() {
+    const disk = new ModelDisk({ isWindows: true });
+    await disk.makeDirectory('/folder');
+    await (await disk.open('/folder/other', 'create')).close();
+    return { disk, file: await disk.open('/folder/open', 'create') };
+  }
+
+  test.each([
+    ['/folder/other', '/folder/open'],
+    ['/folder', '/moved'],
+  ])('renames %s to %s only once the file is closed', async (from, to) => {
+    const { disk, file } = await withOpenFile();
+    await expect(disk.rename(from, to)).rejects.toBeInstanceOf(InUseError);
+    expect(disk.files()).toEqual(['/folder/other', '/folder/open']);
+    await Promise.all([disk.rename(from, to), file.close()]);
+    expect(await disk.stat(from)).toBeUndefined();
+  });
+
+  test('keeps the name of a removed file until it is closed', async () => {
+    const { disk, file } = await withOpenFile();
+    for (const name of ['open', 'other']) await disk.remove(`/folder/${name}`);
+    expect(await disk.list('/folder')).toEqual([{ name: 'open', kind: 'file' }]);
+    await expect(disk.open('/folder/open', 'create')).rejects.toBeInstanceOf(InUseError);
+    await expect(disk.removeDirectory('/folder')).rejects.toBeInstanceOf(InUseError);
+    await file.close();
+    await disk.removeDirectory('/folder');
   });
 });

@@ -10,6 +10,8 @@
  *   so that a second one "succeeds" without the data;
  * - it fills up, in the middle of a write if need be.
  *
+ * With the option `isWindows`, or TEST_DISK=windows, it also has the rules of model-open-files.ts.
+ *
  * Seeded: the same calls and the same seed give the same survivors. Calls are counted by kind, so that a test can say
  * how many flushes something cost.
  */
@@ -27,7 +29,10 @@ import {
 } from '../../storage/disk/disk.ts';
 import { StorageError } from '../../storage/disk/errors.ts';
 import { type Choose, Inode, readPages } from './model-inode.ts';
+import { type Blocks, isBeingRemoved, isOpen, isOpenIn, OpenFiles } from './model-open-files.ts';
 import { Directory, describeTree, everyChoice, randomChoice } from './model-tree.ts';
+
+const IS_WINDOWS_BY_DEFAULT = process.env.TEST_DISK === 'windows';
 
 export type CallKind =
   | 'open'
@@ -56,6 +61,7 @@ export interface Call {
 
 export interface ModelDiskOptions {
   readonly capacityBytes?: number;
+  readonly isWindows?: boolean;
   /** Called before each call. It can make the call fail, or cut the power during it ('stop'). */
   onCall?(call: Call): CallOutcome;
   /** Called during each call, at the point where a stop would occur: its changes are in the cache. */
@@ -75,6 +81,9 @@ export class ModelDisk implements Disk {
   /** Resolves when the power is cut. */
   readonly stopped: Promise<void>;
   capacityBytes: number;
+  readonly pinsOpenFiles: boolean;
+  /** Undefined with the rules of POSIX. */
+  readonly openFiles: OpenFiles | undefined;
 
   constructor(options: ModelDiskOptions = {}, root: Directory = new Directory()) {
     this.#options = options;
@@ -83,6 +92,8 @@ export class ModelDisk implements Disk {
       this.#onStop = resolve;
     });
     this.capacityBytes = options.capacityBytes ?? Number.MAX_SAFE_INTEGER;
+    this.pinsOpenFiles = options.isWindows ?? IS_WINDOWS_BY_DEFAULT;
+    this.openFiles = this.pinsOpenFiles ? new OpenFiles() : undefined;
   }
 
   /** The number of calls so far. */
@@ -183,7 +194,7 @@ export class ModelDisk implements Disk {
   }
 
   async open(path: string, mode: OpenMode): Promise<File> {
-    const halt = this.enter('open', path);
+    const halt = this.#enterByName('open', path, isBeingRemoved(path));
     if (halt !== undefined) await halt;
     const parent = this.#directoryAt(parentPath(path), 'open');
     const node = parent.entries.get(baseName(path));
@@ -199,7 +210,7 @@ export class ModelDisk implements Disk {
   }
 
   async stat(path: string): Promise<{ kind: 'file' | 'directory'; bytes: number } | undefined> {
-    const halt = this.enter('stat', path);
+    const halt = this.#enterByName('stat', path, isBeingRemoved(path));
     if (halt !== undefined) await halt;
     const node = this.#nodeAt(path);
     if (node === undefined) return undefined;
@@ -209,7 +220,8 @@ export class ModelDisk implements Disk {
   async list(path: string): Promise<DirectoryItem[]> {
     const halt = this.enter('list', path);
     if (halt !== undefined) await halt;
-    return [...this.#directoryAt(path, 'readdir').entries]
+    const lingering = this.openFiles?.lingeringIn(path).map((name) => [name, undefined] as const) ?? [];
+    return [...this.#directoryAt(path, 'readdir').entries, ...lingering]
       .map(([name, node]) => ({
         name,
         kind: node instanceof Directory ? ('directory' as const) : ('file' as const),
@@ -233,22 +245,23 @@ export class ModelDisk implements Disk {
   }
 
   async removeDirectory(path: string): Promise<void> {
-    const halt = this.enter('removeDirectory', path);
+    const halt = this.#enterByName('removeDirectory', path, isOpenIn(path));
     if (halt !== undefined) await halt;
     if (this.#directoryAt(path, 'rmdir').entries.size > 0) throw failure('ENOTEMPTY', 'rmdir', path);
     this.#directoryAt(parentPath(path), 'rmdir').change([baseName(path), undefined]);
   }
 
   async remove(path: string): Promise<void> {
-    const halt = this.enter('remove', path);
+    const halt = this.#enterByName('remove', path, isBeingRemoved(path));
     if (halt !== undefined) await halt;
     const node = this.#nodeAt(path);
     if (!(node instanceof Inode)) throw failure(node === undefined ? 'ENOENT' : 'EISDIR', 'unlink', path);
     this.#directoryAt(parentPath(path), 'unlink').change([baseName(path), undefined]);
+    this.openFiles?.removed(path);
   }
 
   async rename(from: string, to: string): Promise<void> {
-    const halt = this.enter('rename', from);
+    const halt = this.#enterByName('rename', from, isOpen(to), isOpenIn(from));
     if (halt !== undefined) await halt;
     assert(parentPath(from) === parentPath(to), `rename across directories: ${from} to ${to}`);
     const parent = this.#directoryAt(parentPath(from), 'rename');
@@ -256,6 +269,7 @@ export class ModelDisk implements Disk {
     if (node === undefined) throw failure('ENOENT', 'rename', from);
     if (parent.entries.get(baseName(to)) instanceof Directory) throw failure('EISDIR', 'rename', to);
     parent.change([baseName(from), undefined], [baseName(to), node]);
+    this.openFiles?.renamed(from, to);
   }
 
   async syncDirectory(path: string): Promise<void> {
@@ -318,6 +332,13 @@ export class ModelDisk implements Disk {
     return outcome === 'stop' ? this.stop() : Promise.reject(failure(outcome, kind, path));
   }
 
+  /** Like enter(), but with the rules of Windows, the call first waits for the handles that block it. */
+  #enterByName(kind: CallKind, path: string, ...rules: Blocks[]): Promise<void> | undefined {
+    const waiting = this.#isStopped ? undefined : this.openFiles?.wait(kind, path, rules);
+    if (waiting === undefined) return this.enter(kind, path);
+    return waiting.finally(() => this.enter(kind, path));
+  }
+
   /** Cuts the power: no call returns any more. */
   async stop(): Promise<void> {
     this.#isStopped = true;
@@ -361,8 +382,10 @@ class ModelFile implements File {
   readonly #disk: ModelDisk;
   readonly #inode: Inode;
   readonly #path: string;
+  readonly #onClose: (() => void) | undefined;
 
   constructor(disk: ModelDisk, inode: Inode, path: string) {
+    this.#onClose = disk.openFiles?.open(path);
     this.#disk = disk;
     this.#inode = inode;
     this.#path = path;
@@ -405,7 +428,7 @@ class ModelFile implements File {
   }
 
   async close(): Promise<void> {
-    const halt = this.#disk.enter('close', this.#path);
+    const halt = this.#disk.enter('close', this.#path, this.#onClose);
     if (halt !== undefined) await halt;
   }
 

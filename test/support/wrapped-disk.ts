@@ -8,6 +8,10 @@ export class WrappedDisk implements Disk {
     this.below = below;
   }
 
+  get pinsOpenFiles(): boolean | undefined {
+    return this.below.pinsOpenFiles;
+  }
+
   open(path: string, mode: OpenMode): Promise<File> {
     return this.below.open(path, mode);
   }

@@ -94,6 +94,7 @@ interface Source {
   readonly path: string;
   /** The expected checksum of each block, if the file lists them. */
   readonly checksums?: Uint32Array | undefined;
+  isClosed?: boolean;
 }
 
 export class IndexFile implements FileRange {
@@ -168,7 +169,10 @@ export class IndexFile implements FileRange {
     return this.#source.checksums === undefined;
   }
 
+  /** Later reads find the file damaged, so that a rebuild that has closed the file and then failed is repeated. */
   close(): Promise<void> {
+    if (this.#source.isClosed) return Promise.resolve();
+    this.#source.isClosed = true;
     return this.#source.file.close();
   }
 
@@ -607,7 +611,9 @@ function viewOf(bytes: Uint8Array): DataView {
 }
 
 /** Reads blocks, and concatenates their contents. @throws StorageError CORRUPT */
-async function readBlocks({ file, path, checksums }: Source, first: number, count: number): Promise<Uint8Array> {
+async function readBlocks(source: Source, first: number, count: number): Promise<Uint8Array> {
+  const { file, path, checksums } = source;
+  if (source.isClosed) throw damagedBlock(path, first);
   const bytes = new Uint8Array(count * BLOCK_BYTES);
   const read = await file.read(first * BLOCK_BYTES, bytes).catch((error: unknown) => {
     throw isUnreadable(error) ? damagedBlock(path, first) : error;

@@ -1,6 +1,7 @@
 /** The file operations that backups need, so that the simulator can provide them in memory. */
 import { open, rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { syncFolder, whileInUse } from '../../../storage/index.ts';
 
 export interface File {
   /** Returns the size in bytes, or undefined if this is not a regular file. */
@@ -57,13 +58,8 @@ export const NODE_FILES: Files = {
   },
 
   async rename(from, to) {
-    await rename(from, to);
-    const directory = await open(dirname(to), 'r');
-    try {
-      await directory.sync();
-    } finally {
-      await directory.close();
-    }
+    await whileInUse(() => rename(from, to));
+    await syncFolder(dirname(to));
   },
 
   remove: (path) => rm(path),

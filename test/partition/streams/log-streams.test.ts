@@ -158,8 +158,7 @@ describe('a log with a damaged entry', () => {
   const ALL = [0, 1, 2, 3, 4, 5];
 
   /** Six records of one stream, of which the third is damaged and the first four are in an index file. */
-  async function damaged(unreachable: readonly string[]) {
-    const disk = new ModelDisk();
+  async function damaged(unreachable: readonly string[], disk = new ModelDisk()) {
     let supply: Supply = { entry: undefined, unreachable, isTrimmed: false };
     const fetchEntry = async (): Promise<Supply> => supply;
     const replica = await Replica.open({ disk, fetchEntry, streamSpan: 4, streamsFrom: 0, cacheBytesMax: 0 });
@@ -196,6 +195,13 @@ describe('a log with a damaged entry', () => {
 
   test.each([[['n2']], [[]]])('rebuilds no index file without it (unreachable: %j)', async (unreachable) => {
     const { disk, replica, expectAllAfterRepair } = await damaged(unreachable);
+    disk.damage(indexFilesOf(disk)[0]!, (bytes) => bytes.with(5_000, bytes[5_000]! ^ 4));
+    await expect(replica.wait(offsetsOf(replica, 'a')!)).rejects.toMatchObject({ code: 'CORRUPT', index: 3 });
+    await expectAllAfterRepair();
+  });
+
+  test('rebuilds an index file after a failed attempt on Windows, which replaces no open file', async () => {
+    const { disk, replica, expectAllAfterRepair } = await damaged([], new ModelDisk({ isWindows: true }));
     disk.damage(indexFilesOf(disk)[0]!, (bytes) => bytes.with(5_000, bytes[5_000]! ^ 4));
     await expect(replica.wait(offsetsOf(replica, 'a')!)).rejects.toMatchObject({ code: 'CORRUPT', index: 3 });
     await expectAllAfterRepair();

@@ -47,6 +47,7 @@ export class MachineDisk extends WrappedDisk {
     this.#model = disk;
     this.#process = process;
     this.#faults = faults;
+    if (disk.openFiles !== undefined) disk.openFiles.after = (ms) => this.#after(ms);
   }
 
   override async open(path: string, mode: OpenMode): Promise<File> {
