@@ -4,6 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
+import { IS_WINDOWS } from '../../cli/windows.ts';
 import type { Child, ChildEvents } from './supervisor.ts';
 
 /** The message that a supervised node sends to its parent process. */
@@ -66,5 +67,10 @@ export function spawnNode(command: NodeCommand, events: ChildEvents): Child {
     command.onLine(error.message);
     if (child.pid === undefined) end(1, null);
   });
-  return { pid: child.pid, kill: (signal) => void child.kill(signal) };
+  const kill: Child['kill'] = (signal) => {
+    // On Windows, every signal ends a process immediately. The message can only fail if the node has ended.
+    if (signal === 'SIGTERM' && IS_WINDOWS) child.send('stop', () => undefined);
+    else child.kill(signal);
+  };
+  return { pid: child.pid, kill };
 }

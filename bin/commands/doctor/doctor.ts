@@ -8,11 +8,12 @@ import { CLIENT_FLAGS, type Command, DATA_DIR_VARIABLE, type Invocation } from '
 import { EXIT_OTHER, ExitError } from '../../cli/exit.ts';
 import { renderDocument } from '../../cli/render.ts';
 import { parseCount, parseDurationMs } from '../../cli/values.ts';
+import { FOR_DEVELOPMENT, IS_WINDOWS } from '../../cli/windows.ts';
 import { ARCHIVE_FLAGS, archiveSettingsOf, checkArchive } from './archive-check.ts';
 import { checkCluster } from './cluster-check.ts';
 import { existingPartOf } from './existing-directory.ts';
 import { checkFileSystem, checkSpace } from './file-system-check.ts';
-import { type Finding, type Level, worstOf } from './finding.ts';
+import { type Finding, type Level, warning, worstOf } from './finding.ts';
 import { checkFlush } from './flush-check.ts';
 import { checkJournal } from './journal-check.ts';
 import { checkMemory, checkOpenFiles, checkRuntime } from './limits-check.ts';
@@ -104,6 +105,7 @@ async function examine(invocation: Invocation): Promise<void> {
   const machine = diagnose(directory, await takeReadings(directory, durationMs), electionMsMin);
   const asked = await checkCluster(invocation, dataDir);
   const findings = [
+    ...(IS_WINDOWS ? [warning('platform', 'Windows', `${FOR_DEVELOPMENT}.`)] : []),
     ...machine.findings,
     ...asked.findings,
     ...(await checkArchive(invocation, archive, asked.cluster)),

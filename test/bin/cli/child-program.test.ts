@@ -17,11 +17,13 @@ beforeAll(async () => {
 });
 afterAll(() => rm(dir, { recursive: true }));
 
+const onPosix = (reason: string): string => (process.platform === 'win32' ? 'name its interpreter before it' : reason);
+
 test.each([
-  ['plain', 'it is not executable: chmod +x'],
+  ['plain', onPosix('it is not executable: chmod +x')],
   ['folder', 'it is a folder'],
-  ['windows', 'its lines end with CR LF'],
-  ['lost', 'the interpreter /usr/bin/nonesuch, which does not exist'],
+  ['windows', onPosix('its lines end with CR LF')],
+  ['lost', onPosix('the interpreter /usr/bin/nonesuch, which does not exist')],
   ['none', 'there is no such program'],
   ['windows --all', 'pass its arguments as separate words'],
 ])('"%s" cannot be run, and the message says why', async (name, reason) => {
