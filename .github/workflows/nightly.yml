@@ -13,6 +13,28 @@ jobs:
       tiers: gate|all|advisory
       node: '20'
 
+  # The stage `platforms` has only stand-ins for these machines. Until a job has passed once, its failure is advisory.
+  machines:
+    strategy:
+      fail-fast: false
+      matrix:
+        machine: [windows-latest, macos-latest, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.machine }}
+    continue-on-error: true
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - run: npm install
+      - run: npx vitest run test/platforms/workflow.long.test.ts
+        env:
+          TEST_PLATFORMS: native
+          TEST_SCALE: '0.1'
+      - run: npm test
+        if: ${{ !cancelled() }}
+
   # The bundles contain development dependencies, so those are audited too.
   audit:
     runs-on: ubuntu-latest
