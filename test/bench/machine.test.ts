@@ -14,7 +14,9 @@ describe('machine', () => {
     await rm(dir, { recursive: true });
   });
 
-  test('finds the file system of the deepest mount, and the last one of several at the same place', async () => {
+  test('finds the file system of the deepest mount, and the last one of several at the same place', {
+    tags: 'needs-proc',
+  }, async () => {
     const mounts = join(dir, 'mounts');
     await writeFile(
       mounts,
@@ -58,7 +60,7 @@ describe('process use', () => {
     });
   });
 
-  test.skipIf(process.platform !== 'linux')('samples a running process (only on Linux)', async () => {
+  test('samples a running process', { tags: 'needs-proc' }, async () => {
     const sample = await sampleProcess(process.pid);
     expect(sample.cpuSeconds).toBeGreaterThan(0);
     expect(sample.rssBytes).toBeGreaterThan(10_000_000);

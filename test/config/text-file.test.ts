@@ -24,13 +24,16 @@ test.each<[string, Buffer]>([
   expect(readTextFile(path)).toBe('{"é":1}\r\n');
 });
 
+test('an endless file is refused', { tags: 'needs-devices' }, () => {
+  expect(() => readTextFile('/dev/zero', '--ca')).toThrow('--ca: /dev/zero has more than 64 MiB');
+});
+
 test('an error names the flag, the file and the reason', async () => {
   const path = join(dir, 'latin1');
   await writeFile(path, Buffer.from('Müller', 'latin1'));
   expect(() => readTextFile(path, '--token-file')).toThrow(`--token-file: ${path} is not text in UTF-8 or UTF-16.`);
   expect(() => readTextFile(dir, '--config')).toThrow(`--config: ${dir} is a folder, not a file.`);
   expect(() => readTextFile(join(dir, 'none'))).toThrow(/^ENOENT.*none'\.$/);
-  expect(() => readTextFile('~/token', 'LOGDRIVE_CA')).toThrow(/~\/token.* without ~, \$ or file: at its start/);
-  expect(() => readTextFile('/dev/zero', '--ca')).toThrow('--ca: /dev/zero has more than 64 MiB');
+  expect(() => readTextFile('~/token', 'LOGDRIVE_CA')).toThrow(/~[/\\]token.* without ~, \$ or file: at its start/);
   expect(() => readCertificates(path, '--ca')).toThrow(`--ca: ${path} has no certificate in PEM format.`);
 });

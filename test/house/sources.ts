@@ -1,6 +1,6 @@
 /** Reads source files with their imports, types included. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, normalize, relative } from 'node:path';
+import { join, posix, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 export const ROOT: string = fileURLToPath(new URL('../..', import.meta.url));
@@ -19,7 +19,7 @@ export function readSources(folders: readonly string[]): SourceFile[] {
   return folders.flatMap((folder) =>
     readdirSync(join(ROOT, folder), { recursive: true, withFileTypes: true })
       .filter((item) => item.isFile() && /\.(c?ts|tsx)$/.test(item.name))
-      .map((item) => readSource(relative(ROOT, join(item.parentPath, item.name)))),
+      .map((item) => readSource(relative(ROOT, join(item.parentPath, item.name)).replaceAll(sep, '/'))),
   );
 }
 
@@ -51,6 +51,6 @@ function importsOf(path: string, code: string): string[] {
   const pattern = /(?:(?<!\.)\bfrom\s|\bimport\s*\(|\bimport\s)\s*'([^']+)'/g;
   return [...code.matchAll(pattern)].map((match) => {
     const name = match[1]!;
-    return name.startsWith('.') ? normalize(join(dirname(path), name)) : name;
+    return name.startsWith('.') ? posix.join(posix.dirname(path), name) : name;
   });
 }

@@ -1,3 +1,4 @@
+import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { describe, expect, test } from 'vitest';
@@ -5,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 /** The room as a browser would load it. */
 async function bundle(): Promise<string> {
   const result = await build({
-    entryPoints: [new URL('../../src/protocol/index.ts', import.meta.url).pathname],
+    entryPoints: [fileURLToPath(new URL('../../src/protocol/index.ts', import.meta.url))],
     bundle: true,
     minify: true,
     format: 'esm',

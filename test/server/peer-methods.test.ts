@@ -1,5 +1,6 @@
 /** The simulated network sends the name of a method, so only these tests notice a method without a number. */
 import { readdirSync, readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import type { AnyCalls } from '../../src/cluster/index.ts';
 import { METHODS } from '../../src/server/peers/link.ts';
@@ -14,7 +15,7 @@ test('every method of every table of calls has a number on the wire, and no numb
     if (!/(?<!function )\bdefineCalls[<(]/.test(text)) continue;
     const names = [...text.matchAll(/^export const (\w+)\b.* = defineCalls[<(]/gm)].map(([, name]) => name!);
     expect(names, `${file} exports its tables of calls`).toHaveLength(text.match(/\bdefineCalls[<(]/g)!.length);
-    const tables: Readonly<Record<string, AnyCalls>> = await import(new URL(file, SOURCE).pathname);
+    const tables: Readonly<Record<string, AnyCalls>> = await import(fileURLToPath(new URL(file, SOURCE)));
     for (const name of names) for (const { method } of Object.values(tables[name]!)) methods.add(method);
   }
   expect([...methods].sort()).toEqual([...METHODS].sort());

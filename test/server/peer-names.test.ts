@@ -36,7 +36,7 @@ async function listenAt(host: string, port: number): Promise<PeerLinks> {
 }
 
 // Other systems have one loopback address.
-test.runIf(process.platform === 'linux')('a peer that comes back at another address of its name is found', async () => {
+test('a peer that comes back at another address of its name is found', { tags: 'needs-loopback-range' }, async () => {
   const before = await listenAt('127.0.0.1', 0);
   const { port } = before;
   resolveTo('127.0.0.1');

@@ -38,7 +38,8 @@ function skipLines({ children, relativeModuleId }: TestModule): string[] {
   return [...children.allTests()].flatMap((test) => {
     const result = test.result();
     if (result.state !== 'skipped') return [];
-    return `SKIPPED ${relativeModuleId} > ${test.fullName}${result.note ? `: ${result.note}` : ''}`;
+    const reason = result.note ?? test.tags.find((tag) => tag.startsWith('needs-'));
+    return `SKIPPED ${relativeModuleId} > ${test.fullName}${reason ? `: ${reason}` : ''}`;
   });
 }
 

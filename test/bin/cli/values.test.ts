@@ -54,6 +54,7 @@ describe('numbers, sizes and durations', () => {
 
 test.for(['plain/path', "Kim's project", 'a "b" $HOME `c` \\ *', '~', ''])(
   'a shell reads shellWord(%j) as it was',
+  { tags: 'needs-sh' },
   (text) => {
     expect(execFileSync('sh', ['-c', `printf '[%s]' ${shellWord(text)}`], { encoding: 'utf8' })).toBe(`[${text}]`);
   },

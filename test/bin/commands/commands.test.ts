@@ -336,7 +336,10 @@ describe('arguments', () => {
     [['consume', 'x', '-o'], /-?o/],
     [['serve', '--data-dri', '/tmp'], /did you mean --data-dir\?/],
     [['serve', '--raft-heartbeat-ms', '0'], /raft\.heartbeatMs/],
-    [['serve', 'now', '--nope', '-c', '/no/file', '--storage', 'tape'], /--nope\n.*'now'\n.*\/no\/file.*\n.*storage/],
+    [
+      ['serve', 'now', '--nope', '-c', '/no/file', '--storage', 'tape'],
+      /--nope\n.*'now'\n.*[/\\]no[/\\]file.*\n.*storage/,
+    ],
     [['consume', 'x', '--output', 'yaml'], /table, json, ndjson/],
     [['consume', 'x', '-s', 'ftp://a'], /ftp:\/\/a/],
     [['dev', '--nodes', 'three'], /--nodes must be/],

@@ -248,5 +248,6 @@ test('a directory that cannot be written is a finding, and the other checks stil
   const { verdict, findings, timeouts } = diagnose(place, await takeReadings(place, 1), 200);
   expect([verdict, timeouts]).toEqual(['failure', undefined]);
   expect(findings).toHaveLength(9);
-  expect(findings[1]).toMatchObject({ check: 'flush', level: 'failure', found: expect.stringContaining('ENOTDIR') });
+  const found = expect.stringContaining(process.platform === 'win32' ? 'ENOENT' : 'ENOTDIR');
+  expect(findings[1]).toMatchObject({ check: 'flush', level: 'failure', found });
 });

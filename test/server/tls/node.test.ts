@@ -60,7 +60,7 @@ test('the client port can have a certificate of its own', async () => {
 });
 
 test('a node does not start without its certificate', async () => {
-  await expect(start({ tls: { dir: '/nowhere' } })).rejects.toThrow('tls.dir: /nowhere: there is no tls.crt');
+  await expect(start({ tls: { dir: '/nowhere' } })).rejects.toThrow(/tls\.dir: (\w:)?\/nowhere: there is no tls\.crt/);
   const tls = { dir: made.dirOf('n1'), clientDir: '/nowhere' };
-  await expect(start({ tls })).rejects.toThrow('tls.clientDir: /nowhere: there is no tls.crt');
+  await expect(start({ tls })).rejects.toThrow(/tls\.clientDir: (\w:)?\/nowhere: there is no tls\.crt/);
 });

@@ -12,8 +12,11 @@ import {
   Socket,
   type SocketConstructorOpts,
 } from 'node:net';
-import { constants } from 'node:os';
+import { getSystemErrorMap } from 'node:util';
 import { Endpoint, systemError } from './endpoint.ts';
+
+/** The number that libuv has for this error, which is not the system's on Windows. */
+const [ECONNREFUSED] = [...getSystemErrorMap()].find(([, [name]]) => name === 'ECONNREFUSED')!;
 
 const FIRST_PORT = 40_000;
 
@@ -113,7 +116,7 @@ export class VirtualNetwork {
     const connect = (request: ConnectRequest, address: string, port: number): void => {
       setImmediate(() => {
         if (socket.destroyed) return;
-        const status = this.#accept(endpoint, address, port) ? 0 : -constants.errno.ECONNREFUSED;
+        const status = this.#accept(endpoint, address, port) ? 0 : ECONNREFUSED;
         request.oncomplete(status, endpoint, request, true, true);
       });
     };
