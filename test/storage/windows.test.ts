@@ -1,4 +1,4 @@
-/** The calls of NodeDisk on Windows. Each case runs in a process that takes itself for Windows, and whose calls fail. */
+/** The calls of NodeDisk on Windows. Each case runs in a process that imitates Windows, and whose calls fail. */
 // @module-tag slow
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest';
 
 const STORAGE = new URL('../../dist/storage/index.js', import.meta.url);
 
-/** Runs statements with `disk`, and with `fail(object, name, code, times)`. @returns the outcome and the failed calls. */
+/** Runs statements with `disk` and `fail(object, name, code, times)`. @returns the outcome and the failed calls. */
 function outcomeOf(statements: string, platform = 'win32'): string {
   const program = `
     import fs from 'node:fs';

@@ -1,4 +1,4 @@
-/** The tags of tests that some platform cannot run. Each tag says why, and skips its tests there. Linux runs them all. */
+/** The tags of tests that some platform cannot run. A tag says why, and skips its tests there, but never on Linux. */
 import type { TestTagDefinition } from 'vitest/config';
 
 function needs(name: string, description: string, ...others: readonly NodeJS.Platform[]): TestTagDefinition {
