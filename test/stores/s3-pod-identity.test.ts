@@ -53,7 +53,24 @@ test('requests share their keys, which are renewed with the current token', asyn
   expect([...(await Promise.all([session(), session()])), await session()]).toEqual(Array(3).fill('session-1'));
   writeFileSync(file, 'hush-2');
   await sleep(5 * MINUTE_MS);
+  expect(await session()).toBe('session-1');
+  await sleep(1_000);
   expect([await session(), tokens]).toEqual(['session-2', ['hush-1', 'hush-2']]);
+});
+
+test('a silent agent delays no request, until the keys are about to expire', async () => {
+  const { agent, session } = await setUp();
+  await session();
+  agent.answer = () => undefined;
+  const waitMs = async (): Promise<number> => {
+    const startMs = Date.now();
+    expect(await session()).toBe('session-1');
+    return Date.now() - startMs;
+  };
+  await sleep(18 * MINUTE_MS);
+  expect(await waitMs()).toBeLessThan(1_000);
+  await sleep(1.5 * MINUTE_MS);
+  expect(await waitMs()).toBeGreaterThan(1_000);
 });
 
 test('keys bridge an outage of the agent until they expire', async () => {

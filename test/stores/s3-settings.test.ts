@@ -85,6 +85,21 @@ test.each(['s3.example', 'account.r2.cloudflarestorage.com'])(
   },
 );
 
+test('the role of a profile gets a warning if other keys come first', () => {
+  const AWS_CONFIG_FILE = join(folder, 'role-config');
+  const AWS_SHARED_CREDENTIALS_FILE = join(folder, 'role-keys');
+  writeFileSync(AWS_CONFIG_FILE, '[default]\nrole_arn = arn:aws:iam::1:role/archive\nsource_profile = default\n');
+  writeFileSync(AWS_SHARED_CREDENTIALS_FILE, '[default]\naws_access_key_id = id\naws_secret_access_key = hush\n');
+  const warnings: string[] = [];
+  for (const keys of [KEYS, { AWS_SHARED_CREDENTIALS_FILE }, {}]) {
+    settingsOf('s3://shop', { ...keys, AWS_CONFIG_FILE }, {}, (line) => warnings.push(line));
+  }
+  expect(warnings).toEqual([
+    expect.stringMatching(/role_arn of profile "default" .* is not used, because the keys of AWS_ACCESS_KEY_ID/),
+    expect.stringContaining(`the keys of ${AWS_SHARED_CREDENTIALS_FILE} come first`),
+  ]);
+});
+
 test('the region and endpoint of a profile change no destination, and get a warning unless others are given', () => {
   const AWS_CONFIG_FILE = join(folder, 'config');
   writeFileSync(AWS_CONFIG_FILE, '[profile backup]\nregion = eu-central-1\nendpoint_url = https://s3.example\n');

@@ -41,7 +41,16 @@ export function keySourceOf(options: S3Options, context: S3Context, surroundings
       context.onUnreadableKeys(error as Error);
     }
   };
+  const warnOfRole = (source: string): void => {
+    const path = profile.get('role_arn')?.path;
+    if (path === undefined) return;
+    const what = `The setting role_arn of profile "${profile.name}" in ${path} is not used`;
+    context.warn(
+      `${what}, because the keys of ${source} come first. To assume the role, move those keys to a source_profile.`,
+    );
+  };
   const inFile = (path: string): KeySource => {
+    warnOfRole(path);
     check(() => readCredentials(path, profile.name));
     return () => readCredentials(path, profile.name);
   };
@@ -52,6 +61,7 @@ export function keySourceOf(options: S3Options, context: S3Context, surroundings
       (name) => variable(name.toUpperCase()),
       (name) => name.toUpperCase(),
     );
+    warnOfRole('AWS_ACCESS_KEY_ID');
     return () => keys;
   }
   const { sharedFile } = profile;
@@ -60,6 +70,7 @@ export function keySourceOf(options: S3Options, context: S3Context, surroundings
   if (sharedFile === undefined && agent !== undefined) {
     const identity = new PodIdentity(agent, variable);
     check(() => identity.headers());
+    warnOfRole(POD_IDENTITY_VARIABLE);
     return renewedKeys(identity);
   }
   const metadata = metadataSettingOf(options, context, variable);
