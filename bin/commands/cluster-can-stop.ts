@@ -1,6 +1,7 @@
 /** `logdrive cluster can-stop`. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { countOf } from '../../src/base/format.ts';
+import { groupBy } from '../../src/base/group-by.ts';
 import { describePartition } from '../../src/base/replica-text.ts';
 import { type Client, LogError, type StopCheck } from '../../src/client/index.ts';
 import { CLIENT_FLAGS, type Command, type Invocation } from '../cli/command.ts';
@@ -31,17 +32,20 @@ export const clusterCanStop: Command = {
 
 /** Repeats the check through elections and restarts, until its answer is yes, or a no that will last. */
 async function awaitedCheck({ terminal }: Invocation, { admin }: Client, nodes: readonly string[]): Promise<StopCheck> {
-  let shown: string | undefined;
-  const showWait = (cause: string): void => {
-    if (cause !== shown) terminal.info(`Waiting: ${cause}`);
-    shown = cause;
+  const shown = new Set<string>();
+  const showWait = (reason: string, subject = ''): void => {
+    if (!shown.has(reason)) terminal.info(`Waiting: ${subject}${reason}`);
+    shown.add(reason);
   };
   for (; ; await sleep(POLL_MS)) {
     try {
       const check = await admin.canStop(nodes);
       const [first] = check.atRisk;
       if (first === undefined || first.isLasting) return check;
-      showWait(`${describePartition(first)}: ${first.reason}`);
+      for (const [reason, [one, ...others]] of groupBy(check.atRisk, ({ reason }) => reason)) {
+        const more = others.length === 0 ? '' : ` and ${countOf(others.length, 'other partition')}`;
+        showWait(reason, `${describePartition(one!)}${more}: `);
+      }
     } catch (error) {
       if (!LogError.is(error) || !error.retriable) throw error;
       showWait(error.message);
@@ -60,7 +64,10 @@ function describeCheck(check: StopCheck, nodes: readonly string[]): string {
   ];
   if (atRiskCount > LINES_MAX) lines.push(`  and ${countOf(atRiskCount - LINES_MAX, 'other partition')}`);
   if (atRisk.some(({ isLasting }) => isLasting)) {
-    lines.push('Waiting does not help. Add replicas with `logdrive topic replicas`, add nodes, or stop fewer nodes.');
+    lines.push(
+      'Waiting does not help. Repair a stopped partition. If too few replicas would remain, add replicas with ' +
+        '`logdrive topic replicas`, add nodes, or stop fewer nodes.',
+    );
   }
   if (singleReplicaTopics.length > 0) {
     lines.push(`These topics have one replica, and are unavailable meanwhile: ${singleReplicaTopics.join(', ')}`);

@@ -31,9 +31,9 @@ export interface ReplicaLagList {
 
 /** A partition that would lack a majority of sound replicas. */
 export interface PartitionAtRisk extends PartitionName {
-  /** One sentence that says which replicas do not count, and why. */
+  /** Says which replicas do not count, and why. */
   readonly reason: string;
-  /** Waiting cannot help, because the partition has too few replicas on other nodes. */
+  /** Waiting cannot help, because the partition has too few replicas on other nodes, or is stopped by damage. */
   readonly isLasting: boolean;
 }
 

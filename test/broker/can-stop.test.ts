@@ -158,4 +158,13 @@ describe('the rule', () => {
   ])('%j', (states, reason) => {
     expect(reasonOf(states)).toBe(reason);
   });
+
+  test.each([
+    [['a'], false],
+    [['a', 'c'], true],
+  ])('a leaderless partition that is stopped on %j is a lasting risk: %s', (stopped, isLasting) => {
+    const answerOf = (node: string) => ({ states: [], linked: voters, broken: stopped.includes(node) ? [1] : [] });
+    const survey = new Map(voters.map((node) => [node, answerOf(node)]));
+    expect(checkStop([group], survey, ['b']).atRisk).toMatchObject([{ isLasting }]);
+  });
 });

@@ -63,6 +63,8 @@ async function expectStopped(cluster: SimCluster, file: string): Promise<void> {
   }
   const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }));
   expect(partitions[0]).toMatchObject({ leader: undefined, state: 'damaged' });
+  const { atRisk } = await cluster.wait(cluster.broker('n1').run('canStop', { nodes: ['n2'] }));
+  expect(atRisk[0]).toMatchObject({ topic: 't', isLasting: true, reason: expect.stringContaining('on every replica') });
 }
 
 async function expectHealed(cluster: SimCluster): Promise<void> {

@@ -44,9 +44,11 @@ const ROWS = {
     isRepeatable: true,
   },
   // The leader of a group does not wait for the nodes in `without`. `linked` lists the peers that the node reaches.
+  // `lost` lists the groups with an entry that is damaged on every replica, and `broken` those that the node has
+  // stopped for another fault. Nodes of 0.10.0 send neither.
   replicas: {
     fields: { without: 'text[]' },
-    answer: { states: 'replicaState[]', linked: 'text[]' },
+    answer: { states: 'replicaState[]', linked: 'text[]', lost: 'count[]?', broken: 'count[]?' },
     isRepeatable: true,
   },
 } as const;

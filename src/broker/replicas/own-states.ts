@@ -43,7 +43,9 @@ export async function ownStates(parts: OwnStatesParts, without: readonly string[
     fault: faultOf(parts, partition),
     led: partition.isReadyLeader ? ledOf(partition) : undefined,
   }));
-  return { states, linked: peers.list.filter(({ isUp }) => isUp).map(({ id }) => id) };
+  const linked = peers.list.filter(({ isUp }) => isUp).map(({ id }) => id);
+  const lost = host.lostEntries.filter((one) => one.lost.unreachable.length === 0).map(({ groupId }) => groupId);
+  return { states, linked, lost, broken: host.broken };
 }
 
 /** Returns what the leader cannot see, or not while the partition is idle. */

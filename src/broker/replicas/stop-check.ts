@@ -11,10 +11,7 @@ import type { NodeStates, ReplicaState } from './calls.ts';
 import type { NamedGroup } from './groups.ts';
 
 /** The answer of each node, with its replicas by group. */
-type Survey = ReadonlyMap<
-  string,
-  { readonly states: ReadonlyMap<number, ReplicaState>; readonly linked: readonly string[] }
->;
+type Survey = ReadonlyMap<string, Omit<NodeStates, 'states'> & { readonly states: ReadonlyMap<number, ReplicaState> }>;
 
 export function checkStop(
   groups: readonly NamedGroup[],
@@ -22,9 +19,9 @@ export function checkStop(
   without: readonly string[],
 ): StopCheck {
   const survey: Survey = new Map(
-    Array.from(answers, ([node, { states, linked }]) => [
+    Array.from(answers, ([node, { states, ...others }]) => [
       node,
-      { states: new Map(states.map((state) => [state.groupId, state])), linked },
+      { states: new Map(states.map((state) => [state.groupId, state])), ...others },
     ]),
   );
   const single = groups.filter(isSingleReplica).filter(({ replicas }) => without.includes(replicas[0]!));
@@ -45,6 +42,16 @@ function isSingleReplica({ name, replicas, isMoving }: NamedGroup): boolean {
   return name.topic !== undefined && replicas.length === 1 && !isMoving;
 }
 
+/** Why a group will get no leader until an operator acts, if that is so. */
+function lastingDamageOf({ groupId, replicas }: NamedGroup, survey: Survey): string | undefined {
+  const remedy = 'See "Damaged files" in docs/troubleshooting.md.';
+  if (replicas.some((node) => survey.get(node)?.lost?.includes(groupId))) {
+    return `It is stopped, because an entry is damaged on every replica. ${remedy}`;
+  }
+  const broken = replicas.filter((node) => survey.get(node)?.broken?.includes(groupId));
+  return 2 * broken.length >= replicas.length ? `It is stopped on ${broken.join(', ')}. ${remedy}` : undefined;
+}
+
 function riskOf(group: NamedGroup, survey: Survey, without: readonly string[]): PartitionAtRisk | undefined {
   const { groupId, name, replicas, isMoving } = group;
   const staying = replicas.filter((node) => !without.includes(node));
@@ -54,7 +61,10 @@ function riskOf(group: NamedGroup, survey: Survey, without: readonly string[]): 
   }
   const states = [...survey.values()].flatMap(({ states }) => states.get(groupId) ?? []);
   const { term, led } = states.filter(({ led }) => led !== undefined).sort((a, b) => b.term - a.term)[0] ?? {};
-  if (led === undefined) return { ...name, reason: 'It has no leader that answers.', isLasting: false };
+  if (led === undefined) {
+    const damage = lastingDamageOf(group, survey);
+    return { ...name, reason: damage ?? 'It has no leader that answers.', isLasting: damage !== undefined };
+  }
   const faultOf = (node: string): string | undefined => {
     const state = survey.get(node)?.states.get(groupId);
     if (without.includes(node)) return 'would be stopped';

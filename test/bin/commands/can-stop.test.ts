@@ -42,6 +42,9 @@ test('`cluster can-stop` names the partitions at risk, and --wait returns once t
   expect(JSON.parse((await run('n2', '--output', 'json')).stdout)).toMatchObject({ canStop: false, atRiskCount: 25 });
   await cluster.startNode('n3');
   expect((await waiting.finished()).code).toBe(0);
+  expect(waiting.stderr.split('\n').filter((line) => line.includes('n3 does not answer'))).toEqual([
+    expect.stringMatching(/^Waiting: .* and \d+ other partitions: n2 would be stopped/),
+  ]);
 });
 
 test('`cluster can-stop --wait` fails at once if waiting cannot help, or a node is unknown', async () => {
