@@ -62,7 +62,10 @@ test('an altered block is damage, a missing object is not, and the other blocks 
   const { reads } = history.replica();
   expect(await reads.read(0, MiB)).toMatchObject({ kind: 'damaged', file: first, position: 0 });
   expect(await reads.read(4, MiB)).toMatchObject({ nextOffset: 8 });
-  expect(await reads.read(8, MiB)).toMatchObject({ kind: 'busy', archiveProblem: 'an object is missing' });
+  expect(await reads.read(8, MiB)).toMatchObject({
+    kind: 'busy',
+    archiveProblem: expect.stringMatching(/^an object is missing.*trim the partition to offset \d+,/),
+  });
   expect(await reads.read(16, MiB)).toMatchObject({ nextOffset: 24 });
 });
 
