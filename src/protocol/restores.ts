@@ -21,6 +21,11 @@ export function backupSourceOf(topic: string, takenAtMs: number): string {
   return `${NAMED_BACKUP}${topic} from ${new Date(takenAtMs).toISOString()}`;
 }
 
+/** The source of a restore from the archive alone. Released nodes close the topic for it, as for any backup. */
+export function archiveSourceOf(topic: string): string {
+  return `${NAMED_BACKUP}${topic} in the archive`;
+}
+
 export function hasRestoreMark({ mirror }: Marked): boolean {
   return mirror?.source.startsWith(NAMED_BACKUP) === true;
 }

@@ -4,12 +4,13 @@ import { UsageError } from '../../../src/base/usage-error.ts';
 import { decodeRecords, LogError } from '../../../src/protocol/index.ts';
 import type { FoundPartition } from '../../../src/tools/archive/contents.ts';
 import { batchesOf, offsetNear, titleOf } from '../../../src/tools/archive/reader.ts';
+import { topicIdIn } from '../../../src/tools/archive/topic-survey.ts';
 import type { Command, Invocation } from '../../cli/command.ts';
 import { parseStartPosition, type StartPosition } from '../../cli/times.ts';
 import { parseCount } from '../../cli/values.ts';
 import { type ConsumedRecord, FORMAT_FLAGS, formatOf, jsonFormat, jsonFormatOf } from '../consume/record-format.ts';
 import { STORE_FLAGS } from '../snapshot/open-store.ts';
-import { type OpenStore, partitionsIn, withStore } from './location.ts';
+import { type OpenStore, partitionsIn, TOPIC_ID_FLAG, withStore } from './location.ts';
 
 type Start = Exclude<StartPosition, 'latest'>;
 
@@ -26,11 +27,7 @@ export const archiveCat: Command = {
     count: { kind: 'text', short: 'n', description: 'Stop after N records.', placeholder: 'N' },
     ...FORMAT_FLAGS,
     partition: { kind: 'text', short: 'p', description: 'Read only this partition. Default: all.', placeholder: 'N' },
-    'topic-id': {
-      kind: 'text',
-      description: 'The id of the topic, if `archive ls` shows several topics of that name.',
-      placeholder: 'ID',
-    },
+    'topic-id': TOPIC_ID_FLAG,
   },
   examples: [['$0 archive cat s3://acme/logdrive/CLUSTER_ID/ orders -p 0 --json', 'one partition, as JSON lines']],
   run: async (invocation) => {
@@ -76,11 +73,10 @@ async function select(
 ): Promise<readonly FoundPartition[]> {
   const topic = invocation.argument('topic');
   const all = await partitionsIn(store);
-  const named = all.filter((one) => one.head?.topic === topic && (topicId ?? one.topicId) === one.topicId);
-  const ids = [...new Set(named.map((one) => one.topicId))];
-  if (ids.length > 1) throw new UsageError(`several topics were named ${topic}: add --topic-id ${ids.join(' or ')}`);
+  const id = topicIdIn(all, topic, topicId);
+  const named = all.filter((one) => one.head?.topic === topic && one.topicId === id);
   const selected = named.filter(({ head }) => (partition ?? head!.partition) === head!.partition);
-  const unreadable = all.find((one) => one.head === undefined && (ids[0] ?? one.topicId) === one.topicId);
+  const unreadable = all.find((one) => one.head === undefined && (id ?? one.topicId) === one.topicId);
   if (unreadable !== undefined && (partition === undefined || selected.length === 0)) {
     const remedy = 'Run "logdrive archive verify", and read the other partitions with --partition';
     throw new Error(`All objects of ${titleOf(unreadable)} are damaged, and may belong to ${topic}. ${remedy}.`);

@@ -1,18 +1,15 @@
-/** `logdrive archive ls | verify | release`: work on the objects of a cluster, without that cluster. */
+/** `logdrive archive ls | release`: work on the objects of a cluster, without that cluster. */
 import { claimsIn, contestedNodes } from '../../../src/base/archive-claims.ts';
 import { countOf, formatBytes, groupDigits } from '../../../src/base/format.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import { type FoundPartition, gapsIn, type OffsetRange } from '../../../src/tools/archive/contents.ts';
-import { titleOf } from '../../../src/tools/archive/reader.ts';
-import { type Verdict, verifyPartition } from '../../../src/tools/archive/verify.ts';
 import type { Command } from '../../cli/command.ts';
-import { EXIT_OTHER, ExitError } from '../../cli/exit.ts';
 import { type Column, renderDocument, renderList } from '../../cli/render.ts';
 import { STORE_FLAGS } from '../snapshot/open-store.ts';
 import { askForName } from '../topic-remove.ts';
 import { noArchive, partitionsIn, withStore } from './location.ts';
 
-interface Row extends OffsetRange {
+export interface Row extends OffsetRange {
   /** The topic and partition are undefined if no object can be read. */
   readonly topic: string | undefined;
   readonly topicId: number;
@@ -48,31 +45,6 @@ export const archiveList: Command = {
     }),
 };
 
-export const archiveVerify: Command = {
-  flags: STORE_FLAGS,
-  examples: [['$0 archive verify s3://acme/logdrive/CLUSTER_ID/', 'exit with 1 if there is a gap or damage']],
-  run: (invocation) =>
-    withStore(invocation, async (store) => {
-      const { terminal, output } = invocation;
-      const found = await partitionsIn(store);
-      const total = found.reduce((sum, { objects }) => sum + objects.length, 0);
-      const [partitions, lines]: [(Row & Verdict)[], string[]] = [[], []];
-      let read = 0;
-      for (const partition of found) {
-        const onObject = (): void => terminal.progress(`${groupDigits(++read)} of ${countOf(total, 'object')}`);
-        const verdict = await verifyPartition(store, partition, onObject);
-        partitions.push({ ...rowOf(partition), ...verdict });
-        for (const line of problemsIn(verdict)) lines.push(`${titleOf(partition)}: ${line}\n`);
-      }
-      terminal.clearProgress();
-      const isSound = lines.length === 0;
-      const result = isSound ? 'no gap and no damage' : countOf(lines.length, 'problem');
-      const summary = `Read ${countOf(total, 'object')} of ${countOf(found.length, 'partition')}: ${result}.\n`;
-      terminal.out.writeText(renderDocument(output, { isSound, partitions }, () => lines.join('') + summary));
-      if (!isSound) throw new ExitError(EXIT_OTHER);
-    }),
-};
-
 export const archiveRelease: Command = {
   flags: {
     ...STORE_FLAGS,
@@ -105,16 +77,8 @@ export const archiveRelease: Command = {
     }),
 };
 
-function rowOf({ head, topicId, firstOffset, nextOffset, objects }: FoundPartition): Row {
+export function rowOf({ head, topicId, firstOffset, nextOffset, objects }: FoundPartition): Row {
   const sizes = { objects: objects.length, bytes: objects.reduce((sum, { bytes }) => sum + bytes, 0) };
   const offsets = { firstOffset, nextOffset };
   return { topic: head?.topic, topicId, partition: head?.partition, ...offsets, ...sizes, gaps: gapsIn(objects) };
-}
-
-function problemsIn({ gaps, damaged }: Verdict): readonly string[] {
-  const offsets = ({ firstOffset, nextOffset }: OffsetRange): string => `offsets ${firstOffset} to ${nextOffset - 1}`;
-  return [
-    ...gaps.map((gap) => `no object has the ${offsets(gap)}`),
-    ...damaged.map((object) => `the object with the ${offsets(object)} is damaged: ${object.problem}`),
-  ];
 }

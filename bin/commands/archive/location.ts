@@ -1,15 +1,21 @@
 /** Opens the `<location>` of an `archive` command: the folder of one cluster below `archive.url`. */
-import { basename } from 'node:path';
+import { basename, resolve } from 'node:path';
 import { claimsIn } from '../../../src/base/archive-claims.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { type FoundPartition, findPartitions } from '../../../src/tools/archive/contents.ts';
-import type { Invocation } from '../../cli/command.ts';
+import type { Flags, Invocation } from '../../cli/command.ts';
 import { openStore } from '../snapshot/open-store.ts';
 
 export type OpenStore = Awaited<ReturnType<typeof openStore>>;
 
 const CLUSTER_ID = /^[0-9a-f]{32}$/;
+
+export const TOPIC_ID_FLAG: Flags[string] = {
+  kind: 'text',
+  description: 'The id of the topic, if `archive ls` shows several topics of that name.',
+  placeholder: 'ID',
+};
 
 export async function withStore(invocation: Invocation, use: (store: OpenStore) => Promise<void>): Promise<void> {
   const store = await openStore(invocation.argument('location'), invocation);
@@ -25,6 +31,13 @@ export async function partitionsIn(store: OpenStore): Promise<readonly FoundPart
   const partitions = await findPartitions(store);
   if (partitions.length === 0 && (await claimsIn(store)).length === 0) throw await noArchive(store, 'archived records');
   return partitions;
+}
+
+/** Objects do not name their cluster, so only the name of their folder does. @throws UsageError */
+export function clusterIdOf({ location }: OpenStore): string {
+  const name = basename(location.includes('://') ? location : resolve(location));
+  if (CLUSTER_ID.test(name)) return name;
+  throw new UsageError(`${location} must be named after the id of its cluster, as it is below archive.url`);
 }
 
 /** The error for a location that lacks what a command needs. It names the clusters below that location. */

@@ -58,13 +58,20 @@ async function headOf(store: Store, objects: readonly FoundObject[]): Promise<Ob
 
 /** The offsets between the first and the last object that no object has. */
 export function gapsIn(objects: readonly FoundObject[]): readonly OffsetRange[] {
+  const nextOffset = objects.reduce((max, object) => Math.max(max, object.nextOffset), 0);
+  return gapsOf({ firstOffset: objects[0]?.firstOffset ?? 0, nextOffset }, objects);
+}
+
+/** The offsets of a range that no object has. @param objects In the order of their first offsets. */
+export function gapsOf(range: OffsetRange, objects: readonly OffsetRange[]): readonly OffsetRange[] {
   const gaps: OffsetRange[] = [];
-  let end = objects[0]?.firstOffset ?? 0;
+  let end = range.firstOffset;
   for (const { firstOffset, nextOffset } of objects) {
+    if (firstOffset >= range.nextOffset) break;
     if (firstOffset > end) gaps.push({ firstOffset: end, nextOffset: firstOffset });
     end = Math.max(end, nextOffset);
   }
-  return gaps;
+  return end < range.nextOffset ? [...gaps, { firstOffset: end, nextOffset: range.nextOffset }] : gaps;
 }
 
 /** @throws StorageError CORRUPT or UNSUPPORTED, StoreError */

@@ -10,7 +10,7 @@ import type { Store } from '../../base/store.ts';
 import { UsageError } from '../../base/usage-error.ts';
 import { baseOffsetOf, gapBatch } from '../../protocol/copied-batch.ts';
 import { LogError } from '../../protocol/index.ts';
-import { type FoundPartition, findPartitions, type OffsetRange } from '../archive/contents.ts';
+import { findPartitions, gapsOf, type OffsetRange } from '../archive/contents.ts';
 import { batchesOf } from '../archive/reader.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import type { SavedTopic } from './format.ts';
@@ -79,7 +79,7 @@ export async function findSkipped(
   }
   const located = needs.map((need) => {
     const found = all.find(({ topicId, head }) => topicId === need.topic.id && head?.partition === need.partition);
-    return { need, found, gaps: gapsOf(need, found) };
+    return { need, found, gaps: gapsOf(need, found?.objects ?? []) };
   });
   const missing = located.flatMap(({ need, gaps }) => gaps.map((gap) => `${nameOf(need)}: ${describeRange(gap)}`));
   if (missing.length > 0 && acceptsMissing !== true) throw missingError(store!, missing);
@@ -117,18 +117,6 @@ async function recordsOf(
     return { earliest, firstOffset: Math.min(earliest, baseOffsetOf(batch)), batches };
   }
   return { earliest, firstOffset: earliest, batches };
-}
-
-/** The skipped offsets that no object has, in order. */
-function gapsOf(need: Need, found: FoundPartition | undefined): readonly OffsetRange[] {
-  const gaps: OffsetRange[] = [];
-  let next = need.firstOffset;
-  for (const { firstOffset, nextOffset } of found?.objects ?? []) {
-    if (firstOffset >= need.nextOffset) break;
-    if (firstOffset > next) gaps.push({ firstOffset: next, nextOffset: firstOffset });
-    next = Math.max(next, nextOffset);
-  }
-  return next < need.nextOffset ? [...gaps, { firstOffset: next, nextOffset: need.nextOffset }] : gaps;
 }
 
 function missingError({ location }: Store, missing: readonly string[]): LogError {

@@ -54,13 +54,16 @@ function differences(way: Way, { kind, records }: Source, rows: readonly Row[], 
 
 test.each([...groupBy(pairwise(ROWS), ({ way }) => way)])('%s', async (name, rows) => {
   const way = WAYS[name]!;
-  if (way.hasStore) giveStores();
+  const store = way.hasStore && giveStores();
   const site = await Site.start({ config: way.config });
   const sources = new Map<Source, readonly Row[]>();
   for (const [kind, some] of groupBy(rows, ({ topic }) => topic)) sources.set(await fill(site, kind, some), some);
 
   for (const [source, some] of sources) {
-    const arrived = await within(way.follow(source), { what: 'the end of the way', timeoutMs: way.takesMs ?? 60_000 });
+    const arrived = await within(way.follow({ ...source, store }), {
+      what: 'the end of the way',
+      timeoutMs: way.takesMs ?? 60_000,
+    });
     expect.soft(differences(way, source, some, arrived), source.kind).toEqual({ missing: [], unexpected: [] });
   }
 });

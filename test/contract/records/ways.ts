@@ -1,5 +1,5 @@
 /** The third axis of the table: where a stored record goes. */
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,6 +13,7 @@ import { fetchRequest } from '../../server/kafka/support/requests.ts';
 import { Command, logdriveOk } from '../../support/command.ts';
 import { listOf } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
+import type { MemoryObjects } from '../../support/memory-store.ts';
 import { block } from '../../support/virtual/block.ts';
 import { batchOf, fromBatch, fromClient, fromJson, type Json } from './forms.ts';
 import { GAPS, type Gap } from './gaps.ts';
@@ -25,6 +26,8 @@ export interface Source {
   readonly topic: string;
   readonly kind: TopicKind;
   readonly records: readonly Content[];
+  /** The archive of the node, if the way has one. */
+  readonly store?: MemoryObjects | undefined;
 }
 
 export interface Way {
@@ -213,10 +216,27 @@ async function counted({ site }: Source, name: string, cause: () => Promise<unkn
   await eventually(async () => (await count()) > before, { what: name, timeoutMs: 30_000, pollMs: 1_000 });
 }
 
-async function restored(source: Source, as?: string): Promise<Source> {
+async function evicted({ site, topic, records }: Source): Promise<void> {
+  const { admin } = site.client;
+  await admin.setArchive(topic, { localMs: 1 });
+  const hasLeftDisk = async (): Promise<boolean> => {
+    // The first snapshot seals the records, and a later one lists their object.
+    await admin.snapshot(topic, 0);
+    await sleep(2_000);
+    return (await admin.describeTopic(topic)).partitions[0]!.archived?.firstLocalOffset === records.length;
+  };
+  await eventually(hasLeftDisk, { what: 'the eviction', timeoutMs: 30_000 });
+}
+
+async function newDirectory(): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'logdrive-records-'));
   onTestFinished(() => rm(directory, { recursive: true }));
-  const [site, file] = [await Site.start(), join(directory, 'backup.logdrive')];
+  return directory;
+}
+
+async function restored(source: Source, as?: string): Promise<Source> {
+  const file = join(await newDirectory(), 'backup.logdrive');
+  const site = await Site.start();
   const topics = as === undefined ? [source.topic] : [source.topic, `${source.topic}.dead`];
   await source.site.command(['snapshot', 'save', file, ...topics.flatMap((topic) => ['-t', topic])]);
   await site.command(['snapshot', 'restore', file, ...(as === undefined ? [] : ['-t', source.topic, '--as', as])]);
@@ -496,17 +516,21 @@ export const WAYS: Readonly<Record<string, Way>> = {
     gaps: [],
     topics: ['plain'],
     hasStore: true,
-    async follow({ site, topic, records }) {
-      const { admin } = site.client;
-      await admin.setArchive(topic, { localMs: 1 });
-      const hasLeftDisk = async (): Promise<boolean> => {
-        // The first snapshot seals the records, and a later one lists their object.
-        await admin.snapshot(topic, 0);
-        await sleep(2_000);
-        return (await admin.describeTopic(topic)).partitions[0]!.archived?.firstLocalOffset === records.length;
-      };
-      await eventually(hasLeftDisk, { what: 'the eviction', timeoutMs: 30_000 });
-      return await site.stored(topic);
+    follow: (source) => evicted(source).then(() => source.site.stored(source.topic)),
+  },
+  'a restore from the archive': {
+    covers: ['logdrive archive restore'],
+    gaps: [],
+    topics: ['plain'],
+    hasStore: true,
+    async follow(source) {
+      await evicted(source);
+      const folder = join(await newDirectory(), (await source.site.client.admin.cluster()).clusterId!);
+      await mkdir(folder);
+      for (const [name, bytes] of source.store!.objects) await writeFile(join(folder, name), bytes);
+      const site = await Site.start();
+      await site.command(['archive', 'restore', folder, source.topic]);
+      return await site.stored(source.topic);
     },
   },
   'backup and restore': {

@@ -1,0 +1,175 @@
+/**
+ * Restores a topic from the archive of a lost cluster, without a backup. It only reads that archive.
+ *
+ *   1. The topic is created as a copy with its archive limits, in one catalog entry. It is closed to other callers, and
+ *      its mark names the cluster and the id of the source.
+ *   2. Each partition gets its records at their offsets, from its tail on.
+ *   3. All records are read back, and compared with the archive.
+ *   4. The topic is promoted. That opens it, and starts a timeline at its tails.
+ *
+ * After a crash, the topic is missing, closed or complete. A repeated restore continues only a closed topic with its
+ * own mark, and first fences the earlier run. Step 3 keeps it from opening a topic that the earlier run has filled
+ * from other objects. No step deletes a topic, or changes one that lacks the mark.
+ */
+import { crc32c } from '../../../../storage/index.ts';
+import { countOf } from '../../../base/format.ts';
+import type { Store } from '../../../base/store.ts';
+import { type ArchiveSettings, type Client, LogError, type TopicInfo } from '../../../client/index.ts';
+import { baseOffsetOf, gapBatch } from '../../../protocol/copied-batch.ts';
+import { historyOf } from '../../../protocol/index.ts';
+import { archiveSourceOf, isClosedForRestore } from '../../../protocol/restores.ts';
+import { ArchiveGap, batchesOf } from '../../archive/reader.ts';
+import { entryBytesFrom, type SurveyedPartition, type TopicSurvey } from '../../archive/topic-survey.ts';
+import { limitsOf } from '../../copy/archive.ts';
+import { PRODUCERS_START_OVER } from '../../copy/start-over.ts';
+import { copyCondition } from '../../state/index.ts';
+import { findTopic } from '../existing-topics.ts';
+import { loadPartitions } from '../load-partitions.ts';
+import type { RestoredPartition } from '../restore-partition.ts';
+import { takeOver } from '../restore-topic.ts';
+import type { Report } from '../summary.ts';
+import { CHOICES_AT_DAMAGE, type Choices, describeOffsets, expectDecided, startOf } from './choices.ts';
+import { expectRoom } from './disk-room.ts';
+
+export interface ArchiveRestore extends Choices {
+  /** A client whose id is RESTORE_CLIENT_ID. */
+  readonly client: Client;
+  /** The folder of the lost cluster, and that cluster's id. */
+  readonly store: Store;
+  readonly clusterId: string;
+  readonly survey: TopicSurvey;
+  /** The name of the new topic. */
+  readonly name: string;
+  /** Undefined: the default of the cluster. */
+  readonly replicas?: number | undefined;
+  readonly archive?: ArchiveSettings | undefined;
+  readonly report: Report;
+}
+
+/** A partition before its topic exists. */
+type PartitionSource = Omit<RestoredPartition, 'mirrorEpoch'>;
+
+const GAP_BYTES = gapBatch(0, 1, crc32c).length;
+
+export async function restoreArchive(restore: ArchiveRestore): Promise<void> {
+  const { client, survey, name, report } = restore;
+  expectDecided(survey, restore);
+  const sources: PartitionSource[] = [];
+  for (const surveyed of survey.partitions) sources.push(await sourceOf(restore, surveyed));
+  const existing = await findTopic(client, name);
+  const target = existing === undefined ? await create(restore, sources) : await resume(restore, existing);
+  const mirrorEpoch = target.mirror!.epoch;
+  try {
+    const loads = sources.map((source) => ({ target, restored: { ...source, mirrorEpoch } }));
+    await loadPartitions({ client, report, readsArchive: true }, loads);
+    await expectOthersEmpty(restore, target);
+    await client.admin.run('promoteTopic', { topic: name, topicId: target.id, forgetSource: true, mirrorEpoch });
+  } catch (error) {
+    report.info(`logdrive: the restore failed; repeat it to continue, or delete the topic ${name}`);
+    throw error;
+  }
+  report.info('reads by time and retention by age count the restored records as appended now');
+  report.info(PRODUCERS_START_OVER);
+}
+
+async function create(restore: ArchiveRestore, sources: readonly PartitionSource[]): Promise<TopicInfo> {
+  const { client, clusterId, survey, name, replicas, archive } = restore;
+  if (archive === undefined) await expectRoom(restore, sizesAfter(restore, []), replicas);
+  const partitions = restore.partitions ?? survey.partitionsMin;
+  const firstOffsets = new Array<number>(partitions).fill(0);
+  for (const { partition, firstOffset } of sources) firstOffsets[partition] = firstOffset;
+  const mirror = { source: archiveSourceOf(survey.topic), clusterId, topicId: survey.topicId, epoch: 1 };
+  const timelines = historyOf({ id: survey.topicId }, clusterId);
+  const spec = {
+    name,
+    partitions,
+    firstOffsets,
+    mirror,
+    timelines,
+    ...(replicas && { replicas }),
+    ...(archive && { archive }),
+  };
+  return { ...(await client.admin.createTopic(spec)), archive };
+}
+
+async function resume(restore: ArchiveRestore, topic: TopicInfo): Promise<TopicInfo> {
+  const { client, clusterId, survey, name, archive } = restore;
+  const { mirror, partitions } = topic;
+  const isOfSource = mirror?.clusterId === clusterId && mirror.topicId === survey.topicId;
+  if (!isClosedForRestore(topic) || !isOfSource || mirror.source !== archiveSourceOf(survey.topic)) {
+    const advice = 'Restore beside it with --as NEW_NAME, or delete it first';
+    throw new LogError('TOPIC_EXISTS', `Topic "${name}" already exists, and a restore never changes it. ${advice}.`);
+  }
+  const replicas = partitions[0]!.replicas.length;
+  const count = restore.partitions ?? survey.partitionsMin;
+  if (count !== partitions.length || (restore.replicas ?? replicas) !== replicas) {
+    const shape = `${countOf(partitions.length, 'partition')} and ${countOf(replicas, 'replica')}`;
+    const advice = 'Repeat it with those numbers for --partitions and --replicas, or delete the topic';
+    throw new LogError('TOPIC_EXISTS', `The interrupted restore of "${name}" has ${shape}. ${advice}.`);
+  }
+  if ((archive ?? topic.archive) === undefined) await expectRoom(restore, sizesAfter(restore, partitions), replicas);
+  const taken = await takeOver(restore, topic);
+  if (archive === undefined) return taken;
+  const ifCopy = copyCondition(taken, taken.mirror!.epoch);
+  await client.admin.run('configureTopic', { topic: name, archive: limitsOf(archive), ifCopy });
+  return { ...taken, archive };
+}
+
+/** The bytes that each partition still lacks. */
+function sizesAfter(restore: ArchiveRestore, loaded: TopicInfo['partitions']): readonly number[] {
+  return restore.survey.partitions.map((surveyed) => {
+    const tail = loaded[surveyed.partition]?.tail ?? 0;
+    return entryBytesFrom(surveyed, Math.max(tail, startOf(surveyed, restore)));
+  });
+}
+
+/** An earlier run may have filled a partition from objects that this run ignores. */
+async function expectOthersEmpty({ client, survey, name }: ArchiveRestore, target: TopicInfo): Promise<void> {
+  const archived = new Set(survey.partitions.map(({ partition }) => partition));
+  for (const { partition } of target.partitions.filter(({ partition }) => !archived.has(partition))) {
+    if ((await client.topic(name).tail(partition)).offset === 0) continue;
+    const what = `An earlier run has restored partition ${partition} of "${name}" from other objects`;
+    throw new LogError('TOPIC_EXISTS', `${what}. Delete the topic, and repeat the restore.`);
+  }
+}
+
+async function sourceOf(restore: ArchiveRestore, surveyed: SurveyedPartition): Promise<PartitionSource> {
+  const { store, name, atGaps, report } = restore;
+  const { partition, nextOffset: tail } = surveyed;
+  const earliest = startOf(surveyed, restore);
+  /** The load and the comparison meet the same gaps. */
+  const warnedEnds = new Set<number>();
+  const warnOfGap = (firstOffset: number, nextOffset: number): void => {
+    if (warnedEnds.has(nextOffset)) return;
+    warnedEnds.add(nextOffset);
+    report.warn(`${name}/${partition}: ${describeOffsets({ firstOffset, nextOffset })} are not restored`);
+  };
+  if (earliest > surveyed.firstOffset) warnOfGap(surveyed.firstOffset, earliest);
+  async function* batches(from = 0): AsyncGenerator<Uint8Array> {
+    for (let next = Math.max(from, earliest); next < tail; ) {
+      try {
+        for await (const { batch, nextOffset } of batchesOf(store, surveyed, next)) {
+          next = nextOffset;
+          // The copy of a topic may have batches that only stand for a gap.
+          if (batch.length > GAP_BYTES) yield batch;
+        }
+      } catch (error) {
+        if (!(error instanceof ArchiveGap)) throw error;
+        if (atGaps !== 'keep') throw new ArchiveGap(`${error.message}\n${CHOICES_AT_DAMAGE}`);
+        const end = boundaryAfter(surveyed, next);
+        warnOfGap(next, end);
+        next = end;
+      }
+    }
+  }
+  // A trim may have left the first object with the end of a batch. Batches are appended whole, and trimmed again.
+  const first = await batches().next();
+  const firstOffset = first.done === true ? earliest : Math.min(earliest, baseOffsetOf(first.value));
+  return { topic: { name }, partition, saved: { earliest, tail, archivedTo: tail }, firstOffset, batches };
+}
+
+/** The next offset at which an object begins or ends. */
+function boundaryAfter({ objects, nextOffset: tail }: SurveyedPartition, offset: number): number {
+  const boundaries = objects.flatMap(({ firstOffset, nextOffset }) => [firstOffset, nextOffset]);
+  return boundaries.reduce((min, boundary) => (boundary > offset ? Math.min(min, boundary) : min), tail);
+}

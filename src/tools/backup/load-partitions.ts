@@ -1,0 +1,66 @@
+/** Loads all partitions of a restore, and then reads them back. An archived topic may pass through smaller disks. */
+import type { Client, TopicInfo } from '../../client/index.ts';
+import { patientReads } from '../copy/archive-reads.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { isRefusal } from '../copy/refusal.ts';
+import { load, type RestoredPartition, verify } from './restore-partition.ts';
+import type { Report } from './summary.ts';
+
+export interface LoadContext {
+  readonly client: Client;
+  readonly report: Report;
+  /** Some records come from an archive. */
+  readonly readsArchive: boolean;
+}
+
+export interface PartitionLoad {
+  readonly target: TopicInfo;
+  readonly restored: RestoredPartition;
+}
+
+/** While one partition of an archived topic waits for a store, the others use the processor. */
+const ARCHIVED_AT_ONCE = 4;
+/** Each refusal for a full disk has taken a request timeout, so this is 15 minutes with the default of the commands. */
+const REFUSALS_MAX = 90;
+
+export async function loadPartitions(context: LoadContext, loads: readonly PartitionLoad[]): Promise<void> {
+  const { client, report, readsArchive } = context;
+  const isArchived = loads.some(({ target }) => target.archive !== undefined);
+  const atOnce = isArchived || readsArchive ? ARCHIVED_AT_ONCE : 1;
+  const waitForSpace = spaceWaiter(context);
+  const loadOne = async ({ target, restored }: PartitionLoad): Promise<void> => {
+    report.progress(`loading ${target.name}/${restored.partition}`);
+    for (;;) {
+      try {
+        return await load(client, target.id, restored);
+      } catch (error) {
+        // Only an archive frees disk space by itself. An append that finds space just before its deadline times out,
+        // and may then move the tail under the next attempt. Only a copy refuses the repeated batch.
+        const mayWait = isArchived && restored.mirrorEpoch !== undefined;
+        if (!mayWait || !isRefusal(error, 'STORAGE_FULL', 'TIMEOUT', 'OUT_OF_RANGE')) throw error;
+        await waitForSpace(restored, error);
+      }
+    }
+  };
+  await concurrently(loads, loadOne, atOnce);
+  const readArchived = patientReads((line) => report.warn(line));
+  const verifyOne = async ({ target, restored }: PartitionLoad): Promise<void> => {
+    report.progress(`verifying ${target.name}/${restored.partition}`);
+    await verify(client, restored, target.archive && readArchived);
+  };
+  await concurrently(loads, verifyOne, atOnce);
+}
+
+/** Returns a handler for a failed load, which throws its error once no waiting partition has grown for long. */
+function spaceWaiter({ client, report }: LoadContext): (restored: RestoredPartition, error: Error) => Promise<void> {
+  const tails = new Map<RestoredPartition, number>();
+  const refusals = new Map<RestoredPartition, number>();
+  return async (restored, error) => {
+    const { offset } = await client.topic(restored.topic.name).tail(restored.partition);
+    if (tails.size === 0) report.warn(`the restore waits until the target has archived more records. ${error.message}`);
+    if (tails.get(restored) !== offset) refusals.clear();
+    tails.set(restored, offset);
+    refusals.set(restored, (refusals.get(restored) ?? 0) + 1);
+    if (refusals.get(restored) === REFUSALS_MAX) throw error;
+  };
+}
