@@ -32,7 +32,7 @@ function readdress(text: string): string {
 /** Starts a command that the tutorial quotes. */
 function start(command: string): Program {
   expect(TUTORIAL.split(/[`\n]/)).toContain(command);
-  const [, ...args] = readdress(command).replace('npx logdrive', `node ${LOGDRIVE}`).split(' ');
+  const [, ...args] = readdress(command).replace('npx logdrive', `node ${LOGDRIVE}`).replaceAll('"', '').split(' ');
   return project.node(args, { LOGDRIVE_SERVER: readdress('127.0.0.1:4437') });
 }
 
@@ -73,8 +73,8 @@ beforeAll(async () => {
   firstPort = (await freePorts(23))[0]!;
   project = new ReaderProject(readdress);
   for (const [, file] of TUTORIAL.matchAll(/Save this (?:one )?as `(.+?)`/g)) project.save(PAGE, file!);
-  const [, variable, value, args] = /^(\w+)=(\S+) npx logdrive (dev .*)$/m.exec(readdress(TUTORIAL))!;
-  dev = project.node([LOGDRIVE, ...args!.split(' '), '--port', `${firstPort}`], { [variable!]: value });
+  const [, args] = /^npx logdrive (dev .*)$/m.exec(readdress(TUTORIAL))!;
+  dev = project.node([LOGDRIVE, ...args!.split(' '), '--port', `${firstPort}`]);
   await dev.prints('3 nodes are ready');
   if (chromium !== undefined) browser = await launchChromium(chromium);
 });
@@ -88,7 +88,7 @@ afterAll(async () => {
 
 test('a terminal and a page tail the log through the loss of its leader, and a killed reader resumes', async () => {
   expect(await run('node visit.mjs home')).toEqual(['stored at offset 0']);
-  const tail = start('npx logdrive consume visits -o earliest -s 127.0.0.1:4437,127.0.0.1:4447,127.0.0.1:4457');
+  const tail = start('npx logdrive consume visits -o earliest -s "127.0.0.1:4437,127.0.0.1:4447,127.0.0.1:4457"');
   await tail.prints('{"page":"home"}');
   await run('node visit.mjs books');
   await tail.prints('{"page":"books"}');
