@@ -19,6 +19,7 @@ test('transactions are listed, aborted and resolved', async () => {
     ['open', '-', 'shop/1', '-'],
   ]);
   expect(await run('abort', 'shop/1')).toBe('the transaction of shop/1 is aborted\n');
+  expect(await run('ls')).toMatch(/^STATE +COMMIT +GROUP +TOPICS +RECORDS +AGE +WAITS FOR\nlost +\S+ +billing /);
   await expect(run('abort', 'shop/1')).rejects.toThrow('(NOT_FOUND)\n  See logdrive transaction ls.');
   await expect(run('resolve', 'billing')).rejects.toThrow('two numbers');
   await expect(run('resolve', commit, '--drop', 'orders')).rejects.toThrow('not stalled');
