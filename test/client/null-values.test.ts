@@ -155,6 +155,29 @@ test('the copy of an unmarked empty value still deletes its key, with a warning 
   expect(warn.mock.calls).toEqual(Array(2).fill([expect.stringContaining('pass isNull ?? false')]));
 });
 
+test('json() marks an unmarked empty value only for copies that keep its undefined value', async () => {
+  const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => warn.mockRestore());
+  const client = await clientWith({ changes: {}, old: { compaction: {} }, table: KEEPS_EMPTY });
+  await client.topic('changes', utf8).append({ key: 'ann', value: '' });
+  const [record] = (await client.topic('changes', json()).read()).records as [LogRecord<unknown, string>];
+  const { partition: _, ...copy } = record;
+  const { value, isNull } = record;
+  const table = client.topic('table', json());
+  await table.append({ ...copy, key: 'spread', headers: [] });
+  await table.append({ key: 'fields', value, isNull });
+  await table.enqueue({ ...copy, key: 'job' });
+  const { offset: _offset, appendTime: _time, headers: _headers, ...prepared } = copy;
+  await using outbox = client.outbox('shop', { check: () => 'commit' });
+  await (await outbox.prepare({ ...prepared, topic: table, key: 'prepared' })).commit();
+  await client.topic('table', utf8).append({ ...copy, key: 'kept', value: '', isNull: false });
+  expect(warn.mock.calls).toEqual([]);
+  await client.topic('table', utf8).append({ ...copy, key: 'deleted', value: '' });
+  await client.topic('old', utf8).append({ ...copy, value: '' });
+  const kept = ['spread', 'fields', 'job', 'prepared', 'kept'].map((key) => `${key}=''`);
+  expect(await rowsOf(client, 'table', 6)).toEqual([...kept, 'deleted=null']);
+});
+
 test('a parked empty value of an uncompacted topic keeps its key', async () => {
   const client = await clientWith({ source: {}, parked: KEEPS_EMPTY });
   await client.topic('source', utf8).append({ key: 'ann', value: '' });

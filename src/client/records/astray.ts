@@ -1,7 +1,7 @@
 /** Warnings about valid records that may not do what their sender expects. Each comes once per client and topic. */
 import { isBytes } from '../../protocol/index.ts';
 import { type WarningHost, warnOnce } from '../warn-once.ts';
-import type { NewRecord } from './record.ts';
+import { type NewRecord, nullMarkOf } from './record.ts';
 
 const UNMARKED_COPY =
   'deletes its key, because its value is empty and isNull is undefined. To keep such values, pass isNull ?? false.';
@@ -20,7 +20,7 @@ export function warnIfAstray(
   if (given.isNull === true && encoded.length > 0) {
     warn('has isNull: true, but also a value, which is stored. To store null, omit the value.');
   }
-  if (encoded.length > 0 || given.isNull !== undefined) return;
+  if (encoded.length > 0 || nullMarkOf(given) !== undefined) return;
   const isBlank = (given.value ?? '') === '' || isBytes(given.value);
   // A copy passes on the field `isNull` of a record that was read, or all its fields.
   if (isBlank && !('isNull' in given || 'appendTime' in given)) return;

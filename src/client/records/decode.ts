@@ -2,7 +2,7 @@
 import { type DecodedRecord, jobMarkIn, LogError, markerOf, RecordDecoder } from '../../protocol/index.ts';
 import type { ReceivedBatch } from '../connection/received-data.ts';
 import { type Decoder, encodesJson } from './codec.ts';
-import type { LogRecord } from './record.ts';
+import { type LogRecord, withAssumedMark } from './record.ts';
 import { isPromise, SchemaError } from './schema.ts';
 
 /** Consecutive records of one partition. */
@@ -111,9 +111,10 @@ export function decodeRecord<V, K>(
     if (record.value.length === 0 && !isJob) {
       // Without a mark, an append would turn a kept empty value into a tombstone, and json() would refuse undefined.
       // Another codec may write undefined as no bytes, and so copy deletions from an uncompacted topic.
-      const needsMark = isEmptyNull === false || (value === undefined && (isEmptyNull === true || encodesJson(codec)));
-      const isNull = record.isNull ?? (needsMark ? isEmptyNull === true : undefined);
-      return isNull === undefined ? whole : { ...whole, isNull };
+      const needsMark = isEmptyNull === false || (value === undefined && isEmptyNull === true);
+      const isNull = record.isNull ?? (needsMark ? isEmptyNull : undefined);
+      if (isNull !== undefined) return { ...whole, isNull };
+      return value === undefined && encodesJson(codec) ? withAssumedMark(whole) : whole;
     }
     if (codec.convertValue === undefined) return whole;
     const converted = codec.convertValue(value as V);

@@ -148,7 +148,8 @@ export function encodeInto<V, K>(
  * @throws LogError INVALID if the codec fails.
  */
 export function encodeContent<V, K>(scratch: RecordScratch, record: NewRecord<V, K>, codec: Encoder<V, K>): void {
-  const { key, isNull } = record;
+  const { key } = record;
+  const isNull = nullMarkOf(record);
   scratch.isNull = isNull === undefined ? undefined : FIELD_CHECKS.flag(isNull, 'isNull');
   const isEncoded = !lacksValue(record);
   try {
@@ -165,11 +166,30 @@ export function encodeContent<V, K>(scratch: RecordScratch, record: NewRecord<V,
   }
 }
 
+/** Marks a record whose empty value json() has read as undefined. Several copies of this package share the symbol. */
+const READ_EMPTY = Symbol.for('logdrive.readEmpty');
+
+/**
+ * Returns a record with `isNull: false`, without which json() could not append its undefined value again. The topic
+ * does not know whether the value is a deletion, so a copy such as `{ ...record }` keeps that mark only with that value.
+ */
+export function withAssumedMark<Read extends object>(record: Read): Read {
+  return Object.defineProperty({ ...record, [READ_EMPTY]: true }, 'isNull', { value: false, writable: true });
+}
+
+/** Returns `isNull` of a record to append, which may be a copy of the result of withAssumedMark(). */
+export function nullMarkOf(record: Pick<NewRecord<unknown>, 'value' | 'isNull'>): boolean | undefined {
+  const { value, isNull } = record;
+  return isNull === undefined && value === undefined && READ_EMPTY in record ? false : isNull;
+}
+
 /**
  * Whether a record stands for no bytes, whatever its codec would make of its value. With `isNull: false`, null and the
  * empty string are values like any other, which json() stores as text.
  */
-export function lacksValue({ value, isNull }: Pick<NewRecord<unknown>, 'value' | 'isNull'>): boolean {
+export function lacksValue(record: Pick<NewRecord<unknown>, 'value' | 'isNull'>): boolean {
+  const { value } = record;
+  const isNull = nullMarkOf(record);
   if (isNull !== true) return isNull === false && value === undefined;
   return isBytes(value) ? value.length === 0 : (value ?? '') === '';
 }

@@ -7,6 +7,7 @@ import { OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
 import { JOB_OPTION_NAMES, LogError } from '../../protocol/index.ts';
 import type { Requests } from '../connection/requests.ts';
 import type { SenderHost } from '../producer/partition-sender.ts';
+import { nullMarkOf } from '../records/record.ts';
 import { type AnyScheduledRecord, type EncodedRecord, encodeScheduled } from './scheduled-record.ts';
 
 export interface EncodedRun extends EncodedRecord {
@@ -24,7 +25,8 @@ export async function encodeRun(
 ): Promise<EncodedRun> {
   if (JOB_OPTION_NAMES.every((name) => given[name] === undefined)) return await encodeScheduled(host, given);
   const withoutOptions = async (problem: string): Promise<EncodedRun> => {
-    const { topic, key, value, headers, isNull } = given;
+    const { topic, key, value, headers } = given;
+    const isNull = nullMarkOf(given);
     return { ...(await encodeScheduled(host, { topic, key, value, headers, isNull })), problem };
   };
   let record: EncodedRecord;
