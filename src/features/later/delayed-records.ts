@@ -43,7 +43,7 @@ import type { ImportedBatch } from './importer.ts';
 import { LATER_TOPIC } from './later-topic.ts';
 import { LaterLeader } from './leader.ts';
 import { bucketAt, type Due, type LaterMachine } from './machine/index.ts';
-import { Outboxes } from './outbox/outboxes.ts';
+import { Outboxes, type TargetStreams } from './outbox/outboxes.ts';
 import { destinationsOf, isChosenByKey } from './routing.ts';
 
 const PAGE = 100;
@@ -71,9 +71,9 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
   /** All senders of this node share the in-flight limit of one connection. */
   readonly #caller: Caller = { name: 'later', address: '', protocol: 'in-process', inflightBytes: 0 };
 
-  constructor(context: Context) {
+  constructor(context: Context, streams: TargetStreams) {
     this.#context = context;
-    this.outboxes = new Outboxes(context);
+    this.outboxes = new Outboxes(context, streams);
     this.#leaders = new LocalLeaders(context, LATER_CALLS, ({ groupId }) => groupId, {
       accept: async (leader, { accept }, batch) => ({
         accepted: await leader.accept(accept.target, accept, batch, accept.producer),

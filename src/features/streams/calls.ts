@@ -50,6 +50,14 @@ const ROWS = {
     answer: { keys: 'checkedKeys' },
     isRepeatable: true,
   },
+  // Fails if the batch that follows has a record for a closed stream. A leader before 0.11.0 lists `max` streams.
+  'expect-open': {
+    method: 'streams',
+    form: 'expectsOpen',
+    fields: { groupId: 'count', expectsOpen: 'flag', max: 'count' },
+    answer: {},
+    isRepeatable: true,
+  },
   // Returns what a trim below an offset would do.
   'plan-trim': {
     method: 'streams',

@@ -9,11 +9,11 @@ interface Types {
 }
 
 const ROWS = {
-  // The prepared records follow the request.
+  // The prepared records follow the request. With `isOnlyRepeated`, a leader from 0.11.0 on opens no new transaction.
   prepare: {
     method: 'outbox',
     form: 'prepare',
-    fields: { groupId: 'count', prepare: 'transaction' },
+    fields: { groupId: 'count', prepare: 'transaction', isOnlyRepeated: 'flag?' },
     answer: { prepared: 'preparedInfo[]' },
     isRepeatable: true,
   },

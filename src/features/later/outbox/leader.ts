@@ -176,6 +176,16 @@ export class OutboxLeader {
     return this.#parts.env.clock.nowMs();
   }
 
+  /** Whether the transaction is open, or has a verdict. */
+  knows(transaction: Pick<Transaction, 'outbox' | 'id'>): Promise<boolean> {
+    const name = nameOf(transaction);
+    return this.#serialized(name, async () => {
+      if (this.#attempts.has(name) || (await this.#verdictOf(name)) !== undefined) return true;
+      await expectLeading(this.#parts.log);
+      return false;
+    });
+  }
+
   /** @throws LogError DECIDED */
   prepare(
     transaction: Omit<Transaction, 'preparedMs' | 'isRepeated'>,
