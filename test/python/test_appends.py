@@ -1,5 +1,6 @@
 """Appending and reading records."""
 
+import asyncio
 import itertools
 import json
 import os
@@ -10,7 +11,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from logdrive import LogError, NewJob, NewRecord, _producers, _records, _topics
+from logdrive import LogError, NewJob, NewRecord, _producers, _records, _topics, aio
 from logdrive._partitioning import murmur2, partition_of_key
 from support.calls import create_topic, fails_with, giving_up_after, values
 from support.processes import ROOT
@@ -37,6 +38,23 @@ def test_keys_follow_added_partitions(client, monkeypatch):
     assert client.append(topic, 1, key="abc").partition == 0
     client.request("POST", f"/v1/topics/{topic}/partitions", {"partitions": 2})
     assert client.append(topic, 1, key="abc").partition == 1
+
+
+def test_a_call_can_name_an_added_partition(node, client, monkeypatch):
+    monkeypatch.setattr(_topics, "_LAYOUT_MAX_AGE", 3_600)
+    topic = create_topic(client)
+
+    async def append_across_a_growth():
+        async with aio.Client(node.servers) as other:
+            for partition in (None, 3):
+                client.append(topic, 1, partition=partition)
+                client.enqueue(topic, 2, partition=partition)
+                await other.append(topic, 3, partition=partition)
+                await other.enqueue(topic, 4, partition=partition)
+                client.request("POST", f"/v1/topics/{topic}/partitions", {"partitions": 4})
+
+    asyncio.run(append_across_a_growth())
+    assert client.request("GET", f"/v1/topics/{topic}")["partitions"][3]["tail"] == 4
 
 
 @pytest.mark.parametrize("call", ["append_batch", "enqueue", "enqueue_batch"])
