@@ -171,7 +171,7 @@ const READ_EMPTY = Symbol.for('logdrive.readEmpty');
 
 /**
  * Returns a record with `isNull: false`, without which json() could not append its undefined value again. The topic
- * does not know whether the value is a deletion, so a copy such as `{ ...record }` keeps that mark only with that value.
+ * does not know whether the value is a deletion, so a copy such as `{ ...record }` has the mark only with that value.
  */
 export function withAssumedMark<Read extends object>(record: Read): Read {
   return Object.defineProperty({ ...record, [READ_EMPTY]: true }, 'isNull', { value: false, writable: true });
