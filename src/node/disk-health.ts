@@ -108,10 +108,20 @@ export class DiskHealth implements DiskSpace {
 
   /** The bytes that can be stored before appends are refused. */
   get spareBytes(): number {
+    return this.isFull ? 0 : Math.max(0, this.#space.freeBytes - this.#keptBytes);
+  }
+
+  /**
+   * The bytes by which the free space is short of twice the rejection threshold. A full disk lacks at least one byte,
+   * because a quota does not show in the free space.
+   */
+  get missingBytes(): number {
+    return Math.max(this.isFull ? 1 : 0, 2 * this.#keptBytes - this.#space.freeBytes);
+  }
+
+  get #keptBytes(): number {
     const { rejectBelowBytes, rejectBelowPercent } = this.#parts.options.space;
-    const { freeBytes, totalBytes } = this.#space;
-    const keptBytes = Math.min(rejectBelowBytes, Math.ceil((totalBytes * rejectBelowPercent) / 100));
-    return this.isFull ? 0 : Math.max(0, freeBytes - keptBytes);
+    return Math.min(rejectBelowBytes, Math.ceil((this.#space.totalBytes * rejectBelowPercent) / 100));
   }
 
   isMajorityFull(nodes: readonly string[]): boolean {

@@ -301,7 +301,7 @@ describe('a store that is away', () => {
       cluster.node(id).disk = disk;
       return disk;
     });
-    await scene.start();
+    await scene.start({ localBytes: 1 });
     scene.before = away;
     // Too few segments for an early seal on a disk that has space.
     await scene.fill(1.25);

@@ -2,6 +2,7 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { declarationsOf } from '../../src/client/kafka-declarations.ts';
+import { FEATURE_LEVEL } from '../../src/protocol/feature-level.ts';
 import { CODES } from '../../src/server/kafka/wire/errors.ts';
 import { startNode } from '../server/kafka/support/connect.ts';
 import { type Texts, TopicAdmin } from '../server/kafka/support/topic-admin.ts';
@@ -96,5 +97,5 @@ test.for([
     expect((await admin.describeTopic(name)).archive).toBeUndefined();
     expect(log()).toMatch(new RegExp(`"${name}.": remote.storage.enable is stored without effect.*${cause}`));
   }
-  expect((await admin.cluster()).featureLevel).toBe(cause.includes('level') ? 14 : 15);
+  expect((await admin.cluster()).featureLevel).toBe(cause.includes('level') ? 14 : FEATURE_LEVEL);
 });

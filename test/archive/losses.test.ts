@@ -15,7 +15,7 @@ const LOST_RECORDS = 100;
 
 /** Appends records that only the leader keeps through a loss. @returns the cluster before that loss. */
 async function beforeLoss(count: number): Promise<WatchedCluster> {
-  const scene = await new WatchedCluster().start();
+  const scene = await new WatchedCluster().start({ localBytes: 1 });
   const { cluster, leader } = scene;
   for (const id of NODES) await cluster.wait(scene.replica(id).snapshots.take());
   const records = Array.from({ length: count }, () => ({ value: Buffer.from('lost') }));

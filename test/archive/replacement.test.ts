@@ -18,7 +18,7 @@ test('a replaced object stays until a stored snapshot lists its successor', asyn
   const first = () => [...archive.objects][0]!;
   const replaced = nameOf(archive.owner, first());
   store.objects.get(replaced)!.fill(0, 10, 20);
-  await scene.run('configureTopic', { archive: { localMs: 1 } });
+  await scene.run('configureTopic', { archive: { localBytes: 1 } });
   await cluster.until(() => first().generation === 1, 'the object is replaced');
 
   await cluster.time.advance(2 * DELETE_AFTER_MS);
