@@ -99,3 +99,17 @@ test('only the retry of a batch whose original is archived waits for the store',
   expect(await produce(wire, 'cold', batch)).toMatchObject({ errorCode: CODES.NONE, baseOffset: RECORDS });
   expect((await site.cluster.client.topic('cold').tail()).offset).toBe(2 * RECORDS + 2);
 });
+
+test.each(SIDES)('a search by time asks the store for all partitions together: %s', async (side) => {
+  const site = await ArchivedSite.start(4);
+  const wire = site.cluster.connect(site.nodes[side]);
+  const partitions = [0, 1, 2, 3].map((partitionIndex) => ({ partitionIndex, timestamp: timestampOf(14) }));
+  const startMs = Date.now();
+  const { topics } = await wire.ask('ListOffsets', { replicaId: -1, topics: [{ name: 'cold', partitions }] });
+  const offset = OFFSETS.find((at) => timestampOf(at) >= timestampOf(14));
+  expect(topics[0].partitions).toMatchObject(
+    partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: 0, offset })),
+  );
+  // Each search needs an index and a block.
+  expect(Date.now() - startMs).toBeLessThan(3 * LATENCY_MS);
+});

@@ -1,4 +1,5 @@
 /** ListOffsets. */
+import { SerialQueue } from '../../../base/serial-queue.ts';
 import { type Call, checked, type Handlers, throttle } from '../call.ts';
 import { attempt, RECORD_ERRORS } from '../wire/errors.ts';
 import { type Match, TimeSearch } from './time-search.ts';
@@ -8,35 +9,54 @@ export const TIMES = { latest: -1, earliest: -2, maxTimestamp: -3, earliestLocal
 
 /** How long one request builds indexes. Most clients wait 30 s for a response, and some retry only a few times. */
 const INDEXING_MS = 20_000;
+/** How many archived partitions one request searches concurrently. */
+const SEARCHES_MAX = 64;
 
 interface Query {
   readonly name: string;
   readonly partition: number;
   readonly timeMs: number;
   readonly deadlineMs: number;
+  readonly reads: SerialQueue;
 }
+
+/** A search that mostly waits for the store. Those of one request run concurrently. */
+type ArchiveSearch = () => Promise<Match | undefined>;
 
 export const OFFSET_HANDLERS: Handlers<'ListOffsets'> = checked({
   async ListOffsets(request, call) {
     const deadlineMs = call.env.clock.monotonicMs() + INDEXING_MS;
+    const reads = new SerialQueue();
+    const searches: (() => Promise<unknown>)[] = [];
     const topics = [];
-    // The reads of one connection must not overlap.
     for (const { name, partitions: wanted } of request.topics) {
       const partitions = [];
       for (const { partitionIndex, timestamp } of wanted) {
         await (throttle(call, ['requestsPerSecond']) ?? call.pace());
-        const query = { name, partition: partitionIndex, timeMs: timestamp, deadlineMs };
-        const match = await attempt(RECORD_ERRORS, () => offsetAt(query, call));
-        partitions.push({ partitionIndex, ...match });
+        const query = { name, partition: partitionIndex, timeMs: timestamp, deadlineMs, reads };
+        const defer = (search: ArchiveSearch): void => {
+          searches.push(async () => Object.assign(row, await attempt(RECORD_ERRORS, search)));
+        };
+        const row = { partitionIndex, ...(await attempt(RECORD_ERRORS, () => offsetAt(query, call, defer))) };
+        partitions.push(row);
       }
       topics.push({ name, partitions });
     }
+    const waiting = searches.values();
+    const work = async (): Promise<void> => {
+      for (const search of waiting) await search();
+    };
+    await Promise.all(searches.slice(0, SEARCHES_MAX).map(work));
     return { topics };
   },
 });
 
-async function offsetAt(query: Query, call: Call): Promise<Partial<Match> | undefined> {
-  const { name, partition, timeMs, deadlineMs } = query;
+async function offsetAt(
+  query: Query,
+  call: Call,
+  defer: (search: ArchiveSearch) => void,
+): Promise<Partial<Match> | undefined> {
+  const { name, partition, timeMs, deadlineMs, reads } = query;
   const { api } = call;
   const { servedBy } = call.port;
   const isSearch = timeMs >= 0 || timeMs === TIMES.maxTimestamp;
@@ -53,6 +73,7 @@ async function offsetAt(query: Query, call: Call): Promise<Partial<Match> | unde
     return archivedEnd > earliest ? { offset: archivedEnd - 1 } : undefined;
   }
   if (source === undefined) return undefined;
-  const search = new TimeSearch({ ...source, partition, earliest, tail, term, deadlineMs }, call);
-  return await (timeMs === TIMES.maxTimestamp ? search.largest() : search.firstFrom(timeMs));
+  const search = new TimeSearch({ ...source, partition, earliest, tail, term, deadlineMs, reads }, call);
+  const find: ArchiveSearch = () => (timeMs === TIMES.maxTimestamp ? search.largest() : search.firstFrom(timeMs));
+  return searchArchive === undefined ? await find() : void defer(find);
 }
