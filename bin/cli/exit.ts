@@ -6,6 +6,7 @@
 
 import { UsageError } from '../../src/base/usage-error.ts';
 import { ERROR_TABLE, LogError } from '../../src/protocol/index.ts';
+import { isArchiveUnavailable } from '../../src/protocol/refusals.ts';
 
 export const EXIT_OK = 0;
 export const EXIT_OTHER = 1;
@@ -47,7 +48,11 @@ export function errorDocument(error: unknown): Record<string, unknown> {
   return { code: 'INTERNAL', message, outcome: 'unknown', retriable: false };
 }
 
-function adviceOf({ code, outcome, details }: LogError, command: string): string {
+function adviceOf(error: LogError, command: string): string {
+  const { code, outcome, details } = error;
+  if (isArchiveUnavailable(error) || details.archive !== undefined) {
+    return "Check the archive's store: see logdrive cluster info, and the logs of the nodes.";
+  }
   // The name is usually correct, but the transaction is in another state.
   if (code === 'NOT_FOUND' && command.startsWith('logdrive transaction ')) return 'See logdrive transaction ls.';
   // A commit holds the group's positions, and no replica lags.

@@ -441,7 +441,7 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
       for (let faults = 1; ; faults++) {
         const reading = this.#host.requests.read(
           { kind: 'read', topic: { id: info.id }, partition, start, seen, bytesMax, waitMs, ...wanted },
-          { prefer: { oneOf, avoid }, signal },
+          { prefer: { oneOf, avoid }, signal, isArchived: info.archive !== undefined },
         );
         const { body, payload } = await reading.catch((error) => Promise.reject(withResumeCursor(error, cursor)));
         try {

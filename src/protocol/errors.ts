@@ -197,6 +197,8 @@ export interface ErrorDetails {
   readonly unknownField?: string;
   /** What prevents a feature level: a node that is `old` or `unreachable`, or has it `held`. Not sent over HTTP. */
   readonly obstacle?: string;
+  /** What an unreadable archive was needed for: `records`, or only the check of a `cursor`. Not sent over HTTP. */
+  readonly archive?: string;
   /** The topic for which a stalled commit waits. */
   readonly target?: string;
   /** The topic's partition count, if an append has named a lower one. */

@@ -45,6 +45,7 @@ export const DETAIL_TYPES: { readonly [Name in keyof Required<ErrorDetails>]: 's
   reason: 'string',
   unknownField: 'string',
   obstacle: 'string',
+  archive: 'string',
   target: 'string',
   partitions: 'number',
 };

@@ -30,6 +30,12 @@ export function isOutdatedCount(error: unknown): boolean {
   return LogError.is(error) && error.outcome === 'none' && error.details.partitions !== undefined;
 }
 
+/** Whether a read has failed because its node cannot read the archive. Nodes of 0.10.0 send no details. */
+export function isArchiveUnavailable(error: unknown): error is LogError {
+  if (!LogError.is(error) || error.code !== 'NOT_YET') return false;
+  return error.details.archive !== undefined || error.message.startsWith('The archive cannot be read now');
+}
+
 /** Whether another node may succeed after this failure. */
 export function needsOtherNode({ code }: { readonly code: string }): boolean {
   return ['NOT_LEADER', 'NO_LEADER', 'CONNECTION', 'DRAINING', 'TIMEOUT', 'NOT_YET'].includes(code);

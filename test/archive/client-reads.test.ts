@@ -74,3 +74,18 @@ test('a follower and its leader wait for the store once each, so the cause arriv
   const reading = scene.cluster.broker(scene.followers[0]!).read({ ...request, start: { kind: 'earliest' } });
   await expect(scene.cluster.wait(reading, 9_000)).rejects.toThrow('The archive cannot be read now');
 });
+
+test('reads that wait for the store leave slots to the reads and long polls of other topics', async () => {
+  const site = await ArchivedSite.start();
+  const { client } = site.cluster;
+  const [cold, hot] = [client.topic('cold'), client.topic('hot', utf8)];
+  await hot.append({ value: 'now' });
+  site.mode = 'hanging';
+  const waiting = Promise.allSettled(Array.from({ length: 40 }, () => cold.read({ from: 'earliest' })));
+  await sleep(500);
+  const startMs = Date.now();
+  for (const waitMs of [0, 1_000]) expect((await hot.read({ from: 'earliest', waitMs })).records).toHaveLength(1);
+  expect(Date.now() - startMs).toBeLessThan(LATENCY_MS);
+  site.mode = 'up';
+  expect(new Set((await waiting).map(({ status }) => status))).toEqual(new Set(['fulfilled']));
+});

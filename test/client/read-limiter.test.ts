@@ -1,7 +1,7 @@
 /** Many reads at once: a node refuses more than 16 of a connection, so the client sends the others later. */
 import { expect, test } from 'vitest';
 import type { ReadOptions } from '../../src/client/topic.ts';
-import type { Frame } from '../../src/protocol/index.ts';
+import { type Frame, failureOf, LogError } from '../../src/protocol/index.ts';
 import type { FakeSession } from './support/fake-node.ts';
 import { fill, outcomeOf, type Scene, scene } from './support/setup.ts';
 
@@ -63,4 +63,25 @@ test('a read that waits for a slot can be aborted, and ends with the client', as
   await it.world.run(it.client.close());
   expect(await it.world.run(closed)).toBe('CLOSED none');
   await it.world.run(Promise.all(sent));
+});
+
+test('a read of an unavailable archive gives up its slot between attempts', async () => {
+  const it = await held();
+  const reads = Array.from({ length: 17 }, () => read(it));
+  await it.world.settle();
+  const [session, frame] = it.reads.shift()!;
+  const failure = failureOf(
+    new LogError('NOT_YET', undefined, { details: { archive: 'records', retryAfterMs: 1_000 } }),
+  );
+  const { requestId } = frame.message as { readonly requestId: number };
+  session.send(0, { kind: 'response', requestId, body: { kind: 'failure', failure } });
+  await it.world.settle();
+  expect(it.reads).toHaveLength(16);
+  await it.world.advance(2_000);
+  expect(it.reads).toHaveLength(16);
+  for (const count of [16, 1]) {
+    it.answer(count);
+    await it.world.settle();
+  }
+  expect(new Set(await it.world.run(Promise.all(reads)))).toEqual(new Set(['ok']));
 });

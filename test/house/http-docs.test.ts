@@ -4,6 +4,7 @@ import { DESCRIPTIONS } from '../../src/protocol/descriptions.ts';
 import {
   ACCESS_OPERATIONS,
   BALANCE_OPERATIONS,
+  CURSOR_OPERATIONS,
   GROUP_OPERATIONS,
   LATER_OPERATIONS,
   NODE_OPERATIONS,
@@ -33,7 +34,7 @@ function operationsText(operations: Readonly<Record<string, OperationRow>>): str
 }
 
 test.each([
-  ['topics', TOPIC_OPERATIONS],
+  ['topics', { ...TOPIC_OPERATIONS, ...CURSOR_OPERATIONS }],
   ['nodes', { ...NODE_OPERATIONS, ...REPLICA_OPERATIONS }],
   ['balance', BALANCE_OPERATIONS],
   ['groups', GROUP_OPERATIONS],

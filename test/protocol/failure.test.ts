@@ -72,6 +72,7 @@ describe('an error between processes', () => {
       reason: 'card declined',
       unknownField: 'partial',
       obstacle: 'old',
+      archive: 'records',
       target: 'mails',
       partitions: 4,
       records: '0,2',

@@ -166,6 +166,7 @@ async function useTopics(call: Call): Promise<void> {
   expect(await call('appendRecords', { topic, records: spread })).toMatchObject({ partition: null });
   expect((await call('readRecords', { topic, token, limit: 3 })).records).toMatchObject(RECORDS);
   await call('readRecords', { topic, last: 1 });
+  await call('checkCursor', { topic, cursor: (await call('readRecords', { topic, from: 'earliest' })).cursor });
   await call('readRecords', { topic, until: `${Date.now() + 500}` });
   await call('setRetention', { topic, maxBytes: null, maxRecords: 1_000 });
   await call('configureTopic', { topic, retention: { maxAgeMs: null } });

@@ -17,10 +17,11 @@ import { requestTimeoutMs, withClient } from '../../cli/open-client.ts';
 import { onStopPrinting } from '../../cli/signals.ts';
 import { parseStartPosition, parseTime } from '../../cli/times.ts';
 import { parseCount, parseReadLevels, parseSessionMs } from '../../cli/values.ts';
+import { ARCHIVE_TIMEOUT_MS, evictedPartitions, findArchiveProblem } from './archive-problem.ts';
 import { printingCursor } from './cursor.ts';
 import { consumeInGroup } from './in-group.ts';
 import { FORMAT_FLAGS, formatOf, jsonFormat, jsonFormatOf, type RecordFormat, withMarkers } from './record-format.ts';
-import { StallDetector, type StallDetectorEnv, type StallDetectorOptions } from './stall-detector.ts';
+import { type Problem, StallDetector, type StallDetectorEnv, type StallDetectorOptions } from './stall-detector.ts';
 
 /** Timeout for requesting the state of the topic while no records arrive. */
 const PROBLEM_TIMEOUT_MS = 2_000;
@@ -226,31 +227,45 @@ async function printNodes({ terminal }: Invocation, client: Client, isOneServer:
 }
 
 /** Requests the state of the topic. @returns why it delivers no records; undefined if there is no known problem. */
-async function findProblem(invocation: Invocation, plan: Plan, discover: boolean): Promise<string | undefined> {
+async function findProblem(
+  invocation: Invocation,
+  plan: Plan,
+  discover: boolean,
+  cursor: string | undefined,
+): Promise<Problem | undefined> {
+  const name = invocation.argument('topic');
+  const from = cursor ?? plan.from ?? 'latest';
   try {
-    let problem: string | undefined;
+    let problem: Problem | undefined;
+    let evicted: readonly number[] = [];
     const describe = async (client: Client): Promise<void> => {
-      const topic = await client.admin.describeTopic(invocation.argument('topic'));
-      const { name, partitions } = topic;
-      if (isClosedForRestore(topic)) problem = beingRestored(name).message;
-      const leaderless = partitions.find((each) => each.leader === undefined && isWanted(plan, each.partition));
-      if (leaderless !== undefined) problem = `Partition ${leaderless.partition} of ${name} has no leader.`;
+      const topic = await client.admin.describeTopic(name);
+      if (isClosedForRestore(topic)) problem = beingRestored(name);
+      const leaderless = topic.partitions.find((each) => each.leader === undefined && isWanted(plan, each.partition));
+      if (leaderless !== undefined)
+        problem = { message: `Partition ${leaderless.partition} of ${name} has no leader.` };
+      evicted = evictedPartitions(topic, from).filter((partition) => isWanted(plan, partition));
     };
     await withClient(invocation, describe, { discover, requestTimeoutMs: PROBLEM_TIMEOUT_MS });
+    // `from` does not say where a group reads.
+    if (problem !== undefined || evicted.length === 0 || plan.group !== undefined) return problem;
+    const read = async (client: Client): Promise<void> => {
+      problem = await findArchiveProblem(client, name, evicted, from);
+    };
+    await withClient(invocation, read, { discover, requestTimeoutMs: ARCHIVE_TIMEOUT_MS });
     return problem;
   } catch (error) {
-    return (error as Error).message;
+    return error as Error;
   }
 }
 
 function newStallDetector(
   invocation: Invocation,
-  plan: Plan,
-  discover: boolean,
+  findProblem: StallDetectorEnv['findProblem'],
   options: StallDetectorOptions,
 ): StallDetector {
   const env: StallDetectorEnv = {
-    findProblem: () => findProblem(invocation, plan, discover),
+    findProblem,
     log: (line) => invocation.terminal.info(line),
     every: (periodMs, fn) => {
       const timer = setInterval(fn, periodMs);
@@ -272,7 +287,8 @@ async function runInGroup(
 ): Promise<void> {
   const { terminal } = invocation;
   const write = (bytes: Uint8Array): void => terminal.out.write(bytes);
-  const stalls = newStallDetector(invocation, plan, true, { limitMs: undefined, onFailure: () => undefined });
+  const diagnose = (): Promise<Problem | undefined> => findProblem(invocation, plan, true, undefined);
+  const stalls = newStallDetector(invocation, diagnose, { limitMs: undefined, onFailure: () => undefined });
   try {
     const format = await formatForTopic(invocation, client, plan);
     await consumeInGroup(client, invocation, {
@@ -313,12 +329,12 @@ async function consumeUntilInterrupt(
   };
   const offSignals = onStopPrinting(process, (exitCode) => endWith(new ExitError(exitCode)));
   const isComplete = to === 'tail' || (to !== undefined && to.timestamp <= Date.now());
-  const stalls = newStallDetector(invocation, plan, discover, {
+  const cursor = (): string | undefined => subscription.cursor ?? plan.cursor;
+  const stalls = newStallDetector(invocation, () => findProblem(invocation, plan, discover, cursor()), {
     limitMs: isComplete ? requestTimeoutMs(invocation) : undefined,
     onFailure: endWith,
   });
   try {
-    const cursor = (): string | undefined => subscription.cursor ?? plan.cursor;
     const writeWith = async (writer: typeof writeRecords): Promise<void> => {
       const format = await formatForTopic(invocation, client, plan, end.signal);
       await writer(invocation, subscription, { ...plan, format }, stalls);

@@ -9,9 +9,14 @@
  */
 import { LogError } from '../../../src/client/index.ts';
 
+export interface Problem {
+  readonly message: string;
+  readonly details?: LogError['details'];
+}
+
 export interface StallDetectorEnv {
-  /** Requests the state of the topic. @returns a description of the problem; undefined if there is none. */
-  findProblem(): Promise<string | undefined>;
+  /** Requests the state of the topic. @returns undefined if there is no problem. */
+  findProblem(): Promise<Problem | undefined>;
   log(line: string): void;
   every(periodMs: number, fn: () => void): { cancel(): void };
 }
@@ -37,7 +42,7 @@ export class StallDetector {
   #requestAt = 1;
   #isRequesting = false;
   /** The problem that was printed last, if it still exists. */
-  #problem: string | undefined;
+  #problem: Problem | undefined;
 
   constructor(env: StallDetectorEnv, { limitMs = Number.POSITIVE_INFINITY, onFailure }: StallDetectorOptions) {
     this.#env = env;
@@ -70,9 +75,12 @@ export class StallDetector {
     if (this.#isRequesting) return;
     if (ticks >= this.#limitTicks) {
       this.stop();
-      const why = this.#problem ?? 'The node responds, but sends no records.';
+      const why = this.#problem?.message ?? 'The node responds, but sends no records.';
       const what = `The topic has more records, but none arrived for ${ticks} s. ${why}`;
-      this.#onFailure(new LogError('CONNECTION', what, { outcome: 'none' }));
+      const archive = this.#problem?.details?.archive;
+      this.#onFailure(
+        new LogError('CONNECTION', what, { outcome: 'none', details: archive === undefined ? {} : { archive } }),
+      );
     } else if (ticks >= this.#requestAt) void this.#request();
   }
 
@@ -85,9 +93,9 @@ export class StallDetector {
     if (problem === undefined) {
       if (this.#limitTicks === Number.POSITIVE_INFINITY) this.#requestAt = this.#idleTicks + IDLE_TICKS;
       this.#clearProblem();
-    } else if (problem !== this.#problem) {
+    } else if (problem.message !== this.#problem?.message) {
       this.#problem = problem;
-      this.#env.log(`logdrive: receiving no records, retrying. ${problem}`);
+      this.#env.log(`logdrive: receiving no records, retrying. ${problem.message}`);
     }
   }
 

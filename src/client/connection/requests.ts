@@ -13,6 +13,7 @@ import {
   type ResponseBody,
   type ResultOf,
 } from '../../protocol/index.ts';
+import { isArchiveUnavailable } from '../../protocol/refusals.ts';
 import { operationBackoff } from './backoff.ts';
 import type { Answer } from './connection.ts';
 import type { NodePreference } from './node-choice.ts';
@@ -20,7 +21,7 @@ import type { NodePool } from './node-pool.ts';
 import { type Operation, withOutcome } from './operation.ts';
 import type { Settings } from './options.ts';
 import type { Platform } from './platform.ts';
-import { ReadLimiter } from './read-limiter.ts';
+import { ReadLimiter, type Requeue } from './read-limiter.ts';
 import { Slots } from './slots.ts';
 
 type ReadBody = Extract<RequestBody, { readonly kind: 'read' }>;
@@ -41,6 +42,8 @@ export interface RequestOptions {
   readonly isRepeatable?: boolean;
   /** The record batches that follow the request. */
   readonly payload?: readonly Uint8Array[];
+  /** Gives up the slot of a read while the archive is unavailable. */
+  readonly requeue?: Requeue;
 }
 
 export class Requests {
@@ -90,15 +93,19 @@ export class Requests {
    */
   async read(
     body: ReadBody,
-    options: Omit<RequestOptions, 'extraMs'> = {},
+    {
+      isArchived = false,
+      ...options
+    }: Omit<RequestOptions, 'extraMs' | 'requeue'> & { readonly isArchived?: boolean } = {},
   ): Promise<{ readonly body: Extract<ResponseBody, { readonly kind: 'read' }>; readonly payload: Uint8Array }> {
     const { clock } = this.#platform;
     const calledMs = clock.monotonicMs();
     const operation = this.#pool.begin(options.signal, Number.POSITIVE_INFINITY);
     try {
-      return await this.#readLimiter.run(body.waitMs > 0, operation, () => {
+      const kind = body.waitMs > 0 ? 'poll' : isArchived && body.start.kind !== 'latest' ? 'archive' : 'plain';
+      return await this.#readLimiter.run(kind, operation, (requeue) => {
         const waitMs = Math.max(0, body.waitMs - Math.floor(clock.monotonicMs() - calledMs));
-        return this.send({ ...body, waitMs }, 'read', { ...options, extraMs: waitMs });
+        return this.send({ ...body, waitMs }, 'read', { ...options, extraMs: waitMs, requeue });
       });
     } finally {
       this.#pool.end(operation);
@@ -162,7 +169,10 @@ export class Requests {
         lastError = error;
         avoid = node;
         try {
-          await operation.sleep(backoff.next(error.details.retryAfterMs));
+          const pause = operation.sleep(backoff.next(error.details.retryAfterMs));
+          await (options.requeue !== undefined && isArchiveUnavailable(error)
+            ? options.requeue(operation, pause)
+            : pause);
         } catch (stopped) {
           throw finalError(stopped as LogError, lastError, mayBeDone, isRead);
         }

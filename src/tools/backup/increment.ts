@@ -4,12 +4,14 @@
  *
  * A topic is saved whole if it is new, if its kind, compaction or timeline has changed, or if its log is no longer the
  * one that the parent saved, as after a loss or when a disk was rolled back. So is a partition whose archived records
- * the parent has skipped, unless the increment skips them too.
+ * the parent has skipped, unless the increment skips them too. If only an unreadable archive could show a difference,
+ * the increment continues its parent with a warning, unless the topic has accepted a loss.
  */
-import { historyOf, isSameTimeline, LogError, readBatchHeader } from '../../protocol/index.ts';
+import { historyOf, isSameTimeline, LogError, mayHaveLoss, readBatchHeader } from '../../protocol/index.ts';
 import { lineageOf } from '../../protocol/lineage.ts';
+import { isArchiveUnavailable } from '../../protocol/refusals.ts';
 import { concurrently } from '../copy/concurrently.ts';
-import { findFork, isTrimmed, readFrom } from '../copy/read-batches.ts';
+import { findFork, isTrimmed, readFrom, UNCHECKED, uncheckedWarning } from '../copy/read-batches.ts';
 import { ignoring } from '../copy/refusal.ts';
 import {
   type BackupEnd,
@@ -102,13 +104,26 @@ async function compare(
   // The archive has all of the parent's records, so comparing them would need the store in vain.
   if (skipsArchived(saving, topic) && (await archivedRangeOf(saving, topic, partition)).nextOffset >= tail)
     return 'trimmed';
-  const source = saving.client.topic(planned.name);
+  const { client, report } = saving;
+  const source = { client, topic: planned.name, partition, isArchived: planned.archive !== undefined };
+  const unchecked = (): Verdict => {
+    report.warn(uncheckedWarning(source, `the end of the last recovery point at offset ${tail}`));
+    return 'continues';
+  };
   if (before?.term !== undefined) {
     const seen = { lineage: lineageOf(planned, partition, saving.writer.plan.clusterId), term: before.term };
     const end = { offset: Math.min(tail, before.tail), seen };
-    if ((await findFork(source, partition, end, levelOf(saving).level)) !== undefined) return 'diverged';
+    const fork = await findFork(source, end, levelOf(saving).level);
+    if (fork === UNCHECKED && end.offset === tail) return unchecked();
+    if (typeof fork === 'number') return 'diverged';
   }
-  const read = await readFrom(source, partition, tail - 1, planned.id, 1);
+  const read = await readFrom(client.topic(planned.name), partition, tail - 1, planned.id, 1).catch(
+    (error: unknown) => {
+      if (isArchiveUnavailable(error) && !mayHaveLoss(planned)) return undefined;
+      throw error;
+    },
+  );
+  if (read === undefined) return unchecked();
   if (isTrimmed(read)) return 'trimmed';
   // The entry is damaged on every replica, so the parent has the only copy.
   if (LogError.is(read)) return 'continues';

@@ -2,7 +2,7 @@
 import type { Client } from '../../client/index.ts';
 import { LogError } from '../../protocol/index.ts';
 import { lineageOf } from '../../protocol/lineage.ts';
-import { findFork } from '../copy/read-batches.ts';
+import { findFork, UNCHECKED, uncheckedWarning } from '../copy/read-batches.ts';
 import { ignoring } from '../copy/refusal.ts';
 import type { SavedTopic } from './format.ts';
 import type { BackupWriter } from './writer.ts';
@@ -11,6 +11,7 @@ interface Parts {
   readonly client: Client;
   readonly writer: BackupWriter;
   readonly withoutMajority: boolean;
+  readonly report: { warn(line: string): void };
 }
 
 /**
@@ -18,7 +19,7 @@ interface Parts {
  * @throws LogError STALE_TOKEN if the partition has lost records below its planned tail.
  */
 export async function expectSameLog(
-  { client, writer, withoutMajority }: Parts,
+  { client, writer, withoutMajority, report }: Parts,
   planned: SavedTopic,
   partition: number,
   termNow: number | undefined,
@@ -26,9 +27,10 @@ export async function expectSameLog(
   const { tail, term } = planned.partitions[partition]!;
   if (withoutMajority || term === undefined || termNow === undefined || term === termNow) return;
   const end = { offset: tail, seen: { lineage: lineageOf(planned, partition, writer.plan.clusterId), term } };
-  const source = client.topic(planned.name);
-  const fork = await findFork(source, partition, end).catch(ignoring('TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND'));
+  const source = { client, topic: planned.name, partition, isArchived: planned.archive !== undefined };
+  const fork = await findFork(source, end).catch(ignoring('TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND'));
   if (fork === undefined) return;
+  if (fork === UNCHECKED) return report.warn(uncheckedWarning(source, `the end of the backup at offset ${tail}`));
   const what = `${planned.name}/${partition} has lost its records from offset ${fork} on since the backup began.`;
   throw new LogError('STALE_TOKEN', `${what} This backup cannot be continued: begin a new one.`, { outcome: 'none' });
 }

@@ -1,7 +1,7 @@
 /** Reads the batches of a partition while replicas may lag and retention may delete old records. */
-import type { Topic } from '../../client/index.ts';
+import type { Client, Topic } from '../../client/index.ts';
 import { type CursorPart, formatCursor, LogError, type ReadLevel } from '../../protocol/index.ts';
-import { isRefusal } from './refusal.ts';
+import { ignoring, isRefusal } from './refusal.ts';
 
 export const READ_BYTES: number = 2 * 1024 * 1024;
 /** How long a read waits for a lagging replica before it is retried on another one. */
@@ -19,25 +19,49 @@ export function isTrimmed(
   return LogError.is(read) && read.code === 'TRIMMED' && read.details.earliest !== undefined;
 }
 
+/** Only the archive could tell, and it cannot be read. Nothing else suggests a fork. */
+export const UNCHECKED = 'unchecked';
+
+/** A partition of the source. */
+export interface SourcePartition {
+  readonly client: Client;
+  readonly topic: string;
+  readonly partition: number;
+  readonly isArchived: boolean;
+}
+
 /**
  * The offset of a proven loss before a cursor, or undefined. A source before 0.6.0 cannot prove a loss, nor
  * can one that has trimmed or damaged the evidence.
  */
 export async function findFork(
-  source: Topic<Uint8Array>,
-  partition: number,
+  { client, topic, partition, isArchived }: SourcePartition,
   end: CursorPart,
   level: ReadLevel = 'linearizable',
-): Promise<number | undefined> {
+): Promise<number | typeof UNCHECKED | undefined> {
+  const cursor = formatCursor([[partition, end]]);
   try {
-    await source.readBatches({ partition, from: formatCursor([[partition, end]]), maxBytes: 1, level });
-    return undefined;
+    // A read would need the store for the record at the cursor. Nodes before 0.11.0 have no other way.
+    const fields = { topic, cursor, withoutMajority: level === 'any' };
+    const result = isArchived
+      ? await client.admin.run('checkCursor', fields).catch(ignoring('UNSUPPORTED'))
+      : undefined;
+    if (result === undefined) await client.topic(topic).readBatches({ partition, from: cursor, maxBytes: 1, level });
+    return result?.isChecked === false ? UNCHECKED : undefined;
   } catch (error) {
     // Without an offset, the topic was recreated, which the caller's other reads report.
     if (isRefusal(error, 'STALE_TOKEN')) return error.details.resumeOffset;
     if (isRefusal(error, 'TRIMMED', 'STORAGE_CORRUPT', 'UNSUPPORTED')) return undefined;
     throw error;
   }
+}
+
+/** The warning of a tool that continues without a check. @param what What was to be checked. */
+export function uncheckedWarning(
+  { topic, partition }: Pick<SourcePartition, 'topic' | 'partition'>,
+  what: string,
+): string {
+  return `${topic}/${partition}: ${what} was not checked for a fork, because the archive cannot be read`;
 }
 
 /**

@@ -28,6 +28,7 @@ import type { BatchAppender, BatchReadResult } from '../../client/index.ts';
 import { OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
 import { LogError, readBatchHeader } from '../../protocol/index.ts';
 import { mayHaveMarkers } from '../../protocol/marker-search.ts';
+import { isArchiveUnavailable } from '../../protocol/refusals.ts';
 import { expectNoEmptyValue } from '../copy/compaction.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { hasMarkedJob, MarkedJobsCheck } from '../copy/marked-jobs.ts';
@@ -164,7 +165,8 @@ export class PartitionCopy {
       const isReplaced = this.#next! >= Math.max(this.#gapEnd, this.#uncovered.tail);
       if (isReplaced && this.#earliest < this.#gapEnd && !this.#awaitsRound()) await this.#trim(this.#gapEnd);
     } catch (error) {
-      this.#closeWriter();
+      // After any other failure, the source or the copy may have changed, so the next call checks the cursor.
+      if (!isArchiveUnavailable(error)) this.#closeWriter();
       throw error;
     }
     if (this.#isClosed) this.#closeWriter();

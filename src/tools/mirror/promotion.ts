@@ -16,6 +16,7 @@ import { shellWord } from '../../base/format.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Client, Lock } from '../../client/index.ts';
 import { isCovered, LogError, MIRROR_STATE_TOPIC, SCHEDULES_TOPIC, stepsTopicOf } from '../../protocol/index.ts';
+import { isArchiveUnavailable } from '../../protocol/refusals.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
@@ -446,7 +447,7 @@ async function timestampBefore(
     const { records } = await client.topic(name).read({ partition, from, maxRecords: 1, level: 'linearizable' });
     return records[0]?.offset === offset - 1 ? records[0].timestamp : undefined;
   } catch (error) {
-    if (isRefusal(error, 'TRIMMED')) return undefined;
+    if (isRefusal(error, 'TRIMMED') || isArchiveUnavailable(error)) return undefined;
     throw error;
   }
 }

@@ -10,19 +10,31 @@
  *   - The term is stored after that check, and before anything that was read in it.
  *   - The offset is the end of the copy, or the reach if that is higher. round.ts stores the reach before the state.
  *   - A fork is stored once the terms have proven it.
+ *
+ * The check needs an archive if the records before the cursor are evicted. While that archive cannot be read, the check
+ * is deferred, unless the source has accepted a loss, or its disks already show a fork:
+ *
+ *   - The offset and the old term are stored before the new term, so no crash forgets the check.
+ *   - Each round repeats it. Later records change neither the term of an earlier one nor its bytes, so the repetition
+ *     finds the fork that the check would have found, unless a trim has removed the evidence.
+ *   - A deferred check is deleted only after it has passed.
  */
+import { onLogError } from '../../base/background.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import { LogError, parseCursor } from '../../protocol/index.ts';
+import { LogError, mayHaveLoss, parseCursor, type TopicInfo } from '../../protocol/index.ts';
 import { hasLaterLoss } from '../../protocol/lineage.ts';
-import { findFork } from '../copy/read-batches.ts';
+import { isArchiveUnavailable } from '../../protocol/refusals.ts';
+import { findFork, UNCHECKED } from '../copy/read-batches.ts';
 import { ignoring } from '../copy/refusal.ts';
 import { differsAt, type Pair } from './records.ts';
-import type { MirrorState } from './state.ts';
+import type { DeferredCheck, MirrorState } from './state.ts';
 
 export interface SourceCursorParts extends Pair {
   /** The lineage in the cursors of the source's partition. */
   readonly lineage: string;
   readonly state: MirrorState;
+  /** The topic in the source, as it was last described. */
+  original(): Pick<TopicInfo, 'archive' | 'timelines'>;
 }
 
 /** The end of a response from the source, and the term of the replica that gave it. */
@@ -30,6 +42,8 @@ interface Position {
   readonly offset: number;
   readonly term: number;
 }
+
+type Verdict = 'same' | 'forked' | typeof UNCHECKED;
 
 export class SourceCursor {
   readonly #parts: SourceCursorParts;
@@ -42,6 +56,8 @@ export class SourceCursor {
   /** A fork is remembered, because the source may compact, erase or trim its evidence. */
   #isForked: boolean;
   #isDiverged = false;
+  #deferred: readonly DeferredCheck[];
+  #isRepeating = false;
 
   /** The rows of the state must have been refreshed since the adoption of the topic. */
   constructor(parts: SourceCursorParts, isClosed: () => boolean) {
@@ -49,6 +65,7 @@ export class SourceCursor {
     this.#isClosed = isClosed;
     this.#isForked = parts.state.isForked(parts.topic, parts.partition);
     this.#term = parts.state.termOf(parts.topic, parts.partition);
+    this.#deferred = parts.state.deferredChecksOf(parts.topic, parts.partition);
   }
 
   get offset(): number {
@@ -70,7 +87,7 @@ export class SourceCursor {
     if (to.term !== this.#term || this.#isDiverged) await this.check();
     await this.#turns.run(async () => {
       // A response from an earlier term may have been overtaken by a loss.
-      if (to.term !== this.#term && (await this.#isLost(to))) {
+      if (to.term !== this.#term && (await this.#compareTerm(to)) !== 'same') {
         throw new LogError('NOT_YET', `${this.#name} has just lost records in the source, and is read again.`);
       }
       this.#offset = Math.max(this.#offset, to.offset);
@@ -90,27 +107,79 @@ export class SourceCursor {
       this.#offset = Math.max(this.#offset, end, state.reachOf(topic, partition));
       const [offset, stored] = [this.#offset, this.#term];
       const { offset: tail, term } = await source.topic(topic).tail(partition);
-      if (!this.#isForked && stored !== undefined && (await this.#isLost({ offset, term: stored }))) {
-        if (!this.#isClosed()) await state.setForked(topic, partition);
-        this.#isForked = true;
-      }
-      if (end > earliest && offset <= tail) this.#isForked ||= await differsAt(this.#parts, end - 1);
+      let verdict = this.#isForked ? 'forked' : await this.#compareTerm({ offset, term: stored });
+      if (verdict === 'forked') await this.#storeFork();
+      if (verdict === 'same' && end > earliest && offset <= tail) verdict = await this.#compareRecord(end - 1);
+      this.#isForked ||= verdict === 'forked';
       this.#isDiverged = this.#isForked || offset > tail;
       if (this.#isDiverged) throw this.#stopped('has records that its source does not have, or their state');
+      if (verdict === UNCHECKED) await this.#defer({ offset, term: stored, end });
       if (stored !== undefined && term <= stored) return;
       await this.#expectSameTimeline();
-      if (this.#isClosed()) throw new LogError('CLOSED', `${this.#name} is no longer being copied.`);
+      this.#expectOpen();
       await state.setTerm(topic, partition, term);
       this.#term = term;
     });
     return { earliest, end };
   }
 
-  async #isLost({ offset, term }: Position): Promise<boolean> {
-    const { source, topic, partition, lineage } = this.#parts;
-    const fork = findFork(source.topic(topic), partition, { offset, seen: { lineage, term } });
+  /** Repeats the deferred checks, unless that is in progress. After a failure, they stay deferred. */
+  async repeatDeferredChecks(): Promise<void> {
+    if (this.#isRepeating || this.#isForked || this.#deferred.length === 0) return;
+    this.#isRepeating = true;
+    for (const check of this.#deferred) await this.#repeat(check).catch(onLogError(() => undefined));
+    this.#isRepeating = false;
+  }
+
+  async #repeat(check: DeferredCheck): Promise<void> {
+    let verdict = await this.#compareTerm(check);
+    if (verdict === 'same' && check.end > 0) verdict = await this.#compareRecord(check.end - 1);
+    if (verdict === 'forked') await this.#storeFork();
+    if (verdict === 'same')
+      await this.#turns.run(() => this.#storeDeferred(this.#deferred.filter((one) => one !== check)));
+  }
+
+  async #compareTerm({ offset, term }: Pick<DeferredCheck, 'offset' | 'term'>): Promise<Verdict> {
+    if (term === undefined) return 'same';
+    const { source: client, topic, partition, lineage, original } = this.#parts;
+    const source = { client, topic, partition, isArchived: original().archive !== undefined };
     // A node before 0.6.0 ignores the term, and refuses an offset beyond its tail.
-    return (await fork.catch(ignoring('OUT_OF_RANGE'))) !== undefined;
+    const fork = await findFork(source, { offset, seen: { lineage, term } }).catch(ignoring('OUT_OF_RANGE'));
+    return typeof fork === 'number' ? 'forked' : (fork ?? 'same');
+  }
+
+  async #compareRecord(offset: number): Promise<Verdict> {
+    try {
+      return (await differsAt(this.#parts, offset)) ? 'forked' : 'same';
+    } catch (error) {
+      if (isArchiveUnavailable(error) && !mayHaveLoss(this.#parts.original())) return UNCHECKED;
+      throw error;
+    }
+  }
+
+  async #storeFork(): Promise<void> {
+    const { topic, partition, state } = this.#parts;
+    if (!this.#isForked && !this.#isClosed()) await state.setForked(topic, partition);
+    this.#isForked = true;
+    this.#isDiverged = true;
+  }
+
+  /** An earlier check of the same place has a term that is no higher, so it covers this one. */
+  async #defer(check: DeferredCheck): Promise<void> {
+    const covers = ({ offset, term, end }: DeferredCheck): boolean =>
+      offset === check.offset && end === check.end && (term !== undefined || check.term === undefined);
+    if (!this.#deferred.some(covers)) await this.#storeDeferred([...this.#deferred, check]);
+  }
+
+  async #storeDeferred(checks: readonly DeferredCheck[]): Promise<void> {
+    const { topic, partition, state } = this.#parts;
+    this.#expectOpen();
+    await state.setDeferredChecks(topic, partition, checks);
+    this.#deferred = checks;
+  }
+
+  #expectOpen(): void {
+    if (this.#isClosed()) throw new LogError('CLOSED', `${this.#name} is no longer being copied.`);
   }
 
   /** A loss beyond the cursor leaves it valid, but the copy would give the new records the ids of the lost ones. */

@@ -12,6 +12,7 @@
  *   CLUSTER term      TOPIC PARTITION           no copied record has a higher term in the source
  *   CLUSTER reach     TOPIC PARTITION           the stored state may describe uncopied records below this offset
  *   CLUSTER forked    TOPIC PARTITION           the source has proven a loss before the copy's cursor
+ *   CLUSTER deferred  TOPIC PARTITION           the checks of that cursor that wait for an archive
  *   CLUSTER letters   TOPIC                     the stored state relies on uncopied letters of this dead-letter topic
  *   CLUSTER request   -                         `mirror switch` asks for a round of state
  *   CLUSTER claim     - TARGET                  the mirror that may write, as row-writer.ts describes
@@ -88,6 +89,15 @@ export interface OvertakingTrim {
   readonly letters: readonly NotedLetters[];
   /** The source had carried jobs. The stored state may lack their parcels until the mirror itself applies the trim. */
   readonly hasParcels?: true;
+}
+
+/** A check of a copy's cursor that only an unreadable archive could have decided. */
+export interface DeferredCheck {
+  readonly offset: number;
+  /** The term that was stored with that offset, if there was one. */
+  readonly term?: number | undefined;
+  /** The end of the copy at that time. The record before it has not been compared with the source. */
+  readonly end: number;
 }
 
 /** The tail that a partition of the source had after an export. */
@@ -276,6 +286,24 @@ export class MirrorState {
 
   async setForked(topic: string, partition: number): Promise<void> {
     await this.rows.write([[this.#padded('forked', topic, String(partition)), PRESENT]]);
+  }
+
+  deferredChecksOf(topic: string, partition: number): readonly DeferredCheck[] {
+    const row = this.rows.get(this.#padded('deferred', topic, String(partition)));
+    return row === undefined ? [] : (JSON.parse(row.value.toString()) as readonly DeferredCheck[]);
+  }
+
+  async setDeferredChecks(topic: string, partition: number, checks: readonly DeferredCheck[]): Promise<void> {
+    const value = checks.length === 0 ? undefined : json(checks);
+    await this.rows.write([[this.#padded('deferred', topic, String(partition)), value]]);
+  }
+
+  /** Describes the oldest deferred check of a partition, if it has one. */
+  deferralOf(topic: string, partition: number): string | undefined {
+    const [check] = this.deferredChecksOf(topic, partition);
+    if (check === undefined) return undefined;
+    const term = check.term === undefined ? '' : ` of term ${check.term}`;
+    return `The copy has not been checked for a fork before offset ${check.offset}${term}, because an archive could not be read.`;
   }
 
   reachOf(topic: string, partition: number): number {

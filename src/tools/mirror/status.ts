@@ -99,7 +99,8 @@ export async function readStatus(parts: StatusParts): Promise<readonly StatusRow
     const lateness = isRecent ? undefined : recoveryProblem(name, point, copyOf(point.limitedBy) !== undefined);
     return partitions.map((partition) => {
       const row = rowOf({ topic, partition, report, problem, nowMs, isStale });
-      return { ...row, recoveryPointMs: point.atMs, problem: row.problem ?? lateness ?? standbys.get(name) };
+      const risk = standbys.get(name) ?? state.deferralOf(name, partition.partition);
+      return { ...row, recoveryPointMs: point.atMs, problem: row.problem ?? lateness ?? risk };
     });
   });
   const shown = new Set(found.map(({ topic }) => topic));

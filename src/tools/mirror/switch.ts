@@ -163,6 +163,7 @@ class Drain {
           : `Topic "${busy}" is still being appended to in the source.`;
       if (reason === undefined) {
         await this.#expectNoStandby(open);
+        this.#warnOfDeferredChecks(open);
         return { topicIds: this.#readyIds, originalIds };
       }
       if (busy !== undefined) starts = undefined;
@@ -225,6 +226,15 @@ class Drain {
       warn(
         `${topic}: group ${name} has members in the target, so it keeps its positions there and may repeat records.`,
       );
+    }
+  }
+
+  #warnOfDeferredChecks(open: readonly TopicInfo[]): void {
+    for (const { name, partitions } of open) {
+      for (const { partition } of partitions) {
+        const deferral = this.#state.deferralOf(name, partition);
+        if (deferral !== undefined) this.#parts.warn(`${name}/${partition}: ${deferral}`);
+      }
     }
   }
 

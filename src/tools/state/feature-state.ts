@@ -34,6 +34,7 @@ export interface ExportContext {
   write(items: readonly StateItem[], letters?: string): Promise<void>;
   /** Runs a part of the export, and records a gap if the source fails it. */
   attempt(topic: string | undefined, what: string, read: () => Promise<void>): Promise<void>;
+  warn(line: string): void;
 }
 
 /**

@@ -8,7 +8,7 @@ import { lineageOf } from '../../protocol/lineage.ts';
 import { isUnknownField } from '../../protocol/refusals.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
-import { findFork } from '../copy/read-batches.ts';
+import { findFork, UNCHECKED, uncheckedWarning } from '../copy/read-batches.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
 import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
 import { groupsWith, importTargets, readGroup } from './group-targets.ts';
@@ -150,12 +150,13 @@ async function exportGroup(
   if (group === undefined) return;
   const { expiresAfterMs, targets } = group;
   const settings = { ...(expiresAfterMs != null && { expiresAfterMs }), ...(targets.length > 0 && { targets }) };
-  const checked: GroupPartitionInfo[] = [];
-  for (const row of group.partitions) {
-    const topic = wanted.get(row.topic);
-    if (topic !== undefined)
-      checked.push({ ...row, next: (await forkBefore(context, topic, row, verdicts)) ?? row.next });
-  }
+  const checked = group.partitions.filter((row) => wanted.has(row.topic));
+  // Each check may wait for the store of an archive.
+  await concurrently(checked.entries(), async ([at, row]) => {
+    const fork = await forkBefore(context, wanted.get(row.topic)!, row, verdicts);
+    if (fork === UNCHECKED) context.warn(uncheckedWarning(row, `position ${row.next} of group ${name}`));
+    else if (fork !== undefined) checked[at] = { ...row, next: fork };
+  });
   const items = [...groupBy(checked, ({ topic }) => topic)].flatMap(([topic, rows]) => {
     const positions = rows.flatMap(({ partition, next, note }) =>
       next === undefined ? [] : [{ partition, next, ...(note !== undefined && { note }) }],
@@ -173,7 +174,7 @@ async function forkBefore(
   topic: TopicInfo,
   { partition, next = 0, term = 0, lag }: GroupPartitionInfo,
   { earlier, latest }: Verdicts,
-): Promise<number | undefined> {
+): Promise<number | typeof UNCHECKED | undefined> {
   const termNow = topic.partitions[partition]?.term;
   if (next === 0 || term === 0 || termNow === undefined || term === termNow) return undefined;
   const lineage = lineageOf(topic, partition, clusterId);
@@ -181,10 +182,13 @@ async function forkBefore(
   let verdict = latest.get(key) ?? earlier?.get(key);
   // A position has no lag while its partition has no leader. That must not hold up the positions in other partitions.
   if (verdict?.checkedIn !== termNow && lag !== undefined) {
-    const found = findFork(client.topic(topic.name), partition, { offset: next, seen: { lineage, term } });
+    const source = { client, topic: topic.name, partition, isArchived: topic.archive !== undefined };
+    const found = findFork(source, { offset: next, seen: { lineage, term } });
     // A node before 0.6.0 ignores the term, and answers OUT_OF_RANGE for a position beyond its tail.
     const fork = await found.catch(ignoring('TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND', 'OUT_OF_RANGE'));
-    verdict = { checkedIn: termNow, fork };
+    // The next export checks the position again. A fork that an earlier one has found still counts.
+    if (fork === UNCHECKED && verdict?.fork === undefined) return fork;
+    if (fork !== UNCHECKED) verdict = { checkedIn: termNow, fork };
   }
   if (verdict !== undefined) latest.set(key, verdict);
   return verdict?.fork;

@@ -96,6 +96,8 @@ export interface ExportOptions {
   isKnown?(id: ItemId): boolean;
   readonly onJobLevel?: ExportContext['onJobLevel'];
   readonly withoutMajority?: boolean;
+  /** Receives a line for each position that was exported without its check. */
+  readonly warn?: ExportContext['warn'];
 }
 
 /**
@@ -112,6 +114,7 @@ export async function exportState(
     isKnown = () => false,
     onJobLevel = () => Promise.resolve(),
     withoutMajority,
+    warn = () => undefined,
   }: ExportOptions,
   write: ExportContext['write'],
 ): Promise<readonly Gap[]> {
@@ -132,6 +135,7 @@ export async function exportState(
     wantsSchedules: names.includes(SCHEDULES_TOPIC),
     isKnown,
     onJobLevel,
+    warn,
     write: (items, letters) =>
       writes.run(async () => {
         for (const failure of writeFailures) throw failure;

@@ -23,7 +23,7 @@ function setUp(limitMs?: number) {
     {
       findProblem: async () => {
         world.requests++;
-        return world.problem;
+        return world.problem === undefined ? undefined : { message: world.problem };
       },
       log: (line) => world.lines.push(line),
       every: (_, fn) => {

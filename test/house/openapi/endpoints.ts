@@ -32,7 +32,7 @@ export interface Endpoint {
 }
 
 const TABLES = {
-  topics: protocol.TOPIC_OPERATIONS,
+  topics: { ...protocol.TOPIC_OPERATIONS, ...protocol.CURSOR_OPERATIONS },
   nodes: { ...protocol.NODE_OPERATIONS, ...protocol.REPLICA_OPERATIONS },
   balance: protocol.BALANCE_OPERATIONS,
   groups: protocol.GROUP_OPERATIONS,

@@ -261,7 +261,8 @@ interface Version {
   node_js: string;
 }
 
-interface ErrorResponse extends Omit<ErrorDetails, 'unknownField' | 'obstacle' | 'refusedRecords' | 'partitions'> {
+interface ErrorResponse
+  extends Omit<ErrorDetails, 'unknownField' | 'obstacle' | 'archive' | 'refusedRecords' | 'partitions'> {
   type: string;
   title: string;
   status: number;
