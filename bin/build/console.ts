@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { build, type Plugin } from 'esbuild';
-import { leanClient } from './lean-client.ts';
+import { leanClient, SERVER_COLUMNS } from './lean-client.ts';
 import { writeNotices } from './notices.ts';
 
 /** Classes and functions of the client that the console never calls, by module. `Client` would pull them in. */
@@ -64,6 +64,35 @@ function withoutUnused(root: string): Plugin {
   };
 }
 
+/** The operations that the console never sends, and the methods of Admin that it never calls. */
+export const UNUSED_CALLS: string = [
+  '(export|import|resolve)\\w+|ensureQueue|holdRetention|setMirror|setGrowths|promoteTopic|setDemotion|discardLater',
+  'syncConsumer|removeConsumer|commitBatch|checkReplay|acquireLock|releaseLock|prepare|takeChecks|findPrepared',
+  'createQueue|storeSchedule|setGroup|setUser|deleteUser|setIssuer|deleteIssuer|createToken|revokeSubject',
+  'addNode|removeNode|replaceNode|emptyNode|listLogEnds|acceptLogEnd|moveReplica|reduceReplicas|upgradeCluster|canStop',
+].join('|');
+
+export const UNUSED_METHODS: RegExp = new RegExp(
+  `^ {2}(async \\*?)?(${UNUSED_CALLS})\\([^;]*? \\{$.*?^ {2}\\}$`,
+  'gms',
+);
+
+/** Tree shaking removes neither the rows of a table nor the methods of a class. */
+const withoutUnusedCalls: Plugin = {
+  name: 'without-unused-calls',
+  setup({ onLoad }) {
+    const rows = new RegExp(`^ {2}(${UNUSED_CALLS}): \\{$.*?^ {2}\\},$`, 'gms');
+    onLoad({ filter: /protocol[/\\]operations\.ts$/, namespace: 'file' }, async ({ path }) => ({
+      contents: (await readFile(path, 'utf8')).replaceAll(rows, '').replaceAll(SERVER_COLUMNS, ''),
+      loader: 'ts',
+    }));
+    onLoad({ filter: /client[/\\]admin\.ts$/, namespace: 'file' }, async ({ path }) => ({
+      contents: (await readFile(path, 'utf8')).replaceAll(UNUSED_METHODS, ''),
+      loader: 'ts',
+    }));
+  },
+};
+
 /** The second text in a row of ERROR_TABLE. */
 const ADVICE = /(?<=: row\((?:'[^']*'|"[^"]*"), )(?:'[^']*'|"[^"]*")/g;
 
@@ -94,9 +123,10 @@ export async function buildConsole(root: string, outDir: string): Promise<number
     jsx: 'automatic',
     jsxImportSource: 'preact',
     minify: true,
+    charset: 'utf8',
     metafile: true,
     legalComments: 'eof',
-    plugins: [leanClient, withoutAdvice, withoutUnused(root)],
+    plugins: [withoutUnusedCalls, leanClient, withoutAdvice, withoutUnused(root)],
     logLevel: 'warning',
   });
   await writeNotices(root, outDir, [result]);

@@ -7,7 +7,7 @@ const UNUSED_MODULES = /^(long|\.\/(float|base64|rpc|aspromise|eventemitter))$/;
 /** The methods of protobufjs for packed arrays, such as `uint32s()`, which wire.ts never calls either. */
 const PACKED_METHODS = /^(Reader|Writer)\.prototype\.(\w+(32|64)|bool|float|double)s = function .*?^\};/gms;
 /** The columns of the table of operations that only nodes read. The client reads `effect` and `fields`. */
-const SERVER_COLUMNS = /^ {4}(http|status|permission|result|level|is[A-Z]\w*): .*,\n/gm;
+export const SERVER_COLUMNS: RegExp = /^ {4}(http|status|permission|result|level|is[A-Z]\w*): .*,\n/gm;
 
 export const leanClient: Plugin = {
   name: 'lean-client',
