@@ -209,6 +209,15 @@ test('--http-origins admits the listed pages, and the log names a refused one', 
   await eventually(() => command.stderr.includes('http://localhost:5174'), { what: 'the warning' });
 });
 
+test('without that flag, dev names a refused origin and the flag', async () => {
+  const port = await basePort();
+  const command = dev(['--nodes', '1', '--port', String(port)]);
+  await untilReady(command);
+  await fetch(`http://127.0.0.1:${port}/v1/topics`, { headers: { origin: 'http://localhost:8080' } });
+  await eventually(() => command.stderr.endsWith('\n'), { what: 'the warning' });
+  expect(command.stderr).toMatch(/from http:\/\/localhost:8080 was refused.* --http-origins '?http:\/\/localhost:8080/);
+});
+
 test('--kafka prints a shared port, and takes another one if the usual port is in use', async () => {
   const port = await basePort();
   const usual = port + 2 + 10_000;

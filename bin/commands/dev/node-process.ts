@@ -7,10 +7,8 @@ import { createInterface } from 'node:readline';
 import { IS_WINDOWS } from '../../cli/windows.ts';
 import type { Child, ChildEvents } from './supervisor.ts';
 
-/** The message that a supervised node sends to its parent process. */
-export interface NodeMessage {
-  readonly kind: 'ready';
-}
+/** A message that a supervised node sends to its parent process. */
+export type NodeMessage = { readonly kind: 'ready' } | { readonly kind: 'origin-refused'; readonly origin: string };
 
 /**
  * Settings that must exist before the process starts. Variables that are already set take precedence.
@@ -32,6 +30,7 @@ export interface NodeCommand {
   readonly flags: readonly string[];
   /** Called for each line that the node writes. */
   readonly onLine: (line: string) => void;
+  readonly onOriginRefused: (origin: string) => void;
 }
 
 /** The executable of this process. It cannot be found relative to this module, which is part of a bundle. */
@@ -54,6 +53,7 @@ export function spawnNode(command: NodeCommand, events: ChildEvents): Child {
   }
   child.on('message', (message: NodeMessage) => {
     if (message.kind === 'ready') events.onReady();
+    else command.onOriginRefused(message.origin);
   });
   // 'close' is emitted after the last line was read; 'error' instead if the process could not be started.
   let hasEnded = false;

@@ -35,7 +35,10 @@ const WARNINGS_PER_WINDOW = 100;
 const LOGGED_CHARS_MAX = 300;
 
 /** Logs each refused origin once an hour, because browsers do not tell a page why its request has failed. */
-export function originWarner({ clock, logger }: Pick<Env, 'clock' | 'logger'>): (origin: string) => void {
+export function originWarner(
+  { clock, logger }: Pick<Env, 'clock' | 'logger'>,
+  onLogged?: (origin: string) => void,
+): (origin: string) => void {
   const logged = new Set<string>();
   let windowEndMs = Number.NEGATIVE_INFINITY;
   return (header) => {
@@ -47,6 +50,7 @@ export function originWarner({ clock, logger }: Pick<Env, 'clock' | 'logger'>): 
     if (logged.has(origin) || logged.size >= WARNINGS_PER_WINDOW) return;
     logged.add(origin);
     logger.warn({ origin }, 'refused a web page; to allow it, add its origin to http.origins');
+    onLogged?.(origin);
   };
 }
 
