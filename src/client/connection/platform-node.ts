@@ -1,5 +1,5 @@
 /** Platform for Node.js: system time and randomness, sockets from `ws`, and the native checksum if it is installed. */
-import { AsyncLocalStorage } from 'node:async_hooks';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { SecureContext } from 'node:tls';
@@ -60,6 +60,11 @@ export const nodePlatform: Platform = {
     },
   },
   asyncContext: new AsyncLocalStorage<object>(),
+  captureContext() {
+    const origin = new AsyncResource('logdrive');
+    // Before Node.js 24, enterWith() changes the current resource, so each call needs a resource of its own.
+    return (fn) => origin.runInAsyncScope(() => new AsyncResource('logdrive')).runInAsyncScope(fn);
+  },
   random: {
     next: () => randomBytes(6).readUIntBE(0, 6) / 2 ** 48,
     bytes: (count: number) => new Uint8Array(randomBytes(count)),

@@ -23,6 +23,15 @@ export interface WallTimers {
   after(delayMs: number, fn: () => Promise<void>, task?: TimerTask): TimerHandle;
 }
 
+/** A subscription in a group, as a test broker observes it. */
+export interface TrackedConsumer {
+  readonly group: string;
+  readonly topic: string;
+  readonly consumer: string;
+  /** All records below this offset are handled. Undefined unless the consumer has started the partition. */
+  handledIn(partition: number): number | undefined;
+}
+
 /** The runtime services that a client uses: time, randomness, checksums and sockets. */
 export interface Platform {
   readonly clock: Clock;
@@ -32,8 +41,12 @@ export interface Platform {
   readonly wallTimers?: WallTimers;
   /** Tells a test broker that a worker takes the jobs of a queue, until the returned function is called. */
   trackWorker?(topic: string, queue: string): () => void;
+  /** Tells a test broker of a consumer in a group, until the returned function is called. */
+  trackConsumer?(consumer: TrackedConsumer): () => void;
   /** Passes a value on to all asynchronous work that a function starts. Absent in browsers. */
   readonly asyncContext?: { run<T>(value: object, fn: () => T): T; getStore(): object | undefined };
+  /** Returns a function that runs each callback in a fresh copy of the current async context. Absent in browsers. */
+  readonly captureContext?: () => <T>(fn: () => T) => T;
   readonly random: Random;
   readonly crc32c: Crc32c;
   /** Absent in browsers, which send and receive plain batches. */

@@ -6,6 +6,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { TimerHandle } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
+import { inCurrentContext } from '../async-context.ts';
 import type { LoopSite, RunningHandler } from '../awaiters.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { closedError } from '../connection/operation.ts';
@@ -247,6 +248,8 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   readonly #jobs: TakenJobs<V, K> | PrioritizedJobs<V, K>;
   readonly #offSignal: (() => void) | undefined;
   readonly #pace = new Pace();
+  /** Calls the handler or a listener in the async context in which work() was called. */
+  readonly #call: (callback: () => unknown) => unknown;
   #concurrency: number;
   #running = 0;
   /** The running handlers that have returned a promise. */
@@ -263,6 +266,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     this.#host = host;
     this.#refs = refs;
     this.#options = options;
+    this.#call = inCurrentContext(host.platform, (callback: () => unknown) => callback());
     this.#concurrency = integer('concurrency', options.concurrency, 1, CONCURRENCY_MAX);
     const { strict, signal } = options;
     const isTaking = (): boolean => !this.#isPaused && this.#running <= this.#concurrency;
@@ -384,7 +388,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     let result: unknown;
     let isAsync = true;
     try {
-      result = this.#host.results.handle(job, (own) => this.#options.handler(own));
+      result = this.#call(() => this.#host.results.handle(job, (own) => this.#options.handler(own)));
       isAsync = isPromise(result);
     } catch (error) {
       result = Promise.reject(error);
@@ -466,7 +470,11 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   async #notify(job: ClientJob<V, K>, name: keyof Listeners<V, K>, call: () => unknown): Promise<void> {
     const { platform, settings, failures } = this.#host;
     try {
-      await warnIfSlow(platform, `${name} of queue "${job.queue}"`, continueTrace(job, call, settings));
+      await warnIfSlow(
+        platform,
+        `${name} of queue "${job.queue}"`,
+        this.#call(() => continueTrace(job, call, settings)),
+      );
     } catch (thrown) {
       failures.report(failureOf(job, new Error(`${name} threw: ${textOf(thrown)}`, { cause: thrown })));
     }

@@ -26,13 +26,15 @@ import {
   type Times,
   timesOf,
 } from '../../protocol/schedule/index.ts';
+import { inCurrentContext } from '../async-context.ts';
 import { checkOptions, integer } from '../connection/options.ts';
 import type { Work } from '../shutdown-waits.ts';
 import { typedTopicOf } from '../topic-record.ts';
+import { withoutTrace } from '../trace.ts';
 import { admit } from './admission.ts';
 import { clockOf } from './cluster-clock.ts';
 import { define } from './definition.ts';
-import { Runner, type RunnerHost, type ScheduleHandler } from './runner.ts';
+import { Runner, type RunnerHost, type ScheduledRun, type ScheduleHandler } from './runner.ts';
 import type { AnyScheduledRecord } from './scheduled-record.ts';
 import { ScheduleStore, unreadableError } from './store.ts';
 import { Watcher } from './watcher.ts';
@@ -135,7 +137,10 @@ export async function openSchedule(
   integer('sessionMs', sessionMs, SESSION_MS_MIN, SESSION_MS_MAX);
   const store = new ScheduleStore(host, name);
   await clockOf(host).sync();
-  const runner = new Runner(host, store, { name, run, timeoutMs, abandonAfterMs, sessionMs });
+  const isolated = (handler: ScheduleHandler): ScheduleHandler =>
+    inCurrentContext(host.platform, (due: ScheduledRun) => withoutTrace(() => handler(due)));
+  const task = typeof run === 'function' ? isolated(run) : run;
+  const runner = new Runner(host, store, { name, run: task, timeoutMs, abandonAfterMs, sessionMs });
   // The first lookup in a cluster creates the topic.
   await host.directory.lookup(SCHEDULES_TOPIC);
   const record = await admit(host, name, run);

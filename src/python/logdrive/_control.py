@@ -3,6 +3,7 @@
 import contextlib
 import inspect
 from collections.abc import Awaitable, Callable, Iterator
+from contextvars import copy_context
 from typing import Any
 
 from ._errors import check_range
@@ -97,7 +98,7 @@ class Listeners:
             result = None
             with _logging_failure(name, arguments[0]):
                 if function := self._functions[name]:
-                    result = function(*arguments)
+                    result = copy_context().run(function, *arguments)
             if inspect.isawaitable(result):
                 # A task that is canceled before it has begun ends as a timeout.
                 with contextlib.suppress(TimeoutError):

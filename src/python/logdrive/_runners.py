@@ -10,6 +10,7 @@ import threading
 from collections import deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future, ProcessPoolExecutor, wait
+from contextvars import copy_context
 from multiprocessing.pool import AsyncResult
 from multiprocessing.process import BaseProcess
 from queue import SimpleQueue
@@ -53,6 +54,11 @@ def run_handler(handler: Handler, job: Job) -> Json:
     if os.getpid() != pid:
         _end_forked_child(error)
     return settle(job, result, error)
+
+
+def _run_isolated(handler: Handler, job: Job) -> Json:
+    """Start with the context variables that the executor's initializer has set, and pass none on to the next job."""
+    return copy_context().run(run_handler, handler, job)
 
 
 async def _wait_for(job: Job, result: object) -> object:
@@ -101,6 +107,8 @@ class ThreadRunner:
 
     def __init__(self, handler: Handler) -> None:
         self._handler = handler
+        #: Each job starts with the context variables of the call of `work()`.
+        self._context = copy_context()
         self._jobs: SimpleQueue[tuple[Job, Report] | None] = SimpleQueue()
         #: One item for each idle thread.
         self._idle: deque[None] = deque()
@@ -120,7 +128,7 @@ class ThreadRunner:
 
     def _serve(self) -> None:
         for job, report in iter(self._jobs.get, None):
-            settlement = run_handler(self._handler, job)
+            settlement = self._context.copy().run(run_handler, self._handler, job)
             self._idle.append(None)
             report(job, settlement)
         # Each thread wakes the next one.
@@ -131,11 +139,11 @@ class ExecutorRunner:
     def __init__(self, handler: Handler, executor: Executor) -> None:
         self._handler = handler
         self._executor = executor
-        self._run: Callable[[Handler, Job], Json] = run_handler
+        self._run: Callable[[Handler, Job], Json] = _run_isolated
 
     def prepare(self, concurrency: int) -> None:
         if isinstance(self._executor, ProcessPoolExecutor):
-            self._run = functools.partial(_in_pool_process, run_handler)
+            self._run = functools.partial(_in_pool_process, _run_isolated)
             _prepare_pool(self._executor, self._handler, concurrency)
 
     def start(self, job: Job, report: Report) -> None:
