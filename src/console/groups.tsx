@@ -227,18 +227,9 @@ interface MoveProps extends Pick<Session, 'client'> {
 /** Previews a reset of positions. Saving it fails if the positions have changed since the preview. */
 function Move({ client, group, topic, refresh }: MoveProps): JSX.Element {
   const [planned, setPlanned] = useState<readonly PositionUpdate[]>();
-  const rows = group.partitions.filter((row) => row.topic === topic);
-  const plan = async (start: StartAt): Promise<readonly PositionUpdate[]> => {
-    const subscription = client.topic(topic).subscribe({ from: start, keepKeyOrder: false });
-    try {
-      const starts = await subscription.started();
-      return [...starts].map(([partition, next]) => {
-        const before = rows.find((row) => row.partition === partition)?.next;
-        return { topic, partition, next, ifWas: before ?? null };
-      });
-    } finally {
-      await subscription.close();
-    }
+  const plan = async (to: StartAt): Promise<readonly PositionUpdate[]> => {
+    const { partitions } = await client.admin.resetGroup(group.group, { topic, to, dryRun: true });
+    return partitions.map(({ partition, from = null, to: next }) => ({ topic, partition, next, ifWas: from }));
   };
   if (planned === undefined) {
     return (

@@ -13,6 +13,7 @@ from . import _admin
 from ._blocking import BlockingRuntime, run
 from ._control import Listeners, OnCompleted, OnJob, WorkerControl
 from ._errors import LogError
+from ._group_reset import ResetTarget, reset_group
 from ._jobs import Handler
 from ._member import DEFAULT_SESSION_MS, Member
 from ._new_jobs import EncodedJob, NewJob, encode_job, encode_jobs
@@ -191,6 +192,23 @@ class Client(ScheduleCalls):
         another topic sends its dead letters there.
         """
         run(_admin.delete_topic(self._transport, name, with_related))
+
+    def reset_group(
+        self,
+        group: str,
+        to: ResetTarget,
+        *,
+        topic: str | None = None,
+        partition: int | None = None,
+        dry_run: bool = False,
+        create: bool = False,
+    ) -> Json:
+        """Move the positions of a group in one topic, to replay or skip records, and return the moves.
+
+        `to` is "earliest", "latest", an offset or a time. `topic` defaults to the group's only topic. Fails with
+        GROUP_IN_USE while a consumer reads one of the partitions. `create=True` accepts a group that does not exist.
+        """
+        return run(reset_group(self._transport, group, to, topic, partition, dry_run, create))
 
     def ensure_queue(self, topic: str, name: str, *, update: bool = False, **settings: Any) -> Json:
         """Create a work queue unless it exists, and return its description.

@@ -99,7 +99,7 @@ export const SECTIONS: readonly Section[] = [
   {
     title: 'Managing consumer groups',
     introduction: 'A group is created when its first consumer subscribes.',
-    items: admin('listGroups describeGroup savePositions setGroup deleteGroup'),
+    items: admin('listGroups describeGroup resetGroup savePositions setGroup deleteGroup'),
   },
   {
     title: 'Managing the cluster',

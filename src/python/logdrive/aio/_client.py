@@ -10,6 +10,7 @@ from typing import Any, Literal
 from .. import _admin
 from .._control import Listeners, OnCompleted, OnJob, WorkerControl
 from .._errors import LogError
+from .._group_reset import ResetTarget, reset_group
 from .._jobs import Job
 from .._member import DEFAULT_SESSION_MS, Member
 from .._new_jobs import EncodedJob, NewJob, encode_job, encode_jobs
@@ -184,6 +185,19 @@ class Client(ScheduleCalls):
     async def delete_topic(self, name: str, *, with_related: bool = False) -> None:
         """Delete a topic and its records. `with_related=True` also deletes `NAME.steps` and `NAME.dead`."""
         await _admin.delete_topic(self._transport, name, with_related)
+
+    async def reset_group(
+        self,
+        group: str,
+        to: ResetTarget,
+        *,
+        topic: str | None = None,
+        partition: int | None = None,
+        dry_run: bool = False,
+        create: bool = False,
+    ) -> Json:
+        """Move the positions of a group in one topic, to replay or skip records. Stop its consumers first."""
+        return await reset_group(self._transport, group, to, topic, partition, dry_run, create)
 
     async def ensure_queue(self, topic: str, name: str, *, update: bool = False, **settings: Any) -> Json:
         """Create a work queue unless it exists, and return its description."""
