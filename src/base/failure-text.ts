@@ -1,14 +1,37 @@
 /** Describes why a consumer does not advance in a partition, for the overview, the command line and the console. */
-import type { GrowthWait, PartitionFailure } from '../protocol/index.ts';
+import type { GroupPartitionInfo, GrowthWait, PartitionFailure } from '../protocol/index.ts';
 import { escapeControls } from './control-characters.ts';
+import { shellWord } from './format.ts';
 
 /** The result is one line without control characters, although the consumer has chosen parts of it. */
-export function describeFailure({ offset, attempt, code, message, isStalled, target }: PartitionFailure): string {
+export function describeFailure(failure: PartitionFailure): string {
+  const { offset, records, attempt, code, message, isStalled, target } = failure;
+  const { lastOffset = offset, badOffset = lastOffset === offset ? offset : undefined } = records ?? {};
+  const place = badOffset === undefined ? `offsets ${offset} to ${lastOffset}` : `offset ${badOffset}`;
   const what =
     isStalled === true
-      ? `the commit at offset ${offset} is stalled${target === undefined ? '' : ` at topic ${target}`}`
-      : `attempt ${attempt} at offset ${offset} failed`;
+      ? `the commit at ${place} is stalled${target === undefined ? '' : ` at topic ${target}`}`
+      : `attempt ${attempt} at ${place} failed`;
   return escapeControls(`${what} with ${code}${message === undefined ? '.' : `: ${message}`}`);
+}
+
+/** The sentences that tell an operator how to find the record that fails, and how to get past it. */
+export function adviceOnFailure({ records, message, isStalled, isFatal }: PartitionFailure): readonly string[] {
+  if (isStalled === true) return [];
+  // In JavaScript, only a record that cannot be decoded is fatal, and its error has no further cause to show.
+  const isMute = message === undefined && !(isFatal === true && records?.badOffset !== undefined);
+  return [
+    ...(isMute ? ['To see the message, pass reportMessages to run(), or report_messages in Python.'] : []),
+    ...(records?.badOffset === undefined ? ['To find the record, pass maxRecords: 1.'] : []),
+    'To set bad records aside, see docs/client-reference.md#giving-up-on-a-record.',
+  ];
+}
+
+/** The command that skips a failing batch. A batch of several records has none, because it would skip good ones too. */
+export function skipCommandOf(group: string, { topic, partition, failure }: GroupPartitionInfo): string | undefined {
+  if (failure?.records?.count !== 1 || failure.isStalled === true) return undefined;
+  const to = failure.records.lastOffset + 1;
+  return `logdrive group reset ${shellWord(group)} -t ${topic} -p ${partition} --to ${to}`;
 }
 
 /** The predicate of a sentence about an added partition. */

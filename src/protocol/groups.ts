@@ -81,10 +81,20 @@ export interface TopicProgress {
   readonly partitions: readonly PartitionProgress[];
 }
 
+/** The records of a failing batch. */
+export interface FailedRecords {
+  readonly count: number;
+  readonly lastOffset: number;
+  /** The record that has caused the failure, if the consumer knows it. */
+  readonly badOffset?: number | undefined;
+}
+
 /** Why a consumer does not advance in a partition. The consumer has chosen the strings, so show them only as text. */
 export interface PartitionFailure {
   /** The first offset of the batch. */
   readonly offset: number;
+  /** The records of the batch. Consumers before 0.11.0 omit them. */
+  readonly records?: FailedRecords | undefined;
   /** The attempt of the batch, counted from 1. */
   readonly attempt: number;
   /** The error's `code`, or its name if it has no code. */
@@ -113,6 +123,8 @@ export interface GroupConsumerInfo {
   readonly process?: string | undefined;
   /** The time since the consumer's last request. Present with `details`, if the current coordinator has had one. */
   readonly heartbeatAgeMs?: number | undefined;
+  /** The time since the coordinator's last response, while the next request is outstanding. Present with `details`. */
+  readonly overdueMs?: number | undefined;
 }
 
 export interface GroupPartitionInfo {

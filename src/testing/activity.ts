@@ -7,6 +7,7 @@ import { sleep } from '../base/sleep.ts';
 import { type Client, LogError, nodePlatform } from '../client/index.ts';
 import type { JobInfo, JobState, QueueInfo } from '../protocol/index.ts';
 import type { ClientTasks } from './client-tasks.ts';
+import { type GroupState, observeGroups } from './group-activity.ts';
 
 /** The pause between two observations grows while nothing changes. */
 const PAUSE_MS_MIN = 2;
@@ -29,6 +30,8 @@ export interface ActivityParts {
   readonly tasks: ClientTasks;
   /** Whether there may be workers that `tasks` does not know. */
   readonly isListening: boolean;
+  /** Whether the running consumer groups count too. */
+  readonly hasGroups: boolean;
   nowMs(): number;
 }
 
@@ -61,7 +64,9 @@ export async function untilIdle(parts: ActivityParts, timeoutMs: number): Promis
 async function observe(parts: ActivityParts): Promise<readonly Observation[]> {
   const { topics } = await parts.client.admin.run('listTopics', {});
   const ofTopics = await Promise.all(topics.map(({ name }) => observeTopic(parts, name).catch(unlessDeleted)));
-  return [...ofTopics.flat(), ...(await observeTasks(parts)), ...(await observeStoredSchedules(parts))];
+  const groups = parts.hasGroups ? await observeGroups(parts.client, parts.tasks).catch(unlessGone) : [];
+  const ofGroups = groups.map(({ state, isBehind }) => ({ state, isBusy: isBehind, nextDueMs: Infinity }));
+  return [...ofTopics.flat(), ...ofGroups, ...(await observeTasks(parts)), ...(await observeStoredSchedules(parts))];
 }
 
 /** The retries of a failing schedule are not waited for, because they may never succeed. */
@@ -76,6 +81,12 @@ async function observeStoredSchedules(parts: ActivityParts): Promise<readonly Ob
 function unlessDeleted(error: unknown): never[] {
   if (LogError.is(error) && (error.code === 'TOPIC_NOT_FOUND' || error.code === 'QUEUE_NOT_FOUND')) return [];
   throw error;
+}
+
+/** The consumers of a deleted topic or group are about to end, so the next observation can succeed. */
+function unlessGone(error: unknown): readonly GroupState[] {
+  if (!LogError.is(error) || !['TOPIC_NOT_FOUND', 'GROUP_NOT_FOUND'].includes(error.code)) throw error;
+  return [{ state: error.message, isBehind: true }];
 }
 
 function dueAt({ nowMs }: ActivityParts, state: string, nextDueMs: number): Observation {

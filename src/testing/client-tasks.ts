@@ -1,9 +1,10 @@
-/** The workers, schedules and outboxes of a test broker's clients, as they report themselves to their platform. */
+/** The workers, consumers, schedules and outboxes of a test broker's clients, as they report themselves. */
 import type { TimerHandle } from '../base/env.ts';
 import { nodePlatform, type Platform } from '../client/index.ts';
 import type { LiveTime } from './live-time.ts';
 
 type TimerTask = NonNullable<Parameters<NonNullable<Platform['wallTimers']>['after']>[2]>;
+type TrackedConsumer = Parameters<NonNullable<Platform['trackConsumer']>>[0];
 
 /**
  * How long advance() waits, in real time, for scheduled runs and outbox checks. They call the application, which may
@@ -20,6 +21,9 @@ export class ClientTasks {
   readonly #overdue = new WeakSet<Promise<void>>();
   /** The number of workers, by topic and queue. */
   readonly #workers = new Map<string, number>();
+  readonly #consumers = new Set<TrackedConsumer>();
+  /** The ids of all consumers so far. The cluster lists one that was closed until its session expires. */
+  readonly #consumerIds = new Set<string>();
 
   constructor(time: LiveTime) {
     this.#time = time;
@@ -57,6 +61,22 @@ export class ClientTasks {
     const add = (count: number): void => void this.#workers.set(key, (this.#workers.get(key) ?? 0) + count);
     add(1);
     return () => add(-1);
+  }
+
+  /** See Platform.trackConsumer(). */
+  trackConsumer(consumer: TrackedConsumer): () => void {
+    this.#consumers.add(consumer);
+    this.#consumerIds.add(consumer.consumer);
+    return () => this.#consumers.delete(consumer);
+  }
+
+  /** The subscriptions in groups that have not ended. */
+  get consumers(): readonly TrackedConsumer[] {
+    return [...this.#consumers];
+  }
+
+  knowsConsumer(id: string): boolean {
+    return this.#consumerIds.has(id);
   }
 
   /** Returns undefined if no client has ever worked on the queue. */

@@ -24,6 +24,11 @@ const IDLE_TIMEOUT_MS = 30_000;
 export interface IdleOptions {
   /** Time limit of a wait until the broker is idle, in real time. Default: 30000. */
   readonly timeoutMs?: number;
+  /**
+   * Also waits until the running consumer groups have handled every acknowledged record, including the records that
+   * their handlers append. Default: false.
+   */
+  readonly groups?: boolean;
 }
 
 export interface AdvanceOptions extends IdleOptions {
@@ -126,6 +131,7 @@ class Cluster implements TestBroker {
       clock: { nowMs: () => Math.floor(time.nowMs), monotonicMs: nodePlatform.clock.monotonicMs },
       wallTimers: this.#tasks,
       trackWorker: (topic, queue) => this.#tasks.trackWorker(topic, queue),
+      trackConsumer: (consumer) => this.#tasks.trackConsumer(consumer),
       openSocket: (url, trust, turn) =>
         this.#nodes.find((node) => node.url === url)?.openSocket() ?? nodePlatform.openSocket(url, trust, turn),
     };
@@ -172,18 +178,19 @@ class Cluster implements TestBroker {
     if (!(ms >= 0 && ms < Infinity)) {
       throw new LogError('INVALID', `advance() needs a number of milliseconds, 0 or more, not ${ms}.`);
     }
-    checkOptions('advance()', options, ['stepwise', 'timeoutMs']);
-    const { stepwise = false, timeoutMs } = options;
-    if (stepwise) return await this.#advanceStepwise(ms, timeoutMs);
-    if (timeoutMs !== undefined) throw new LogError('INVALID', 'timeoutMs of advance() needs stepwise: true.');
+    checkOptions('advance()', options, ['stepwise', 'timeoutMs', 'groups']);
+    const { stepwise = false, ...idle } = options;
+    if (stepwise) return await this.#advanceStepwise(ms, idle);
+    const [stray] = Object.entries(idle).find(([, value]) => value !== undefined) ?? [];
+    if (stray !== undefined) throw new LogError('INVALID', `${stray} of advance() needs stepwise: true.`);
     await this.#time.advance(ms);
     await this.#tasks.waitBriefly();
   }
 
-  async #advanceStepwise(ms: number, timeoutMs: number | undefined): Promise<void> {
+  async #advanceStepwise(ms: number, options: IdleOptions): Promise<void> {
     const time = this.#time;
-    let dueMs = await this.#untilIdle(timeoutMs);
-    for (const endMs = time.nowMs + ms; time.nowMs < endMs; dueMs = await this.#untilIdle(timeoutMs)) {
+    let dueMs = await this.#untilIdle(options);
+    for (const endMs = time.nowMs + ms; time.nowMs < endMs; dueMs = await this.#untilIdle(options)) {
       // Clocks are rounded down, so a timer fires up to a millisecond after its due time.
       await time.advance(Math.max(0, Math.min(dueMs, endMs) - time.nowMs) + 1);
     }
@@ -191,16 +198,23 @@ class Cluster implements TestBroker {
 
   async idle(options: IdleOptions = {}): Promise<void> {
     this.#expectRunning();
-    checkOptions('idle()', options, ['timeoutMs']);
-    await this.#untilIdle(options.timeoutMs);
+    checkOptions('idle()', options, ['timeoutMs', 'groups']);
+    await this.#untilIdle(options);
   }
 
   /** @returns the next due time. */
-  #untilIdle(timeoutMs = IDLE_TIMEOUT_MS): Promise<number> {
+  #untilIdle({ timeoutMs = IDLE_TIMEOUT_MS, groups = false }: IdleOptions): Promise<number> {
+    if (typeof groups !== 'boolean') throw new LogError('INVALID', `groups is true or false, not ${groups}.`);
     if (!(timeoutMs > 0)) throw new LogError('INVALID', `timeoutMs is a positive number, not ${timeoutMs}.`);
     this.#observer ??= this.client({ auth: { token: '' } });
     return untilIdle(
-      { client: this.#observer, nowMs: () => this.#time.nowMs, tasks: this.#tasks, isListening: this.#isListening },
+      {
+        client: this.#observer,
+        nowMs: () => this.#time.nowMs,
+        tasks: this.#tasks,
+        isListening: this.#isListening,
+        hasGroups: groups,
+      },
       timeoutMs,
     );
   }

@@ -6,12 +6,11 @@ import logging
 import time
 
 import pytest
-from test_groups import consuming, partitions_of
-
 
 from logdrive import _growths, aio
 from support.calls import create_topic, fails_with
 from support.processes import eventually
+from test_groups import consuming, partitions_of
 
 KEYS = 8
 
@@ -65,7 +64,8 @@ def test_an_asyncio_group_keeps_the_order_of_each_key(client, node):
             async for record in records:
                 seen.append(record)
                 if len(seen) == count:
-                    return seen
+                    break
+        return seen
 
     assert is_in_order(asyncio.run(read()))
 
@@ -112,7 +112,10 @@ def test_a_member_that_sends_no_reports_ends_the_wait_by_standing_still(client, 
 def test_without_keep_key_order_nothing_waits(client):
     topic, _ = grown_topic(client, [2])
     seen = []
-    with idle_member(client, topic, progress=[]) as release, consuming(client, topic, seen.append, keep_key_order=False):
+    with (
+        idle_member(client, topic, progress=[]) as release,
+        consuming(client, topic, seen.append, keep_key_order=False),
+    ):
         eventually(release)
         eventually(lambda: seen)
     with fails_with("INVALID"):

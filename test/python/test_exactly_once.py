@@ -151,7 +151,8 @@ def test_a_stalled_commit_is_reported_to_its_group(client, report_messages, mess
 
     with mock.patch.object(Transport, "send", stalling):
         pipeline.run(pipeline.copy, calls=0, report_messages=report_messages)
-    assert shown == [{"offset": 0, "attempt": 1, "code": "TIMEOUT", "isStalled": True, "target": "mails", **message}]
+    stall = {"code": "TIMEOUT", "isStalled": True, "target": "mails", **message}
+    assert shown == [{"offset": 0, "records": {"count": 1, "lastOffset": 0, "badOffset": 0}, "attempt": 1, **stall}]
 
 
 def test_a_batch_that_ends_one_consumer_after_another_is_reported_until_it_succeeds(node, client):
@@ -165,7 +166,8 @@ def test_a_batch_that_ends_one_consumer_after_another_is_reported_until_it_succe
     def crash(_batch):
         raise ValueError("secret")
 
-    fatal = {"offset": 1, "code": "ValueError", "isFatal": True}
+    records = {"count": 1, "lastOffset": 1, "badOffset": 1}
+    fatal = {"offset": 1, "records": records, "code": "ValueError", "isFatal": True}
     with pytest.raises(ValueError, match="secret"):
         pipeline.run(crash, calls=0, exactly_once=False)
     assert failure() == {**fatal, "attempt": 1}

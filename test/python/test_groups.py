@@ -4,6 +4,7 @@ import contextlib
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta, timezone
 from unittest import mock
 
 import pytest
@@ -184,3 +185,33 @@ def test_a_consumer_fetches_only_a_few_pages_ahead(client, monkeypatch):
             if len(seen) == 1_200:
                 records.drain()
     assert sorted(seen, key=lambda pair: pair[0]) == [(partition, n) for partition in range(12) for n in range(100)]
+
+
+def test_a_stopped_group_is_reset_to_a_place_in_its_only_topic(client):
+    topic = create_topic(client)
+    client.append_batch(topic, range(3))
+    with consuming(client, topic, lambda _: None):
+        eventually(lambda: [row["next"] for row in partitions_of(client, topic)] == [3])
+        with fails_with("GROUP_IN_USE"):
+            client.reset_group(topic, "earliest")
+    move = {"partition": 0, "from": 3, "to": 0, "repeated": 3, "skipped": 0}
+    assert client.reset_group(topic, "earliest", dry_run=True)["partitions"] == [move]
+    epoch = datetime.fromtimestamp(0, timezone.utc)
+    for to, position in [(1, 1), ("latest", 3), (epoch, 0), (datetime.now() + timedelta(days=1), 3)]:
+        client.reset_group(topic, to)
+        assert [row["next"] for row in partitions_of(client, topic)] == [position]
+    for to in ("first", -1, True):
+        with fails_with("INVALID"):
+            client.reset_group(topic, to)
+    with fails_with("GROUP_NOT_FOUND"):
+        client.reset_group(f"{topic}-new", "latest", topic=topic)
+    assert client.reset_group(f"{topic}-new", "latest", topic=topic, create=True)["partitions"][0]["from"] is None
+
+
+def test_a_failure_names_the_record_whose_value_is_not_json(client):
+    topic = create_topic(client)
+    client.append_batch(topic, [0, b"no JSON", 2])
+    with fails_with("INVALID"):
+        client.subscribe(topic, group=topic).run(lambda batch: [record.value for record in batch.records])
+    [row] = client.request("GET", f"/v1/groups/{topic}/details")["partitions"]
+    assert row["failure"]["records"] == {"count": 3, "lastOffset": 2, "badOffset": 1}

@@ -11,6 +11,7 @@ import { GROWTHS_LEVEL } from '../../protocol/feature-level.ts';
 import {
   type AssignedPartition,
   type Assignment,
+  type FailingPartition,
   GROUP_FAILURES_MAX,
   type GrantedPartition,
   LogError,
@@ -19,7 +20,7 @@ import {
 } from '../../protocol/index.ts';
 import { Changes } from '../changes.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
-import { withEachNewField } from '../connection/new-fields.ts';
+import { withEachNewField, withNewFields } from '../connection/new-fields.ts';
 import { asLogError } from '../connection/requests.ts';
 import { memberName, REQUESTS_PER_SESSION, Session } from '../session.ts';
 import { MemberTopics, type Seat } from './member-topics.ts';
@@ -73,6 +74,9 @@ export class GroupMember {
   readonly #requests: Promise<void>;
   readonly #session: Session;
   #hasAsked = false;
+  /** The numbers of the last request, and of the last one that was answered. */
+  #sent = 0;
+  #confirmed = 0;
   #waitingSinceMs: number | undefined;
   /** Ends the delay before the next attempt. */
   #endDelay: () => void = () => undefined;
@@ -133,6 +137,14 @@ export class GroupMember {
   refresh(): void {
     this.#isHurried = true;
     if (this.#request?.kind === 'poll') this.#request.ended.abort();
+  }
+
+  /** Sends the current failures, and waits a fraction of the session for the response. */
+  async report(): Promise<void> {
+    const sent = this.#sent;
+    this.refresh();
+    const isAnswered = this.#changes.until(() => this.#isOver || this.#confirmed > sent);
+    await orAfter(this.#host.platform.timers, this.#stepMs, isAnswered, undefined);
   }
 
   /** @throws LogError CONSUMER_FENCED when one of the partitions belongs to another consumer. */
@@ -314,11 +326,18 @@ export class GroupMember {
         { signal, timeoutMs, urgency: 'background' },
       );
     const ifAny = <T>(list: readonly T[]): readonly T[] | undefined => (list.length > 0 ? list : undefined);
-    const lists = { failures: ifAny(failures), awaitsSave: ifAny(awaitsSave), draining: ifAny(draining) };
-    const assignment = await withEachNewField(
-      { progress: this.#progressOf(seats), ...lists, process: this.#host.platform.processName, startedAgoMs },
-      send,
+    const lists = { awaitsSave: ifAny(awaitsSave), draining: ifAny(draining) };
+    const others = { ...lists, process: this.#host.platform.processName, startedAgoMs };
+    const progress = this.#progressOf(seats);
+    const serial = ++this.#sent;
+    // Nodes of 0.10.0 accept failures, but not their `records`.
+    const assignment = await withNewFields({ records: true }, ({ records }) =>
+      withEachNewField(
+        { progress, failures: ifAny(records ? failures : failures.map(withoutRecords)), ...others },
+        send,
+      ),
     );
+    this.#confirmed = serial;
     if (this.#isOver) return;
     this.#waitingSinceMs = undefined;
     this.#backoff.reset();
@@ -393,6 +412,10 @@ export class GroupMember {
       if (error.code !== 'UNSUPPORTED' && this.#topics.has(seat)) this.#fail(topic, error);
     }
   }
+}
+
+function withoutRecords({ failure: { records: _, ...failure }, ...row }: FailingPartition): FailingPartition {
+  return { ...row, failure };
 }
 
 function keyOf({ topic, partition, grant }: GrantedPartition): string {

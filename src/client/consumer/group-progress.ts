@@ -32,8 +32,14 @@ export class GroupProgress {
     const owned = this.#parts.owned.get(partition);
     if (owned === undefined) return { ...this.#others?.get(partition), isRemote: true };
     // One save covers all partitions that stay, so a crash repeats the waiting partition too.
-    const handled = owned.isReady && !owned.isLeaving ? owned.handled : this.#durablyHandled(owned);
+    const handled = this.handledHere(partition) ?? this.#durablyHandled(owned);
     return { handled, maySkip: this.#parts.paused.has(partition) };
+  }
+
+  /** Undefined unless this member reads the partition, and keeps it. */
+  handledHere(partition: number): number | undefined {
+    const owned = this.#parts.owned.get(partition);
+    return owned?.isReady === true && !owned.isLeaving ? owned.handled : undefined;
   }
 
   /** The rows for the next heartbeat. */

@@ -38,8 +38,17 @@ export function isDiscarded({ reader, generation }: Taken): boolean {
   return reader.generation !== generation;
 }
 
+const UNDECODABLE = new WeakSet<LogError>();
+
 /** Adds the remedy to the error of a record that ends its subscription. */
 export function withUndecodableRemedy({ code, message, details, cause }: LogError): LogError {
   const remedy = "To skip or park such records, subscribe with onUndecodable: 'skip' or { parkIn: topic }.";
-  return new LogError(code, `${message.replace(/\.?$/, '.')} ${remedy}`, { details, cause });
+  const error = new LogError(code, `${message.replace(/\.?$/, '.')} ${remedy}`, { details, cause });
+  UNDECODABLE.add(error);
+  return error;
+}
+
+/** Whether the error comes from withUndecodableRemedy(). Its details then name the record. */
+export function isUndecodable(error: LogError): boolean {
+  return UNDECODABLE.has(error);
 }

@@ -126,10 +126,12 @@ class BatchRunner:
 
     async def handle(self, records: list[Record]) -> None:
         """Handle the list that the member has just delivered, in parts if its output is too much for one commit."""
+        # The handler may change the list.
+        offsets = [record.offset for record in records]
         try:
             await self._handle(records)
         except Exception as error:
-            self._member.report_failure(self._describe(error) | {"isFatal": True})
+            self._member.report_failure(self._describe(error) | {"isFatal": True}, offsets, _offset_of(error))
             raise
 
     async def _handle(self, records: list[Record]) -> None:
@@ -163,7 +165,9 @@ class BatchRunner:
 
         def on_stall(error: LogError) -> None:
             target = {"target": error.details["target"]} if "target" in error.details else {}
-            self._member.report_failure(self._describe(error) | {"isStalled": True, **target})
+            self._member.report_failure(
+                self._describe(error) | {"isStalled": True, **target}, [one.offset for one in records]
+            )
             if is_too_slow(error):
                 logger.warning("A commit of %d bytes got no response, so its batch is halved: %s", batch._size, error)
                 raise error
@@ -209,6 +213,13 @@ class BatchRunner:
         if not listed["queues"]:
             effect = "after_ms and at do not delay the output for it"
             logger.warning("Topic %s has no queue, so %s. Append the records to a queue instead.", topic, effect)
+
+
+def _offset_of(error: Exception) -> int | None:
+    """Return the offset of the record whose `value` has raised the error."""
+    if isinstance(error, LogError) and error.code == "INVALID" and set(error.details) == {"offset"}:
+        return int(error.details["offset"])
+    return None
 
 
 def _is_unanswered(error: LogError) -> bool:

@@ -33,6 +33,8 @@ _POSITIONS_PER_REQUEST = 400
 _PAGES_AHEAD = 4
 #: After an older node has refused the report of progress, the member omits it for this many seconds.
 _REPORT_PAUSE = 60.0
+#: The fields of a heartbeat that older nodes refuse.
+_OPTIONAL = ("process", "failures", "records", "progress")
 
 
 @dataclass(eq=False)
@@ -208,12 +210,16 @@ class Member:
             claim.position = claim.saved = claim.sent = position
         return position
 
-    def report_failure(self, failure: Json) -> None:
+    def report_failure(self, failure: Json, offsets: list[int], bad_offset: int | None = None) -> None:
         """Tell the group why the current batch does not advance, until it is committed or the member has left."""
         assert self._page is not None
         claim = self._page.claim
+        # Earlier parts of the batch may be committed.
+        left = [offset for offset in offsets if offset >= (claim.position or 0)] or offsets
+        bad_offset = left[0] if len(left) == 1 else bad_offset
+        records = {"count": len(left), "lastOffset": left[-1], "badOffset": bad_offset if bad_offset in left else None}
         # An exception ends the subscription, so a member makes no second attempt.
-        claim.failure = {"offset": claim.position, "attempt": 1, **failure}
+        claim.failure = {"offset": claim.position, "records": records, "attempt": 1, **failure}
 
     async def _send_commit(self, request: Request, end: int, on_stall: Callable[[LogError], None]) -> int | None:
         while True:
@@ -262,8 +268,8 @@ class Member:
             # An exception here would hide the one that ended the loop.
             logger.warning("Could not leave group %s cleanly, so records may be repeated: %s", self._group, error)
 
-    async def _send_last_failures(self) -> None:
-        if not (failures := self._failures()):
+    async def _send_last_failures(self, refused: tuple[str, ...] = ()) -> None:
+        if not (failures := self._failures(refused)):
             return
         body = {**self._heartbeat(self._seen), "failures": failures}
         try:
@@ -271,14 +277,22 @@ class Member:
         except LogError as error:
             if error.retriable:
                 raise
+            if not refused and is_unknown_field(error, "records"):
+                await self._send_last_failures(("records",))
+                return
             # The session may have expired, and nodes up to 0.9.0 refuse the field. The member must leave anyway.
             logger.debug("Could not report a failure to group %s: %s", self._group, error)
 
     def _heartbeat(self, seen: int) -> Json:
         return {"topics": [self._topic], "sessionMs": self._session_ms, "seen": seen}
 
-    def _failures(self) -> list[Json]:
-        return [self._identify(one) | {"failure": why} for one in self._claims.values() if (why := one.failure)]
+    def _failures(self, refused: tuple[str, ...]) -> list[Json]:
+        """Nodes of 0.10.0 accept failures, but not their `records`."""
+        return [
+            self._identify(claim) | {"failure": {name: value for name, value in why.items() if name not in refused}}
+            for claim in self._claims.values()
+            if (why := claim.failure)
+        ]
 
     def _is_ending(self) -> bool:
         return self._is_draining or self._limits.is_stopped()
@@ -444,7 +458,7 @@ class Member:
             released = []
         wait_ms = _SHORT_WAIT_MS if leaving else min(_SAVE_INTERVAL_MS, self._session_ms // 3)
         body = {**self._heartbeat(seen), "released": released}
-        optional = {"process": f"{socket.gethostname()}:{os.getpid()}", "failures": self._failures()}
+        optional = {"process": f"{socket.gethostname()}:{os.getpid()}", "failures": self._failures(refused)}
         body |= {name: value for name, value in optional.items() if value and name not in refused}
         if "progress" in refused:
             self._reports_from = time.monotonic() + _REPORT_PAUSE
@@ -457,7 +471,7 @@ class Member:
         try:
             assignment = await self._transport.try_send(request)
         except LogError as error:
-            if unknown := [name for name in (*optional, "progress") if name in body and is_unknown_field(error, name)]:
+            if unknown := [name for name in _OPTIONAL if name not in refused and is_unknown_field(error, name)]:
                 return await self._sync(seen, (*refused, *unknown))
             if error.code != "CONSUMER_FENCED":
                 raise

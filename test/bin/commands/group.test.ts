@@ -77,6 +77,28 @@ test('info shows a failure as text, and the node cuts a long message', async () 
   await send('DELETE /v1/groups/failing/consumers/c1', {});
 });
 
+test.each([
+  [{ count: 40, lastOffset: 46 }, 'at offsets 7 to 46', false],
+  [{ count: 40, lastOffset: 46, badOffset: 33 }, 'at offset 33', false],
+  [{ count: 1, lastOffset: 9, badOffset: 9 }, 'at offset 9', true],
+])('info shows the records %o, and offers to skip only a batch of one record', async (records, place, isOffered) => {
+  const path = 'POST /v1/groups/stuck/consumers/c1';
+  const { grant } = (await call(path, { topics: [TOPIC], waitMs: 10_000 })).json.partitions[0];
+  const failure = { offset: 7, records, attempt: 2, code: 'Error' };
+  await send(path, { topics: [TOPIC], failures: [{ topic: TOPIC, partition: 0, grant, failure }] });
+  const { stderr } = await logdriveOk(['group', 'info', 'stuck', '-s', node.httpUrl!]);
+  expect(stderr).toContain(`attempt 2 ${place} failed with Error.`);
+  expect(stderr).toMatch(/reportMessages.*giving-up-on-a-record/s);
+  const [command] = /logdrive group reset.*/.exec(stderr) ?? [];
+  expect(command).toBe(isOffered ? 'logdrive group reset stuck -t orders -p 0 --to 10' : undefined);
+  await send('DELETE /v1/groups/stuck/consumers/c1', {});
+});
+
+test('reset needs no topic for a group that has one', async () => {
+  await save('single', [40, 10]);
+  expect(await resultOf('reset', 'single', '--to', 'earliest')).toMatchObject({ topic: TOPIC, dryRun: false });
+});
+
 test('set has a group expire, or not any more', async () => {
   await save('previews', [1]);
   for (const [text, expiresAfterMs] of [
@@ -166,7 +188,6 @@ test.each([
   [['reset', 'known', '-t', TOPIC, '--to', '51'], 7, 'OUT_OF_RANGE'],
   [['reset', 'known', '-t', TOPIC, '--to', 'yesterday'], 2, 'INVALID'],
   [['reset', 'known', '-t', TOPIC], 2, 'INVALID'],
-  [['reset', 'known', '--to', 'latest'], 2, 'INVALID'],
 ])('%j is refused, and moves nothing', async (words, exitCode, code) => {
   await save('known', [7, 7]);
   expect(await refusalOf(...words)).toEqual({ exitCode, code });

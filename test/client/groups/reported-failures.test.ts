@@ -3,12 +3,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, type MockInstance, test, vi } from 'vitest';
 import { Requests } from '../../../src/client/connection/requests.ts';
-import { type Admin, LogError, type RunOptions, utf8 } from '../../../src/client/index.ts';
+import { type Admin, json, LogError, type RunOptions, utf8 } from '../../../src/client/index.ts';
 import { checkNames, GROUP_FAILURES_MAX } from '../../../src/protocol/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { stallCommits } from '../../features/transactions/support/stalls.ts';
 
 const SESSION_MS = 3_000;
+const ONE_RECORD = { count: 1, lastOffset: 0, badOffset: 0 };
 
 let broker: TestBroker;
 let stderr: MockInstance;
@@ -53,7 +54,7 @@ test('a failing batch is shown without its message, and forgotten with the save 
   const { admin, fail } = await setUp(1, 3);
   const state = fail(Object.assign(new Error('password=secret'), { code: 'ECONNREFUSED' }), {}, 30_000);
   await sleep(70_500);
-  expect(await failuresOf(admin)).toEqual([{ offset: 0, attempt: 9, code: 'ECONNREFUSED' }]);
+  expect(await failuresOf(admin)).toEqual([{ offset: 0, records: ONE_RECORD, attempt: 9, code: 'ECONNREFUSED' }]);
   expect(await problemsOf(admin)).toEqual([
     'Group billing is stuck in partition 0 of orders: attempt 9 at offset 0 failed with ECONNREFUSED.',
   ]);
@@ -122,7 +123,7 @@ test('a stalled commit is logged, and shows its target to those who may know it'
     reportMessages: true,
   });
   await sleep(13_000);
-  const stalled = { offset: 0, attempt: 1, code: 'TIMEOUT', isStalled: true };
+  const stalled = { offset: 0, records: ONE_RECORD, attempt: 1, code: 'TIMEOUT', isStalled: true };
   expect(await failuresOf(admin)).toMatchObject([{ ...stalled, target: 'invoices' }]);
   expect(await problemsOf(admin)).toContainEqual(expect.stringContaining('offset 0 is stalled at topic invoices'));
   expect(stderr.mock.calls.join()).toMatch(/A commit of group "billing" .* is stalled: .* wait for topic "invoices"/);
@@ -146,4 +147,51 @@ test('a node of 0.9.0 refuses the reports, and the consumer keeps its session', 
   const signal = subscription.signalOf(0);
   await sleep(3 * SESSION_MS);
   expect([signal.aborted, await failuresOf(admin)]).toEqual([false, []]);
+});
+
+async function setUpBatch(values: readonly string[]) {
+  broker = await testBroker();
+  stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'orders' });
+  await client.topic('orders', utf8).appendBatch(values.map((value) => ({ value })));
+  return {
+    admin: client.admin,
+    subscribe: () => client.topic('orders', json()).subscribe({ group: 'billing', sessionMs: SESSION_MS }),
+  };
+}
+
+test('a failure has the range of its batch, which begins after the position that the handler has saved', async () => {
+  const { admin, subscribe } = await setUpBatch(['0', '1', '2', '3']);
+  const subscription = subscribe();
+  let saved = 0;
+  void subscription.run(() => subscription.save({ 0: saved }).then(() => Promise.reject(new Error('a bug'))));
+  await sleep(10_000);
+  expect(await failuresOf(admin)).toMatchObject([{ offset: 0, records: { count: 4, lastOffset: 3 } }]);
+  expect(await problemsOf(admin)).toEqual([expect.stringContaining(' at offsets 0 to 3 failed with Error.')]);
+  saved = 3;
+  await sleep(10_000);
+  expect(await failuresOf(admin)).toMatchObject([{ offset: 3, records: { count: 1, lastOffset: 3, badOffset: 3 } }]);
+});
+
+test('the group keeps the offset of a record that the codec refuses, although it ends each consumer', async () => {
+  const { admin, subscribe } = await setUpBatch(['0', '1', 'no JSON', '3']);
+  for (const attempt of [1, 2]) {
+    await expect(subscribe().run(() => undefined)).rejects.toMatchObject({ code: 'INVALID' });
+    const records = { count: 1, lastOffset: 2, badOffset: 2 };
+    expect(await failuresOf(admin)).toEqual([{ offset: 2, records, attempt, code: 'INVALID', isFatal: true }]);
+  }
+});
+
+test('a node of 0.10.0 gets a failure without its records', async () => {
+  const { admin, fail } = await setUp();
+  const { run } = Requests.prototype;
+  vi.spyOn(Requests.prototype, 'run').mockImplementation(async function (this: Requests, ...call) {
+    const [, { failures = [] }] = call as unknown as [string, { failures?: { failure: Record<string, unknown> }[] }];
+    for (const { failure } of failures) checkNames(failure, ['offset', 'attempt', 'code'], 'member');
+    return await run.apply(this, call);
+  });
+  fail(new Error('a bug'));
+  await sleep(SESSION_MS);
+  expect(await failuresOf(admin)).toEqual([{ offset: 0, attempt: expect.any(Number), code: 'Error' }]);
 });
