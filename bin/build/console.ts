@@ -69,6 +69,7 @@ export const UNUSED_CALLS: string = [
   '(export|import|resolve)\\w+|ensureQueue|holdRetention|setMirror|setGrowths|promoteTopic|setDemotion|discardLater',
   'syncConsumer|removeConsumer|commitBatch|checkReplay|acquireLock|releaseLock|prepare|takeChecks|findPrepared',
   'createQueue|storeSchedule|setGroup|setUser|deleteUser|setIssuer|deleteIssuer|createToken|revokeSubject',
+  'setArchive|trim|takeSnapshot|snapshot|listTransactions|abortTransaction|removeCompletedJobs',
   'addNode|removeNode|replaceNode|emptyNode|listLogEnds|acceptLogEnd|moveReplica|reduceReplicas|upgradeCluster|canStop',
 ].join('|');
 
