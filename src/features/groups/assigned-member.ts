@@ -7,8 +7,8 @@ import type { Group, GroupConsumer } from './machine/index.ts';
 
 /** The prefix of a member's stored id. No id of a logdrive consumer has a colon. */
 export const ASSIGNED_PREFIX = 'kafka-consumer:';
-/** Kafka's name for the only assignor. */
-export const ASSIGNOR = 'uniform';
+/** Kafka's names for the assignors. */
+export const ASSIGNORS = { default: 'uniform', range: 'range' } as const;
 /** The epochs with which a member joins, and leaves until its instance returns. With -1, it leaves for good. */
 export const EPOCHS: Readonly<Record<'join' | 'pause', number>> = { join: 0, pause: -2 };
 const EPOCH_MAX = 2 ** 31 - 1;
@@ -21,6 +21,12 @@ export function isAssignedId(storedId: string): boolean {
 export function isAssigned(group: Group | undefined): group is Group {
   const [first = ''] = group?.consumers.keys() ?? [];
   return isAssignedId(first);
+}
+
+/** A member that asks for `range` gives wrong results without it, so one such member decides for its group. */
+export function assignorOf({ consumers }: Group): string {
+  for (const { assignor } of consumers.values()) if (assignor !== undefined) return assignor;
+  return ASSIGNORS.default;
 }
 
 export function epochOf(index: number): number {

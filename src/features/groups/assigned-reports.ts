@@ -26,6 +26,8 @@ export interface Report extends Pick<BeatRequest, 'clientId' | 'host'> {
   readonly owned: PartitionSet & { readonly index: number };
   /** The assignment in the last response. */
   readonly offer: PartitionSet;
+  /** The epoch in the last response, as a log index. */
+  readonly offeredIndex?: number;
   /** The names of the listed and offered topics. The catalog forgets the name of a deleted topic. */
   readonly topicNames: ReadonlyMap<number, string | undefined>;
   /** A static member has left, and its partitions wait for its instance. */

@@ -2,7 +2,9 @@
  * A sticky assignor: it balances partitions over the consumers of a group, overall and per topic, and moves as few as
  * possible. Only the coordinator's leader calls this pure function, so its rules may change between releases.
  */
+import { ASSIGNORS, assignorOf } from './assigned-member.ts';
 import { type Group, type PartitionKey, rowOf } from './machine/index.ts';
+import { assignRanges } from './range-assignment.ts';
 
 export interface AssignedRow extends PartitionKey {
   readonly consumer: string;
@@ -18,6 +20,7 @@ interface Pool {
  * Computes the target assignment. @param partitionsOf Returns the partition count of a topic, or 0 if it is missing.
  */
 export function assign(group: Group, partitionsOf: (topicId: number) => number): readonly AssignedRow[] {
+  if (assignorOf(group) === ASSIGNORS.range) return assignRanges(group, partitionsOf);
   /** How many partitions each consumer has been assigned so far. */
   const loads = new Map([...group.consumers.keys()].map((id) => [id, 0]));
   return poolsOf(group).flatMap(({ consumers, topicIds }) => {

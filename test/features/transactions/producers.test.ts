@@ -35,20 +35,38 @@ function led(keptBytes = 0) {
   return { machine, home, apply };
 }
 
+const OF_VERSION_2: readonly Command[] = [
+  ...[INIT, OPEN, STAGE, { ...STAGE, sequence: 2 }, { ...STAGE, target: 6 }, CLAIM, COMMIT],
+  { kind: 'commit', parts: [STAGE], claim: { ...NO_CLAIM, group: 'native' } },
+  { kind: 'drop', slot: 0, serial: 1_000, targets: [6] },
+  CONCLUDE,
+  { kind: 'finish', slot: 1, serial: 1_000 },
+  { ...INIT, ...WRITER },
+  COMMIT,
+  { ...STAGE, epoch: 2 },
+  { kind: 'expire', id: 'shop', opened: 14 },
+  { kind: 'forget', id: 'shop', opened: 14 },
+];
+const OF_VERSION_3: readonly Command[] = [
+  { ...INIT, kind: 'init-as', user: '0123456789abcdef' },
+  STAGE,
+  { kind: 'undo', ...WRITER, opened: 2 },
+  { kind: 'add', ...WRITER, heard: 3, targets: [5, 0] },
+  { ...STAGE, sequence: 2 },
+  CLAIM,
+  { ...COMMIT, opened: 4 },
+  CONCLUDE,
+  { kind: 'add', ...WRITER, heard: 4, targets: [6] },
+  { kind: 'add', ...WRITER, heard: 0, targets: [5] },
+  { kind: 'undo', ...WRITER, opened: 9 },
+  { kind: 'forget', id: 'shop', opened: 11 },
+];
+
 /** A changed file is a new format, not an update: nodes of different versions apply the same log. */
-test('commands and states keep their bytes, also on a replica that starts from a snapshot', () => {
-  const commands: readonly Command[] = [
-    ...[INIT, OPEN, STAGE, { ...STAGE, sequence: 2 }, { ...STAGE, target: 6 }, CLAIM, COMMIT],
-    { kind: 'commit', parts: [STAGE], claim: { ...NO_CLAIM, group: 'native' } },
-    { kind: 'drop', slot: 0, serial: 1_000, targets: [6] },
-    CONCLUDE,
-    { kind: 'finish', slot: 1, serial: 1_000 },
-    { ...INIT, ...WRITER },
-    COMMIT,
-    { ...STAGE, epoch: 2 },
-    { kind: 'expire', id: 'shop', opened: 14 },
-    { kind: 'forget', id: 'shop', opened: 14 },
-  ];
+test.each([
+  [2, OF_VERSION_2],
+  [3, OF_VERSION_3],
+])('the commands and states of version %i keep their bytes, also after a snapshot', (version, commands) => {
   const { machine, apply } = led();
   const factsOf = (of: TransactionMachine) => [encodeMachine(of), of.keepIndex, of.producers.memoryBytes];
   const lines = commands.map((command, at) => {
@@ -62,7 +80,7 @@ test('commands and states keep their bytes, also on a replica that starts from a
   });
   // Without producers, the state has the released version again.
   expect([encodeMachine(machine)[0], machine.producers.memoryBytes]).toEqual([1, 0]);
-  const path = new URL('../../golden/machines/transactions.v2.txt', import.meta.url);
+  const path = new URL(`../../golden/machines/transactions.v${version}.txt`, import.meta.url);
   if (process.env.LOGDRIVE_UPDATE_GOLDEN === '1' && !existsSync(path)) writeFileSync(path, lines.join(''));
   expect(lines.join('')).toBe(readFileSync(path, 'utf8'));
 });
@@ -138,6 +156,18 @@ test('a crowded home forgets the ids that were idle longest, and never an open t
   expect(forgettable(home, { isExpired: () => true } as never)).toHaveLength(31);
 });
 
+test('a crowded home forgets the oldest ids of the user who has the most', () => {
+  const { home, machine, apply } = led();
+  const initAs = (user: string, at: number) =>
+    apply({ ...INIT, kind: 'init-as', id: `${user}${at}`.padEnd(2 ** 20), user });
+  for (const [user, count] of Object.entries({ a: 3, b: 20, c: 16 }))
+    for (let at = 0; at < count; at += 1) initAs(user, at);
+  const due = forgettable(home, NEVER);
+  expect(due.map((command) => 'id' in command && command.id.trim()).join(' ')).toBe('b0 b1 b2 b3 b4 c0 b5 c1');
+  for (const command of due) apply(command);
+  expect(machine.producers.memoryBytes).toBeLessThanOrEqual(MEMORY_BYTES_MAX);
+});
+
 test('a claim without rows refuses another consumer with an abortable error', () => {
   const { apply } = led();
   for (const command of [INIT, { ...CLAIM, claim: { ...CLAIM.claim, rows: [] } }]) apply(command);
@@ -166,6 +196,7 @@ test.each([
   ['onlyCommitsPrecedeInAnEpoch', { phase: 'aborted', opened: 1 }, {}],
   ['onlyCommitsPrecedeInAnEpoch', { opened: 1 }, {}],
   ['onlyOpenTransactionsHaveContent', {}, { phase: 'aborted' }],
+  ['keptEpochChecksAdditions', {}, { phase: 'undone', parts: [] as never[] }],
 ] as const)('asserts %s', (invariant, before, after) => {
   const { machine, apply } = led();
   for (const command of [INIT, STAGE]) apply(command);

@@ -109,6 +109,7 @@ test('every accepted batch can be read, and damage in transit still fails its ch
     options: {
       createTopics: false,
       transactions: true,
+      afterAbort: 'end-epoch' as const,
       partitions: 1,
       fetchCodecs: [],
       recordBytesMax: 1_000,

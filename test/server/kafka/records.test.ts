@@ -135,6 +135,18 @@ test('a compacted topic refuses an empty value, and takes null', async () => {
   expect(log().match(/An empty value/g)).toHaveLength(1);
 });
 
+test.each([
+  ['without a key', { value: 'v' }, 'needs a key'],
+  ['with an empty value', { key: 'k', value: '' }, 'empty value'],
+])('a refused batch names its records %s', async (_, invalid, text) => {
+  const { wire, client } = await begin();
+  await client.admin.createTopic({ name: 'table', compaction: {} });
+  const valid = { key: 'k', value: 'v' };
+  const { errorCode, recordErrors } = await produce(wire, 'table', batchOf([valid, invalid, valid, invalid]));
+  const named = [1, 3].map((batchIndex) => ({ batchIndex, batchIndexErrorMessage: expect.stringContaining(text) }));
+  expect([errorCode, recordErrors]).toEqual([CODES.INVALID_RECORD, named]);
+});
+
 test('a topic with keepsEmpty stores empty values of Kafka, and tombstones of logdrive as null', async () => {
   const { wire, client } = await begin();
   await client.admin.createTopic({ name: 'table', compaction: { keepsEmpty: true } });

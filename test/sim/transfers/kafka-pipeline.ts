@@ -36,6 +36,13 @@ const KINDS: Readonly<Record<Membership, readonly ClientKind[]>> = {
   consumer: ['Java 4', 'librdkafka'],
 };
 
+/** Most pipelines of a run with `kafka.afterAbort=continue` use the setting. */
+const CONTINUING_KINDS: typeof KINDS = {
+  ...KINDS,
+  fixed: [...KINDS.fixed, 'KafkaJS', '@platformatic/kafka', '@platformatic/kafka', 'aiokafka'],
+  classic: [...KINDS.classic, '@platformatic/kafka', '@platformatic/kafka'],
+};
+
 /** The values for one partition fit into one batch, also after another workload has lowered its limit to 5 KiB. */
 const VALUES_BYTES_MAX = 4_400;
 
@@ -56,7 +63,7 @@ export class KafkaPipeline implements Work {
     const { it, bank, membership, slot } = parts;
     this.name = `${it.name}-${it.process.number}`;
     this.#parts = parts;
-    this.#kind = it.random.pick(KINDS[membership]);
+    this.#kind = it.random.pick((parts.mayContinue ? CONTINUING_KINDS : KINDS)[membership]);
     this.#transactionalId = membership === 'fixed' || it.random.chance(0.5) ? it.name : this.name;
     this.#requests = new KafkaRequests(parts, CLIENTS[this.#kind]);
     this.#coordinator = { find: () => this.#requests.client.coordinator(bank.name) };
@@ -68,6 +75,10 @@ export class KafkaPipeline implements Work {
   /** Whether it has ended or was killed. */
   get isGone(): boolean {
     return this.#hasEnded || this.#parts.it.process.isOver;
+  }
+
+  get #keepsEpoch(): boolean {
+    return this.#parts.mayContinue && CLIENTS[this.#kind].mayKeepEpoch === true;
   }
 
   async run(): Promise<void> {
@@ -93,7 +104,8 @@ export class KafkaPipeline implements Work {
   }
 
   async #createProducer(): Promise<KafkaProducer> {
-    const producer = new KafkaProducer(this.#requests, this.#parts.bank, this.#kind, this.#transactionalId);
+    const options = { kind: this.#kind, transactionalId: this.#transactionalId, keepsEpoch: this.#keepsEpoch };
+    const producer = new KafkaProducer(this.#requests, this.#parts.bank, options);
     await producer.init();
     this.#consumer.onNewProducer?.();
     return producer;
@@ -121,10 +133,12 @@ export class KafkaPipeline implements Work {
       if (bank.strikes(it, 0.1)) await this.#consumer.runInBackground?.();
       if (bank.strikes(it, 0.1)) await it.sleep(it.random.below(500));
       attempt.mayArrive = true;
+      if (producer.hasKeptEpoch) bank.ledger.excuse(attempt, producer.excuseFor(attempt.outputs, positions));
       if (await producer.commit()) {
         bank.ledger.onAcknowledged(attempt);
         assignment.positions = positions;
         it.count(`Kafka transaction committed by a ${membership} pipeline`);
+        if (producer.hasKeptEpoch) it.count(`commit of ${this.#kind} after an abort`);
         if (isIdle) it.count(`idle commit ${attempt.outputs.length > 0 ? 'with' : 'without'} records`);
         return;
       }
@@ -133,6 +147,8 @@ export class KafkaPipeline implements Work {
     }
     const isUsable = await producer.abort();
     it.count('Kafka transaction aborted');
+    // As the manual says, it continues at the committed offsets, which delayed offsets may have raised.
+    if (this.#keepsEpoch) assignment.positions = new Map();
     if (isUsable) return;
     this.#requests.client.close();
     this.#producer = undefined;

@@ -45,6 +45,8 @@ export interface KafkaRequestsParts {
   readonly bank: Bank;
   readonly scheme: Scheme;
   readonly strays: Stray[];
+  /** Whether the nodes have `kafka.afterAbort=continue`. */
+  readonly mayContinue: boolean;
 }
 
 export class KafkaRequests {
@@ -64,19 +66,19 @@ export class KafkaRequests {
 
   /**
    * @param finalCodes The errors that the caller handles. With GIVEN_UP, the client may run out of retries.
-   * @returns the part of the response that has the `errorCode`.
+   * @returns the part of the response that has the `errorCode`. With `wasRetried`, an earlier copy may still arrive.
    */
   async insist(route: Route, name: ApiName, body: object, finalCodes: readonly number[] = []): Promise<Message> {
     const { it, bank } = this.#parts;
-    for (;;) {
+    for (let wasRetried = false; ; wasRetried = true) {
       while (route.node === undefined) route.node = await route.find();
       const result = resultIn(name, await this.#send(route.node, name, body));
       const { errorCode } = result;
-      if (errorCode === CODES.NONE || finalCodes.includes(errorCode)) return result;
+      if (errorCode === CODES.NONE || finalCodes.includes(errorCode)) return { ...result, wasRetried };
       const isRetriable = errorCode === CODES.CONCURRENT_TRANSACTIONS || RETRIABLE.includes(errorCode);
       must(isRetriable, `${name} failed with the final error ${errorCode}: ${result.errorMessage ?? 'no message'}`);
       route.node = undefined;
-      if (finalCodes.includes(GIVEN_UP) && bank.strikes(it, 0.3)) return { errorCode: GIVEN_UP };
+      if (finalCodes.includes(GIVEN_UP) && bank.strikes(it, 0.3)) return { errorCode: GIVEN_UP, wasRetried: true };
     }
   }
 

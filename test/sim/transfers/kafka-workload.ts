@@ -23,15 +23,20 @@ export const KAFKA_TRANSFERS: Workload = {
   create(context) {
     const sharedChance = context.random.pick([0, 0.5, 1]);
     const membership = context.random.pick<Membership>(['fixed', 'classic', 'consumer']);
+    // The consumer protocol has only clients that the setting does not affect.
+    const mayContinue = context.stream('after-abort').chance(membership === 'consumer' ? 0.2 : 0.6);
     const pipelines = new Map<string, KafkaPipeline>();
     const strays: Stray[] = [];
     return transfers(NAME, context, {
+      configure({ world }) {
+        if (mayContinue) world.cluster.kafkaAfterAbort = 'continue';
+      },
       createInternalTopics,
       beside: (it, bank) => deliverStrays(it, bank, strays),
       ...(membership === 'consumer' && { tend: (it) => removeGone(it, pipelines) }),
       pipelineOf(it, slot, bank, { inputs }) {
         const scheme = it.random.chance(sharedChance) ? 'kafka-shared' : 'kafka';
-        const pipeline = new KafkaPipeline({ it, bank, inputs, scheme, strays, membership, slot });
+        const pipeline = new KafkaPipeline({ it, bank, inputs, scheme, strays, mayContinue, membership, slot });
         pipelines.set(ASSIGNED_PREFIX + pipeline.name, pipeline);
         return pipeline;
       },

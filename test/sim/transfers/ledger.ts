@@ -6,6 +6,7 @@
  * - A saved position and an acknowledged commit follow all their outputs, and a position never goes back.
  * - A new owner of a partition starts after the last output of its predecessors.
  * - An attempt arrives whole or not at all. That includes an idle attempt, whose outputs advance no position.
+ * The only exceptions are the excuses of kafka-leftovers.ts.
  */
 
 export interface Transfer {
@@ -42,6 +43,12 @@ export interface Attempt {
   mayArrive: boolean;
 }
 
+/** The content of aborted attempts that the commit of another attempt may include. */
+export interface Excuse {
+  readonly outputs: readonly Output[];
+  readonly positions: readonly (readonly [partition: number, next: number])[];
+}
+
 export interface Arrival {
   /** The topic and partition. */
   readonly place: string;
@@ -53,6 +60,8 @@ export interface Arrival {
 export class Ledger {
   /** Whether the audit topic may have been deleted, which drops its part of a commit. */
   mayDropAudit = false;
+  /** How many outputs and positions were excused. */
+  excused = 0;
   readonly #report: (kind: string, text: string) => void;
   readonly #positions: Map<number, number>;
   readonly #made = new Map<string, { readonly attempt: Attempt; readonly output: Output }>();
@@ -63,6 +72,8 @@ export class Ledger {
   readonly #latest = new Map<string, Output>();
   /** By input partition, the owner and time of the latest output. */
   readonly #writers = new Map<number, { readonly name: string; readonly atMs: number }>();
+  readonly #excuses = new Map<Attempt, Excuse>();
+  readonly #excusedOutputs = new Set<Output>();
   #attempts = 0;
 
   /** @param positions Where the group starts in each input partition. */
@@ -113,12 +124,25 @@ export class Ledger {
     return attempt;
   }
 
+  /** The excuse holds while the attempt may arrive. */
+  excuse(attempt: Attempt, excuse: Excuse): void {
+    this.#excuses.set(attempt, excuse);
+  }
+
+  #isExcused(isCovered: (excuse: Excuse) => boolean): boolean {
+    const isExcused = [...this.#excuses].some(([{ mayArrive }, excuse]) => mayArrive && isCovered(excuse));
+    if (isExcused) this.excused += 1;
+    return isExcused;
+  }
+
   onArrival({ place, offset, value, atMs }: Arrival): void {
     const report = (kind: string, text: string): void =>
       this.#report(kind, `"${value.trim()}" at ${place}@${offset} ${text}`);
     const { attempt, output } = this.#made.get(value) ?? {};
     if (attempt?.mayArrive !== true || output === undefined) {
-      report('aborted-output', 'was not committed');
+      const isFirst = output !== undefined && !this.#excusedOutputs.has(output);
+      if (isFirst && this.#isExcused(({ outputs }) => outputs.includes(output))) this.#excusedOutputs.add(output);
+      else report('aborted-output', 'was not committed');
       return;
     }
     const { owner, outputs } = attempt;
@@ -144,11 +168,14 @@ export class Ledger {
   onPosition(partition: number, next: number): void {
     const before = this.positionOf(partition);
     if (next < before) this.#report('lost-position', `partition ${partition} went back from ${before} to ${next}`);
+    const hasPosition = ({ positions }: Excuse): boolean =>
+      positions.some(([at, to]) => at === partition && to === next);
     for (let offset = before; offset < next; offset += 1) {
       const id = idOf({ partition, offset });
       const winner = this.#winners.get(id);
-      if (winner === undefined) this.#report('lost-output', `the position has passed ${id}, which has no output`);
-      else if (winner !== VOID) this.#expectWhole(winner, 'its position is saved');
+      if (winner === undefined && !this.#isExcused(hasPosition))
+        this.#report('lost-output', `the position has passed ${id}, which has no output`);
+      if (winner !== undefined && winner !== VOID) this.#expectWhole(winner, 'its position is saved');
     }
     this.#positions.set(partition, next);
   }

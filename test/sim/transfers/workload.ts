@@ -22,6 +22,8 @@ const OVERTIME_MS = 3_000;
 
 /** What differs between logdrive's consumers and Kafka's clients. */
 interface Protocol {
+  /** Runs before any pipeline has connected. */
+  configure?(it: SimClient): void;
   /** During the faults, their creation can take most of a run. */
   createInternalTopics(it: SimClient): Promise<void>;
   pipelineOf(it: SimClient, slot: number, bank: Bank, logs: BankLogs): Work;
@@ -47,6 +49,7 @@ export function transfers(name: string, context: WorkloadContext, protocol: Prot
 
   const prepare = async (it: SimClient): Promise<void> => {
     scheduler = it.process.scheduler;
+    protocol.configure?.(it);
     await retry(it, [], () => bank.create(it));
     // With two replicas, the loss of either node stalls a commit.
     await retry(it, [], () => it.sdk.admin.ensureTopic({ name: bank.topicOf('audit'), replicas: 2 }));
@@ -89,6 +92,7 @@ export function transfers(name: string, context: WorkloadContext, protocol: Prot
     await tending;
     await settle(it, () => unfinishedTransaction(it, bank));
     world.done[`${name} committed`] = logs.inputs.flat().length;
+    if (ledger.excused > 0) it.count('delayed request excused after an abort');
   };
 
   return { invariants: [logs.invariant], prepare, run, check: () => ledger.onEnd() };

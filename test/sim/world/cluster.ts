@@ -129,6 +129,8 @@ export class SimCluster {
   copySpeedup = 1;
   /** The heartbeat of new sessions. It is short, so that a run has several. */
   heartbeatMs = 2_000;
+  /** `kafka.afterAbort` for new connections. */
+  kafkaAfterAbort: 'end-epoch' | 'continue' = 'end-epoch';
   readonly #random: Prng;
   readonly #events: ClusterEvents;
   readonly #settings: ClusterSettings;
@@ -438,7 +440,8 @@ export class SimCluster {
       process,
       acceptKafka: (socket, isShared) => {
         const port = isShared ? sharedPort(`${id}:9093`) : ORDINARY_PORT;
-        serveKafka(socket, port, broker.api, { env: process.env, metrics: SILENT }, node.kafkaSessions);
+        const context = { env: process.env, metrics: SILENT, afterAbort: this.kafkaAfterAbort };
+        serveKafka(socket, port, broker.api, context, node.kafkaSessions);
       },
       accept: (socket) => {
         const { sessions } = node;

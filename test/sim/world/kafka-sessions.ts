@@ -1,6 +1,6 @@
 /** Runs the production session of Kafka's protocol on a simulated connection. */
 import type { BrokerApi } from '../../../src/api/index.ts';
-import type { KafkaContext } from '../../../src/server/kafka/call.ts';
+import type { KafkaContext, KafkaOptions } from '../../../src/server/kafka/call.ts';
 import type { KafkaPort } from '../../../src/server/kafka/ports.ts';
 import { AppendWindow } from '../../../src/server/kafka/records/append-window.ts';
 import { FetchSessionLimit } from '../../../src/server/kafka/records/fetch-session.ts';
@@ -26,7 +26,7 @@ export function serveKafka(
   socket: ClientSocket,
   port: KafkaPort,
   api: BrokerApi,
-  { env, metrics }: Pick<KafkaContext, 'env' | 'metrics'>,
+  { env, metrics, afterAbort }: Pick<KafkaContext, 'env' | 'metrics'> & Pick<KafkaOptions, 'afterAbort'>,
   sessions: Set<KafkaSession>,
 ): void {
   let isClosed = false;
@@ -38,7 +38,8 @@ export function serveKafka(
     fetchLimit: new FetchSessionLimit(metrics),
     budget: new RequestBudget(env.timers),
   };
-  const session = new KafkaSession({ env, metrics, crc32c, options: OPTIONS, ...shared }, port, api, {
+  const options = { ...OPTIONS, afterAbort };
+  const session = new KafkaSession({ env, metrics, crc32c, options, ...shared }, port, api, {
     client: { ...api.caller, isForwarded: false },
     send: (chunks) => socket.send(chunks),
     queuedBytes: () => socket.queuedBytes,

@@ -1,9 +1,9 @@
 /** The consumer protocol (KIP-848), in which the coordinator assigns the partitions. */
 
-import { ASSIGNOR, EPOCHS } from '../../../api/index.ts';
+import { ASSIGNORS, EPOCHS } from '../../../api/index.ts';
 import { groupBy } from '../../../base/group-by.ts';
 import { mapBounded } from '../../../base/map-bounded.ts';
-import { CONSUMER_PROTOCOL_LEVEL } from '../../../protocol/feature-level.ts';
+import { CONSUMER_PROTOCOL_LEVEL, RANGE_ASSIGNOR_LEVEL } from '../../../protocol/feature-level.ts';
 import { type Call, checked, type Handlers } from '../call.ts';
 import { attempt, type ErrorMapping, GROUP_ERRORS, Refusal } from '../wire/errors.ts';
 import { topicIdOf, uuidOf } from '../wire/ids.ts';
@@ -17,6 +17,8 @@ const MEMBER_ID = /^[!-~]{1,100}$/;
 const CONSUMER_MEMBER = 1;
 /** A member hears of a change only in the response to its heartbeat. */
 const INTERVALS_MS = { settled: 2_000, changing: 200 } as const;
+/** librdkafka takes the interval as the timeout of its heartbeat, so it gets Kafka's default. */
+const LIBRDKAFKA_INTERVAL_MS = 5_000;
 const BEAT_ERRORS: ErrorMapping = {
   ...GROUP_ERRORS,
   CONSUMER_FENCED: 'UNKNOWN_MEMBER_ID',
@@ -53,12 +55,14 @@ async function beat(request: Heartbeat, call: Call) {
     topics: request.subscribedTopicNames,
     pattern: request.subscribedTopicRegex,
     owned: owned ?? null,
+    assignor: request.serverAssignor ?? undefined,
   });
   const topicPartitions = Array.from(
     groupBy(rows, ({ topicId }) => topicId),
     ([topicId, own]) => ({ topicId: uuidOf(topicId), partitions: own.map(({ partition }) => partition) }),
   );
-  const heartbeatIntervalMs = isSettled ? INTERVALS_MS.settled : INTERVALS_MS.changing;
+  const usualMs = isSettled ? INTERVALS_MS.settled : INTERVALS_MS.changing;
+  const heartbeatIntervalMs = call.software.family === 'librdkafka' ? LIBRDKAFKA_INTERVAL_MS : usualMs;
   const assignment = epoch < 0 ? null : { topicPartitions };
   return { memberId: member, memberEpoch: epoch, heartbeatIntervalMs, assignment };
 }
@@ -72,16 +76,23 @@ function expectValid(request: Heartbeat, { api }: Call): void {
   const isSubscribed = (request.subscribedTopicNames ?? request.subscribedTopicRegex) !== null;
   if (memberEpoch === 0 && (rebalanceTimeoutMs < 0 || !isSubscribed || topicPartitions?.length !== 0))
     throw new Refusal('INVALID_REQUEST', 'A member joins with a rebalance timeout, a subscription and no partitions.');
-  if (serverAssignor !== null && serverAssignor !== ASSIGNOR) {
-    const remedy = 'Remove group.remote.assignor, or set group.protocol=classic.';
-    // Below its feature level, the protocol is refused in the way that lets franz-go fall back.
-    const error = api.hasLevel(CONSUMER_PROTOCOL_LEVEL) ? 'UNSUPPORTED_ASSIGNOR' : 'UNSUPPORTED_VERSION';
-    throw new Refusal(error, `logdrive has only the assignor "${ASSIGNOR}". ${remedy}`);
-  }
+  if (serverAssignor !== null && serverAssignor !== ASSIGNORS.default) expectRange(serverAssignor, api);
+}
+
+/** Like the protocol itself, the assignor never raises the level of an upgraded cluster. @throws Refusal */
+function expectRange(assignor: string, api: Call['api']): void {
+  if (assignor === ASSIGNORS.range && api.hasLevel(RANGE_ASSIGNOR_LEVEL)) return;
+  const problem =
+    assignor === ASSIGNORS.range
+      ? `The assignor "range" needs feature level ${RANGE_ASSIGNOR_LEVEL}. Run \`logdrive cluster upgrade\``
+      : 'logdrive has only the assignors "uniform" and "range". Change group.remote.assignor';
+  // Below its feature level, the protocol is refused in the way that lets franz-go fall back.
+  const error = api.hasLevel(CONSUMER_PROTOCOL_LEVEL) ? 'UNSUPPORTED_ASSIGNOR' : 'UNSUPPORTED_VERSION';
+  throw new Refusal(error, `${problem}, or set group.protocol=classic.`);
 }
 
 async function describe(group: string, call: Call) {
-  const { assignedState, epochs, members: all } = await askGroup(call, { kind: 'describe', group });
+  const { assignedState, epochs, protocol, members: all } = await askGroup(call, { kind: 'describe', group });
   // After this error, clients send DescribeGroups.
   if (epochs === undefined) throw new Refusal('GROUP_ID_NOT_FOUND', 'The group has no members of this protocol.');
   const members = all.map(({ member, instance, clientId, host, details }) => {
@@ -103,5 +114,5 @@ async function describe(group: string, call: Call) {
     };
   });
   const { group: groupEpoch, assignment: assignmentEpoch } = epochs;
-  return { groupState: assignedState, groupEpoch, assignmentEpoch, assignorName: ASSIGNOR, members };
+  return { groupState: assignedState, groupEpoch, assignmentEpoch, assignorName: protocol, members };
 }

@@ -29,6 +29,7 @@ export const CONFIG_HANDLERS: Handlers<'DescribeConfigs' | 'AlterConfigs' | 'Inc
         const configs = wanted.map((setting) => ({
           ...setting,
           configType: SETTINGS.get(setting.name)?.type.code,
+          documentation: null,
           // Version 0 has this flag in place of the source (KIP-226).
           isDefault: setting.configSource === SOURCES.default,
         }));

@@ -8,6 +8,7 @@ import { TIMES } from '../records/list-offsets.ts';
 import { NO_UUID } from '../wire/codec.ts';
 import { attempt, RECORD_ERRORS, Refusal, TOPIC_ERRORS } from '../wire/errors.ts';
 import { topicIdOf, uuidOf } from '../wire/ids.ts';
+import { awaitLeadersAfter, deadlineOf } from './await-leaders.ts';
 import { checkAssignments, createTopic, expectPartitions } from './create-topic.ts';
 import { expectRight, expectTopic } from './find-topic.ts';
 import { isMember } from './replication-factor.ts';
@@ -16,9 +17,10 @@ import { needsUpgrade } from './settings.ts';
 export const TOPIC_HANDLERS: Handlers<
   'CreateTopics' | 'DeleteTopics' | 'CreatePartitions' | 'DeleteRecords' | 'DescribeLogDirs'
 > = checked({
-  async CreateTopics({ topics: wanted, validateOnly }, call) {
-    const topics = await mapBounded(wanted, async (topic) => {
-      return { name: topic.name, ...(await attempt(TOPIC_ERRORS, () => createTopic(topic, validateOnly, call))) };
+  async CreateTopics(request, call) {
+    const mode = { isDryRun: request.validateOnly, deadlineMs: deadlineOf(request, call) };
+    const topics = await mapBounded(request.topics, async (topic) => {
+      return { name: topic.name, ...(await attempt(TOPIC_ERRORS, () => createTopic(topic, mode, call))) };
     });
     return { topics };
   },
@@ -36,8 +38,10 @@ export const TOPIC_HANDLERS: Handlers<
     return { responses };
   },
 
-  async CreatePartitions({ topics, validateOnly }, call) {
+  async CreatePartitions(request, call) {
+    const { topics, validateOnly } = request;
     const { api } = call;
+    const deadlineMs = deadlineOf(request, call);
     const results = await mapBounded(topics, async ({ name, count, assignments }) => {
       const result = await attempt({ ...TOPIC_ERRORS, INVALID: 'INVALID_PARTITIONS' }, async () => {
         const { partitions, compaction, streams } = await expectTopic(api, { name });
@@ -47,7 +51,10 @@ export const TOPIC_HANDLERS: Handlers<
         if (compaction && !evenIfCompacted) throw new LogError('INVALID', needsUpgrade('Growing a compacted topic'));
         const replicaOrders = replicaOrdersOf(assignments?.slice(0, count - partitions.length) ?? [], call);
         const fields = { topic: name, partitions: count, evenIfCompacted, replicaOrders };
-        if (!validateOnly) return await api.run('setPartitions', fields);
+        if (!validateOnly) {
+          const added = { name, first: partitions.length, count, deadlineMs };
+          return void (await api.run('setPartitions', fields).catch((error) => awaitLeadersAfter(error, added, call)));
+        }
         expectRight(api, 'manage', name);
         if (streams) throw new LogError('INVALID', 'A topic with streams cannot grow.');
         return undefined;

@@ -109,6 +109,12 @@ const OF_CLAIMS: readonly CoordinatorCommand[] = [
   { kind: 'hold-offsets', slot: 4, serial: 1, verdict: 'held', claim: offsets },
 ];
 
+const OF_ASSIGNORS: readonly CoordinatorCommand[] = [
+  { kind: 'set-assignor', group: 'billing', consumer: 'c1', assignor: 'range' },
+  { kind: 'set-assignor', group: 'billing', consumer: 'c2', assignor: 'range' },
+  { kind: 'set-assignor', group: 'billing', consumer: 'c2', assignor: '' },
+];
+
 function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }
@@ -127,6 +133,7 @@ test.each([
   { version: 3, commands: [...COMMANDS, ...OF_TRANSACTIONS] },
   { version: 4, commands: [...COMMANDS, ...OF_TARGETS] },
   { version: 5, commands: [...COMMANDS, ...OF_CLAIMS] },
+  { version: 6, commands: [...COMMANDS, ...OF_ASSIGNORS] },
 ])('commands and states of version $version have the bytes that they always had', ({ version, commands }) => {
   const written = commands.map(encodeCommand);
   const lines = [

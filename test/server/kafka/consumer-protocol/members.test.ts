@@ -25,7 +25,7 @@ test('an epoch stands for its log index, also when the 31 bits wrap around', () 
 
 describe.each(PORTS)('on the %s port', (port) => {
   test('a partition moves after its owner has reported it gone, and the owner commits until then', async () => {
-    const { member, wire } = await begin(port);
+    const { member, wire, admin } = await begin(port);
     const first = await member('a').settle();
     const { claim } = first;
     const second = await member('b').settle();
@@ -33,13 +33,14 @@ describe.each(PORTS)('on the %s port', (port) => {
     await first.beat();
     await second.beat();
     expect([first.partitions, second.partitions]).toEqual([[0], []]);
-    expect([await first.commit(1, 5), await second.commit(1, 6)]).toEqual([0, STALE_MEMBER_EPOCH]);
+    expect([await first.commit(1, 5), await second.commit(1, 6)]).toEqual([0, 0]);
     const early = second.claim;
     await first.confirm();
     await second.beat();
     expect(second.partitions).toEqual([1]);
     const late = [await first.commit(1, 9), await first.commit(1, 9, claim), await second.commit(1, 9, early)];
-    expect(late).toEqual([STALE_MEMBER_EPOCH, STALE_MEMBER_EPOCH, STALE_MEMBER_EPOCH]);
+    expect(late).toEqual([0, STALE_MEMBER_EPOCH, STALE_MEMBER_EPOCH]);
+    expect((await admin.describeGroup('billing')).partitions.map(({ next }) => next)).toEqual([undefined, 5]);
     // An old epoch is good for a partition that has stayed, and a commit may move a position back.
     expect([await first.commit(0, 7, claim), await first.commit(0, 3)]).toEqual([0, 0]);
     expect(await committed(wire, 'billing', 'orders')).toMatchObject({ committedOffset: 3 });
@@ -62,15 +63,36 @@ describe.each(PORTS)('on the %s port', (port) => {
   });
 });
 
-test('a commit saves the partitions that the member owns, and refuses the others', async () => {
+test('a commit saves the partitions that the member owns, and skips the others', async () => {
   const scene = await begin();
   const [{ claim }] = await pair(scene);
   const partitions = [0, 1].map((partitionIndex) => ({ partitionIndex, committedOffset: 4 }));
   const request = { ...claim, generationIdOrMemberEpoch: claim.generationId, topics: [{ name: 'orders', partitions }] };
   const { topics } = await scene.wire.ask('OffsetCommit', request);
-  expect(topics[0].partitions).toMatchObject([{ errorCode: 0 }, { errorCode: STALE_MEMBER_EPOCH }]);
+  expect(topics[0].partitions).toMatchObject([{ errorCode: 0 }, { errorCode: 0 }]);
+  expect(scene.log()).toContain('The member does not own this partition');
   expect((await scene.admin.describeGroup('billing')).partitions.map(({ next }) => next)).toEqual([4, undefined]);
   expect(await commit(scene.wire, { groupId: 'billing' }, 'orders', 1)).toBe(UNKNOWN_MEMBER_ID);
+});
+
+test('the commit of a lost partition is skipped also if the next rebalance has begun', async () => {
+  const scene = await begin();
+  const [first, second] = await pair(scene);
+  expect([await second.commit(1, 4), await second.beat({ memberEpoch: -1 })]).toEqual([0, 0]);
+  // The partition is back, but the member has not heard of that.
+  expect(await first.commit(1, 2)).toBe(0);
+  expect((await scene.admin.describeGroup('billing')).partitions.map(({ next }) => next)).toEqual([undefined, 4]);
+});
+
+test.each([
+  ['librdkafka', [5_000, 5_000]],
+  ['apache-kafka-java', [200, 2_000]],
+])('%s gets the heartbeat intervals %j while its partitions change, and afterward', async (name, intervals) => {
+  const { member, wire } = await begin();
+  await wire.ask('ApiVersions', { clientSoftwareName: name, clientSoftwareVersion: '2.14.1' }, 3);
+  const first = member('a');
+  await first.confirm();
+  expect([first.intervalMs, (await first.settle()).intervalMs]).toEqual(intervals);
 });
 
 test('OffsetFetch checks the member and its epoch, if it names them', async () => {
@@ -404,7 +426,7 @@ test.each([
   [{ rebalanceTimeoutMs: -1 }, 'INVALID_REQUEST'],
   [{ subscribedTopicNames: null }, 'INVALID_REQUEST'],
   [{ topicPartitions: null }, 'INVALID_REQUEST'],
-  [{ serverAssignor: 'range' }, 'UNSUPPORTED_ASSIGNOR'],
+  [{ serverAssignor: 'other' }, 'UNSUPPORTED_ASSIGNOR'],
   [{ groupId: '.hidden' }, 'INVALID_GROUP_ID'],
   [{ memberEpoch: 5 }, 'UNKNOWN_MEMBER_ID'],
 ] as const)('a first heartbeat with %j gets %s, and stores nothing', async (fields, error) => {

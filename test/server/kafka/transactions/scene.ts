@@ -27,14 +27,14 @@ export async function greet(wire: Wire): Promise<Wire> {
 }
 
 /** The connections go to a drained node, which relays every request. */
-async function startRelay() {
-  const cluster = await SharedCluster.start(3, CONFIG);
+async function startRelay(config: typeof CONFIG) {
+  const cluster = await SharedCluster.start(3, config);
   await cluster.client.admin.run('drainNode', { node: 'n1' });
   return { client: cluster.client, connect: () => greet(cluster.connect('n1')) };
 }
 
-export async function begin(port: (typeof PORTS)[number] = 'ordinary'): Promise<Scene> {
-  const { client, connect } = await (port === 'shared' ? startRelay() : startNode(CONFIG));
+export async function begin(port: (typeof PORTS)[number] = 'ordinary', config: typeof CONFIG = CONFIG): Promise<Scene> {
+  const { client, connect } = await (port === 'shared' ? startRelay(config) : startNode(config));
   await client.admin.createTopic({ name: 'input' });
   const [wire, own] = [await connect(), await connect()];
   for (const keyType of [0, 1]) await wire.ask('FindCoordinator', { coordinatorKeys: ['any'], keyType });

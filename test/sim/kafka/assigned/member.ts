@@ -13,8 +13,15 @@ import { type AssignedOracle, type Causes, GROUP, type Listing, TOPIC } from './
 /** A session of 45 s, on a clock that runs twice as fast. */
 const SHORTEST_SESSION_MS = 22_500;
 const LOST: readonly number[] = [CODES.UNKNOWN_MEMBER_ID, CODES.FENCED_MEMBER_EPOCH];
-const FATAL: readonly number[] = [CODES.UNRELEASED_INSTANCE_ID, CODES.FENCED_INSTANCE_ID];
+/** A node refuses `range` until it has heard that the feature level has risen. */
+const FATAL: readonly number[] = [CODES.UNRELEASED_INSTANCE_ID, CODES.FENCED_INSTANCE_ID, CODES.UNSUPPORTED_ASSIGNOR];
 const EXPECTED: readonly number[] = [...RETRIABLE, ...LOST, ...FATAL, CODES.STALE_MEMBER_EPOCH];
+
+export interface MemberOptions {
+  readonly id: string;
+  readonly instanceId: string | null;
+  readonly asksForRange: boolean;
+}
 
 export class AssignedMember {
   readonly #client: KafkaClient;
@@ -35,16 +42,17 @@ export class AssignedMember {
   readonly #commits = new Map<number, () => Message>();
   #heardMs: number;
 
-  constructor(client: KafkaClient, oracle: AssignedOracle, id: string, instanceId: string | null) {
+  constructor(client: KafkaClient, oracle: AssignedOracle, { id, instanceId, asksForRange }: MemberOptions) {
     const { random, world } = client.it;
     this.#client = client;
     this.#oracle = oracle;
     const isImpatient = !world.isHealed && random.chance(0.3);
     const rebalanceTimeoutMs = isImpatient ? 1 + random.below(2_000) : 3_600_000;
-    this.#fields = { ...firstHeartbeat(GROUP, id, [TOPIC]), instanceId, rebalanceTimeoutMs };
+    const serverAssignor = asksForRange ? 'range' : null;
+    this.#fields = { ...firstHeartbeat(GROUP, id, [TOPIC]), instanceId, rebalanceTimeoutMs, serverAssignor };
     this.#heardMs = world.cluster.scheduler.nowMs;
     const isSilent = (): boolean => world.cluster.scheduler.nowMs - this.#heardMs >= SHORTEST_SESSION_MS;
-    this.#causes = { isUnsure: true, isImpatient, listing: { epoch: 0, partitions: [] }, isSilent };
+    this.#causes = { isUnsure: true, isImpatient, asksForRange, listing: { epoch: 0, partitions: [] }, isSilent };
     oracle.add(id, this.#causes);
   }
 
@@ -125,8 +133,11 @@ export class AssignedMember {
     };
     if (!this.#commits.has(partition)) this.#commits.set(partition, requestOf);
     const request = requestOf();
+    const note = request.topics[0].partitions[0].committedMetadata;
     if ((await this.#ask('OffsetCommit', request)).errorCode !== CODES.NONE) return false;
-    this.#oracle.onCommitted(partition, request.topics[0].partitions[0].committedMetadata);
+    // The commit of a partition that the member was told to give up may be skipped without an error.
+    if (!this.#target.includes(partition) && !this.#oracle.isSaved(partition, note)) return false;
+    this.#oracle.onCommitted(partition, note);
     this.#client.it.count('Kafka offset committed with an epoch');
     return true;
   }

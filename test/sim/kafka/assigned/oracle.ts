@@ -2,12 +2,13 @@
  * Compares what the members of the consumer protocol do with the committed log of their coordinator:
  * - No partition has two owners whose commits are accepted: between the position at which a member has taken a
  *   partition and each of its commits, the log has no commit of another member.
- * - An acknowledged commit is in the log, and a fetched position is no older.
+ * - An acknowledged commit for an assigned partition is in the log, and a fetched position is no older.
+ * - While a member asks for `range`, the members have consecutive partitions, in the order of their instances and ids.
  * - A failover moves no partition: only a join or a removal changes the assignment, and each removal has a cause.
  */
 import { ASSIGNED_PREFIX } from '../../../../src/features/groups/assigned-member.ts';
 import { decodeCommand } from '../../../../src/features/groups/machine/commands.ts';
-import { type GroupPartition, rowsOf } from '../../../../src/features/groups/machine/index.ts';
+import { type Group, type GroupPartition, rowsOf } from '../../../../src/features/groups/machine/index.ts';
 import type { Invariant } from '../../invariants/view.ts';
 import type { CoordinatorStep, Heartbeat } from '../../world/observer.ts';
 import { must } from '../kafka-oracle.ts';
@@ -29,6 +30,8 @@ export interface Causes {
   isUnsure: boolean;
   /** It has a short rebalance timeout. */
   readonly isImpatient: boolean;
+  /** This is no cause, but decides the assignment. */
+  readonly asksForRange: boolean;
   /** The last listing that it has sent. A heartbeat that arrives with another listing was delayed. */
   listing: Listing;
   /** Whether it has been silent for a session, by the fastest clock of a node. */
@@ -73,6 +76,10 @@ export class AssignedOracle {
     const note = `${member} ${this.#commits.size}`;
     this.#commits.set(note, { member, taken });
     return note;
+  }
+
+  isSaved(partition: number, note: string): boolean {
+    return this.#partitions[partition]!.saves.some((save) => save.note === note);
   }
 
   onCommitted(partition: number, note: string): void {
@@ -124,6 +131,7 @@ export class AssignedOracle {
       const isSame = targetsOf(rows) === targetsOf(this.#rows);
       must(isSame || this.#assignedEpoch !== group.epoch, 'partitions have moved, and the members are the same');
       this.#assignedEpoch = group.epoch;
+      this.#expectRangesIfAsked(group, rows);
     }
     for (const { partition, owner, wanted, position } of rows) {
       if (owner !== undefined && owner !== wanted) this.#revoked.add(owner);
@@ -131,6 +139,16 @@ export class AssignedOracle {
     }
     this.#rows = rows;
     this.#subscriptions = subscriptions;
+  }
+
+  #expectRangesIfAsked({ consumers }: Group, rows: readonly GroupPartition[]): void {
+    const causes = Array.from(consumers.keys(), (id) => this.#causes.get(id)!);
+    if (!causes.some(({ asksForRange, isUnsure }) => asksForRange && !isUnsure)) return;
+    const readers = [...consumers.values()].filter(({ topics }) => topics.length > 0);
+    const order = readers.map(({ id, instance }) => (instance === '' ? `2 ${id}` : `1 ${instance} ${id}`)).sort();
+    const expected = PARTITIONS.map((at) => order[Math.min(at, Math.floor((at * order.length) / PARTITIONS.length))]);
+    const areRanges = PARTITIONS.every((at) => expected[at]?.split(' ').at(-1) === rowAt(rows, at)?.wanted);
+    must(areRanges, 'a member has asked for range, and the assignment differs');
   }
 
   #onPosition(partition: number, note: string): void {

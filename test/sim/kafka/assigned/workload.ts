@@ -1,5 +1,5 @@
 /** Members of Kafka's consumer protocol (KIP-848), which come and go. After the faults, each partition has an owner. */
-import { CONSUMER_PROTOCOL_LEVEL } from '../../../../src/protocol/feature-level.ts';
+import { CONSUMER_PROTOCOL_LEVEL, RANGE_ASSIGNOR_LEVEL } from '../../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../../clients/client-world.ts';
 import { retry } from '../../clients/operators.ts';
 import type { Workload } from '../../workloads/workload.ts';
@@ -18,6 +18,8 @@ export const ASSIGNED_MEMBERS: Workload = {
   create(context) {
     const oracle = new AssignedOracle();
     const sharedChance = context.random.pick([0, 0.5, 1]);
+    const assignors = context.stream('assignors');
+    const rangeChance = assignors.pick([0, 0.3, 1]);
     const uncommitted = new Set(PARTITIONS);
     let ended = 0;
     const isEnding = (it: SimClient): boolean => it.world.isOver && ended >= ENDED_MIN;
@@ -31,7 +33,9 @@ export const ASSIGNED_MEMBERS: Workload = {
       for (let number = 0; uncommitted.size > 0; number += 1) {
         const client = new KafkaClient(it, it.random.chance(sharedChance) ? 'kafka-shared' : 'kafka');
         const id = `${name}-${number}`;
-        const hasLeft = await new AssignedMember(client, oracle, id, instance).run(isDone, onCommitted);
+        const asksForRange = context.view().catalog.level >= RANGE_ASSIGNOR_LEVEL && assignors.chance(rangeChance);
+        const member = new AssignedMember(client, oracle, { id, instanceId: instance, asksForRange });
+        const hasLeft = await member.run(isDone, onCommitted);
         ended += 1;
         client.close();
         // An operator removes most vanished members, because a session of 45 s outlasts the faults.

@@ -92,7 +92,7 @@ export const TESTED_KAFKA_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'recreated-topic-takes-old-batches',
     mistake: 'A delayed batch of a committed transaction enters a recreated topic.',
-    edits: [edit(`${FEATURE}/producer-leader.ts`, '!lastParts.has(request.target) &&', 'false &&')],
+    edits: [edit(`${FEATURE}/deleted-topics.ts`, '!producer.lastParts.has(request.target) &&', 'false &&')],
     test: `${TESTS}/faults.test.ts`,
   },
 ];

@@ -1,0 +1,24 @@
+/** What a client says about itself in ApiVersions. It only selects between answers that the operator has allowed. */
+import type { Requests } from './wire/messages.ts';
+
+export interface ClientSoftware {
+  /** The name and version, or empty. KafkaJS sends neither. */
+  readonly title: string;
+  readonly family: 'librdkafka' | 'java' | 'other';
+  /** Whether the client takes a new epoch within an abort without KIP-890, as librdkafka does from version 2. */
+  readonly renewsEpoch: boolean;
+}
+
+export const UNKNOWN_SOFTWARE: ClientSoftware = { title: '', family: 'other', renewsEpoch: false };
+
+const TITLE_CHARS_MAX = 200;
+
+/** Returns undefined if the request names no software. */
+export function softwareIn(request: Requests['ApiVersions']): ClientSoftware | undefined {
+  const { clientSoftwareName: name, clientSoftwareVersion: version } = request;
+  if (!name) return undefined;
+  const title = `${name} ${version}`.slice(0, TITLE_CHARS_MAX);
+  if (/rdkafka|^confluent-kafka/.test(title))
+    return { title, family: 'librdkafka', renewsEpoch: !/rdkafka[- ]v?1\./.test(title) };
+  return { title, family: name === 'apache-kafka-java' ? 'java' : 'other', renewsEpoch: false };
+}

@@ -1,0 +1,14 @@
+/** The model of aborts with two or three mishaps in each scene. The largest scenes take minutes. */
+import { expect, test } from 'vitest';
+import { NAMES, records, safeScenesWith } from './scenes.ts';
+import { search } from './search.ts';
+import { CONTINUE, FAULTS } from './state.ts';
+
+test.each(safeScenesWith(1))('%s', (_title, scene, server) => {
+  expect(search(scene, server)).toBeUndefined();
+});
+
+test.each(NAMES)('three mishaps tear and lose no transaction of %s', (client) => {
+  const ignored = client === '@platformatic/kafka' ? [FAULTS.record, FAULTS.undone] : [];
+  expect(search(records(client, 3, { ignored }), CONTINUE)).toBeUndefined();
+});
