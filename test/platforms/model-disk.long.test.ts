@@ -21,6 +21,6 @@ test('the tests of storage and of the stream index pass', async () => {
 });
 
 test('seeds that pack segments pass', async () => {
-  const output = await outputOf('sim', '--', '--with', 'packing', '--seeds', '12', '--minutes', '12');
+  const output = await outputOf('sim', '--', '--with', 'packing', '--seeds', '60', '--minutes', '12');
   expect(output).toMatch(/[1-9]\d* seeds passed, 0 failed/);
 });

@@ -30,7 +30,8 @@ describe('with the rules of Windows', () => {
     const { log } = await open(disk);
     let isPacking = true;
     const reading = (async () => {
-      while (isPacking) await log.readFrom(0, 1);
+      // The reads use no timer, so without a limit they would keep the clock from ending a refused rename.
+      for (let count = 0; isPacking && count < 2_000; count++) await log.readFrom(0, 1);
     })();
     await log.pack(1, UNTHROTTLED).finally(() => {
       isPacking = false;

@@ -27,8 +27,7 @@ function underWine(version: number, imitates: readonly string[]): Target {
 
 const STAND_INS: readonly Target[] = [
   // With Node.js 20, a removed file keeps its name while it is open.
-  underWine(20, ['open-folders', 'scanner']),
-  underWine(22, ['open-folders', 'ctrl-c']),
+  underWine(20, ['open-folders', 'scanner', 'ctrl-c']),
   underWine(24, ['open-folders', 'scanner']),
   {
     name: 'macos',
