@@ -14,6 +14,7 @@ import { FAILOVER_MUTANTS } from './list/failover.ts';
 import { FORK_MUTANTS, TESTED_FORK_MUTANTS } from './list/forks.ts';
 import { GROUP_MUTANTS, TESTED_GROUP_MUTANTS } from './list/groups.ts';
 import { HISTORY_MUTANTS, TESTED_HISTORY_MUTANTS } from './list/history.ts';
+import { IMPORT_MUTANTS } from './list/imports.ts';
 import { JOB_MUTANTS } from './list/jobs.ts';
 import { JOURNAL_MUTANTS, TESTED_JOURNAL_MUTANTS } from './list/journal.ts';
 import { KAFKA_MUTANTS } from './list/kafka.ts';
@@ -94,6 +95,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LAG_MUTANTS,
   ...PARTITION_MUTANTS,
   ...BROKER_MUTANTS,
+  ...IMPORT_MUTANTS,
   ...CATALOG_MUTANTS,
   ...COMPACTION_MUTANTS,
   ...DIVERGENCE_MUTANTS,

@@ -12,6 +12,7 @@ import { KAFKA_TRANSFERS } from '../transfers/kafka-workload.ts';
 import { TRANSFERS } from '../transfers/workload.ts';
 import { CROWDED_NODES } from './crowded-nodes.ts';
 import { EXTREME_SIZES } from './extreme-sizes.ts';
+import { IMPORTS } from './imports.ts';
 import { PLAIN_SIZES } from './plain-sizes.ts';
 import { SHARED_NAMES } from './shared-names.ts';
 import type { Workload } from './workload.ts';
@@ -34,4 +35,5 @@ export const WORKLOADS: readonly Workload[] = [
   MOVING_KEYS,
   CROWDED_NODES,
   KAFKA_TRANSFERS,
+  IMPORTS,
 ];
