@@ -504,6 +504,12 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
     const { directory, pool } = this.#host;
     if (!LogError.is(error)) throw error;
     if (isOutdatedCount(error)) return await pool.untilAborted(signal, directory.refreshCount(topic, error));
+    const { partition = 0 } = error.details;
+    if (error.code === 'PARTITION_NOT_FOUND' && error.outcome === 'none' && partition >= topic.partitions.length) {
+      const grown = await pool.untilAborted(signal, directory.refreshForMiss(this.name));
+      if (grown.partitions.length <= partition) throw error;
+      return grown;
+    }
     if (error.code !== 'TOPIC_NOT_FOUND' || error.outcome !== 'none') throw error;
     const current = await pool.untilAborted(signal, directory.refresh(this.name));
     if (current.id === topic.id) throw error;

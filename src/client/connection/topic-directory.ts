@@ -23,6 +23,8 @@ const REFRESH_MS = 60_000;
 /** How long the client waits for its node to show the partitions that a leader has reported. */
 const GROWTH_WAIT_MS = 5_000;
 const GROWTH_POLL_MS = 50;
+/** The shortest time between two refreshes of a topic for calls that name an unknown partition. */
+const MISS_PAUSE_MS = 100;
 
 export interface PartitionRef {
   readonly topic: string;
@@ -43,6 +45,8 @@ export class TopicDirectory {
   /** Topics by name. Once the cache is half full, they are kept in order of last use. */
   readonly #topics = new Map<string, TopicInfo>();
   readonly #refreshes = new Map<string, Promise<TopicInfo>>();
+  /** By topic, the pause after the last refresh for an unknown partition. */
+  readonly #missPauses = new Map<string, Promise<void>>();
   /** Names of topics looked up since the last refresh. */
   readonly #used = new Set<string>();
   readonly #watchers = new Set<Watcher>();
@@ -95,6 +99,16 @@ export class TopicDirectory {
     }
     const what = `The leader of a partition reports ${partitions} partitions of topic "${name}", but the catalog has fewer.`;
     throw new LogError('NOT_YET', what, { details: { topic: name } });
+  }
+
+  /** Refreshes a topic because a call names a partition that it lacks, and that may have been added. */
+  async refreshForMiss(name: string): Promise<TopicInfo> {
+    await this.#missPauses.get(name);
+    if (!this.#missPauses.has(name)) {
+      const pause = sleep(this.#timers, MISS_PAUSE_MS).then(() => void this.#missPauses.delete(name));
+      this.#missPauses.set(name, pause);
+    }
+    return await this.refresh(name);
   }
 
   /** Calls `onTopic` with new metadata of a topic, which may have more partitions. @returns a function that ends it. */

@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Connection } from '../../../src/client/connection/connection.ts';
+import { Requests } from '../../../src/client/connection/requests.ts';
 import { LogError, type ProducerOptions, utf8 } from '../../../src/client/index.ts';
 import { PLACING_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { partitionOfKey } from '../../../src/protocol/index.ts';
@@ -163,4 +164,33 @@ test('below feature level 15, the old count is accepted, and the level stays', a
   await grow();
   await orders.append(recordOf(MOVING));
   expect(await stored()).toEqual([[MOVING], [], [], []]);
+});
+
+test.each(['append', 'appendLater', 'enqueue', 'send'] as const)('%s can name an added partition', async (call) => {
+  const { orders, grow } = await setUp();
+  const producer = orders.producer();
+  await producer.send({ value: 'first' });
+  const send = (partition: number): Promise<unknown> => {
+    const record = { value: 'explicit', partition };
+    if (call === 'appendLater') return orders.appendLater(record, { afterMs: 0 });
+    return call === 'send' ? producer.send(record) : orders[call](record);
+  };
+  await expect(send(3)).rejects.toMatchObject({ code: 'PARTITION_NOT_FOUND', outcome: 'none' });
+  await grow();
+  await send(3);
+  const { records } = await orders.read({ partition: 3, waitMs: 10_000 });
+  expect(records).toMatchObject([{ value: 'explicit' }]);
+});
+
+test('calls for a missing partition share their refreshes, and pause between them', async () => {
+  const { orders } = await setUp();
+  const run = vi.spyOn(Requests.prototype, 'run');
+  onTestFinished(() => run.mockRestore());
+  const startMs = Date.now();
+  for (let round = 0; round < 5; round++) {
+    const calls = [1, 2, 3].map((partition) => orders.append({ value: '', partition }));
+    await Promise.all(calls.map((call) => expect(call).rejects.toThrow('no partition')));
+  }
+  expect(run).toHaveBeenCalledTimes(5);
+  expect(Date.now() - startMs).toBeGreaterThanOrEqual(300);
 });
