@@ -1,4 +1,4 @@
-/** The archive of a topic in `logdrive topic create | info | set`. */
+/** The archive of a topic in `logdrive topic create | ls | info | set`. */
 import { formatBytes, groupDigits } from '../../src/base/format.ts';
 import { UsageError } from '../../src/base/usage-error.ts';
 import {
@@ -46,6 +46,16 @@ export const ARCHIVE_COLUMNS: readonly Column<TopicInfo['partitions'][number]>[]
 export const ARCHIVE_LEGEND: string =
   "SIZE and ON DISK count the leader's records from LOCAL FROM on, before and after compression.\n" +
   'ARCHIVED counts the compressed objects in the store, which hold the records below ARCHIVED TO.\n';
+
+/** The last column of `topic ls`, which only a cluster with an archived topic has. */
+export function archiveMarks(topics: readonly TopicInfo[]): readonly Column<TopicInfo>[] {
+  if (topics.every(({ archive }) => archive === undefined)) return [];
+  return [{ title: 'ARCHIVE', text: (topic) => stateOf(topic) ?? '-' }];
+}
+
+function stateOf({ archive }: TopicInfo): string | undefined {
+  return archive ? (archive.isPaused === true ? 'paused' : 'on') : undefined;
+}
 
 function limitsOf(invocation: Invocation): ArchiveChange | undefined {
   const limitOf = (flag: string, parse: (flag: string, text: string) => number): number | null | undefined => {
@@ -118,9 +128,10 @@ export async function changeArchive(
   }
 }
 
-function settingsOf({ archive }: TopicInfo): Settings {
+function settingsOf(topic: TopicInfo): Settings {
+  const { archive } = topic;
   return {
-    archive: archive && (archive.isPaused === true ? 'paused' : 'on'),
+    archive: stateOf(topic),
     'archive-after': ifSet(archive?.localMs, formatDuration),
     'archive-above': ifSet(archive?.localBytes, formatSize),
   };

@@ -37,6 +37,15 @@ test('topic set changes only what its flags name, and says what it has changed',
   expect(await run('info t')).toMatch(/on disk: everything.*ARCHIVED +ARCHIVED TO +LOCAL FROM.*ARCHIVED counts/s);
 });
 
+test('topic ls marks the archived topics, if there are any', async () => {
+  const { run } = await started();
+  await run('create plain');
+  expect(await run('ls')).toMatch(/RECORDS\n/);
+  for (const name of ['cold', 'waiting']) await run(`create ${name} --archive-after 1d`);
+  await run('set waiting --archive-pause');
+  expect(await run('ls')).toMatch(/RECORDS +ARCHIVE\nplain .* -\ncold .* on\nwaiting .* paused\n$/);
+});
+
 test('topic set changes nothing if it cannot archive the topic, or was not told to', async () => {
   const { run, infoOf } = await started();
   await run('create t');
