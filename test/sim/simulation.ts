@@ -9,6 +9,7 @@ import { REST_FACTOR } from '../../src/node/compaction.ts';
 import { type Counts, checkHistory, describeAnomalies, Recorder } from '../../src/tools/crash-lab/history/index.ts';
 import { Prng } from '../raft/support/prng.ts';
 import { Archive } from './archive/archive.ts';
+import { StallOracle } from './archive/stalls.ts';
 import { type ClientWorld, type PlatformChange, SimClient } from './clients/client-world.ts';
 import type { DirectChanges } from './clients/direct-changes.ts';
 import { startInProcessClients } from './clients/in-process.ts';
@@ -153,6 +154,7 @@ class Simulation {
   readonly #plan: Plan;
   readonly #upgrade: Upgrade;
   readonly #archive: Archive | undefined;
+  readonly #stalls: StallOracle | undefined;
   readonly #cluster: SimCluster;
   readonly #harm: Harm;
   readonly #world: ClientWorld;
@@ -232,6 +234,7 @@ class Simulation {
       onGone: ({ id }) => this.view.forget(id),
     });
     this.#archive?.attach(this.#cluster);
+    this.#stalls = plan.archive && new StallOracle(this.#cluster, plan.archive.store.deleteAfterMs);
     this.view.onPartition = (node, partition) => this.#cluster.node(node).partitions.set(partition.groupId, partition);
     this.view.onForgedEntry = (node) => {
       this.#cluster.node(node).faults.hasForgedEntry = true;
@@ -376,7 +379,11 @@ class Simulation {
   #concludeArchive(): void {
     const archive = this.#archive;
     if (archive === undefined) return;
-    this.#startClient('archivist', (it) => archive.conclude(it), this.#plan.archive!.random);
+    this.#startClient(
+      'archivist',
+      (it) => archive.conclude(it).then(() => this.#stalls!.check(it)),
+      this.#plan.archive!.random,
+    );
     this.#until(() => this.#clientsAtWork === 0, 'the archive concludes', CONCLUSION_MS);
   }
 
