@@ -6,7 +6,7 @@
 import { utf8 } from '../../../src/client/records/codec.ts';
 import type { CatalogTopic } from '../../../src/machines/catalog/types.ts';
 import { ARCHIVE_LEVEL } from '../../../src/protocol/feature-level.ts';
-import type { ArchiveSettings } from '../../../src/protocol/index.ts';
+import { type ArchiveSettings, mayHaveLoss } from '../../../src/protocol/index.ts';
 import { parseName } from '../../../storage/archive/index.ts';
 import type { Log } from '../../../storage/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
@@ -17,7 +17,8 @@ import { none, settle } from '../queues/settling.ts';
 import { fromRange } from '../workloads/ranges.ts';
 import { trueTimeMs } from '../workloads/skip-time.ts';
 import type { SimCluster } from '../world/cluster.ts';
-import { ArchiveOracle } from './oracle.ts';
+import { ArchiveOracle, type Committed } from './oracle.ts';
+import { problemWithoutStore } from './outage.ts';
 import { type ReadTarget, readSomewhere, readThrough } from './readers.ts';
 import { SimStore, type StoreParts } from './store.ts';
 
@@ -36,6 +37,17 @@ const SHORT_MS = 1_000;
 /** Three segments may wait for a snapshot. Two more end where neither an object nor the leader's segment does. */
 const WAITING_SEGMENTS_MAX = 5;
 const PROGRESS_MS = 40_000;
+
+/** Nodes refuse appends below 5% of free space, and evict early below twice as much. */
+const FREE_SHARE = { left: 0.085, margin: 0.1 };
+
+interface Replica {
+  readonly topic: CatalogTopic;
+  readonly partition: number;
+  readonly node: string;
+  readonly log: Log;
+  readonly committed: Committed;
+}
 
 export interface ArchiveParts extends StoreParts {
   view(): View;
@@ -106,6 +118,9 @@ export class Archive {
     for (const { name } of this.#archived.filter(({ archive }) => archive?.isPaused))
       await retry(it, [], () => admin.setArchive(name, { isPaused: false }));
     await settle(it, () => this.#archived.flatMap((topic) => this.#backlogsOf(it, topic))[0], PROGRESS_MS);
+    await this.#expectQuietTopicsEvicted(it);
+    await this.#expectRelief(it);
+    await this.#expectServiceWithoutStore(it);
     for (const topic of this.#archived) await this.#readOnEveryReplica(it, topic);
     await settle(it, () => this.#trimmedObjects().map((name) => `the store keeps the trimmed ${name}`)[0], sweptMs);
     const { objects, partials } = this.#store.shared;
@@ -167,6 +182,71 @@ export class Archive {
       const target = this.#targetOf(it, id, topic, random.below(topic.partitions.length));
       process!.in(0, 'client', () => void readSomewhere(target, random).catch(this.#parts.fail));
     }
+  }
+
+  /** The running replicas of the unpaused partitions that can upload. */
+  get #replicas(): readonly Replica[] {
+    const { view, isStopped } = this.#parts;
+    const { groups } = view();
+    return this.#archived
+      .filter(({ archive }) => archive!.isPaused !== true)
+      .flatMap((topic) =>
+        topic.partitions.flatMap(({ partition, groupId, replicas }) => {
+          if (replicas.some((node) => isStopped(node, groupId))) return [];
+          return replicas.flatMap((node) => {
+            const log = groups.get(groupId)?.replicas.get(node)?.observed.log;
+            return log === undefined ? [] : { topic, partition, node, log, committed: this.#oracle.of(groupId) };
+          });
+        }),
+      );
+  }
+
+  /** With a short limit on age, every record leaves the disks, although no further append seals its segment. */
+  async #expectQuietTopicsEvicted(it: SimClient): Promise<void> {
+    const tails = new Map(this.#replicas.map(({ committed }) => [committed, committed.tail]));
+    const keepsOldRecords = ({ topic, log, committed }: Replica): boolean =>
+      (topic.archive!.localMs ?? Infinity) <= SHORT_MS &&
+      Math.max(log.firstOffset, committed.logStart) < (tails.get(committed) ?? 0);
+    const problem = (): string | undefined => {
+      const replica = this.#replicas.find(keepsOldRecords);
+      return replica && `${nameOf(replica)} keeps due records from offset ${replica.log.firstOffset} on`;
+    };
+    await settle(it, problem, PROGRESS_MS);
+  }
+
+  /** A nearly full disk gets its margin back, or else keeps no listed segment of a topic with a local limit. */
+  async #expectRelief(it: SimClient): Promise<void> {
+    const hasListed = ({ topic: { archive }, log, committed: { logStart, end } }: Replica): boolean =>
+      (archive!.localMs ?? archive!.localBytes) !== undefined &&
+      log.segments().some(({ isSealed, nextOffset }) => isSealed && logStart < nextOffset && nextOffset <= end);
+    const id = this.#replicas.find(hasListed)?.node;
+    if (id === undefined) return;
+    const node = it.world.cluster.node(id);
+    node.disk.capacityBytes = Math.ceil(node.disk.usedBytes() / (1 - FREE_SHARE.left));
+    const problem = (): string | undefined => {
+      if (node.disk.usedBytes() <= node.disk.capacityBytes * (1 - FREE_SHARE.margin)) return undefined;
+      const replica = this.#replicas.find((each) => each.node === id && hasListed(each));
+      return replica && `${nameOf(replica)} keeps listed segments on a nearly full disk`;
+    };
+    await settle(it, problem, PROGRESS_MS);
+    node.disk.capacityBytes = Number.MAX_SAFE_INTEGER;
+    it.count('archive relief');
+  }
+
+  async #expectServiceWithoutStore(it: SimClient): Promise<void> {
+    this.#store.isAway = true;
+    await settle(it, async () => {
+      const replicas = this.#replicas.filter(
+        ({ topic, node }) => !mayHaveLoss(topic) && it.world.cluster.node(node).broker,
+      );
+      const problems = await Promise.all(
+        replicas.map(({ topic, partition, node }) =>
+          problemWithoutStore({ ...this.#targetOf(it, node, topic, partition), topic: topic.name }),
+        ),
+      );
+      return problems.find((problem) => problem !== undefined);
+    });
+    this.#store.isAway = false;
   }
 
   async #readOnEveryReplica(it: SimClient, topic: CatalogTopic): Promise<void> {
@@ -233,6 +313,10 @@ export class Archive {
     const { objects } = this.#store.shared;
     for (const name of objects.keys()) if (parseName(name) === undefined) objects.delete(name);
   }
+}
+
+function nameOf({ topic, partition, node }: Replica): string {
+  return `${topic.name}/${partition} on ${node}`;
 }
 
 /** Draws settings from their whole range, and mostly those that take effect within a run. */

@@ -33,7 +33,7 @@ export class Committed {
   /** Every row that was ever listed, by name. */
   readonly listed: Map<string, Row> = new Map();
   readonly records: Map<number, LoggedRecord> = new Map();
-  readonly batches: { readonly offset: number; readonly timeMs: number }[] = [];
+  readonly batches: { readonly offset: number; readonly timeMs: number; readonly term: number }[] = [];
 
   /** The first offset that needs a new object. */
   get end(): number {
@@ -113,7 +113,7 @@ export class ArchiveOracle {
     committed.tail = state.highWatermark;
     if (header.kind === 'control') this.#listChanged(group, header.index, state);
     if (header.kind !== 'batch') return;
-    committed.batches.push({ offset: header.baseOffset, timeMs: header.appendTimeMs });
+    committed.batches.push({ offset: header.baseOffset, timeMs: header.appendTimeMs, term: header.term });
     for (const record of this.#logged.of(group, header.index, header.term))
       committed.records.set(record.offset, record);
   }

@@ -35,7 +35,7 @@ export function planArchive(random: Prng, chance: number, without: readonly stri
     cacheBytes: random.pick([4 * 1024, 64 * 1024, 1024 * 1024]),
     deleteAfterMs: random.pick([1_000, 1_000, 3_000, 9_000]),
   };
-  const options = { segmentBytes: 8 * 1024, archivePeriods: { lookMs: 100, retryMs: 100 } };
+  const options = { segmentBytes: 8 * 1024, archivePeriods: { lookMs: 100, retryMs: 100, sealMs: 2_000 } };
   const kinds = [ARCHIVE, ...faults.filter((kind) => !without.includes(kind))];
   return { kinds, levelMin: random.chance(0.75) ? ARCHIVE_LEVEL : 0, random, store, options };
 }

@@ -41,6 +41,8 @@ export class SimStore {
   onRequest: (node: string, request: StoreRequest) => void = () => undefined;
   /** Called when a request is about to delete an object. */
   onRemoval: (node: string, name: string) => void = () => undefined;
+  /** Every request fails, even after the faults have ended. */
+  isAway = false;
   readonly #parts: StoreParts;
   /** The folders that nodes use while the shared one is not mounted. */
   readonly #unshared = new Map<string, MemoryObjects>();
@@ -151,6 +153,7 @@ export class SimStore {
   }
 
   #outageOf({ name, scheduler }: SimProcess): Outage | undefined {
+    if (this.isAway) return { kind: 'unavailable', node: undefined, untilMs: Infinity };
     const outage = this.#outage;
     const isOn = outage !== undefined && scheduler.nowMs < outage.untilMs && this.#parts.hasFaults();
     return isOn && (outage.node ?? name) === name ? outage : undefined;
