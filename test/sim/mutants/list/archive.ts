@@ -3,8 +3,33 @@ import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const REPLICA_ARCHIVE = 'src/partition/archive/replica-archive.ts';
 const OBJECT_LIST = 'src/partition/archive/object-list.ts';
+const LOCAL_LIMITS = 'src/node/archive/local-limits.ts';
 
 export const ARCHIVE_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'cursor-check-reads-records',
+    mistake: 'The check of a cursor waits for the evicted records at that cursor.',
+    alone: ['archive'],
+    edits: [{ file: 'src/broker/cursor-check.ts', from: ', isPrompt: true', to: '' }],
+  },
+  {
+    id: 'quiet-segment-never-sealed',
+    mistake: 'Only appends seal the active segment of an archived topic, so a quiet topic never leaves the disks.',
+    alone: ['archive'],
+    edits: [{ file: LOCAL_LIMITS, from: 'if (this.isOld(partition)) {', to: 'if (false) {' }],
+  },
+  {
+    id: 'full-disk-waits-for-limit',
+    mistake: 'A nearly full disk keeps listed segments until their local limit.',
+    alone: ['archive'],
+    edits: [
+      {
+        file: LOCAL_LIMITS,
+        from: 'Math.max(byLimits, forSpace, forFollowers)',
+        to: 'Math.max(byLimits, forFollowers)',
+      },
+    ],
+  },
   {
     id: 'object-not-read-back',
     mistake: 'A leader lists an object that it has not read back.',
@@ -26,6 +51,18 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
 ];
 
 export const TESTED_ARCHIVE_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'deferred-check-forgotten',
+    mistake: 'A mirror keeps a check that waits for an archive only in its memory.',
+    test: 'test/archive/unchecked.test.ts',
+    edits: [
+      {
+        file: 'src/tools/mirror/source-cursor.ts',
+        from: 'parts.state.deferredChecksOf(parts.topic, parts.partition)',
+        to: '[]',
+      },
+    ],
+  },
   {
     id: 'row-overlaps-the-list',
     mistake: "A deposed leader's row is listed although it begins before the end of the list.",
