@@ -1,5 +1,6 @@
 /** All mutants, in the order of ledger.jsonl. */
 import { ARCHIVE_MUTANTS, TESTED_ARCHIVE_MUTANTS } from './list/archive.ts';
+import { ARCHIVE_STALL_MUTANTS } from './list/archive-stalls.ts';
 import { ATTEMPT_MUTANTS } from './list/attempts.ts';
 import { BALANCING_MUTANTS, TESTED_BALANCING_MUTANTS } from './list/balancing.ts';
 import { BROKER_MUTANTS } from './list/broker.ts';
@@ -121,4 +122,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...RESTORE_MUTANTS,
   ...REPOSITORY_MUTANTS,
   ...ARCHIVE_MUTANTS,
+  ...ARCHIVE_STALL_MUTANTS,
 ];
