@@ -112,12 +112,27 @@ describe.skipIf(!HAS_CLIENTS)('one node', () => {
     expect([partitionsOf(returned), staying.lines]).toEqual([owned, events]);
   });
 
-  test.for(MAIN_CLIENTS)('%s fails with a used instance, the assignor range, or a classic group', async (client) => {
+  test.for(CLIENTS)(
+    'with the assignor range, a member of %s gets the same partitions of two topics',
+    async (client) => {
+      const { admin } = cluster.client;
+      const prefix = nameOf('range', client);
+      for (const name of [`${prefix}-1`, `${prefix}-2`]) await admin.ensureTopic({ name, partitions: 3 });
+      const settings = { 'group.id': prefix, 'group.remote.assignor': 'range' };
+      const members = [0, 1].map(() => consume(client, `^${prefix}-[0-9]+$`, settings));
+      const shares = (): string[] => members.map((member) => partitionsOf(member).join()).sort();
+      await members[1]!.until('two ranges', () => shares().join(' ') === '0,1 2');
+      const { partitions } = await admin.describeGroup(prefix);
+      expect(new Set(partitions.map(({ partition, owner }) => `${partition} ${owner}`)).size).toBe(3);
+    },
+  );
+
+  test.for(MAIN_CLIENTS)('%s fails with a used instance, an unknown assignor, or a classic group', async (client) => {
     const topic = nameOf('refused', client);
     await cluster.client.admin.ensureTopic({ name: topic });
     await untilShared([consume(client, topic, { 'group.instance.id': 'twin' })], 1);
     expect(await consume(client, topic, { 'group.instance.id': 'twin' }).failure()).toMatch(/instance.?id/i);
-    expect(await consume(client, topic, { 'group.remote.assignor': 'range' }).failure()).toMatch(/assignor/i);
+    expect(await consume(client, topic, { 'group.remote.assignor': 'other' }).failure()).toMatch(/assignor/i);
     await joinAlone(await connectTo(cluster.bootstrap), `${topic}-classic`, topic);
     expect(await consume(client, topic, { 'group.id': `${topic}-classic` }).failure()).toMatch(/inconsistent/i);
   });

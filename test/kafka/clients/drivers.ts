@@ -7,6 +7,8 @@
  * - `consume` reads in a group, and prints `record PARTITION OFFSET KEY VALUE`. At the end of its input it commits and
  *   leaves. The drivers of MAIN_CLIENTS also print `assigned PARTITIONS` and `revoked PARTITIONS`, with commas. So do
  *   those of CONSUMER_PROTOCOL_CLIENTS with `group.protocol=consumer`, for which a topic with a leading ^ is a pattern.
+ * - `handle` is like `consume`, but takes 20 ms for each record, and prints no assignments. If `enable.auto.commit` is
+ *   false, it commits each record afterward. Only @platformatic/kafka and Confluent's JavaScript client have it.
  * - `create` creates the topic with three partitions and a retention of an hour, and `delete` deletes it.
  * - `describe` prints `partitions COUNT`.
  *
@@ -88,7 +90,7 @@ const COMMANDS: Readonly<Record<ClientName, (dir: string) => readonly string[]>>
   aiokafka: () => inPython('aiokafka', 'aio.py'),
 };
 
-type Command = 'produce' | 'consume' | 'create' | 'describe' | 'delete';
+type Command = 'produce' | 'consume' | 'handle' | 'create' | 'describe' | 'delete';
 export type Driver = (command: Command, topic: string, settings?: Properties) => Program;
 
 export function driverOf(client: ClientName, { bootstrap, dir }: Target): Driver {

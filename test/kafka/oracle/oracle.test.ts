@@ -9,6 +9,7 @@ import { freePorts } from '../../support/free-ports.ts';
 import { ConsumerGroupComparison } from './consumer-groups.ts';
 import { GroupComparison } from './groups.ts';
 import { Pair, SEEN } from './pair.ts';
+import { compareRanges } from './ranges.ts';
 import { compareRecords } from './records.ts';
 import { compareSessions } from './sessions.ts';
 import { compareSettings } from './settings.ts';
@@ -87,6 +88,8 @@ describe.runIf(HAS_KAFKA)('beside Apache Kafka', () => {
   test.each(SEEDS)('a group of the consumer protocol, seed %i', async (seed) => {
     await new ConsumerGroupComparison(await open(-seed), `modern${seed}`, `c${seed}`).run(20);
   });
+
+  test.each(SEEDS)('the assignor range, seed %i', async (seed) => compareRanges(await open(-seed), `range${seed}`));
 
   test('groups on a node that relays their requests', async () => {
     const peers = Object.fromEntries((await freePorts(3)).map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]));

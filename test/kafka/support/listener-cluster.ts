@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Properties } from '../../../bench/kafka/apache-kafka.ts';
 import { type Client, connect, utf8 } from '../../../src/client/index.ts';
+import { Relay } from '../../../src/tools/crash-lab/relay.ts';
 import { TestCluster, type TestClusterOptions } from '../../processes/support/test-cluster.ts';
 import type { TestNode } from '../../processes/support/test-node.ts';
 import { type TestCertificates, testCertificates } from '../../support/certificates.ts';
@@ -16,6 +17,8 @@ export interface ListenerClusterOptions extends Pick<TestClusterOptions, 'flags'
   readonly isSecure?: boolean;
   /** The nodes have the shared port instead of the ordinary one. */
   readonly shared?: { readonly advertise?: string };
+  /** Clients reach the ordinary port through `relays`. */
+  readonly isRelayed?: boolean;
   /** The nodes run this version, without a Kafka listener, until upgrade(). */
   readonly release?: Version;
 }
@@ -31,6 +34,7 @@ export class ListenerCluster implements AsyncDisposable {
   readonly adminToken: string = `ld_${randomBytes(8).toString('hex')}_${randomBytes(32).toString('base64url')}`;
   readonly kafkaPorts: readonly number[];
   readonly certificates: TestCertificates | undefined;
+  relays: readonly Relay[] = [];
   readonly #cluster: TestCluster;
   #shared: ListenerClusterOptions['shared'];
   #client: Client | undefined;
@@ -42,13 +46,14 @@ export class ListenerCluster implements AsyncDisposable {
   }
 
   static async start(options: ListenerClusterOptions): Promise<ListenerCluster> {
-    const { nodes, isSecure = false, shared, release, ...rest } = options;
+    const { nodes, isSecure = false, shared, isRelayed, release, ...rest } = options;
     const processes = await TestCluster.create({ ...rest, nodes, start: false });
     const hosts = Object.fromEntries(processes.nodes.map(({ id, host }) => [id, host]));
     const certificates = isSecure ? await testCertificates(hosts) : undefined;
     const cluster = new ListenerCluster(processes, await freePorts(nodes), certificates);
     cluster.#shared = shared;
     try {
+      if (isRelayed) cluster.relays = await Promise.all(cluster.kafkaPorts.map((port) => Relay.open(port)));
       const released = release && (await Released.build(release));
       await Promise.all(cluster.nodes.map((node) => cluster.startNode(node, released)));
       const login = certificates && { ca: certificates.ca, auth: { token: cluster.adminToken } };
@@ -105,6 +110,8 @@ export class ListenerCluster implements AsyncDisposable {
 
   #listenerFlags(node: TestNode): string[] {
     const address = `127.0.0.1:${this.kafkaPorts[this.nodes.indexOf(node)]}`;
+    const relay = this.relays[this.nodes.indexOf(node)];
+    if (relay !== undefined) return ['--kafka-listen', address, '--kafka-advertise', `127.0.0.1:${relay.port}`];
     if (this.#shared === undefined) return ['--kafka-listen', address];
     return ['--kafka-shared-listen', address, '--kafka-shared-advertise', this.#shared.advertise ?? address];
   }
@@ -140,6 +147,7 @@ export class ListenerCluster implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#client?.close();
+    for (const relay of this.relays) await relay.close();
     await this.#cluster[Symbol.asyncDispose]();
     await this.certificates?.[Symbol.asyncDispose]();
   }

@@ -1,5 +1,8 @@
 /** The arguments and input of a driver in JavaScript: see ../drivers.ts. */
 const { text } = require('node:stream/consumers');
+const { setTimeout: sleep } = require('node:timers/promises');
+
+const HANDLING_MS = 20;
 
 const [command, topic, ...pairs] = process.argv.slice(2);
 const settings = Object.fromEntries(pairs.map((pair) => pair.split(/=(.*)/, 2)));
@@ -17,6 +20,10 @@ async function sendInput(send) {
   }
 }
 
+function printRecord(partition, { offset, key, value }) {
+  console.log(`record ${partition} ${offset} ${key} ${value}`);
+}
+
 module.exports = {
   command,
   topic,
@@ -24,6 +31,8 @@ module.exports = {
   brokers: settings['bootstrap.servers'].split(','),
   sendInput,
   endOfInput: () => text(process.stdin),
-  printRecord: (partition, { offset, key, value }) => console.log(`record ${partition} ${offset} ${key} ${value}`),
+  printRecord,
+  handleRecord: (partition, message) => sleep(HANDLING_MS).then(() => printRecord(partition, message)),
+  commitsByHand: settings['enable.auto.commit'] === 'false',
   run: (commands) => (commands[command] ?? commands.manage)(),
 };

@@ -1,6 +1,6 @@
 /** The driver of @confluentinc/kafka-javascript: see ../drivers.ts. */
 const { KafkaJS } = require('@confluentinc/kafka-javascript');
-const { command, endOfInput, printRecord, run, sendInput, settings, topic } = require('./command-line.cjs');
+const { command, commitsByHand, endOfInput, handleRecord, printRecord, run, sendInput, settings, topic } = require('./command-line.cjs');
 
 const kafka = new KafkaJS.Kafka();
 
@@ -24,6 +24,26 @@ async function consume() {
   await consumer.disconnect();
 }
 
+async function handle() {
+  const consumer = kafka.consumer({ 'auto.offset.reset': 'earliest', ...settings, 'enable.auto.commit': !commitsByHand });
+  const eachMessage = async ({ partition, message }) => {
+    await handleRecord(partition, message);
+    const offsets = [{ topic, partition, offset: String(Number(message.offset) + 1) }];
+    if (commitsByHand) await consumer.commitOffsets(offsets).catch(exitWith);
+  };
+  await consumer.connect();
+  await consumer.subscribe({ topics: [topic] });
+  await consumer.run({ eachMessage });
+  await endOfInput();
+  await consumer.disconnect();
+}
+
+/** The client would only log the error of a handler. */
+function exitWith(error) {
+  console.error(error);
+  process.exit(1);
+}
+
 async function manage() {
   const admin = kafka.admin(settings);
   await admin.connect();
@@ -35,4 +55,4 @@ async function manage() {
   await admin.disconnect();
 }
 
-run({ produce, consume, manage });
+run({ produce, consume, handle, manage });

@@ -1,6 +1,7 @@
 /** The driver of @platformatic/kafka: see ../drivers.ts. */
+const { PassThrough } = require('node:stream');
 const { Admin, Consumer, Producer, stringSerializers } = require('@platformatic/kafka');
-const { brokers, command, endOfInput, printRecord, run, sendInput, settings, topic } = require('./command-line.cjs');
+const { brokers, command, commitsByHand, endOfInput, handleRecord, printRecord, run, sendInput, settings, topic } = require('./command-line.cjs');
 
 const retries = settings.retries && { retries: Number(settings.retries) };
 const options = { ...retries, clientId: 'driver', bootstrapBrokers: brokers };
@@ -32,6 +33,22 @@ async function consume() {
   await consumer.close(true);
 }
 
+async function handle() {
+  const { 'group.id': groupId, 'group.protocol': groupProtocol } = settings;
+  const consumer = new Consumer({ ...options, groupId, groupProtocol, maxWaitTime: 500, autocommit: !commitsByHand });
+  const stream = await consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest' });
+  const closed = endOfInput().then(() => stream.close());
+  // An automatic commit covers all fetched records, and a closed stream drops its buffer. So the driver keeps its own.
+  const messages = commitsByHand ? stream : stream.pipe(new PassThrough({ objectMode: true, highWaterMark: 2 ** 20 }));
+  if (!commitsByHand) stream.on('close', () => messages.end());
+  for await (const message of messages) {
+    await handleRecord(message.partition, message);
+    if (commitsByHand) await message.commit();
+  }
+  await closed;
+  await consumer.close();
+}
+
 async function manage() {
   const admin = new Admin(options);
   const configs = [{ name: 'retention.ms', value: '3600000' }];
@@ -41,4 +58,4 @@ async function manage() {
   await admin.close();
 }
 
-run({ produce, consume, manage });
+run({ produce, consume, handle, manage });

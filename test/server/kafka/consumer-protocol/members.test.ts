@@ -39,7 +39,7 @@ describe.each(PORTS)('on the %s port', (port) => {
     await second.beat();
     expect(second.partitions).toEqual([1]);
     const late = [await first.commit(1, 9), await first.commit(1, 9, claim), await second.commit(1, 9, early)];
-    expect(late).toEqual([0, STALE_MEMBER_EPOCH, STALE_MEMBER_EPOCH]);
+    expect(late).toEqual([0, 0, STALE_MEMBER_EPOCH]);
     expect((await admin.describeGroup('billing')).partitions.map(({ next }) => next)).toEqual([undefined, 5]);
     // An old epoch is good for a partition that has stayed, and a commit may move a position back.
     expect([await first.commit(0, 7, claim), await first.commit(0, 3)]).toEqual([0, 0]);

@@ -69,6 +69,9 @@ func consume() {
 		options = append(options, kgo.ServerSideBalancer(), kgo.OnPartitionsAssigned(reporter("assigned")))
 		options = append(options, kgo.OnPartitionsRevoked(onRevoked), kgo.OnPartitionsLost(reporter("revoked")))
 	}
+	if Settings["group.remote.assignor"] == "range" {
+		options = append(options, kgo.Balancers(kgo.RangeBalancer()))
+	}
 	if id, isStatic := Settings["group.instance.id"]; isStatic {
 		options = append(options, kgo.InstanceID(id))
 	}
