@@ -78,19 +78,22 @@ export const UNUSED_METHODS: RegExp = new RegExp(
   'gms',
 );
 
+const UNUSED_ROWS = new RegExp(`^ {2}(${UNUSED_CALLS}): \\{$.*?^ {2}\\},$`, 'gms');
+/** The rows of FIELD_CHECKS that only those operations use. */
+const UNUSED_CHECKS = /^ {2}(grants|failures|progress|quota|publicKeys|accessGrants)\b.*?(?=^ {2}\w|^\};)/gms;
+
 /** Tree shaking removes neither the rows of a table nor the methods of a class. */
 const withoutUnusedCalls: Plugin = {
   name: 'without-unused-calls',
   setup({ onLoad }) {
-    const rows = new RegExp(`^ {2}(${UNUSED_CALLS}): \\{$.*?^ {2}\\},$`, 'gms');
-    onLoad({ filter: /protocol[/\\]operations\.ts$/, namespace: 'file' }, async ({ path }) => ({
-      contents: (await readFile(path, 'utf8')).replaceAll(rows, '').replaceAll(SERVER_COLUMNS, ''),
-      loader: 'ts',
-    }));
-    onLoad({ filter: /client[/\\]admin\.ts$/, namespace: 'file' }, async ({ path }) => ({
-      contents: (await readFile(path, 'utf8')).replaceAll(UNUSED_METHODS, ''),
-      loader: 'ts',
-    }));
+    const strip = (filter: RegExp, ...parts: readonly RegExp[]): void =>
+      onLoad({ filter, namespace: 'file' }, async ({ path }) => ({
+        contents: parts.reduce((source, part) => source.replaceAll(part, ''), await readFile(path, 'utf8')),
+        loader: 'ts',
+      }));
+    strip(/protocol[/\\]operations\.ts$/, UNUSED_ROWS, SERVER_COLUMNS);
+    strip(/protocol[/\\]fields\.ts$/, UNUSED_CHECKS);
+    strip(/client[/\\]admin\.ts$/, UNUSED_METHODS);
   },
 };
 

@@ -23,7 +23,7 @@ export function adviceOnFailure({ records, message, isStalled, isFatal }: Partit
   return [
     ...(isMute ? ['To see the message, pass reportMessages to run(), or report_messages in Python.'] : []),
     ...(records?.badOffset === undefined ? ['To find the record, pass maxRecords: 1.'] : []),
-    'To set bad records aside, see docs/client-reference.md#giving-up-on-a-record.',
+    'Fix the handler, or set bad records aside: docs/client-reference.md#giving-up-on-a-record.',
   ];
 }
 

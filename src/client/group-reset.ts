@@ -129,7 +129,8 @@ function expectUnread({ group, partitions }: GroupInfo, topic: string, wanted: r
   const busy = partitions.filter((row) => row.topic === topic && wanted.includes(row.partition) && row.owner);
   if (busy.length === 0) return;
   const owners = [...new Set(busy.map(({ owner }) => owner))].join(', ');
-  throw new LogError('GROUP_IN_USE', `Consumers of "${group}" read topic "${topic}": ${owners}.`, {
+  const why = 'A consumer that has not drained, or that has an instance, counts until its session ends.';
+  throw new LogError('GROUP_IN_USE', `Consumers of "${group}" read topic "${topic}": ${owners}. ${why}`, {
     details: { group, topic },
   });
 }

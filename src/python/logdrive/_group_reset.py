@@ -30,6 +30,7 @@ async def reset_group(
     wanted = range(len(described["partitions"])) if partition is None else [partition]
     if owners := sorted({rows[each]["owner"] for each in wanted if rows.get(each, {}).get("owner")}):
         message = f'Consumers of "{group}" read topic "{topic}": {", ".join(owners)}.'
+        message += " A consumer that has not drained, or that has an instance, counts until its session ends."
         raise LogError("GROUP_IN_USE", message, details={"group": group, "topic": topic})
     moves = [await _move(transport, topic, each, start, rows.get(each, {}).get("next")) for each in wanted]
     positions = [

@@ -220,3 +220,18 @@ test('a member that sends no reports is represented by its saved position, which
   expect(projection.partitions).toEqual(new Set([2, 3]));
   expect(topic.warnings().at(-1)).toMatch(/no longer waits for partition 0.*does not report its progress/);
 });
+
+test('a seek in onGained causes no warning if its partition is revoked meanwhile', async () => {
+  const topic = await grownTopic();
+  const first = topic.open().subscribe({
+    group: 'billing',
+    async onGained(gained) {
+      await sleep(2_000);
+      for (const partition of gained) first.seek('earliest', partition);
+    },
+  });
+  await sleep(500);
+  topic.open().subscribe({ group: 'billing' });
+  await sleep(4_000);
+  expect([first.partitions, topic.warnings()]).toEqual([[0], []]);
+});

@@ -1,8 +1,15 @@
 /** A topic whose keys have older records in the earlier partitions, and newer records in the added ones. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { onTestFinished, vi } from 'vitest';
-import { type Client, type ClientEvent, json, type LogRecord } from '../../../src/client/index.ts';
-import { testBroker } from '../../../src/testing/index.ts';
+import {
+  type Admin,
+  type Client,
+  type ClientEvent,
+  json,
+  type LogRecord,
+  type Topic,
+} from '../../../src/client/index.ts';
+import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 
 const KEYS = 16;
 
@@ -10,8 +17,8 @@ export type Entry = LogRecord<number, string>;
 
 /** The state that a reader has built. Each value is higher than all earlier ones. */
 export class Projection {
-  readonly latest = new Map<string, number>();
-  readonly partitions = new Set<number>();
+  readonly latest: Map<string, number> = new Map();
+  readonly partitions: Set<number> = new Set();
   /** The records that arrived after a newer record of their key. */
   overtaken = 0;
   count = 0;
@@ -31,7 +38,19 @@ export class Projection {
   }
 }
 
-export async function startTopic(partitions = 1, nodes: 1 | 3 = 1, settings: object = {}) {
+export interface Accounts {
+  readonly broker: TestBroker;
+  readonly admin: Admin;
+  /** Opens the topic, by default on a new client. */
+  open(on?: Client): Topic<number, string>;
+  /** Appends one record for each key, so many times. */
+  write(rounds: number): Promise<void>;
+  grow(count: number, rounds?: number): Promise<void>;
+  readonly written: Pick<Projection, 'latest' | 'count'>;
+  warnings(): string[];
+}
+
+export async function startTopic(partitions = 1, nodes: 1 | 3 = 1): Promise<Accounts> {
   const broker = await testBroker({ nodes });
   const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(async () => {
@@ -39,7 +58,7 @@ export async function startTopic(partitions = 1, nodes: 1 | 3 = 1, settings: obj
     vi.restoreAllMocks();
   });
   const client = broker.client();
-  await client.admin.createTopic({ name: 'accounts', partitions, ...settings });
+  await client.admin.createTopic({ name: 'accounts', partitions });
   const open = (on: Client = broker.client()) => on.topic('accounts', json<number>());
   const written = { latest: new Map<string, number>(), count: 0 };
   async function write(rounds: number): Promise<void> {
@@ -58,8 +77,8 @@ export async function startTopic(partitions = 1, nodes: 1 | 3 = 1, settings: obj
 }
 
 /** Has 160 records in partition 0, and then 32 in all partitions. */
-export async function grownTopic(count = 2, nodes: 1 | 3 = 1, settings: object = {}) {
-  const topic = await startTopic(1, nodes, settings);
+export async function grownTopic(count = 2, nodes: 1 | 3 = 1): Promise<Accounts & { readonly tail: number }> {
+  const topic = await startTopic(1, nodes);
   await topic.write(10);
   await topic.grow(count);
   await sleep(1_000);
