@@ -5,7 +5,8 @@
  * the earlier partitions, which are not held back; the manual warns of that.
  *
  * Consumers since 0.11.0 wait by themselves for a growth that the catalog lists (client/consumer/growth-gate.ts), so a
- * group that has only such consumers gets its partitions immediately.
+ * group that has only such consumers gets its partitions immediately. Once the group has had another consumer during a
+ * hold, that hold stays until the records are handled, because the consumer may only be restarting.
  *
  * None of this is stored. A partition that was ever assigned has a grant, so the next leader knows which ones wait. It
  * fetches the tails again and finds later ones, so the new partitions may start late, but never too early.
@@ -25,6 +26,8 @@ interface Waiting {
   tails: readonly number[] | undefined;
   /** The first earlier partition that the group had not handled at the last check. */
   waitsFor?: GrowthWait;
+  /** Whether the topic has had a consumer that does not wait by itself, since the hold began. */
+  isNeeded?: boolean;
 }
 
 /** Producers use new partitions within this time. */
@@ -76,17 +79,19 @@ export class AddedPartitions {
   }
 
   /**
-   * @param doConsumersWait Whether all consumers of a topic hold back added partitions themselves.
+   * @param doConsumersWait Whether all consumers of a topic hold back added partitions themselves, if that is known.
    * @returns whether partitions that were held back have become assignable.
    */
-  async check({ topics }: Group, doConsumersWait: (topicId: number) => boolean): Promise<boolean> {
+  async check({ topics }: Group, doConsumersWait: (topicId: number) => boolean | undefined): Promise<boolean> {
     let hasMore = false;
     for (const [topicId, waiting] of this.#waiting) {
       if (this.#topics.isDeleted(topicId)) {
         this.#waiting.delete(topicId);
         continue;
       }
-      const isLeftToConsumers = this.#topics.listsGrowth(topicId, waiting.from) && doConsumersWait(topicId);
+      const doAllWait = doConsumersWait(topicId);
+      waiting.isNeeded ||= doAllWait === false;
+      const isLeftToConsumers = doAllWait && !waiting.isNeeded && this.#topics.listsGrowth(topicId, waiting.from);
       if (!isLeftToConsumers && !(await this.#isHandled(topics, topicId, waiting))) continue;
       this.#waiting.delete(topicId);
       this.#assignable.set(topicId, waiting.to);

@@ -47,9 +47,15 @@ export class ReportedProgress {
     this.#waiters.delete(id);
   }
 
-  /** Whether every member that reads the topic sends reports, and therefore holds back added partitions itself. */
-  areAllReporting({ consumers }: Group, topicId: number): boolean {
-    return [...consumers.values()].every(({ id, topics }) => !topics.includes(topicId) || this.#isReporting(id));
+  /**
+   * Whether every member that reads the topic sends reports, and therefore holds back added partitions itself.
+   * Undefined while no member reads the topic, or the result depends on a member that this leader has not heard.
+   */
+  areAllReporting({ consumers }: Group, topicId: number): boolean | undefined {
+    const readers = [...consumers.values()].filter(({ topics }) => topics.includes(topicId));
+    const heard = readers.filter(({ id }) => this.#reports.has(id));
+    if (heard.some(({ id }) => !this.#isReporting(id))) return false;
+    return heard.length > 0 && heard.length === readers.length ? true : undefined;
   }
 
   /** The topics in which a member waits for another one, and in which this member has partitions to report. */

@@ -235,3 +235,24 @@ test('a seek in onGained causes no warning if its partition is revoked meanwhile
   await sleep(4_000);
   expect([first.partitions, topic.warnings()]).toEqual([[0], []]);
 });
+
+test.each(['other', 'accounts'])(
+  'the hold outlasts the restart of a member that sends no reports, beside a member that reads %s',
+  async (read) => {
+    const { admin, broker, write, grow } = await startTopic();
+    await admin.createTopic({ name: 'other' });
+    await write(2);
+    const id = { group: 'billing', consumer: 'silent' };
+    const joinSilently = async () =>
+      (await admin.run('syncConsumer', { ...id, topics: ['accounts'], sessionMs: 60_000, waitMs: 1_000 })).partitions;
+    const { grant } = (await joinSilently())[0]!;
+    await admin.run('savePositions', { ...id, positions: [{ topic: 'accounts', partition: 0, grant, next: 1 }] });
+    const member = broker.client().topic(read).subscribe({ group: 'billing' });
+    await grow(2);
+    await sleep(1_000);
+    await admin.run('removeConsumer', id);
+    await sleep(1_000);
+    if (read === 'accounts') await member.close();
+    expect(await joinSilently()).toMatchObject([{ partition: 0 }]);
+  },
+);
