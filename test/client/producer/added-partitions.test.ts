@@ -182,6 +182,18 @@ test.each(['append', 'appendLater', 'enqueue', 'send'] as const)('%s can name an
   expect(records).toMatchObject([{ value: 'explicit' }]);
 });
 
+test("a producer's enqueue() throws for an unknown partition, and a later call can name it", async () => {
+  const { orders, grow, stored } = await setUp();
+  const producer = orders.producer();
+  await producer.send({ value: 'first' });
+  await grow();
+  expect(() => producer.enqueue({ value: 'refused', partition: 3 })).toThrow('no partition 3');
+  await sleep(100);
+  producer.enqueue({ value: 'explicit', partition: 3 });
+  await producer.close();
+  expect(await stored()).toEqual([[], [], [], ['explicit']]);
+});
+
 test('calls for a missing partition share their refreshes, and pause between them', async () => {
   const { orders } = await setUp();
   const run = vi.spyOn(Requests.prototype, 'run');
