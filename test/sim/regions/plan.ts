@@ -65,6 +65,7 @@ const APPLICATION_CHANCES: Readonly<Record<string, number>> = {
   transfers: 0.2,
   'extreme-sizes': 0.2,
   [ARCHIVE]: 0.12,
+  rebuilds: 0.2,
 };
 
 export const REGION_KINDS: readonly string[] = [
@@ -122,7 +123,8 @@ export class RegionsPlan {
       nodeIds: Array.from({ length: Math.min(nodes, random.pick([1, 1, 1, 3])) }, (_, at) => `${name}${at + 1}`),
       journal,
       broker: {
-        initialLevel: initialLevelOf(this.stream(`level of ${name}`)),
+        // A cluster of an earlier level does not store growths.
+        initialLevel: this.has('rebuilds') ? FEATURE_LEVEL : initialLevelOf(this.stream(`level of ${name}`)),
         tickMs: 20,
         timing: { electionTicksMin: 10, electionTicksMax: 20, heartbeatTicks: 2 },
         segmentBytes: 8 * 1024,

@@ -8,6 +8,7 @@ import { KAFKA } from '../kafka/workload.ts';
 import { LAG_WORKLOADS } from '../lag/workloads.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
+import { REBUILDS } from '../replays/workload.ts';
 import { KAFKA_TRANSFERS } from '../transfers/kafka-workload.ts';
 import { TRANSFERS } from '../transfers/workload.ts';
 import { CROWDED_NODES } from './crowded-nodes.ts';
@@ -36,4 +37,5 @@ export const WORKLOADS: readonly Workload[] = [
   CROWDED_NODES,
   KAFKA_TRANSFERS,
   IMPORTS,
+  REBUILDS,
 ];

@@ -81,6 +81,30 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     ],
     alone: ['groups'],
   },
+  {
+    id: 'readers-skip-growths',
+    mistake: 'A reader starts an added partition without waiting for the earlier ones.',
+    edits: [
+      {
+        file: 'src/client/consumer/growth-gate.ts',
+        from: 'if (growth === undefined) return false;',
+        to: 'if (growth === undefined || reader.partition > 0) return false;',
+      },
+    ],
+    alone: ['rebuilds'],
+  },
+  {
+    id: 'members-skip-each-other',
+    mistake: "A member of a group waits only for its own earlier partitions, and not for another member's.",
+    edits: [{ file: 'src/client/consumer/growth-gate.ts', from: 'if (remote !== undefined) return remote;', to: '' }],
+    alone: ['rebuilds'],
+  },
+  {
+    id: 'growth-tails-never-stored',
+    mistake: 'No leader stores the tails of a growth, so the readers of its added partitions wait forever.',
+    edits: [{ file: 'src/broker/topics.ts', from: 'this.#growthTails.tick();', to: '' }],
+    alone: ['rebuilds'],
+  },
 ];
 
 /** Those that a test finds. */

@@ -1,4 +1,4 @@
-/** Mistakes in restores into a cluster that is in use. */
+/** Mistakes in restores into a cluster that is in use, and in how copies carry added partitions. */
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
 export const RESTORE_MUTANTS: readonly Mutant[] = [
@@ -18,6 +18,24 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
     regions: ['restore', 'live-restore'],
     alone: ['queues'],
   },
+  {
+    id: 'backups-drop-growths',
+    mistake: 'A backup leaves out where partitions were added.',
+    edits: [
+      { file: 'src/tools/copy/topic-settings.ts', from: '...(topic.growths && { growths: topic.growths }),', to: '' },
+    ],
+    regions: ['restore'],
+    alone: ['rebuilds'],
+  },
+  {
+    id: 'mirrors-drop-growths',
+    mistake: 'A running mirror adds partitions to a copy without their growth.',
+    edits: [
+      { file: 'src/tools/mirror/topic-copy.ts', from: 'await this.#followGrowths(active, settings ?? topic);', to: '' },
+    ],
+    regions: ['promote'],
+    alone: ['rebuilds'],
+  },
 ];
 
 export const TESTED_RESTORE_MUTANTS: readonly TestedMutant[] = [
@@ -32,5 +50,17 @@ export const TESTED_RESTORE_MUTANTS: readonly TestedMutant[] = [
       },
     ],
     test: 'test/tools/backup/live-restore.test.ts',
+  },
+  {
+    id: 'promotion-keeps-high-tails',
+    mistake: 'A promoted copy keeps the tail of a growth that lies beyond the end of its partition.',
+    edits: [
+      {
+        file: 'src/machines/catalog/growths.ts',
+        from: '(partition) => tails[partition] ?? 0',
+        to: '() => Number.POSITIVE_INFINITY',
+      },
+    ],
+    test: 'test/tools/copy/growths.test.ts',
   },
 ];

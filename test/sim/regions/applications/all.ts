@@ -16,6 +16,7 @@ import { Sales } from './sales.ts';
 import { Scans } from './scans.ts';
 import { Shop } from './shop.ts';
 import { Transfers } from './transfers.ts';
+import { Warehouse } from './warehouse.ts';
 
 /** All applications, by their kind for `--with` and `--without`. */
 export const APPLICATIONS: Readonly<Record<string, (context: ApplicationContext) => Application>> = {
@@ -36,4 +37,5 @@ export const APPLICATIONS: Readonly<Record<string, (context: ApplicationContext)
   transfers: (context) => new Transfers(context),
   'extreme-sizes': (context) => new Scans(context),
   archive: (context) => new Archiving(context),
+  rebuilds: (context) => new Warehouse(context),
 };
