@@ -32,6 +32,10 @@ export class GuardedReader implements Reader {
     return this.#reader.topicId;
   }
 
+  get partitions(): number | undefined {
+    return this.#reader.partitions;
+  }
+
   get position(): number {
     return this.#reader.position;
   }

@@ -154,6 +154,7 @@ export const MESSAGES = {
       lineage: [10, 'text?'], // names the log; a new POSITION precedes the next DATA if it or the term changes
       removedBefore: [11, 'u64?'], // tombstones below it may be gone; a POSITION precedes each DATA with a gap below it
       removedAgoMs: [12, 'u64?'], // a reader that began less than this long ago needs none of those tombstones
+      partitions: [13, 'u32?'], // the topic's partition count; only in the first POSITION, and only from a replica
     },
   },
   unsubscribe: {

@@ -57,6 +57,35 @@ test('a reader that starts at a time or a cursor before the growth waits, and on
   expect(live).toMatchObject({ latest: written.latest, count: 32, overtaken: 0 });
 });
 
+test.each(['subscribe', 'seek'])(
+  "%s at 'latest' skips the records of partitions that the client had not seen",
+  async (call) => {
+    const { broker, open, write, grow, written } = await startTopic(2);
+    const accounts = open(broker.client());
+    await accounts.read();
+    const sought = call === 'seek' ? accounts.subscribe() : undefined;
+    await sought?.started();
+    await grow(4);
+    sought?.seek('latest');
+    const subscription = sought ?? accounts.subscribe({ from: 'latest' });
+    expect((await subscription.started()).size).toBe(4);
+    const projection = new Projection();
+    void projection.read(subscription);
+    await write(1);
+    await sleep(1_000);
+    expect(projection).toMatchObject({ latest: written.latest, count: 16 });
+  },
+);
+
+test("a start at 'latest' requests no metadata if the client knows all partitions", async () => {
+  const { open } = await startTopic(4);
+  const accounts = open();
+  await accounts.read();
+  const run = vi.spyOn(Requests.prototype, 'run');
+  await accounts.subscribe({ from: 'latest' }).started();
+  expect(run).not.toHaveBeenCalled();
+});
+
 test('a read that ends before the tails of the growth does not wait for them', async () => {
   const { open } = await grownTopic();
   expect(await new Projection().read(open().subscribe({ to: { offset: 3 } }))).toMatchObject({ count: 6 });

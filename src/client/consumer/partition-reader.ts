@@ -114,6 +114,8 @@ export interface ReaderOptions {
 export interface ReaderEvents {
   /** Called when a batch can be taken, the position or tail has changed, or the end is reached. */
   onChange(): void;
+  /** Called when a node has resolved the start, with the topic's partition count if the node has named it. */
+  onStart?(partitions: number | undefined): void;
   /** Called when the reader has failed and does not retry. */
   onFailure(error: LogError): void;
 }
@@ -665,6 +667,7 @@ export class PartitionReader {
       this.#startOffset = message.offset;
       this.#received = message.offset;
       this.#delivered = message.offset;
+      this.#events.onStart?.(message.partitions);
     }
     if (!this.#checkDeletions(message)) return;
     // An old node does not report later terms.

@@ -78,6 +78,11 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
   #cursor: CursorParts | undefined;
   /** Start positions from calls of seek() for single partitions before the metadata of the topic was known. */
   readonly #starts = new Map<number, StartAt>();
+  /**
+   * Set from a start at 'latest' until the cached partition count is confirmed. A partition that is found meanwhile
+   * may have older records, so it starts at its tail too. A partition that is found later has only newer records.
+   */
+  #mayLackPartitions = false;
   /** The monotonic time since which the topic's metadata has been unavailable. */
   #waitingSinceMs: number | undefined;
 
@@ -135,6 +140,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
       if (hadFailed) void this.#open();
       return;
     }
+    if (partition === undefined) this.#doubtCount();
     for (const reader of this.readers) {
       // The rest of a batch that was started is discarded and requested again.
       reader.seek(partition === undefined || reader.partition === partition ? start : reader.resumeAt);
@@ -208,7 +214,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
   }
 
   protected hasStarted(): boolean {
-    return this.#isOpen && this.readers.every((reader) => reader.position !== undefined);
+    return this.#isOpen && !this.#mayLackPartitions && this.readers.every((reader) => reader.position !== undefined);
   }
 
   protected onIterationEnd(): undefined {
@@ -298,6 +304,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
         this.#newReader(topic, partition, this.#startOf(partition), onFailure),
       );
       this.#isOpen = true;
+      this.#doubtCount();
       for (const reader of this.readers) reader.open();
     } catch (caught) {
       const error = asLogError(caught);
@@ -345,26 +352,52 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
   ): PartitionReader {
     const options = { ...this.#settings, end: this.#end, wanted: this.#wantedOf(partition), stream: this.#stream };
     const ref = { topic: topic.name, topicId: topic.id, partition };
-    return new PartitionReader(this.#host, ref, start, options, { onChange: () => this.onChange(), onFailure });
+    const onStart = (count: number | undefined): void => {
+      if (count !== undefined && count <= this.readers.length) this.#mayLackPartitions = false;
+      else void this.#findPartitions();
+    };
+    const events = { onChange: () => this.onChange(), onStart, onFailure };
+    return new PartitionReader(this.#host, ref, start, options, events);
+  }
+
+  get #followsGrowth(): boolean {
+    return this.#stream === undefined && this.#options.partitions === undefined && this.#options.to !== 'tail';
+  }
+
+  #doubtCount(): void {
+    this.#mayLackPartitions = this.#from === 'latest' && this.#followsGrowth;
+  }
+
+  /** Requests the metadata until #onTopic() has seen it. */
+  async #findPartitions(): Promise<void> {
+    const { directory, platform, settings } = this.#host;
+    if (!this.#mayLackPartitions) return;
+    try {
+      await directory.refresh(this.topicName);
+    } catch (caught) {
+      const error = asLogError(caught);
+      this.#retryTimer?.cancel();
+      if (this.isClosed) return;
+      const delayMs = retryDelayMs(this.#backoff, error, settings);
+      if (!error.retriable || !settings.retries) this.fail(error);
+      else this.#retryTimer = platform.timers.after(delayMs, () => void this.#findPartitions());
+    }
   }
 
   /** Also reads partitions that were added to the topic, unless the application chose some. */
   #onTopic(topic: TopicInfo): void {
     const [first] = this.readers;
-    if (!this.#isOpen || first?.topicId !== topic.id) return;
-    if (this.#chosenIn(topic) !== undefined || this.#options.to === 'tail') return;
+    if (!this.#isOpen || first?.topicId !== topic.id || !this.#followsGrowth) return;
     const from = wireStartAt(this.#from);
+    const start: ReaderStart = this.#mayLackPartitions || from.kind === 'timestamp' ? from : { kind: 'earliest' };
     for (const { partition } of topic.partitions.slice(this.readers.length)) {
       const onFailure = (error: LogError): void => this.fail(error);
-      const reader = this.#newReader(
-        topic,
-        partition,
-        from.kind === 'timestamp' ? from : { kind: 'earliest' },
-        onFailure,
-      );
+      const reader = this.#newReader(topic, partition, start, onFailure);
       this.readers.push(reader);
       reader.open();
     }
+    this.#mayLackPartitions = false;
+    this.onChange();
   }
 
   /** Opens the subscription again, because the cached metadata belonged to a deleted topic. */

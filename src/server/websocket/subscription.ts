@@ -266,6 +266,7 @@ export class Subscription {
     this.#sentTailAhead = this.#tailAhead(reader);
     const shownTail = this.#sentTailAhead ?? tail;
     this.#sentPosition = position;
+    const partitions = this.#sentStamp === undefined ? reader.partitions : undefined;
     this.#sentStamp = reader.stamp();
     this.#isCaughtUp = position >= tail;
     this.#host.send(this.#channel, {
@@ -275,6 +276,7 @@ export class Subscription {
       earliest,
       caughtUp: position >= shownTail,
       topicId,
+      partitions,
       ...this.#sentStamp,
     });
   }

@@ -842,4 +842,21 @@ export const SAMPLES: readonly Sample[] = [
   ...connection.map((sample): Sample => ({ ...sample, channel: 0 })),
   ...subscription.map((sample, at): Sample => ({ ...sample, channel: at === 0 ? 1 : 0xffff_fff0 + at })),
   ...later.map((sample): Sample => ({ ...sample, channel: 0 })),
+  {
+    name: 'first position, with the partition count',
+    channel: 1,
+    message: {
+      kind: 'position',
+      offset: 3,
+      tail: 3,
+      earliest: 0,
+      caughtUp: true,
+      topicId: 7,
+      node: 'n3',
+      level: 'any',
+      appliedOffset: 3,
+      term: 2,
+      partitions: 4,
+    },
+  },
 ];
