@@ -9,6 +9,7 @@
  * Crash argument: the entry that adds the partitions also lists the growth, so every reader that knows them waits. Each
  * leader of an added partition repeats this work until the catalog has tails. The first ones count, and later ones
  * would be safe too. The catalog refuses tails from before a loss or a promotion, which may exceed a partition's end.
+ * A loss that starts no timeline is noticed here: the partition's confirmed tail is then below the stored one.
  * A copy takes no tails, because its partitions may lack records that preceded the growth.
  */
 import { Background } from '../base/background.ts';
@@ -32,52 +33,51 @@ export interface GrowthTailsParts extends Pick<TopicLeaderParts, 'env' | 'host' 
   };
 }
 
-/** A growth that lacks its tails. */
-interface OpenGrowth {
-  readonly topic: CatalogTopic;
-  readonly from: number;
-}
-
 /** Time limit of the reads of the tails. */
 const TAILS_MS = 1_000;
 
 export class GrowthTails {
   readonly #parts: GrowthTailsParts;
-  /** The index of the catalog at which #open was computed. */
+  /** The index of the catalog at which #grown was computed. */
   #catalogIndex = -1;
-  #open: readonly OpenGrowth[] = [];
-  /** One task for each topic with an open growth, so that a leaderless partition delays no other topic. */
-  #tasks = new Map<number, Background>();
+  /** The topics with growths, by id. Each has its own task, so that a leaderless partition delays no other topic. */
+  #grown = new Map<number, { readonly topic: CatalogTopic; readonly task: Background }>();
 
   constructor(parts: GrowthTailsParts) {
     this.#parts = parts;
   }
 
   tick(): void {
-    this.#findOpen();
-    for (const { topic, from } of this.#open) {
-      if (!topic.partitions.some((placed) => placed.partition >= from && this.#leadsRecordsOf(placed))) continue;
-      this.#tasks.get(topic.id)?.run(() => this.#store(topic, from), { topic: topic.name });
+    this.#findGrown();
+    for (const { topic, task } of this.#grown.values()) {
+      const due = topic.growths?.find((growth) => this.#isDue(topic, growth));
+      if (due !== undefined) task.run(() => this.#store(topic, due), { topic: topic.name });
     }
   }
 
-  #findOpen(): void {
+  #findGrown(): void {
     const { host, env } = this.#parts;
     const index = host.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0;
     if (index === this.#catalogIndex) return;
     this.#catalogIndex = index;
-    this.#open = host.catalog.topics().flatMap((topic) => openGrowthsOf(topic).map(({ from }) => ({ topic, from })));
+    const topics = host.catalog.topics().filter((topic) => topic.growths && mirrorOf(topic) === undefined);
     const taskOf = (id: number): Background =>
-      this.#tasks.get(id) ?? new Background(env.logger, 'storing the tails of a growth failed; retrying');
-    this.#tasks = new Map(this.#open.map(({ topic: { id } }) => [id, taskOf(id)]));
+      this.#grown.get(id)?.task ?? new Background(env.logger, 'storing the tails of a growth failed; retrying');
+    this.#grown = new Map(topics.map((topic) => [topic.id, { topic, task: taskOf(topic.id) }]));
   }
 
-  #leadsRecordsOf({ groupId }: CatalogPartition): boolean {
+  /** Whether this node leads the first records of an added partition, or an earlier one that ends below its tail. */
+  #isDue({ partitions }: CatalogTopic, { from, tails }: Growth): boolean {
+    if (tails === undefined) return partitions.slice(from).some((placed) => (this.#ledTailOf(placed) ?? 0) > 0);
+    return tails.some((tail, partition) => (this.#ledTailOf(partitions[partition]!) ?? tail) < tail);
+  }
+
+  #ledTailOf({ groupId }: CatalogPartition): number | undefined {
     const partition = this.#parts.host.get(groupId);
-    return partition?.isReadyLeader === true && partition.reads.tail > 0;
+    return partition?.isReadyLeader === true ? partition.reads.tail : undefined;
   }
 
-  async #store(topic: CatalogTopic, from: number): Promise<void> {
+  async #store(topic: CatalogTopic, { from, tails: stored }: Growth): Promise<void> {
     const { env, routes, levels, topics } = this.#parts;
     const { id } = topic;
     await topics.fenceCount(id, from);
@@ -85,11 +85,9 @@ export class GrowthTails {
     const tailOf = async ({ partition }: CatalogPartition): Promise<number> =>
       (await levels.confirmedIndex(routes.partition({ id }, partition), false, deadlineMs)).tail;
     const tails = await Promise.all(topic.partitions.slice(0, from).map(tailOf));
-    await topics.change({ kind: 'set-growth-tails', topicId: id, tails, timeline: lastTimelineOf(topic) });
+    // A deposed leader has only lagged.
+    if (stored?.every((tail, partition) => tail <= tails[partition]!)) return;
+    const command = { kind: 'set-growth-tails', topicId: id, tails, timeline: lastTimelineOf(topic) } as const;
+    await topics.change({ ...command, ...(stored && { lowers: true }) });
   }
-}
-
-function openGrowthsOf(topic: CatalogTopic): readonly Growth[] {
-  if (topic.growths === undefined || mirrorOf(topic) !== undefined) return [];
-  return topic.growths.filter(({ tails }) => tails === undefined);
 }

@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { GrowthTails } from '../../src/broker/growth-tails.ts';
+import { Topics } from '../../src/broker/topics.ts';
 import { Requests } from '../../src/client/connection/requests.ts';
 import type { LogError, Subscription } from '../../src/client/index.ts';
 import { eventually } from '../support/eventually.ts';
@@ -208,4 +209,20 @@ test('below feature level 16, no growth is listed and nobody waits', async () =>
   expect(await admin.describeTopic('accounts')).not.toHaveProperty('growths');
   expect(await new Projection().read(open().subscribe({ to: 'tail' }))).toMatchObject({ count: written.count });
   expect(await admin.cluster()).toMatchObject({ featureLevel: 15 });
+});
+
+test('a tail above the end of its partition, as a loss without a timeline leaves it, is lowered', async () => {
+  const { open, admin, write, grow, written } = await startTopic(1, 3);
+  await write(2);
+  const { change } = Topics.prototype;
+  vi.spyOn(Topics.prototype, 'change').mockImplementation(function (this: Topics, command, ...rest) {
+    const isFirst = command.kind === 'set-growth-tails' && command.lowers === undefined;
+    return change.call(this, isFirst ? { ...command, tails: [1_000] } : command, ...rest);
+  });
+  await grow(2);
+  const projection = new Projection();
+  void projection.read(open().subscribe());
+  await sleep(7_000);
+  expect(projection).toMatchObject({ ...written, overtaken: 0 });
+  expect((await admin.describeTopic('accounts')).growths![0]!.tails![0]).toBeLessThan(written.count);
 });

@@ -56,6 +56,12 @@ test('a loss lowers the stored tails, and refuses those that were read before it
   expect([late.store(), late.store({ timeline: LOSS_NUMBER_MIN })]).toEqual(['changed', 'done']);
 });
 
+test('a loss without a timeline lowers only the tails that exceed the new ends', () => {
+  const { store, growths } = grown();
+  store();
+  expect([store({ tails: [20, 4], lowers: true }), growths()]).toEqual(['done', [{ from: 2, tails: [7, 4] }]]);
+});
+
 test('a topic lists only its last growths', () => {
   const { grow, growths } = grown();
   for (let count = 5; count <= 20; count++) grow(count);

@@ -12,6 +12,8 @@ export interface GrowthTailsCommand {
   readonly tails: readonly number[];
   /** The topic's lastTimelineOf() before the tails were read. */
   readonly timeline: number;
+  /** Lowers the stored tails to these instead, because a partition has lost records. */
+  readonly lowers?: true | undefined;
 }
 
 /** Gives a copy the growths of its source. */
@@ -35,11 +37,11 @@ export function growthsAfterAdding({ growths = [], partitions }: CatalogTopic): 
 
 /** @returns the changed topic, or why it stays as it is. */
 export function withGrowthTails(topic: CatalogTopic, command: GrowthTailsCommand): CatalogTopic | CatalogOutcome {
-  const { tails, timeline } = command;
-  const growth = topic.growths?.find(({ from }) => from === tails.length);
+  const growth = topic.growths?.find(({ from }) => from === command.tails.length);
   if (growth === undefined) return 'not-found';
-  if (growth.tails !== undefined) return 'exists';
-  if (timeline !== lastTimelineOf(topic)) return 'changed';
+  if (growth.tails !== undefined && command.lowers !== true) return 'exists';
+  if (command.timeline !== lastTimelineOf(topic)) return 'changed';
+  const tails = command.tails.map((tail, partition) => Math.min(tail, growth.tails?.[partition] ?? tail));
   return { ...topic, growths: topic.growths?.map((each) => (each === growth ? { from: each.from, tails } : each)) };
 }
 
