@@ -14,6 +14,8 @@ import type { App, NewOrder, Order, Recipe, Variant } from './recipe.ts';
 const KEYS = 8;
 const OLDER = 48;
 const TOTAL = 2 * OLDER;
+/** Readers get the orders after this one only during the interruption, so that some follow each growth. */
+const EARLY = 72;
 const BURST = 3;
 const BURST_MS = 150;
 /** Longer than the time limit of a request. */
@@ -65,7 +67,7 @@ class Scenario {
   }
 
   async run(): Promise<void> {
-    const { role, survives, processes = 1, skipsOlder, topics } = this.#recipe;
+    const { survives, processes = 1, skipsOlder, topics } = this.#recipe;
     for (const name of ['orders', 'invoices'] as const) {
       await this.#client.admin.createTopic({ name, partitions: 2, ...topics?.[name] });
     }
@@ -78,13 +80,15 @@ class Scenario {
 
     for (const client of clients) this.#start(client);
     if (skipsOlder) await this.#until(() => this.#hasStarted, 'the start');
-    const feeding = role === 'writer' ? undefined : this.#feed();
+    const early = this.#feed(OLDER, EARLY);
     await this.#untilProgress(0.2);
     await this.#growIf('running');
     await this.#untilProgress(0.4);
     const killing = this.#killNodes();
-    if (survives === 'crash') await this.#crash();
-    else await this.#growIf('interrupted');
+    if (survives === 'crash') this.#processes[0]!.abort();
+    await this.#growIf('interrupted');
+    const feeding = early.then(() => this.#feed(EARLY, TOTAL));
+    if (survives === 'crash') await sleep(500).then(() => this.#start(this.#broker.client()));
     await killing;
     if (survives === 'crash' && !this.#isRefused) {
       await this.#untilProgress(0.8);
@@ -143,7 +147,7 @@ class Scenario {
       nodes: this.#broker.url!.split(',').map((url) => `http://${new URL(url).host}`),
       signal,
       disk: this.#disk,
-      input: () => this.#bursts(pause),
+      input: () => this.#bursts(OLDER, TOTAL, pause),
       work: (orders) => pause(orders.reduce((ms, { id }) => ms + (id <= this.#slowUpTo ? 80 : 1), 0)),
       store: (orders) => void (signal.aborted || this.#stored.push(...orders.map(({ id }) => id))),
       async handle(orders) {
@@ -164,15 +168,16 @@ class Scenario {
     run().catch((error) => signal.aborted || this.#errors.push(error));
   }
 
-  async *#bursts(pause: (ms: number) => Promise<void>): AsyncIterable<readonly NewOrder[]> {
-    for (let at = OLDER; at < TOTAL; at += BURST) {
+  async *#bursts(from: number, to: number, pause: (ms: number) => Promise<void>): AsyncIterable<readonly NewOrder[]> {
+    for (let at = from; at < to; at += BURST) {
       await pause(BURST_MS);
       yield this.#input.slice(at, at + BURST);
     }
   }
 
-  async #feed(): Promise<void> {
-    for await (const burst of this.#bursts((ms) => sleep(ms))) await this.#append(burst);
+  async #feed(from: number, to: number): Promise<void> {
+    if (this.#recipe.role === 'writer') return;
+    for await (const burst of this.#bursts(from, to, (ms) => sleep(ms))) await this.#append(burst);
   }
 
   async #append(orders: readonly NewOrder[]): Promise<void> {
@@ -197,13 +202,6 @@ class Scenario {
     if (survives === 'outage') await this.#broker.kill(first === 'n1' ? 'n2' : 'n1');
     await sleep(survives === 'outage' ? OUTAGE_MS : 1_000);
     await this.#broker.restart();
-  }
-
-  async #crash(): Promise<void> {
-    this.#processes[0]!.abort();
-    await this.#growIf('interrupted');
-    await sleep(500);
-    this.#start(this.#broker.client());
   }
 
   /** @param share Of the orders that the recipe has to read or write. */
