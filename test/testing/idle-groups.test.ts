@@ -60,6 +60,22 @@ test('it waits until a new consumer at the tail has started', async () => {
   expect(count).toBe(2);
 });
 
+test('a consumer whose start time is in the future has nothing to handle until then', async () => {
+  const { broker, client, append } = await setUp();
+  let count = 0;
+  void client
+    .topic('orders')
+    .subscribe({ group: 'later', from: { timestamp: Date.now() + 3_600_000 } })
+    .run(async ({ records }) => (count += await sleep(300, records.length)));
+  await broker.idle({ groups: true, timeoutMs: 2_000 });
+  await append(2);
+  await broker.idle({ groups: true, timeoutMs: 2_000 });
+  await broker.advance(3_600_000);
+  await append(3);
+  await broker.idle({ groups: true });
+  expect(count).toBe(3);
+});
+
 test('a timeout names the group that is behind, and a group without consumers is ignored', async () => {
   const { broker, client, append } = await setUp();
   const stuck = broker.client();

@@ -32,14 +32,16 @@ export class GroupProgress {
     const owned = this.#parts.owned.get(partition);
     if (owned === undefined) return { ...this.#others?.get(partition), isRemote: true };
     // One save covers all partitions that stay, so a crash repeats the waiting partition too.
-    const handled = this.handledHere(partition) ?? this.#durablyHandled(owned);
+    const handled = owned.isReady && !owned.isLeaving ? owned.handled : this.#durablyHandled(owned);
     return { handled, maySkip: this.#parts.paused.has(partition) };
   }
 
   /** Undefined unless this member reads the partition, and keeps it. */
   handledHere(partition: number): number | undefined {
     const owned = this.#parts.owned.get(partition);
-    return owned?.isReady === true && !owned.isLeaving ? owned.handled : undefined;
+    if (owned?.isReady !== true || owned.isLeaving) return undefined;
+    // Before its start time, a reader passes over every record, although it has no position to save.
+    return owned.reader.isEarly ? owned.reader.position : owned.handled;
   }
 
   /** The rows for the next heartbeat. */
