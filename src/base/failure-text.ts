@@ -22,7 +22,7 @@ export function adviceOnFailure({ records, message, isStalled, isFatal }: Partit
   const isMute = message === undefined && !(isFatal === true && records?.badOffset !== undefined);
   return [
     ...(isMute ? ['To see the message, pass reportMessages to run(), or report_messages in Python.'] : []),
-    ...(records?.badOffset === undefined ? ['To find the record, pass maxRecords: 1.'] : []),
+    ...(records?.badOffset === undefined ? ['To find the record, set maxRecords or max_records to 1.'] : []),
     'Fix the handler, or set bad records aside: docs/client-reference.md#giving-up-on-a-record.',
   ];
 }

@@ -28,3 +28,13 @@ test.each([0, 3_000, 9_000])('a spare consumer that joins after %i ms stays sile
   await sleep(40_000);
   expect([spare.partitions, warnings()]).toEqual([[], []]);
 });
+
+test('a consumer that sends plain heartbeats instead of long polls is not taken for dead', async () => {
+  const { admin, open, warnings } = await startTopic();
+  const heartbeat = { group: 'billing', consumer: 'curl', topics: ['accounts'] };
+  await admin.run('syncConsumer', { ...heartbeat, waitMs: 1_000 });
+  await admin.run('syncConsumer', heartbeat);
+  open().subscribe({ group: 'billing' });
+  await sleep(10_000);
+  expect(warnings()).toEqual([]);
+});
