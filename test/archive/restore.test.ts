@@ -232,6 +232,15 @@ describe('an interrupted restore', () => {
     expect((await site.client.admin.describeTopic('t')).mirror).toBeDefined();
   });
 
+  test('keeps the records whose objects have been deleted since, unless the operator gives them up', async () => {
+    const { site, first } = await interrupted();
+    rmSync(store.location + first);
+    expect((await restore(site, '--keep-gaps')).stderr).toMatch(/t\/0: offsets 0 to 1\n.*--accept-missing/s);
+    expect((await site.client.admin.describeTopic('t')).partitions[0]!.earliest).toBe(0);
+    expect((await restore(site, '--accept-missing')).code).toBe(0);
+    expect(await valuesIn(site)).toBe('2=2 3=3');
+  });
+
   test('is not completed from another topic of that name', async () => {
     const { site } = await interrupted();
     await putObject(store, 0, 8, { topicId: 20 });

@@ -28,7 +28,7 @@ import { loadPartitions } from '../load-partitions.ts';
 import type { RestoredPartition } from '../restore-partition.ts';
 import { takeOver } from '../restore-topic.ts';
 import type { Report } from '../summary.ts';
-import { CHOICES_AT_DAMAGE, type Choices, describeOffsets, expectDecided, startOf } from './choices.ts';
+import { CHOICES_AT_DAMAGE, type Choices, describeOffsets, expectDecided, listed, startOf } from './choices.ts';
 import { expectRoom } from './disk-room.ts';
 
 export interface ArchiveRestore extends Choices {
@@ -57,7 +57,7 @@ export async function restoreArchive(restore: ArchiveRestore): Promise<void> {
   const sources: PartitionSource[] = [];
   for (const surveyed of survey.partitions) sources.push(await sourceOf(restore, surveyed));
   const existing = await findTopic(client, name);
-  const target = existing === undefined ? await create(restore, sources) : await resume(restore, existing);
+  const target = existing === undefined ? await create(restore, sources) : await resume(restore, existing, sources);
   const mirrorEpoch = target.mirror!.epoch;
   try {
     const loads = sources.map((source) => ({ target, restored: { ...source, mirrorEpoch } }));
@@ -92,7 +92,11 @@ async function create(restore: ArchiveRestore, sources: readonly PartitionSource
   return { ...(await client.admin.createTopic(spec)), archive };
 }
 
-async function resume(restore: ArchiveRestore, topic: TopicInfo): Promise<TopicInfo> {
+async function resume(
+  restore: ArchiveRestore,
+  topic: TopicInfo,
+  sources: readonly PartitionSource[],
+): Promise<TopicInfo> {
   const { client, clusterId, survey, name, archive } = restore;
   const { mirror, partitions } = topic;
   const isOfSource = mirror?.clusterId === clusterId && mirror.topicId === survey.topicId;
@@ -107,12 +111,25 @@ async function resume(restore: ArchiveRestore, topic: TopicInfo): Promise<TopicI
     const advice = 'Repeat it with those numbers for --partitions and --replicas, or delete the topic';
     throw new LogError('TOPIC_EXISTS', `The interrupted restore of "${name}" has ${shape}. ${advice}.`);
   }
+  if (restore.atGaps !== 'begin-after') await expectSameStarts(restore, sources);
   if ((archive ?? topic.archive) === undefined) await expectRoom(restore, sizesAfter(restore, partitions), replicas);
   const taken = await takeOver(restore, topic);
   if (archive === undefined) return taken;
   const ifCopy = copyCondition(taken, taken.mirror!.epoch);
   await client.admin.run('configureTopic', { topic: name, archive: limitsOf(archive), ifCopy });
   return { ...taken, archive };
+}
+
+/** The load trims each partition to its first object, and an earlier run may have the only copy of older records. */
+async function expectSameStarts({ client, name }: ArchiveRestore, sources: readonly PartitionSource[]): Promise<void> {
+  const lost: string[] = [];
+  for (const { partition, firstOffset: nextOffset } of sources) {
+    const { earliest: firstOffset } = await client.topic(name).tail(partition);
+    if (firstOffset < nextOffset) lost.push(`${name}/${partition}: ${describeOffsets({ firstOffset, nextOffset })}`);
+  }
+  if (lost.length === 0) return;
+  const what = listed('The interrupted restore began with records that no object has now:', lost);
+  throw new Error(`${what}\nRestore the objects in the store, or add --accept-missing, which deletes those records.`);
 }
 
 /** The bytes that each partition still lacks. */
