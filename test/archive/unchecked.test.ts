@@ -111,6 +111,55 @@ test.each(['nothing', 'a term', 'a record'])('a deferred check outlasts its mirr
   expect((await us.client.topic('t').tail()).offset).toBe(RECORDS + (finding === 'nothing' ? 3 : 2));
 });
 
+test.each(['running', 'restarted'])('a %s mirror checks before it copies what the store returns', async (how) => {
+  await using outage = await Outage.start();
+  const { eu, us } = outage;
+  const term = await appendInLaterTerm(outage);
+  const state = new MirrorState(stateRows(us.client), await idOf(eu.client));
+  {
+    await using mirror = new Mirror(eu, us, OPTIONS);
+    await mirror.round('t');
+  }
+  await state.setTerm('t', 0, term - 1);
+  await eu.append('t', 'another log');
+  await outage.evict();
+  outage.fault = 'refuses';
+  const isStopped = async () => (await us.status())[0]!.problem?.includes('has records that its source does not have');
+  {
+    await using mirror = new Mirror(eu, us, OPTIONS);
+    await until('the deferral', async () => {
+      await state.rows.refresh();
+      return state.deferredChecksOf('t', 0).length > 0;
+    });
+    await sleep(15_000);
+    if (how === 'running') {
+      outage.fault = undefined;
+      await sleep(5_000);
+      await mirror.requestRound();
+      await until('the fork', isStopped);
+    }
+  }
+  outage.fault = undefined;
+  await sleep(2_000);
+  await using _ = new Mirror(eu, us, OPTIONS);
+  await until('the fork', isStopped);
+  expect((await us.client.topic('t').tail()).offset).toBe(RECORDS + 1);
+});
+
+test('a mirror logs once that it copies the position of a group without its check', async () => {
+  await using outage = await Outage.start();
+  {
+    await using mirror = new Mirror(outage.eu, outage.us, OPTIONS);
+    await mirror.round('t');
+  }
+  await outage.evict();
+  outage.fault = 'refuses';
+  await using mirror = new Mirror(outage.eu, outage.us, OPTIONS);
+  await mirror.round('t');
+  await mirror.round('t');
+  expect(mirror.log.match(/t\/0: position 3 of group midway was not checked for a fork/g)).toHaveLength(1);
+});
+
 test('a mirror that waits for evicted records does not check its cursor again', async () => {
   await using outage = await Outage.start();
   await outage.evict();

@@ -215,6 +215,7 @@ export class PartitionCopy {
   async #copySome({ tail, deletionsTo }: Goal, mayCheck: boolean): Promise<Step> {
     const { from, read } = await this.#read(this.#next!);
     this.#parts.expectSource(read.topicId);
+    await this.cursor.repeatChecksAt(this.#next!);
     await this.cursor.advance({ offset: read.nextOffset, term: read.term });
     const isOvertaken = from > this.#next!;
     // A trim that overtakes the copy, and the records that it relies on, may be newer than the polled tail.

@@ -60,6 +60,8 @@ export class Session implements Lags {
   readonly #reporting = new Semaphore(1);
   /** The last line that was logged about each subject. */
   readonly #logged = new Map<string, string | undefined>();
+  /** The warnings of the last round, which are not logged again. */
+  #warnings: ReadonlySet<string> = new Set();
 
   private constructor(parts: SessionParts, { sourceId, targetId, epoch }: SessionIds, held: AbortSignal) {
     const { source, target, sourceName } = parts;
@@ -181,7 +183,10 @@ export class Session implements Lags {
     });
     if (running.length === 0) return;
     const stopped = [...this.#topics.values()].filter(({ isStopped }) => isStopped).map(({ name }) => name);
-    const [gap] = await new Round(this.#parts, running, new Set(stopped)).run(this.#signal);
+    const round = new Round(this.#parts, running, new Set(stopped));
+    const [gap] = await round.run(this.#signal);
+    for (const line of round.warnings) if (!this.#warnings.has(line)) this.#parts.log(line);
+    this.#warnings = new Set(round.warnings);
     this.#logOnce('state', gap && `groups, queues and delayed records are not copied: ${gap.error.message}`);
   }
 

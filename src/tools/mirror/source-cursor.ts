@@ -17,6 +17,8 @@
  *   - The offset and the old term are stored before the new term, so no crash forgets the check.
  *   - Each round repeats it. Later records change neither the term of an earlier one nor its bytes, so the repetition
  *     finds the fork that the check would have found, unless a trim has removed the evidence.
+ *   - It is also repeated before the copy grows past the end that it had then. So a store that has returned the next
+ *     records decides the check before they are appended.
  *   - A deferred check is deleted only after it has passed.
  */
 import { onLogError } from '../../base/background.ts';
@@ -129,6 +131,11 @@ export class SourceCursor {
     this.#isRepeating = true;
     for (const check of this.#deferred) await this.#repeat(check).catch(onLogError(() => undefined));
     this.#isRepeating = false;
+  }
+
+  /** Repeats the checks that were deferred at this end of the copy. After a fork, advance() fails. */
+  async repeatChecksAt(end: number): Promise<void> {
+    for (const check of this.#deferred) if (check.end >= end) await this.#repeat(check);
   }
 
   async #repeat(check: DeferredCheck): Promise<void> {
