@@ -38,7 +38,7 @@ export async function checkReplay(
 
 function refusal(topic: string, epoch: number): LogError {
   const what =
-    `Partitions were added to topic "${topic}" after this producer had appended with epoch ${epoch}, so a replay ` +
-    'would lose records. Use a higher epoch, which stores the whole input again.';
+    `Partitions were added to topic "${topic}" after this producer had appended with epoch ${epoch}, or a higher ` +
+    'epoch has replaced it. A replay would lose records. Use a higher epoch, which stores the whole input again.';
   return new LogError('PRODUCER_FENCED', what, { outcome: 'none', details: { topic, epoch } });
 }

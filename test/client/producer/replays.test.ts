@@ -157,6 +157,34 @@ test.each([0, 1])('a replay is refused if all its records belong to partition %i
   expect(await load(input)).toBe(REFUSED);
 });
 
+test('a replay across a growth stores nothing, although a failed batch has raised the epoch', async () => {
+  const { load, start, grow, stored } = await setUp(1);
+  const first = start();
+  await Promise.all(KEYLESS.slice(0, 29).map((record) => first.send(record)));
+  vi.spyOn(Connection.prototype, 'append').mockImplementationOnce((_message, _batch, { onNack }) => {
+    queueMicrotask(() => onNack(new LogError('FORBIDDEN', 'The permission is missing.', { outcome: 'none' })));
+  });
+  expect(await outcomeOf(first.send(KEYLESS[29]!))).toBe('FORBIDDEN none');
+  await first.send(KEYLESS[29]!);
+  await grow(2);
+  expect(await load(KEYLESS)).toBe(REFUSED);
+  expect(await stored()).toEqual(NUMBERS.slice(0, 30));
+});
+
+test('a replay is right if it resumes with the records that a failed check has dropped', async () => {
+  const { load, start, grow, stored } = await setUp(1);
+  await grow(2);
+  await load(KEYLESS.slice(0, 30));
+  vi.spyOn(Topics.prototype, 'checkReplay').mockRejectedValueOnce(new LogError('FORBIDDEN'));
+  const producer = start();
+  for (const record of KEYLESS.slice(0, 10)) producer.enqueue(record);
+  expect(await outcomeOf(producer.flush())).toBe('FORBIDDEN none');
+  producer.resume();
+  for (const record of KEYLESS) producer.enqueue(record);
+  await producer.close();
+  expect(await stored()).toEqual(NUMBERS);
+});
+
 test('a replay is refused although setPartitions() has fenced no partition', async () => {
   const { load, grow } = await setUp(2);
   await load(KEYED.slice(0, 30));
