@@ -22,7 +22,8 @@ import type { Client, TopicInfo } from '../../client/index.ts';
 import { historyOf, isSameTimeline, LogError } from '../../protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { demotionObstacle, setDemotion, withDemotion } from '../copy/demotion.ts';
-import { DELAYED, delayedKeysOf } from '../state/index.ts';
+import { growthsOf, hasGrowths, sendGrowths } from '../copy/growths.ts';
+import { copyCondition, DELAYED, delayedKeysOf } from '../state/index.ts';
 import { isReached } from './checkpoint.ts';
 import { progressOf } from './dead-letters.ts';
 import { hasPromotion, lastReport } from './legacy-state.ts';
@@ -338,11 +339,13 @@ class Drain {
   /** What the switch is still waiting for, if anything. */
   async #lack(open: readonly TopicInfo[], request: number): Promise<string | undefined> {
     const [inTarget] = await Promise.all([currentTopicsOf(this.#parts.target), this.#state.rows.refresh()]);
-    for (const { name, id } of open) {
+    for (const original of open) {
+      const { name, id } = original;
       const copy = inTarget.get(name);
       const isOwn = copy !== undefined && isCopy(copy) && copy.mirror.clusterId === this.#state.clusterId;
       const report = isOwn ? lastReport(this.#state, copy) : this.#state.reportOf(name);
       if (isOwn && copy.mirror.topicId === id && (report?.answered ?? -1) >= request) {
+        await this.#completeGrowths(copy, original);
         this.#readyIds.set(name, copy.id);
         continue;
       }
@@ -350,6 +353,12 @@ class Drain {
       return `Topic "${name}" ${isOwn ? 'is not completely copied yet' : 'has no copy in the target'}. ${why}`;
     }
     return undefined;
+  }
+
+  /** The mirror sends growths when it polls. A round does not prove a poll since the upgrade of the target. */
+  async #completeGrowths(copy: TopicInfo, original: TopicInfo): Promise<void> {
+    const source = growthsOf(original);
+    if (!hasGrowths(copy, source)) await sendGrowths(this.#parts.target, copy, copyCondition(copy), source);
   }
 
   /** Names a copy that begins before the offsets at which its source began, if there is one. */

@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest';
 import { type Client, type Growth, LogError, nodePlatform, type TopicSpec, utf8 } from '../../../src/client/index.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
+import { INTERVALS } from '../../../src/tools/mirror/timing.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
 import { Scene } from '../backup/support/scene.ts';
 import { Site } from '../backup/support/site.ts';
@@ -37,6 +38,11 @@ async function expectReplay(client: Client, ...values: readonly string[]): Promi
   const records = await listOf(client.topic('orders', utf8).subscribe({ from: 'earliest', to: 'tail' }));
   const valuesOf = (key: string): string[] => records.flatMap((record) => (record.key === key ? record.value : []));
   expect(KEYS.map(valuesOf)).toEqual(KEYS.map(() => values));
+}
+
+async function move(from: Region, to: Region): Promise<void> {
+  const parts = { env: nodePlatform, intervals: QUICK, topics: ['*'], timeoutMs: 40_000 };
+  await switchOver({ ...parts, source: from.client, target: to.client, log: () => undefined, warn: () => undefined });
 }
 
 test('a restore carries every growth, also under another name', async () => {
@@ -113,10 +119,6 @@ test('an ordered queue that is created after a restore keeps the order of the ke
 test('a running mirror follows each growth, and a switch and a failback keep them', async () => {
   await using eu = await Region.start();
   await using us = await Region.start();
-  const move = async (from: Region, to: Region): Promise<void> => {
-    const parts = { env: nodePlatform, intervals: QUICK, topics: ['*'], timeoutMs: 40_000 };
-    await switchOver({ ...parts, source: from.client, target: to.client, log: () => undefined, warn: () => undefined });
-  };
   await create(eu.client, 2);
   {
     await using mirror = new Mirror(eu, us);
@@ -197,6 +199,25 @@ test('a target below feature level 16 stays there with a warning, and a mirror c
   await us.admin.upgradeCluster();
   await until('the growths', () => growthsIn(us.client));
   await us.promote();
+  await expectReplay(us.client, '1', '2');
+});
+
+test('a switch after the upgrade of the target carries the growths, although the last poll has failed', async () => {
+  await using eu = await Region.start();
+  foundClustersAt(15);
+  await using us = await Region.start();
+  await create(eu.client, 2);
+  let failure: LogError | undefined;
+  const target = (client: Client): Client =>
+    intercepted(client, (method, _, call) => (method === 'cluster' && failure ? Promise.reject(failure) : call()));
+  await using mirror = new Mirror(eu, us, { target, topicRetryMs: INTERVALS.topicRetryMs });
+  await mirror.round('orders');
+  failure = new LogError('TIMEOUT', 'The target restarts.');
+  await until('the failed poll', () => mirror.log.includes('The target restarts.'));
+  failure = undefined;
+  await us.admin.upgradeCluster();
+  await move(eu, us);
+  expect(await growthsIn(us.client)).toEqual(await growthsIn(eu.client));
   await expectReplay(us.client, '1', '2');
 });
 

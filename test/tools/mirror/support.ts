@@ -123,6 +123,7 @@ export interface MirrorOptions {
   readonly stateMs?: number;
   /** A test that waits for seconds saves most of its work with a longer interval. */
   readonly pollMs?: number;
+  readonly topicRetryMs?: number;
   readonly env?: MirrorEnv;
   /** The platform of the mirror's client for the target. */
   readonly platform?: Platform;
@@ -142,13 +143,14 @@ export class Mirror implements AsyncDisposable {
 
   constructor(from: Region, to: Region, options: MirrorOptions = {}) {
     const { discarded = [], topics = ['*'], requestTimeoutMs } = options;
+    const { stateMs = QUICK.stateMs, pollMs = QUICK.pollMs, topicRetryMs = QUICK.topicRetryMs } = options;
     const [source, target] = [from.connect(requestTimeoutMs), to.connect(WAIT_MS, options.platform)];
     this.#from = from;
     this.#to = to;
     this.#clients = [source, target];
     const parts = {
       env: options.env ?? nodePlatform,
-      intervals: { ...QUICK, stateMs: options.stateMs ?? QUICK.stateMs, pollMs: options.pollMs ?? QUICK.pollMs },
+      intervals: { ...QUICK, stateMs, pollMs, topicRetryMs },
       source: options.source?.(source) ?? source,
       target: options.target?.(target) ?? target,
       sourceName: 'source',
