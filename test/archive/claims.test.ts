@@ -27,7 +27,7 @@ class Scene {
   #seed = 0;
 
   /** Starts a process on a volume. */
-  start(volume: Volume, { node = 'n1', link = DIRECT, leads = false } = {}) {
+  start(volume: Volume, { node = 'n1', link = DIRECT, leads = false, claimsMax = CLAIMS_MAX } = {}) {
     const process = { contested: 0 };
     const member = { peerAddress: undefined, state: 'member', isDrained: false, replacedBy: undefined } as const;
     const claims = new Claims({
@@ -44,7 +44,7 @@ class Scene {
           }),
       },
       gapMsMax: GAP_MS,
-      claimsMax: CLAIMS_MAX,
+      claimsMax,
       catalog: () => ({
         nodes: this.members.map((id) => ({ ...member, id, diskUuid: diskOf(id) })),
         isGone: (id) => this.gone.includes(id),
@@ -206,6 +206,18 @@ describe('a store that refuses to remove claims', () => {
     await scene.time.advance(49_000);
     await scene.run(10, node);
     expect(node.claims.aloneForMs).toBe(9_000);
+  });
+
+  test('takes one claim beyond the bound, which stops a copy that has a higher bound', async () => {
+    const scene = new Scene();
+    const volume: Volume = {};
+    const link = lockOf(scene, Number.POSITIVE_INFINITY);
+    const original = scene.start(volume, { link });
+    await expect(scene.run(60, original)).rejects.toMatchObject({ stallCause: 'undeletable' });
+    const copy = scene.start({ ...volume }, { link, claimsMax: 2 * CLAIMS_MAX });
+    for (let left = 5; left > 0; left--) await Promise.allSettled([scene.run(1, copy, original)]);
+    expect([copy.claims.aloneForMs, copy.contested]).toEqual([0, 1]);
+    expect(scene.names).toHaveLength(CLAIMS_MAX + 1 + 5 + 1);
   });
 
   test('is reported if it refuses every removal', async () => {
