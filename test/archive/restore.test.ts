@@ -8,6 +8,7 @@ import { StoreError } from '../../src/base/store.ts';
 import { type Client, utf8 } from '../../src/client/index.ts';
 import { History } from '../../src/server/history.ts';
 import { FolderStore } from '../../src/stores/folder-store.ts';
+import { findPartitions, indexOf } from '../../src/tools/archive/contents.ts';
 import { Site } from '../contract/records/site.ts';
 import { logdrive } from '../support/command.ts';
 import { listOf } from '../support/copies.ts';
@@ -180,6 +181,22 @@ test('it stops at a damaged block, and continues with --keep-gaps', async () => 
   expect((await restore(site)).stderr).toMatch(/cannot be read at offset 2.*--keep-gaps/s);
   expect((await restore(site, '--keep-gaps')).code).toBe(0);
   expect(await valuesIn(site)).toBe('0=0 1=1 4=4 5=5');
+});
+
+test('it says how to ignore a damaged object that it has loaded in part', async () => {
+  await putObject(store, 0, 2);
+  const object = await putObject(store, 2, 8, LARGE);
+  await putObject(store, 8, 10);
+  const bytes = readFileSync(store.location + object);
+  const [last] = (await indexOf(store, (await findPartitions(store))[0]!.objects[1]!)).blocks.slice(-1);
+  writeFileSync(store.location + object, bytes.fill(7, last!.position + 10, last!.position + 14));
+  const site = await Site.start();
+  expect.soft((await restore(site)).stderr).toMatch(/--without OBJECT.*Delete the topic first/);
+  const flags = `--keep-gaps --without ${object}`;
+  expect((await restore(site, flags)).stderr).toContain('the batch at 8 differs');
+  await site.client.admin.deleteTopic('t');
+  expect((await restore(site, flags)).code).toBe(0);
+  expect(await valuesIn(site)).toBe('0=0 1=1 8=8 9=9');
 });
 
 test('it stops at objects that disagree, until the operator has chosen a history', async () => {

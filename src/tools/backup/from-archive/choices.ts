@@ -21,7 +21,7 @@ const ACCEPT_MISSING = '--accept-missing begins each partition after its last ga
 export const CHOICES_AT_DAMAGE: string = listed('Choose one of these, and repeat the command:', [
   RESTORE_OBJECTS,
   KEEP_GAPS,
-  '--without OBJECT ignores an object.',
+  '--without OBJECT ignores an object. Delete the topic first, because it may have records of that object.',
 ]);
 
 /** @throws an error that names the choices, if the restore needs another one. */
