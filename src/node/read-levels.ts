@@ -24,7 +24,6 @@ import {
 } from '../protocol/index.ts';
 import type { NodeContext } from './context.ts';
 import { NO_LEADER_RETRY_MS, type Route } from './routes.ts';
-import { admitUnchecked, isUndecided } from './unchecked-readers.ts';
 import { waitApplied, waitPast } from './waits.ts';
 
 export interface ReadLevelsParts extends Omit<NodeContext, 'metrics'> {
@@ -226,14 +225,7 @@ export class ReadLevels {
     // A later entry of the same term vouches for an archived record, so a reader of the log needs no store.
     if (laterTerm !== undefined && laterTerm % EPOCH_LIMIT === token.term % EPOCH_LIMIT) return;
     const outcome = await partition.reads.termOf(offset);
-    if (outcome.kind === 'busy' && outcome.archiveProblem !== undefined) {
-      const source = { route, partition };
-      // A later entry with a lower term proves that the token's record is lost.
-      const mayExist = laterTerm !== undefined && laterTerm % EPOCH_LIMIT > token.term % EPOCH_LIMIT;
-      if (mayExist && isUndecided(source, outcome) && admitUnchecked(source, offset + 1, this.#parts.env.logger))
-        return;
-      throw new ArchiveAway(outcome.archiveProblem);
-    }
+    if (outcome.kind === 'busy' && outcome.archiveProblem !== undefined) throw new ArchiveAway(outcome.archiveProblem);
     // 'trimmed': nothing is left to compare with, or to read. Closed or damaged: the read that follows reports it.
     if (outcome.kind !== 'term' || outcome.term % EPOCH_LIMIT === token.term % EPOCH_LIMIT) return;
     throw await lostRecord(

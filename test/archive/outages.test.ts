@@ -195,7 +195,6 @@ describe.each(FAULTS)('with a store that %s', (fault) => {
         true,
       ]);
     }
-    expect(await outage.consume('done', 1)).toEqual([RECORDS]);
     for (const [line, printed = ''] of COMMANDS) {
       const { code, stdout, stderr } = await run(line);
       expect.soft(code, `${line}: ${stderr}`).toBe(0);
@@ -236,4 +235,14 @@ describe.each(FAULTS)('with a store that %s', (fault) => {
     const { records } = await us.client.topic(topic, utf8).read({ from: { offset: RECORDS } });
     expect(records.map(({ value }) => value)).toEqual(['new', 'promoted']);
   });
+});
+
+test('a group resumes without the store if the elections have followed the eviction of its last record', async () => {
+  await using outage = await Outage.start();
+  await outage.append(1);
+  await outage.consume('done', PARTITIONS.length);
+  await outage.evict();
+  outage.fault = 'refuses';
+  await outage.eu.append(topic, 'new');
+  expect(await outage.consume('done', 1)).toEqual([RECORDS + 1]);
 });

@@ -1,14 +1,21 @@
 /** Checks for forks while the store is away: what may continue unchecked, and what still fails. */
 // @module-tag slow
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { StoreError } from '../../src/base/store.ts';
 import { type Client, utf8 } from '../../src/client/index.ts';
-import { formatCursor } from '../../src/protocol/index.ts';
+import { formatCursor, formatReadToken } from '../../src/protocol/index.ts';
 import { lineageOf } from '../../src/protocol/lineage.ts';
+import { BackupWriter } from '../../src/tools/backup/writer.ts';
 import { MirrorState, stateRows } from '../../src/tools/mirror/state.ts';
+import { logdrive } from '../support/command.ts';
 import { intercepted, Mirror, until } from '../tools/mirror/support.ts';
 import { idOf } from './support/copies.ts';
 import { Outage, RECORDS } from './support/outage.ts';
+import { WatchedCluster } from './support/replicas.ts';
 
 const OPTIONS = { pollMs: 200, requestTimeoutMs: 10_000 };
 
@@ -23,7 +30,7 @@ async function appendInLaterTerm({ eu }: Outage): Promise<number> {
   return (await eu.client.topic('t').tail()).term;
 }
 
-test('only a reader of the first record on the disk continues unchecked, and only while the store is away', async () => {
+test('a reader never passes a fork that only the store could show', async () => {
   await using outage = await Outage.start();
   const term = await appendInLaterTerm(outage);
   await outage.evict();
@@ -34,8 +41,14 @@ test('only a reader of the first record on the disk continues unchecked, and onl
     await client.topic('t', utf8).read({ from: await cursorAt(client, offset, term - 1) });
 
   outage.fault = 'refuses';
-  expect((await readAt(RECORDS + 1)).records).toMatchObject([{ value: 'new' }]);
-  await expect(readAt(RECORDS)).rejects.toMatchObject({ code: 'NOT_YET', details: { archive: 'cursor' } });
+  for (const offset of [RECORDS, RECORDS + 1]) {
+    await expect(readAt(offset)).rejects.toMatchObject({ code: 'NOT_YET', details: { archive: 'cursor' } });
+  }
+  const { id: topicId } = await client.admin.describeTopic('t');
+  const token = formatReadToken({ topicId, partition: 0, offset: RECORDS, term: term - 1 });
+  await expect(client.topic('t').read({ from: { offset: RECORDS + 1 }, token })).rejects.toMatchObject({
+    code: 'NOT_YET',
+  });
   // A record on the disk proves a fork, and so does the tail. Only the store knows where the fork begins.
   for (const offset of [RECORDS + 2, RECORDS + 3]) {
     const check = client.admin.run('checkCursor', { topic: 't', cursor: await cursorAt(client, offset, term - 1) });
@@ -44,6 +57,62 @@ test('only a reader of the first record on the disk continues unchecked, and onl
 
   outage.fault = undefined;
   await expect(readAt(RECORDS + 1)).rejects.toMatchObject({ code: 'STALE_TOKEN', details: { resumeOffset: RECORDS } });
+});
+
+test('a follower that alone lacks the store lets its leader find a fork', async () => {
+  const scene = await new WatchedCluster().start();
+  const { cluster, leader: follower } = scene;
+  const { term } = scene.replica(follower);
+  await scene.transferTo(scene.followers[0]!);
+  await scene.fill(6);
+  await scene.evicted(12);
+  scene.before = ({ id }) => {
+    if (id === follower) throw new StoreError('unavailable', 'memory/ is away');
+  };
+  await cluster.time.advance(1_000);
+  const request = { topic: { name: 't' }, partition: 0, bytesMax: 1, waitMs: 0, level: 'any' } as const;
+  const { lineage } = await cluster.wait(cluster.broker(follower).read({ ...request, start: { kind: 'latest' } }));
+  const start = { kind: 'offset', offset: scene.replica(follower).archive.localOffset } as const;
+  const reading = cluster.broker(follower).read({ ...request, start, seen: { lineage: lineage!, term } });
+  expect(await cluster.wait(reading.catch((error: unknown) => error))).toMatchObject({ code: 'STALE_TOKEN' });
+});
+
+/** The next recovery point looks as if the source had since replaced the last record of each partition. */
+function misrecordLastBatches(): { mockRestore(): void } {
+  const { write } = BackupWriter.prototype;
+  const spy = vi.spyOn(BackupWriter.prototype, 'write').mockImplementation(function (this: BackupWriter, block) {
+    if (block.kind !== 'end') return write.call(this, block);
+    const lastBatches = block.end.lastBatches!.map((marks) => marks.map((mark) => mark && { ...mark, crc: 0 }));
+    return write.call(this, { ...block, end: { ...block.end, lastBatches } });
+  });
+  onTestFinished(() => spy.mockRestore());
+  return spy;
+}
+
+test.each([true, false])('increments repeat a check until the store answers (a fork: %s)', async (isForked) => {
+  await using outage = await Outage.start();
+  const folder = mkdtempSync(join(tmpdir(), 'logdrive-unchecked-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const save = async (): Promise<string> => {
+    const { code, stderr } = await logdrive(['snapshot', 'save', `${folder}/`, '-s', outage.eu.url]);
+    expect(code, stderr).toBe(0);
+    return stderr;
+  };
+  const misrecording = isForked ? misrecordLastBatches() : undefined;
+  await save();
+  misrecording?.mockRestore();
+  await outage.evict();
+  outage.fault = 'refuses';
+  await outage.append(1);
+  expect(await save()).toContain(`t/0: the end of the last recovery point at offset ${RECORDS} was not checked`);
+  expect.soft(await save()).toContain(`t/0: the end of an earlier recovery point at offset ${RECORDS} was not checked`);
+
+  outage.fault = undefined;
+  await sleep(2_000);
+  expect((await save()).includes('t is saved whole, because its log differs')).toBe(isForked);
+  outage.fault = 'refuses';
+  await outage.elect();
+  expect(await save()).not.toContain('an earlier recovery point');
 });
 
 test('nothing continues unchecked in a topic that has accepted a loss', async () => {

@@ -5,7 +5,8 @@
  * A topic is saved whole if it is new, if its kind, compaction or timeline has changed, or if its log is no longer the
  * one that the parent saved, as after a loss or when a disk was rolled back. So is a partition whose archived records
  * the parent has skipped, unless the increment skips them too. If only an unreadable archive could show a difference,
- * the increment continues its parent with a warning, unless the topic has accepted a loss.
+ * the increment continues its parent with a warning, unless the topic has accepted a loss. Its end block then names
+ * that comparison, and each later increment repeats the comparison until the archive has decided it.
  */
 import { historyOf, isSameTimeline, LogError, mayHaveLoss, readBatchHeader } from '../../protocol/index.ts';
 import { lineageOf } from '../../protocol/lineage.ts';
@@ -19,12 +20,13 @@ import {
   firstStoredOf,
   type InheritedPartition,
   mayHaveGaps,
+  type PointEnd,
   type SavedTopic,
   TAIL_UNKNOWN,
 } from './format.ts';
 import { levelOf, type Saving, tailOf } from './plan.ts';
 import type { BackupCheck } from './reader.ts';
-import { nextOffsetOf, type PlannedRange } from './save-partition.ts';
+import { nextOffsetOf } from './save-partition.ts';
 import { archivedRangeOf, skipsArchived } from './skip-archived.ts';
 
 export interface Parent {
@@ -45,8 +47,16 @@ export class StaleParentError extends Error {
   }
 }
 
-/** Writes the parent block. @param excluded The ids of topics to save whole. */
-export async function inherit(saving: Saving, parent: Parent, excluded: ReadonlySet<number>): Promise<void> {
+/**
+ * Writes the parent block.
+ * @param excluded The ids of topics to save whole.
+ * @returns the ends in the inherited records that could not be compared with the source.
+ */
+export async function inherit(
+  saving: Saving,
+  parent: Parent,
+  excluded: ReadonlySet<number>,
+): Promise<readonly PointEnd[]> {
   const { writer, report } = saving;
   const { clusterId, topics } = writer.plan;
   const indexes = new Map(parent.plan.topics.map(({ id }, at) => [id, at]));
@@ -62,19 +72,43 @@ export async function inherit(saving: Saving, parent: Parent, excluded: Readonly
       return lastBatch && earliest < tail ? [{ topic, partition, earliest, tail, bytes, records, lastBatch }] : [];
     });
   });
-  const verdicts = new Map<InheritedPartition, Verdict | undefined>();
+  const diverged = new Set<number>();
+  /** The unchecked ends of each candidate that may be continued. */
+  const continued = new Map<InheritedPartition, readonly PointEnd[]>();
   await concurrently(candidates, async (candidate) => {
-    const before = parent.plan.topics[indexes.get(topics[candidate.topic]!.id)!]!;
-    const verdict = compare(saving, candidate, before.partitions[candidate.partition]);
-    verdicts.set(candidate, await verdict.catch(ignoring('TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND')));
+    const { topic, partition, tail } = candidate;
+    const unchecked: PointEnd[] = [];
+    for (const end of endsToCompare(parent, indexes.get(topics[topic]!.id)!, candidate)) {
+      const verdict = await compare(saving, topic, end).catch(ignoring('TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND'));
+      if (verdict === 'diverged') diverged.add(topic);
+      if (verdict === 'diverged' || verdict === undefined || (verdict === 'trimmed' && end.tail === tail)) return;
+      if (verdict !== UNCHECKED) continue;
+      unchecked.push(end);
+      const what = `the end of ${end.tail === tail ? 'the last' : 'an earlier'} recovery point at offset ${end.tail}`;
+      report.warn(uncheckedWarning({ topic: topics[topic]!.name, partition }, what));
+    }
+    continued.set(candidate, unchecked);
   });
-  const diverged = new Set(candidates.filter((each) => verdicts.get(each) === 'diverged').map(({ topic }) => topic));
   for (const topic of diverged) {
     report.warn(`${topics[topic]!.name} is saved whole, because its log differs from that of the last recovery point`);
   }
-  const partitions = candidates.filter((each) => verdicts.get(each) === 'continues' && !diverged.has(each.topic));
+  const partitions = candidates.filter((each) => continued.has(each) && !diverged.has(each.topic));
   const { file, sha256, plan } = parent;
   await writer.write({ kind: 'parent', parent: { file, sha256, takenAtMs: plan.takenAtMs, partitions } });
+  return partitions.flatMap((each) => continued.get(each)!);
+}
+
+/** The ends that the parent has left unchecked, and its own end. @param at The index of the topic in its plan. */
+function endsToCompare(
+  { plan, end }: Parent,
+  at: number,
+  { partition, tail, lastBatch }: InheritedPartition,
+): readonly PointEnd[] {
+  const { id: topicId, partitions } = plan.topics[at]!;
+  const earlier = end.unchecked?.filter((each) => each.topicId === topicId && each.partition === partition) ?? [];
+  // An earlier end at the same offset has a term that is no higher, so it covers the parent's end.
+  if (earlier.some((each) => each.tail === tail)) return earlier;
+  return [...earlier, { topicId, partition, tail, lastBatch, planned: partitions[partition] }];
 }
 
 function isSameKind(before: SavedTopic, now: SavedTopic, clusterId: string): boolean {
@@ -84,17 +118,17 @@ function isSameKind(before: SavedTopic, now: SavedTopic, clusterId: string): boo
   return isSameTimeline(historyOf(before, clusterId).at(-1)!, historyOf(now, clusterId).at(-1)!);
 }
 
-type Verdict = 'continues' | 'trimmed' | 'diverged';
+type Verdict = 'continues' | 'trimmed' | 'diverged' | typeof UNCHECKED;
 
 /**
- * Compares the end of what the parent has saved with the source: first its cursor, and then its last batch, because
+ * Compares the end of a recovery point with the source: first its cursor, and then its last batch, because
  * earlier versions have no cursors.
- * @param before The partition in the parent's plan.
+ * @param topic The index of the topic in the plan of the increment.
  */
 async function compare(
   saving: Saving,
-  { topic, partition, tail, lastBatch }: InheritedPartition,
-  before: PlannedRange | undefined,
+  topic: number,
+  { partition, tail, lastBatch, planned: before }: PointEnd,
 ): Promise<Verdict> {
   const planned = saving.writer.plan.topics[topic]!;
   const range = planned.partitions[partition]!;
@@ -104,17 +138,13 @@ async function compare(
   // The archive has all of the parent's records, so comparing them would need the store in vain.
   if (skipsArchived(saving, topic) && (await archivedRangeOf(saving, topic, partition)).nextOffset >= tail)
     return 'trimmed';
-  const { client, report } = saving;
+  const { client } = saving;
   const source = { client, topic: planned.name, partition, isArchived: planned.archive !== undefined };
-  const unchecked = (): Verdict => {
-    report.warn(uncheckedWarning(source, `the end of the last recovery point at offset ${tail}`));
-    return 'continues';
-  };
   if (before?.term !== undefined) {
     const seen = { lineage: lineageOf(planned, partition, saving.writer.plan.clusterId), term: before.term };
     const end = { offset: Math.min(tail, before.tail), seen };
     const fork = await findFork(source, end, levelOf(saving).level);
-    if (fork === UNCHECKED && end.offset === tail) return unchecked();
+    if (fork === UNCHECKED && end.offset === tail) return UNCHECKED;
     if (typeof fork === 'number') return 'diverged';
   }
   const read = await readFrom(client.topic(planned.name), partition, tail - 1, planned.id, 1).catch(
@@ -123,7 +153,7 @@ async function compare(
       throw error;
     },
   );
-  if (read === undefined) return unchecked();
+  if (read === undefined) return UNCHECKED;
   if (isTrimmed(read)) return 'trimmed';
   // The entry is damaged on every replica, so the parent has the only copy.
   if (LogError.is(read)) return 'continues';
@@ -152,9 +182,9 @@ export function expectTombstones({ env, writer }: Saving, topic: number, partiti
 }
 
 /** Adds what the next increment needs to an end block. */
-export function withLastBatches(end: BackupEnd, check: BackupCheck): BackupEnd {
+export function withLastBatches(end: BackupEnd, check: BackupCheck, unchecked: readonly PointEnd[]): BackupEnd {
   const lastBatches = end.topics.map((saved, topic) =>
     saved.map((_, partition) => check.progressOf(topic, partition)?.lastBatch ?? null),
   );
-  return { ...end, lastBatches };
+  return { ...end, lastBatches, ...(unchecked.length > 0 && { unchecked }) };
 }

@@ -240,8 +240,12 @@ export class Archive {
         ({ topic, node }) => !mayHaveLoss(topic) && it.world.cluster.node(node).broker,
       );
       const problems = await Promise.all(
-        replicas.map(({ topic, partition, node }) =>
-          problemWithoutStore({ ...this.#targetOf(it, node, topic, partition), topic: topic.name }),
+        replicas.map(({ topic, partition, node, log }) =>
+          problemWithoutStore({
+            ...this.#targetOf(it, node, topic, partition),
+            topic: topic.name,
+            baseTerm: log.termAt(log.firstIndex - 1)!,
+          }),
         ),
       );
       return problems.find((problem) => problem !== undefined);

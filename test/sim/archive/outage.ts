@@ -6,6 +6,8 @@ import type { ReadTarget } from './readers.ts';
 
 export interface OutageTarget extends ReadTarget {
   readonly topic: string;
+  /** The term of the entry before the replica's log. Only the store can check a reader of an earlier term. */
+  readonly baseTerm: number;
 }
 
 /**
@@ -13,12 +15,13 @@ export interface OutageTarget extends ReadTarget {
  * @returns the request that has failed.
  */
 export async function problemWithoutStore(target: OutageTarget): Promise<string | undefined> {
-  const { api, where, topic, topicId, partition, committed, localOffset, count } = target;
+  const { api, where, topic, topicId, partition, committed, localOffset, baseTerm, count } = target;
   if (localOffset <= committed.logStart) return undefined;
   const termBefore = (offset: number): number => committed.batches.findLast((batch) => batch.offset < offset)!.term;
   const request = { topic: { id: topicId }, partition, bytesMax: 1, waitMs: 0, level: 'any' } as const;
   const start = { kind: 'offset', offset: localOffset } as const;
   const term = termBefore(localOffset);
+  const token = { topicId, partition, offset: localOffset - 1, term };
   const evicted = committed.logStart + 1;
   try {
     const lineage = (await api.read({ ...request, start: { kind: 'latest' } })).lineage!;
@@ -29,8 +32,8 @@ export async function problemWithoutStore(target: OutageTarget): Promise<string 
     const [{ isChecked }, ofFork] = await Promise.all([
       check(termBefore(evicted)),
       lostTerm > 0 ? check(lostTerm).catch(failure) : undefined,
-      api.read({ ...request, start, seen: { lineage, term } }),
-      api.read({ ...request, start, level: 'atLeast', token: { topicId, partition, offset: localOffset - 1, term } }),
+      api.read({ ...request, start, seen: { lineage, term: Math.max(term, baseTerm) } }),
+      term === baseTerm && api.read({ ...request, start, level: 'atLeast', token }),
     ]);
     if (ofFork !== undefined && 'isChecked' in ofFork && ofFork.isChecked)
       throw new Violation(`${where} confirms a cursor of term ${lostTerm} after a record of a higher term`);
