@@ -1,0 +1,124 @@
+/** Added partitions start in order, although the offsets around a growth have no records. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import { type Client, LogError, utf8 } from '../../../src/client/index.ts';
+import { Scene } from '../backup/support/scene.ts';
+import { copy, intercepted, Mirror, Region, until } from '../mirror/support.ts';
+
+const KEYS = [...'abcdefghijkl'];
+/** Longer than every wait that ends by time. */
+const PATIENCE_MS = 70_000;
+
+async function write(client: Client, value: string): Promise<void> {
+  for (const key of KEYS) await client.topic('orders', utf8).append({ key, value });
+}
+
+async function tailOf(client: Client, partition: number): Promise<number> {
+  return (await client.topic('orders').tail(partition)).offset;
+}
+
+/** Starts each kind of reader at this offset of partition 0, and notes the partitions of their records in order. */
+async function startReaders({ client, url }: Region, offset = 0) {
+  const seen = { subscription: '', group: '', events: '' };
+  const orders = client.topic('orders', utf8);
+  const group = `from-${offset}`;
+  const join = () => {
+    const member = orders.subscribe({
+      group,
+      onGained: (partitions): void => {
+        if (offset > 0 && partitions.includes(0)) member.seek({ offset }, 0);
+      },
+    });
+    return member;
+  };
+  const [subscription, members] = [orders.subscribe({ from: { 0: offset } }), [join(), join()]];
+  const read = async (records: AsyncIterable<{ partition: number }>, kind: keyof typeof seen): Promise<void> => {
+    for await (const { partition } of records) seen[kind] += partition;
+  };
+  const { id } = await client.admin.describeTopic('orders');
+  const response = await fetch(`http://${new URL(url).host}/v1/topics/orders/records`, {
+    headers: { accept: 'text/event-stream', 'last-event-id': `${id}:${offset},0` },
+  });
+  expect(response.status).toBe(200);
+  const events = response.body!.pipeThrough(new TextDecoderStream()).getReader();
+  const readEvents = async (): Promise<void> => {
+    let text = '';
+    for (let next = await events.read(); !next.done; next = await events.read()) {
+      text += next.value;
+      seen.events = [...text.matchAll(/"partition":(\d)/g)].map(([, partition]) => partition).join('');
+    }
+  };
+  const loops = [read(subscription, 'subscription'), ...members.map((member) => read(member, 'group')), readEvents()];
+  const stop = async (): Promise<void> => {
+    await Promise.all([subscription.close(), ...members.map((member) => member.close()), events.cancel(), ...loops]);
+  };
+  return { seen, [Symbol.asyncDispose]: stop };
+}
+
+const inAll = (order: string) => ({ subscription: order, group: order, events: order });
+
+async function expectReplay(region: Region, order: string): Promise<void> {
+  await using readers = await startReaders(region);
+  await sleep(10_000);
+  expect(readers.seen).toEqual(inAll(order));
+}
+
+test('compaction may remove the keys before a growth, and the first records after it, also before a backup', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await using scene = await Scene.start();
+  const { client, admin } = eu;
+  const orders = client.topic('orders', utf8);
+  await admin.createTopic({ name: 'orders', compaction: { tombstoneRetentionMs: 1_000, maxLagMs: 1_000 } });
+  for (const value of ['1', '']) await write(client, value);
+  await admin.run('setPartitions', { topic: 'orders', partitions: 2, evenIfCompacted: true });
+  for (const value of ['2', '3']) await orders.append({ key: 'moved', value, partition: 1 });
+  await sleep(30_000);
+  const offsetsIn = async (partition: number) => (await orders.read({ partition })).records.map(({ offset }) => offset);
+  // The last tombstone stays, so that a record follows the gap.
+  expect([await offsetsIn(0), await offsetsIn(1)]).toEqual([[2 * KEYS.length - 1], [1]]);
+  await scene.save('backup', { client });
+  await scene.restore('backup', { client: us.client });
+  for (const region of [eu, us]) await expectReplay(region, '01');
+});
+
+test('a gap at the end of a promoted partition holds back only readers within it, until its next record', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'orders' });
+  await write(eu.client, '1');
+  await copy(eu, us, ['orders']);
+  await write(eu.client, 'trimmed');
+  await eu.admin.setPartitions('orders', 2);
+  await write(eu.client, '2');
+  await eu.admin.trim('orders', 2 * KEYS.length, 0);
+  const added = await tailOf(eu.client, 1);
+  const hasGap = async (): Promise<boolean> => (await tailOf(us.client, 0)) > KEYS.length;
+  // The added partition is copied first. The link then fails between the gap and the records that follow it.
+  const source = (client: Client): Client =>
+    intercepted(client, async (method, [, options], call) => {
+      if (method === 'readBatches' && (options as { partition: number }).partition === 0)
+        await until('the added partition', async () => (await tailOf(us.client, 1)) === added);
+      return await call();
+    });
+  const target = (client: Client): Client =>
+    intercepted(client, async (method, [name], call) => {
+      if (method === 'append' && name === 'orders' && (await hasGap())) throw new LogError('TIMEOUT');
+      return await call();
+    });
+  {
+    await using _mirror = new Mirror(eu, us, { source, target });
+    await until('the gap', hasGap);
+  }
+  await us.promote();
+  expect(await tailOf(us.client, 0)).toBe(2 * KEYS.length);
+  await expectReplay(us, '0'.repeat(KEYS.length) + '1'.repeat(added));
+
+  await using readers = await startReaders(us, KEYS.length);
+  await sleep(PATIENCE_MS);
+  expect(readers.seen).toEqual(inAll(''));
+  await us.append('orders', 'next');
+  await sleep(10_000);
+  expect(readers.seen).toEqual(inAll(`0${'1'.repeat(added)}`));
+});
