@@ -225,16 +225,17 @@ test.each([
   expect(await stored()).toEqual(NUMBERS.slice(0, storedCount));
 });
 
-test('known limit: a replay that overlaps its first run across a growth is not refused', async () => {
+test('a replay that its first run overtakes after a growth is refused', async () => {
   const { start, grow, stored } = await setUp(1);
   const [first, replay] = [start(), start()];
   for (const record of KEYLESS.slice(0, 20)) await first.send(record);
   await replay.send(KEYLESS[0]!);
   await grow(2);
   for (const record of KEYLESS.slice(20, 40)) await first.send(record);
-  // By its old count, the replay takes records that follow the growth for its own.
-  for (const record of KEYLESS.slice(1)) await replay.send(record);
-  expect(new Set(await stored()).size).toBe(NUMBERS.length - 5);
+  for (const record of KEYLESS.slice(1, 20)) expect(await replay.send(record)).toMatchObject({ duplicate: true });
+  // By its old count, the replay would take the records that follow the growth for its own.
+  expect(await outcomeOf(replay.send(KEYLESS[20]!))).toBe('PRODUCER_FENCED unknown');
+  expect(await stored()).toEqual(NUMBERS.slice(0, 40));
 });
 
 test.each(KINDS)('%s records that a growth returns before the first ack can be replayed', async (kind) => {
