@@ -45,7 +45,7 @@ export interface GroupReset {
   readonly topic: string;
   readonly dryRun: boolean;
   readonly partitions: readonly PositionMove[];
-  /** With `partial`, the partitions that have kept their positions. Absent if there is none. */
+  /** The partitions that `partial` has left at their positions. Absent if there is none. */
   readonly missing?: readonly MissingPartition[];
 }
 

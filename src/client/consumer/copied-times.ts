@@ -1,5 +1,5 @@
 /**
- * A restore or a mirror appends old records anew, so a time from before that moment selects the first record of a
+ * A restore or a mirror appends old records again, so a time from before that moment selects the first record of a
  * partition. The reader gets too many records or none, and only a warning can tell it why.
  */
 import { followsLoss, type PositionMessage, type StartAt, type TopicInfo } from '../../protocol/index.ts';

@@ -31,7 +31,7 @@ export interface Conflict {
 export async function findConflicts(store: Store, objects: readonly IndexedObject[]): Promise<readonly Conflict[]> {
   const conflicts: Conflict[] = [];
   let overlapping: readonly IndexedObject[] = [];
-  /** Of the objects that end before the current one, that with the latest append. */
+  /** The object with the latest append among those that end before the current one. */
   let latest: IndexedObject | undefined;
   for (const object of objects) {
     for (const passed of overlapping.filter(({ nextOffset }) => nextOffset <= object.firstOffset)) {

@@ -4,7 +4,7 @@ import type { Client } from '../../../client/index.ts';
 import { ignoring } from '../../copy/refusal.ts';
 import type { Report } from '../summary.ts';
 
-/** With their default settings, nodes refuse appends below the smaller of these. */
+/** By default, nodes refuse appends when their free space is below the smaller of these. */
 const RESERVE_BYTES = 2 ** 30;
 const RESERVE_SHARE = 0.05;
 /** The replicas of a new topic, if the cluster has as many nodes. */
