@@ -1,9 +1,10 @@
 /** Reads of an archived topic wait out a short outage of its store, which would otherwise end hours of copying. */
+import { isArchiveUnavailable } from '../../protocol/refusals.ts';
 import { readFrom } from './read-batches.ts';
 import { isRefusal } from './refusal.ts';
 
-/** Each failure has taken two request timeouts, so this is five minutes with the default of the commands. */
-const FAILURES_MAX = 15;
+/** So many request timeouts are five minutes with the default of the commands. */
+const TIMEOUTS_MAX = 30;
 
 /**
  * Returns a readFrom() that repeats after NOT_YET, and after a TIMEOUT that ends a request before that error.
@@ -11,17 +12,21 @@ const FAILURES_MAX = 15;
  * @param signal Ends the waiting.
  */
 export function patientReads(warn: (line: string) => void, signal?: AbortSignal): typeof readFrom {
-  let failures = 0;
+  let timeouts = 0;
   return async (source, partition, ...rest) => {
     for (;;) {
       try {
         const read = await readFrom(source, partition, ...rest);
-        failures = 0;
+        timeouts = 0;
         return read;
       } catch (error) {
-        if (!isRefusal(error, 'NOT_YET', 'TIMEOUT') || ++failures >= FAILURES_MAX) throw error;
+        if (!isRefusal(error, 'NOT_YET', 'TIMEOUT')) throw error;
+        const isFirst = timeouts === 0;
+        // After any other failure, readFrom() has tried a second time.
+        timeouts += isArchiveUnavailable(error) ? 1 : 2;
+        if (timeouts >= TIMEOUTS_MAX) throw error;
         signal?.throwIfAborted();
-        if (failures === 1) warn(`${source.name}/${partition} is read again. ${error.message}`);
+        if (isFirst) warn(`${source.name}/${partition} is read again. ${error.message}`);
       }
     }
   };

@@ -1,6 +1,7 @@
 /** Reads the batches of a partition while replicas may lag and retention may delete old records. */
 import type { Client, Topic } from '../../client/index.ts';
 import { type CursorPart, formatCursor, LogError, type ReadLevel } from '../../protocol/index.ts';
+import { isArchiveUnavailable } from '../../protocol/refusals.ts';
 import { ignoring, isRefusal } from './refusal.ts';
 
 export const READ_BYTES: number = 2 * 1024 * 1024;
@@ -90,6 +91,8 @@ export async function readFrom(
     } catch (error) {
       if (!LogError.is(error)) throw error;
       if (isTrimmed(error) || error.code === 'STORAGE_CORRUPT') return error;
+      // The caller decides whether to wait for an archive, because a check for a fork continues without it.
+      if (isArchiveUnavailable(error)) throw error;
       if (!error.retriable || attempt === ATTEMPTS_MAX || ++failures === FAILURES_MAX) throw error;
     }
   }

@@ -1,0 +1,55 @@
+/** Backups of a topic with many quiet partitions, whose last records are only in a failing store. */
+// @module-tag slow
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import { utf8 } from '../../src/client/index.ts';
+import { logdrive } from '../support/command.ts';
+import { until } from '../tools/mirror/support.ts';
+import { Outage } from './support/outage.ts';
+
+const TOPIC = 'wide';
+/** This exceeds the reads that a client has in flight, and the partitions that a backup checks concurrently. */
+const PARTITIONS = 36;
+/** The default of the commands. */
+const TIMEOUT_MS = 10_000;
+
+async function appendToEach({ eu }: Outage): Promise<void> {
+  const { partitions } = await eu.admin.describeTopic(TOPIC);
+  for (const { partition } of partitions) await eu.client.topic(TOPIC, utf8).append({ value: 'record', partition });
+}
+
+async function startWide(partitions: number): Promise<Outage> {
+  const outage = await Outage.start();
+  await outage.eu.admin.createTopic({ name: TOPIC, partitions });
+  await appendToEach(outage);
+  return outage;
+}
+
+async function evict({ eu }: Outage): Promise<void> {
+  await eu.admin.setArchive(TOPIC, { localMs: 1 });
+  await until('the evictions', async () => {
+    await sleep(1_000);
+    const { partitions } = await eu.admin.describeTopic(TOPIC);
+    return partitions.every(({ archived }) => archived?.firstLocalOffset === 1);
+  });
+  await sleep(3_000);
+}
+
+test.each([1, PARTITIONS])('an increment of %i partitions waits one timeout for every twelve', async (partitions) => {
+  await using outage = await startWide(partitions);
+  const folder = mkdtempSync(join(tmpdir(), 'logdrive-wide-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const save = () => logdrive(['snapshot', 'save', `${folder}/`, '-s', outage.eu.url]);
+  expect((await save()).code).toBe(0);
+  await evict(outage);
+  outage.fault = 'hangs';
+  await appendToEach(outage);
+  const startMs = Date.now();
+  const { code, stderr } = await save();
+  expect(code, stderr).toBe(0);
+  expect(stderr.match(/was not checked for a fork/g)).toHaveLength(partitions);
+  expect(Date.now() - startMs).toBeLessThan((Math.ceil(partitions / 12) + 0.5) * TIMEOUT_MS);
+});
