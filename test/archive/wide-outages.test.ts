@@ -1,4 +1,4 @@
-/** Backups of a topic with many quiet partitions, whose last records are only in a failing store. */
+/** Backups and mirrors of a topic with many quiet partitions, whose last records are only in a failing store. */
 // @module-tag slow
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { utf8 } from '../../src/client/index.ts';
 import { logdrive } from '../support/command.ts';
-import { until } from '../tools/mirror/support.ts';
+import { Mirror, until } from '../tools/mirror/support.ts';
 import { Outage } from './support/outage.ts';
 
 const TOPIC = 'wide';
@@ -52,4 +52,24 @@ test.each([1, PARTITIONS])('an increment of %i partitions waits one timeout for 
   expect(code, stderr).toBe(0);
   expect(stderr.match(/was not checked for a fork/g)).toHaveLength(partitions);
   expect(Date.now() - startMs).toBeLessThan((Math.ceil(partitions / 12) + 0.5) * TIMEOUT_MS);
+});
+
+test('a restarted mirror waits once for its checks, and then copies at its usual pace', async () => {
+  await using outage = await startWide(PARTITIONS);
+  const { eu, us } = outage;
+  const options = { pollMs: 200, requestTimeoutMs: TIMEOUT_MS };
+  {
+    await using mirror = new Mirror(eu, us, options);
+    await mirror.round(TOPIC);
+  }
+  await evict(outage);
+  outage.fault = 'hangs';
+  await appendToEach(outage);
+  const tails = async () => new Set((await us.admin.describeTopic(TOPIC)).partitions.map(({ tail }) => tail));
+  await using _mirror = new Mirror(eu, us, options);
+  await sleep((PARTITIONS / 12 + 2) * TIMEOUT_MS);
+  expect(await tails()).toEqual(new Set([2]));
+  await appendToEach(outage);
+  await sleep(TIMEOUT_MS / 2);
+  expect(await tails()).toEqual(new Set([3]));
 });

@@ -80,6 +80,7 @@ export class Session implements Lags {
       state: new MirrorState(rows, sourceId),
       receipts: new MirrorState(stateRows(source), targetId),
       slots: { reads: new Semaphore(READS_MAX), checks: new Semaphore(CHECKS_MAX) },
+      repetitions: new Semaphore(1),
       expectSameCluster: () => {
         // A cluster that was set up again by the same script has the same topic ids.
         if (source.cluster.id === sourceId) return;

@@ -17,10 +17,11 @@
  *   - The offset and the old term are stored before the new term, so no crash forgets the check.
  *   - Each round repeats it. Later records change neither the term of an earlier one nor its bytes, so the repetition
  *     finds the fork that the check would have found, unless a trim has removed the evidence.
- *   - It is also repeated before the copy grows past the end that it had then. So a store that has returned the next
- *     records decides the check before they are appended.
+ *   - It is also repeated before evicted records extend the copy past the end that it had then. The store has just
+ *     returned them, so it can decide the check before they are appended. Records from a disk do not wait for that.
  *   - A deferred check is deleted only after it has passed.
  */
+import type { Semaphore } from '../../../storage/index.ts';
 import { onLogError } from '../../base/background.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { LogError, mayHaveLoss, parseCursor, type TopicInfo } from '../../protocol/index.ts';
@@ -36,7 +37,9 @@ export interface SourceCursorParts extends Pair {
   readonly lineage: string;
   readonly state: MirrorState;
   /** The topic in the source, as it was last described. */
-  original(): Pick<TopicInfo, 'archive' | 'timelines'>;
+  original(): Pick<TopicInfo, 'archive' | 'timelines' | 'partitions'>;
+  /** The repetitions of all partitions take turns, so that a hanging store leaves the client's other reads free. */
+  readonly repetitions: Semaphore;
 }
 
 /** The end of a response from the source, and the term of the replica that gave it. */
@@ -129,12 +132,18 @@ export class SourceCursor {
   async repeatDeferredChecks(): Promise<void> {
     if (this.#isRepeating || this.#isForked || this.#deferred.length === 0) return;
     this.#isRepeating = true;
-    for (const check of this.#deferred) await this.#repeat(check).catch(onLogError(() => undefined));
+    await this.#parts.repetitions.run(async () => {
+      for (const check of this.#deferred) {
+        if (!this.#isClosed()) await this.#repeat(check).catch(onLogError(() => undefined));
+      }
+    });
     this.#isRepeating = false;
   }
 
-  /** Repeats the checks that were deferred at this end of the copy. After a fork, advance() fails. */
+  /** Repeats the checks that were deferred at this end, if its record is evicted. After a fork, advance() fails. */
   async repeatChecksAt(end: number): Promise<void> {
+    const { original, partition } = this.#parts;
+    if (end >= (original().partitions[partition]?.archived?.firstLocalOffset ?? 0)) return;
     for (const check of this.#deferred) if (check.end >= end) await this.#repeat(check);
   }
 
