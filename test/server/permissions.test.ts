@@ -103,6 +103,7 @@ const FIELDS = {
   outbox: 'billing',
   transactionalId: 'shop',
   commit: '0-1',
+  cursor: 'none',
   records: [],
   schedule: 'billing',
   record: {},
