@@ -1,6 +1,7 @@
 /** A rolling upgrade from 0.4.0, a rollback, and the commands that finish the upgrade. */
 import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
+import { FEATURE_LEVEL } from '../../src/protocol/feature-level.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';
@@ -34,6 +35,6 @@ test.runIf(hasReleased)('nodes can go back to 0.4.0 until `cluster upgrade`', as
   for (const id of ['n2', 'n3']) await restart(id);
   await untilHeading(/level 10, .* is available: run `logdrive cluster upgrade`/);
   await eventually(async () => (await logdrive(words('upgrade'))).code === 0, { what: 'the upgrade' });
-  await untilHeading(/feature level 15, seen by n\d$/);
+  await untilHeading(new RegExp(`feature level ${FEATURE_LEVEL}, seen by n\\d$`));
   expect((await orders.read({ level: 'linearizable' })).records).toMatchObject([{ value: 'kept' }]);
 });

@@ -18,7 +18,7 @@ const commandsOf = (group: string, names: string): string[] =>
 /** Why the table omits an interface. */
 const OMITTED: Readonly<Record<string, readonly string[]>> = {
   'carries no content of a record': [
-    ...words('answerJob importJobs importAdmission discardLater importUser'),
+    ...words('answerJob importJobs importAdmission discardLater importUser createTopic setGrowths'),
     'GET /v1/ws',
     ...commandsOf('', 'serve dev console topic group later outbox transaction lock user access cluster cert issuer'),
     ...commandsOf('', 'wal crash-lab check doctor bench completion version'),

@@ -50,12 +50,12 @@ test('a newer version of ApiVersions gets version 0, with an error and a list th
   expect([...response.subarray(10, 14)]).toEqual([0, 0, 0, 0]);
 });
 
-const RANGE_MEMBER = { memberId: 'a', memberEpoch: 1, serverAssignor: 'range' };
+const STICKY_MEMBER = { memberId: 'a', memberEpoch: 1, serverAssignor: 'sticky' };
 
 test.each([
   ['InitProducerId', { transactionalId: 't' }, 'no Kafka transactions', 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'],
   ['FindCoordinator', { key: 't', keyType: 1 }, 'no Kafka transactions', 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'],
-  ['ConsumerGroupHeartbeat', RANGE_MEMBER, 'group.remote.assignor', 'UNSUPPORTED_ASSIGNOR'],
+  ['ConsumerGroupHeartbeat', STICKY_MEMBER, 'group.remote.assignor', 'UNSUPPORTED_ASSIGNOR'],
 ] as const)('%s with %j fails by name, and is counted', async (api, request, reason, error) => {
   const { connect, log, broker } = await startNode();
   expect(await (await connect()).ask(api, request, 1)).toMatchObject({ errorCode: CODES[error] });

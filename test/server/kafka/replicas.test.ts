@@ -5,6 +5,7 @@ import { HANDLERS } from '../../../src/server/kafka/apis.ts';
 import { ORDINARY_PORT, sharedPort } from '../../../src/server/kafka/ports.ts';
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { SimCluster } from '../../broker/support/sim-cluster.ts';
+import { simEnv } from '../../broker/support/sim-env.ts';
 import { TopicAdmin } from './support/topic-admin.ts';
 import type { Message } from './support/wire.ts';
 
@@ -20,6 +21,7 @@ async function withTopic(nodes: number, counts: object, { port = ORDINARY_PORT, 
   const warnings: string[] = [];
   const context = {
     port,
+    env: simEnv(cluster.time, 1, [], { isOver: false, skewMs: 0 }),
     options: { partitions: 1 },
     warnings: { warn: (_: unknown, reason: string) => warnings.push(reason) },
   };
