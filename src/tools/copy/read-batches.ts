@@ -92,8 +92,8 @@ export async function readFrom(
       if (!LogError.is(error)) throw error;
       if (isTrimmed(error) || error.code === 'STORAGE_CORRUPT') return error;
       // The caller decides whether to wait for an archive, because a check for a fork continues without it.
-      if (isArchiveUnavailable(error)) throw error;
-      if (!error.retriable || attempt === ATTEMPTS_MAX || ++failures === FAILURES_MAX) throw error;
+      const isRetried = error.retriable && !isArchiveUnavailable(error);
+      if (!isRetried || attempt === ATTEMPTS_MAX || ++failures === FAILURES_MAX) throw error;
     }
   }
 }
