@@ -56,6 +56,6 @@ def test_a_worker_waits_for_a_node_that_is_always_slow(transport):
 
 def test_a_session_counts_from_the_attempt_that_renewed_it(transport):
     missed = MissedDeletions("warn")
-    member = _member.Member(transport, "t", "g", "earliest", 1_000, Limits(None, None), "error", None, missed)
+    member = _member.Member(transport, "t", "g", "earliest", 1_000, Limits(None, None), "error", None, missed, True)
     run(member._sync(0))
     assert member._session_end - transport.runtime.now == pytest.approx(1 - 0.333 - LATENCY)
