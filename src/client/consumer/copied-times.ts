@@ -28,5 +28,5 @@ export function warnIfBeforeCopy(
 /** The offset below which the records of a partition may have been copied. */
 function copiedEndOf({ mirror, timelines = [] }: TopicInfo, partition: number): number {
   if (mirror !== undefined && mirror.isPromoted !== true) return Number.POSITIVE_INFINITY;
-  return timelines.findLast((timeline) => !followsLoss(timeline))?.firstOffsets[partition] ?? 0;
+  return timelines.filter((timeline) => !followsLoss(timeline)).at(-1)?.firstOffsets[partition] ?? 0;
 }

@@ -92,7 +92,7 @@ export class GrowthGate {
     this.#topic = this.#parts.host.directory.known(this.#parts.topic) ?? this.#topic;
     // A group can assign a partition that is newer than the client's metadata.
     if (this.#topic?.id !== topicId || partition >= this.#topic.partitions.length) return { from: partition };
-    return this.#topic.growths?.findLast(({ from }) => from <= partition);
+    return this.#topic.growths?.filter(({ from }) => from <= partition).at(-1);
   }
 
   /**
