@@ -40,6 +40,7 @@ const OTHERS: Readonly<Record<string, string>> = {
   'POST /v1/topics/:topic/streams/:stream/close': 'carries no records',
   'GET /v1/topics/:topic/later': 'shows records that are not in the topic yet',
   'DELETE /v1/topics/:topic/later/:id': 'carries no records',
+  'GET /v1/topics/:topic/cursor': 'carries no records',
   'GET /v1/topics/:topic/admission/:partition': 'carries no records',
   'GET /v1/topics/:topic/parcels/:partition': 'exports state for backups and mirrors, whose tests cover it',
   hello: 'carries no records',

@@ -235,7 +235,7 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'mirror-forgets-a-fork',
     mistake: 'A restarted mirror continues across a fork whose evidence is trimmed.',
-    edits: [{ file: CURSOR, from: '!this.#isClosed()', to: 'false' }],
+    edits: [{ file: CURSOR, from: '&& !this.#isClosed()', to: '&& false' }],
     test: RUNNING_TEST,
   },
   {
