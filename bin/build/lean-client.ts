@@ -6,7 +6,8 @@ import type { Plugin } from 'esbuild';
 const UNUSED_MODULES = /^(long|\.\/(float|base64|rpc|aspromise|eventemitter))$/;
 /** The code of protobufjs for packed arrays, other number types and generated messages, which wire.ts never calls. */
 const UNUSED_CODE = [
-  /^(Reader|Writer)\.prototype\.((\w+(32|64)|bool|float|double)s|s?int32|\w+64|s?fixed32|float|double) = function .*?^\};/gms,
+  /^(Reader|Writer)\.prototype\.(\w+(32|64)|bool|float|double)s = function .*?^\};/gms,
+  /^(Reader|Writer)\.prototype\.(s?int32|\w+64|s?fixed32|float|double) = function .*?^\};/gms,
   /^Writer\.prototype\.\w+ = Writer\.prototype\.\w+;$/gm,
   /^function (readLongVarint|readFixed\w+|getLazyView|writeVarint64|writeFixed32|newError)\(.*?^\}$/gms,
   /^ {4}var fn = util\.Long .*?^ {4}\}\);$/gms,
