@@ -202,7 +202,7 @@ describe.skipIf(executablePath === undefined)('the console for the users of a lo
       .filter({ hasText: /mailer.* partition 1 of orders: attempt \d+ at offset 1 failed with ECONNREFUSED: / })
       .filter({ hasText: MARKUP });
     const stalled = page.getByText(
-      /billing.* partition 1 of orders: the commit at offset 0 is stalled at topic invoices/,
+      /billing.* partition 1 of orders: the commit at offsets 0 to 1 is stalled at topic invoices/,
     );
     await stalled.waitFor();
     await failed.waitFor();

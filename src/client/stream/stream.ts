@@ -333,7 +333,9 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     // This refuses a topic without streams.
     await unlessLeft(left, this.#partitionRef(signal));
     if (left?.aborted === true) return false;
-    const records = new TopicSubscription(this.#host, this.#topic, this.#decoder, { from, signal }, this.name);
+    // A stream has one partition, so it waits for no other.
+    const options = { from, signal, keepKeyOrder: false };
+    const records = new TopicSubscription(this.#host, this.#topic, this.#decoder, options, this.name);
     if (left !== undefined) onAbort(left, () => records.end(undefined));
     for await (const record of records) {
       // A marker has no value for the codec.
