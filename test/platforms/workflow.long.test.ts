@@ -231,7 +231,10 @@ for (const target of TARGETS) {
           if (isWindows) await project.app('occupyPipe', socket);
           const second = project.start(serve);
           await second.prints(/node started|holds the lock/);
-          expect(second.text()).toContain(`process ${pidIn(project.path('alone/lock'))} is alive and holds the lock`);
+          // QEMU can tell a process another start time than /proc shows to others, so the holder may seem to be remote.
+          const where = target.name === 'arm64' ? '( of another container or machine)?' : '';
+          const pid = pidIn(project.path('alone/lock'));
+          expect(second.text()).toMatch(new RegExp(`process ${pid}${where} is alive and holds the lock`));
           await second.ends(1);
         });
         first.pressCtrlC();
