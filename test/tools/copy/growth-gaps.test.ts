@@ -7,8 +7,6 @@ import { Scene } from '../backup/support/scene.ts';
 import { copy, intercepted, Mirror, Region, until } from '../mirror/support.ts';
 
 const KEYS = [...'abcdefghijkl'];
-/** Longer than every wait that ends by time. */
-const PATIENCE_MS = 70_000;
 
 async function write(client: Client, value: string): Promise<void> {
   for (const key of KEYS) await client.topic('orders', utf8).append({ key, value });
@@ -64,6 +62,25 @@ async function expectReplay(region: Region, order: string): Promise<void> {
   expect(readers.seen).toEqual(inAll(order));
 }
 
+/** Copies the orders with a group of two members, which begins at this offset of partition 0. */
+async function countCopiedExactlyOnce({ client, admin }: Region, next: number): Promise<number> {
+  await admin.createTopic({ name: 'output' });
+  await admin.savePositions('exact', [{ topic: 'orders', partition: 0, next }]);
+  const output = client.topic('output', utf8);
+  const members = [1, 2].map(() => client.topic('orders', utf8).subscribe({ group: 'exact' }));
+  const runs = members.map((member) =>
+    member.run(
+      ({ records, append }) => {
+        for (const { value } of records) append({ topic: output, value });
+      },
+      { exactlyOnce: true },
+    ),
+  );
+  await sleep(20_000);
+  await Promise.all([...members.map((member) => member.close()), ...runs]);
+  return (await output.tail(0)).offset;
+}
+
 test('compaction may remove the keys before a growth, and the first records after it, also before a backup', async () => {
   await using eu = await Region.start();
   await using us = await Region.start();
@@ -83,7 +100,7 @@ test('compaction may remove the keys before a growth, and the first records afte
   for (const region of [eu, us]) await expectReplay(region, '01');
 });
 
-test('a gap at the end of a promoted partition holds back only readers within it, until its next record', async () => {
+test('a gap at the end of a promoted partition holds back no reader', async () => {
   await using eu = await Region.start();
   await using us = await Region.start();
   await eu.admin.createTopic({ name: 'orders' });
@@ -116,9 +133,19 @@ test('a gap at the end of a promoted partition holds back only readers within it
   await expectReplay(us, '0'.repeat(KEYS.length) + '1'.repeat(added));
 
   await using readers = await startReaders(us, KEYS.length);
-  await sleep(PATIENCE_MS);
-  expect(readers.seen).toEqual(inAll(''));
+  await sleep(10_000);
+  expect(readers.seen).toEqual(inAll('1'.repeat(added)));
+
+  const orders = us.client.topic('orders', utf8);
+  const from = { offset: KEYS.length + 1 };
+  const bounded = [];
+  for await (const record of orders.subscribe({ partitions: [0], from, to: 'tail' })) bounded.push(record);
+  expect(bounded).toEqual([]);
+  const page = await fetch(`http://${new URL(us.url).host}/v1/topics/orders/records?partition=0&offset=${from.offset}`);
+  expect(await page.json()).toMatchObject({ records: [], nextOffset: 2 * KEYS.length });
+  expect(await countCopiedExactlyOnce(us, from.offset)).toBe(added);
+
   await us.append('orders', 'next');
   await sleep(10_000);
-  expect(readers.seen).toEqual(inAll(`0${'1'.repeat(added)}`));
+  expect(readers.seen).toEqual(inAll(`${'1'.repeat(added)}0`));
 });
