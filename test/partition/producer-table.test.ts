@@ -170,7 +170,7 @@ describe('replicated state', () => {
     const table = applied(...rows);
     expect(table.size).toBe(1);
     expect(table.check({ id: A, epoch: 0, sequence: 1 }, 1)).toEqual({ kind: 'gap', expected: 0 });
-    // Its first batch is indistinguishable from that of a new producer (docs/guarantees.md).
+    // Its first batch is indistinguishable from that of a new producer (docs/limits/clients.md).
     expect(table.check({ id: A, epoch: 0, sequence: 0 }, 1)).toEqual({ kind: 'new' });
     expect(table.check({ id: B, epoch: 0, sequence: 1 }, 1).kind).toBe('new');
   });

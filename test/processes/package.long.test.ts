@@ -136,7 +136,12 @@ describe('npm install gives a working package', { timeout: INSTALL_MS_MAX }, () 
     await expectFirstSteps(project);
     const files = readdirSync(join(project, 'node_modules/logdrive'), { recursive: true, encoding: 'utf8' });
     expect(files).toEqual(
-      expect.arrayContaining(['dist/browser/client.js', 'dist/console/app.js', 'docs/openapi.json']),
+      expect.arrayContaining([
+        'dist/browser/client.js',
+        'dist/console/app.js',
+        'docs/openapi.json',
+        'docs/limits/jobs.md',
+      ]),
     );
     expect(files.filter((file) => file.endsWith('.map'))).toEqual([]);
     expectMainJob(project);

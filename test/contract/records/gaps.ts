@@ -9,7 +9,7 @@ export interface Gap {
   readonly leaves: (record: Content, topic: TopicKind) => Content | undefined;
 }
 
-export const LIST_OF_GAPS = { page: 'docs/guarantees.md', heading: 'What a format cannot express' } as const;
+export const LIST_OF_GAPS = { page: 'docs/limits/topics.md', heading: 'What a format cannot express' } as const;
 
 const withoutNull = (record: Content, topic: TopicKind): Content =>
   record.value?.length ? record : { ...record, value: topic === 'compacted' ? null : EMPTY };

@@ -1,6 +1,6 @@
 /**
  * Reports replicas that restart after they received compacted entries and before they caught up. Such a replica has
- * lost its read barrier (docs/known-limits.md, "Compaction"). The barrier is not consulted, so its defects show.
+ * lost its read barrier (docs/limits/topics.md, "Compaction"). The barrier is not consulted, so its defects show.
  */
 import { hasLostRecords } from '../../../src/partition/compressed-entries.ts';
 import type { Note } from '../../../src/tools/crash-lab/history/index.ts';

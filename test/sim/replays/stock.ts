@@ -4,7 +4,7 @@
  * one, also if a crash has made it repeat some.
  *
  * Every key has one writer, which names the partition count, and every count is a multiple of the one before. Nothing
- * is trimmed or compacted. The limits in docs/known-limits.md therefore do not apply, and nothing is exempt.
+ * is trimmed or compacted. The limits in docs/limits/topics.md therefore do not apply, and nothing is exempt.
  */
 import type { Client, SubscribeOptions } from '../../../src/client/index.ts';
 import { json } from '../../../src/client/records/codec.ts';

@@ -2,7 +2,7 @@
  * Users store, replace and delete schedules. A move must carry every change before its recovery point, and a restore
  * must pause what it brings. No run comes due, because a lost region would go on with its runs when it returns.
  *
- * A deleted schedule may return only if the promotion names it (docs/known-limits.md, "Restores and promotions").
+ * A deleted schedule may return only if the promotion names it (docs/limits/copies.md, "Restores and promotions").
  */
 import type { SimClient } from '../../clients/client-world.ts';
 import { listOf, none } from '../../queues/settling.ts';
