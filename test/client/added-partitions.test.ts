@@ -78,6 +78,18 @@ test.each(['subscribe', 'seek'])(
   },
 );
 
+test('a seek to the last records reads only those in partitions that the client had not seen', async () => {
+  const { broker, open, grow } = await startTopic(2);
+  const subscription = open(broker.client()).subscribe();
+  await subscription.started();
+  await grow(4);
+  subscription.seek({ last: 1 });
+  const projection = new Projection();
+  void projection.read(subscription);
+  await sleep(60_000);
+  expect(projection.count).toBe(4);
+});
+
 test("a start at 'latest' requests no metadata if the client knows all partitions", async () => {
   const { open } = await startTopic(4);
   const accounts = open();

@@ -79,8 +79,8 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
   /** Start positions from calls of seek() for single partitions before the metadata of the topic was known. */
   readonly #starts = new Map<number, StartAt>();
   /**
-   * Set from a start at 'latest' until the cached partition count is confirmed. A partition that is found meanwhile
-   * may have older records, so it starts at its tail too. A partition that is found later has only newer records.
+   * Set from a start that counts from the tail until the cached partition count is confirmed. A partition that is
+   * found meanwhile may have older records, so it gets that start too. One that is found later has only newer records.
    */
   #mayLackPartitions = false;
   /** The monotonic time since which the topic's metadata has been unavailable. */
@@ -140,7 +140,8 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
       if (hadFailed) void this.#open();
       return;
     }
-    if (partition === undefined) this.#doubtCount();
+    const isFromTail = start.kind === 'latest' || start.kind === 'last';
+    if (partition === undefined) this.#mayLackPartitions = isFromTail && this.#followsGrowth;
     for (const reader of this.readers) {
       // The rest of a batch that was started is discarded and requested again.
       reader.seek(partition === undefined || reader.partition === partition ? start : reader.resumeAt);
@@ -304,7 +305,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
         this.#newReader(topic, partition, this.#startOf(partition), onFailure),
       );
       this.#isOpen = true;
-      this.#doubtCount();
+      this.#mayLackPartitions = this.#from === 'latest' && this.#followsGrowth;
       for (const reader of this.readers) reader.open();
     } catch (caught) {
       const error = asLogError(caught);
@@ -362,10 +363,6 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
 
   get #followsGrowth(): boolean {
     return this.#stream === undefined && this.#options.partitions === undefined && this.#options.to !== 'tail';
-  }
-
-  #doubtCount(): void {
-    this.#mayLackPartitions = this.#from === 'latest' && this.#followsGrowth;
   }
 
   /** Requests the metadata until #onTopic() has seen it. */
