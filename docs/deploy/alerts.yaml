@@ -288,7 +288,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A copy of this cluster has used the archive, so no object is deleted.
-          description: Stop the copy for good, and then run `logdrive archive release`.
+          description: Stop the copy permanently, and then run `logdrive archive release`.
           runbook: docs/operations.md#a-contested-archive
 
       - alert: LogdriveArchiveStalled

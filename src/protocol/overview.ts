@@ -25,7 +25,7 @@ export type SeriesName =
 
 /** A condition that an operator should know about. The most urgent problems are listed first. */
 export interface Problem {
-  /** 'error': something does not work. 'warning': it soon will not. 'note': nothing has to be done at once. */
+  /** 'error': something does not work. 'warning': it soon will not. 'note': nothing is urgent. */
   readonly severity: 'error' | 'warning' | 'note';
   /** An identifier that all problems of this kind share. */
   readonly kind: string;

@@ -86,7 +86,7 @@ export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
   postpone(options: PostponeOptions): Promise<void>;
   /** Moves the job to the dead letters, without another attempt. */
   reject(reason: string): Promise<void>;
-  /** Returns a job that was not started. It is redelivered at once, and this delivery does not count. */
+  /** Returns a job that was not started. It is redelivered immediately, and this delivery does not count. */
   handBack(): Promise<void>;
 }
 
