@@ -11,8 +11,8 @@ import type {
 import type { FieldsOf, OperationName, ResultOf } from '../protocol/index.ts';
 import type { Admission } from './admission.ts';
 import type { FeatureLevelParts } from './feature-level.ts';
-import type { Fetch } from './fetch.ts';
 import type { Produce } from './produce.ts';
+import type { Fetch } from './reads/fetch.ts';
 import type { RemovalClock } from './removal-clock.ts';
 import type { Shedding } from './shedding.ts';
 import type { CatalogHooks } from './topic-changes.ts';

@@ -1,7 +1,7 @@
 /** Reads with a limit on records, which may take two reads of the partition. */
 import { expect, test } from 'vitest';
 import type { ReadRequest, ReadResult } from '../../src/broker/api.ts';
-import { readFew } from '../../src/broker/few-records.ts';
+import { readFew } from '../../src/broker/reads/few-records.ts';
 import { batchOf } from './support/sim-cluster.ts';
 
 const REQUEST = { topic: { name: 't' }, partition: 0, bytesMax: 1_000_000, waitMs: 0, level: 'linearizable' } as const;

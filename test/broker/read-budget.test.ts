@@ -1,6 +1,6 @@
 /** The memory for readers: who waits, who gets less, and who is disconnected. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { type Outlet, ReadBudget, ReadMemory } from '../../src/broker/read-budget.ts';
+import { type Outlet, ReadBudget, ReadMemory } from '../../src/broker/reads/read-budget.ts';
 import { append, started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 import { SimTime, simEnv } from './support/sim-env.ts';

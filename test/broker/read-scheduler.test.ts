@@ -2,7 +2,7 @@
 // @module-tag slow
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { Env } from '../../src/base/env.ts';
-import { ReadScheduler } from '../../src/broker/read-scheduler.ts';
+import { ReadScheduler } from '../../src/broker/reads/read-scheduler.ts';
 import { SimTime, simEnv } from './support/sim-env.ts';
 
 const WORK_MS = 5;

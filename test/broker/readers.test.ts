@@ -1,7 +1,7 @@
 /** When long-lived readers report that they have caught up. */
 import { describe, expect, test } from 'vitest';
 import type { ReadResult } from '../../src/broker/api.ts';
-import { LocalReader, type LocalReads, type ReadSource, RemoteReader } from '../../src/broker/readers.ts';
+import { LocalReader, type LocalReads, type ReadSource, RemoteReader } from '../../src/broker/reads/readers.ts';
 
 function result(nextOffset: number, batches: readonly Uint8Array[]): ReadResult {
   const stamp = { level: 'any', node: 'n1', appliedOffset: 5, term: 1 } as const;

@@ -3,9 +3,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, type MockInstance, test, vi } from 'vitest';
 import { Authenticator } from '../../src/api/access/authenticator.ts';
-import { Fetch } from '../../src/broker/fetch.ts';
-import { LocalReader } from '../../src/broker/readers.ts';
-import { type Follower, TailDelivery } from '../../src/broker/tail-delivery.ts';
+import { Fetch } from '../../src/broker/reads/fetch.ts';
+import { LocalReader } from '../../src/broker/reads/readers.ts';
+import { ReplicaReads } from '../../src/broker/reads/replica-reads.ts';
+import { type Follower, TailDelivery } from '../../src/broker/reads/tail-delivery.ts';
 import { TopicUsages } from '../../src/broker/topic-usage.ts';
 import { type Client, utf8 } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
@@ -167,7 +168,7 @@ test('readers at the tail learn that their topic was deleted', async () => {
 test('a shared read that fails is repeated by each reader', async () => {
   const readers = numbers(3).map(() => collect(feed().subscribe()));
   await sleep(1_000);
-  vi.spyOn(Fetch.prototype, 'peekHere').mockRejectedValueOnce(new Error('the disk is full'));
+  vi.spyOn(ReplicaReads.prototype, 'peekHere').mockRejectedValueOnce(new Error('the disk is full'));
   await append(['0']);
   expect(readers).toEqual(numbers(3).map(() => ({ values: ['0'] })));
   expect(ownReads).toHaveBeenCalledTimes(3);
@@ -181,7 +182,7 @@ test('a reader that resumes an idle stream leaves a node that receives no new re
   collect(feed().stream('room').read({ after: 4 }));
   await sleep(1_000);
   const subscribed = vi.spyOn(Fetch.prototype, 'subscribe');
-  vi.spyOn(Fetch.prototype, 'isStranded').mockReturnValue(true);
+  vi.spyOn(ReplicaReads.prototype, 'isStranded').mockReturnValue(true);
   await sleep(40_000);
   expect(subscribed).toHaveBeenCalled();
 });

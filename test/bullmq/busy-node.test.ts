@@ -1,7 +1,7 @@
 /** Lookups of jobs on a node whose reads wait for longer than getJob() does. */
 // @module-tag slow
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { ReadScheduler } from '../../src/broker/read-scheduler.ts';
+import { ReadScheduler } from '../../src/broker/reads/read-scheduler.ts';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
 import { nodePlatform } from '../../src/client/index.ts';
 import { testBroker } from '../../src/testing/index.ts';

@@ -1,7 +1,7 @@
 /** A page of a Durable Stream takes several reads, and obeys `limits.readBytesMax` as a whole. */
 // @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
-import { ReadBudget, ReadMemory } from '../../src/broker/read-budget.ts';
+import { ReadBudget, ReadMemory } from '../../src/broker/reads/read-budget.ts';
 import { closeAll } from './support/closing.ts';
 import { openNode } from './support/real-node.ts';
 

@@ -3,7 +3,7 @@
 
 import { connect, type Socket } from 'node:net';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { ReadScheduler } from '../../src/broker/read-scheduler.ts';
+import { ReadScheduler } from '../../src/broker/reads/read-scheduler.ts';
 import { configOf } from '../../src/config/config.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
 import { block } from '../support/virtual/block.ts';

@@ -1,7 +1,8 @@
 /** Reads through a follower that lacks acknowledged records, on every interface, with and without a leader. */
 // @module-tag slow
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Fetch } from '../../src/broker/fetch.ts';
+import { Fetch } from '../../src/broker/reads/fetch.ts';
+import { ReplicaReads } from '../../src/broker/reads/replica-reads.ts';
 import { type Client, connect, utf8 } from '../../src/client/index.ts';
 import { ReadLevels } from '../../src/node/read-levels.ts';
 import { logdriveOk } from '../support/command.ts';
@@ -215,7 +216,10 @@ describe.each(Object.entries(LAGS))('a follower that lags %s', (_, lag) => {
     await scene.append('e');
     scene.releaseEntries();
     await sleep(6_000);
-    const [polls, queries] = [vi.spyOn(Fetch.prototype, 'readHere'), vi.spyOn(ReadLevels.prototype, 'confirmedIndex')];
+    const [polls, queries] = [
+      vi.spyOn(ReplicaReads.prototype, 'readHere'),
+      vi.spyOn(ReadLevels.prototype, 'confirmedIndex'),
+    ];
     await sleep(6_000);
     expect([polls.mock.calls.length, queries.mock.calls.length]).toEqual([0, 0]);
     await scene.append('f');

@@ -2,7 +2,7 @@
 import type { Readable } from 'node:stream';
 import { afterEach, expect, test } from 'vitest';
 import { sleep } from '../../src/base/sleep.ts';
-import { ReadScheduler } from '../../src/broker/read-scheduler.ts';
+import { ReadScheduler } from '../../src/broker/reads/read-scheduler.ts';
 import { decodeFrame, encodeFrame, type LogError, type Message, type StartAt } from '../../src/protocol/index.ts';
 import { streamRecords } from '../../src/server/http/stream.ts';
 import type { ClientSocket } from '../../src/server/socket/client-socket.ts';

@@ -1,6 +1,6 @@
 /** Responses with server-sent events share their text at the tail, as far as their event ids are the same. */
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
-import { LocalReader } from '../../src/broker/readers.ts';
+import { LocalReader } from '../../src/broker/reads/readers.ts';
 import { eventually } from '../support/eventually.ts';
 import { closeAll, closeLater } from './support/closing.ts';
 import { call, node, startNode } from './support/real-node.ts';

@@ -1,8 +1,8 @@
 /** Finds a job by its name and key, on any node. The key, or else the name, selects the leader that knows it. */
 import { fromBase64 } from '../../base/record-json.ts';
 import { expectCurrentCatalog } from '../../broker/catalog-sync.ts';
-import { withoutEffect } from '../../broker/fetch.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
+import { withoutEffect } from '../../broker/without-effect.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import { NAMES_LEVEL, OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
 import { checkedJobName, LogError, partitionOfKey, routingKeyOf, textProblem } from '../../protocol/index.ts';

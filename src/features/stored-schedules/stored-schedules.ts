@@ -3,12 +3,12 @@
  * (leader.ts), which also appends the runs (runs.ts). No client of any version can read or write that table.
  */
 import type { Context, Feature, OperationHandlers } from '../../broker/feature.ts';
-import { withoutEffect } from '../../broker/fetch.ts';
 import { findInternalTopic } from '../../broker/find-internal-topic.ts';
 import { allowForms, confirmForms, formOf } from '../../broker/job-record.ts';
 import { REQUEST_MS, type SendOptions } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
 import { expectWriter } from '../../broker/mirrored-topic.ts';
+import { withoutEffect } from '../../broker/without-effect.ts';
 import type { AnswerOf, CallOf, CallServer } from '../../cluster/index.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import type { InternalTopic } from '../../node/index.ts';

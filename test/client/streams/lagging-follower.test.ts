@@ -2,7 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
-import { Fetch } from '../../../src/broker/fetch.ts';
+import { Fetch } from '../../../src/broker/reads/fetch.ts';
 import { LogError, utf8 } from '../../../src/client/index.ts';
 import { Reads } from '../../../src/partition/reads.ts';
 import { testBroker } from '../../../src/testing/index.ts';

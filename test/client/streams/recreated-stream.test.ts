@@ -1,7 +1,7 @@
 /** A stream is deleted and created again while its reader is away. */
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { Fetch } from '../../../src/broker/fetch.ts';
-import { LocalReader } from '../../../src/broker/readers.ts';
+import { Fetch } from '../../../src/broker/reads/fetch.ts';
+import { LocalReader } from '../../../src/broker/reads/readers.ts';
 import { type Stream, utf8 } from '../../../src/client/index.ts';
 import { Reads } from '../../../src/partition/reads.ts';
 import { LogError } from '../../../src/protocol/index.ts';

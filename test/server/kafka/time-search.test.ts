@@ -2,7 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
-import { Fetch } from '../../../src/broker/fetch.ts';
+import { ReplicaReads } from '../../../src/broker/reads/replica-reads.ts';
 import { Reads } from '../../../src/partition/reads.ts';
 import { TIMES } from '../../../src/server/kafka/records/list-offsets.ts';
 import { TimeIndex } from '../../../src/server/kafka/records/time-index.ts';
@@ -120,8 +120,8 @@ test('a search that a trim overtakes gets a retriable error', async () => {
 test('a replica keeps its index in a later term', async () => {
   const { wire } = await begin(4);
   await search(wire, 3);
-  const { stamp } = Fetch.prototype;
-  vi.spyOn(Fetch.prototype, 'stamp').mockImplementation(function (this: Fetch, ...request) {
+  const { stamp } = ReplicaReads.prototype;
+  vi.spyOn(ReplicaReads.prototype, 'stamp').mockImplementation(function (this: ReplicaReads, ...request) {
     return { ...stamp.apply(this, request), term: 99 };
   });
   const reads = vi.spyOn(Reads.prototype, 'read');

@@ -18,7 +18,7 @@ import type {
   SubscribeRequest,
   TailResult,
 } from '../../../src/api/index.ts';
-import { type Outlet, ReadBudget, ReadMemory } from '../../../src/broker/read-budget.ts';
+import { type Outlet, ReadBudget, ReadMemory } from '../../../src/broker/reads/read-budget.ts';
 import {
   ALL_RIGHTS,
   type ClusterInfo,

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { gzipSync } from 'node:zlib';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Fetch } from '../../../../src/broker/fetch.ts';
+import { Fetch } from '../../../../src/broker/reads/fetch.ts';
 import { Shedding } from '../../../../src/broker/shedding.ts';
 import { Reads } from '../../../../src/partition/reads.ts';
 import { CODES } from '../../../../src/server/kafka/wire/errors.ts';

@@ -10,7 +10,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     id: 'cursor-check-reads-records',
     mistake: 'The check of a cursor waits for the evicted records at that cursor.',
     alone: ['archive'],
-    edits: [{ file: 'src/broker/cursor-check.ts', from: ', isPrompt: true', to: '' }],
+    edits: [{ file: 'src/broker/reads/cursor-check.ts', from: ', isPrompt: true', to: '' }],
   },
   {
     id: 'quiet-segment-never-sealed',

@@ -1,7 +1,7 @@
 /** Mistakes in the rules by which a position names its log (P4). */
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
-const FETCH = 'src/broker/fetch.ts';
+const STARTS = 'src/broker/reads/start-offsets.ts';
 const READER = 'src/client/consumer/partition-reader.ts';
 const test = 'test/e2e/another-log.test.ts';
 
@@ -9,34 +9,34 @@ export const CURSOR_MUTANTS: readonly Mutant[] = [
   {
     id: 'cursor-ignores-timelines',
     mistake: 'A cursor continues beyond the fork of a restore or promotion.',
-    edits: [{ file: FETCH, from: 'start.offset > fork', to: 'false' }],
+    edits: [{ file: STARTS, from: 'start.offset > fork', to: 'false' }],
     regions: ['restore'],
     alone: ['cursors'],
   },
   {
     id: 'cursor-fails-at-the-fork',
     mistake: 'A cursor fails although a move has kept exactly the records before it.',
-    edits: [{ file: FETCH, from: 'start.offset > fork', to: 'start.offset >= fork' }],
+    edits: [{ file: STARTS, from: 'start.offset > fork', to: 'start.offset >= fork' }],
     regions: ['restore'],
     alone: ['cursors'],
   },
   {
     id: 'cursor-of-any-log',
     mistake: 'An unrelated topic accepts a cursor.',
-    edits: [{ file: FETCH, from: 'throw otherLog(topic.name, partition)', to: 'return undefined' }],
+    edits: [{ file: STARTS, from: 'throw otherLog(topic.name, partition)', to: 'return undefined' }],
     regions: ['restore'],
     alone: ['cursors'],
   },
   {
     id: 'cursor-ignores-terms',
     mistake: 'A cursor continues once a log has refilled the offsets that it lost.',
-    edits: [{ file: FETCH, from: 'partition.term <= term && ', to: '' }],
+    edits: [{ file: STARTS, from: 'partition.term <= term && ', to: '' }],
     losses: [],
   },
   {
     id: 'cursor-not-forwarded',
     mistake: 'A node without a replica forwards the offset of a cursor, but not its term.',
-    edits: [{ file: FETCH, from: 'codecs, seenTerm, isKafka', to: 'codecs, isKafka' }],
+    edits: [{ file: 'src/broker/reads/forwarding.ts', from: 'codecs, seenTerm, isKafka', to: 'codecs, isKafka' }],
     losses: [],
   },
   {

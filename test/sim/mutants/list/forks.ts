@@ -137,7 +137,7 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'trim-hides-a-fork',
     mistake: 'A cursor at the earliest offset is not compared with the timelines.',
-    edits: [{ file: 'src/broker/fetch.ts', from: 'earliest > fork', to: 'false' }],
+    edits: [{ file: 'src/broker/reads/start-offsets.ts', from: 'earliest > fork', to: 'false' }],
     test: LOSS_TEST,
   },
   {
@@ -297,7 +297,7 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'forwarded-read-hides-loss',
     mistake: 'A node forwards a read, and ignores a loss that its own catalog does not show yet.',
-    edits: [{ file: 'src/broker/fetch.ts', from: 'hasLaterLoss(head.lineage, known)', to: 'false' }],
+    edits: [{ file: 'src/broker/reads/forwarding.ts', from: 'hasLaterLoss(head.lineage, known)', to: 'false' }],
     test: LOSS_TEST,
   },
   {

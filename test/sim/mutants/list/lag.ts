@@ -1,7 +1,7 @@
 /** Mistakes that take a lagging follower for one that is up to date. */
 import type { Mutant } from '../mutant.ts';
 
-const LEADER_TAILS = 'src/broker/leader-tails.ts';
+const LEADER_TAILS = 'src/broker/reads/leader-tails.ts';
 
 export const LAG_MUTANTS: readonly Mutant[] = [
   {

@@ -135,7 +135,7 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
     mistake: 'A node does not forward the reads of its stopped replica.',
     edits: [
       {
-        file: 'src/broker/fetch.ts',
+        file: 'src/broker/reads/fetch.ts',
         from: 'host.breakage(partition.groupId) === undefined || !routes.replica(partition)',
         to: 'true',
       },

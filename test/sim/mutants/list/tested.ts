@@ -255,7 +255,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     mistake: 'Of the readers that wait at the tail of a partition, a commit wakes only the first.',
     test: 'test/broker/tail-delivery.test.ts',
     edits: [
-      { file: 'src/broker/tail-delivery.ts', from: 'follower of resting.followers)', to: 'follower of [first])' },
+      { file: 'src/broker/reads/tail-delivery.ts', from: 'follower of resting.followers)', to: 'follower of [first])' },
     ],
   },
   {

@@ -14,9 +14,9 @@
  * If all jobs are duplicates, the first entry also takes the sequence numbers.
  */
 import { expectCurrentCatalog } from '../../../../broker/catalog-sync.ts';
-import { withoutEffect } from '../../../../broker/fetch.ts';
 import type { JobAppend, JobAppendOutcome } from '../../../../broker/job-appends.ts';
 import { expectAppended, expectLeading, failAsUnknown } from '../../../../broker/leader-requests.ts';
+import { withoutEffect } from '../../../../broker/without-effect.ts';
 import { type CatalogTopic, mirrorOf } from '../../../../machines/index.ts';
 import { type AppendOutcome, crc32c, type Partition } from '../../../../partition/index.ts';
 import {

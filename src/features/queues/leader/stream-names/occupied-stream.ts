@@ -5,8 +5,9 @@
  * Crash argument: each attempt is one conditional append, and a refusal writes nothing. The refusal names a committed
  * version, so the search covers it, and any later record makes the next attempt fail.
  */
-import { withoutEffect } from '../../../../broker/fetch.ts';
+
 import type { JobAppend, JobAppendOutcome } from '../../../../broker/job-appends.ts';
+import { withoutEffect } from '../../../../broker/without-effect.ts';
 import type { Partition } from '../../../../partition/index.ts';
 import { OPTIONS_LEVEL } from '../../../../protocol/feature-level.ts';
 import { decodeRecords, LogError } from '../../../../protocol/index.ts';

@@ -7,12 +7,12 @@
  * Reader.next(), which waits or reports the error. The position moves only with a delivery, so nothing is skipped or
  * repeated on the way out or back.
  */
-import type { Timers } from '../base/env.ts';
-import { Fifo } from '../base/fifo.ts';
-import { endOfTick } from '../base/waits.ts';
-import type { FeedWaiter, Replica } from '../partition/index.ts';
-import type { ReadResult } from './api.ts';
-import type { TopicUsages } from './topic-usage.ts';
+import type { Timers } from '../../base/env.ts';
+import { Fifo } from '../../base/fifo.ts';
+import { endOfTick } from '../../base/waits.ts';
+import type { FeedWaiter, Replica } from '../../partition/index.ts';
+import type { ReadResult } from '../api.ts';
+import type { TopicUsages } from '../topic-usage.ts';
 
 /** The largest shared read. For more bytes, the cost of a read of its own hardly matters to a reader. */
 export const SHARED_BYTES_MAX: number = 64 * 1024;

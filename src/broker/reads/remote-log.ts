@@ -4,12 +4,12 @@
  *
  * A view closes when its poll fails, when nobody uses it, and in a new term, whose log may have lost records.
  */
-import { onLogError } from '../base/background.ts';
-import type { Env } from '../base/env.ts';
-import { sleep } from '../base/sleep.ts';
-import { NO_LEADER_RETRY_MS } from '../node/index.ts';
-import { CommitFeed, type FeedWaiter, type WakeReason } from '../partition/index.ts';
-import type { PartitionLog, ReadResult } from './api.ts';
+import { onLogError } from '../../base/background.ts';
+import type { Env } from '../../base/env.ts';
+import { sleep } from '../../base/sleep.ts';
+import { NO_LEADER_RETRY_MS } from '../../node/index.ts';
+import { CommitFeed, type FeedWaiter, type WakeReason } from '../../partition/index.ts';
+import type { PartitionLog, ReadResult } from '../api.ts';
 import { bytesOf } from './read-budget.ts';
 
 const UNUSED_MS = 30_000;

@@ -1,6 +1,6 @@
 /** Checks a cursor for a fork as a read does, but does not wait for the records at the cursor. */
-import { type FieldsOf, LogError, parseCursor, type ResultOf, startAtCursor } from '../protocol/index.ts';
-import type { Caller } from './api.ts';
+import { type FieldsOf, LogError, parseCursor, type ResultOf, startAtCursor } from '../../protocol/index.ts';
+import type { Caller } from '../api.ts';
 import type { Fetch } from './fetch.ts';
 
 /** @throws LogError STALE_TOKEN, or as a read */

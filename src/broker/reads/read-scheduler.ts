@@ -12,9 +12,9 @@
  * Readers that keep up with a stream have a queue of their own without pauses. Their work grows with the appends, so
  * giving way to appends would only make them fall behind, out of the cache.
  */
-import type { Env } from '../base/env.ts';
-import { Fifo } from '../base/fifo.ts';
-import { endOfTick, wait } from '../base/waits.ts';
+import type { Env } from '../../base/env.ts';
+import { Fifo } from '../../base/fifo.ts';
+import { endOfTick, wait } from '../../base/waits.ts';
 
 /** The length of the time slice for reads in one tick. */
 const SLICE_MS = 4;

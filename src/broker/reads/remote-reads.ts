@@ -1,9 +1,9 @@
 /** The reads and polls that Kafka's shared port sends to other nodes. They go to replicas that receive new records. */
-import { onLogError } from '../base/background.ts';
-import { Fifo } from '../base/fifo.ts';
-import type { CallOf } from '../cluster/index.ts';
-import type { NodeContext, Route } from '../node/index.ts';
-import type { Caller, ReadRequest, ReadResult } from './api.ts';
+import { onLogError } from '../../base/background.ts';
+import { Fifo } from '../../base/fifo.ts';
+import type { CallOf } from '../../cluster/index.ts';
+import type { NodeContext, Route } from '../../node/index.ts';
+import type { Caller, ReadRequest, ReadResult } from '../api.ts';
 import { RemoteLog } from './remote-log.ts';
 
 /** A peer queues at most 64 MiB of answers, and a usual page has up to 1 MiB. */

@@ -1,6 +1,6 @@
 /** A start time in the future resolves to the tail, so the records that arrive before that time must be skipped. */
-import { readBatchHeader } from '../protocol/index.ts';
-import type { ReadResult } from './api.ts';
+import { readBatchHeader } from '../../protocol/index.ts';
+import type { ReadResult } from '../api.ts';
 
 /** The part of a result that was appended at or after a time. Append times never decrease within a partition. */
 export function appendedSince(timeMs: number, result: ReadResult): ReadResult {

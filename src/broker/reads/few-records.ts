@@ -2,10 +2,10 @@
  * Reads with a limit on the number of records. A full page for a single record would waste disk reads, traffic between
  * nodes and the user's quota.
  */
-import { crc32c } from '../partition/index.ts';
-import { type KeyedRecord, LogError, readBatchHeader, seenIn, visitKeys } from '../protocol/index.ts';
-import { thinBatch } from '../protocol/thin-batch.ts';
-import type { ReadRequest, ReadResult } from './api.ts';
+import { crc32c } from '../../partition/index.ts';
+import { type KeyedRecord, LogError, readBatchHeader, seenIn, visitKeys } from '../../protocol/index.ts';
+import { thinBatch } from '../../protocol/thin-batch.ts';
+import type { ReadRequest, ReadResult } from '../api.ts';
 
 /** The size of the first read, which is usually enough for a few records. */
 const FIRST_BYTES = 64 * 1024;

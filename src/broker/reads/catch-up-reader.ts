@@ -5,10 +5,10 @@
  * Records from the leader share a link with the replica's entries. So only a few readers of a node poll beyond their
  * replica's tail at a time, and the others wait for the replica.
  */
-import { onLogError } from '../base/background.ts';
-import type { Timers } from '../base/env.ts';
-import { sleep } from '../base/sleep.ts';
-import type { Reader, ReadResult, ReadStamp, Reserve, TakeShared } from './api.ts';
+import { onLogError } from '../../base/background.ts';
+import type { Timers } from '../../base/env.ts';
+import { sleep } from '../../base/sleep.ts';
+import type { Reader, ReadResult, ReadStamp, Reserve, TakeShared } from '../api.ts';
 import type { RemoteReader } from './readers.ts';
 
 export const REMOTE_POLLS_MAX = 8;

@@ -9,12 +9,12 @@
  * serves what it has. One query waits for a leader, and later ones do not wait again until the replica has had a
  * leader.
  */
-import { onLogError } from '../base/background.ts';
-import { endOfTick } from '../base/waits.ts';
-import { type NodeContext, notYet, type ReadLevels, type Route, waitPast } from '../node/index.ts';
-import { ArchiveAway, type Replica } from '../partition/index.ts';
-import { LogError, READ_LEVEL_MS, type ReadLevel } from '../protocol/index.ts';
-import type { ReadRequest } from './api.ts';
+import { onLogError } from '../../base/background.ts';
+import { endOfTick } from '../../base/waits.ts';
+import { type NodeContext, notYet, type ReadLevels, type Route, waitPast } from '../../node/index.ts';
+import { ArchiveAway, type Replica } from '../../partition/index.ts';
+import { LogError, READ_LEVEL_MS, type ReadLevel } from '../../protocol/index.ts';
+import type { ReadRequest } from '../api.ts';
 import type { ReadSource } from './readers.ts';
 
 interface LeaderTailsParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host' | 'peers' | 'routes'> {

@@ -11,11 +11,11 @@
  *
  * Sockets do not report how far they have written, so a timer asks.
  */
-import type { Env, TimerHandle } from '../base/env.ts';
-import { Fifo } from '../base/fifo.ts';
-import type { Metrics } from '../base/metrics.ts';
-import { reportLimit } from '../base/shares.ts';
-import { LogError, READ_BYTES_MAX } from '../protocol/index.ts';
+import type { Env, TimerHandle } from '../../base/env.ts';
+import { Fifo } from '../../base/fifo.ts';
+import type { Metrics } from '../../base/metrics.ts';
+import { reportLimit } from '../../base/shares.ts';
+import { LogError, READ_BYTES_MAX } from '../../protocol/index.ts';
 
 const BUDGET_BYTES = 256 * 1024 * 1024;
 const FRESH_SHARE = 1 / 4;

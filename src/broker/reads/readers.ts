@@ -1,11 +1,11 @@
 /**
  * The pull-based readers of subscriptions. LocalReader reads this node's replica and is woken by commits; RemoteReader
- * long-polls another node. The reads themselves and their errors are in fetch.ts.
+ * long-polls another node. The reads themselves are in replica-reads.ts and forwarding.ts.
  */
 
-import type { Route } from '../node/index.ts';
-import type { FeedWaiter, Replica, StreamView } from '../partition/index.ts';
-import { LogError, type ReadLevel, type SeenLog, seenIn } from '../protocol/index.ts';
+import type { Route } from '../../node/index.ts';
+import type { FeedWaiter, Replica, StreamView } from '../../partition/index.ts';
+import { LogError, type ReadLevel, type SeenLog, seenIn } from '../../protocol/index.ts';
 import type {
   Caller,
   Reader,
@@ -15,7 +15,7 @@ import type {
   Reserve,
   SubscribeRequest,
   TakeShared,
-} from './api.ts';
+} from '../api.ts';
 import type { ReadMemory } from './read-budget.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 import { type Follower, SHARED_BYTES_MAX, type TailDelivery } from './tail-delivery.ts';
@@ -30,7 +30,7 @@ export interface ReadSource {
 
 type ReaderOptions = Pick<SubscribeRequest, 'stream' | 'isContinued' | 'memory' | 'codecs' | 'passesGaps'>;
 
-/** The part of fetch.ts that a LocalReader uses. */
+/** The part of replica-reads.ts that a LocalReader uses. */
 export interface LocalReads {
   readonly scheduler: ReadScheduler;
   readonly tails: TailDelivery;
@@ -73,7 +73,7 @@ export function expectOrigin(source: ReadSource, origin: object | undefined): vo
 /** Reads this node's replica. */
 export class LocalReader implements Reader, Follower {
   readonly codecs: number;
-  readonly #fetch: LocalReads;
+  readonly #reads: LocalReads;
   #source: ReadSource;
   #origin: object | undefined;
   #position: number;
@@ -106,7 +106,7 @@ export class LocalReader implements Reader, Follower {
   #endFollow: (() => void) | undefined;
 
   constructor(
-    fetch: LocalReads,
+    reads: LocalReads,
     source: ReadSource,
     position: number,
     level: ReadLevel,
@@ -121,7 +121,7 @@ export class LocalReader implements Reader, Follower {
     this.#stream = stream;
     // The name is copied, because a small Buffer keeps its whole pool alive.
     this.#name = stream === undefined ? NO_NAME : new Uint8Array(Buffer.from(stream));
-    this.#fetch = fetch;
+    this.#reads = reads;
     this.#source = source;
     this.#origin = source.partition.reads.origin;
     this.#position = position;
@@ -168,11 +168,11 @@ export class LocalReader implements Reader, Follower {
   }
 
   get isStranded(): boolean {
-    return this.#fetch.isStranded(this.#source.partition);
+    return this.#reads.isStranded(this.#source.partition);
   }
 
   stamp(): ReadStamp {
-    return this.#fetch.stamp(this.#source, this.#level);
+    return this.#reads.stamp(this.#source, this.#level);
   }
 
   async next(bytesMax: number, onWaiting?: () => void, reserve?: Reserve): Promise<ReadResult> {
@@ -192,14 +192,14 @@ export class LocalReader implements Reader, Follower {
       }
       let tailBefore = 0;
       const read = (): Promise<ReadResult> => {
-        const source = this.#fetch.refresh(this.#source);
+        const source = this.#reads.refresh(this.#source);
         if (source.partition !== this.#source.partition) return this.#moveTo(source).then(read);
         this.#source = source;
         tailBefore = this.tail;
         const view = { isContinued: this.#isContinued, memory: this.#memory, codecs: this.codecs };
-        return this.#fetch.readHere(this.#caller, this.#source, this.#position, bytesMax, 'any', this.#stream, view);
+        return this.#reads.readHere(this.#caller, this.#source, this.#position, bytesMax, 'any', this.#stream, view);
       };
-      const { scheduler } = this.#fetch;
+      const { scheduler } = this.#reads;
       const result = await (this.#isLive ? scheduler.runLive(read) : scheduler.run(this.#caller, read));
       expectOrigin(this.#source, this.#origin);
       this.#isLive = this.#stream !== undefined && result.nextOffset >= tailBefore;
@@ -250,12 +250,12 @@ export class LocalReader implements Reader, Follower {
     const { reads } = this.partition;
     const [position, stream] = [this.#position, this.#stream];
     try {
-      const source = this.#fetch.refresh(this.#source);
+      const source = this.#reads.refresh(this.#source);
       if (source.partition !== this.partition) return undefined;
       if (!(stream === undefined ? reads.isInMemory(position) : reads.isStreamInMemory(this.#name, position))) {
         return undefined;
       }
-      return await this.#fetch.peekHere(source, position, SHARED_BYTES_MAX, 'any', stream, {
+      return await this.#reads.peekHere(source, position, SHARED_BYTES_MAX, 'any', stream, {
         isContinued: true,
         codecs,
       });
@@ -287,18 +287,18 @@ export class LocalReader implements Reader, Follower {
     this.#wake?.();
     this.#waiter?.cancel();
     this.#endStreamWait();
-    this.#fetch.tails.forget(this);
+    this.#reads.tails.forget(this);
     this.leave();
   }
 
   /** Waits for the next record as a follower. */
   #rest(): void {
     this.#isAtTail = true;
-    this.#fetch.tails.rest(this);
+    this.#reads.tails.rest(this);
   }
 
   async #moveTo(reopened: ReadSource): Promise<void> {
-    await this.#fetch.checkReopened(this.#source, reopened, this.#position);
+    await this.#reads.checkReopened(this.#source, reopened, this.#position);
     this.#source = reopened;
     this.#origin = reopened.partition.reads.origin;
   }
@@ -319,7 +319,7 @@ export class LocalReader implements Reader, Follower {
   async #waitForArchive(bytesMax: number): Promise<void> {
     const closed = new AbortController();
     this.#wake = () => closed.abort();
-    await this.#fetch.whenLoaded(this.#source, this.#position, bytesMax, closed.signal).catch((error: unknown) => {
+    await this.#reads.whenLoaded(this.#source, this.#position, bytesMax, closed.signal).catch((error: unknown) => {
       throw this.#isClosed ? closedReader() : error;
     });
   }
