@@ -10,7 +10,8 @@
  * leader of an added partition repeats this work until the catalog has tails. The first ones count, and later ones
  * would be safe too. The catalog refuses tails from before a loss or a promotion, which may exceed a partition's end.
  * A loss that starts no timeline is noticed here: the partition's confirmed tail is then below the stored one.
- * A copy takes no tails, because its partitions may lack records that preceded the growth.
+ * A copy takes no tails, because its partitions may lack records that preceded the growth. trailing-gaps.ts lowers a
+ * tail that no record leads up to.
  */
 import { Background } from '../base/background.ts';
 import {
@@ -24,6 +25,7 @@ import {
 import type { ReadLevels } from '../node/index.ts';
 import type { Growth } from '../protocol/index.ts';
 import type { TopicLeaderParts } from './topic-leader.ts';
+import { TrailingGaps } from './trailing-gaps.ts';
 
 export interface GrowthTailsParts extends Pick<TopicLeaderParts, 'env' | 'host' | 'routes'> {
   readonly levels: ReadLevels;
@@ -42,9 +44,11 @@ export class GrowthTails {
   #catalogIndex = -1;
   /** The topics with growths, by id. Each has its own task, so that a leaderless partition delays no other topic. */
   #grown = new Map<number, { readonly topic: CatalogTopic; readonly task: Background }>();
+  readonly #gaps: TrailingGaps;
 
   constructor(parts: GrowthTailsParts) {
     this.#parts = parts;
+    this.#gaps = new TrailingGaps(parts.host, (command) => parts.topics.change(command));
   }
 
   tick(): void {
@@ -52,6 +56,7 @@ export class GrowthTails {
     for (const { topic, task } of this.#grown.values()) {
       const due = topic.growths?.find((growth) => this.#isDue(topic, growth));
       if (due !== undefined) task.run(() => this.#store(topic, due), { topic: topic.name });
+      else if (this.#gaps.isDue(topic)) task.run(() => this.#gaps.lowerTails(topic), { topic: topic.name });
     }
   }
 

@@ -118,7 +118,6 @@ export const MESSAGES = {
       stream: [8, 'text?'], // if set, only records with this key are returned
       seen: [9, 'SeenLog?'], // the log in which the client reached the start offset
       codecs: [10, 'u32?'], // bit n is set if the client can expand batches with codec n
-      passesGaps: [11, 'flag?'], // a later POSITION may advance the client past offsets without records
     },
   },
   // Payload: whole record batches, in order. The first may begin below fromOffset; the client skips the records below

@@ -11,7 +11,7 @@ function result(nextOffset: number, batches: readonly Uint8Array[]): ReadResult 
 /** Compaction left nothing from offset 2 to the tail at 5; then a record comes. */
 const ANSWERS = [result(5, []), result(6, [new Uint8Array(1)])];
 
-function local(options = {}): LocalReader {
+function local(): LocalReader {
   const answers = ANSWERS.values();
   const reads = { tail: 5, load: () => undefined, watch: (_offset: number, wake: () => void) => queueMicrotask(wake) };
   const source = { partition: { reads } } as unknown as ReadSource;
@@ -19,12 +19,12 @@ function local(options = {}): LocalReader {
   const readHere = async (): Promise<unknown> => answers.next().value;
   const local = { scheduler, readHere, refresh: () => source } as unknown as LocalReads;
   const caller = { name: 'c', address: '', protocol: 'in-process', inflightBytes: 0 } as const;
-  return new LocalReader(local, source, 2, 'any', caller, options);
+  return new LocalReader(local, source, 2, 'any', caller, {});
 }
 
-function remote(options = {}): RemoteReader {
+function remote(): RemoteReader {
   const answers = ANSWERS.values();
-  return new RemoteReader(async () => answers.next().value as ReadResult, result(2, []), options);
+  return new RemoteReader(async () => answers.next().value as ReadResult, result(2, []), false);
 }
 
 describe.each([
@@ -40,12 +40,6 @@ describe.each([
     expect(reader.position).toBeLessThan(reader.tail);
     expect(await reader.next(100, onWaiting)).toMatchObject({ fromOffset: 2, nextOffset: 6 });
     expect([waits, reader.position]).toEqual([1, 6]);
-  });
-
-  test('returns such a gap without waiting, if its caller passes gaps', async () => {
-    const reader = open({ passesGaps: true });
-    expect(await reader.next(100)).toMatchObject({ batches: [], nextOffset: 5 });
-    expect(reader.position).toBe(reader.tail);
   });
 });
 

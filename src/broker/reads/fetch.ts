@@ -305,7 +305,7 @@ export class Fetch {
       const rest = { waitMs, level: 'any', isContinued, isFollowing: true, isPrompt, memory } as const;
       return read({ ...from, start: { kind: 'offset', offset }, seen, bytesMax, ...rest });
     };
-    return new RemoteReader(ask, first, request);
+    return new RemoteReader(ask, first, stream !== undefined);
   }
 
   async #catchUpReader(route: Route, request: SubscribeRequest, caller: Caller): Promise<Reader> {

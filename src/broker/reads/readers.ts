@@ -28,7 +28,7 @@ export interface ReadSource {
   readonly partition: Replica;
 }
 
-type ReaderOptions = Pick<SubscribeRequest, 'stream' | 'isContinued' | 'memory' | 'codecs' | 'passesGaps'>;
+type ReaderOptions = Pick<SubscribeRequest, 'stream' | 'isContinued' | 'memory' | 'codecs'>;
 
 /** The part of replica-reads.ts that a LocalReader uses. */
 export interface LocalReads {
@@ -84,7 +84,6 @@ export class LocalReader implements Reader, Follower {
   readonly #stream: string | undefined;
   /** The name of the stream; empty without one. */
   readonly #name: Uint8Array;
-  readonly #passesGaps: boolean;
   #isClosed = false;
   /** See StreamView. It holds from the second read on, or from the first if the reader resumes. */
   #isContinued: boolean;
@@ -111,10 +110,9 @@ export class LocalReader implements Reader, Follower {
     position: number,
     level: ReadLevel,
     caller: Caller,
-    { stream, isContinued = false, memory, codecs = 0, passesGaps = false }: ReaderOptions,
+    { stream, isContinued = false, memory, codecs = 0 }: ReaderOptions,
   ) {
     this.codecs = codecs;
-    this.#passesGaps = passesGaps && stream === undefined;
     this.#isContinued = isContinued;
     this.#caller = caller;
     this.#memory = memory;
@@ -205,7 +203,7 @@ export class LocalReader implements Reader, Follower {
       this.#isLive = this.#stream !== undefined && result.nextOffset >= tailBefore;
       this.#isContinued = true;
       this.#isAtTail = result.nextOffset >= result.tail;
-      if (result.batches.length > 0 || (this.#passesGaps && result.nextOffset > this.#position)) {
+      if (result.batches.length > 0) {
         this.#level = result.level;
         this.#position = result.nextOffset;
         return result;
@@ -353,16 +351,14 @@ export class RemoteReader implements Reader {
   readonly isStranded = false;
   readonly #ask: RemoteRead;
   readonly #isStreamReader: boolean;
-  readonly #passesGaps: boolean;
   #last: ReadResult;
   #position: number;
   #isClosed = false;
   #close: (() => void) | undefined;
 
-  constructor(ask: RemoteRead, first: ReadResult, { stream, passesGaps = false }: ReaderOptions) {
+  constructor(ask: RemoteRead, first: ReadResult, isStreamReader: boolean) {
     this.#ask = ask;
-    this.#isStreamReader = stream !== undefined;
-    this.#passesGaps = passesGaps && stream === undefined;
+    this.#isStreamReader = isStreamReader;
     this.#last = first;
     this.#position = first.fromOffset;
   }
@@ -399,7 +395,7 @@ export class RemoteReader implements Reader {
     }
   }
 
-  /** Like next(), but makes a single request. Returns undefined if next() would make another one. */
+  /** Like next(), but makes a single request. Returns undefined if that request delivers no records. */
   async poll(bytesMax: number, onWaiting?: () => void, reserve?: Reserve): Promise<ReadResult | undefined> {
     if (this.#isClosed) throw closedReader();
     // A request waits for the archive only after `onWaiting` has let the connection's other subscriptions pass.
@@ -412,7 +408,7 @@ export class RemoteReader implements Reader {
       await reserving;
       return undefined;
     }
-    if (this.#last.batches.length > 0 || (this.#passesGaps && this.#last.nextOffset > this.#position)) {
+    if (this.#last.batches.length > 0) {
       this.#position = this.#last.nextOffset;
       return this.#last;
     }

@@ -557,7 +557,6 @@ export class PartitionReader {
         creditBytes: this.#grantedBytes,
         codecs: this.#host.platform.compression?.codecs,
         stream: this.#options.stream,
-        passesGaps: true,
         ...(mustCatchUp ? { level: 'linearizable' as const } : this.#options.wanted),
         seen: end === undefined ? this.#seen : undefined,
       },
@@ -565,8 +564,8 @@ export class PartitionReader {
         onPosition: (message) => {
           if (!isCurrent()) return;
           if (isFirst && message.tail < this.#ackedTail) this.#recheckAckedTail();
-          this.#onPosition(message, end !== undefined, isStopover, isFirst);
           isFirst = false;
+          this.#onPosition(message, end !== undefined, isStopover);
         },
         onData: (message, payload) => {
           if (isCurrent()) this.#onData(message, payload);
@@ -622,7 +621,7 @@ export class PartitionReader {
 
   // Messages.
 
-  #onPosition(message: PositionMessage, isOfEnd: boolean, isStopover: boolean, isFirst: boolean): void {
+  #onPosition(message: PositionMessage, isOfEnd: boolean, isStopover: boolean): void {
     if (message.topicId !== this.#ref.topicId) {
       this.#onFault(
         new LogError('INVALID', `The node sent records of topic ${message.topicId}, not ${this.#ref.topicId}.`),
@@ -655,9 +654,9 @@ export class PartitionReader {
       return;
     }
     const expected = this.#received ?? (this.#start.kind === 'offset' ? this.#start.offset : undefined);
-    // The stream is idle, or the partition ends in a gap. There is no record to read below the offset in the message.
-    const mayPass = this.stream !== undefined || !isFirst;
-    if (mayPass && this.#received !== undefined && message.offset > this.#received) {
+    // The stream is idle, and has no records below the offset in the message.
+    const isPassed = this.stream !== undefined && this.#received !== undefined && message.offset > this.#received;
+    if (isPassed) {
       this.#received = message.offset;
       this.#passGap();
     } else if (expected !== undefined && message.offset !== expected) {

@@ -77,8 +77,7 @@ export async function streamRecords(
       const from = offset === undefined ? missing : ({ kind: 'offset', offset } as const);
       const where = saved === undefined ? { start: from } : startAtCursor(saved, partition);
       const memory = eventsMemory(dependencies);
-      const request = { topic: { name: topic }, partition, ...where, ...level, memory, passesGaps: true };
-      const reader = await broker.subscribe(request);
+      const reader = await broker.subscribe({ topic: { name: topic }, partition, ...where, ...level, memory });
       return { partition, reader, memory, next: reader.position, end };
     }),
   );

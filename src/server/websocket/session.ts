@@ -639,7 +639,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   #onSubscribe(channel: number, message: SubscribeMessage): void {
     if (this.#subscriptions.has(channel))
       throw new LogError('INVALID', `channel ${channel} has a subscription already`);
-    const { topic, partition, start, level, token, stream, seen, codecs, passesGaps } = message;
+    const { topic, partition, start, level, token, stream, seen, codecs } = message;
     const isOfStream = stream !== undefined;
     const count = isOfStream ? this.#streamReaders : this.#subscriptions.size - this.#streamReaders;
     const max = isOfStream ? STREAM_READERS_PER_CONNECTION_MAX : SUBSCRIPTIONS_PER_CONNECTION_MAX;
@@ -659,7 +659,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     const subscription = new Subscription(this, channel, message.creditBytes, isOfStream);
     this.#subscriptions.set(channel, subscription);
     if (isOfStream) this.#streamReaders++;
-    void subscription.run({ topic, partition, start, level, token, stream, seen, codecs, passesGaps });
+    void subscription.run({ topic, partition, start, level, token, stream, seen, codecs });
   }
 
   #closeIfAnswered(): void {

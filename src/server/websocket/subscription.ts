@@ -6,7 +6,6 @@
  * Order of its messages: POSITION with the resolved start, DATA up to the credit, POSITION when it catches up or, while
  * it waits for credit, when the tail moves, END last and once. While a stream is idle, POSITION moves its client on
  * before retention removes the records of other streams there: else it could not subscribe again at its position.
- * POSITION also moves a client that allows it past a gap which no record follows yet.
  */
 import {
   type BrokerApi,
@@ -207,8 +206,7 @@ export class Subscription {
         onReadEnded();
       }
       const isAtTail = result.nextOffset >= result.tail;
-      const isGap = result.batches.length === 0;
-      if (isGap || (isAtTail && !this.#isCaughtUp)) this.#sendPosition(reader);
+      if (isAtTail && !this.#isCaughtUp) this.#sendPosition(reader);
       this.#isCaughtUp = isAtTail;
       // Subscriptions that were woken by the end of this read go first.
       await Promise.resolve();

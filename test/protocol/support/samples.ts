@@ -843,19 +843,6 @@ export const SAMPLES: readonly Sample[] = [
   ...subscription.map((sample, at): Sample => ({ ...sample, channel: at === 0 ? 1 : 0xffff_fff0 + at })),
   ...later.map((sample): Sample => ({ ...sample, channel: 0 })),
   {
-    name: 'subscribe, passing gaps',
-    channel: 1,
-    message: {
-      kind: 'subscribe',
-      topic: { id: 7 },
-      partition: 0,
-      start: { kind: 'earliest' },
-      creditBytes: 1_024,
-      level: 'any',
-      passesGaps: true,
-    },
-  },
-  {
     name: 'first position, with the partition count',
     channel: 1,
     message: {

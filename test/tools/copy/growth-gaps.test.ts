@@ -62,6 +62,18 @@ async function expectReplay(region: Region, order: string): Promise<void> {
   expect(readers.seen).toEqual(inAll(order));
 }
 
+/** Runs a mirror whose link fails between a gap at this offset of partition 0 and the records that follow the gap. */
+async function mirrorUntilGap(eu: Region, us: Region, offset: number, source = (client: Client) => client) {
+  const hasGap = async (): Promise<boolean> => (await tailOf(us.client, 0)) > offset;
+  const target = (client: Client): Client =>
+    intercepted(client, async (method, [name], call) => {
+      if (method === 'append' && name === 'orders' && (await hasGap())) throw new LogError('TIMEOUT');
+      return await call();
+    });
+  await using _mirror = new Mirror(eu, us, { source, target });
+  await until('the gap', hasGap);
+}
+
 /** Copies the orders with a group of two members, which begins at this offset of partition 0. */
 async function countCopiedExactlyOnce({ client, admin }: Region, next: number): Promise<number> {
   await admin.createTopic({ name: 'output' });
@@ -111,23 +123,14 @@ test('a gap at the end of a promoted partition holds back no reader', async () =
   await write(eu.client, '2');
   await eu.admin.trim('orders', 2 * KEYS.length, 0);
   const added = await tailOf(eu.client, 1);
-  const hasGap = async (): Promise<boolean> => (await tailOf(us.client, 0)) > KEYS.length;
-  // The added partition is copied first. The link then fails between the gap and the records that follow it.
+  // The added partition is copied first.
   const source = (client: Client): Client =>
     intercepted(client, async (method, [, options], call) => {
       if (method === 'readBatches' && (options as { partition: number }).partition === 0)
         await until('the added partition', async () => (await tailOf(us.client, 1)) === added);
       return await call();
     });
-  const target = (client: Client): Client =>
-    intercepted(client, async (method, [name], call) => {
-      if (method === 'append' && name === 'orders' && (await hasGap())) throw new LogError('TIMEOUT');
-      return await call();
-    });
-  {
-    await using _mirror = new Mirror(eu, us, { source, target });
-    await until('the gap', hasGap);
-  }
+  await mirrorUntilGap(eu, us, KEYS.length, source);
   await us.promote();
   expect(await tailOf(us.client, 0)).toBe(2 * KEYS.length);
   await expectReplay(us, '0'.repeat(KEYS.length) + '1'.repeat(added));
@@ -135,17 +138,27 @@ test('a gap at the end of a promoted partition holds back no reader', async () =
   await using readers = await startReaders(us, KEYS.length);
   await sleep(10_000);
   expect(readers.seen).toEqual(inAll('1'.repeat(added)));
-
-  const orders = us.client.topic('orders', utf8);
-  const from = { offset: KEYS.length + 1 };
-  const bounded = [];
-  for await (const record of orders.subscribe({ partitions: [0], from, to: 'tail' })) bounded.push(record);
-  expect(bounded).toEqual([]);
-  const page = await fetch(`http://${new URL(us.url).host}/v1/topics/orders/records?partition=0&offset=${from.offset}`);
-  expect(await page.json()).toMatchObject({ records: [], nextOffset: 2 * KEYS.length });
-  expect(await countCopiedExactlyOnce(us, from.offset)).toBe(added);
+  expect(await countCopiedExactlyOnce(us, KEYS.length + 1)).toBe(added);
 
   await us.append('orders', 'next');
   await sleep(10_000);
   expect(readers.seen).toEqual(inAll(`${'1'.repeat(added)}0`));
+});
+
+test.each([1, 100])('a growth after the promotion waits only for the %i records before a gap', async (count) => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'orders' });
+  for (let sent = 0; sent < count; sent++) await eu.append('orders', 'copied');
+  await copy(eu, us, ['orders']);
+  await write(eu.client, 'trimmed');
+  await eu.append('orders', 'lost');
+  await eu.admin.trim('orders', count + KEYS.length, 0);
+  await mirrorUntilGap(eu, us, count);
+  await us.promote();
+  await us.admin.setPartitions('orders', 2);
+  await us.client.topic('orders', utf8).append({ value: 'added', partition: 1 });
+  await sleep(5_000);
+  expect((await us.admin.describeTopic('orders')).growths).toEqual([{ from: 1, tails: [count] }]);
+  await expectReplay(us, `${'0'.repeat(count)}1`);
 });
