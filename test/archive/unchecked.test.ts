@@ -7,12 +7,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { StoreError } from '../../src/base/store.ts';
 import { type Client, utf8 } from '../../src/client/index.ts';
-import { formatCursor, formatReadToken } from '../../src/protocol/index.ts';
+import { formatCursor, formatReadToken, LogError } from '../../src/protocol/index.ts';
 import { lineageOf } from '../../src/protocol/lineage.ts';
 import { BackupWriter } from '../../src/tools/backup/writer.ts';
 import { MirrorState, stateRows } from '../../src/tools/mirror/state.ts';
 import { logdrive } from '../support/command.ts';
-import { intercepted, Mirror, until } from '../tools/mirror/support.ts';
+import { copy, intercepted, Mirror, until } from '../tools/mirror/support.ts';
 import { idOf } from './support/copies.ts';
 import { Outage, RECORDS } from './support/outage.ts';
 import { WatchedCluster } from './support/replicas.ts';
@@ -213,6 +213,40 @@ test.each(['running', 'restarted'])('a %s mirror checks before it copies what th
   await using _ = new Mirror(eu, us, OPTIONS);
   await until('the fork', isStopped);
   expect((await us.client.topic('t').tail()).offset).toBe(RECORDS + 1);
+});
+
+test('the status says why a deferred check is still open, and a promotion warns of that check', async () => {
+  await using outage = await Outage.start();
+  const { eu, us } = outage;
+  await copy(eu, us, ['t'], OPTIONS);
+  await outage.evict();
+  outage.fault = 'refuses';
+  const problem = async (): Promise<string> => (await us.status())[0]!.problem ?? '';
+  let failure: LogError | undefined;
+  const source = (client: Client): Client =>
+    intercepted(client, (method, [topic], call) =>
+      failure !== undefined && method === 'readBatches' && topic === 't' ? Promise.reject(failure) : call(),
+    );
+  {
+    await using mirror = new Mirror(eu, us, { ...OPTIONS, source });
+    const shown = (ending: string) =>
+      until(ending, async () => {
+        await mirror.round('t');
+        return (await problem()).endsWith(ending);
+      });
+    await shown('because an archive could not be read.');
+    failure = new LogError('STORAGE_CORRUPT', 'The object is damaged.');
+    // The read that is in progress must not reach the store.
+    await sleep(OPTIONS.requestTimeoutMs);
+    outage.fault = undefined;
+    await shown('The last attempt to check it failed: The object is damaged.');
+    outage.fault = 'refuses';
+    await outage.elect();
+    failure = undefined;
+    await shown('because an archive could not be read.');
+  }
+  await us.promote();
+  expect(us.warnings).toContainEqual(expect.stringContaining('t/0: The copy has not been checked for a fork'));
 });
 
 test('a mirror logs once that it copies the position of a group without its check', async () => {

@@ -6,8 +6,10 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { utf8 } from '../../src/client/index.ts';
+import { MirrorState, stateRows } from '../../src/tools/mirror/state.ts';
 import { logdrive } from '../support/command.ts';
 import { Mirror, until } from '../tools/mirror/support.ts';
+import { idOf } from './support/copies.ts';
 import { Outage } from './support/outage.ts';
 
 const TOPIC = 'wide';
@@ -33,7 +35,7 @@ async function evict({ eu }: Outage): Promise<void> {
   await until('the evictions', async () => {
     await sleep(1_000);
     const { partitions } = await eu.admin.describeTopic(TOPIC);
-    return partitions.every(({ archived }) => archived?.firstLocalOffset === 1);
+    return partitions.every(({ archived, tail }) => archived?.firstLocalOffset === tail);
   });
   await sleep(3_000);
 }
@@ -72,4 +74,34 @@ test('a restarted mirror waits once for its checks, and then copies at its usual
   await appendToEach(outage);
   await sleep(TIMEOUT_MS / 2);
   expect(await tails()).toEqual(new Set([3]));
+});
+
+test('a switch after the outage finds a fork that the mirror has not checked again yet', async () => {
+  await using outage = await startWide(PARTITIONS);
+  const { eu, us } = outage;
+  const options = { pollMs: 200, requestTimeoutMs: TIMEOUT_MS, topics: [TOPIC] };
+  const forked = PARTITIONS / 2;
+  await outage.elect();
+  await eu.client.topic(TOPIC, utf8).append({ value: 'in a later term', partition: forked });
+  const { term } = await eu.client.topic(TOPIC).tail(forked);
+  {
+    await using mirror = new Mirror(eu, us, options);
+    await mirror.round(TOPIC);
+  }
+  // This is how the copy looks after the source was set back, and has reused the last offset.
+  await new MirrorState(stateRows(us.client), await idOf(eu.client)).setTerm(TOPIC, forked, term - 1);
+  await evict(outage);
+  await outage.elect();
+  outage.fault = 'refuses';
+  await using mirror = new Mirror(eu, us, options);
+  await sleep((PARTITIONS / 12 + 2) * TIMEOUT_MS);
+  await mirror.round(TOPIC);
+
+  outage.fault = undefined;
+  outage.latencyMs = 200;
+  await sleep(2_000);
+  const { code, stderr } = await logdrive(['mirror', 'switch', '--from', eu.url, '--to', us.url, '-t', TOPIC]);
+  expect(code, stderr).toBe(2);
+  expect(stderr).toContain(`Nothing was promoted. Partition ${forked} of topic "${TOPIC}" has records that its source`);
+  await appendToEach(outage);
 });

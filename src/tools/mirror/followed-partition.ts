@@ -138,7 +138,8 @@ export class FollowedPartition {
     const [partition, tail] = [this.#partition, this.#tail];
     const lagBytes = Math.round(Math.max(0, tail - (next ?? tail)) * recordBytes);
     const hasTerm = this.#hadTerm || this.cursor.term !== undefined;
-    return { partition, next, tail, tailAtMs: this.#tailAtMs, lagBytes, syncedAtMs: this.#confirmed.atMs, hasTerm };
+    const times = { tailAtMs: this.#tailAtMs, syncedAtMs: this.#confirmed.atMs };
+    return { partition, next, tail, lagBytes, ...times, hasTerm, checkError: this.cursor.checkError?.message };
   }
 
   /** The time from which the lag of the records is counted. */

@@ -318,6 +318,10 @@ class Promotion {
       if (partitions.some(({ partition }) => state.isUnchecked(name, partition))) {
         warn(`${name}: the mirror may have missed tombstones, so the topic may have keys that were deleted.`);
       }
+      for (const { partition } of partitions) {
+        const deferral = state.deferralOf(name, partition);
+        if (deferral !== undefined) warn(`${name}/${partition}: ${deferral}`);
+      }
       for (const [partition, tail] of this.#tails.get(name)!.entries()) {
         const { streamsFrom = 0 } = partitions[partition]!;
         if (streamsFrom <= tail) continue;

@@ -62,6 +62,7 @@ export class Session implements Lags {
   readonly #logged = new Map<string, string | undefined>();
   /** The warnings of the last round, which are not logged again. */
   #warnings: ReadonlySet<string> = new Set();
+  #isRepeatingChecks = false;
 
   private constructor(parts: SessionParts, { sourceId, targetId, epoch }: SessionIds, held: AbortSignal) {
     const { source, target, sourceName } = parts;
@@ -80,7 +81,6 @@ export class Session implements Lags {
       state: new MirrorState(rows, sourceId),
       receipts: new MirrorState(stateRows(source), targetId),
       slots: { reads: new Semaphore(READS_MAX), checks: new Semaphore(CHECKS_MAX) },
-      repetitions: new Semaphore(1),
       expectSameCluster: () => {
         // A cluster that was set up again by the same script has the same topic ids.
         if (source.cluster.id === sourceId) return;
@@ -154,6 +154,7 @@ export class Session implements Lags {
     while (!this.#signal.aborted) {
       const [startMs, request] = [env.clock.monotonicMs(), state.lastRequest];
       const copies = this.#active();
+      if (!this.#isRepeatingChecks) void this.#failing(this.#repeatDeferredChecks(copies));
       try {
         await this.#findTopics();
         await this.#runRound(copies);
@@ -171,6 +172,13 @@ export class Session implements Lags {
       await this.#report(({ active }) => active?.rounds.hasHadRound === true);
       await this.#untilRoundIsDue(startMs, request);
     }
+  }
+
+  /** The partitions take turns, so that a hanging store leaves the client's other reads free. */
+  async #repeatDeferredChecks(copies: readonly ActiveCopy[]): Promise<void> {
+    this.#isRepeatingChecks = true;
+    for (const { cursor } of copies.flatMap(({ partitions }) => partitions)) await cursor.repeatDeferredChecks();
+    this.#isRepeatingChecks = false;
   }
 
   async #runRound(copies: readonly ActiveCopy[]): Promise<void> {

@@ -15,31 +15,21 @@
  * is deferred, unless the source has accepted a loss, or its disks already show a fork:
  *
  *   - The offset and the old term are stored before the new term, so no crash forgets the check.
- *   - Each round repeats it. Later records change neither the term of an earlier one nor its bytes, so the repetition
- *     finds the fork that the check would have found, unless a trim has removed the evidence.
+ *   - The session repeats it in the background, and nothing waits for that. A switch repeats it by itself.
  *   - It is also repeated before evicted records extend the copy past the end that it had then. The store has just
  *     returned them, so it can decide the check before they are appended. Records from a disk do not wait for that.
  *   - A deferred check is deleted only after it has passed.
  */
-import type { Semaphore } from '../../../storage/index.ts';
 import { onLogError } from '../../base/background.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import { LogError, mayHaveLoss, parseCursor, type TopicInfo } from '../../protocol/index.ts';
+import { LogError, parseCursor } from '../../protocol/index.ts';
 import { hasLaterLoss } from '../../protocol/lineage.ts';
-import { isArchiveUnavailable } from '../../protocol/refusals.ts';
-import { findFork, UNCHECKED } from '../copy/read-batches.ts';
-import { ignoring } from '../copy/refusal.ts';
-import { differsAt, type Pair } from './records.ts';
+import { UNCHECKED } from '../copy/read-batches.ts';
+import { compareRecord, compareTerm, type ForkCheckParts, repeatCheck } from './fork-check.ts';
 import type { DeferredCheck, MirrorState } from './state.ts';
 
-export interface SourceCursorParts extends Pair {
-  /** The lineage in the cursors of the source's partition. */
-  readonly lineage: string;
+export interface SourceCursorParts extends ForkCheckParts {
   readonly state: MirrorState;
-  /** The topic in the source, as it was last described. */
-  original(): Pick<TopicInfo, 'archive' | 'timelines' | 'partitions'>;
-  /** The repetitions of all partitions take turns, so that a hanging store leaves the client's other reads free. */
-  readonly repetitions: Semaphore;
 }
 
 /** The end of a response from the source, and the term of the replica that gave it. */
@@ -47,8 +37,6 @@ interface Position {
   readonly offset: number;
   readonly term: number;
 }
-
-type Verdict = 'same' | 'forked' | typeof UNCHECKED;
 
 export class SourceCursor {
   readonly #parts: SourceCursorParts;
@@ -62,7 +50,7 @@ export class SourceCursor {
   #isForked: boolean;
   #isDiverged = false;
   #deferred: readonly DeferredCheck[];
-  #isRepeating = false;
+  #checkError: LogError | undefined;
 
   /** The rows of the state must have been refreshed since the adoption of the topic. */
   constructor(parts: SourceCursorParts, isClosed: () => boolean) {
@@ -87,12 +75,17 @@ export class SourceCursor {
     return this.#isDiverged;
   }
 
+  /** Why the last repetition of the deferred checks has failed, apart from an unreadable archive. */
+  get checkError(): LogError | undefined {
+    return this.#checkError;
+  }
+
   /** @throws LogError if the response must not be used. */
   async advance(to: Position): Promise<void> {
     if (to.term !== this.#term || this.#isDiverged) await this.check();
     await this.#turns.run(async () => {
       // A response from an earlier term may have been overtaken by a loss.
-      if (to.term !== this.#term && (await this.#compareTerm(to)) !== 'same') {
+      if (to.term !== this.#term && (await compareTerm(this.#parts, to)) !== 'same') {
         throw new LogError('NOT_YET', `${this.#name} has just lost records in the source, and is read again.`);
       }
       this.#offset = Math.max(this.#offset, to.offset);
@@ -112,9 +105,9 @@ export class SourceCursor {
       this.#offset = Math.max(this.#offset, end, state.reachOf(topic, partition));
       const [offset, stored] = [this.#offset, this.#term];
       const { offset: tail, term } = await source.topic(topic).tail(partition);
-      let verdict = this.#isForked ? 'forked' : await this.#compareTerm({ offset, term: stored });
+      let verdict = this.#isForked ? 'forked' : await compareTerm(this.#parts, { offset, term: stored });
       if (verdict === 'forked') await this.#storeFork();
-      if (verdict === 'same' && end > earliest && offset <= tail) verdict = await this.#compareRecord(end - 1);
+      if (verdict === 'same' && end > earliest && offset <= tail) verdict = await compareRecord(this.#parts, end - 1);
       this.#isForked ||= verdict === 'forked';
       this.#isDiverged = this.#isForked || offset > tail;
       if (this.#isDiverged) throw this.#stopped('has records that its source does not have, or their state');
@@ -128,16 +121,14 @@ export class SourceCursor {
     return { earliest, end };
   }
 
-  /** Repeats the deferred checks, unless that is in progress. After a failure, they stay deferred. */
+  /** After a failure, a check stays deferred. */
   async repeatDeferredChecks(): Promise<void> {
-    if (this.#isRepeating || this.#isForked || this.#deferred.length === 0) return;
-    this.#isRepeating = true;
-    await this.#parts.repetitions.run(async () => {
-      for (const check of this.#deferred) {
-        if (!this.#isClosed()) await this.#repeat(check).catch(onLogError(() => undefined));
-      }
-    });
-    this.#isRepeating = false;
+    const errors: LogError[] = [];
+    for (const check of this.#deferred) {
+      if (this.#isForked || this.#isClosed()) break;
+      await this.#repeat(check).catch(onLogError((error) => errors.push(error)));
+    }
+    this.#checkError = errors[0];
   }
 
   /** Repeats the checks that were deferred at this end, if its record is evicted. After a fork, advance() fails. */
@@ -148,29 +139,10 @@ export class SourceCursor {
   }
 
   async #repeat(check: DeferredCheck): Promise<void> {
-    let verdict = await this.#compareTerm(check);
-    if (verdict === 'same' && check.end > 0) verdict = await this.#compareRecord(check.end - 1);
+    const verdict = await repeatCheck(this.#parts, check);
     if (verdict === 'forked') await this.#storeFork();
     if (verdict === 'same')
       await this.#turns.run(() => this.#storeDeferred(this.#deferred.filter((one) => one !== check)));
-  }
-
-  async #compareTerm({ offset, term }: Pick<DeferredCheck, 'offset' | 'term'>): Promise<Verdict> {
-    if (term === undefined) return 'same';
-    const { source: client, topic, partition, lineage, original } = this.#parts;
-    const source = { client, topic, partition, isArchived: original().archive !== undefined };
-    // A node before 0.6.0 ignores the term, and refuses an offset beyond its tail.
-    const fork = await findFork(source, { offset, seen: { lineage, term } }).catch(ignoring('OUT_OF_RANGE'));
-    return typeof fork === 'number' ? 'forked' : (fork ?? 'same');
-  }
-
-  async #compareRecord(offset: number): Promise<Verdict> {
-    try {
-      return (await differsAt(this.#parts, offset)) ? 'forked' : 'same';
-    } catch (error) {
-      if (isArchiveUnavailable(error) && !mayHaveLoss(this.#parts.original())) return UNCHECKED;
-      throw error;
-    }
   }
 
   async #storeFork(): Promise<void> {

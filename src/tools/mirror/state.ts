@@ -50,6 +50,8 @@ export interface Progress {
   readonly syncedAtMs: number | undefined;
   /** The row `term` is current. A mirror of 0.6.0 copies without updating it, and omits this field. */
   readonly hasTerm?: boolean;
+  /** Why the last repetition of a deferred check has failed, apart from an unreadable archive. */
+  readonly checkError?: string | undefined;
 }
 
 export interface Report {
@@ -303,7 +305,10 @@ export class MirrorState {
     const [check] = this.deferredChecksOf(topic, partition);
     if (check === undefined) return undefined;
     const term = check.term === undefined ? '' : ` of term ${check.term}`;
-    return `The copy has not been checked for a fork before offset ${check.offset}${term}, because an archive could not be read.`;
+    const what = `The copy has not been checked for a fork before offset ${check.offset}${term}`;
+    const error = this.reportOf(topic)?.progress[partition]?.checkError;
+    const failure = error === undefined ? '' : ` The last attempt to check it failed: ${error}`;
+    return `${what}, because an archive could not be read.${failure}`;
   }
 
   reachOf(topic: string, partition: number): number {

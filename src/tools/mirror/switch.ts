@@ -10,6 +10,7 @@
  *      trim may follow the round that releases it.
  *
  * Before step 1 and after step 4, the switch fails if a group that commits output already reads a copy.
+ * Before step 1, it also repeats the deferred checks for forks, because a round does not wait for them.
  *
  * A failure before the promotion reinstates the topics. After a crash they stay demoted until the switch is repeated
  * or `mirror reinstate` runs.
@@ -20,12 +21,14 @@ import { sleep } from '../../base/sleep.ts';
 import { UsageError } from '../../base/usage-error.ts';
 import type { Client, TopicInfo } from '../../client/index.ts';
 import { historyOf, isSameTimeline, LogError } from '../../protocol/index.ts';
+import { lineageOf } from '../../protocol/lineage.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { demotionObstacle, setDemotion, withDemotion } from '../copy/demotion.ts';
 import { growthsOf, hasGrowths, sendGrowths } from '../copy/growths.ts';
 import { copyCondition, DELAYED, delayedKeysOf } from '../state/index.ts';
 import { isReached } from './checkpoint.ts';
 import { progressOf } from './dead-letters.ts';
+import { repeatCheck } from './fork-check.ts';
 import { hasPromotion, lastReport } from './legacy-state.ts';
 import { type Promoted, type PromotionParts, promote } from './promotion.ts';
 import { reinstate } from './reinstatement.ts';
@@ -53,7 +56,7 @@ export interface Switched {
   readonly changed: readonly string[];
 }
 
-/** @throws LogError TIMEOUT or GROUP_IN_USE before anything is promoted. A failed switch can be repeated. */
+/** @throws LogError TIMEOUT, INVALID or GROUP_IN_USE before anything is promoted. A failed switch can be repeated. */
 export async function switchOver(parts: SwitchParts): Promise<Switched> {
   const { source, target } = parts;
   const [sourceId, targetId] = [await clusterIdOf(source, 'source'), await clusterIdOf(target, 'target')];
@@ -147,7 +150,10 @@ class Drain {
       const originalIds = new Set([...open, ...begun.map(({ original }) => original)].map(({ id }) => id));
       if (open.length === 0) return { topicIds: this.#readyIds, originalIds };
       await this.#expectNothingLeft(done);
-      if (this.#considered.size === 0) await this.#expectNoStandby(open);
+      if (this.#considered.size === 0) {
+        await this.#expectNoStandby(open);
+        await this.#expectNoFork(open);
+      }
       await this.#demote(open);
       await this.#waitWhile(() => this.#missingVerdict(open));
       const before = await tailsOf(source, open);
@@ -164,7 +170,6 @@ class Drain {
           : `Topic "${busy}" is still being appended to in the source.`;
       if (reason === undefined) {
         await this.#expectNoStandby(open);
-        this.#warnOfDeferredChecks(open);
         return { topicIds: this.#readyIds, originalIds };
       }
       if (busy !== undefined) starts = undefined;
@@ -230,13 +235,26 @@ class Drain {
     }
   }
 
-  #warnOfDeferredChecks(open: readonly TopicInfo[]): void {
-    for (const { name, partitions } of open) {
-      for (const { partition } of partitions) {
-        const deferral = this.#state.deferralOf(name, partition);
-        if (deferral !== undefined) this.#parts.warn(`${name}/${partition}: ${deferral}`);
-      }
-    }
+  /** A check that the archive still cannot decide stays open, and the promotion warns of it. */
+  async #expectNoFork(open: readonly TopicInfo[]): Promise<void> {
+    const { env, source, target } = this.#parts;
+    const startMs = env.clock.monotonicMs();
+    const deferred = open.flatMap((original) =>
+      original.partitions.flatMap(({ partition }) =>
+        this.#state.deferredChecksOf(original.name, partition).map((check) => ({ original, partition, check })),
+      ),
+    );
+    await concurrently(deferred, async ({ original, partition, check }) => {
+      const { name: topic } = original;
+      const lineage = lineageOf(original, partition, this.#state.clusterId);
+      const parts = { source, target, topic, partition, lineage, original: () => original };
+      if ((await repeatCheck(parts, check)) !== 'forked') return;
+      const what = `Partition ${partition} of topic "${topic}" has records that its source does not have.`;
+      const how = 'Save what you need, then delete the copy, and it is copied again.';
+      throw new LogError('INVALID', `Nothing was promoted. ${what} ${how}`, { outcome: 'none' });
+    });
+    // The time limit applies to the mirror, and not to an archive.
+    this.#deadlineMs += env.clock.monotonicMs() - startMs;
   }
 
   /** Runs steps 1 and 2 for the topics that have not had them. */

@@ -16,6 +16,8 @@ export const RECORDS = 6;
 export class Outage implements AsyncDisposable {
   /** What is wrong with the stores of both regions. */
   fault: Fault | undefined;
+  /** How long each request to those stores takes. */
+  latencyMs = 0;
   eu!: Region;
   us!: Region;
   #isOver = false;
@@ -27,6 +29,7 @@ export class Outage implements AsyncDisposable {
     new Archives((clusterId) => {
       if (!folders.has(clusterId)) folders.set(clusterId, new MemoryObjects());
       return folders.get(clusterId)!.through(async ({ kind, name }, effect) => {
+        if (outage.latencyMs > 0) await sleep(outage.latencyMs);
         while (outage.fault === 'hangs' && !outage.#isOver) await sleep(1_000);
         if (outage.fault === 'refuses') throw new StoreError('refused', 'access is denied');
         if (outage.fault === 'is full' && kind === 'create') throw new StoreError('refused', 'the quota is exceeded');

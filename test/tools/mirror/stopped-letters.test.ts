@@ -77,7 +77,6 @@ test('holds a trim from the first poll of a failback, although no round has refr
     state: new MirrorState(stateRows(eu.client), sourceId),
     receipts: new MirrorState(stateRows(us.client), targetId),
     slots: { reads: new Semaphore(1), checks: new Semaphore(1) },
-    repetitions: new Semaphore(1),
     log: () => {},
     expectSameCluster: () => {},
   };

@@ -217,7 +217,7 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'late-read-crosses-a-fork',
     mistake: 'A mirror copies lost records after its cursor has entered the next term.',
-    edits: [{ file: CURSOR, from: 'await this.#compareTerm(to)', to: "'same'" }],
+    edits: [{ file: CURSOR, from: 'await compareTerm(this.#parts, to)', to: "'same'" }],
     test: RUNNING_TEST,
   },
   {
