@@ -64,6 +64,15 @@ test('a store that hangs is reported, although no request fails', async () => {
   expect(await problemsOf(scene)).toMatchObject([{ node: 'n2', kind: 'archive-unavailable' }]);
 });
 
+test('the report of a store that hangs names the uploads that wait for it', async () => {
+  const scene = await archived();
+  scene.linkOf = () => () => new Promise(() => undefined);
+  await scene.fill(2);
+  await scene.cluster.time.advance(REPORT_MS);
+  const uploading = (await problemsOf(scene)).filter(({ text }) => text.includes('uploads'));
+  expect(uploading).toMatchObject([{ kind: 'archive-unavailable' }]);
+});
+
 test('failing uploads are reported while the claims work, and a pause replaces that report', async () => {
   const scene = await archived();
   const { cluster } = scene;

@@ -84,12 +84,18 @@ export class Sweeping {
     this.#sweeping = loop('sweeping the archive failed; retrying');
   }
 
+  /** When the running renewal began. A mount that hangs fails no request, and a sweep may take long anyway. */
+  get silentSinceMs(): number | undefined {
+    const { dueMs, startedMs } = this.#claiming;
+    return dueMs === Number.POSITIVE_INFINITY ? startedMs : undefined;
+  }
+
   /** What keeps this node from deleting objects, other than a contested archive. */
   get blockages(): readonly Blockage[] {
-    const { dueMs, startedMs: sinceMs, blockage } = this.#claiming;
-    // A mount that hangs fails no request. Only a renewal shows that, because a sweep may take long anyway.
-    const isRunning = dueMs === Number.POSITIVE_INFINITY;
-    const silence: Blockage | undefined = isRunning ? { work: 'deletion', cause: 'unavailable', sinceMs } : undefined;
+    const { blockage } = this.#claiming;
+    const sinceMs = this.silentSinceMs;
+    const silence: Blockage | undefined =
+      sinceMs === undefined ? undefined : { work: 'deletion', cause: 'unavailable', sinceMs };
     const sweep = this.#usedSinceMs === undefined ? undefined : this.#sweeping.blockage;
     return [blockage ?? silence, sweep, this.#claims.blockage].filter((each) => each !== undefined);
   }
