@@ -1,8 +1,9 @@
 /** While uploads keep up, a topic with a local limit leaves the disks however quiet it is, and keeps no disk full. */
 // @module-tag slow
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { StoreError } from '../../src/base/store.ts';
 import { type ArchiveSettings, crc32cPortable, encodeRecordBatch } from '../../src/protocol/index.ts';
+import { Log, StorageError } from '../../storage/index.ts';
 import { append } from '../broker/support/records.ts';
 import { ModelDisk } from '../support/model-disk.ts';
 import { NODES, SEGMENT_BYTES } from './support/cluster.ts';
@@ -17,14 +18,14 @@ function away(): never {
   throw new StoreError('unavailable', 'memory/ is away');
 }
 
-async function withDisks(archive: ArchiveSettings, segmentBytes = SEGMENT_BYTES) {
+async function withDisks(archive: ArchiveSettings, segmentBytes = SEGMENT_BYTES, sealMs = 3_600_000) {
   const space = {
     warnBelowBytes: KEPT_BYTES,
     warnBelowPercent: 100,
     rejectBelowBytes: KEPT_BYTES,
     rejectBelowPercent: 100,
   };
-  const scene = new WatchedCluster({ space, segmentBytes });
+  const scene = new WatchedCluster({ space, segmentBytes, archivePeriods: { lookMs: 100, retryMs: 100, sealMs } });
   const { cluster } = scene;
   const disks = new Map(NODES.map((id) => [id, new ModelDisk()]));
   for (const [id, disk] of disks) cluster.node(id).disk = disk;
@@ -78,6 +79,16 @@ describe('by age', () => {
     expect(scene.localOffsets).toEqual([1, 1, 1]);
     await cluster.time.advance(3_000);
     expect([scene.localOffsets, scene.replica('n1').archive.count]).toEqual([[9, 9, 9], 2]);
+  });
+
+  test('a seal that has failed is repeated without that pause', async () => {
+    const scene = await new WatchedCluster().start();
+    using roll = vi.spyOn(Log.prototype, 'roll').mockRejectedValue(new StorageError('FULL', 'no space'));
+    await append(scene.cluster, 'n1', 'first');
+    await scene.cluster.time.advance(1_000);
+    expect(scene.replica(scene.leader).archive.count).toBe(0);
+    roll.mockRestore();
+    await scene.evicted(1);
   });
 });
 
@@ -134,17 +145,48 @@ describe('near a full disk', () => {
   test.each([
     ['every disk', NODES],
     ['one disk', ['n2']],
-  ])('the active segments of quiet partitions free %s, except the small ones', async (_, full) => {
+  ])('the active segments of quiet partitions free %s', async (_, full) => {
     const { scene, cluster, leave, freeOn } = await withDisks(KEEPING, 512 * KiB);
     await createOther(scene, { localBytes: 1 }, [KiB, ...Array<number>(6).fill(400 * KiB)]);
     for (const id of full) leave(id, KEPT_BYTES / 2);
     await cluster.time.advance(20_000);
     for (const id of full) expect(freeOn(id)).toBeGreaterThanOrEqual(2 * KEPT_BYTES);
-    expect(scene.replica('n2', 2).archive.count).toBe(0);
     await scene.fill(0.25);
   });
 
-  test('a disk that stays nearly full makes no small objects, and an outage no further seals', async () => {
+  test('a small segment stays if larger ones free the margin', async () => {
+    const { scene, cluster, leave, freeOn } = await withDisks(KEEPING, 512 * KiB);
+    await createOther(scene, { localBytes: 1 }, [KiB, ...Array<number>(6).fill(400 * KiB)]);
+    for (const id of NODES) leave(id, 1.5 * KEPT_BYTES);
+    await cluster.time.advance(20_000);
+    for (const id of NODES) expect(freeOn(id)).toBeGreaterThanOrEqual(2 * KEPT_BYTES);
+    expect(scene.replica('n2', 2).archive.count).toBe(0);
+  });
+
+  test.each([
+    ['every disk is nearly full', NODES, 1.5],
+    ['every disk is full', NODES, 0.9],
+    ['one disk is full', ['n2'], 0.9],
+  ])('many partitions with small active segments leave when %s', async (_, short, keptShare) => {
+    const { scene, cluster, leave, freeOn } = await withDisks(KEEPING, 512 * KiB);
+    await createOther(scene, { localBytes: 1 }, Array<number>(18).fill(100 * KiB));
+    for (const id of short) leave(id, Math.ceil(keptShare * KEPT_BYTES));
+    await cluster.time.advance(20_000);
+    for (const id of short) expect(freeOn(id)).toBeGreaterThanOrEqual(2 * KEPT_BYTES);
+    await scene.fill(0.25);
+  });
+
+  test.each([300, 1_000, 2_500])('an append every %i ms makes one small object in each pause', async (everyMs) => {
+    const { scene, cluster, leave } = await withDisks(KEEPING, 512 * KiB, 20_000);
+    for (const id of NODES) leave(id, 1.5 * KEPT_BYTES);
+    for (let leftMs = 50_000; leftMs > 0; leftMs -= everyMs) {
+      await append(cluster, 'n1', 'small');
+      await cluster.time.advance(everyMs);
+    }
+    expect(scene.replica('n1').archive.count).toBe(3);
+  });
+
+  test('a disk that stays nearly full makes one small object, and an outage no further seals', async () => {
     const { scene, cluster, leave } = await withDisks(KEEPING, 4 * SEGMENT_BYTES);
     await scene.fill(3);
     for (const id of NODES) leave(id, 1.5 * KEPT_BYTES);
@@ -154,7 +196,7 @@ describe('near a full disk', () => {
       await append(cluster, 'n1', 'small');
       await cluster.time.advance(1_000);
     }
-    expect(scene.replica('n1').archive.count).toBe(count);
+    expect(scene.replica('n1').archive.count).toBeLessThanOrEqual(count + 1);
     scene.before = away;
     const { length } = scene.replica(scene.leader).segments();
     for (let left = 3; left > 0; left--) {

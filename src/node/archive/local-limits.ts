@@ -8,8 +8,12 @@
  * evicts only what is listed, in a stored snapshot, and read through this node's store, and a crash forgets nothing
  * but the decision.
  *
- * Each seal of a leader makes an object, which is a row in every snapshot. So a replica seals by age once an hour at
- * most, and for space only if that frees SEAL_BYTES_MIN, and its earlier segments are listed.
+ * Each seal of a leader makes an object, which is a row in every snapshot. So a replica has one turn an hour to seal a
+ * segment of any size, by age or for space. Any other seal for space must free SEAL_BYTES_MIN. No seal for space
+ * happens before the earlier segments are listed, so an outage of the store adds no objects.
+ *
+ * Both bounds hold together. A full disk takes no records, and evicts all that is listed. Each replica then keeps only
+ * an active segment below SEAL_BYTES_MIN, until its next turn and that of its leader, which come within the hour.
  */
 import { mirrorOf } from '../../machines/index.ts';
 import type { EvictionRules, Partition } from '../../partition/index.ts';
@@ -18,7 +22,7 @@ import type { NodeContext } from '../context.ts';
 import type { BrokerOptions } from '../options.ts';
 import { type SegmentView, trimTarget } from '../retention.ts';
 import { SegmentTimes } from '../segment-times.ts';
-import { diskBytesOf, planRelief } from './relief.ts';
+import { diskBytesOf, planRelief, type ReliefReplica } from './relief.ts';
 
 export interface LocalLimitsParts extends Pick<NodeContext, 'env' | 'host'> {
   readonly options: Pick<BrokerOptions, 'archivePeriods' | 'segmentBytes'>;
@@ -31,6 +35,8 @@ export interface LocalLimitsParts extends Pick<NodeContext, 'env' | 'host'> {
 }
 
 const HOUR_MS = 3_600_000;
+/** A failed seal has made no object, so it does not cost a whole turn. */
+const SEAL_RETRY_MS = 10_000;
 const SEAL_BYTES_MIN = 1024 * 1024;
 const EVICTING_EARLY = 'the disk is almost full: archived records leave it before their local limit';
 
@@ -38,8 +44,8 @@ export class LocalLimits {
   readonly #parts: LocalLimitsParts;
   readonly #sealBytesMin: number;
   readonly #segmentTimes = new SegmentTimes();
-  /** When each replica may be sealed by age again. */
-  readonly #nextSealMs = new WeakMap<Partition, number>();
+  /** When each replica has its next turn. */
+  readonly #nextTurnMs = new WeakMap<Partition, number>();
   /** The offsets that the shortage of space has made due. */
   #dueForSpace: ReadonlyMap<Partition, number> = new Map();
   /** The measurement of the disk that those offsets answer. */
@@ -86,19 +92,19 @@ export class LocalLimits {
 
   /** Seals the active segment if its records are due, or fill the disk of a follower. */
   sealIfDue(partition: Partition): void {
-    const { env, options } = this.#parts;
-    if (this.isOld(partition)) {
-      this.#nextSealMs.set(partition, env.clock.monotonicMs() + (options.archivePeriods?.sealMs ?? HOUR_MS));
-    } else if (!this.#fillsFollower(partition)) return;
-    void partition.archive.seal();
+    if (this.isOld(partition)) void this.#sealInTurn(partition);
+    else if (this.#fillsFollower(partition)) {
+      // Replicas seal at different offsets, so a few unlisted records can pin those of the last object on the follower.
+      const bytes = activeBytesOf(partition) + (partition.archive.last?.bytes ?? 0);
+      if (this.#maySealForSpace(partition, bytes)) this.#sealForSpace(partition, bytes);
+    }
   }
 
   /** Whether the active segment is to be sealed because of its age. */
   isOld(partition: Partition, aheadMs = 0): boolean {
     const { env, settingsOf } = this.#parts;
     const localMs = settingsOf(partition)?.localMs;
-    if (localMs === undefined || !hasActiveRecords(partition)) return false;
-    if (env.clock.monotonicMs() + aheadMs < (this.#nextSealMs.get(partition) ?? 0)) return false;
+    if (localMs === undefined || !hasActiveRecords(partition) || !this.#hasTurn(partition, aheadMs)) return false;
     return this.#segmentsOf(partition).at(-1)!.firstAppendTimeMs + localMs <= env.clock.nowMs() + aheadMs;
   }
 
@@ -109,33 +115,67 @@ export class LocalLimits {
     if (full.length === 0 || !isReadyLeader || !this.#hasLimit(partition) || !hasActiveRecords(partition)) return false;
     const active = partition.segments().at(-1)!;
     const isHeld = full.some((peer) => (membership.firstMissingOf(peer) ?? Infinity) > active.firstIndex);
-    // Replicas seal at different offsets, so a few unlisted records can pin those of the last object on the follower.
-    const bytes = diskBytesOf([active]) + (archive.last?.bytes ?? 0);
-    return isHeld && bytes >= this.#sealBytesMin && archive.end >= active.firstOffset;
+    return isHeld && archive.end >= active.firstOffset;
+  }
+
+  #hasTurn(partition: Partition, aheadMs = 0): boolean {
+    return this.#parts.env.clock.monotonicMs() + aheadMs >= (this.#nextTurnMs.get(partition) ?? 0);
+  }
+
+  /** @param bytes The space that the seal would free. */
+  #maySealForSpace(partition: Partition, bytes: number): boolean {
+    return hasActiveRecords(partition) && (bytes >= this.#sealBytesMin || this.#hasTurn(partition));
+  }
+
+  #sealForSpace(partition: Partition, bytes: number): void {
+    void (bytes >= this.#sealBytesMin ? partition.archive.seal() : this.#sealInTurn(partition));
+  }
+
+  async #sealInTurn(partition: Partition): Promise<void> {
+    const { env, options } = this.#parts;
+    const nowMs = env.clock.monotonicMs();
+    const periodMs = options.archivePeriods?.sealMs ?? HOUR_MS;
+    const { firstIndex } = partition.segments().at(-1)!;
+    this.#nextTurnMs.set(partition, nowMs + periodMs);
+    await partition.archive.seal();
+    const hasFailed = !partition.isClosed && partition.segments().at(-1)!.firstIndex === firstIndex;
+    if (hasFailed) this.#nextTurnMs.set(partition, nowMs + Math.min(periodMs, SEAL_RETRY_MS));
   }
 
   #relieve(): void {
     const { env, host, isStuck } = this.#parts;
-    const { missingBytes: bytes, isFull, space } = host.diskHealth;
+    const { missingBytes: bytes, space } = host.diskHealth;
     // A second plan for the same measurement would free the same bytes again.
     if (space === this.#plannedFor) return;
     this.#plannedFor = space;
     const replicas = (bytes > 0 ? this.#limited() : []).map((partition) => ({
       partition,
-      segments: partition.segments().filter(({ nextOffset }) => nextOffset > partition.reads.earliest),
+      segments: readableOf(partition),
       listedTo: partition.archive.end,
+      evictableTo: this.#evictableTo(partition),
+      maySeal: this.#maySealForSpace(partition, activeBytesOf(partition)),
       isLeader: partition.isReadyLeader,
       isStuck: isStuck(partition),
     }));
-    const sealBytesMin = this.#sealBytesMin;
-    // A full disk takes no records, so the seals of its evictions cannot make one small object after another.
-    const { due, sealed } = planRelief(replicas, { bytes, sealBytesMin, listedBytesMin: isFull ? 0 : sealBytesMin });
+    const { due, sealed } = planRelief(replicas, bytes);
     this.#dueForSpace = new Map([...due].map(([{ partition }, offset]) => [partition, offset]));
-    for (const { partition } of sealed) if (hasActiveRecords(partition)) void partition.archive.seal();
+    for (const { partition } of sealed) this.#sealForSpace(partition, activeBytesOf(partition));
     if (due.size === 0) return;
     const nowMs = env.clock.monotonicMs();
     if (nowMs >= this.#logMs) env.logger.warn({ freeBytes: space.freeBytes }, EVICTING_EARLY);
     this.#logMs = nowMs + HOUR_MS;
+  }
+
+  /**
+   * An urgent eviction seals the active segment, whose object would then be evicted in the same way. So a few listed
+   * bytes leave only as far as they need no such seal. A full disk takes no records, and cannot enter that cycle.
+   */
+  #evictableTo(partition: Partition): number {
+    const { archive } = partition;
+    const { end } = archive;
+    const listed = readableOf(partition).filter(({ isSealed, nextOffset }) => isSealed && nextOffset <= end);
+    if (this.#parts.host.diskHealth.isFull || diskBytesOf(listed) >= this.#sealBytesMin) return end;
+    return archive.evictable({ due: end, isUrgent: false }).at(-1)?.nextOffset ?? 0;
   }
 
   #limited(): readonly Partition[] {
@@ -150,6 +190,14 @@ export class LocalLimits {
   #segmentsOf(partition: Partition): readonly SegmentView[] {
     return this.#segmentTimes.of(partition, partition.segments(), this.#parts.env.clock);
   }
+}
+
+function readableOf(partition: Partition): ReliefReplica['segments'] {
+  return partition.segments().filter(({ nextOffset }) => nextOffset > partition.reads.earliest);
+}
+
+function activeBytesOf(partition: Partition): number {
+  return diskBytesOf(partition.segments().slice(-1));
 }
 
 function hasActiveRecords(partition: Partition): boolean {

@@ -9,18 +9,13 @@ export interface ReliefReplica {
   readonly segments: readonly SegmentInfo[];
   /** The records below this offset are in listed objects. */
   readonly listedTo: number;
+  /** The listed records below this offset may leave now. */
+  readonly evictableTo: number;
+  /** The active segment has records, and the bound on small objects allows its seal. */
+  readonly maySeal: boolean;
   readonly isLeader: boolean;
   /** The last eviction has freed nothing. */
   readonly isStuck: boolean;
-}
-
-export interface Shortage {
-  /** The space to free. */
-  readonly bytes: number;
-  /** A smaller active segment is not sealed. */
-  readonly sealBytesMin: number;
-  /** A replica with fewer listed bytes evicts nothing, because each eviction may need a seal. */
-  readonly listedBytesMin: number;
 }
 
 export interface Relief<Replica> {
@@ -29,15 +24,17 @@ export interface Relief<Replica> {
   readonly sealed: readonly Replica[];
 }
 
+/** @param bytes The space to free. */
 export function planRelief<Replica extends ReliefReplica>(
   replicas: readonly Replica[],
-  { bytes, sealBytesMin, listedBytesMin }: Shortage,
+  bytes: number,
 ): Relief<Replica> {
   let missingBytes = bytes;
   const due = new Map<Replica, number>();
   const listed = replicas.flatMap((replica) => {
-    const segments = replica.segments.filter(({ isSealed, nextOffset }) => isSealed && nextOffset <= replica.listedTo);
-    if (diskBytesOf(segments) < listedBytesMin) return [];
+    const segments = replica.segments.filter(
+      ({ isSealed, nextOffset }) => isSealed && nextOffset <= replica.evictableTo,
+    );
     return (replica.isStuck ? segments.slice(0, 1) : segments).map((segment) => ({ replica, segment }));
   });
   for (const { replica, segment } of listed.sort((a, b) => a.segment.lastAppendTimeMs - b.segment.lastAppendTimeMs)) {
@@ -49,11 +46,11 @@ export function planRelief<Replica extends ReliefReplica>(
   // A follower cannot count on an upload, because its leader may not have sealed the same records.
   for (const replica of replicas) if (replica.isLeader) missingBytes -= diskBytesOf(unlistedOf(replica));
   const active = replicas
-    .filter((replica) => unlistedOf(replica).length === 0)
+    .filter((replica) => replica.maySeal && unlistedOf(replica).length === 0)
     .map((replica) => ({ replica, bytes: diskBytesOf(replica.segments.filter(({ isSealed }) => !isSealed)) }));
   const sealed: Replica[] = [];
   for (const { replica, bytes } of active.sort((a, b) => b.bytes - a.bytes)) {
-    if (missingBytes <= 0 || bytes < sealBytesMin) break;
+    if (missingBytes <= 0) break;
     sealed.push(replica);
     missingBytes -= bytes;
   }

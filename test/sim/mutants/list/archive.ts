@@ -16,7 +16,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     id: 'quiet-segment-never-sealed',
     mistake: 'Only appends seal the active segment of an archived topic, so a quiet topic never leaves the disks.',
     alone: ['archive'],
-    edits: [{ file: LOCAL_LIMITS, from: 'if (this.isOld(partition)) {', to: 'if (false) {' }],
+    edits: [{ file: LOCAL_LIMITS, from: 'if (this.isOld(partition))', to: 'if (false)' }],
   },
   {
     id: 'full-disk-waits-for-limit',
