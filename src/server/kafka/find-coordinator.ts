@@ -1,7 +1,7 @@
 /** Tells a client which broker serves its group. */
 import { mapBounded } from '../../base/map-bounded.ts';
 import { LogError } from '../../protocol/index.ts';
-import { checked, type Handlers } from './call.ts';
+import { type Call, checked, type Handlers } from './call.ts';
 import { clusterOf } from './topics/metadata.ts';
 import { expectTransactionalId, TRANSACTION_ERRORS } from './transactions/refusals.ts';
 import { attempt, GROUP_ERRORS, Refusal } from './wire/errors.ts';
@@ -11,7 +11,8 @@ const MANY_COORDINATORS_VERSION = 4;
 const KEY_TYPES = { group: 0, transaction: 1 } as const;
 
 export const COORDINATOR_HANDLERS: Handlers<'FindCoordinator'> = checked({
-  async FindCoordinator({ key: only, keyType, coordinatorKeys }, { api, version, port, options }) {
+  async FindCoordinator({ key: only, keyType, coordinatorKeys }, call) {
+    const { api, version, port, options } = call;
     const isTransaction = keyType === KEY_TYPES.transaction;
     const errors = isTransaction ? TRANSACTION_ERRORS : GROUP_ERRORS;
     const { byNode } = clusterOf(api, port);
@@ -21,6 +22,7 @@ export const COORDINATOR_HANDLERS: Handlers<'FindCoordinator'> = checked({
         const result = await attempt({ ...errors, retriable: 'COORDINATOR_NOT_AVAILABLE' }, async () => {
           if (isTransaction) expectTransactionalId(key, options);
           else if (keyType !== KEY_TYPES.group) throw new Refusal('INVALID_REQUEST', 'logdrive has no share groups.');
+          expectNoStuckClient(key, call);
           const node = await (isTransaction ? api.homeOf(key) : api.coordinatorOf(key));
           const broker = byNode.get(node) ?? port.brokerFor(undefined);
           if (broker === undefined) throw new LogError('NO_LEADER', `Node ${node} is down, or has no kafka.listen.`);
@@ -34,3 +36,9 @@ export const COORDINATOR_HANDLERS: Handlers<'FindCoordinator'> = checked({
     return coordinator;
   },
 });
+
+/** @throws Refusal */
+function expectNoStuckClient(key: string, { port, software, search, env }: Call): void {
+  if (port.servedBy === 'any' && software.family === 'librdkafka' && search.mustRefuse(key, env.clock.monotonicMs()))
+    throw new Refusal('COORDINATOR_NOT_AVAILABLE', 'The address of the coordinator may have changed. Ask again.');
+}
