@@ -1,8 +1,9 @@
 /** The consumer protocol (KIP-848), in which the coordinator assigns the partitions. */
 
-import { ASSIGNORS, EPOCHS } from '../../../api/index.ts';
+import { ASSIGNORS, type ClassicAnswer, type ClassicRequest, EPOCHS } from '../../../api/index.ts';
 import { groupBy } from '../../../base/group-by.ts';
 import { mapBounded } from '../../../base/map-bounded.ts';
+import { sleep } from '../../../base/sleep.ts';
 import { CONSUMER_PROTOCOL_LEVEL, RANGE_ASSIGNOR_LEVEL } from '../../../protocol/feature-level.ts';
 import { type Call, checked, type Handlers } from '../call.ts';
 import { attempt, type ErrorMapping, GROUP_ERRORS, Refusal } from '../wire/errors.ts';
@@ -19,6 +20,8 @@ const CONSUMER_MEMBER = 1;
 const INTERVALS_MS = { settled: 2_000, changing: 200 } as const;
 /** librdkafka takes the interval as the timeout of its heartbeat, so it gets Kafka's default. */
 const LIBRDKAFKA_INTERVAL_MS = 5_000;
+/** How long the join of librdkafka waits for partitions. */
+const JOIN_WAIT_MS = 1_000;
 const BEAT_ERRORS: ErrorMapping = {
   ...GROUP_ERRORS,
   CONSUMER_FENCED: 'UNKNOWN_MEMBER_ID',
@@ -28,9 +31,10 @@ const BEAT_ERRORS: ErrorMapping = {
 };
 
 type Heartbeat = Requests['ConsumerGroupHeartbeat'];
+type Beat = Extract<ClassicRequest, { readonly kind: 'beat' }>;
 
 export const CONSUMER_GROUP_HANDLERS: Handlers<'ConsumerGroupHeartbeat' | 'ConsumerGroupDescribe'> = checked({
-  ConsumerGroupHeartbeat: (request, call) => attempt(BEAT_ERRORS, () => beat(request, call)),
+  ConsumerGroupHeartbeat: (request, call) => attempt(BEAT_ERRORS, () => heartbeat(request, call)),
 
   async ConsumerGroupDescribe({ groupIds }, call) {
     const groups = await mapBounded(new Set(groupIds), async (groupId) => {
@@ -40,7 +44,7 @@ export const CONSUMER_GROUP_HANDLERS: Handlers<'ConsumerGroupHeartbeat' | 'Consu
   },
 });
 
-async function beat(request: Heartbeat, call: Call) {
+async function heartbeat(request: Heartbeat, call: Call) {
   const { groupId: group, memberEpoch: generation, instanceId } = request;
   const needsId = request.memberId === '' && generation === 0 && call.version < OWN_ID_VERSION;
   const member = needsId ? Buffer.from(call.env.random.bytes(16)).toString('base64url') : request.memberId;
@@ -48,7 +52,7 @@ async function beat(request: Heartbeat, call: Call) {
   const owned = request.topicPartitions?.flatMap(({ topicId, partitions }) =>
     partitions.map((partition) => ({ topicId: topicIdOf(topicId), partition })),
   );
-  const { epoch, rows, isSettled } = await askGroup(call, {
+  const beat: Beat = {
     kind: 'beat',
     ...{ group, member, generation, instance: instanceId ?? '', clientId: call.clientId, host: hostOf(call) },
     rebalanceMs: request.rebalanceTimeoutMs,
@@ -56,15 +60,31 @@ async function beat(request: Heartbeat, call: Call) {
     pattern: request.subscribedTopicRegex,
     owned: owned ?? null,
     assignor: request.serverAssignor ?? undefined,
-  });
+  };
+  const isLibrdkafka = call.software.family === 'librdkafka';
+  const mustWait = isLibrdkafka && generation === EPOCHS.join;
+  const { epoch, rows, isSettled } = await (mustWait ? joinAndWait(beat, call) : askGroup(call, beat));
   const topicPartitions = Array.from(
     groupBy(rows, ({ topicId }) => topicId),
     ([topicId, own]) => ({ topicId: uuidOf(topicId), partitions: own.map(({ partition }) => partition) }),
   );
   const usualMs = isSettled ? INTERVALS_MS.settled : INTERVALS_MS.changing;
-  const heartbeatIntervalMs = call.software.family === 'librdkafka' ? LIBRDKAFKA_INTERVAL_MS : usualMs;
+  const heartbeatIntervalMs = isLibrdkafka ? LIBRDKAFKA_INTERVAL_MS : usualMs;
   const assignment = epoch < 0 ? null : { topicPartitions };
   return { memberId: member, memberEpoch: epoch, heartbeatIntervalMs, assignment };
+}
+
+/** Sends the first heartbeats on the member's behalf, because its own next one comes only after a long interval. */
+async function joinAndWait(join: Beat, call: Call): Promise<ClassicAnswer<Beat>> {
+  const { clock, timers } = call.env;
+  const endMs = clock.monotonicMs() + JOIN_WAIT_MS;
+  let answer = await askGroup(call, join);
+  while (answer.rows.length === 0 && !answer.isSettled && clock.monotonicMs() < endMs) {
+    await sleep(timers, INTERVALS_MS.changing, call.signal);
+    if (call.signal.aborted) break;
+    answer = await askGroup(call, { ...join, generation: answer.epoch });
+  }
+  return answer;
 }
 
 /** @throws Refusal */

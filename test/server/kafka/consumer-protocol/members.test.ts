@@ -95,6 +95,18 @@ test.each([
   expect([first.intervalMs, (await first.settle()).intervalMs]).toEqual(intervals);
 });
 
+test.each(PORTS)('on the %s port, the join of librdkafka waits up to a second for partitions', async (port) => {
+  const { member, wire } = await begin(port);
+  await wire.ask('ApiVersions', { clientSoftwareName: 'librdkafka', clientSoftwareVersion: '2.14.1' }, 3);
+  const [first, second] = [member('a'), member('b')];
+  expect([await first.confirm(), first.partitions, await first.commit(1, 3)]).toEqual([0, [0, 1], 0]);
+  const beganMs = Date.now();
+  expect([await second.confirm(), second.partitions]).toEqual([0, []]);
+  expect(Date.now() - beganMs).toBeLessThan(2_000);
+  await first.settle();
+  expect((await second.settle()).partitions).toEqual([1]);
+});
+
 test('OffsetFetch checks the member and its epoch, if it names them', async () => {
   const { member, wire } = await begin();
   const first = await member('a').settle();
@@ -257,7 +269,10 @@ test('a member that does not release a partition within its rebalance timeout is
   const { member } = await begin();
   const first = await member('a', { rebalanceTimeoutMs: 5_000 }).settle();
   const second = await member('b').settle();
-  await sleep(2_500);
+  // The timeout begins only when the member is told.
+  await sleep(10_000);
+  expect([await first.beat(), first.partitions]).toEqual([0, [0]]);
+  await sleep(3_500);
   expect(await first.beat()).toBe(0);
   await sleep(1_500);
   expect([await first.beat(), await first.commit(0, 1)]).toEqual([UNKNOWN_MEMBER_ID, UNKNOWN_MEMBER_ID]);
