@@ -70,24 +70,27 @@ export interface Target {
 }
 
 const source = (name: string): string => resolve('test/kafka/clients/drivers', name);
-const inNode = (tool: string): string[] => ['env', `NODE_PATH=${toolPath(tool)}`, 'node24', source(`${tool}.cjs`)];
 const inGo = (name: string): string[] => ['go', '-C', source('go'), 'run', `./${name}`];
 
-function inPython(tool: string, file: string): string[] {
-  return ['env', `PYTHONPATH=${toolPath(tool)}`, 'python3', '-u', source(file)];
+export function inNode(tool: string, path: string): string[] {
+  return ['env', `NODE_PATH=${toolPath(tool)}`, 'node24', path];
+}
+
+export function inPython(tool: string, path: string): string[] {
+  return ['env', `PYTHONPATH=${toolPath(tool)}`, 'python3', '-u', path];
 }
 
 const COMMANDS: Readonly<Record<ClientName, (dir: string) => readonly string[]>> = {
   kcat: () => ['bash', source('kcat.sh')],
-  'confluent-kafka': () => inPython('confluent-py', 'confluent.py'),
+  'confluent-kafka': () => inPython('confluent-py', source('confluent.py')),
   KafkaJS: () => [process.execPath, source('kafkajs.cjs')],
-  '@platformatic/kafka': () => inNode('platformatic'),
-  '@confluentinc/kafka-javascript': () => inNode('confluent-js'),
+  '@platformatic/kafka': () => inNode('platformatic', source('platformatic.cjs')),
+  '@confluentinc/kafka-javascript': () => inNode('confluent-js', source('confluent-js.cjs')),
   Java: (dir) => javaCommand(source('Driver.java'), dir),
   'franz-go': () => inGo('franz-go'),
   Sarama: () => inGo('sarama'),
   'kafka-go': () => inGo('kafka-go'),
-  aiokafka: () => inPython('aiokafka', 'aio.py'),
+  aiokafka: () => inPython('aiokafka', source('aio.py')),
 };
 
 type Command = 'produce' | 'consume' | 'handle' | 'create' | 'describe' | 'delete';

@@ -16,6 +16,8 @@ test.runIf(HAS_CLIENTS)('on Kafka, the checker accepts the applications, and fin
     await Pipeline.start(site, 'java', transfers('Java')),
     await Pipeline.start(site, 'librdkafka', transfers('librdkafka')),
     await Pipeline.start(site, 'kafkajs', transfers('KafkaJS')),
+    await Pipeline.start(site, 'platformatic', transfers('@platformatic/kafka')),
+    await Pipeline.start(site, 'aiokafka', transfers('aiokafka')),
     await Pipeline.start(site, 'tally', tally(), 1),
   ];
   await whileFed(correct, () => crashApplications(correct));
@@ -25,6 +27,8 @@ test.runIf(HAS_CLIENTS)('on Kafka, the checker accepts the applications, and fin
     await Pipeline.start(site, 'wrong-java', transfers('Java', BUGS), 1),
     await Pipeline.start(site, 'wrong-librdkafka', transfers('librdkafka', BUGS), 1),
     await Pipeline.start(site, 'wrong-kafkajs', transfers('KafkaJS', BUGS), 1),
+    await Pipeline.start(site, 'wrong-platformatic', transfers('@platformatic/kafka', BUGS), 1),
+    await Pipeline.start(site, 'wrong-aiokafka', transfers('aiokafka', BUGS), 1),
   ];
   const wrongTally = await Pipeline.start(site, 'wrong-tally', tally(WITHOUT_TRANSACTIONS), 1);
   const wrong = [...wrongTransfers, wrongTally];

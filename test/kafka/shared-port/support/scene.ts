@@ -1,15 +1,13 @@
 /** Real nodes behind the HAProxy of the manual, and their faults. Everything ends with the test. */
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { expect, onTestFailed, onTestFinished } from 'vitest';
 import { Relay } from '../../../../src/tools/crash-lab/relay.ts';
 import { whilePaused } from '../../../processes/support/paused.ts';
 import type { TestNode } from '../../../processes/support/test-node.ts';
-import { connectTo } from '../../../server/kafka/support/connect.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { freePorts } from '../../../support/free-ports.ts';
 import { ListenerCluster, type ListenerClusterOptions } from '../../support/listener-cluster.ts';
-import { Program, WAIT_MS } from '../../support/program.ts';
+import { WAIT_MS } from '../../support/program.ts';
 
 export const FAULTS = ['restarted', 'killed', 'hung', 'cut off', 'cut off from one peer', 'full disk'] as const;
 export type Fault = (typeof FAULTS)[number];
@@ -50,24 +48,6 @@ export class Scene {
     onTestFinished(() => cluster[Symbol.asyncDispose]());
     onTestFailed(() => console.error(cluster.nodes.map(({ id, log }) => `--- ${id}\n${log.slice(-4_000)}`).join('\n')));
     return new Scene(cluster, bootstrap, links);
-  }
-
-  async startBalancer(): Promise<void> {
-    const { dir, nodes, kafkaPorts, certificates } = this.cluster;
-    const servers = nodes.map(
-      ({ id, clientPort }, at) => `server ${id} 127.0.0.1:${kafkaPorts[at]} port ${clientPort}`,
-    );
-    const documented = /```haproxy\n([^`]+)/.exec(readFileSync('docs/kafka.md', 'utf8'))![1]!;
-    const config = documented
-      .replace(/bind .*/, `bind ${this.bootstrap}`)
-      .replace(/check-ssl ca-file \S+/, certificates ? `check-ssl ca-file ${certificates.caFile}` : '')
-      .replaceAll(/^ +server .*\n/gm, '');
-    const file = join(dir, 'haproxy.cfg');
-    writeFileSync(file, `global\nmaxconn 200\n${config}${servers.join('\n')}\n`);
-    await new Program('HAProxy', ['haproxy', '-db', '-f', file]).until('a node', async () => {
-      const wire = await connectTo(this.bootstrap, certificates?.ca);
-      return (await wire.ask('ApiVersions', {}, 0).finally(wire.close)).errorCode === 0;
-    });
   }
 
   /** Runs `work` while a node has a fault, and then repairs the node. */

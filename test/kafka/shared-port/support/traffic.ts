@@ -4,6 +4,7 @@ import type { Properties } from '../../../../bench/kafka/apache-kafka.ts';
 import type { TestNode } from '../../../processes/support/test-node.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { type ClientName, driverOf, IDEMPOTENT, LASTING_MEMBER, nameOf, printed } from '../../clients/drivers.ts';
+import { startBalancer } from '../../support/balancer.ts';
 import { type Program, WAIT_MS } from '../../support/program.ts';
 import type { Fault, Scene } from './scene.ts';
 
@@ -55,7 +56,7 @@ export class Traffic {
   ): Promise<Traffic> {
     const { admin } = scene.cluster.client;
     await admin.ensureTopic({ name: TOPIC, partitions: PARTITIONS });
-    await scene.startBalancer();
+    await startBalancer(scene.cluster, scene.bootstrap);
     const traffic = new Traffic(scene, clients, consumerSettings);
     await traffic.flows('at first');
     for (const { client, consumer } of traffic.parties) {

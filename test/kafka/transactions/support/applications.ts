@@ -1,17 +1,23 @@
 /**
  * Starts the programs of ../apps. The programs for transfers copy each input to the topics NAME-debits and
  * NAME-credits, and precede every third transaction with one that they abort.
+ *
+ * The programs of CONTINUING_CLIENTS abort the first transaction of each producer, and replace a producer only after a
+ * failed call. They therefore make no progress unless a producer can continue after an abort.
  */
 import { randomUUID } from 'node:crypto';
 import { join, resolve } from 'node:path';
 import { type Properties, propertiesText } from '../../../../bench/kafka/apache-kafka.ts';
 import { HANG_MS } from '../../../support/real-time.ts';
-import { toolPath } from '../../../support/tools.ts';
+import { inNode, inPython } from '../../clients/drivers.ts';
 import { javaCommand } from '../../support/java.ts';
 import { Program } from '../../support/program.ts';
 import { type Application, KEYS, type Launch } from './pipeline.ts';
 
-export type TransferClient = 'Java' | 'Java with the consumer protocol' | 'librdkafka' | 'KafkaJS';
+export const CONTINUING_CLIENTS = ['continuing KafkaJS', '@platformatic/kafka', 'aiokafka'] as const;
+
+type ScriptClient = 'librdkafka' | 'KafkaJS' | (typeof CONTINUING_CLIENTS)[number];
+export type TransferClient = 'Java' | 'Java with the consumer protocol' | ScriptClient;
 export type Bug = 'commits-instead-of-aborting' | 'saves-no-progress' | 'skips-a-credit';
 
 /** A killed member leaves its group soon, but a member that hangs blocks the group until the test fails. */
@@ -23,17 +29,25 @@ const MEMBER: Properties = {
 
 const source = (name: string): string => resolve('test/kafka/transactions/apps', name);
 
+const SCRIPTS: Readonly<Record<ScriptClient, readonly string[]>> = {
+  librdkafka: inPython('confluent-py', source('transfers-librdkafka.py')),
+  KafkaJS: [process.execPath, source('transfers-kafkajs.cjs')],
+  'continuing KafkaJS': [process.execPath, source('transfers-kafkajs.cjs')],
+  '@platformatic/kafka': inNode('platformatic', source('transfers-platformatic.cjs')),
+  aiokafka: inPython('aiokafka', source('transfers-aiokafka.py')),
+};
+
 export function transfers(client: TransferClient, bugs: readonly Bug[] = []): Application {
   return {
     outputs: ['debits', 'credits'],
     valueFor: String,
     start(launch) {
       const { name, instance, settings } = launch;
-      if (client.startsWith('Java')) return new Program(`${name} ${instance}`, [...inJava(client, launch), ...bugs]);
-      const command =
-        client === 'KafkaJS' ? [process.execPath, source('transfers.cjs')] : ['python3', '-u', source('transfers.py')];
-      const options = JSON.stringify({ name, instance, settings, member: MEMBER, bugs });
-      return new Program(`${name} ${instance}`, [...command, options], { PYTHONPATH: toolPath('confluent-py') });
+      if (client === 'Java' || client === 'Java with the consumer protocol')
+        return new Program(`${name} ${instance}`, [...inJava(client, launch), ...bugs]);
+      const continues = client === 'continuing KafkaJS';
+      const options = JSON.stringify({ name, instance, settings, member: MEMBER, bugs, continues });
+      return new Program(`${name} ${instance}`, [...SCRIPTS[client], options]);
     },
   };
 }

@@ -12,6 +12,19 @@ const FEED_MS = 400;
 /** Longer than the session of a classic member, and than an election. */
 const STALL_MS = 8_000;
 
+export const FAULTS = ['kills', 'stalls'] as const;
+
+export async function expectExactResults(
+  faults: (typeof FAULTS)[number],
+  site: LogdriveSite,
+  pipelines: readonly Pipeline[],
+): Promise<void> {
+  await whileFed(pipelines, () =>
+    faults === 'kills' ? crashEverything(site.cluster, pipelines) : stallEverything(site, pipelines),
+  );
+  await expectNoMistakes(pipelines);
+}
+
 export async function whileFed(pipelines: readonly Pipeline[], work: () => Promise<void>): Promise<void> {
   await progress(pipelines);
   const timers = pipelines.map((pipeline) => setInterval(() => pipeline.feed(), FEED_MS));
@@ -29,7 +42,7 @@ export async function crashApplications(pipelines: readonly Pipeline[]): Promise
 }
 
 /** Kills the applications, and then each node, so that every coordinator moves. The last fault kills both at once. */
-export async function crashEverything(cluster: ListenerCluster, pipelines: readonly Pipeline[]): Promise<void> {
+async function crashEverything(cluster: ListenerCluster, pipelines: readonly Pipeline[]): Promise<void> {
   for (let round = 0; round < ROUNDS; round++) {
     await crashApplications(pipelines);
     for (const node of cluster.nodes) {
@@ -43,7 +56,7 @@ export async function crashEverything(cluster: ListenerCluster, pipelines: reado
 }
 
 /** Stalls the applications, and then each node and its links, so that their requests arrive after their retries. */
-export async function stallEverything(site: LogdriveSite, pipelines: readonly Pipeline[]): Promise<void> {
+async function stallEverything(site: LogdriveSite, pipelines: readonly Pipeline[]): Promise<void> {
   for (let round = 0; round < ROUNDS; round++) {
     await Promise.all(pipelines.map((pipeline) => pipeline.stall(STALL_MS)));
     await progress(pipelines);

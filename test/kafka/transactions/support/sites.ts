@@ -8,6 +8,7 @@ import type { Properties } from '../../../../bench/kafka/apache-kafka.ts';
 import { Relay } from '../../../../src/tools/crash-lab/relay.ts';
 import { startKafka } from '../../../support/apache-kafka.ts';
 import { driverOf, type Target } from '../../clients/drivers.ts';
+import { startBalancer } from '../../support/balancer.ts';
 import { ListenerCluster, type ListenerClusterOptions } from '../../support/listener-cluster.ts';
 import { Program } from '../../support/program.ts';
 
@@ -27,9 +28,11 @@ export interface LogdriveSite extends Site {
   cutOff(node: string, forMs: number): Promise<void>;
 }
 
-/** Three secured nodes. */
-export async function onLogdrive(options: Pick<ListenerClusterOptions, 'shared' | 'env'> = {}): Promise<LogdriveSite> {
-  const flags = ['--kafka-transactions'];
+type SiteOptions = Pick<ListenerClusterOptions, 'shared' | 'env' | 'flags'>;
+
+/** Three secured nodes. If they advertise one shared address, HAProxy listens there. */
+export async function onLogdrive(options: SiteOptions = {}): Promise<LogdriveSite> {
+  const flags = ['--kafka-transactions', ...(options.flags ?? [])];
   const links: { readonly ends: readonly string[]; readonly relay: Relay }[] = [];
   const route = async (ends: readonly string[], port: number): Promise<number> => {
     const relay = await Relay.open(port);
@@ -40,6 +43,8 @@ export async function onLogdrive(options: Pick<ListenerClusterOptions, 'shared' 
   const cluster = await ListenerCluster.start({ ...options, nodes: 3, isSecure: true, flags, route });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   onTestFailed(() => console.error(cluster.nodes.map(({ id, log }) => `--- ${id}\n${log.slice(-4_000)}`).join('\n')));
+  const balancer = options.shared?.advertise;
+  if (balancer !== undefined) await startBalancer(cluster, balancer);
   const { admin } = cluster.client;
   return {
     cluster,
@@ -49,7 +54,7 @@ export async function onLogdrive(options: Pick<ListenerClusterOptions, 'shared' 
       await sleep(forMs);
       for (const { relay } of cut) relay.heal();
     },
-    bootstrap: cluster.bootstrap,
+    bootstrap: balancer ?? cluster.bootstrap,
     dir: cluster.dir,
     createTopic: (name) => admin.ensureTopic({ name, partitions: PARTITIONS }),
     async addUser(name) {

@@ -9,7 +9,7 @@ const { Kafka, logLevel, Partitioners } = require('kafkajs');
 /** A transaction stays open this long, so that most faults hit one. */
 const OPEN_MS = 300;
 
-const { name, settings, member, bugs } = JSON.parse(process.argv[2]);
+const { name, settings, member, bugs, continues } = JSON.parse(process.argv[2]);
 const topic = `${name}-in`;
 const login = settings['sasl.mechanism'] && {
   ssl: { ca: readFileSync(settings['ssl.ca.location']) },
@@ -24,15 +24,14 @@ const consumer = kafka.consumer({
   heartbeatInterval: member['heartbeat.interval.ms'],
   maxWaitTimeInMs: 500,
 });
-/** The producer and the position of each partition. */
+/** The producer, the position and the number of batches of each partition. */
 const writers = new Map();
-let count = 0;
 
 async function takeOver(partition) {
   await writers.get(partition)?.producer.disconnect();
   const transactionalId = `${name}-${partition}`;
   const producer = kafka.producer({ transactionalId, createPartitioner: Partitioners.DefaultPartitioner });
-  const writer = { producer, position: 0 };
+  const writer = { producer, position: 0, count: 0 };
   writers.set(partition, writer);
   await producer.connect();
   // The first transaction sends InitProducerId. Its abort sends nothing, because it is empty.
@@ -72,10 +71,10 @@ async function eachBatch({ batch, resolveOffset }) {
   const { partition } = batch;
   try {
     let writer = writers.get(partition) ?? (await takeOver(partition));
-    if (count++ % 3 === 0) {
+    if (writer.count++ % 3 === 0) {
       await writeAndAbort(writer.producer, partition);
-      // An abort ends the epoch, and KafkaJS gets the next one only with a new producer.
-      writer = await takeOver(partition);
+      // By default, an abort ends the epoch, and KafkaJS gets the next one only with a new producer.
+      if (!continues) writer = Object.assign(await takeOver(partition), { count: writer.count });
     }
     if (Number(batch.firstOffset()) !== writer.position) {
       consumer.seek({ topic, partition, offset: String(writer.position) });
