@@ -69,7 +69,7 @@ export function receive(state: State, { error }: Answer, scene: Scene): void {
     if (kind === 'batch' && rewinds) client.sequences[target]! -= 1;
     client.plan = [];
     attempt.hasFailed = true;
-    client.isDone ||= kind === 'abort' || (kind === 'commit' && !abortsAlways);
+    client.isDone ||= scene.endsAfterFailure === true || kind === 'abort' || (kind === 'commit' && !abortsAlways);
     return;
   }
   if (kind === 'add') attempt.added = withTarget(attempt.added, target);

@@ -7,6 +7,7 @@ import { CONTINUE, FAULTS, type Fault, type Rules, type Scene } from './state.ts
 
 const PLATFORMATIC = '@platformatic/kafka';
 const ONE_BATCH = { transactions: 1, steps: 1, ignored: [FAULTS.torn] };
+const THREE_BATCHES = { ...ONE_BATCH, transactions: 3 };
 const COMPARED = { isCompared: true } as const;
 const IDLING = { mustContinue: true, mishaps: ['idle'] } as const;
 /** Two requests of an aborted transaction are delayed, and a third mishap hits the next transaction. */
@@ -32,6 +33,14 @@ test('a commit gets no wrong answer if several requests of an aborted transactio
 test.each<[string, Scene, Fault]>([
   ...NAMES.map((client): [string, Scene, Fault] => [client, offsets(client, 1), FAULTS.offset]),
   [PLATFORMATIC, records(PLATFORMATIC, 1, { mishaps: ['timeout'] }), FAULTS.record],
+  // The second transaction adds the partition of a delayed batch without a response, and so sends no abort.
+  ['KafkaJS', records('KafkaJS', 2, { ...THREE_BATCHES, mishaps: ['timeout'] }), FAULTS.record],
+  // A delayed abort makes a batch fail, whose copy is delayed too.
+  [
+    'aiokafka',
+    records('aiokafka', 3, { ...THREE_BATCHES, targets: [0], mishaps: ['timeout', 'reconnect'] }),
+    FAULTS.record,
+  ],
   [PLATFORMATIC, records(PLATFORMATIC, 2, ONE_BATCH), FAULTS.undone],
 ])('a risk of %s remains, as on Kafka (%#)', (_client, scene, fault) => {
   const servers: Server[] = [CONTINUE, 'Kafka'];

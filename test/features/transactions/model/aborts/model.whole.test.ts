@@ -8,7 +8,7 @@ test.each(safeScenesWith(1))('%s', (_title, scene, server) => {
   expect(search(scene, server)).toBeUndefined();
 });
 
-test.each(NAMES)('three mishaps tear and lose no transaction of %s', (client) => {
+test.each(NAMES)('three mishaps tear and lose neither of two transactions of %s', (client) => {
   const ignored = client === '@platformatic/kafka' ? [FAULTS.record, FAULTS.undone] : [];
   expect(search(records(client, 3, { ignored }), CONTINUE)).toBeUndefined();
 });

@@ -27,14 +27,16 @@ export function safeScenesWith(more: 0 | 1): readonly (readonly [string, Scene, 
   const longer = { ...compared, transactions: 3, targets: [0], inputs: [0] };
   const onlyRecords = (client: ClientName, ...allowed: NonNullable<Scene['ignored']>): Scene =>
     records(client, 1 + more, { ignored: allowed });
+  const careful = (client: ClientName): Scene => records(client, 1 + more, { transactions: 3, endsAfterFailure: true });
   return [
     ...NAMES.flatMap((client) => [
       [`end-epoch is safe for ${client}`, mixed(client, 1 + more, { ignored }), END_EPOCH] as const,
       [`continue is never worse than Kafka for ${client}`, mixed(client, 1 + more, compared), CONTINUE] as const,
       [`that holds for three transactions of ${client}`, mixed(client, 1 + more, longer), CONTINUE] as const,
+      [`a new producer after a failed call keeps the records of ${client} safe`, careful(client), CONTINUE] as const,
     ]),
-    ['the records of KafkaJS are safe', onlyRecords('KafkaJS'), CONTINUE],
-    ['the records of aiokafka are safe', onlyRecords('aiokafka'), CONTINUE],
+    ['the records of two transactions of KafkaJS are safe', onlyRecords('KafkaJS'), CONTINUE],
+    ['the records of two transactions of aiokafka are safe', onlyRecords('aiokafka'), CONTINUE],
     [
       'no transaction of @platformatic/kafka is torn',
       onlyRecords('@platformatic/kafka', FAULTS.record, FAULTS.undone),

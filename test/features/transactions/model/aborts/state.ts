@@ -68,6 +68,8 @@ export interface Scene {
   readonly inputs: readonly number[];
   /** Any error is a fault. */
   readonly mustContinue?: true;
+  /** The application follows the manual, and gives up its producer after a failed call. */
+  readonly endsAfterFailure?: true;
   /** A run in which Kafka has committed wrong content has no fault. */
   readonly isCompared?: true;
   readonly ignored?: readonly Fault[];
