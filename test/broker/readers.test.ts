@@ -17,7 +17,8 @@ function local(): LocalReader {
   const source = { partition: { reads } } as unknown as ReadSource;
   const scheduler = { run: (_client: unknown, read: () => unknown) => read() };
   const readHere = async (): Promise<unknown> => answers.next().value;
-  const local = { scheduler, readHere, refresh: () => source } as unknown as LocalReads;
+  const timers = { every: () => ({ cancel: () => undefined }) };
+  const local = { timers, scheduler, readHere, refresh: () => source } as unknown as LocalReads;
   const caller = { name: 'c', address: '', protocol: 'in-process', inflightBytes: 0 } as const;
   return new LocalReader(local, source, 2, 'any', caller, {});
 }

@@ -3,6 +3,7 @@
  * long-polls another node. The reads themselves are in replica-reads.ts and forwarding.ts.
  */
 
+import type { TimerHandle, Timers } from '../../base/env.ts';
 import type { Route } from '../../node/index.ts';
 import type { FeedWaiter, Replica, StreamView } from '../../partition/index.ts';
 import { LogError, type ReadLevel, type SeenLog, seenIn } from '../../protocol/index.ts';
@@ -21,6 +22,8 @@ import type { ReadScheduler } from './read-scheduler.ts';
 import { type Follower, SHARED_BYTES_MAX, type TailDelivery } from './tail-delivery.ts';
 
 const NO_NAME = new Uint8Array(0);
+/** How often a reader that waits before a gap checks whether a trim has overtaken it. No record would wake it. */
+const TRIM_CHECK_MS = 1_000;
 
 /** The local replica that serves a read, and its route. */
 export interface ReadSource {
@@ -32,6 +35,7 @@ type ReaderOptions = Pick<SubscribeRequest, 'stream' | 'isContinued' | 'memory' 
 
 /** The part of replica-reads.ts that a LocalReader uses. */
 export interface LocalReads {
+  readonly timers: Pick<Timers, 'every'>;
   readonly scheduler: ReadScheduler;
   readonly tails: TailDelivery;
   /** Like peekHere(), and counts the result as delivered once. */
@@ -301,16 +305,27 @@ export class LocalReader implements Reader, Follower {
     this.#origin = reopened.partition.reads.origin;
   }
 
-  /** Resolves once there is a record at `offset`, which is the position or the end of a compaction gap. */
+  /** Resolves once there is a record at `offset`, which is the position or the end of a gap, or after a trim. */
   #advance(offset: number): Promise<void> {
     const { reads } = this.#source.partition;
     if (this.#isClosed || reads.tail > offset) return Promise.resolve();
+    const trimCheck = offset > this.#position ? this.#wakeWhenTrimmed() : undefined;
     return new Promise((resolve) => {
-      const waiter = reads.watch(offset, () => resolve());
-      this.#wake = () => {
-        waiter.cancel();
+      const end = (): void => {
+        trimCheck?.cancel();
         resolve();
       };
+      const waiter = reads.watch(offset, end);
+      this.#wake = () => {
+        waiter.cancel();
+        end();
+      };
+    });
+  }
+
+  #wakeWhenTrimmed(): TimerHandle {
+    return this.#reads.timers.every(TRIM_CHECK_MS, () => {
+      if (this.earliest > this.#position) this.#wake?.();
     });
   }
 

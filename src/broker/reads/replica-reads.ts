@@ -1,4 +1,5 @@
 /** Reads committed records from this node's replicas, and stamps each result with its level, node and applied offset. */
+import type { Timers } from '../../base/env.ts';
 import { type NodeContext, notYet, type Route } from '../../node/index.ts';
 import {
   ArchiveAway,
@@ -31,12 +32,14 @@ export interface ReplicaReadsParts extends NodeContext {
 export class ReplicaReads implements LocalReads {
   readonly #parts: ReplicaReadsParts;
   readonly #starts: StartOffsets;
+  readonly timers: Timers;
   readonly scheduler: ReadScheduler;
   readonly tails: TailDelivery;
 
   constructor(parts: ReplicaReadsParts, starts: StartOffsets) {
     this.#parts = parts;
     this.#starts = starts;
+    this.timers = parts.env.timers;
     this.scheduler = parts.scheduler;
     this.tails = new TailDelivery(parts.env.timers, parts.usages);
   }

@@ -162,3 +162,28 @@ test.each([1, 100])('a growth after the promotion waits only for the %i records 
   expect((await us.admin.describeTopic('orders')).growths).toEqual([{ from: 1, tails: [count] }]);
   await expectReplay(us, `${'0'.repeat(count)}1`);
 });
+
+test.each([
+  ['earliest', ['copied', 'added']],
+  ['error', ['copied', 'TRIMMED']],
+] as const)('a reader before a gap notices its trim, with onTrimmed: %s', async (onTrimmed, expected) => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.append('orders', 'copied');
+  await copy(eu, us, ['orders']);
+  const seen: string[] = [];
+  const subscription = us.client.topic('orders', utf8).subscribe({ onTrimmed });
+  const loop = (async () => {
+    for await (const { value } of subscription) seen.push(value);
+  })().catch((error: LogError) => seen.push(error.code));
+  await eu.append('orders', 'trimmed');
+  await eu.admin.setPartitions('orders', 2);
+  await eu.client.topic('orders', utf8).append({ value: 'added', partition: 1 });
+  await sleep(2_000);
+  await eu.admin.trim('orders', 2, 0);
+  await using _mirror = new Mirror(eu, us, { pollMs: 200 });
+  await sleep(60_000);
+  await Promise.all([subscription.close(), loop]);
+  expect(seen).toEqual(expected);
+});
