@@ -381,7 +381,11 @@ class Simulation {
     if (archive === undefined) return;
     this.#startClient(
       'archivist',
-      (it) => archive.conclude(it).then(() => this.#stalls!.check(it)),
+      async (it) => {
+        await archive.conclude(it);
+        await this.#stalls!.check(it);
+        await archive.restore(it);
+      },
       this.#plan.archive!.random,
     );
     this.#until(() => this.#clientsAtWork === 0, 'the archive concludes', CONCLUSION_MS);

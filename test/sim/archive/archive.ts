@@ -20,6 +20,7 @@ import type { SimCluster } from '../world/cluster.ts';
 import { ArchiveOracle, type Committed } from './oracle.ts';
 import { problemWithoutStore } from './outage.ts';
 import { type ReadTarget, readSomewhere, readThrough } from './readers.ts';
+import { ArchiveRestores } from './restore.ts';
 import { SimStore, type StoreParts } from './store.ts';
 
 export const OWN_TOPIC = 'archived';
@@ -62,6 +63,7 @@ export class Archive {
   readonly #store: SimStore;
   readonly #oracle: ArchiveOracle;
   #made = 0;
+  #restores: ArchiveRestores | undefined;
 
   constructor(parts: ArchiveParts) {
     this.#parts = parts;
@@ -120,6 +122,8 @@ export class Archive {
     await settle(it, () => this.#archived.flatMap((topic) => this.#backlogsOf(it, topic))[0], PROGRESS_MS);
     await this.#expectQuietTopicsEvicted(it);
     await this.#expectRelief(it);
+    const restorable = this.#archived.filter((topic) => !mayHaveLoss(topic));
+    this.#restores = new ArchiveRestores({ ...this.#parts, oracle: this.#oracle, store: this.#store }, restorable);
     await this.#expectServiceWithoutStore(it);
     for (const topic of this.#archived) await this.#readOnEveryReplica(it, topic);
     await settle(it, () => this.#trimmedObjects().map((name) => `the store keeps the trimmed ${name}`)[0], sweptMs);
@@ -135,6 +139,11 @@ export class Archive {
       return left && `the store keeps ${left} without an archived topic`;
     };
     await settle(it, problem, sweptMs);
+  }
+
+  /** Restores one of the topics that conclude() has deleted, from the objects that the store had before. */
+  async restore(it: SimClient): Promise<void> {
+    await this.#restores!.check(it);
   }
 
   get #hasLevel(): boolean {

@@ -82,7 +82,8 @@ export class ArchiveOracle {
 
   requested(node: string, kind: string): void {
     const { fail } = this.#parts;
-    this.#wasTurnedOn ||= [...this.catalog.topics()].some(({ archive }) => archive !== undefined);
+    this.#wasTurnedOn ||=
+      this.catalog.deletedArchives.length > 0 || this.catalog.topics().some(({ archive }) => archive !== undefined);
     if (!this.#wasTurnedOn)
       fail(new Violation(`${node} sends the store a request (${kind}) without an archived topic`));
   }

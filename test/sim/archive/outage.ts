@@ -35,7 +35,8 @@ export async function problemWithoutStore(target: OutageTarget): Promise<string 
       api.read({ ...request, start, seen: { lineage, term: Math.max(term, baseTerm) } }),
       term === baseTerm && api.read({ ...request, start, level: 'atLeast', token }),
     ]);
-    if (ofFork !== undefined && 'isChecked' in ofFork && ofFork.isChecked)
+    // Retention may have removed the evidence while the check waited for the store.
+    if (ofFork !== undefined && 'isChecked' in ofFork && ofFork.isChecked && committed.logStart < evicted)
       throw new Violation(`${where} confirms a cursor of term ${lostTerm} after a record of a higher term`);
     if (!isChecked) count('archive unchecked cursor');
     return undefined;

@@ -9,7 +9,7 @@ const STORE_FAULTS = { 'archive-errors': 0.6, 'archive-outage': 0.5, 'archive-da
 export const ARCHIVE_KINDS: readonly string[] = [ARCHIVE, ...Object.keys(STORE_FAULTS)];
 /** Seeds in which one of these never happens say nothing about the archive. */
 export const ARCHIVE_EFFECTS: readonly string[] = [
-  ...['archive upload', 'archive eviction', 'archive cold read', 'archive deletion'],
+  ...['archive upload', 'archive eviction', 'archive cold read', 'archive deletion', 'archive restore resumed'],
   ...Object.keys(STORE_FAULTS),
 ];
 

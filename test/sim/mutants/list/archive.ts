@@ -3,6 +3,7 @@ import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const REPLICA_ARCHIVE = 'src/partition/archive/replica-archive.ts';
 const OBJECT_LIST = 'src/partition/archive/object-list.ts';
+const RESTORE = 'src/tools/backup/from-archive/restore-archive.ts';
 const LOCAL_LIMITS = 'src/node/archive/local-limits.ts';
 
 export const ARCHIVE_MUTANTS: readonly Mutant[] = [
@@ -29,6 +30,18 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
         to: 'Math.max(byLimits, forFollowers)',
       },
     ],
+  },
+  {
+    id: 'resumed-archive-restore-loads-nothing',
+    mistake: 'A repeated restore from the archive opens the topic of an interrupted run as it is.',
+    alone: ['archive'],
+    edits: [{ file: RESTORE, from: 'const loads = sources.map(', to: 'const loads = (existing ? [] : sources).map(' }],
+  },
+  {
+    id: 'archive-restore-drops-small-batches',
+    mistake: 'A restore from the archive takes small batches for gaps, both when it loads and when it compares.',
+    alone: ['archive'],
+    edits: [{ file: RESTORE, from: 'batch.length > GAP_BYTES', to: 'batch.length > 4 * GAP_BYTES' }],
   },
   {
     id: 'object-not-read-back',
@@ -62,6 +75,18 @@ export const TESTED_ARCHIVE_MUTANTS: readonly TestedMutant[] = [
         to: '[]',
       },
     ],
+  },
+  {
+    id: 'switch-ignores-deferred-checks',
+    mistake: 'A switch promotes a copy whose deferred check the store could now decide.',
+    test: 'test/archive/wide-outages.test.ts',
+    edits: [{ file: 'src/tools/mirror/switch.ts', from: 'await this.#expectNoFork(open);', to: '' }],
+  },
+  {
+    id: 'small-segments-never-sealed',
+    mistake: 'Many quiet partitions keep a disk full, because their active segments are too small for a seal.',
+    test: 'test/archive/local-limits.test.ts',
+    edits: [{ file: LOCAL_LIMITS, from: ' || this.#hasTurn(partition))', to: ')' }],
   },
   {
     id: 'row-overlaps-the-list',
