@@ -135,8 +135,10 @@ export class AssignedMember {
     const request = requestOf();
     const note = request.topics[0].partitions[0].committedMetadata;
     if ((await this.#ask('OffsetCommit', request)).errorCode !== CODES.NONE) return false;
-    // The commit of a partition that the member was told to give up may be skipped without an error.
-    if (!this.#target.includes(partition) && !this.#oracle.isSaved(partition, note)) return false;
+    // The commit of a partition that the member was told to give up, and has lost, may be skipped without an error.
+    const mayBeSkipped =
+      !this.#target.includes(partition) && this.#oracle.hasLost(claim.memberId, claim.memberEpoch, partition);
+    if (mayBeSkipped && !this.#oracle.isSaved(partition, note)) return false;
     this.#oracle.onCommitted(partition, note);
     this.#client.it.count('Kafka offset committed with an epoch');
     return true;

@@ -78,6 +78,12 @@ export class AssignedOracle {
     return note;
   }
 
+  /** Whether the log shows that a member has not owned a partition without a break since this epoch. */
+  hasLost(member: string, epoch: number, partition: number): boolean {
+    const row = rowAt(this.#rows, partition);
+    return row?.owner !== ASSIGNED_PREFIX + member || row.grant >= epoch;
+  }
+
   isSaved(partition: number, note: string): boolean {
     return this.#partitions[partition]!.saves.some((save) => save.note === note);
   }
@@ -107,10 +113,7 @@ export class AssignedOracle {
     const listed = owned.map(({ partition }) => partition);
     const isDelayed = epoch !== listing.epoch || `${listed}` !== `${listing.partitions}`;
     for (const partition of listing.partitions) if (!listed.includes(partition)) omitted.add(partition);
-    const lost = listed.filter((partition) => {
-      const row = rowAt(this.#rows, partition);
-      return row?.owner !== id || row.grant >= epoch;
-    });
+    const lost = listed.filter((partition) => this.hasLost(member, epoch, partition));
     if (lost.some((partition) => isDelayed || omitted.has(partition))) this.#misreported.add(id);
   }
 
