@@ -56,6 +56,24 @@ describe.each(PORTS)('on the %s port', (port) => {
   });
 });
 
+test('an abort that overtakes the first addition of its epoch ends that epoch', async () => {
+  const { producer } = await begin('ordinary', CONTINUE);
+  expect([await producer.end(false), await producer.open()]).toEqual([0, CODES.UNKNOWN_PRODUCER_ID]);
+});
+
+test('a producer continues on the connection of an earlier transaction', async () => {
+  const { producer, connect, stored } = await begin('ordinary', CONTINUE);
+  const earlier = producer.wire;
+  await producer.write('orders', ['first']);
+  expect(await producer.end(true)).toBe(0);
+  producer.wire = await connect();
+  await producer.write('orders', ['aborted']);
+  expect(await producer.end(false)).toBe(0);
+  producer.wire = earlier;
+  await producer.write('orders', ['second']);
+  expect([await producer.end(true), await stored()]).toEqual([0, ['first', 'second']]);
+});
+
 test.each(['orders', 'input'])('an abort ends an epoch that has used the deleted topic %s', async (topic) => {
   const { client, producer } = await begin('ordinary', CONTINUE);
   await producer.write('orders', ['kept']);

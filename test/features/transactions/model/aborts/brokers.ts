@@ -23,8 +23,8 @@ export function atHome(home: Home, request: Request, rules: Rules): Answer {
   if (kind === 'abort') return abort(home, request, rules);
   if (kind === 'commit') return commit(home, request, rules);
   if (home.phase === 'aborted' || home.phase === 'refused') return ERROR;
-  const isFresh = rules.freshMayStart && token === 0 && home.phase === 'undone';
-  if (isUndone(home) && rules.provenStart && token !== home.opened && !isFresh) return ERROR;
+  const isKnown = rules.otherMayStart && home.phase === 'undone';
+  if (isUndone(home) && rules.provenStart && token !== home.opened && !isKnown) return ERROR;
   if (home.phase === 'idle' || (kind === 'add' && home.phase !== 'open'))
     Object.assign(home, { isFirst: home.phase === 'idle', phase: 'open', opened: home.opened + 1, isShared: false });
   else if (kind === 'add' && home.hasAborted && token !== home.opened) home.isShared = rules.sharedIsUnnamed;
@@ -40,7 +40,8 @@ export function atHome(home: Home, request: Request, rules: Rules): Answer {
 function abort(home: Home, { token }: Request, rules: Rules): Answer {
   if (home.phase === 'committed') return ERROR;
   if (isUndone(home)) return { token: home.opened };
-  if (!rules.keepsEpoch || (home.phase !== 'idle' && home.phase !== 'open')) {
+  const mayKeep = home.phase === 'open' || (home.phase === 'idle' && !rules.needsTransaction);
+  if (!rules.keepsEpoch || !mayKeep) {
     close(home, 'aborted');
     return {};
   }

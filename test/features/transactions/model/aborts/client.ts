@@ -51,7 +51,7 @@ export function send({ client, connections, net }: State): void {
 
 /** Ends the run, and fails it unless the scene allows this fault. */
 export function report(state: State, fault: Fault, scene: Scene): void {
-  const isShared = scene.isCompared === true && state.isKafkaWrong;
+  const isShared = scene.isCompared === true && state.kafkaRun === 'wrong';
   must(isShared || scene.ignored?.includes(fault) === true, fault);
   state.client.isDone = true;
 }
@@ -90,7 +90,7 @@ export function reconnect({ connections }: State): void {
 }
 
 /** The calls that the application can make. */
-export function* callsOf({ attempt, transaction, position }: Client, scene: Scene): Generator<Event> {
+export function* callsOf({ attempt, transaction, position, pending }: Client, scene: Scene): Generator<Event> {
   const { addsEachTime, abortsAlways } = CLIENTS[scene.client];
   const additionOf = (target: number, isDue: boolean): Request[] =>
     isDue || !attempt.added.includes(target) ? [{ kind: 'add', target }] : [];
@@ -103,6 +103,18 @@ export function* callsOf({ attempt, transaction, position }: Client, scene: Scen
       client.plan = [...additionOf(target, false), { kind: 'batch', target, tag }];
     };
     yield [`the client sends ${tag} to target ${target}`, sendBatch];
+    const overtake = ({ client }: State): void => {
+      client.pending = { kind: 'batch', target, tag };
+      client.plan = [{ kind: 'abort', target: 0 }];
+    };
+    if (abortsAlways) yield [`the client aborts before it has sent ${tag} to target ${target}`, overtake, 'pending'];
+  }
+  if (pending !== undefined) {
+    const resume = ({ client }: State): void => {
+      client.plan = [...additionOf(pending.target, false), { ...pending }];
+      delete client.pending;
+    };
+    yield [`the send of ${pending.tag} continues`, resume];
   }
   for (const input of mayGrow ? scene.inputs : []) {
     const next = (attempt.rows[input] || position[input]!) + 1;

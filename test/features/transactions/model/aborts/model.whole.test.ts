@@ -1,6 +1,6 @@
 /** The model of aborts with two or three mishaps in each scene. The largest scenes take minutes. */
 import { expect, test } from 'vitest';
-import { NAMES, records, safeScenesWith } from './scenes.ts';
+import { NAMES, records, safeScenesWith, strays } from './scenes.ts';
 import { search } from './search.ts';
 import { CONTINUE, FAULTS } from './state.ts';
 
@@ -11,4 +11,8 @@ test.each(safeScenesWith(1))('%s', (_title, scene, server) => {
 test.each(NAMES)('three mishaps tear and lose neither of two transactions of %s', (client) => {
   const ignored = client === '@platformatic/kafka' ? [FAULTS.record, FAULTS.undone] : [];
   expect(search(records(client, 3, { ignored }), CONTINUE)).toBeUndefined();
+});
+
+test('a commit to two targets gets no wrong answer if several requests of an aborted transaction are delayed', () => {
+  expect(search(strays([0, 1]), CONTINUE)).toBeUndefined();
 });

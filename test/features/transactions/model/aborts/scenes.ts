@@ -19,6 +19,13 @@ export function offsets(client: ClientName, budget: number, more: Partial<Scene>
   return mixed(client, budget, { targets: [], ...more });
 }
 
+/** Two requests of an aborted transaction are delayed, and a third mishap hits a later transaction. */
+export function strays(targets: Scene['targets']): Scene {
+  const mishaps = ['timeout', 'reconnect'] as const;
+  const ignored = [FAULTS.record, FAULTS.undone];
+  return records('@platformatic/kafka', 3, { transactions: 3, steps: 1, targets, mishaps, ignored });
+}
+
 /** The scenes without a fault, with the fewest useful mishaps, or with more. */
 export function safeScenesWith(more: 0 | 1): readonly (readonly [string, Scene, Server])[] {
   // On every broker, an abort after an unanswered commit can succeed falsely.

@@ -31,9 +31,16 @@ function faultOf({ attempt, position }: Client, { committed }: Answer): Fault | 
   return (attempt.isAsked ? isWhole : parts.length + changed.length === 0) ? undefined : FAULTS.torn;
 }
 
+function deliverToKafka(state: State, request: Request): void {
+  const answer = atKafka(state.kafka, request);
+  if (state.kafkaRun !== 'right') return;
+  if (faultOf(state.client, answer) !== undefined) state.kafkaRun = 'wrong';
+  if (request.kind === 'abort' && request.isAwaited && answer.error !== undefined) state.kafkaRun = 'ended';
+}
+
 function deliver(state: State, request: Request, scene: Scene, server: Server): Answer {
   const { client } = state;
-  if (scene.isCompared && faultOf(client, atKafka(state.kafka, request)) !== undefined) state.isKafkaWrong = true;
+  if (scene.isCompared) deliverToKafka(state, request);
   const answer = server === 'Kafka' ? atKafka(state.kafka, request) : atHome(state.home, request, server);
   const fault = faultOf(client, answer);
   if (fault !== undefined) report(state, fault, scene);

@@ -12,6 +12,8 @@
 
 export interface Rules {
   readonly keepsEpoch: boolean;
+  /** An abort keeps the epoch only if a transaction is open. */
+  readonly needsTransaction: boolean;
   /** Sequence numbers continue through an abort. */
   readonly keepsSequences: boolean;
   /** After an abort, a transaction takes batches and offsets only for what it has added. */
@@ -20,8 +22,8 @@ export interface Rules {
   readonly comparesRepeats: boolean;
   /** The next transaction begins only on a connection that has heard of the abort. */
   readonly provenStart: boolean;
-  /** It also begins on a new connection, if the abort came on a connection that had added to its transaction. */
-  readonly freshMayStart: boolean;
+  /** It also begins on any other connection, if the abort came on a connection that had added to its transaction. */
+  readonly otherMayStart: boolean;
   /** That exception also needs that no other connection had added to the transaction. */
   readonly sharedIsUnnamed: boolean;
   /** After an abort, a refused offset refuses its whole transaction. */
@@ -32,11 +34,12 @@ export interface Rules {
 
 export const CONTINUE: Rules = {
   keepsEpoch: true,
+  needsTransaction: true,
   keepsSequences: true,
   needsAddition: true,
   comparesRepeats: true,
   provenStart: true,
-  freshMayStart: true,
+  otherMayStart: true,
   sharedIsUnnamed: true,
   lowerOffsetRefuses: true,
   failedCommitIsUnsure: true,
@@ -53,7 +56,8 @@ export const FAULTS = {
 } as const;
 export type Fault = (typeof FAULTS)[keyof typeof FAULTS];
 
-export type Mishap = 'timeout' | 'reconnect' | 'relay' | 'idle';
+/** With `pending`, the application aborts without awaiting a send. */
+export type Mishap = 'timeout' | 'reconnect' | 'relay' | 'idle' | 'pending';
 export type ClientName = 'KafkaJS' | '@platformatic/kafka' | 'aiokafka';
 
 export interface Scene {
@@ -136,6 +140,8 @@ export interface Client {
   position: number[];
   /** The requests of its present call. */
   plan: Request[];
+  /** The batch of a send that an abort has overtaken. */
+  pending?: Request;
   isWaiting: boolean;
   isDone: boolean;
 }
@@ -149,7 +155,8 @@ export interface State {
   net: Request[];
   readonly home: Home;
   readonly kafka: Broker;
-  isKafkaWrong: boolean;
+  /** `ended` says that Kafka has refused an abort, so that it would have got no further request from the client. */
+  kafkaRun: 'right' | 'wrong' | 'ended';
 }
 
 export function newAttempt(): Attempt {
@@ -173,7 +180,7 @@ export function initialState({ budget }: Scene): State {
     net: [],
     home: newHome(),
     kafka: newBroker(),
-    isKafkaWrong: false,
+    kafkaRun: 'right',
   };
 }
 
