@@ -12,6 +12,7 @@ import { SmallMap } from '../base/small-map.ts';
 import type { AnswerOf } from '../cluster/index.ts';
 import type { Route } from '../node/index.ts';
 import { crc32c } from '../partition/index.ts';
+import { type AnyBatch, HollowBatch } from '../protocol/hollow-batch.ts';
 import { BATCH_OVERHEAD_BYTES, type BatchHeader, LogError, readBatchHeader } from '../protocol/index.ts';
 import { joinBatches, joinedBytes } from '../protocol/join-batches.ts';
 import { isOutdatedCount } from '../protocol/refusals.ts';
@@ -27,10 +28,10 @@ const BUSY_APPENDS = 16;
 const ROUND_MS = 4;
 
 /** An append that has passed the checks of this node. One of its two callbacks is called, once. */
-export interface AdmittedAppend {
+export interface AdmittedAppend<Batch extends AnyBatch = AnyBatch> {
   readonly request: Omit<AppendRequest, 'batch'>;
   readonly route: Route;
-  readonly batch: Uint8Array;
+  readonly batch: Batch;
   readonly header: BatchHeader;
   readonly caller: Caller;
   readonly turn: Turn | undefined;
@@ -47,7 +48,7 @@ export interface MergedAppendsParts {
 }
 
 interface Group {
-  waiting: AdmittedAppend[];
+  waiting: AdmittedAppend<Uint8Array>[];
   waitingBytes: number;
   inFlight: number;
   sentMs: number;
@@ -154,14 +155,17 @@ export class MergedAppends {
   }
 }
 
-function mayMerge({ request, route: { topic }, batch, turn }: AdmittedAppend): boolean {
+function mayMerge(append: AdmittedAppend): append is AdmittedAppend<Uint8Array> {
+  const { request, batch, turn } = append;
   if (request.isMergeable !== true || request.producer !== undefined || request.redirect) return false;
+  if (batch instanceof HollowBatch) return false;
+  const { topic } = append.route;
   // A stream can refuse one append alone.
   return topic.streams !== true && topic.wasSwitched !== true && turn === undefined && batch.length <= MEMBER_BYTES_MAX;
 }
 
 /** A batch is refused if the partition count of any member is outdated. */
-function withLowerCount(a: AdmittedAppend, b: AdmittedAppend): AdmittedAppend {
+function withLowerCount<Append extends AdmittedAppend>(a: Append, b: Append): Append {
   return (b.request.placedBy ?? Number.POSITIVE_INFINITY) < (a.request.placedBy ?? Number.POSITIVE_INFINITY) ? b : a;
 }
 

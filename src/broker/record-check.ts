@@ -4,10 +4,13 @@
  *
  * What depends on the state of a partition, such as a closed stream or a producer's sequence, is checked by its leader.
  */
+import type { CatalogTopic } from '../machines/index.ts';
 import type { Route } from '../node/index.ts';
 import { crc32c, misplacedIn } from '../partition/index.ts';
 import { checkCopiedBatch } from '../protocol/copied-batch.ts';
 import { withNullTombstones } from '../protocol/empty-values.ts';
+import { COMPRESSION_LEVEL } from '../protocol/feature-level.ts';
+import { type AnyBatch, HollowBatch } from '../protocol/hollow-batch.ts';
 import {
   type BatchHeader,
   checkProducedBatch,
@@ -34,6 +37,17 @@ export function checkRecordSize({ key, value, headers = [] }: NewRecord, recordB
   throw new LogError('TOO_LARGE', `a record of ${actualBytes} bytes is over the limit of ${recordBytesMax}`, {
     details: { limitBytes: recordBytesMax, actualBytes },
   });
+}
+
+/** Whether the topic stores a batch in the compressed form in which it has arrived. */
+export function keepsCompressed({ compaction, queues, name }: CatalogTopic, featureLevel: number): boolean {
+  // Compaction would expand the batch again, and the node itself reads the records of queues and internal topics.
+  return featureLevel >= COMPRESSION_LEVEL && compaction === undefined && !queues?.length && !name.startsWith('.');
+}
+
+/** Whether an append to the topic needs no records, so that its batch may be hollow. */
+export function takesHollow(topic: CatalogTopic, featureLevel: number): boolean {
+  return keepsCompressed(topic, featureLevel) && topic.streams !== true && topic.wasSwitched !== true;
 }
 
 interface BatchOrigin {
@@ -64,8 +78,12 @@ export function checkBatch(
 }
 
 /** Returns the form in which a checked batch is stored. Copies and the batches of Kafka's clients stay unchanged. */
-export function storedBatchOf({ topic }: Route, { batch, mirrorEpoch }: AppendRequest, caller: Caller): Uint8Array {
-  const isNative = mirrorEpoch === undefined && caller.protocol !== 'kafka';
+export function storedBatchOf(
+  { topic }: Route,
+  { batch, mirrorEpoch }: AppendRequest<AnyBatch>,
+  caller: Caller,
+): AnyBatch {
+  const isNative = mirrorEpoch === undefined && caller.protocol !== 'kafka' && !(batch instanceof HollowBatch);
   return isNative && topic.compaction?.keepsEmpty === true ? withNullTombstones(batch, crc32c) : batch;
 }
 

@@ -9,7 +9,14 @@
  * whole segment atomically.
  */
 import { crc32c, type LogEntry, StorageError } from '../../storage/index.ts';
-import { type Arrival, codecIn, expanded, recordsCrcOf } from '../protocol/compressed-batch.ts';
+import {
+  type Arrival,
+  claimedBytesOf,
+  codecIn,
+  type Expansion,
+  expanded,
+  recordsCrcOf,
+} from '../protocol/compressed-batch.ts';
 import { LogError, readBatchHeader } from '../protocol/index.ts';
 
 type Entry = Pick<LogEntry, 'header' | 'payload'>;
@@ -21,10 +28,13 @@ const RATIO_MIN = 1.25;
 export const RATIO_MAX = 32;
 
 /** Whether the compressed form of a batch should replace the plain form. */
-export function isWorthKeeping({ plain, compressed, recordsCrc, isPortable }: Arrival): boolean {
-  const ratio = plain.length / compressed.length;
-  const isInRange = plain.length - compressed.length >= SAVED_BYTES_MIN && ratio >= RATIO_MIN && ratio <= RATIO_MAX;
-  return isPortable && isInRange && recordsCrcOf(plain, crc32c) === recordsCrc;
+export function isWorthKeeping(forms: Arrival | Expansion): boolean {
+  const { compressed, recordsCrc, isPortable } = forms;
+  const head = 'head' in forms ? forms.head : forms.plain;
+  const plainBytes = claimedBytesOf(head);
+  const ratio = plainBytes / compressed.length;
+  const isInRange = plainBytes - compressed.length >= SAVED_BYTES_MIN && ratio >= RATIO_MIN && ratio <= RATIO_MAX;
+  return isPortable && isInRange && recordsCrcOf(head, crc32c) === recordsCrc;
 }
 
 export function isCompressed({ header, payload }: Entry): boolean {

@@ -3,7 +3,7 @@
  * header follows from the other. This file needs Node.js, so index.ts leaves it out.
  */
 import { codecIn, setCodec, withRecords } from './batch-codec.ts';
-import { ATTRIBUTES_AT, CRC_AT } from './batch-layout.ts';
+import { ATTRIBUTES_AT, CRC_AT, LENGTH_AT, LENGTH_EXCLUDES } from './batch-layout.ts';
 import { type Crc32c, crc32cJoin } from './crc32c.ts';
 import { decompress } from './decompress.ts';
 import { BATCH_OVERHEAD_BYTES, verifyBatch } from './record-batch.ts';
@@ -20,20 +20,47 @@ export interface Arrival {
   readonly isPortable: boolean;
 }
 
+/** An arrival whose records are still in the memory of the decoder, where they are valid until the next expansion. */
+export interface Expansion extends Omit<Arrival, 'plain'> {
+  /** The header of the plain batch. */
+  readonly head: Buffer;
+  readonly records: Uint8Array;
+}
+
 /** Verifies and expands the batch of a producer. @throws LogError CRC, or as decompress() */
 export function arrivalOf(compressed: Uint8Array, bytesMax: number, crc32c: Crc32c): Arrival {
+  return withCopiedRecords(expansionOf(compressed, bytesMax, crc32c));
+}
+
+/** Like arrivalOf(), without a copy of the records. Nothing may await or expand before their last use. */
+export function expansionOf(compressed: Uint8Array, bytesMax: number, crc32c: Crc32c): Expansion {
   verifyBatch(compressed, crc32c);
   let isPortable = true;
-  const plain = expanded(compressed, bytesMax, crc32c, () => {
+  const records = decompress(codecIn(compressed), bufferOf(compressed).subarray(BATCH_OVERHEAD_BYTES), bytesMax, () => {
     isPortable = false;
   });
-  return { plain, compressed, recordsCrc: recordsCrcOf(plain, crc32c), isPortable };
+  const recordsCrc = crc32c(records);
+  const head = Buffer.from(compressed.subarray(0, BATCH_OVERHEAD_BYTES));
+  setCodec(head, 0);
+  head.writeInt32BE(BATCH_OVERHEAD_BYTES + records.length - LENGTH_EXCLUDES, LENGTH_AT);
+  head.writeUInt32BE(joinedWithHeader(head, recordsCrc, crc32c), CRC_AT);
+  return { head, records, compressed, recordsCrc, isPortable };
+}
+
+export function withCopiedRecords({ head, records, compressed, recordsCrc, isPortable }: Expansion): Arrival {
+  return { plain: Buffer.concat([head, records]), compressed, recordsCrc, isPortable };
+}
+
+/** The size that the header of a batch states. */
+export function claimedBytesOf(batch: Uint8Array): number {
+  const at = LENGTH_AT;
+  return ((batch[at]! << 24) | (batch[at + 1]! << 16) | (batch[at + 2]! << 8) | batch[at + 3]!) + LENGTH_EXCLUDES;
 }
 
 /** The caller has verified `compressed`. @throws LogError as decompress() */
-export function expanded(compressed: Uint8Array, bytesMax: number, crc32c: Crc32c, onNonPortable?: () => void): Buffer {
+export function expanded(compressed: Uint8Array, bytesMax: number, crc32c: Crc32c): Buffer {
   const body = bufferOf(compressed).subarray(BATCH_OVERHEAD_BYTES);
-  return withRecords(compressed, 0, decompress(codecIn(compressed), body, bytesMax, onNonPortable), crc32c);
+  return withRecords(compressed, 0, decompress(codecIn(compressed), body, bytesMax), crc32c);
 }
 
 /** Copies `compressed` with the header of its plain form. The producer's checksum is adjusted, and never recomputed. */
@@ -52,7 +79,7 @@ export function recordsCrcOf(batch: Uint8Array, crc32c: Crc32c): number {
 
 function joinedWithHeader(batch: Uint8Array, crc: number, crc32c: Crc32c): number {
   const headerCrc = crc32c(batch.subarray(ATTRIBUTES_AT, BATCH_OVERHEAD_BYTES));
-  return crc32cJoin(headerCrc, crc, batch.length - BATCH_OVERHEAD_BYTES);
+  return crc32cJoin(headerCrc, crc, claimedBytesOf(batch) - BATCH_OVERHEAD_BYTES);
 }
 
 export function bufferOf(bytes: Uint8Array): Buffer {

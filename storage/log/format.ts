@@ -102,12 +102,19 @@ function copyOfScratchHeader(): Uint8Array {
   return copy;
 }
 
-/** Encodes an entry. The payload of a batch contains its CRC, which was checked when the batch was received. */
-export function encodeEntry(entry: NewEntry, previousChain: ChainSum): LogEntry {
+/**
+ * Encodes an entry. The payload of a batch contains its CRC, which was checked when the batch was received.
+ * @param payloadBytes Differs if the payload is only the header of a batch. Such an entry must go to compactEntry().
+ */
+export function encodeEntry(
+  entry: NewEntry,
+  previousChain: ChainSum,
+  payloadBytes: number = entry.payload.length,
+): LogEntry {
   const { payload, producer } = entry;
   const kindCode = KINDS.indexOf(entry.kind);
   const isBatch = kindCode === BATCH_CODE;
-  if (payload.length > ENTRY_PAYLOAD_BYTES_MAX) assert.fail(`payload of ${payload.length} bytes`);
+  if (payloadBytes > ENTRY_PAYLOAD_BYTES_MAX) assert.fail(`payload of ${payloadBytes} bytes`);
   if (isBatch && payload.length < BATCH_UNCHECKED_BYTES)
     assert.fail(`a batch of ${payload.length} bytes has no header`);
   if (isBatch !== entry.recordCount > 0) assert.fail(`${entry.kind} of ${entry.recordCount} records`);
@@ -116,7 +123,7 @@ export function encodeEntry(entry: NewEntry, previousChain: ChainSum): LogEntry 
   // The fields that not every entry sets.
   view.setUint32(8, 0);
   for (let at = 56; at < CHAIN_END; at += 4) view.setUint32(at, 0);
-  view.setUint32(4, payload.length, true);
+  view.setUint32(4, payloadBytes, true);
   view.setUint8(8, ENTRY_VERSION);
   view.setUint8(9, kindCode);
   view.setUint32(12, payloadChecksum, true);
@@ -147,7 +154,7 @@ export function encodeEntry(entry: NewEntry, previousChain: ChainSum): LogEntry 
     recordCount: entry.recordCount,
     appendTimeMs: entry.appendTimeMs,
     producer,
-    payloadBytes: payload.length,
+    payloadBytes,
     payloadChecksum,
     chain,
     compacted: undefined,

@@ -1,6 +1,13 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { arrivalOf } from '../../src/protocol/compressed-batch.ts';
-import { crc32cPortable, readBatchHeader, verifyBatch } from '../../src/protocol/index.ts';
+import { HollowBatch } from '../../src/protocol/hollow-batch.ts';
+import {
+  crc32cPortable,
+  decodeRecords,
+  encodeRecordBatch,
+  readBatchHeader,
+  verifyBatch,
+} from '../../src/protocol/index.ts';
 import type { ProducerTuple } from '../../storage/index.ts';
 import { compressedBatch, VALUES } from '../support/compressed-batches.ts';
 import { batchOf, entries } from './support/entries.ts';
@@ -35,6 +42,45 @@ async function soFar<T>(replica: Replica, promise: Promise<T>): Promise<T | 'wai
 }
 
 const ALONE = { voters: ['n1'] } as const;
+
+function appendHollow({ partition }: Replica, producer?: ProducerTuple): Promise<unknown> {
+  const { plain, compressed } = arrivalOf(compressedBatch('lz4'), 1 << 20, crc32cPortable);
+  return partition.append(new HollowBatch(plain, compressed), readBatchHeader(plain), producer, {}, compressed);
+}
+
+describe('a hollow batch', () => {
+  const valuesIn = (batch: Uint8Array) => decodeRecords(batch).map(({ value }) => Buffer.from(value).toString());
+  const storedAt = async (replica: Replica, offset: number) => {
+    const page = await replica.wait(replica.partition.reads.read(offset, 1));
+    return page.kind === 'batches' ? page.batches.flatMap(valuesIn) : page;
+  };
+
+  test('that is partly a duplicate stores its remaining records', async () => {
+    const replica = await leader(ALONE);
+    await replica.wait(replica.append(VALUES.slice(0, 2), tuple(0)));
+    await replica.wait(appendHollow(replica, tuple(0)));
+    expect(await storedAt(replica, 2)).toEqual(VALUES.slice(2));
+  });
+
+  test('is stored plain and indexed if the log has streams', async () => {
+    const replica = await leader({ ...ALONE, streamsFrom: 0, streamSpan: 1_000 });
+    expect(await replica.wait(appendHollow(replica))).toMatchObject({ kind: 'appended' });
+    const record = { key: Buffer.from('user0'), value: Buffer.from('later') };
+    const again = encodeRecordBatch([record], { nowMs: 0, crc32c: crc32cPortable });
+    const refused = replica.partition.append(again, readBatchHeader(again), undefined, { ifVersion: 'new' });
+    expect(await replica.wait(refused)).toMatchObject({ kind: 'version', actual: 9 });
+    expect(await storedAt(replica, 0)).toEqual(VALUES);
+  });
+
+  test('shows its records to a queue that was created while the batch waited', async () => {
+    const replica = await leader(ALONE);
+    const appended = appendHollow(replica);
+    const seen: string[] = [];
+    replica.partition.watchRounds(({ batches }) => seen.push(...batches.flatMap(valuesIn)));
+    expect(await replica.wait(appended)).toMatchObject({ kind: 'appended' });
+    expect([seen, await storedAt(replica, 0)]).toEqual([VALUES, VALUES]);
+  });
+});
 
 describe('appending', () => {
   test('appends of one event-loop tick get consecutive offsets and share a flush', async () => {

@@ -4,6 +4,7 @@
  * programs copy them along with all other headers. So are deferred markers that only a topic with streams reserves.
  */
 import { crc32c } from '../../partition/index.ts';
+import { bufferOf } from '../../protocol/compressed-batch.ts';
 import {
   checkProducedBatch,
   DEAD_LETTER_HEADER,
@@ -17,8 +18,8 @@ import {
   ORIGIN_HEADER,
   QUEUE_HEADER,
 } from '../../protocol/index.ts';
+import { mayHaveReservedPrefix, RESERVED_PREFIX } from '../../protocol/reserved-prefix.ts';
 
-const PREFIX = 'logdrive';
 /** These markers are reserved in every topic, because it may get streams later. */
 const DELETIONS = ['delete', 'trim', 'clear'];
 const OF_QUEUES = [DEAD_LETTER_HEADER, ORIGIN_HEADER, QUEUE_HEADER];
@@ -59,7 +60,7 @@ export function hasReservedHeader(batch: Uint8Array): boolean {
 }
 
 function mayHaveReserved(batch: Uint8Array): boolean {
-  return Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(PREFIX) && hasPlainRecords(batch);
+  return mayHaveReservedPrefix(batch) && bufferOf(batch).includes(RESERVED_PREFIX) && hasPlainRecords(batch);
 }
 
 function isReservedMarker(record: DecodedRecord, hasStreams: boolean): boolean {

@@ -39,7 +39,10 @@ export async function admitScheduleState(
 }
 
 /** Whether the append creates the schedule of a client. */
-export function isNewSchedule(routes: Pick<Routes, 'nameOf'>, { topic, ifVersion }: AppendRequest): boolean {
+export function isNewSchedule(
+  routes: Pick<Routes, 'nameOf'>,
+  { topic, ifVersion }: Omit<AppendRequest, 'batch'>,
+): boolean {
   return ifVersion === 'new' && ('name' in topic ? topic.name : routes.nameOf(topic.id)) === SCHEDULES_TOPIC;
 }
 

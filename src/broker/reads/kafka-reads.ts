@@ -1,9 +1,11 @@
 /** Gives the Kafka listener the logs of partitions, which it reads without a subscription. */
+
 import { ask, type CallOf } from '../../cluster/index.ts';
 import type { Route } from '../../node/index.ts';
 import type { ArchiveSearch } from '../../partition/index.ts';
 import { LogError, READ_LEVEL_MS, type TopicRef } from '../../protocol/index.ts';
 import type { CachedPage, LedPartition, PartitionLog, ReadablePartition, ReadableTopic, ServedBy } from '../api.ts';
+import { takesHollow } from '../record-check.ts';
 import { CALL_SLACK_MS } from './forwarding.ts';
 import { bytesOf } from './read-budget.ts';
 import { closedPartition, unreadable } from './read-errors.ts';
@@ -38,6 +40,7 @@ export class KafkaReads {
       topicId,
       deletesByEmptyValue: deletesByEmptyValue(route),
       hasStreams: streams === true,
+      takesHollow: takesHollow(route.topic, host.catalog.level),
       log,
       searchArchive: this.#archiveSearch(route, leader !== nodeId),
       declared: route.topic.kafka?.settings,

@@ -6,8 +6,10 @@
  * many offsets of a resent bundle it has, and appends the rest. That rest must begin at the tail, like any copied
  * batch, so no offset is written twice or skipped.
  */
+
 import type { ProducerTuple } from '../../../storage/index.ts';
 import { bundleHeader } from '../../protocol/copied-batch.ts';
+import { wholeOf } from '../../protocol/hollow-batch.ts';
 import type { QueuedAppend, QueuedBatch } from './appends.ts';
 
 /** One append for each entry. Only the last one is to be settled, which settles the bundle. */
@@ -18,7 +20,7 @@ export function unbundle(append: QueuedAppend): readonly QueuedAppend[] {
     append.settle(outcome.kind === 'appended' ? { ...outcome, baseOffset } : outcome);
   let at = 0;
   return bundled.map((header) => {
-    const batch = append.batch.subarray(at, at + header.batchBytes);
+    const batch = wholeOf(append.batch).subarray(at, at + header.batchBytes);
     at += header.batchBytes;
     const producer = advanced(append.producer, header.baseOffset - baseOffset);
     return { kind: 'batch', batch, header, producer, settle };
@@ -35,7 +37,7 @@ export function restOfBundle(append: QueuedBatch, knownCount: number): QueuedBat
   const partly = { knownCount, newOffset };
   return {
     ...append,
-    batch: append.batch.subarray(-header.batchBytes),
+    batch: wholeOf(append.batch).subarray(-header.batchBytes),
     header,
     producer: advanced(append.producer, knownCount),
     settle: (outcome) => append.settle(outcome.kind === 'appended' ? { ...outcome, baseOffset, partly } : outcome),

@@ -1,5 +1,6 @@
 // @module-tag slow
 /** The node's side of job options: names with keys, lists and their repeats, outboxes, lookups and added partitions. */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../../src/broker/topics.ts';
@@ -7,6 +8,7 @@ import { type Job, Reject, utf8 } from '../../../src/client/index.ts';
 import { JobAdmission } from '../../../src/features/queues/leader/options/job-admission.ts';
 import { Partition } from '../../../src/partition/index.ts';
 import { Reads } from '../../../src/partition/reads.ts';
+import { wholeOf } from '../../../src/protocol/hollow-batch.ts';
 import {
   LogError,
   OPTIONS_HEADER,
@@ -391,7 +393,7 @@ describe('an outbox', () => {
     const prepared = await outbox.prepare({ topic: mails, name, value: 'first' });
     const { append } = Partition.prototype;
     const spy = vi.spyOn(Partition.prototype, 'append').mockImplementation(async function (this: Partition, ...all) {
-      if (Buffer.from(all[0]).includes('second')) await prepared.commit();
+      if (Buffer.from(wholeOf(all[0])).includes('second')) await prepared.commit();
       return await append.apply(this, all);
     });
     onTestFinished(() => spy.mockRestore());
@@ -406,7 +408,7 @@ describe('an outbox', () => {
     const prepared = [await prepare('a'), await prepare('b'), await prepare('c')];
     const { append } = Partition.prototype;
     const spy = vi.spyOn(Partition.prototype, 'append').mockImplementation(async function (this: Partition, ...all) {
-      if (Buffer.from(all[0]).includes('second')) await prepared.shift()?.commit();
+      if (Buffer.from(wholeOf(all[0])).includes('second')) await prepared.shift()?.commit();
       return await append.apply(this, all);
     });
     onTestFinished(() => spy.mockRestore());

@@ -1,8 +1,10 @@
 /** A steps topic frees the steps of finished jobs, and keeps those of all others. */
 // @module-tag slow
+
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Job, json, type RetentionSpec, utf8 } from '../../../src/client/index.ts';
 import { Partition } from '../../../src/partition/index.ts';
+import { wholeOf } from '../../../src/protocol/hollow-batch.ts';
 import { MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -176,7 +178,7 @@ test('steps that exceed a batch survive an interrupted relocation, each once', a
   const { append } = Partition.prototype;
   let interruptions = 0;
   const spy = vi.spyOn(Partition.prototype, 'append').mockImplementation(function (this: Partition, batch, ...rest) {
-    if (interruptions > 0 || !Buffer.from(batch).includes('logdrive-relocated-last')) {
+    if (interruptions > 0 || !Buffer.from(wholeOf(batch)).includes('logdrive-relocated-last')) {
       return append.call(this, batch, ...rest);
     }
     interruptions += 1;
@@ -217,7 +219,7 @@ test.each(['an append', 'a deletion'])('a relocation yields to %s that overtakes
   const before = await values();
   const { append } = Partition.prototype;
   const spy = vi.spyOn(Partition.prototype, 'append').mockImplementation(async function (this: Partition, ...args) {
-    if (Buffer.from(args[0]).includes('logdrive-relocated-last')) {
+    if (Buffer.from(wholeOf(args[0])).includes('logdrive-relocated-last')) {
       spy.mockRestore();
       await (change === 'an append' ? stream.append('late') : stream.delete());
     }

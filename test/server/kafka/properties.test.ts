@@ -1,8 +1,10 @@
 /** Seeded properties of all that parses a client's bytes: valid input survives, and any other is refused cleanly. */
 // @module-tag slow
+
 import { expect, test } from 'vitest';
 import { assignedTopics, encodeAssignment, subscribedTopics } from '../../../src/features/groups/consumer-protocol.ts';
 import { CODECS, decompress } from '../../../src/protocol/decompress.ts';
+import { wholeOf } from '../../../src/protocol/hollow-batch.ts';
 import { crc32cPortable as crc32c, decodeRecords, LogError, verifyBatch } from '../../../src/protocol/index.ts';
 import { storedForm } from '../../../src/server/kafka/records/batches.ts';
 import { Input, Output } from '../../../src/server/kafka/wire/buffers.ts';
@@ -120,15 +122,16 @@ test('every accepted batch can be read, and damage in transit still fails its ch
     { key: 'k', value: null, header: 'h' },
     { value: 'abc', timestampMs: 9_000 },
   ];
+  const storedOf = (sent: Buffer) => wholeOf(storedForm(sent, { deletesByEmptyValue: false }, context).batch);
   forAll((random) => {
-    const stored = unlessRefused(
-      () => storedForm(batchOf(records, { id: 1, transform: (bytes) => damaged(random, bytes) }), false, context).batch,
+    const stored = unlessRefused(() =>
+      storedOf(batchOf(records, { id: 1, transform: (bytes) => damaged(random, bytes) })),
     );
     const times = stored && decodeRecords(stored).map(({ timestampMs }) => timestampMs);
     if (stored) expect(verifyBatch(stored, crc32c).maxTimestampMs).toBe(Math.max(...times!));
     const flipped = batchOf(records, { id: 1 });
     flipped[16 + random.below(flipped.length - 16)]! ^= 1 << random.below(8);
-    expect(unlessRefused(() => verifyBatch(storedForm(flipped, false, context).batch, crc32c))).toBeUndefined();
+    expect(unlessRefused(() => verifyBatch(storedOf(flipped), crc32c))).toBeUndefined();
   });
 });
 

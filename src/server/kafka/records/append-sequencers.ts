@@ -5,16 +5,18 @@
  *
  * An append with an unknown outcome is retried only if it has sequence numbers. Otherwise the client decides.
  */
+
 import assert from 'node:assert';
 import { type AppendRequest, type AppendResult, isLeaderLost } from '../../../api/index.ts';
 import { sleep } from '../../../base/sleep.ts';
+import { type AnyBatch, copyOf, wholeOf } from '../../../protocol/hollow-batch.ts';
 import { LogError } from '../../../protocol/index.ts';
 import type { Call } from '../call.ts';
 
 const RETRY_MS = 50;
 
 export interface SequencerAppend {
-  readonly request: AppendRequest;
+  readonly request: AppendRequest<AnyBatch>;
   readonly call: Pick<Call, 'api' | 'env'>;
   /** Whether the client still waits for long enough. */
   mayRetry(): boolean;
@@ -126,7 +128,7 @@ class Sequencer {
 }
 
 /** The leader writes offsets into a batch, and a log or a link may still hold the bytes of an earlier try. */
-function withOwnBatch(request: AppendRequest): AppendRequest {
-  const batch = new Uint8Array(request.batch);
-  return { ...request, batch, arrival: request.arrival && { ...request.arrival, plain: batch } };
+function withOwnBatch(request: AppendRequest<AnyBatch>): AppendRequest<AnyBatch> {
+  const batch = copyOf(request.batch);
+  return { ...request, batch, arrival: request.arrival && { ...request.arrival, plain: wholeOf(batch) } };
 }

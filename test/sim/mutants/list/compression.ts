@@ -10,7 +10,7 @@ export const COMPRESSION_MUTANTS: readonly Mutant[] = [
     'compressed-batch-keeps-its-header',
     'A compressed batch is stored without the offset that the leader has assigned.',
     'src/partition/replication/append-queue.ts',
-    'withHeaderOf(append.batch, append.compressed, crc32c)',
+    'withHeaderOf(entry.payload, append.compressed, crc32c)',
     'append.compressed',
   ),
   mutant(
