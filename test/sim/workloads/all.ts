@@ -4,6 +4,7 @@ import { DELAYED } from '../delayed/workload.ts';
 import { MALFORMED_JSON } from '../groups/malformed-json.ts';
 import { MOVING_KEYS } from '../groups/moving-keys.ts';
 import { ASSIGNED_MEMBERS } from '../kafka/assigned/workload.ts';
+import { CHANGING_TOPICS } from '../kafka/changing-topics.ts';
 import { KAFKA } from '../kafka/workload.ts';
 import { LAG_WORKLOADS } from '../lag/workloads.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
@@ -38,4 +39,5 @@ export const WORKLOADS: readonly Workload[] = [
   KAFKA_TRANSFERS,
   IMPORTS,
   REBUILDS,
+  CHANGING_TOPICS,
 ];

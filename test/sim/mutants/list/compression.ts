@@ -34,4 +34,16 @@ export const COMPRESSION_MUTANTS: readonly Mutant[] = [
     'const plain = plainOf(entry);',
     'const plain = entry.payload;',
   ),
+  {
+    id: 'hollow-batch-hides-its-keys',
+    mistake: 'While a topic gets streams, the keys of a hollow batch are not checked for their partition.',
+    alone: ['changing-topics'],
+    edits: [
+      {
+        file: 'src/partition/replication/append-queue.ts',
+        from: 'misplacedIn(wholeOf(append.batch),',
+        to: 'misplacedIn(headOf(append.batch),',
+      },
+    ],
+  },
 ];
