@@ -140,13 +140,14 @@ function sizesAfter(restore: ArchiveRestore, loaded: TopicInfo['partitions']): r
   });
 }
 
-/** An earlier run may have filled a partition from objects that this run ignores. */
+/** An earlier run may have filled a partition from objects that this run ignores, or that were deleted since. */
 async function expectOthersEmpty({ client, survey, name }: ArchiveRestore, target: TopicInfo): Promise<void> {
   const archived = new Set(survey.partitions.map(({ partition }) => partition));
   for (const { partition } of target.partitions.filter(({ partition }) => !archived.has(partition))) {
     if ((await client.topic(name).tail(partition)).offset === 0) continue;
-    const what = `An earlier run has restored partition ${partition} of "${name}" from other objects`;
-    throw new LogError('TOPIC_EXISTS', `${what}. Delete the topic, and repeat the restore.`);
+    const what = `An earlier run has restored partition ${partition} of "${name}" from objects that this run lacks`;
+    const how = 'Restore the objects in the store. To give up their records, delete the topic, and repeat the restore';
+    throw new LogError('TOPIC_EXISTS', `${what}. ${how}.`);
   }
 }
 
