@@ -235,11 +235,11 @@ test('the status says why a deferred check is still open, and a promotion warns 
         return (await problem()).endsWith(ending);
       });
     await shown('because an archive could not be read.');
-    failure = new LogError('STORAGE_CORRUPT', 'The object is damaged.');
+    failure = new LogError('STORAGE_CORRUPT', 'The disk is damaged.');
     // The read that is in progress must not reach the store.
     await sleep(OPTIONS.requestTimeoutMs);
     outage.fault = undefined;
-    await shown('The last attempt to check it failed: The object is damaged.');
+    await shown('The last attempt to check it failed: The disk is damaged.');
     outage.fault = 'refuses';
     await outage.elect();
     failure = undefined;
@@ -247,6 +247,42 @@ test('the status says why a deferred check is still open, and a promotion warns 
   }
   await us.promote();
   expect(us.warnings).toContainEqual(expect.stringContaining('t/0: The copy has not been checked for a fork'));
+});
+
+test('an altered object that the copy already has stops neither a mirror nor a switch', async () => {
+  await using outage = await Outage.start();
+  const { eu, us } = outage;
+  await copy(eu, us, ['t'], OPTIONS);
+  await outage.evict();
+  outage.alterObjects();
+  await outage.append(1);
+  await using _ = new Mirror(eu, us, OPTIONS);
+  await until('the record', async () => (await us.client.topic('t').tail()).offset === RECORDS + 1);
+  const { code, stderr } = await logdrive(['mirror', 'switch', '--from', eu.url, '--to', us.url, '-t', 't']);
+  expect(code, stderr).toBe(0);
+  expect(stderr).toContain('t/0: The copy has not been checked for a fork');
+});
+
+test.each(['promoted with a warning', 'deleted and switched'])('a copy with a deferred fork is %s', async (how) => {
+  await using outage = await Outage.start();
+  const { eu, us } = outage;
+  const term = await appendInLaterTerm(outage);
+  await copy(eu, us, ['t'], OPTIONS);
+  await new MirrorState(stateRows(us.client), await idOf(eu.client)).setTerm('t', 0, term - 1);
+  await outage.evict();
+  outage.fault = 'refuses';
+  await using mirror = new Mirror(eu, us, OPTIONS);
+  await mirror.round('t');
+  outage.fault = undefined;
+  await mirror.logged('has records that its source does not have');
+  if (how === 'promoted with a warning') {
+    await us.promote();
+    expect(us.warnings).toContainEqual(expect.stringContaining('t/0: The copy has records that its source does not'));
+  } else {
+    await us.admin.deleteTopic('t');
+    const { code, stderr } = await logdrive(['mirror', 'switch', '--from', eu.url, '--to', us.url, '-t', 't']);
+    expect(code, stderr).toBe(0);
+  }
 });
 
 test('a mirror logs once that it copies the position of a group without its check', async () => {

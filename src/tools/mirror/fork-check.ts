@@ -1,8 +1,10 @@
 /** Asks the source whether it still has the log that a copy has followed. These checks change nothing. */
+import { basename } from 'node:path';
+import { parseName } from '../../../storage/archive/index.ts';
 import { mayHaveLoss, type TopicInfo } from '../../protocol/index.ts';
 import { isArchiveUnavailable } from '../../protocol/refusals.ts';
 import { findFork, UNCHECKED } from '../copy/read-batches.ts';
-import { ignoring } from '../copy/refusal.ts';
+import { ignoring, isRefusal } from '../copy/refusal.ts';
 import { differsAt, type Pair } from './records.ts';
 import type { DeferredCheck } from './state.ts';
 
@@ -30,9 +32,15 @@ export async function compareRecord(parts: ForkCheckParts, offset: number): Prom
   try {
     return (await differsAt(parts, offset)) ? 'forked' : 'same';
   } catch (error) {
-    if (isArchiveUnavailable(error) && !mayHaveLoss(parts.original())) return UNCHECKED;
+    const isInArchive = isArchiveUnavailable(error) || isAlteredObject(error);
+    if (isInArchive && !mayHaveLoss(parts.original())) return UNCHECKED;
     throw error;
   }
+}
+
+/** Like a missing object, an altered one can be restored from the bucket's versions. */
+function isAlteredObject(error: unknown): boolean {
+  return isRefusal(error, 'STORAGE_CORRUPT') && parseName(basename(String(error.details.file))) !== undefined;
 }
 
 /**

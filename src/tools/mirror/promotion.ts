@@ -319,8 +319,10 @@ class Promotion {
         warn(`${name}: the mirror may have missed tombstones, so the topic may have keys that were deleted.`);
       }
       for (const { partition } of partitions) {
-        const deferral = state.deferralOf(name, partition);
-        if (deferral !== undefined) warn(`${name}/${partition}: ${deferral}`);
+        const doubt = state.isForked(name, partition)
+          ? 'The copy has records that its source does not have, and the mirror has stopped there.'
+          : state.deferralOf(name, partition);
+        if (doubt !== undefined) warn(`${name}/${partition}: ${doubt}`);
       }
       for (const [partition, tail] of this.#tails.get(name)!.entries()) {
         const { streamsFrom = 0 } = partitions[partition]!;

@@ -244,8 +244,12 @@ class Drain {
         this.#state.deferredChecksOf(original.name, partition).map((check) => ({ original, partition, check })),
       ),
     );
+    if (deferred.length === 0) return;
+    const inTarget = await currentTopicsOf(target);
     await concurrently(deferred, async ({ original, partition, check }) => {
       const { name: topic } = original;
+      // The rows of a deleted copy stay until the mirror adopts the topic again.
+      if (inTarget.get(topic)?.mirror?.topicId !== original.id) return;
       const lineage = lineageOf(original, partition, this.#state.clusterId);
       const parts = { source, target, topic, partition, lineage, original: () => original };
       if ((await repeatCheck(parts, check)) !== 'forked') return;

@@ -20,12 +20,13 @@ export class Outage implements AsyncDisposable {
   latencyMs = 0;
   eu!: Region;
   us!: Region;
+  readonly #folders = new Map<string, MemoryObjects>();
   #isOver = false;
 
   /** The groups `midway` and `done` have stopped, and there were elections since. Nothing is archived yet. */
   static async start(): Promise<Outage> {
     const outage = new Outage();
-    const folders = new Map<string, MemoryObjects>();
+    const folders = outage.#folders;
     new Archives((clusterId) => {
       if (!folders.has(clusterId)) folders.set(clusterId, new MemoryObjects());
       return folders.get(clusterId)!.through(async ({ kind, name }, effect) => {
@@ -73,6 +74,13 @@ export class Outage implements AsyncDisposable {
     await untilEvicted(this.eu.client, RECORDS);
     await sleep(3_000);
     await this.elect();
+  }
+
+  /** Flips one bit in the records of each object. */
+  alterObjects(): void {
+    for (const { objects } of this.#folders.values()) {
+      for (const [name, bytes] of objects) if (name.endsWith('.records')) bytes[20]! ^= 1;
+    }
   }
 
   async elect(): Promise<void> {
