@@ -4,7 +4,7 @@ import { ASSIGNORS, type ClassicAnswer, type ClassicRequest, EPOCHS } from '../.
 import { groupBy } from '../../../base/group-by.ts';
 import { mapBounded } from '../../../base/map-bounded.ts';
 import { sleep } from '../../../base/sleep.ts';
-import { CONSUMER_PROTOCOL_LEVEL, RANGE_ASSIGNOR_LEVEL } from '../../../protocol/feature-level.ts';
+import { CONSUMER_PROTOCOL_LEVEL } from '../../../protocol/feature-level.ts';
 import { type Call, checked, type Handlers } from '../call.ts';
 import { attempt, type ErrorMapping, GROUP_ERRORS, Refusal } from '../wire/errors.ts';
 import { topicIdOf, uuidOf } from '../wire/ids.ts';
@@ -96,19 +96,11 @@ function expectValid(request: Heartbeat, { api }: Call): void {
   const isSubscribed = (request.subscribedTopicNames ?? request.subscribedTopicRegex) !== null;
   if (memberEpoch === 0 && (rebalanceTimeoutMs < 0 || !isSubscribed || topicPartitions?.length !== 0))
     throw new Refusal('INVALID_REQUEST', 'A member joins with a rebalance timeout, a subscription and no partitions.');
-  if (serverAssignor !== null && serverAssignor !== ASSIGNORS.default) expectRange(serverAssignor, api);
-}
-
-/** Like the protocol itself, the assignor never raises the level of an upgraded cluster. @throws Refusal */
-function expectRange(assignor: string, api: Call['api']): void {
-  if (assignor === ASSIGNORS.range && api.hasLevel(RANGE_ASSIGNOR_LEVEL)) return;
-  const problem =
-    assignor === ASSIGNORS.range
-      ? `The assignor "range" needs feature level ${RANGE_ASSIGNOR_LEVEL}. Run \`logdrive cluster upgrade\``
-      : 'logdrive has only the assignors "uniform" and "range". Change group.remote.assignor';
+  if (serverAssignor === null || serverAssignor === ASSIGNORS.default || serverAssignor === ASSIGNORS.range) return;
   // Below its feature level, the protocol is refused in the way that lets franz-go fall back.
   const error = api.hasLevel(CONSUMER_PROTOCOL_LEVEL) ? 'UNSUPPORTED_ASSIGNOR' : 'UNSUPPORTED_VERSION';
-  throw new Refusal(error, `${problem}, or set group.protocol=classic.`);
+  const remedy = 'Change group.remote.assignor, or set group.protocol=classic.';
+  throw new Refusal(error, `logdrive has only the assignors "uniform" and "range". ${remedy}`);
 }
 
 async function describe(group: string, call: Call) {

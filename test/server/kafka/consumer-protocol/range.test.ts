@@ -72,3 +72,16 @@ test('an upgraded cluster refuses range until its operator raises the feature le
   await admin.upgradeCluster();
   expect(await first.confirm()).toBe(0);
 });
+
+test('a node that has not heard of the raised level does not refuse range', async () => {
+  foundClustersAt(15);
+  const cluster = await SharedCluster.start(3);
+  const { catalogLeader } = await cluster.client.admin.run('cluster', {});
+  const lagging = cluster.othersOf(catalogLeader!).at(-1)!;
+  const { member } = await sceneOf(cluster.client.admin, cluster.connect(lagging), () => '');
+  for (const other of cluster.ids) cluster.network.stalledUntilMs.set(`${other}>${lagging}`, Date.now() + 500);
+  const upgraded = cluster.client.admin.upgradeCluster();
+  await sleep(200);
+  expect(await member('a', { serverAssignor: 'range' }).confirm()).toBe(0);
+  await upgraded;
+});

@@ -13,8 +13,7 @@ import { type AssignedOracle, type Causes, GROUP, type Listing, TOPIC } from './
 /** A session of 45 s, on a clock that runs twice as fast. */
 const SHORTEST_SESSION_MS = 22_500;
 const LOST: readonly number[] = [CODES.UNKNOWN_MEMBER_ID, CODES.FENCED_MEMBER_EPOCH];
-/** A node refuses `range` until it has heard that the feature level has risen. */
-const FATAL: readonly number[] = [CODES.UNRELEASED_INSTANCE_ID, CODES.FENCED_INSTANCE_ID, CODES.UNSUPPORTED_ASSIGNOR];
+const FATAL: readonly number[] = [CODES.UNRELEASED_INSTANCE_ID, CODES.FENCED_INSTANCE_ID];
 const EXPECTED: readonly number[] = [...RETRIABLE, ...LOST, ...FATAL, CODES.STALE_MEMBER_EPOCH];
 
 export interface MemberOptions {
