@@ -95,8 +95,10 @@ export class Stock {
     return group?.partitions.every(({ lag }) => lag === 0) ? undefined : `${reader} has not saved its last positions`;
   }
 
-  check({ reader, versions }: Rebuild): void {
+  check({ reader, versions, isGroup }: Rebuild): void {
     const acked = versions.filter((version) => this.#acked.has(version));
+    const hasRepeats = new Set(acked).size < acked.length;
+    if (hasRepeats && !isGroup) this.#anomalies.add('reordered', `${reader} got a version twice`);
     const latest = new Map<string, number>();
     for (const version of new Set(acked)) {
       const key = this.#acked.get(version)!;

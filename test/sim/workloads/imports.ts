@@ -3,7 +3,7 @@
  * process batches the input differently, and ends at its first failure, as the manual advises.
  *
  * - Every record that was acknowledged before its process saw a failure is stored.
- * - No record is stored twice, unless a batch of its import has failed: the producer then continues in a new epoch.
+ * - No record is stored twice, unless a batch of a replay has failed: the producer then continues in a new epoch.
  * - A replay is refused only if partitions may have been added during its import, or after a failed batch.
  */
 import { json } from '../../../src/client/records/codec.ts';
@@ -30,6 +30,7 @@ interface Import {
   readonly acked: Set<string>;
   processes: number;
   hasFailedBatch: boolean;
+  hasFailedReplay: boolean;
   state: 'open' | 'done' | 'refused';
 }
 
@@ -105,7 +106,8 @@ class Imports {
       const partition = own === 'explicit' && { partition: random.below(this.#firstCount) };
       return { value: `${id}/${at}`, ...key, ...partition };
     });
-    const progress = { acked: new Set<string>(), processes: 0, hasFailedBatch: false, state: 'open' } as const;
+    const failures = { hasFailedBatch: false, hasFailedReplay: false };
+    const progress = { acked: new Set<string>(), processes: 0, state: 'open', ...failures } as const;
     const one = { id, kind, input, settledGrowths: this.#settledGrowths, ...progress };
     this.#imports.push(one);
     return one;
@@ -152,6 +154,7 @@ class Imports {
     failure(error);
     if (!LogError.is(error) || error.code !== 'PRODUCER_FENCED') {
       one.hasFailedBatch = true;
+      one.hasFailedReplay ||= one.processes > 1;
       return;
     }
     const mayHaveMoved = one.kind !== 'explicit' && this.#requestedGrowths > one.settledGrowths;
@@ -173,13 +176,13 @@ class Imports {
   }
 
   #check(stored: ReadonlyMap<string, readonly string[]>): void {
-    for (const { kind, input, acked, hasFailedBatch } of this.#imports) {
+    for (const { kind, input, acked, hasFailedReplay } of this.#imports) {
       for (const { value } of input) {
         const places = stored.get(value) ?? [];
         if (places.length === 0 && acked.has(value)) {
           throw new Violation(`record ${value} of a ${kind} import was acknowledged, but is not stored`);
         }
-        if (places.length > 1 && !hasFailedBatch) {
+        if (places.length > 1 && !hasFailedReplay) {
           throw new Violation(`record ${value} of a ${kind} import is stored at ${places.join(' and ')}`);
         }
       }
