@@ -78,16 +78,28 @@ test.each(['subscribe', 'seek'])(
   },
 );
 
-test('a seek to the last records reads only those in partitions that the client had not seen', async () => {
+test.each(['after', 'before'])('a seek to the last records %s the start applies to unseen partitions', async (when) => {
   const { broker, open, grow } = await startTopic(2);
-  const subscription = open(broker.client()).subscribe();
-  await subscription.started();
+  const accounts = open(broker.client());
+  await accounts.read();
+  const started = when === 'after' ? accounts.subscribe() : undefined;
+  await started?.started();
   await grow(4);
+  const subscription = started ?? accounts.subscribe({ from: 'latest' });
   subscription.seek({ last: 1 });
   const projection = new Projection();
   void projection.read(subscription);
-  await sleep(60_000);
+  await sleep(130_000);
   expect(projection.count).toBe(4);
+});
+
+test('a read up to a future time includes the partitions that were added just before it', async () => {
+  const { broker, open, grow, write, written } = await startTopic(1, 3);
+  await write(1);
+  const reading = new Projection().read(open(broker.client()).subscribe({ to: { timestamp: Date.now() + 30_000 } }));
+  await sleep(5_000);
+  await grow(2);
+  expect(await reading).toMatchObject({ ...written, overtaken: 0 });
 });
 
 test("a start at 'latest' requests no metadata if the client knows all partitions", async () => {

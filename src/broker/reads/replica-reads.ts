@@ -1,4 +1,4 @@
-/** Reads committed records from this node's replicas, and stamps each result with its level, node and applied offset. */
+/** Reads committed records from this node's replicas. Each result is stamped with its level, node and offset. */
 import type { Timers } from '../../base/env.ts';
 import { type NodeContext, notYet, type Route } from '../../node/index.ts';
 import {

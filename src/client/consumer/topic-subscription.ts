@@ -83,6 +83,8 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
    * found meanwhile may have older records, so it gets that start too. One that is found later has only newer records.
    */
   #mayLackPartitions = false;
+  /** A read up to a future time looks for added partitions once more before it ends. */
+  #lastLookup: 'due' | 'running' | 'done' = 'done';
   /** The monotonic time since which the topic's metadata has been unavailable. */
   #waitingSinceMs: number | undefined;
 
@@ -116,6 +118,8 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     for (const partition of partitions ?? []) checkedCount(partition, 'A partition');
     const settings = readerSettings(options, () => this.readers.length);
     this.#settings = stream === undefined ? settings : { ...settings, hasMarkers: true };
+    const endMs = this.#end !== 'tail' && this.#end?.kind === 'timestamp' ? this.#end.timestampMs : 0;
+    if (endMs > host.platform.clock.nowMs() && this.#followsGrowth) this.#lastLookup = 'due';
     this.setUpGate(host, options);
     this.#backoff = new Backoff(host.platform.random, host.settings.backoff);
     this.#register();
@@ -140,8 +144,8 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
       if (hadFailed) void this.#open();
       return;
     }
-    const isFromTail = start.kind === 'latest' || start.kind === 'last';
-    if (partition === undefined) this.#mayLackPartitions = isFromTail && this.#followsGrowth;
+    if (partition === undefined) this.#doubtCount();
+    if (hadFailed && this.#lastLookup === 'running') this.#lastLookup = 'due';
     for (const reader of this.readers) {
       // The rest of a batch that was started is discarded and requested again.
       reader.seek(partition === undefined || reader.partition === partition ? start : reader.resumeAt);
@@ -243,7 +247,12 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
 
   protected isOver(): boolean {
     if (this.isClosed) return true;
-    return this.#isOpen && this.readers.every((reader) => reader.isFinished);
+    if (!this.#isOpen || !this.readers.every((reader) => reader.isFinished)) return false;
+    if (this.#lastLookup === 'due') {
+      this.#lastLookup = 'running';
+      void this.#findPartitions();
+    }
+    return this.#lastLookup === 'done';
   }
 
   /** The error for a subscription that was closed before its end, so that a partial read does not look complete. */
@@ -305,7 +314,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
         this.#newReader(topic, partition, this.#startOf(partition), onFailure),
       );
       this.#isOpen = true;
-      this.#mayLackPartitions = this.#from === 'latest' && this.#followsGrowth;
+      if (mayBeOld || this.#from === 'latest') this.#doubtCount();
       for (const reader of this.readers) reader.open();
     } catch (caught) {
       const error = asLogError(caught);
@@ -365,12 +374,23 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     return this.#stream === undefined && this.#options.partitions === undefined && this.#options.to !== 'tail';
   }
 
+  #doubtCount(): void {
+    const { kind } = wireStartAt(this.#from);
+    this.#mayLackPartitions = (kind === 'latest' || kind === 'last') && this.#followsGrowth;
+  }
+
   /** Requests the metadata until #onTopic() has seen it. */
   async #findPartitions(): Promise<void> {
     const { directory, platform, settings } = this.#host;
-    if (!this.#mayLackPartitions) return;
+    const isLast = this.#lastLookup === 'running';
+    if (!this.#mayLackPartitions && !isLast) return;
     try {
       await directory.refresh(this.topicName);
+      if (!isLast) return;
+      // The first refresh may have joined a request from before the end.
+      await directory.refresh(this.topicName);
+      this.#lastLookup = 'done';
+      this.onChange();
     } catch (caught) {
       const error = asLogError(caught);
       this.#retryTimer?.cancel();
@@ -402,6 +422,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     for (const reader of this.readers) reader.stop();
     this.readers = [];
     this.#isOpen = false;
+    this.#mayLackPartitions = false;
     void this.#open();
   }
 }
