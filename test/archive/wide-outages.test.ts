@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { utf8 } from '../../src/client/index.ts';
 import { MirrorState, stateRows } from '../../src/tools/mirror/state.ts';
 import { logdrive } from '../support/command.ts';
-import { Mirror, until } from '../tools/mirror/support.ts';
+import { copy, Mirror, until } from '../tools/mirror/support.ts';
 import { idOf } from './support/copies.ts';
 import { Outage } from './support/outage.ts';
 
@@ -104,4 +104,24 @@ test('a switch after the outage finds a fork that the mirror has not checked aga
   expect(code, stderr).toBe(2);
   expect(stderr).toContain(`Nothing was promoted. Partition ${forked} of topic "${TOPIC}" has records that its source`);
   await appendToEach(outage);
+});
+
+test('a promotion does not wait for a store that has the last record of each partition', async () => {
+  await using outage = await startWide(PARTITIONS);
+  const { eu, us } = outage;
+  await evict(outage);
+  await copy(eu, us, [TOPIC], { pollMs: 200, topics: [TOPIC] });
+  await until('the evictions in the target', async () => {
+    await sleep(1_000);
+    const { partitions } = await us.admin.describeTopic(TOPIC);
+    return partitions.every(({ archived }) => archived?.firstLocalOffset === 1);
+  });
+  await us.broker.kill('leader');
+  await us.broker.restart();
+  outage.fault = 'hangs';
+  await sleep(TIMEOUT_MS);
+  const startMs = Date.now();
+  const { code, stderr } = await logdrive(['mirror', 'promote', '--to', us.url, '-t', TOPIC]);
+  expect(code, stderr).toBe(0);
+  expect(Date.now() - startMs).toBeLessThan(TIMEOUT_MS);
 });

@@ -419,9 +419,13 @@ class Promotion {
 
   async #describe(topic: Marked): Promise<readonly PromotedPartition[]> {
     const { progress = [] } = lastReport(stateOf(this.#rows, topic), topic) ?? {};
+    const { target } = this.#parts;
+    const { partitions } = topic.archive === undefined ? topic : await target.admin.describeTopic(topic.name);
     return await Promise.all(
       this.#tails.get(topic.name)!.map(async (copied, partition) => {
-        const timestampMs = await timestampBefore(this.#parts.target, topic.name, partition, copied);
+        // The timestamp is only printed, so it is not worth a request to a store that may hang.
+        const isEvicted = copied <= (partitions[partition]?.archived?.firstLocalOffset ?? 0);
+        const timestampMs = isEvicted ? undefined : await timestampBefore(target, topic.name, partition, copied);
         const known = progress[partition];
         return { partition, copied, timestampMs, sourceTail: known?.tailAtMs === undefined ? undefined : known.tail };
       }),
@@ -447,7 +451,6 @@ async function timestampBefore(
   partition: number,
   offset: number,
 ): Promise<number | undefined> {
-  if (offset === 0) return undefined;
   try {
     const from = { offset: offset - 1 };
     const { records } = await client.topic(name).read({ partition, from, maxRecords: 1, level: 'linearizable' });
