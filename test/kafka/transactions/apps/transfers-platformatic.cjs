@@ -9,6 +9,8 @@ const { Consumer, Producer } = require('@platformatic/kafka');
 /** A transaction stays open this long, so that most faults hit one. */
 const OPEN_MS = 300;
 const PAUSE_MS = 200;
+/** By default, a new producer claims to have the id 0, for which Kafka refuses a used transactional id. */
+const NO_ID = { producerId: -1n, producerEpoch: -1 };
 
 const { name, settings, member, bugs } = JSON.parse(process.argv[2]);
 const topic = `${name}-in`;
@@ -34,7 +36,7 @@ let stream;
 async function takeOver(partition) {
   const transactionalId = `${name}-${partition}`;
   // `timeout` is also the timeout of a transaction.
-  const producer = new Producer({ ...options, idempotent: true, transactionalId, timeout: 60_000 });
+  const producer = new Producer({ ...options, idempotent: true, transactionalId, timeout: 60_000, ...NO_ID });
   const writer = { producer, position: 0n, count: 0 };
   writers.set(partition, writer);
   // The first transaction sends InitProducerId.
