@@ -173,7 +173,11 @@ class Simulation {
     this.#options = options;
     const plan = new Plan(options);
     this.#plan = plan;
-    this.#upgrade = new Upgrade(plan.levels, () => this.view);
+    this.#upgrade = new Upgrade(
+      plan.levels,
+      () => this.view,
+      () => this.#cluster.kafkaAfterAbort === 'continue',
+    );
     this.#workloads = plan.workloads.map(({ workload, random }) => ({
       name: workload.name,
       random,

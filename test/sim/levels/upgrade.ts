@@ -1,5 +1,6 @@
 /** The operator of a cluster that starts below the newest feature level, and the oracle of that level. */
 import { CATALOG_GROUP } from '../../../src/machines/index.ts';
+import { KEPT_EPOCH_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/index.ts';
 import { orUndefined, type SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
@@ -12,13 +13,16 @@ const AUTOMATIC_LEVEL_MAX = 10;
 export class Upgrade {
   readonly #plan: LevelPlan;
   readonly #view: () => View;
+  readonly #mayKeepEpochs: () => boolean;
   #holder: string | undefined;
   #mayBeUpgraded: boolean;
   #checkedIndex = 0;
 
-  constructor(plan: LevelPlan, view: () => View) {
+  /** @param mayKeepEpochs Whether the nodes have `kafka.afterAbort=continue`, with which a producer raises the level. */
+  constructor(plan: LevelPlan, view: () => View, mayKeepEpochs: () => boolean) {
     this.#plan = plan;
     this.#view = view;
+    this.#mayKeepEpochs = mayKeepEpochs;
     this.#holder = plan.holder;
     this.#mayBeUpgraded = plan.initialLevel === FEATURE_LEVEL;
   }
@@ -33,7 +37,8 @@ export class Upgrade {
       if (holder !== undefined && catalog.node(holder) !== undefined && catalog.level > this.#plan.initialLevel) {
         throw new Violation(`the feature level rose to ${catalog.level}, although ${holder} holds it`);
       }
-      if (catalog.level > Math.max(this.#plan.initialLevel, AUTOMATIC_LEVEL_MAX) && !this.#mayBeUpgraded) {
+      const automatic = this.#mayKeepEpochs() ? KEPT_EPOCH_LEVEL : AUTOMATIC_LEVEL_MAX;
+      if (catalog.level > Math.max(this.#plan.initialLevel, automatic) && !this.#mayBeUpgraded) {
         throw new Violation(`the feature level rose to ${catalog.level} without an upgrade`);
       }
     },
