@@ -37,6 +37,18 @@ export const KAFKA_TRANSACTION_MUTANTS: readonly Mutant[] = [
     edits: [edit(`${FEATURE}/open-transactions.ts`, '> producer.timeoutMs', '> Infinity')],
     ...TRANSFERS,
   },
+  {
+    id: 'kept-epoch-takes-any-target',
+    mistake: 'After an abort, a delayed batch or offset enters a transaction that has not added its target.',
+    edits: [edit(PRODUCERS, 'added === undefined || added.includes(target)', 'true')],
+    ...TRANSFERS,
+  },
+  {
+    id: 'any-connection-follows-an-abort',
+    mistake: 'A delayed abort cuts a transaction in two, and the second part commits.',
+    edits: [edit(PRODUCERS, "(request.heard === opened || phase === 'undone')", 'true')],
+    ...TRANSFERS,
+  },
 ];
 
 export const TESTED_KAFKA_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
@@ -94,5 +106,11 @@ export const TESTED_KAFKA_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A delayed batch of a committed transaction enters a recreated topic.',
     edits: [edit(`${FEATURE}/deleted-topics.ts`, '!producer.lastParts.has(request.target) &&', 'false &&')],
     test: `${TESTS}/faults.test.ts`,
+  },
+  {
+    id: 'staged-repeat-is-not-compared',
+    mistake: 'After an abort, a delayed batch takes the place of a later batch with the same number.',
+    edits: [edit(`${FEATURE}/producer-leader.ts`, 'isRepeat === true && this.#hasSurvivedAbort(request)', 'false')],
+    test: `${TESTS}/after-abort.test.ts`,
   },
 ];

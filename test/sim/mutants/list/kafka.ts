@@ -118,4 +118,14 @@ export const KAFKA_MUTANTS: readonly Mutant[] = [
     '!offer.keys.has(keyText(row)) && ',
     '',
   ),
+  consumerMutant(
+    'kafka-commit-on-revoke-is-dropped',
+    'The commit of a withdrawn partition is acknowledged and dropped, although the member still owns that partition.',
+    MEMBERS,
+    'if (grant === undefined || (onlyReplaces',
+    `const told = this.#reports.get(group.name, claim.consumer.id);
+    const isOffered = [...(told?.offer.keys.values() ?? [])].some(({ partition }) => partition === row.partition);
+    if (!isOffered && indexOf(request.generation, claim.consumer) === told?.offeredIndex) return [];
+    if (grant === undefined || (onlyReplaces`,
+  ),
 ];
