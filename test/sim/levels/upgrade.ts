@@ -18,7 +18,7 @@ export class Upgrade {
   #mayBeUpgraded: boolean;
   #checkedIndex = 0;
 
-  /** @param mayKeepEpochs Whether the nodes have `kafka.afterAbort=continue`, with which a producer raises the level. */
+  /** @param mayKeepEpochs Whether `kafka.afterAbort=continue` lets a producer raise the level. */
   constructor(plan: LevelPlan, view: () => View, mayKeepEpochs: () => boolean) {
     this.#plan = plan;
     this.#view = view;
