@@ -31,6 +31,7 @@ export const LOADS: Readonly<Record<string, Load>> = {
   small: { client: 'librdkafka', partitions: 3, run: smallRecords },
   lz4: compressed('lz4'),
   zstd: compressed('zstd'),
+  snappy: compressed('snappy'),
   java: { client: 'java', partitions: 12, run: javaDefaults },
   idle: { client: 'java', partitions: 250, run: idlePartitions },
   'small-transactions': { client: 'java', partitions: 3, run: smallTransactions },

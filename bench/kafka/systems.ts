@@ -26,12 +26,19 @@ export interface System {
   readonly nodes: readonly { sample(): Promise<ProcessSample> }[];
 }
 
-/** @returns the same nodes on their ordinary ports, and on their shared ports. */
-export async function startLogdrive(context: BenchContext): Promise<[ordinary: System, shared: System]> {
+/**
+ * @param fetchCodecs `default` leaves kafka.fetchCodecs unset.
+ * @returns the same nodes on their ordinary ports, and on their shared ports.
+ */
+export async function startLogdrive(
+  context: BenchContext,
+  fetchCodecs: string,
+): Promise<[ordinary: System, shared: System]> {
   const [name, ports, sharedPorts] = ['logdrive', await freePorts(NODES), await freePorts(NODES)];
   const flagsOf = (at: number): string[] => [
     ...['--kafka-listen', `127.0.0.1:${ports[at]}`, '--kafka-shared-listen', `127.0.0.1:${sharedPorts[at]}`],
-    ...['--kafka-fetch-codecs', FETCH_CODECS, '--kafka-transactions'],
+    ...(fetchCodecs === 'default' ? [] : ['--kafka-fetch-codecs', fetchCodecs]),
+    '--kafka-transactions',
   ];
   const startedAtMs = performance.now();
   const { nodes } = await BenchCluster.start(context, { name, nodes: NODES, flagsOf });

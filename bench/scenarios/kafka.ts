@@ -42,13 +42,15 @@ export const kafka: Scenario = defineScenario({
   options: {
     seconds: { default: 5, least: 0.1, description: 'minimum duration of producing, and of consuming, per round' },
     warmups: { default: 5, least: 0, description: 'rounds of each load that are not counted' },
+    'warm-kafka': { default: 0, least: 0, description: 'seconds for which Kafka alone runs the loads first' },
     repeats: { default: 5, least: 1, description: 'rounds that are counted' },
   },
   texts: {
     'peers-dir': PEER_TEXTS['peers-dir'],
     loads: { default: LOAD_NAMES, description: 'the loads to run, separated by commas', check: checkLoads },
+    'fetch-codecs': { default: FETCH_CODECS, description: "logdrive's kafka.fetchCodecs, or `default`" },
   },
-  async run(context, { seconds, warmups, repeats }, texts) {
+  async run(context, { seconds, warmups, repeats, 'warm-kafka': warmSeconds }, texts) {
     const names = texts.loads!.split(',');
     const needsKafka = names.some((name) => !LOADS[name]!.comparesPorts);
     const tools = new PeersDir(resolve(texts['peers-dir']!));
@@ -61,7 +63,7 @@ export const kafka: Scenario = defineScenario({
     const librdkafka = await compileLoad(context, eventsPath);
     const clients = { librdkafka, java: javaLoad(context, tools, eventsPath) };
     const peer = `Kafka ${tools.jarVersion('kafka_2.13')}, R${NODES}, acks=all, not flushed`;
-    const [ordinary, shared] = await startLogdrive(context);
+    const [ordinary, shared] = await startLogdrive(context, texts['fetch-codecs']!);
     const started = [await firstRecord(librdkafka, ordinary)];
     const comparisons: Comparison[] = [];
     if (needsKafka) {
@@ -69,21 +71,31 @@ export const kafka: Scenario = defineScenario({
       comparisons.push({ peer, client: librdkafka.label, sides: started });
     }
 
+    let topics = 0;
+    const runRound = async (name: string, system: System, isCounted: boolean): Promise<Sample[]> => {
+      const { partitions, run } = LOADS[name]!;
+      const target = { ports: system.ports, topic: `${name}-${++topics}` };
+      const beganAtMs = Date.now();
+      await librdkafka.createTopic(target, partitions);
+      const samples = await run({ ...clients, ...target, system, beganAtMs, seconds, isCounted });
+      const values = samples.map(([{ unit }, value]) => `${value.toFixed(1)} ${unit}`);
+      context.log(`${name}, ${isCounted ? 'counted' : 'warm-up'}, ${system.name}: ${values.join(', ')}`);
+      // Otherwise the kernel would write Kafka's records to the disk during a later round.
+      await librdkafka.deleteTopic(target);
+      await delay(DELETION_MS);
+      return samples;
+    };
+
+    const warmAtMs = performance.now() + 1_000 * warmSeconds;
+    for (let at = 0; needsKafka && performance.now() < warmAtMs; at++) {
+      await runRound(names[at % names.length]!, started[1]!.system, false);
+    }
     for (const name of names) {
-      const { client, partitions, comparesPorts, run } = LOADS[name]!;
+      const { client, comparesPorts } = LOADS[name]!;
       const systems = comparesPorts ? [shared, ordinary] : started.map(({ system }) => system);
       const sides = systems.map((system): Side => ({ system, rounds: [] }));
-      for (const { side, repeat, isCounted } of turns(sides, repeats, warmups)) {
-        const { system } = side;
-        const target = { ports: system.ports, topic: `${name}-${repeat + 1}-${sides.indexOf(side)}` };
-        const beganAtMs = Date.now();
-        await librdkafka.createTopic(target, partitions);
-        const samples = await run({ ...clients, ...target, system, beganAtMs, seconds, isCounted });
-        const values = samples.map(([{ unit }, value]) => `${value.toFixed(1)} ${unit}`);
-        context.log(`${name}, round ${repeat + 1}, ${system.name}: ${values.join(', ')}`);
-        // Otherwise the kernel would write Kafka's records to the disk during a later round.
-        await librdkafka.deleteTopic(target);
-        await delay(DELETION_MS);
+      for (const { side, isCounted } of turns(sides, repeats, warmups)) {
+        const samples = await runRound(name, side.system, isCounted);
         if (isCounted) side.rounds.push(samples);
       }
       comparisons.push({ peer: comparesPorts ? 'the ordinary port' : peer, client: clients[client].label, sides });
@@ -96,7 +108,7 @@ export const kafka: Scenario = defineScenario({
       notes: [
         'Each round has a new topic, an idempotent producer, and one consumer. Stored bytes are those of one replica.',
         'The loads with transactions have no consumer, and their producer runs one transaction at a time.',
-        `logdrive has kafka.fetchCodecs=${FETCH_CODECS}.`,
+        `logdrive has kafka.fetchCodecs=${texts['fetch-codecs']}.`,
         "The start is measured once. It includes the client's own waits, but not the formatting of Kafka's directories.",
         'Memory is the resident memory of three nodes. Kafka has the JVM options of its start script: a heap of 1 GiB.',
       ],
