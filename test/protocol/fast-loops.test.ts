@@ -1,13 +1,13 @@
 /** The fast ways to decompress change nothing but the speed: not the output, the errors, or which data is portable. */
 import zlib from 'node:zlib';
 import { compress } from 'snappyjs';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type * as Decoders from '../../src/protocol/decompress.ts';
-import { CODECS } from '../../src/protocol/decompress.ts';
+import { CODECS, decompress } from '../../src/protocol/decompress.ts';
 import { newWorkspace } from '../../src/protocol/fast-loops.ts';
 import { Prng } from '../raft/support/prng.ts';
 import { damaged, FORMATS, randomBytes, type Sample } from '../server/kafka/support/compressed.ts';
-import { int } from '../server/kafka/support/wire.ts';
+import { int, sized } from '../server/kafka/support/wire.ts';
 import { amount, firstSeed } from '../support/amount.ts';
 import { privateCopies, REFUSING_WEBASSEMBLY } from '../support/private-copies.ts';
 
@@ -151,8 +151,34 @@ describe('the outcome is that of the checked steps alone', () => {
 });
 
 test('a runtime that refuses to compile WebAssembly decodes with the checked steps', () => {
-  const { decompress } = copyWith({ WebAssembly: REFUSING_WEBASSEMBLY });
+  const refused = copyWith({ WebAssembly: REFUSING_WEBASSEMBLY });
   for (const { codec, plain, bytes } of [denseLz4(new Prng(1), 5_000), denseSnappy(new Prng(1), 5_000)]) {
-    expect(Buffer.from(decompress(codec, bytes, plain.length))).toEqual(plain);
+    expect(Buffer.from(refused.decompress(codec, bytes, plain.length))).toEqual(plain);
   }
+});
+
+const TAIL = Array(14).fill(7);
+/** Each block has four literals, a copy of eight bytes, and fourteen literals, so the fast loops meet the copy. */
+const BLOCKS = {
+  lz4: (distances: number[]) => {
+    const blocks = distances.map((distance) => Buffer.of(0x44, 1, 2, 3, 4, distance, 0, 0xe0, ...TAIL));
+    const parts = blocks.flatMap((block) => [int(block.length).reverse(), block]);
+    return Buffer.concat([int(0x04224d18), Buffer.of(0x60, 0x70, 0x73), ...parts, int(0)]);
+  },
+  snappy: (distances: number[]) => {
+    const blocks = distances.map((distance) =>
+      Buffer.of(26, 3 << 2, 1, 2, 3, 4, (7 << 2) | 2, distance, 0, 13 << 2, ...TAIL),
+    );
+    return Buffer.concat([Buffer.from('\x82SNAPPY\0', 'latin1'), int(1), int(1), ...blocks.map(sized)]);
+  },
+};
+
+test.each(['lz4', 'snappy'] as const)('a copy of %s must not begin before its block', (codec) => {
+  const isPortable = (...distances: number[]): boolean => {
+    const onNonPortable = vi.fn();
+    decompress(CODECS[codec], BLOCKS[codec](distances), 1_000, onNonPortable);
+    return onNonPortable.mock.calls.length === 0;
+  };
+  expect([isPortable(4, 4), isPortable(4, 5)]).toEqual([true, false]);
+  expect(() => isPortable(5)).toThrow('cannot be decompressed');
 });
