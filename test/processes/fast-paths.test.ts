@@ -1,4 +1,4 @@
-/** Each supported version of Node.js takes the fast paths of the codecs, and works without WebAssembly. */
+/** Each supported version of Node.js takes the fast paths, and the codecs work without WebAssembly. */
 import { execFileSync } from 'node:child_process';
 import { buildSync } from 'esbuild';
 import { expect, test } from 'vitest';
@@ -20,4 +20,14 @@ test.for(['node20.19', 'node22.12', 'node24', 'node26'])('%s', (program, context
   skipWithout(context, program);
   expect(fastPathsOf(program)).toEqual({ isIntact: true, missing: [] });
   expect(fastPathsOf(program, '--jitless')).toEqual({ isIntact: true, missing: ['WebAssembly'] });
+});
+
+test.for(['node22.12', 'node24', 'node26'])('on %s, process.nextTick() stays fast after idling', (program, context) => {
+  skipWithout(context, program);
+  const isSlow = (mode: string): boolean => {
+    const words = ['--expose-gc', '--allow-natives-syntax', 'test/processes/support/idle-ticks.mjs', mode];
+    const printed = execFileSync(program, words, { encoding: 'utf8', timeout: HANG_MS });
+    return /DefineKeyedOwnPropertyInLiteral MEGAMORPHIC/.test(printed);
+  };
+  expect({ without: isSlow('plain'), with: isSlow('keep') }).toEqual({ without: true, with: false });
 });
