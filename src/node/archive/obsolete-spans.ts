@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert';
 
-interface Span {
+interface NameRange {
   readonly first: string;
   last: string;
   readonly sinceMs: number;
@@ -14,9 +14,9 @@ interface Span {
 const SPANS_MAX = 20_000;
 
 export class ObsoleteSpans {
-  readonly #spans: Span[] = [];
+  readonly #spans: NameRange[] = [];
   /** The span that the next name may extend. */
-  #open: Span | undefined;
+  #open: NameRange | undefined;
 
   get size(): number {
     return this.#spans.length;

@@ -21,6 +21,7 @@ import {
 import { entryBytes, type LogEntry, type Offset } from '../../../storage/index.ts';
 import type { Store } from '../../base/store.ts';
 import {
+  type ByteRange,
   type Downloads,
   hasValue,
   type Outcome,
@@ -28,12 +29,11 @@ import {
   type PartsRequest,
   type Pending,
   pendingOf,
-  type Span,
 } from './downloads.ts';
 
 const RANGES_AHEAD = 4;
 /** The positions of an object's blocks are their offsets, and its index lies before them. */
-const INDEX: Span = { from: -1, to: 0 };
+const INDEX: ByteRange = { from: -1, to: 0 };
 /** The memory of a decoded index for each of its stored bytes, and of a decoded entry beyond its bytes. */
 const INDEX_MEMORY_FACTOR = 5;
 const ENTRY_MEMORY_BYTES = 400;
@@ -198,7 +198,7 @@ export class ObjectReader {
   ): PartsRequest<DecodedBlock> {
     const name = nameOf(this.#owner, object);
     const memoryMax = priority === 'page' ? this.#downloads.pageBytesMax : Number.POSITIVE_INFINITY;
-    const [blocks, spans] = [[] as Block[], [] as Span[]];
+    const [blocks, spans] = [[] as Block[], [] as ByteRange[]];
     let [bytes, pageBytes] = [0, 0];
     for (let at = index.blocks.findIndex(({ nextOffset }) => nextOffset > offset); ; at++) {
       const block = index.blocks[at]!;

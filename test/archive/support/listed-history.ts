@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Store, StoreError } from '../../../src/base/store.ts';
 import { Downloads } from '../../../src/partition/archive/downloads.ts';
-import { History } from '../../../src/partition/archive/history.ts';
 import { ObjectList } from '../../../src/partition/archive/object-list.ts';
+import { TieredLog } from '../../../src/partition/archive/tiered-log.ts';
 import { Reads, type ReadsParts } from '../../../src/partition/reads.ts';
 import { CacheBudget, TailCache } from '../../../src/partition/state/tail-cache.ts';
 import { createLogger, nodeEnv } from '../../../src/server/index.ts';
@@ -91,7 +91,7 @@ export class ListedHistory {
     const archive = this.lists.at(listed ?? -1)!;
     const state = { logStart: 0, archive, highWatermark: tail, appliedIndex: tail, compactedByAll: 0 };
     const parts = { log, state, owner: OWNER, isArchived: () => isArchived };
-    const history = new History({ ...parts, downloads: hasStore ? downloads : undefined });
+    const history = new TieredLog({ ...parts, downloads: hasStore ? downloads : undefined });
     const cache = new TailCache(new CacheBudget(0));
     const repair: ReadsParts['repair'] = async () => false;
     return { downloads, state, log, reads: new Reads({ log, history, state, cache, timers: env.timers, repair }) };

@@ -13,7 +13,7 @@ import { type Downloads, type Pending, waitForArchive } from './downloads.ts';
 import type { ObjectList } from './object-list.ts';
 import { ObjectReader } from './object-reader.ts';
 
-export interface HistoryParts {
+export interface TieredLogParts {
   readonly log: Log;
   readonly state: { readonly logStart: Offset; readonly archive: ObjectList };
   readonly owner: ObjectOwner;
@@ -49,11 +49,11 @@ export class ArchiveError extends Error {
   }
 }
 
-export class History {
-  readonly #parts: HistoryParts;
+export class TieredLog {
+  readonly #parts: TieredLogParts;
   readonly #objects: ObjectReader | undefined;
 
-  constructor(parts: HistoryParts) {
+  constructor(parts: TieredLogParts) {
     this.#parts = parts;
     const { downloads, owner } = parts;
     this.#objects = downloads && new ObjectReader(downloads, owner, (offset) => this.#onlyObjectWith(offset));
