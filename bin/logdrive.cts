@@ -9,6 +9,10 @@
  * heap limit that starts the next marking. Their heaps are small, so V8's defaults make them mark far too often
  * (docs/performance.md). A higher growth limit avoids most of that. A mirror has the smaller heap, and needs more.
  *
+ * Pretenuring, only for a node: if a hundred objects from one literal survive one collection, V8 creates all later ones
+ * in the old generation. A hundred requests that wait for a flush can cause that. Each dead request then keeps its
+ * young objects alive until the next marking, which makes every request slower for the life of the process.
+ *
  * Signals: tools that rotate logs send SIGUSR1 or SIGUSR2, after which many servers open their log files again. There
  * are none here, so these signals do nothing. Without a listener, the first would make Node.js open a debugger port,
  * and the second would end the process. The first process of a container, which has the id 1, gets only signals for
@@ -27,6 +31,7 @@ if (process.pid === 1) {
 process.env.UV_THREADPOOL_SIZE ??= '12';
 if (process.argv[2] === 'serve') {
   v8.setFlagsFromString('--heap-growing-percent=200');
+  v8.setFlagsFromString('--no-allocation-site-pretenuring');
 } else if (process.argv[2] === 'mirror' && process.argv[3]?.startsWith('-') === true) {
   v8.setFlagsFromString('--heap-growing-percent=400');
 }
