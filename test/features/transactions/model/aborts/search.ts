@@ -35,7 +35,8 @@ function deliverToKafka(state: State, request: Request): void {
   const answer = atKafka(state.kafka, request);
   if (state.kafkaRun !== 'right') return;
   if (faultOf(state.client, answer) !== undefined) state.kafkaRun = 'wrong';
-  if (request.kind === 'abort' && request.isAwaited && answer.error !== undefined) state.kafkaRun = 'ended';
+  // Kafka also refuses an abort after a delayed commit has cut the transaction short, but that is an accident.
+  if (request.kind === 'abort' && request.isAwaited && state.kafka.phase === 'idle') state.kafkaRun = 'ended';
 }
 
 function deliver(state: State, request: Request, scene: Scene, server: Server): Answer {

@@ -155,7 +155,7 @@ export interface State {
   net: Request[];
   readonly home: Home;
   readonly kafka: Broker;
-  /** `ended` says that Kafka has refused an abort, so that it would have got no further request from the client. */
+  /** `ended` says that Kafka has refused an abort before the first addition, which would have ended the client. */
   kafkaRun: 'right' | 'wrong' | 'ended';
 }
 
