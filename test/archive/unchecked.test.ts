@@ -77,6 +77,24 @@ test('a follower that alone lacks the store lets its leader find a fork', async 
   expect(await cluster.wait(reading.catch((error: unknown) => error))).toMatchObject({ code: 'STALE_TOKEN' });
 });
 
+test('a check that the stored terms decide starts no download', async () => {
+  const scene = await new WatchedCluster().start();
+  const { cluster, leader } = scene;
+  await scene.fill(6);
+  await scene.evicted(12);
+  await cluster.time.advance(5_000);
+  const request = { topic: { name: 't' }, partition: 0, bytesMax: 1, waitMs: 0, level: 'any' } as const;
+  const { lineage } = await cluster.wait(cluster.broker(leader).read({ ...request, start: { kind: 'latest' } }));
+  const cursor = formatCursor([[0, { offset: 1, seen: { lineage: lineage!, term: scene.replica(leader).term } }]]);
+  scene.requests.length = 0;
+  for (const id of [leader, ...scene.followers]) {
+    const check = cluster.broker(id).run('checkCursor', { topic: 't', cursor });
+    expect(await cluster.wait(check)).toEqual({ isChecked: true });
+  }
+  await cluster.time.advance(1_000);
+  expect(scene.requests).toEqual([]);
+});
+
 /** The next recovery point looks as if the source had since replaced the last record of each partition. */
 function misrecordLastBatches(): { mockRestore(): void } {
   const { write } = BackupWriter.prototype;
