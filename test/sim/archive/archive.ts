@@ -8,7 +8,7 @@ import type { CatalogTopic } from '../../../src/machines/catalog/types.ts';
 import { ARCHIVE_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { type ArchiveSettings, mayHaveLoss } from '../../../src/protocol/index.ts';
 import { parseName } from '../../../storage/archive/index.ts';
-import type { Log } from '../../../storage/index.ts';
+import type { Log, SegmentInfo } from '../../../storage/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
@@ -35,17 +35,18 @@ const ELIGIBLE = new RegExp(
 const RETENTIONS = [{}, {}, { maxRecords: 20 }, { maxBytes: 48 * 1024 }, { maxAgeMs: 2_000 }] as const;
 /** A limit on age up to this one passes while the end of a run waits, even for records from the future. */
 const SHORT_MS = 1_000;
-/** Three segments may wait for a snapshot. Two more end where neither an object nor the leader's segment does. */
-const WAITING_SEGMENTS_MAX = 5;
+/** The manual lets a replica keep this many sealed segments beyond its limits. */
+const WAITING_SEGMENTS_MAX = 3;
 const PROGRESS_MS = 40_000;
 
 /** Nodes refuse appends below 5% of free space, and evict early below twice as much. */
-const FREE_SHARE = { left: 0.085, margin: 0.1 };
+const FREE_SHARE = { full: 0.04, rejection: 0.05, nearlyFull: 0.085, margin: 0.1 };
 
 interface Replica {
   readonly topic: CatalogTopic;
   readonly partition: number;
   readonly node: string;
+  readonly isLeader: boolean;
   readonly log: Log;
   readonly committed: Committed;
 }
@@ -122,8 +123,7 @@ export class Archive {
     await settle(it, () => this.#archived.flatMap((topic) => this.#backlogsOf(it, topic))[0], PROGRESS_MS);
     await this.#expectQuietTopicsEvicted(it);
     await this.#expectRelief(it);
-    const restorable = this.#archived.filter((topic) => !mayHaveLoss(topic));
-    this.#restores = new ArchiveRestores({ ...this.#parts, oracle: this.#oracle, store: this.#store }, restorable);
+    this.#restores = new ArchiveRestores({ ...this.#parts, oracle: this.#oracle, store: this.#store }, this.#archived);
     await this.#expectServiceWithoutStore(it);
     for (const topic of this.#archived) await this.#readOnEveryReplica(it, topic);
     await settle(it, () => this.#trimmedObjects().map((name) => `the store keeps the trimmed ${name}`)[0], sweptMs);
@@ -203,8 +203,10 @@ export class Archive {
         topic.partitions.flatMap(({ partition, groupId, replicas }) => {
           if (replicas.some((node) => isStopped(node, groupId))) return [];
           return replicas.flatMap((node) => {
-            const log = groups.get(groupId)?.replicas.get(node)?.observed.log;
-            return log === undefined ? [] : { topic, partition, node, log, committed: this.#oracle.of(groupId) };
+            const replica = groups.get(groupId)?.replicas.get(node);
+            if (replica === undefined) return [];
+            const isLeader = replica.core?.role === 'leader';
+            return { topic, partition, node, isLeader, log: replica.observed.log, committed: this.#oracle.of(groupId) };
           });
         }),
       );
@@ -223,36 +225,46 @@ export class Archive {
     await settle(it, problem, PROGRESS_MS);
   }
 
-  /** A nearly full disk gets its margin back, or else keeps no listed segment of a topic with a local limit. */
+  /**
+   * A full or nearly full disk gets its margin back, or else keeps no record of a topic with a local limit. Only a full
+   * follower makes its leader seal, so any other follower may keep a sealed segment that is not listed yet.
+   */
   async #expectRelief(it: SimClient): Promise<void> {
-    const hasListed = ({ topic: { archive }, log, committed: { logStart, end } }: Replica): boolean =>
-      (archive!.localMs ?? archive!.localBytes) !== undefined &&
-      log.segments().some(({ isSealed, nextOffset }) => isSealed && logStart < nextOffset && nextOffset <= end);
-    const id = this.#replicas.find(hasListed)?.node;
-    if (id === undefined) return;
-    const node = it.world.cluster.node(id);
-    node.disk.capacityBytes = Math.ceil(node.disk.usedBytes() / (1 - FREE_SHARE.left));
+    const { random, world } = it;
+    const holders = this.#replicas.filter((replica) => oldestLimitedSegment(replica) !== undefined);
+    if (holders.length === 0) return;
+    const { id, disk } = world.cluster.node(random.pick(holders).node);
+    const freeShare = random.pick([FREE_SHARE.full, FREE_SHARE.nearlyFull]);
+    disk.capacityBytes = Math.ceil(disk.usedBytes() / (1 - freeShare));
+    const hasFree = (share: number): boolean => disk.usedBytes() <= disk.capacityBytes * (1 - share);
+    const problemOf = (replica: Replica): string | undefined => {
+      const segment = oldestLimitedSegment(replica);
+      if (segment === undefined) return undefined;
+      const isFull = !hasFree(FREE_SHARE.rejection);
+      const awaitsLeader = !replica.isLeader && segment.isSealed && segment.nextOffset > replica.committed.end;
+      if (awaitsLeader && !isFull) return undefined;
+      const what = `${segment.isSealed ? 'a sealed' : 'its active'} segment from offset ${segment.firstOffset} on`;
+      return `${nameOf(replica)} keeps ${what}, and its disk is ${isFull ? 'full' : 'nearly full'}`;
+    };
     const problem = (): string | undefined => {
-      if (node.disk.usedBytes() <= node.disk.capacityBytes * (1 - FREE_SHARE.margin)) return undefined;
-      const replica = this.#replicas.find((each) => each.node === id && hasListed(each));
-      return replica && `${nameOf(replica)} keeps listed segments on a nearly full disk`;
+      if (hasFree(FREE_SHARE.margin)) return undefined;
+      return this.#replicas.flatMap((replica) => (replica.node === id && problemOf(replica)) || [])[0];
     };
     await settle(it, problem, PROGRESS_MS);
-    node.disk.capacityBytes = Number.MAX_SAFE_INTEGER;
+    disk.capacityBytes = Number.MAX_SAFE_INTEGER;
     it.count('archive relief');
   }
 
   async #expectServiceWithoutStore(it: SimClient): Promise<void> {
     this.#store.isAway = true;
     await settle(it, async () => {
-      const replicas = this.#replicas.filter(
-        ({ topic, node }) => !mayHaveLoss(topic) && it.world.cluster.node(node).broker,
-      );
+      const replicas = this.#replicas.filter(({ node }) => it.world.cluster.node(node).broker);
       const problems = await Promise.all(
         replicas.map(({ topic, partition, node, log }) =>
           problemWithoutStore({
             ...this.#targetOf(it, node, topic, partition),
             topic: topic.name,
+            mayHaveLoss: mayHaveLoss(topic),
             baseTerm: log.termAt(log.firstIndex - 1)!,
           }),
         ),
@@ -330,6 +342,12 @@ export class Archive {
 
 function nameOf({ topic, partition, node }: Replica): string {
   return `${topic.name}/${partition} on ${node}`;
+}
+
+/** The oldest segment with readable records, if the topic has a local limit. */
+function oldestLimitedSegment({ topic: { archive }, log, committed }: Replica): SegmentInfo | undefined {
+  if ((archive!.localMs ?? archive!.localBytes) === undefined) return undefined;
+  return log.segments().find(({ firstOffset, nextOffset }) => nextOffset > Math.max(firstOffset, committed.logStart));
 }
 
 /** Draws settings from their whole range, and mostly those that take effect within a run. */

@@ -28,6 +28,8 @@ export class Committed {
   /** The highest index of a snapshot that any replica has stored. */
   snapshotIndex = 0;
   logStart = 0;
+  /** Every value that the log start has had. */
+  readonly logStarts: Set<number> = new Set();
   tail = 0;
   rows: readonly Row[] = [];
   /** Every row that was ever listed, by name. */
@@ -82,8 +84,6 @@ export class ArchiveOracle {
 
   requested(node: string, kind: string): void {
     const { fail } = this.#parts;
-    this.#wasTurnedOn ||=
-      this.catalog.deletedArchives.length > 0 || this.catalog.topics().some(({ archive }) => archive !== undefined);
     if (!this.#wasTurnedOn)
       fail(new Violation(`${node} sends the store a request (${kind}) without an archived topic`));
   }
@@ -110,7 +110,10 @@ export class ArchiveOracle {
     const committed = this.of(group);
     if (header.index <= committed.appliedIndex) return;
     committed.appliedIndex = header.index;
+    // A topic may be archived and deleted before the first request, which then sweeps its objects.
+    if (group === CATALOG_GROUP) this.#wasTurnedOn ||= this.catalog.topics().some(({ archive }) => archive);
     committed.logStart = state.logStart;
+    committed.logStarts.add(state.logStart);
     committed.tail = state.highWatermark;
     if (header.kind === 'control') this.#listChanged(group, header.index, state);
     if (header.kind !== 'batch') return;

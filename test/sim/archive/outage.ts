@@ -1,5 +1,6 @@
 /** Only the delivery of an evicted record needs the store: the requests that must succeed while the store is away. */
 import { formatCursor, LogError } from '../../../src/protocol/index.ts';
+import { isArchiveUnavailable } from '../../../src/protocol/refusals.ts';
 import { failure } from '../clients/client-world.ts';
 import { Violation } from '../invariants/view.ts';
 import type { ReadTarget } from './readers.ts';
@@ -8,6 +9,8 @@ export interface OutageTarget extends ReadTarget {
   readonly topic: string;
   /** The term of the entry before the replica's log. Only the store can check a reader of an earlier term. */
   readonly baseTerm: number;
+  /** After an accepted loss, a check that needs the store fails, and does not leave the cursor unchecked. */
+  readonly mayHaveLoss: boolean;
 }
 
 /**
@@ -15,7 +18,7 @@ export interface OutageTarget extends ReadTarget {
  * @returns the request that has failed.
  */
 export async function problemWithoutStore(target: OutageTarget): Promise<string | undefined> {
-  const { api, where, topic, topicId, partition, committed, localOffset, baseTerm, count } = target;
+  const { api, where, topic, topicId, partition, committed, localOffset, baseTerm, mayHaveLoss, count } = target;
   if (localOffset <= committed.logStart) return undefined;
   const termBefore = (offset: number): number => committed.batches.findLast((batch) => batch.offset < offset)!.term;
   const request = { topic: { id: topicId }, partition, bytesMax: 1, waitMs: 0, level: 'any' } as const;
@@ -29,16 +32,19 @@ export async function problemWithoutStore(target: OutageTarget): Promise<string 
       formatCursor([[partition, { offset: evicted, seen: { lineage, term } }]]);
     const check = (term: number) => api.run('checkCursor', { topic, cursor: cursorOf(term), withoutMajority: true });
     const lostTerm = termBefore(evicted) - 1;
-    const [{ isChecked }, ofFork] = await Promise.all([
-      check(termBefore(evicted)),
+    const mayWait = mayHaveLoss && termBefore(evicted) < baseTerm;
+    const [ofReader, ofFork] = await Promise.all([
+      check(termBefore(evicted)).catch((error: unknown) => {
+        if (!mayWait || !isArchiveUnavailable(error)) throw error;
+      }),
       lostTerm > 0 ? check(lostTerm).catch(failure) : undefined,
       api.read({ ...request, start, seen: { lineage, term: Math.max(term, baseTerm) } }),
       term === baseTerm && api.read({ ...request, start, level: 'atLeast', token }),
     ]);
-    // Retention may have removed the evidence while the check waited for the store.
-    if (ofFork !== undefined && 'isChecked' in ofFork && ofFork.isChecked && committed.logStart < evicted)
+    // A trim of exactly the records before a cursor removes the evidence. After a longer trim, the check must fail.
+    if (ofFork !== undefined && 'isChecked' in ofFork && ofFork.isChecked && !committed.logStarts.has(evicted))
       throw new Violation(`${where} confirms a cursor of term ${lostTerm} after a record of a higher term`);
-    if (!isChecked) count('archive unchecked cursor');
+    if (ofReader?.isChecked === false) count('archive unchecked cursor');
     return undefined;
   } catch (error) {
     if (!LogError.is(error)) throw error;

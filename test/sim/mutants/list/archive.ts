@@ -32,6 +32,18 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: 'no-seal-for-space',
+    mistake: 'A shortage of space seals no segment, so active segments keep a disk full.',
+    alone: ['archive'],
+    edits: [
+      {
+        file: LOCAL_LIMITS,
+        from: 'void (bytes >= this.#sealBytesMin ? partition.archive.seal() : this.#sealInTurn(partition));',
+        to: '',
+      },
+    ],
+  },
+  {
     id: 'resumed-archive-restore-loads-nothing',
     mistake: 'A repeated restore from the archive opens the topic of an interrupted run as it is.',
     alone: ['archive'],
