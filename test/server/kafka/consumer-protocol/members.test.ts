@@ -279,6 +279,17 @@ test('a member that does not release a partition within its rebalance timeout is
   expect((await second.settle()).partitions).toEqual([0, 1]);
 });
 
+test('a release counts immediately, although the partition has got another target meanwhile', async () => {
+  const { member } = await begin();
+  const first = await member('a').settle();
+  const second = await member('b').settle();
+  expect([await first.beat(), first.partitions]).toEqual([0, [0]]);
+  expect(await second.beat({ memberEpoch: -1 })).toBe(0);
+  const third = await member('c').settle();
+  expect(await first.confirm()).toBe(0);
+  expect((await third.settle()).partitions).toEqual([1]);
+});
+
 test('the epoch 0 replaces a member of that id, whose earlier epochs are refused', async () => {
   const { member } = await begin();
   // The group has no position, so it disappears with its only member.
