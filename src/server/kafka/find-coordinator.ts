@@ -38,7 +38,10 @@ export const COORDINATOR_HANDLERS: Handlers<'FindCoordinator'> = checked({
 });
 
 /** @throws Refusal */
-function expectNoStuckClient(key: string, { port, software, search, env }: Call): void {
-  if (port.servedBy === 'any' && software.family === 'librdkafka' && search.mustRefuse(key, env.clock.monotonicMs()))
+function expectNoStuckClient(key: string, { api, port, software, search, env }: Call): void {
+  if (port.servedBy !== 'any' || software.family !== 'librdkafka') return;
+  // A client with a short coordinator.query.interval.ms asks as often as one that is stuck.
+  if (api.cluster().nodes.every(({ isUp }) => isUp)) return;
+  if (search.mustRefuse(key, env.clock.monotonicMs()))
     throw new Refusal('COORDINATOR_NOT_AVAILABLE', 'The address of the coordinator may have changed. Ask again.');
 }
