@@ -6,12 +6,12 @@
  * claims. A claim that has left its home meanwhile is held or settled by then, and an invalid claim stays invalid.
  */
 import type { ServedBy } from '../broker/api.ts';
-import type { ClassicRequest, ClassicSender, Groups } from '../features/groups/index.ts';
+import type { KafkaGroupRequest, ClassicSender, Groups } from '../features/groups/index.ts';
 import type { Transactions } from '../features/transactions/index.ts';
 
 export async function askCoordinator(
   { groups, transactions: { producers } }: { readonly groups: Groups; readonly transactions: Transactions },
-  request: ClassicRequest,
+  request: KafkaGroupRequest,
   sender: ClassicSender,
   servedBy: ServedBy,
 ): Promise<unknown> {

@@ -1,9 +1,9 @@
 /** The claims of Kafka's transactions, as the coordinator's leader sees them. api/claimed-positions.ts has the rest. */
 import type { KafkaClaim } from '../../machines/index.ts';
 import { LogError } from '../../protocol/index.ts';
-import type { AssignedMembers } from './assigned-members.ts';
-import { claimedRowOf, expectCommitSize } from './classic-groups.ts';
-import { ClassicRefusal, type RequestOf } from './classic-requests.ts';
+import type { AssignedMembers } from './kafka-consumer/consumer-members.ts';
+import { claimedRowOf, expectCommitSize } from './kafka-classic/classic-groups.ts';
+import { KafkaGroupRefusal, type RequestOf } from './kafka-requests.ts';
 import type { Coordinator } from './machine/index.ts';
 
 /**
@@ -18,7 +18,7 @@ export function needsClaims(machine: Coordinator, request: RequestOf<'positions'
 
 /**
  * The claim of a member of the consumer protocol. The commit checks the grants again, so a rebalance refuses only a
- * transaction whose own partitions have moved. @throws ClassicRefusal, LogError
+ * transaction whose own partitions have moved. @throws KafkaGroupRefusal, LogError
  */
 export function claimWithGrants(
   machine: Coordinator,
@@ -28,7 +28,7 @@ export function claimWithGrants(
   expectCommitSize(rows);
   const claimed = rows.map((row) => {
     const grant = grantOf(row);
-    if (grant === undefined) throw new ClassicRefusal('old-epoch');
+    if (grant === undefined) throw new KafkaGroupRefusal('old-epoch');
     return claimedRowOf(machine.group(group), row, grant);
   });
   return { group, consumer: consumer.id, generation: consumer.startedAtMs, rows: claimed };

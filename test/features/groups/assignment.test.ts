@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { type AssignedRow, assign } from '../../../src/features/groups/assignment.ts';
+import { type AssignedRow, assign } from '../../../src/features/groups/logdrive-protocol/assignment.ts';
 import type { Group, GroupPartition } from '../../../src/features/groups/machine/index.ts';
 import { seededRandom } from '../../broker/support/sim-env.ts';
 import { amount, firstSeed } from '../../support/amount.ts';

@@ -1,6 +1,6 @@
 /** A topic is deleted while a classic group has positions in it. */
 import { expect, test } from 'vitest';
-import type { ClassicRequest, Joined, MemberClaim } from '../../../src/features/groups/classic-requests.ts';
+import type { KafkaGroupRequest, Joined, MemberClaim } from '../../../src/features/groups/kafka-requests.ts';
 import { CALLER, claimOf, joinOf, OUTSIDE } from './support/classic.ts';
 import { Led } from './support/led.ts';
 
@@ -58,7 +58,7 @@ class Scene {
     return this.#led.leader.answerClassic({ kind: 'join', group: 'g', ...request }, CALLER) as Promise<Joined>;
   }
 
-  #ask(request: ClassicRequest): Promise<unknown> {
+  #ask(request: KafkaGroupRequest): Promise<unknown> {
     return this.#led.wait(this.#led.leader.answerClassic(request, CALLER));
   }
 }

@@ -1,7 +1,7 @@
 /** What a classic group stores, and what the next coordinator makes of each prefix of that. */
 import { expect, test } from 'vitest';
-import { ClassicGroup } from '../../../src/features/groups/classic-group.ts';
-import type { Joined, MemberClaim } from '../../../src/features/groups/classic-requests.ts';
+import { ClassicGroup } from '../../../src/features/groups/kafka-classic/classic-group.ts';
+import type { Joined, MemberClaim } from '../../../src/features/groups/kafka-requests.ts';
 import { Coordinator, type CoordinatorCommand, encodeCommand } from '../../../src/features/groups/machine/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { type LogLine, SimTime, simEnv } from '../../broker/support/sim-env.ts';

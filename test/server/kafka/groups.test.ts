@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { commonPermissions } from '../../../src/api/access/grants.ts';
-import { assignedTopics } from '../../../src/features/groups/consumer-protocol.ts';
+import { assignedTopics } from '../../../src/features/groups/kafka-classic/member-format.ts';
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { Command, logdriveOk } from '../../support/command.ts';

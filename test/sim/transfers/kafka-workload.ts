@@ -1,5 +1,5 @@
 /** The transfers with Kafka's transactions, on both ports, while abandoned requests arrive at any time. */
-import { ASSIGNED_PREFIX } from '../../../src/features/groups/assigned-member.ts';
+import { ASSIGNED_PREFIX } from '../../../src/features/groups/kafka-consumer/consumer-member.ts';
 import { KAFKA_TRANSACTIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { KafkaClient } from '../kafka/kafka-client.ts';

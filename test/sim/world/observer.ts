@@ -7,8 +7,8 @@
 
 import { Requests } from '../../../src/client/connection/requests.ts';
 import { ClusterClock } from '../../../src/cluster/index.ts';
-import { AssignedMembers } from '../../../src/features/groups/assigned-members.ts';
-import type { ClassicRequest } from '../../../src/features/groups/classic-requests.ts';
+import { AssignedMembers } from '../../../src/features/groups/kafka-consumer/consumer-members.ts';
+import type { KafkaGroupRequest } from '../../../src/features/groups/kafka-requests.ts';
 import { Groups } from '../../../src/features/groups/groups.ts';
 import { Coordinator } from '../../../src/features/groups/machine/coordinator.ts';
 import type { GroupConsumer, GroupPartition } from '../../../src/features/groups/machine/types.ts';
@@ -109,7 +109,7 @@ export interface ObserverEvents {
   offering(replica: Observed, message: InstallSnapshot): void;
 }
 
-export type Heartbeat = Extract<ClassicRequest, { readonly kind: 'beat' }>;
+export type Heartbeat = Extract<KafkaGroupRequest, { readonly kind: 'beat' }>;
 
 export interface BegunDispatch {
   /** Identifies the leader of one queue in one partition. */

@@ -1,6 +1,6 @@
 /** The consumer protocol (KIP-848), in which the coordinator assigns the partitions. */
 
-import { ASSIGNORS, type ClassicAnswer, type ClassicRequest, EPOCHS } from '../../../api/index.ts';
+import { ASSIGNORS, type KafkaGroupAnswer, type KafkaGroupRequest, EPOCHS } from '../../../api/index.ts';
 import { groupBy } from '../../../base/group-by.ts';
 import { mapBounded } from '../../../base/map-bounded.ts';
 import { sleep } from '../../../base/sleep.ts';
@@ -31,7 +31,7 @@ const BEAT_ERRORS: ErrorMapping = {
 };
 
 type Heartbeat = Requests['ConsumerGroupHeartbeat'];
-type Beat = Extract<ClassicRequest, { readonly kind: 'beat' }>;
+type Beat = Extract<KafkaGroupRequest, { readonly kind: 'beat' }>;
 
 export const CONSUMER_GROUP_HANDLERS: Handlers<'ConsumerGroupHeartbeat' | 'ConsumerGroupDescribe'> = checked({
   ConsumerGroupHeartbeat: (request, call) => attempt(BEAT_ERRORS, () => heartbeat(request, call)),
@@ -75,7 +75,7 @@ async function heartbeat(request: Heartbeat, call: Call) {
 }
 
 /** Sends the first heartbeats on the member's behalf, because its own next one comes only after a long interval. */
-async function joinAndWait(join: Beat, call: Call): Promise<ClassicAnswer<Beat>> {
+async function joinAndWait(join: Beat, call: Call): Promise<KafkaGroupAnswer<Beat>> {
   const { clock, timers } = call.env;
   const endMs = clock.monotonicMs() + JOIN_WAIT_MS;
   let answer = await askGroup(call, join);

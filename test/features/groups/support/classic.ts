@@ -1,13 +1,13 @@
 /** The requests of the members of a classic group. */
 import type {
-  ClassicCaller,
+  KafkaGroupCaller,
   Joined,
   JoinRequest,
   MemberClaim,
-} from '../../../../src/features/groups/classic-requests.ts';
+} from '../../../../src/features/groups/kafka-requests.ts';
 import { subscriptionOf } from '../../../server/kafka/support/requests.ts';
 
-export const CALLER: ClassicCaller = {
+export const CALLER: KafkaGroupCaller = {
   signal: new AbortController().signal,
   tag: '',
   rights: { admin: true },

@@ -1,7 +1,7 @@
 /** How members of the consumer protocol (KIP-848) get, keep and lose their partitions. */
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
-import { epochOf, indexOf } from '../../../../src/features/groups/assigned-member.ts';
+import { epochOf, indexOf } from '../../../../src/features/groups/kafka-consumer/consumer-member.ts';
 import type { GroupConsumer } from '../../../../src/features/groups/machine/index.ts';
 import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
 import { stallCommits } from '../../../features/transactions/support/stalls.ts';

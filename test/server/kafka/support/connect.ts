@@ -5,7 +5,7 @@ import net from 'node:net';
 import tls from 'node:tls';
 import { expect, onTestFinished } from 'vitest';
 import { parseAddress } from '../../../../src/config/config.ts';
-import { encodeAssignment } from '../../../../src/features/groups/consumer-protocol.ts';
+import { encodeAssignment } from '../../../../src/features/groups/kafka-classic/member-format.ts';
 import { type Broker, type BrokerConfig, type Client, createBroker } from '../../../../src/index.ts';
 import type { Rights } from '../../../../src/protocol/index.ts';
 import { createLogger } from '../../../../src/server/index.ts';

@@ -6,7 +6,7 @@
  * - While a member asks for `range`, the members have consecutive partitions, in the order of their instances and ids.
  * - A failover moves no partition: only a join or a removal changes the assignment, and each removal has a cause.
  */
-import { ASSIGNED_PREFIX } from '../../../../src/features/groups/assigned-member.ts';
+import { ASSIGNED_PREFIX } from '../../../../src/features/groups/kafka-consumer/consumer-member.ts';
 import { decodeCommand } from '../../../../src/features/groups/machine/commands.ts';
 import { type Group, type GroupPartition, rowsOf } from '../../../../src/features/groups/machine/index.ts';
 import type { Invariant } from '../../invariants/view.ts';

@@ -1,8 +1,8 @@
 /** Mistakes in the service of Kafka's producers and groups. */
 import type { Mutant } from '../mutant.ts';
 
-const GROUP = 'src/features/groups/classic-group.ts';
-const MEMBERS = 'src/features/groups/assigned-members.ts';
+const GROUP = 'src/features/groups/kafka-classic/classic-group.ts';
+const MEMBERS = 'src/features/groups/kafka-consumer/consumer-members.ts';
 
 function mutant(id: string, mistake: string, file: string, from: string, to: string): Mutant {
   return { id, mistake, edits: [{ file, from, to }], alone: ['kafka'] };
@@ -58,7 +58,7 @@ export const KAFKA_MUTANTS: readonly Mutant[] = [
   mutant(
     'kafka-relayed-refusal-is-lost',
     'A member of the shared port is told of success although its coordinator has refused.',
-    'src/features/groups/classic-relay.ts',
+    'src/features/groups/kafka-relay.ts',
     'head.refusal !== undefined',
     'isWaiting && head.refusal !== undefined',
   ),
@@ -114,7 +114,7 @@ export const KAFKA_MUTANTS: readonly Mutant[] = [
   consumerMutant(
     'kafka-offered-partition-is-released',
     'A partition is released while its member is about to take it.',
-    'src/features/groups/assigned-reports.ts',
+    'src/features/groups/kafka-consumer/consumer-reports.ts',
     '!offer.keys.has(keyText(row)) && ',
     '',
   ),

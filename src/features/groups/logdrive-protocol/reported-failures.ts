@@ -6,9 +6,9 @@
  * past it. A fatal failure outlasts its consumer, and is kept while the group's position is the failure's offset.
  */
 import assert from 'node:assert';
-import { GROUP_FAILURES_MAX } from '../../protocol/index.ts';
-import { type Coordinator, type Group, type PartitionKey, rowOf } from './machine/index.ts';
-import type { SentFailure } from './requests.ts';
+import { GROUP_FAILURES_MAX } from '../../../protocol/index.ts';
+import { type Coordinator, type Group, type PartitionKey, rowOf } from '../machine/index.ts';
+import type { SentFailure } from '../requests.ts';
 
 interface Entry {
   readonly consumer: string;

@@ -3,7 +3,7 @@
  * logdrive consumer. Its epoch is the log index of the last change to its partitions, shortened to 31 bits, and its
  * start time is the last log index before its join.
  */
-import type { Group, GroupConsumer } from './machine/index.ts';
+import type { Group, GroupConsumer } from '../machine/index.ts';
 
 /** The prefix of a member's stored id. No id of a logdrive consumer has a colon. */
 export const ASSIGNED_PREFIX = 'kafka-consumer:';

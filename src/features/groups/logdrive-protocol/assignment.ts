@@ -2,9 +2,9 @@
  * A sticky assignor: it balances partitions over the consumers of a group, overall and per topic, and moves as few as
  * possible. Only the coordinator's leader calls this pure function, so its rules may change between releases.
  */
-import { ASSIGNORS, assignorOf } from './assigned-member.ts';
-import { type Group, type PartitionKey, rowOf } from './machine/index.ts';
-import { assignRanges } from './range-assignment.ts';
+import { ASSIGNORS, assignorOf } from '../kafka-consumer/consumer-member.ts';
+import { type Group, type PartitionKey, rowOf } from '../machine/index.ts';
+import { assignRanges } from '../kafka-consumer/range-assignment.ts';
 
 export interface AssignedRow extends PartitionKey {
   readonly consumer: string;

@@ -2,7 +2,7 @@
  * Kafka's assignor `range`. The subscribers of a topic get consecutive partitions in a fixed order. So a member gets
  * the same partitions of all topics that have the same subscribers and the same number of partitions.
  */
-import type { CoordinatorCommand, Group, GroupConsumer } from './machine/index.ts';
+import type { CoordinatorCommand, Group, GroupConsumer } from '../machine/index.ts';
 
 type AssignedRows = Extract<CoordinatorCommand, { readonly kind: 'assign' }>['rows'];
 

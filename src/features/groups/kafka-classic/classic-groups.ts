@@ -5,13 +5,13 @@
  * Any member can become the leader, which sees and assigns the topics of all. So a user who adds, replaces or removes
  * a member must be allowed to read those topics.
  */
-import type { Env } from '../../base/env.ts';
-import { groupBy } from '../../base/group-by.ts';
-import type { Metrics } from '../../base/metrics.ts';
-import { usedFraction } from '../../base/shares.ts';
-import { sleep } from '../../base/sleep.ts';
-import type { KafkaClaim, KafkaRow } from '../../machines/index.ts';
-import { GROUP_CONSUMERS_MAX, LogError } from '../../protocol/index.ts';
+import type { Env } from '../../../base/env.ts';
+import { groupBy } from '../../../base/group-by.ts';
+import type { Metrics } from '../../../base/metrics.ts';
+import { usedFraction } from '../../../base/shares.ts';
+import { sleep } from '../../../base/sleep.ts';
+import type { KafkaClaim, KafkaRow } from '../../../machines/index.ts';
+import { GROUP_CONSUMERS_MAX, LogError } from '../../../protocol/index.ts';
 import { ClassicGroup } from './classic-group.ts';
 import {
   bytesOf,
@@ -25,18 +25,18 @@ import {
   storedIdOf,
 } from './classic-member.ts';
 import {
-  type ClassicAnswer,
-  type ClassicCaller,
+  type KafkaGroupAnswer,
+  type KafkaGroupCaller,
   type ClassicPosition,
-  ClassicRefusal,
-  type ClassicRequest,
+  KafkaGroupRefusal,
+  type KafkaGroupRequest,
   type ClassicSummary,
   type DescribedMember,
   type Joined,
   type RequestOf,
-} from './classic-requests.ts';
-import { assignedTopics, CONSUMER_PROTOCOL, encodeAssignment, subscribedTopics } from './consumer-protocol.ts';
-import type { KnownTopics } from './known-topics.ts';
+} from '../kafka-requests.ts';
+import { assignedTopics, CONSUMER_PROTOCOL, encodeAssignment, subscribedTopics } from './member-format.ts';
+import type { KnownTopics } from '../known-topics.ts';
 import {
   type Coordinator,
   type CoordinatorCommand,
@@ -48,10 +48,10 @@ import {
   type PositionSave,
   rowOf,
   rowsOf,
-} from './machine/index.ts';
-import { inUse, notFound } from './refusals.ts';
-import type { DescribedGroup, Presence } from './requests.ts';
-import { expectSpace } from './space.ts';
+} from '../machine/index.ts';
+import { inUse, notFound } from '../refusals.ts';
+import type { DescribedGroup, Presence } from '../requests.ts';
+import { expectSpace } from '../space.ts';
 
 /** The memory for subscriptions and assignments. Groups share it as base/shares.ts describes. */
 export const MEMORY_BYTES_MAX: number = 16 * 1024 * 1024;
@@ -111,11 +111,11 @@ export class ClassicGroups {
     return id !== undefined && topics.openedAtMs(id) !== undefined;
   };
 
-  /** @throws ClassicRefusal, LogError */
+  /** @throws KafkaGroupRefusal, LogError */
   async answer(
-    request: Exclude<ClassicRequest, RequestOf<'beat' | 'claim'>>,
-    caller: ClassicCaller,
-  ): Promise<ClassicAnswer<ClassicRequest>> {
+    request: Exclude<KafkaGroupRequest, RequestOf<'beat' | 'claim'>>,
+    caller: KafkaGroupCaller,
+  ): Promise<KafkaGroupAnswer<KafkaGroupRequest>> {
     const { group: name, kind } = request;
     const group = this.#groups.get(name) ?? this.#create(name);
     if (caller.signal.aborted && (kind === 'join' || kind === 'sync')) throw new LogError('DRAINING');
@@ -242,7 +242,7 @@ export class ClassicGroups {
     await Promise.all([proposed, afterMs > 0 && propose({ kind: 'set-expiry', group, afterMs })]);
   }
 
-  #join(group: ClassicGroup, request: RequestOf<'join'>, caller: ClassicCaller): Promise<Joined> {
+  #join(group: ClassicGroup, request: RequestOf<'join'>, caller: KafkaGroupCaller): Promise<Joined> {
     const { group: name, protocolType, protocols } = request;
     const before = group.find(request);
     if (bytesOf(request) > REQUEST_BYTES_MAX || protocols.length > PROTOCOLS_MAX) {
@@ -273,8 +273,8 @@ export class ClassicGroups {
   async #sync(
     group: ClassicGroup,
     request: RequestOf<'sync'>,
-    caller: ClassicCaller,
-  ): Promise<ClassicAnswer<typeof request>> {
+    caller: KafkaGroupCaller,
+  ): Promise<KafkaGroupAnswer<typeof request>> {
     const isAssigning = request.member === group.leader && group.state === 'CompletingRebalance';
     for (const member of isAssigning ? group.members : [group.find(request)]) expectToActAs(member, caller);
     if (isAssigning)
@@ -287,18 +287,18 @@ export class ClassicGroups {
     const { protocolType } = this.#summary(request.group);
     const assignment = await group.sync(request, request.assignments, caller.signal);
     // A member must find all output of its predecessor. Kafka Streams reads a changelog before its positions.
-    if (!(await this.#isSettled(request.group))) throw new ClassicRefusal('rebalancing');
+    if (!(await this.#isSettled(request.group))) throw new KafkaGroupRefusal('rebalancing');
     return { protocol, protocolType, assignment };
   }
 
-  async #leave(group: ClassicGroup, request: RequestOf<'leave'>, caller: ClassicCaller): Promise<undefined> {
+  async #leave(group: ClassicGroup, request: RequestOf<'leave'>, caller: KafkaGroupCaller): Promise<undefined> {
     const member = group.find(request);
-    if (member === undefined) throw new ClassicRefusal('unknown-member');
+    if (member === undefined) throw new KafkaGroupRefusal('unknown-member');
     this.#expectReader(request.group, [member], caller);
     await group.leave(member, 'left');
   }
 
-  async #commit(group: ClassicGroup, request: RequestOf<'commit'>, caller: ClassicCaller): Promise<undefined> {
+  async #commit(group: ClassicGroup, request: RequestOf<'commit'>, caller: KafkaGroupCaller): Promise<undefined> {
     const { group: name } = request;
     const member = group.member(request.member);
     expectToActAs(member, caller);
@@ -311,16 +311,16 @@ export class ClassicGroups {
    * A rebalance in progress refuses nothing here, because that error is fatal for Java's producer. Offsets without a
    * member get the group's stored epoch, so that a late commit cannot move the position of a successor back.
    */
-  claim(request: RequestOf<'claim'>, caller: ClassicCaller): KafkaClaim {
+  claim(request: RequestOf<'claim'>, caller: KafkaGroupCaller): KafkaClaim {
     const { group: name, member } = request;
     const [group, stored] = [this.#groups.get(name) ?? this.#create(name), this.#stored(name)];
     dismissReadersOf(this.#deletedIdsOf(name), group);
     if (member !== '') {
       // The producer may have another user than the member.
       this.#expectReader(name, [group.find(request)!], caller);
-      if (request.generation !== group.generation) throw new ClassicRefusal('old-generation');
+      if (request.generation !== group.generation) throw new KafkaGroupRefusal('old-generation');
     } else if (request.generation >= 0 || (stored !== undefined && stored.consumers.size > 0 && !isClassic(stored)))
-      throw new ClassicRefusal('unknown-member');
+      throw new KafkaGroupRefusal('unknown-member');
     const rows = this.#admit(request, group.member(member)).map((row) => claimedRowOf(stored, row, 0));
     const generation = member === '' ? (stored?.epoch ?? 0) : group.generation;
     return { group: name, consumer: member && storedIdOf(member), generation, rows };
@@ -368,7 +368,7 @@ export class ClassicGroups {
     throw new LogError('TOO_LARGE', `${what} Use fewer members, or fewer topics for each.`);
   }
 
-  #expectReader(name: string, members: readonly Member[], caller: ClassicCaller): void {
+  #expectReader(name: string, members: readonly Member[], caller: KafkaGroupCaller): void {
     // The positions may include topics that the caller's own members no longer read.
     const checked = members.filter(({ member, topics }) => topics !== undefined || !member.endsWith(caller.tag));
     caller.expectReader(this.#topicsOf(name, checked));
@@ -389,13 +389,13 @@ export class ClassicGroups {
     return this.#savedIdsOf(name).filter((id) => this.#parts.topics.isDeleted(id));
   }
 
-  #positions(name: string, caller: ClassicCaller): readonly ClassicPosition[] {
+  #positions(name: string, caller: KafkaGroupCaller): readonly ClassicPosition[] {
     return this.#visibleRows(name, caller).flatMap(({ topicId, partition, position }) =>
       position === undefined ? [] : [{ topicId, partition, next: position.next, note: position.note }],
     );
   }
 
-  #visibleRows(name: string, { mayDescribe }: ClassicCaller): readonly GroupPartition[] {
+  #visibleRows(name: string, { mayDescribe }: KafkaGroupCaller): readonly GroupPartition[] {
     const stored = this.#stored(name);
     return stored === undefined
       ? []
@@ -420,7 +420,7 @@ export class ClassicGroups {
   }
 
   /** Kafka's tools see logdrive consumers too. */
-  #describe(name: string, group: ClassicGroup, caller: ClassicCaller): readonly DescribedMember[] {
+  #describe(name: string, group: ClassicGroup, caller: KafkaGroupCaller): readonly DescribedMember[] {
     const blank = { metadata: NO_BYTES, assignment: NO_BYTES };
     if (group.isInUse) {
       const { members, protocol, state } = group;
@@ -457,9 +457,9 @@ function hasSubscriber(members: readonly Member[], topic: string): boolean {
 }
 
 /** Tools show the ids of members. While a subscription is unknown, only the user who has joined can use the id. */
-function expectToActAs(member: Member | undefined, caller: ClassicCaller): void {
+function expectToActAs(member: Member | undefined, caller: KafkaGroupCaller): void {
   if (member?.topics !== undefined) caller.expectReader(member.topics);
-  else if (member?.member.endsWith(caller.tag) === false) throw new ClassicRefusal('unknown-member');
+  else if (member?.member.endsWith(caller.tag) === false) throw new KafkaGroupRefusal('unknown-member');
 }
 
 export function claimedRowOf(group: Group | undefined, row: ClassicPosition, grant: number): KafkaRow {

@@ -10,10 +10,10 @@
  * Subscriptions and assignments are only in memory. The next coordinator starts a rebalance when it needs them.
  */
 import assert from 'node:assert';
-import { Background } from '../../base/background.ts';
-import type { Env, TimerHandle } from '../../base/env.ts';
-import { isSilent } from '../../broker/running-time.ts';
-import { LogError } from '../../protocol/index.ts';
+import { Background } from '../../../base/background.ts';
+import type { Env, TimerHandle } from '../../../base/env.ts';
+import { isSilent } from '../../../broker/running-time.ts';
+import { LogError } from '../../../protocol/index.ts';
 import {
   describeMember,
   electLeader,
@@ -28,15 +28,15 @@ import {
   storedIdOf,
 } from './classic-member.ts';
 import {
-  type ClassicCaller,
-  ClassicRefusal,
+  type KafkaGroupCaller,
+  KafkaGroupRefusal,
   type ClassicState,
   type Joined,
   type MemberClaim,
   type MemberName,
-} from './classic-requests.ts';
-import { CHANGE_FAILED } from './group-leader.ts';
-import type { CoordinatorCommand, GroupConsumer } from './machine/index.ts';
+} from '../kafka-requests.ts';
+import { CHANGE_FAILED } from '../logdrive-protocol/group-leader.ts';
+import type { CoordinatorCommand, GroupConsumer } from '../machine/index.ts';
 
 /** The first member waits this long, so that members which start together cause one rebalance. */
 const GATHER_MS = 100;
@@ -157,29 +157,29 @@ export class ClassicGroup {
     return true;
   }
 
-  /** Finds a member by its id, or without one by its instance. @throws ClassicRefusal if the id is not valid. */
+  /** Finds a member by its id, or without one by its instance. @throws KafkaGroupRefusal if the id is not valid. */
   find({ member: id, instance }: MemberName): Member | undefined {
     const known = this.#members.get(id);
     if (known !== undefined && (instance === '' || instance === known.instance)) return known;
     const successor = instance === '' ? undefined : this.members.find((each) => each.instance === instance);
     if (id === '') return successor;
-    throw new ClassicRefusal(successor === undefined ? 'unknown-member' : 'replaced');
+    throw new KafkaGroupRefusal(successor === undefined ? 'unknown-member' : 'replaced');
   }
 
-  /** Admits or refuses the member synchronously. @throws ClassicRefusal */
-  join(request: Subscriber, { signal, tag }: ClassicCaller): Promise<Joined> {
+  /** Admits or refuses the member synchronously. @throws KafkaGroupRefusal */
+  join(request: Subscriber, { signal, tag }: KafkaGroupCaller): Promise<Joined> {
     const before = this.find(request);
     const others = this.members.filter((other) => other !== before && other.protocols.length > 0);
     const isOtherType =
       request.protocolType === '' || others.some((other) => other.protocolType !== request.protocolType);
-    if (isOtherType || sharedProtocols([request, ...others]).length === 0) throw new ClassicRefusal('other-protocol');
+    if (isOtherType || sharedProtocols([request, ...others]).length === 0) throw new KafkaGroupRefusal('other-protocol');
     const isNew = request.member === '';
     const name = {
       member: isNew ? this.#newId(request) + tag : request.member,
       instance: (before ?? request).instance,
     };
     const member: Member = { ...request, ...name, heardMs: this.#parts.nowMs(), assignment: before?.assignment };
-    before?.waiting?.end(new ClassicRefusal(isNew ? 'replaced' : 'rebalancing'));
+    before?.waiting?.end(new KafkaGroupRefusal(isNew ? 'replaced' : 'rebalancing'));
     if (isNew && before !== undefined) this.#members.delete(before.member);
     this.#members.set(member.member, member);
     const unchanged = before && (isNew ? this.#restart(before, member) : this.#repeat(before, member));
@@ -193,7 +193,7 @@ export class ClassicGroup {
     return joined;
   }
 
-  /** @returns the member's assignment. @throws ClassicRefusal */
+  /** @returns the member's assignment. @throws KafkaGroupRefusal */
   async sync(
     claim: MemberClaim,
     assignments: ReadonlyMap<string, Uint8Array>,
@@ -201,7 +201,7 @@ export class ClassicGroup {
   ): Promise<Uint8Array> {
     const member = this.#renew(claim);
     if (this.#state === 'Stable' && member.assignment === undefined) this.rebalance('the coordinator moved');
-    if (this.#state === 'PreparingRebalance') throw new ClassicRefusal('rebalancing');
+    if (this.#state === 'PreparingRebalance') throw new KafkaGroupRefusal('rebalancing');
     if (this.#state === 'CompletingRebalance' && member.member === this.#leader) {
       this.#enter('Stable');
       for (const each of this.#members.values()) {
@@ -212,10 +212,10 @@ export class ClassicGroup {
     return member.assignment ?? (await this.#wait<Uint8Array>(member, 'sync', signal));
   }
 
-  /** @throws ClassicRefusal */
+  /** @throws KafkaGroupRefusal */
   heartbeat(claim: MemberClaim): void {
     this.#renew(claim);
-    if (this.#state === 'PreparingRebalance') throw new ClassicRefusal('rebalancing');
+    if (this.#state === 'PreparingRebalance') throw new KafkaGroupRefusal('rebalancing');
   }
 
   async leave(member: Member, how: 'left' | 'was removed'): Promise<void> {
@@ -223,7 +223,7 @@ export class ClassicGroup {
     if (this.#members.size === 0) await this.#store([]);
   }
 
-  /** The caller must propose the commit in the same synchronous step. @throws ClassicRefusal, LogError NOT_YET */
+  /** The caller must propose the commit in the same synchronous step. @throws KafkaGroupRefusal, LogError NOT_YET */
   expectCommitter(claim: MemberClaim): void {
     if (claim.generation < 0 && this.#members.size === 0) {
       // Otherwise, a member that is still stored could undo this commit on the next coordinator.
@@ -231,14 +231,14 @@ export class ClassicGroup {
       return;
     }
     this.#renew(claim);
-    if (this.#state === 'CompletingRebalance') throw new ClassicRefusal('rebalancing');
+    if (this.#state === 'CompletingRebalance') throw new KafkaGroupRefusal('rebalancing');
   }
 
   /** Renews the session of a member of the present generation. */
   #renew(claim: MemberClaim): Member {
     const member = claim.member === '' ? undefined : this.find(claim);
-    if (member === undefined) throw new ClassicRefusal('unknown-member');
-    if (claim.generation !== this.#generation) throw new ClassicRefusal('old-generation');
+    if (member === undefined) throw new KafkaGroupRefusal('unknown-member');
+    if (claim.generation !== this.#generation) throw new KafkaGroupRefusal('old-generation');
     member.heardMs = this.#parts.nowMs();
     return member;
   }
@@ -274,7 +274,7 @@ export class ClassicGroup {
   }
 
   #wait<T>(member: Member, phase: 'join' | 'sync', signal: AbortSignal, onAbandoned?: () => void): Promise<T> {
-    member.waiting?.end(new ClassicRefusal('rebalancing'));
+    member.waiting?.end(new KafkaGroupRefusal('rebalancing'));
     return new Promise((resolve, reject) => {
       const end = (result: unknown): void => {
         signal.removeEventListener('abort', abandon);
@@ -311,7 +311,7 @@ export class ClassicGroup {
   remove(members: readonly Member[], cause: string): void {
     for (const { member, waiting } of members) {
       this.#members.delete(member);
-      waiting?.end(new ClassicRefusal('unknown-member'));
+      waiting?.end(new KafkaGroupRefusal('unknown-member'));
     }
     this.rebalance(cause);
   }
@@ -320,7 +320,7 @@ export class ClassicGroup {
     if (this.#state !== 'PreparingRebalance') this.#cause = cause;
     this.#enter(this.#members.size === 0 ? 'Empty' : 'PreparingRebalance');
     for (const { waiting } of this.#members.values()) {
-      if (waiting?.phase === 'sync') waiting.end(new ClassicRefusal('rebalancing'));
+      if (waiting?.phase === 'sync') waiting.end(new KafkaGroupRefusal('rebalancing'));
     }
     this.#completeIfJoined();
   }

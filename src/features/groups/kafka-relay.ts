@@ -10,7 +10,7 @@ import { type AnswerOf, type CallOf, sendCall } from '../../cluster/index.ts';
 import type { CatalogPartition } from '../../machines/index.ts';
 import { LogError, type Rights, SESSION_MS_MAX } from '../../protocol/index.ts';
 import { GROUP_CALLS, type GroupCalls } from './calls.ts';
-import { ClassicRefusal, type ClassicRequest, type ClassicSender, callerOf } from './classic-requests.ts';
+import { KafkaGroupRefusal, type KafkaGroupRequest, type ClassicSender, callerOf } from './kafka-requests.ts';
 import type { CoordinatorLeader } from './coordinator-leader.ts';
 import { knownTopics } from './known-topics.ts';
 
@@ -18,7 +18,7 @@ const RETRY_MS = 50;
 
 type RelayedCall = CallOf<'classic', GroupCalls>;
 
-export class ClassicRelay {
+export class KafkaGroupRelay {
   readonly #context: Context;
   /** The relayed requests that this node is answering, by id. */
   readonly #served = new Map<string, { readonly node: string; readonly gone: AbortController }>();
@@ -30,7 +30,7 @@ export class ClassicRelay {
   /** @param answerHere Answers while this node is the coordinator. */
   async send(
     { groupId, partition }: CatalogPartition,
-    request: ClassicRequest,
+    request: KafkaGroupRequest,
     sender: ClassicSender,
     answerHere: () => Promise<unknown>,
   ): Promise<unknown> {
@@ -72,7 +72,7 @@ export class ClassicRelay {
     try {
       const timeoutMs = isWaiting ? SESSION_MS_MAX : REQUEST_MS;
       const { head } = await sendCall(peers, leader, GROUP_CALLS.classic, call, { timeoutMs });
-      if (head.refusal !== undefined) throw new ClassicRefusal(head.refusal as ClassicRefusal['reason'], head.advice);
+      if (head.refusal !== undefined) throw new KafkaGroupRefusal(head.refusal as KafkaGroupRefusal['reason'], head.advice);
       return fromJson(head.answer);
     } catch (error) {
       throw LogError.is(error) && error.code === 'FORBIDDEN' ? deny() : error;
@@ -84,7 +84,7 @@ export class ClassicRelay {
 
   async serve(leader: CoordinatorLeader, call: RelayedCall): Promise<AnswerOf<'classic', GroupCalls>> {
     const { id, node, tag } = call;
-    const request = fromJson(call.classic) as ClassicRequest;
+    const request = fromJson(call.classic) as KafkaGroupRequest;
     if ('topicIds' in request) this.#expectKnown(request.topicIds);
     const gone = new AbortController();
     const deny = (): LogError => new LogError('FORBIDDEN');
@@ -95,7 +95,7 @@ export class ClassicRelay {
       const caller = callerOf({ signal: gone.signal, tag, rights: call.rights as Rights, deny });
       return { answer: toJson(await leader.answerClassic(request, caller)) };
     } catch (error) {
-      if (error instanceof ClassicRefusal)
+      if (error instanceof KafkaGroupRefusal)
         return { refusal: error.reason, ...(error.advice !== '' && { advice: error.advice }) };
       throw error;
     } finally {

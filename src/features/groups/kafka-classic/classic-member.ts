@@ -1,6 +1,6 @@
 /** A member of a classic group, and the form in which the coordinator stores it. */
-import type { ClassicCaller, DescribedMember, Joined, JoinRequest } from './classic-requests.ts';
-import type { CoordinatorCommand, Group, GroupConsumer } from './machine/index.ts';
+import type { KafkaGroupCaller, DescribedMember, Joined, JoinRequest } from '../kafka-requests.ts';
+import type { CoordinatorCommand, Group, GroupConsumer } from '../machine/index.ts';
 
 /** The prefix of a member's stored id. No id of a logdrive consumer has a colon. */
 const STORED_PREFIX = 'kafka:';
@@ -16,7 +16,7 @@ export interface Subscriber extends JoinRequest {
   readonly topicIds: Set<number>;
   /** The subscribed topics that did not exist at its join, or were being restored. */
   readonly awaited?: readonly string[];
-  readonly mayRead: ClassicCaller['mayRead'];
+  readonly mayRead: KafkaGroupCaller['mayRead'];
 }
 
 export interface Member extends Subscriber {

@@ -3,9 +3,9 @@
  * the matcher takes linear time, the size of a pattern is limited before it is compiled, and each topic is tested once.
  */
 import type { RE2JS } from 're2js';
-import type { SerialQueue } from '../../base/serial-queue.ts';
-import { type ClassicCaller, ClassicRefusal } from './classic-requests.ts';
-import type { KnownTopics } from './known-topics.ts';
+import type { SerialQueue } from '../../../base/serial-queue.ts';
+import { type KafkaGroupCaller, KafkaGroupRefusal } from '../kafka-requests.ts';
+import type { KnownTopics } from '../known-topics.ts';
 
 /** The limit for the characters of a pattern, with its counted repetitions written out. */
 const PATTERN_CHARS_MAX = 4_096;
@@ -24,8 +24,8 @@ export interface PatternParts {
   nextTick(): Promise<void>;
 }
 
-/** @throws ClassicRefusal if the pattern is invalid or too costly. */
-export async function expectPattern(pattern: string, topics: KnownTopics, { mayRead }: ClassicCaller): Promise<void> {
+/** @throws KafkaGroupRefusal if the pattern is invalid or too costly. */
+export async function expectPattern(pattern: string, topics: KnownTopics, { mayRead }: KafkaGroupCaller): Promise<void> {
   const size = (await compile(pattern)).programSize();
   const names = topics.all().flatMap(({ name }) => (isCandidate(name, mayRead) ? name : []));
   if (names.reduce((sum, name) => sum + size * name.length, 0) > STEPS_MAX)
@@ -43,10 +43,10 @@ export class TopicMatch {
   /** The highest id of a topic in that version. */
   #newestId = 0;
   readonly #pattern: string;
-  readonly #mayRead: ClassicCaller['mayRead'];
+  readonly #mayRead: KafkaGroupCaller['mayRead'];
 
   /** @param pattern A pattern that expectPattern() has accepted. */
-  constructor(pattern: string, { rights, mayRead }: ClassicCaller) {
+  constructor(pattern: string, { rights, mayRead }: KafkaGroupCaller) {
     this.key = JSON.stringify([pattern, rights.admin, rights.read]);
     this.#pattern = pattern;
     this.#mayRead = mayRead;
@@ -78,7 +78,7 @@ export class TopicMatch {
   }
 }
 
-function isCandidate(name: string, mayRead: ClassicCaller['mayRead']): boolean {
+function isCandidate(name: string, mayRead: KafkaGroupCaller['mayRead']): boolean {
   return !name.startsWith('.') && mayRead(name);
 }
 
@@ -105,6 +105,6 @@ function expandedSize(pattern: string): number {
   return size * factor;
 }
 
-function invalid(message: string): ClassicRefusal {
-  return new ClassicRefusal('invalid-pattern', message);
+function invalid(message: string): KafkaGroupRefusal {
+  return new KafkaGroupRefusal('invalid-pattern', message);
 }

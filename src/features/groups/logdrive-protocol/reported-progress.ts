@@ -8,9 +8,9 @@
  *
  * An owner that sends no reports, such as a client before 0.11.0, is represented by its saved position.
  */
-import type { GrowthWait, PartitionProgress } from '../../protocol/index.ts';
-import { type Group, type GroupPartition, rowOf } from './machine/index.ts';
-import type { SentProgress } from './requests.ts';
+import type { GrowthWait, PartitionProgress } from '../../../protocol/index.ts';
+import { type Group, type GroupPartition, rowOf } from '../machine/index.ts';
+import type { SentProgress } from '../requests.ts';
 
 interface Report {
   /** Orders the requests of all members. */

@@ -1,10 +1,10 @@
 /** What the members of Kafka's consumer protocol have told this leader. It is only in memory, which is limited. */
-import { usedFraction } from '../../base/shares.ts';
-import { LogError } from '../../protocol/index.ts';
-import { MEMORY_BYTES_MAX, REQUEST_BYTES_MAX } from './classic-groups.ts';
-import type { BeatRequest } from './classic-requests.ts';
-import type { KnownTopics } from './known-topics.ts';
-import { keyText, type PartitionKey } from './machine/index.ts';
+import { usedFraction } from '../../../base/shares.ts';
+import { LogError } from '../../../protocol/index.ts';
+import { MEMORY_BYTES_MAX, REQUEST_BYTES_MAX } from '../kafka-classic/classic-groups.ts';
+import type { BeatRequest } from '../kafka-requests.ts';
+import type { KnownTopics } from '../known-topics.ts';
+import { keyText, type PartitionKey } from '../machine/index.ts';
 import type { TopicMatch } from './topic-patterns.ts';
 
 /** Estimates of the memory for a report, for each of its names and partitions, and for the id of a matched topic. */

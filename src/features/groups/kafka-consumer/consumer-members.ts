@@ -10,11 +10,11 @@
  * the member lists it no more. Patterns are matched in the background, so no heartbeat waits for another group.
  */
 import assert from 'node:assert';
-import { Background } from '../../base/background.ts';
-import type { Env } from '../../base/env.ts';
-import { groupBy } from '../../base/group-by.ts';
-import { LogError } from '../../protocol/index.ts';
-import { ASSIGNED_PREFIX, ASSIGNORS, assignorOf, EPOCHS, epochOf, indexOf, isAssigned } from './assigned-member.ts';
+import { Background } from '../../../base/background.ts';
+import type { Env } from '../../../base/env.ts';
+import { groupBy } from '../../../base/group-by.ts';
+import { LogError } from '../../../protocol/index.ts';
+import { ASSIGNED_PREFIX, ASSIGNORS, assignorOf, EPOCHS, epochOf, indexOf, isAssigned } from './consumer-member.ts';
 import {
   awaitsMatch,
   emptyReport,
@@ -27,19 +27,19 @@ import {
   Reports,
   withHeartbeat,
   withOffer,
-} from './assigned-reports.ts';
-import { expectCommitSize, expectRoomForMember } from './classic-groups.ts';
-import { NO_BYTES, processOf } from './classic-member.ts';
+} from './consumer-reports.ts';
+import { expectCommitSize, expectRoomForMember } from '../kafka-classic/classic-groups.ts';
+import { NO_BYTES, processOf } from '../kafka-classic/classic-member.ts';
 import {
   type AssignedState,
-  type ClassicAnswer,
-  type ClassicCaller,
-  ClassicRefusal,
+  type KafkaGroupAnswer,
+  type KafkaGroupCaller,
+  KafkaGroupRefusal,
   type MemberClaim,
   type RequestOf,
-} from './classic-requests.ts';
-import { CONSUMER_PROTOCOL, encodeAssignment } from './consumer-protocol.ts';
-import { CHANGE_FAILED, type GroupLeader } from './group-leader.ts';
+} from '../kafka-requests.ts';
+import { CONSUMER_PROTOCOL, encodeAssignment } from '../kafka-classic/member-format.ts';
+import { CHANGE_FAILED, type GroupLeader } from '../logdrive-protocol/group-leader.ts';
 import {
   type Coordinator,
   type Group,
@@ -49,8 +49,8 @@ import {
   type PositionSave,
   rowOf,
   rowsOf,
-} from './machine/index.ts';
-import type { SyncRequest } from './requests.ts';
+} from '../machine/index.ts';
+import type { SyncRequest } from '../requests.ts';
 import { expectPattern, type PatternParts, TopicMatch } from './topic-patterns.ts';
 
 /** The default of Kafka's group.consumer.session.timeout.ms. */
@@ -98,8 +98,8 @@ export class AssignedMembers {
     });
   }
 
-  /** @throws ClassicRefusal, LogError */
-  async beat(request: Beat, caller: ClassicCaller): Promise<ClassicAnswer<Beat>> {
+  /** @throws KafkaGroupRefusal, LogError */
+  async beat(request: Beat, caller: KafkaGroupCaller): Promise<KafkaGroupAnswer<Beat>> {
     const { group, generation: epoch, pattern } = request;
     const id = ASSIGNED_PREFIX + request.member;
     if (epoch < EPOCHS.join) {
@@ -124,7 +124,7 @@ export class AssignedMembers {
     }
   }
 
-  async #join(id: string, request: Beat, caller: ClassicCaller): Promise<ClassicAnswer<Beat>> {
+  async #join(id: string, request: Beat, caller: KafkaGroupCaller): Promise<KafkaGroupAnswer<Beat>> {
     const { machine, leaderOf, withExpiry, appliedIndex } = this.#parts;
     const { group, instance, rebalanceMs: revokeMs } = request;
     const report = this.#withMatch(group, withHeartbeat(emptyReport(request, caller.tag), request, 0), caller);
@@ -150,7 +150,7 @@ export class AssignedMembers {
       const rival = this.#reports.get(group, holder.id);
       // A holder without a report may have left through the previous leader.
       if (rival !== undefined && !rival.isPaused)
-        throw new ClassicRefusal('instance-in-use', 'Another member has this group.instance.id.');
+        throw new KafkaGroupRefusal('instance-in-use', 'Another member has this group.instance.id.');
     } else expectRoomForMember(group, machine.group(group)?.consumers.size ?? 0);
     this.#reports.set(group, id, report);
     const consumer = { id, instance, startedAtMs: appliedIndex(), revokeMs, topics: topicsAfter(holder) };
@@ -162,17 +162,17 @@ export class AssignedMembers {
     return await this.#offer(syncOf(group, consumer, []), 0);
   }
 
-  async #renew(id: string, request: Beat, caller: ClassicCaller): Promise<ClassicAnswer<Beat>> {
+  async #renew(id: string, request: Beat, caller: KafkaGroupCaller): Promise<KafkaGroupAnswer<Beat>> {
     const { machine, topics, leaderOf } = this.#parts;
     const { group, generation: epoch, rebalanceMs } = request;
     const stored = this.#expectMember(request, caller);
     const index = indexOf(epoch, stored);
     const before = this.#reports.get(group, id);
     // A pattern stands for topics that do not exist yet, so no permission suffices to change it for another user.
-    if (before?.pattern && before.tag !== caller.tag) throw new ClassicRefusal('unknown-member');
+    if (before?.pattern && before.tag !== caller.tag) throw new KafkaGroupRefusal('unknown-member');
     // After a delayed join, the member may have missed the loss of its partitions.
-    if (index === undefined || before?.isPaused) throw new ClassicRefusal('fenced');
-    if (before === undefined && !isFull(request)) throw new ClassicRefusal('incomplete');
+    if (index === undefined || before?.isPaused) throw new KafkaGroupRefusal('fenced');
+    if (before === undefined && !isFull(request)) throw new KafkaGroupRefusal('incomplete');
     const updated = withHeartbeat(before ?? this.#recovered(id, request, caller), request, index);
     const report = this.#withMatch(group, updated, caller);
     this.#reports.set(group, id, report);
@@ -188,7 +188,7 @@ export class AssignedMembers {
     );
     if (hasLost || mayConfuse(report, without(topicIds, stored.topics), topics)) {
       await leaderOf(group).remove([id]);
-      throw new ClassicRefusal('fenced');
+      throw new KafkaGroupRefusal('fenced');
     }
     // A change that the member has not been sent yet must not delay its release, because its rebalance timeout runs.
     const isCurrent = index >= (before?.offeredIndex ?? stored.changed);
@@ -207,13 +207,13 @@ export class AssignedMembers {
   }
 
   /** The previous leader may have offered the member any partition that the member owns. */
-  #recovered(id: string, request: Beat, { tag }: ClassicCaller): Report {
+  #recovered(id: string, request: Beat, { tag }: KafkaGroupCaller): Report {
     const rows = rowsOf(this.#parts.machine.group(request.group)!).filter(({ owner }) => owner === id);
     return withOffer(emptyReport(request, tag), rows, this.#parts.topics);
   }
 
   /** Renews the session. Every response has the whole assignment, so a lost response costs nothing. */
-  async #offer(request: SyncRequest, index: number): Promise<ClassicAnswer<Beat>> {
+  async #offer(request: SyncRequest, index: number): Promise<KafkaGroupAnswer<Beat>> {
     const { machine, topics, leaderOf } = this.#parts;
     const { group, consumer: id } = request;
     const [leader, process] = [leaderOf(group), processOf(this.#reports.get(group, id)!)];
@@ -232,7 +232,7 @@ export class AssignedMembers {
   }
 
   /** Checks the permissions for the subscription. The members of a group share the matches of their patterns. */
-  #withMatch(group: string, report: Report, caller: ClassicCaller): Report {
+  #withMatch(group: string, report: Report, caller: KafkaGroupCaller): Report {
     const { names, pattern } = report;
     caller.expectReader(names);
     if (pattern === '') return { ...report, match: undefined };
@@ -253,7 +253,7 @@ export class AssignedMembers {
    * still handle buffered records of a partition that it has given up. An error would end the application, so that
    * position is skipped. Only a member that was told of the partition's return gets the error, because it can retry.
    */
-  async commit(request: RequestOf<'commit'>, caller: ClassicCaller): Promise<ClassicAnswer<typeof request>> {
+  async commit(request: RequestOf<'commit'>, caller: KafkaGroupCaller): Promise<KafkaGroupAnswer<typeof request>> {
     const claim = this.claim(request, caller);
     const group = this.#parts.machine.group(request.group)!;
     expectCommitSize(request.rows);
@@ -279,34 +279,34 @@ export class AssignedMembers {
   /**
    * Checks a member and its epoch. The state machine checks the grants again.
    * @returns the member, and the grant of each partition that it has owned since that epoch.
-   * @throws ClassicRefusal, LogError
+   * @throws KafkaGroupRefusal, LogError
    */
   claim(
     claim: GroupClaim,
-    caller: ClassicCaller,
+    caller: KafkaGroupCaller,
   ): { readonly consumer: GroupConsumer; grantOf(key: PartitionKey): number | undefined } {
     const consumer = this.#expectMember(claim, caller);
     const [group, index] = [this.#parts.machine.group(claim.group)!, indexOf(claim.generation, consumer)];
-    if (index === undefined) throw new ClassicRefusal('old-epoch');
+    if (index === undefined) throw new KafkaGroupRefusal('old-epoch');
     return { consumer, grantOf: (key) => grantOf(group, consumer.id, index, key) };
   }
 
   /** Kafka's admin clients remove a member with LeaveGroup. */
-  async remove(request: RequestOf<'leave'>, caller: ClassicCaller): Promise<undefined> {
+  async remove(request: RequestOf<'leave'>, caller: KafkaGroupCaller): Promise<undefined> {
     const member = request.member || (this.#holderOf(request)?.id.slice(ASSIGNED_PREFIX.length) ?? '');
     const { id } = this.#expectMember({ ...request, member }, caller);
     await this.#parts.leaderOf(request.group).remove([id]);
   }
 
-  #expectMember(claim: Omit<GroupClaim, 'generation'>, caller: ClassicCaller): GroupConsumer {
+  #expectMember(claim: Omit<GroupClaim, 'generation'>, caller: KafkaGroupCaller): GroupConsumer {
     const stored = this.#stored(claim.group, ASSIGNED_PREFIX + claim.member);
-    if (stored === undefined) throw new ClassicRefusal(this.#holderOf(claim) ? 'replaced' : 'unknown-member');
+    if (stored === undefined) throw new KafkaGroupRefusal(this.#holderOf(claim) ? 'replaced' : 'unknown-member');
     this.#expectToActAs(claim.group, stored, caller);
     return stored;
   }
 
   /** Tools show the ids of members. The member's own user may lose a topic of its pattern, and continues without it. */
-  #expectToActAs(group: string, stored: GroupConsumer, caller: ClassicCaller): void {
+  #expectToActAs(group: string, stored: GroupConsumer, caller: KafkaGroupCaller): void {
     const { topics } = this.#parts;
     // A lagging catalog would take the member's partitions in that topic away.
     if (stored.topics.some((id) => topics.partitionsOf(id) === 0 && !topics.isDeleted(id)))
@@ -324,7 +324,7 @@ export class AssignedMembers {
     return rowsOf(group).every(({ owner, wanted }) => owner === wanted) ? 'Stable' : 'Reconciling';
   }
 
-  describe(group: Group, { mayDescribe }: ClassicCaller): ClassicAnswer<RequestOf<'describe'>> {
+  describe(group: Group, { mayDescribe }: KafkaGroupCaller): KafkaGroupAnswer<RequestOf<'describe'>> {
     const { topics, leaderOf } = this.#parts;
     const { name, epoch, consumers } = group;
     const rows = rowsOf(group).filter(({ topicId }) => mayDescribe(topics.nameOf(topicId)));

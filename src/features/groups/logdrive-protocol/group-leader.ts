@@ -6,17 +6,17 @@
  * restarts every timeout, so a session can last longer than agreed, but never shorter.
  */
 
-import { Background } from '../../base/background.ts';
-import { type Chunked, runInChunks } from '../../base/chunks.ts';
-import type { Env, TimerHandle } from '../../base/env.ts';
-import type { Metrics } from '../../base/metrics.ts';
-import { limitReached } from '../../broker/limit-reached.ts';
-import { isSilent, TICK_MS } from '../../broker/running-time.ts';
-import { GROUP_CONSUMERS_MAX, type GrowthWait, LogError } from '../../protocol/index.ts';
+import { Background } from '../../../base/background.ts';
+import { type Chunked, runInChunks } from '../../../base/chunks.ts';
+import type { Env, TimerHandle } from '../../../base/env.ts';
+import type { Metrics } from '../../../base/metrics.ts';
+import { limitReached } from '../../../broker/limit-reached.ts';
+import { isSilent, TICK_MS } from '../../../broker/running-time.ts';
+import { GROUP_CONSUMERS_MAX, type GrowthWait, LogError } from '../../../protocol/index.ts';
 import { AddedPartitions } from './added-partitions.ts';
 import { type AssignedRow, assign, avoidDraining } from './assignment.ts';
-import { beganAgoMs, noteBeginning } from './beginnings.ts';
-import type { KnownTopics } from './known-topics.ts';
+import { beganAgoMs, noteBeginning } from '../beginnings.ts';
+import type { KnownTopics } from '../known-topics.ts';
 import {
   type Coordinator,
   type CoordinatorCommand,
@@ -28,12 +28,12 @@ import {
   type PositionSave,
   rowOf,
   rowsOf,
-} from './machine/index.ts';
-import { fenced, refusalOf } from './refusals.ts';
+} from '../machine/index.ts';
+import { fenced, refusalOf } from '../refusals.ts';
 import type { ReportedFailures } from './reported-failures.ts';
 import { ReportedProgress } from './reported-progress.ts';
-import type { Presence, SyncAnswer, SyncRequest } from './requests.ts';
-import { expectSpace } from './space.ts';
+import type { Presence, SyncAnswer, SyncRequest } from '../requests.ts';
+import { expectSpace } from '../space.ts';
 
 export interface GroupLeaderParts {
   readonly name: string;

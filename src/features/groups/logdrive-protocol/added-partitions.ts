@@ -12,9 +12,9 @@
  * fetches the tails again and finds later ones, so the new partitions may start late, but never too early.
  */
 
-import type { GrowthWait } from '../../protocol/index.ts';
-import type { KnownTopics } from './known-topics.ts';
-import type { Group, PartitionKey } from './machine/index.ts';
+import type { GrowthWait } from '../../../protocol/index.ts';
+import type { KnownTopics } from '../known-topics.ts';
+import type { Group, PartitionKey } from '../machine/index.ts';
 
 interface Waiting {
   /** The partitions in [from, to) are held back. */

@@ -4,14 +4,14 @@
  */
 import type { KafkaClaim } from '../../machines/index.ts';
 import { isCovered, type LogError, mayDescribeTopic, type Rights } from '../../protocol/index.ts';
-import type { AssignedTopic } from './consumer-protocol.ts';
+import type { AssignedTopic } from './kafka-classic/member-format.ts';
 import type { PartitionKey } from './machine/index.ts';
 
 export type ClassicState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable' | 'Dead';
 export type AssignedState = 'Assigning' | 'Reconciling' | 'Stable';
 
 /** A refusal that is part of the protocol between a group and its members. */
-export class ClassicRefusal extends Error {
+export class KafkaGroupRefusal extends Error {
   readonly reason:
     | 'unknown-member'
     | 'old-generation'
@@ -28,7 +28,7 @@ export class ClassicRefusal extends Error {
   /** The text for the client, or empty. */
   readonly advice: string;
 
-  constructor(reason: ClassicRefusal['reason'], advice = '') {
+  constructor(reason: KafkaGroupRefusal['reason'], advice = '') {
     super(reason);
     this.advice = advice;
     this.reason = reason;
@@ -36,7 +36,7 @@ export class ClassicRefusal extends Error {
 }
 
 /** The sender of a request, with its permissions on topics. */
-export interface ClassicCaller {
+export interface KafkaGroupCaller {
   /** Aborts when the caller no longer waits. */
   readonly signal: AbortSignal;
   /** Identifies the user. It ends the ids of its members. */
@@ -48,13 +48,13 @@ export interface ClassicCaller {
   expectReader(topics: readonly string[]): void;
 }
 
-/** What a ClassicCaller is made from. Its tag and rights can travel to another node. */
-export interface ClassicSender extends Pick<ClassicCaller, 'signal' | 'tag' | 'rights'> {
+/** What a KafkaGroupCaller is made from. Its tag and rights can travel to another node. */
+export interface ClassicSender extends Pick<KafkaGroupCaller, 'signal' | 'tag' | 'rights'> {
   /** Counts a denial, and returns its error. */
   deny(): LogError;
 }
 
-export function callerOf({ signal, tag, rights, deny }: ClassicSender): ClassicCaller {
+export function callerOf({ signal, tag, rights, deny }: ClassicSender): KafkaGroupCaller {
   const mayRead = (topic: string): boolean => rights.admin === true || isCovered(rights.read, topic);
   const expectReader = (topics: readonly string[]): void => {
     if (!topics.every(mayRead)) throw deny();
@@ -179,10 +179,10 @@ interface Calls {
   ];
 }
 
-export type ClassicRequest = {
+export type KafkaGroupRequest = {
   [Kind in keyof Calls]: Calls[Kind][0] & { readonly kind: Kind; readonly group: string };
 }[keyof Calls];
 
-export type RequestOf<Kind> = Extract<ClassicRequest, { readonly kind: Kind }>;
+export type RequestOf<Kind> = Extract<KafkaGroupRequest, { readonly kind: Kind }>;
 
-export type ClassicAnswer<Request extends Pick<ClassicRequest, 'kind'>> = Calls[Request['kind']][1];
+export type KafkaGroupAnswer<Request extends Pick<KafkaGroupRequest, 'kind'>> = Calls[Request['kind']][1];
