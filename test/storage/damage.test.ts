@@ -320,6 +320,22 @@ test('a sealed segment can be truncated after any entry that was read, whatever 
   expect(cuts.damaged).toBeGreaterThan(10);
 });
 
+test('a damaged frame header in a segment that was deleted while it is open does not end the log', async () => {
+  const disk = new ModelDisk();
+  const { log } = await openLog(disk, { segmentBytes: SEGMENT_BYTES });
+  log.append(nextEntries(log, Array(3).fill({ payloadBytes: 90 })));
+  await log.flush();
+  await log.roll();
+  const [sealed] = disk.files().filter((path) => path.endsWith('.segment'));
+  await readEach(log, 'intact');
+  disk.damage(sealed!, (bytes) => flipped(flipped(bytes, 4_096 + 1), 4_096 + 200));
+  disk.lose(sealed!);
+  await readEach(log, 'deleted');
+  log.append(nextEntries(log, [{ payloadBytes: 90 }]));
+  await log.flush();
+  expect(log.lastIndex).toBe(4);
+});
+
 describe('missing and foreign files', () => {
   async function refusal(change: (disk: ModelDisk) => Promise<void>): Promise<string> {
     const disk = pristine.afterCrash(0);
