@@ -6,7 +6,7 @@
  * claims. A claim that has left its home meanwhile is held or settled by then, and an invalid claim stays invalid.
  */
 import type { ServedBy } from '../broker/api.ts';
-import type { KafkaGroupRequest, ClassicSender, Groups } from '../features/groups/index.ts';
+import type { ClassicSender, Groups, KafkaGroupRequest } from '../features/groups/index.ts';
 import type { Transactions } from '../features/transactions/index.ts';
 
 export async function askCoordinator(

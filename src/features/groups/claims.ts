@@ -1,8 +1,8 @@
 /** The claims of Kafka's transactions, as the coordinator's leader sees them. api/claimed-positions.ts has the rest. */
 import type { KafkaClaim } from '../../machines/index.ts';
 import { LogError } from '../../protocol/index.ts';
-import type { AssignedMembers } from './kafka-consumer/consumer-members.ts';
 import { claimedRowOf, expectCommitSize } from './kafka-classic/classic-groups.ts';
+import type { AssignedMembers } from './kafka-consumer/consumer-members.ts';
 import { KafkaGroupRefusal, type RequestOf } from './kafka-requests.ts';
 import type { Coordinator } from './machine/index.ts';
 

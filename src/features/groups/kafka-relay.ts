@@ -10,8 +10,8 @@ import { type AnswerOf, type CallOf, sendCall } from '../../cluster/index.ts';
 import type { CatalogPartition } from '../../machines/index.ts';
 import { LogError, type Rights, SESSION_MS_MAX } from '../../protocol/index.ts';
 import { GROUP_CALLS, type GroupCalls } from './calls.ts';
-import { KafkaGroupRefusal, type KafkaGroupRequest, type ClassicSender, callerOf } from './kafka-requests.ts';
 import type { CoordinatorLeader } from './coordinator-leader.ts';
+import { type ClassicSender, callerOf, KafkaGroupRefusal, type KafkaGroupRequest } from './kafka-requests.ts';
 import { knownTopics } from './known-topics.ts';
 
 const RETRY_MS = 50;
@@ -72,7 +72,8 @@ export class KafkaGroupRelay {
     try {
       const timeoutMs = isWaiting ? SESSION_MS_MAX : REQUEST_MS;
       const { head } = await sendCall(peers, leader, GROUP_CALLS.classic, call, { timeoutMs });
-      if (head.refusal !== undefined) throw new KafkaGroupRefusal(head.refusal as KafkaGroupRefusal['reason'], head.advice);
+      if (head.refusal !== undefined)
+        throw new KafkaGroupRefusal(head.refusal as KafkaGroupRefusal['reason'], head.advice);
       return fromJson(head.answer);
     } catch (error) {
       throw LogError.is(error) && error.code === 'FORBIDDEN' ? deny() : error;

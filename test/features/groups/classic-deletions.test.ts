@@ -1,6 +1,6 @@
 /** A topic is deleted while a classic group has positions in it. */
 import { expect, test } from 'vitest';
-import type { KafkaGroupRequest, Joined, MemberClaim } from '../../../src/features/groups/kafka-requests.ts';
+import type { Joined, KafkaGroupRequest, MemberClaim } from '../../../src/features/groups/kafka-requests.ts';
 import { CALLER, claimOf, joinOf, OUTSIDE } from './support/classic.ts';
 import { Led } from './support/led.ts';
 

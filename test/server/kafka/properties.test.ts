@@ -2,7 +2,11 @@
 // @module-tag slow
 
 import { expect, test } from 'vitest';
-import { assignedTopics, encodeAssignment, subscribedTopics } from '../../../src/features/groups/kafka-classic/member-format.ts';
+import {
+  assignedTopics,
+  encodeAssignment,
+  subscribedTopics,
+} from '../../../src/features/groups/kafka-classic/member-format.ts';
 import { CODECS, decompress } from '../../../src/protocol/decompress.ts';
 import { wholeOf } from '../../../src/protocol/hollow-batch.ts';
 import { crc32cPortable as crc32c, decodeRecords, LogError, verifyBatch } from '../../../src/protocol/index.ts';

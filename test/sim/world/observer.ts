@@ -7,9 +7,9 @@
 
 import { Requests } from '../../../src/client/connection/requests.ts';
 import { ClusterClock } from '../../../src/cluster/index.ts';
+import { Groups } from '../../../src/features/groups/groups.ts';
 import { AssignedMembers } from '../../../src/features/groups/kafka-consumer/consumer-members.ts';
 import type { KafkaGroupRequest } from '../../../src/features/groups/kafka-requests.ts';
-import { Groups } from '../../../src/features/groups/groups.ts';
 import { Coordinator } from '../../../src/features/groups/machine/coordinator.ts';
 import type { GroupConsumer, GroupPartition } from '../../../src/features/groups/machine/types.ts';
 import { Dispatcher } from '../../../src/features/queues/leader/dispatch/dispatcher.ts';

@@ -15,6 +15,16 @@ import type { Env, TimerHandle } from '../../../base/env.ts';
 import { isSilent } from '../../../broker/running-time.ts';
 import { LogError } from '../../../protocol/index.ts';
 import {
+  type ClassicState,
+  type Joined,
+  type KafkaGroupCaller,
+  KafkaGroupRefusal,
+  type MemberClaim,
+  type MemberName,
+} from '../kafka-requests.ts';
+import { CHANGE_FAILED } from '../logdrive-protocol/group-leader.ts';
+import type { CoordinatorCommand, GroupConsumer } from '../machine/index.ts';
+import {
   describeMember,
   electLeader,
   electProtocol,
@@ -27,16 +37,6 @@ import {
   sharedProtocols,
   storedIdOf,
 } from './classic-member.ts';
-import {
-  type KafkaGroupCaller,
-  KafkaGroupRefusal,
-  type ClassicState,
-  type Joined,
-  type MemberClaim,
-  type MemberName,
-} from '../kafka-requests.ts';
-import { CHANGE_FAILED } from '../logdrive-protocol/group-leader.ts';
-import type { CoordinatorCommand, GroupConsumer } from '../machine/index.ts';
 
 /** The first member waits this long, so that members which start together cause one rebalance. */
 const GATHER_MS = 100;
@@ -172,7 +172,8 @@ export class ClassicGroup {
     const others = this.members.filter((other) => other !== before && other.protocols.length > 0);
     const isOtherType =
       request.protocolType === '' || others.some((other) => other.protocolType !== request.protocolType);
-    if (isOtherType || sharedProtocols([request, ...others]).length === 0) throw new KafkaGroupRefusal('other-protocol');
+    if (isOtherType || sharedProtocols([request, ...others]).length === 0)
+      throw new KafkaGroupRefusal('other-protocol');
     const isNew = request.member === '';
     const name = {
       member: isNew ? this.#newId(request) + tag : request.member,

@@ -12,30 +12,17 @@ import { usedFraction } from '../../../base/shares.ts';
 import { sleep } from '../../../base/sleep.ts';
 import type { KafkaClaim, KafkaRow } from '../../../machines/index.ts';
 import { GROUP_CONSUMERS_MAX, LogError } from '../../../protocol/index.ts';
-import { ClassicGroup } from './classic-group.ts';
 import {
-  bytesOf,
-  describeMember,
-  isClassic,
-  type Member,
-  memberIdOf,
-  NO_BYTES,
-  OVERHEAD_BYTES,
-  processOf,
-  storedIdOf,
-} from './classic-member.ts';
-import {
-  type KafkaGroupAnswer,
-  type KafkaGroupCaller,
   type ClassicPosition,
-  KafkaGroupRefusal,
-  type KafkaGroupRequest,
   type ClassicSummary,
   type DescribedMember,
   type Joined,
+  type KafkaGroupAnswer,
+  type KafkaGroupCaller,
+  KafkaGroupRefusal,
+  type KafkaGroupRequest,
   type RequestOf,
 } from '../kafka-requests.ts';
-import { assignedTopics, CONSUMER_PROTOCOL, encodeAssignment, subscribedTopics } from './member-format.ts';
 import type { KnownTopics } from '../known-topics.ts';
 import {
   type Coordinator,
@@ -52,6 +39,19 @@ import {
 import { inUse, notFound } from '../refusals.ts';
 import type { DescribedGroup, Presence } from '../requests.ts';
 import { expectSpace } from '../space.ts';
+import { ClassicGroup } from './classic-group.ts';
+import {
+  bytesOf,
+  describeMember,
+  isClassic,
+  type Member,
+  memberIdOf,
+  NO_BYTES,
+  OVERHEAD_BYTES,
+  processOf,
+  storedIdOf,
+} from './classic-member.ts';
+import { assignedTopics, CONSUMER_PROTOCOL, encodeAssignment, subscribedTopics } from './member-format.ts';
 
 /** The memory for subscriptions and assignments. Groups share it as base/shares.ts describes. */
 export const MEMORY_BYTES_MAX: number = 16 * 1024 * 1024;

@@ -1,5 +1,5 @@
 /** A member of a classic group, and the form in which the coordinator stores it. */
-import type { KafkaGroupCaller, DescribedMember, Joined, JoinRequest } from '../kafka-requests.ts';
+import type { DescribedMember, Joined, JoinRequest, KafkaGroupCaller } from '../kafka-requests.ts';
 import type { CoordinatorCommand, Group, GroupConsumer } from '../machine/index.ts';
 
 /** The prefix of a member's stored id. No id of a logdrive consumer has a colon. */

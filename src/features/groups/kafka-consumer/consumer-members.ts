@@ -14,6 +14,29 @@ import { Background } from '../../../base/background.ts';
 import type { Env } from '../../../base/env.ts';
 import { groupBy } from '../../../base/group-by.ts';
 import { LogError } from '../../../protocol/index.ts';
+import { expectCommitSize, expectRoomForMember } from '../kafka-classic/classic-groups.ts';
+import { NO_BYTES, processOf } from '../kafka-classic/classic-member.ts';
+import { CONSUMER_PROTOCOL, encodeAssignment } from '../kafka-classic/member-format.ts';
+import {
+  type AssignedState,
+  type KafkaGroupAnswer,
+  type KafkaGroupCaller,
+  KafkaGroupRefusal,
+  type MemberClaim,
+  type RequestOf,
+} from '../kafka-requests.ts';
+import { CHANGE_FAILED, type GroupLeader } from '../logdrive-protocol/group-leader.ts';
+import {
+  type Coordinator,
+  type Group,
+  type GroupConsumer,
+  type GroupPartition,
+  type PartitionKey,
+  type PositionSave,
+  rowOf,
+  rowsOf,
+} from '../machine/index.ts';
+import type { SyncRequest } from '../requests.ts';
 import { ASSIGNED_PREFIX, ASSIGNORS, assignorOf, EPOCHS, epochOf, indexOf, isAssigned } from './consumer-member.ts';
 import {
   awaitsMatch,
@@ -28,29 +51,6 @@ import {
   withHeartbeat,
   withOffer,
 } from './consumer-reports.ts';
-import { expectCommitSize, expectRoomForMember } from '../kafka-classic/classic-groups.ts';
-import { NO_BYTES, processOf } from '../kafka-classic/classic-member.ts';
-import {
-  type AssignedState,
-  type KafkaGroupAnswer,
-  type KafkaGroupCaller,
-  KafkaGroupRefusal,
-  type MemberClaim,
-  type RequestOf,
-} from '../kafka-requests.ts';
-import { CONSUMER_PROTOCOL, encodeAssignment } from '../kafka-classic/member-format.ts';
-import { CHANGE_FAILED, type GroupLeader } from '../logdrive-protocol/group-leader.ts';
-import {
-  type Coordinator,
-  type Group,
-  type GroupConsumer,
-  type GroupPartition,
-  type PartitionKey,
-  type PositionSave,
-  rowOf,
-  rowsOf,
-} from '../machine/index.ts';
-import type { SyncRequest } from '../requests.ts';
 import { expectPattern, type PatternParts, TopicMatch } from './topic-patterns.ts';
 
 /** The default of Kafka's group.consumer.session.timeout.ms. */

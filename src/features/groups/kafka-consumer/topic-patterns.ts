@@ -25,7 +25,11 @@ export interface PatternParts {
 }
 
 /** @throws KafkaGroupRefusal if the pattern is invalid or too costly. */
-export async function expectPattern(pattern: string, topics: KnownTopics, { mayRead }: KafkaGroupCaller): Promise<void> {
+export async function expectPattern(
+  pattern: string,
+  topics: KnownTopics,
+  { mayRead }: KafkaGroupCaller,
+): Promise<void> {
   const size = (await compile(pattern)).programSize();
   const names = topics.all().flatMap(({ name }) => (isCandidate(name, mayRead) ? name : []));
   if (names.reduce((sum, name) => sum + size * name.length, 0) > STEPS_MAX)

@@ -3,8 +3,8 @@
  * possible. Only the coordinator's leader calls this pure function, so its rules may change between releases.
  */
 import { ASSIGNORS, assignorOf } from '../kafka-consumer/consumer-member.ts';
-import { type Group, type PartitionKey, rowOf } from '../machine/index.ts';
 import { assignRanges } from '../kafka-consumer/range-assignment.ts';
+import { type Group, type PartitionKey, rowOf } from '../machine/index.ts';
 
 export interface AssignedRow extends PartitionKey {
   readonly consumer: string;

@@ -13,8 +13,6 @@ import type { Metrics } from '../../../base/metrics.ts';
 import { limitReached } from '../../../broker/limit-reached.ts';
 import { isSilent, TICK_MS } from '../../../broker/running-time.ts';
 import { GROUP_CONSUMERS_MAX, type GrowthWait, LogError } from '../../../protocol/index.ts';
-import { AddedPartitions } from './added-partitions.ts';
-import { type AssignedRow, assign, avoidDraining } from './assignment.ts';
 import { beganAgoMs, noteBeginning } from '../beginnings.ts';
 import type { KnownTopics } from '../known-topics.ts';
 import {
@@ -30,10 +28,12 @@ import {
   rowsOf,
 } from '../machine/index.ts';
 import { fenced, refusalOf } from '../refusals.ts';
-import type { ReportedFailures } from './reported-failures.ts';
-import { ReportedProgress } from './reported-progress.ts';
 import type { Presence, SyncAnswer, SyncRequest } from '../requests.ts';
 import { expectSpace } from '../space.ts';
+import { AddedPartitions } from './added-partitions.ts';
+import { type AssignedRow, assign, avoidDraining } from './assignment.ts';
+import type { ReportedFailures } from './reported-failures.ts';
+import { ReportedProgress } from './reported-progress.ts';
 
 export interface GroupLeaderParts {
   readonly name: string;

@@ -1,6 +1,6 @@
 /** The consumer protocol (KIP-848), in which the coordinator assigns the partitions. */
 
-import { ASSIGNORS, type KafkaGroupAnswer, type KafkaGroupRequest, EPOCHS } from '../../../api/index.ts';
+import { ASSIGNORS, EPOCHS, type KafkaGroupAnswer, type KafkaGroupRequest } from '../../../api/index.ts';
 import { groupBy } from '../../../base/group-by.ts';
 import { mapBounded } from '../../../base/map-bounded.ts';
 import { sleep } from '../../../base/sleep.ts';

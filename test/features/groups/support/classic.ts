@@ -1,8 +1,8 @@
 /** The requests of the members of a classic group. */
 import type {
-  KafkaGroupCaller,
   Joined,
   JoinRequest,
+  KafkaGroupCaller,
   MemberClaim,
 } from '../../../../src/features/groups/kafka-requests.ts';
 import { subscriptionOf } from '../../../server/kafka/support/requests.ts';

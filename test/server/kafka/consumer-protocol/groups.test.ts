@@ -1,9 +1,14 @@
 /** Groups of the consumer protocol (KIP-848) beside other kinds of consumers, tools, limits and feature levels. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { emptyReport, Reports, withHeartbeat, withOffer } from '../../../../src/features/groups/kafka-consumer/consumer-reports.ts';
-import type { BeatRequest } from '../../../../src/features/groups/kafka-requests.ts';
 import { assignedTopics } from '../../../../src/features/groups/kafka-classic/member-format.ts';
+import {
+  emptyReport,
+  Reports,
+  withHeartbeat,
+  withOffer,
+} from '../../../../src/features/groups/kafka-consumer/consumer-reports.ts';
+import type { BeatRequest } from '../../../../src/features/groups/kafka-requests.ts';
 import type { KnownTopics } from '../../../../src/features/groups/known-topics.ts';
 import { TOPICS_MAX } from '../../../../src/protocol/index.ts';
 import { CODES } from '../../../../src/server/kafka/wire/errors.ts';

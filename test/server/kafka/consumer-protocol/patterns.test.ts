@@ -3,8 +3,8 @@
 import { RE2JS } from 're2js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { SerialQueue } from '../../../../src/base/serial-queue.ts';
-import type { KnownTopics } from '../../../../src/features/groups/known-topics.ts';
 import { expectPattern, TopicMatch } from '../../../../src/features/groups/kafka-consumer/topic-patterns.ts';
+import type { KnownTopics } from '../../../../src/features/groups/known-topics.ts';
 import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
 import { CALLER } from '../../../features/groups/support/classic.ts';
 import { SharedCluster, sleep } from '../shared-port/cluster.ts';

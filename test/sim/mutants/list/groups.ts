@@ -145,7 +145,9 @@ export const TESTED_GROUP_MUTANTS: readonly TestedMutant[] = [
     id: 'renewed-while-evicted',
     mistake: 'The leader confirms a session whose eviction is proposed and not applied yet.',
     test: 'test/features/groups/coordinator-leader.test.ts',
-    edits: [{ file: 'src/features/groups/logdrive-protocol/group-leader.ts', from: 'await this.#eviction.applied;', to: ';' }],
+    edits: [
+      { file: 'src/features/groups/logdrive-protocol/group-leader.ts', from: 'await this.#eviction.applied;', to: ';' },
+    ],
   },
   {
     // Rare in a seed: the owner must be cut off at work while another process waits.

@@ -66,7 +66,13 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'held-partition-is-handed-over',
     mistake: 'A new owner gets its partition while the commit of its predecessor is being published.',
-    edits: [edit('src/features/groups/logdrive-protocol/group-leader.ts', 'row.owner === id && (this.#parts', 'false && (this.#parts')],
+    edits: [
+      edit(
+        'src/features/groups/logdrive-protocol/group-leader.ts',
+        'row.owner === id && (this.#parts',
+        'false && (this.#parts',
+      ),
+    ],
     ...TRANSFERS,
   },
 ];
@@ -123,7 +129,9 @@ export const TESTED_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'sync-ignores-holds',
     mistake: 'Only OffsetFetch waits for a running commit, and SyncGroup does not.',
-    edits: [edit('src/features/groups/kafka-classic/classic-groups.ts', '!(await this.#isSettled(request.group))', 'false')],
+    edits: [
+      edit('src/features/groups/kafka-classic/classic-groups.ts', '!(await this.#isSettled(request.group))', 'false'),
+    ],
     test: 'test/server/kafka/held-positions.test.ts',
   },
   {
