@@ -5,7 +5,7 @@ import { expect, test, vi } from 'vitest';
 import { GrowthTails } from '../../src/broker/growth-tails.ts';
 import { Topics } from '../../src/broker/topics.ts';
 import { Requests } from '../../src/client/connection/requests.ts';
-import type { LogError, Subscription } from '../../src/client/index.ts';
+import { LogError, type Subscription } from '../../src/client/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { foundClustersAt } from '../support/initial-level.ts';
 import { type Entry, grownTopic, Projection, startTopic, waitsOf } from './support/grown-topic.ts';
@@ -100,6 +100,24 @@ test('a read up to a future time includes the partitions that were added just be
   await sleep(5_000);
   await grow(2);
   expect(await reading).toMatchObject({ ...written, overtaken: 0 });
+});
+
+test('a read up to a time reports its last wait for metadata, and fails if its client closes then', async () => {
+  const { broker, open, write } = await startTopic(1);
+  await write(1);
+  const client = broker.client();
+  const waits: string[] = [];
+  void (async () => {
+    for await (const event of client.events()) if (event.kind === 'waiting') waits.push(event.error.code);
+  })();
+  const subscription = open(client).subscribe({ to: { timestamp: Date.now() + 5_000 } });
+  const reading = new Projection().read(subscription).catch((error: LogError) => error.message);
+  await subscription.started();
+  vi.spyOn(Requests.prototype, 'run').mockRejectedValue(new LogError('NO_LEADER'));
+  await sleep(10_000);
+  await client.close();
+  expect(waits).toContain('NO_LEADER');
+  expect(await reading).toContain('before the check for added partitions');
 });
 
 test("a start at 'latest' requests no metadata if the client knows all partitions", async () => {

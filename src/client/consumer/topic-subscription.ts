@@ -263,7 +263,8 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
         ({ partition, position, endOffset }) =>
           `partition ${partition} at offset ${position ?? '?'} of ${endOffset ?? '?'}`,
       );
-    const where = positions.length === 0 ? 'before the first record' : `with ${positions.join(', ')}`;
+    const step = this.#isOpen ? 'the check for added partitions' : 'the first record';
+    const where = positions.length === 0 ? `before ${step}` : `with ${positions.join(', ')}`;
     return new LogError('CLOSED', `The client was closed before "${this.topicName}" was read to the end: ${where}.`, {
       details: { topic: this.topicName },
       cause,
@@ -284,7 +285,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
 
   /** Opens the readers. @param mayBeOld Whether cached metadata may be used. */
   async #open(mayBeOld = false): Promise<void> {
-    const { directory, hub, platform, settings } = this.#host;
+    const { directory } = this.#host;
     try {
       const topic = await (mayBeOld ? directory.lookup(this.topicName) : directory.refresh(this.topicName));
       if (this.#cursor !== undefined) await this.#checkPartitions(this.#cursor, topic);
@@ -319,21 +320,24 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     } catch (caught) {
       const error = asLogError(caught);
       if (this.isClosed) return;
-      if (mayBeOld) {
-        this.#reopen();
-        return;
-      }
-      if (!error.retriable || !settings.retries) {
-        this.fail(error);
-        return;
-      }
-      // No node answers: retry, as the partition readers do.
-      const nowMs = platform.clock.monotonicMs();
-      this.#waitingSinceMs ??= nowMs;
-      const waitedMs = nowMs - this.#waitingSinceMs;
-      hub.emit({ kind: 'waiting', topic: this.topicName, partition: undefined, waitedMs, error });
-      this.#retryTimer = platform.timers.after(retryDelayMs(this.#backoff, error, settings), () => void this.#open());
+      if (mayBeOld) this.#reopen();
+      else this.#retryOrFail(error, () => void this.#open());
     }
+  }
+
+  /** Repeats a request for the metadata while no node answers, as the partition readers do. */
+  #retryOrFail(error: LogError, retry: () => void): void {
+    const { hub, platform, settings } = this.#host;
+    this.#retryTimer?.cancel();
+    if (!error.retriable || !settings.retries) {
+      this.fail(error);
+      return;
+    }
+    const nowMs = platform.clock.monotonicMs();
+    this.#waitingSinceMs ??= nowMs;
+    const waitedMs = nowMs - this.#waitingSinceMs;
+    hub.emit({ kind: 'waiting', topic: this.topicName, partition: undefined, waitedMs, error });
+    this.#retryTimer = platform.timers.after(retryDelayMs(this.#backoff, error, settings), retry);
   }
 
   #checkPartitions(cursor: CursorParts, { id, name, partitions }: TopicInfo): Promise<void> {
@@ -381,7 +385,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
 
   /** Requests the metadata until #onTopic() has seen it. */
   async #findPartitions(): Promise<void> {
-    const { directory, platform, settings } = this.#host;
+    const { directory } = this.#host;
     const isLast = this.#lastLookup === 'running';
     if (!this.#mayLackPartitions && !isLast) return;
     try {
@@ -393,17 +397,14 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
       this.onChange();
     } catch (caught) {
       const error = asLogError(caught);
-      this.#retryTimer?.cancel();
-      if (this.isClosed) return;
-      const delayMs = retryDelayMs(this.#backoff, error, settings);
-      if (!error.retriable || !settings.retries) this.fail(error);
-      else this.#retryTimer = platform.timers.after(delayMs, () => void this.#findPartitions());
+      if (!this.isClosed) this.#retryOrFail(error, () => void this.#findPartitions());
     }
   }
 
   /** Also reads partitions that were added to the topic, unless the application chose some. */
   #onTopic(topic: TopicInfo): void {
     const [first] = this.readers;
+    this.#waitingSinceMs = undefined;
     if (!this.#isOpen || first?.topicId !== topic.id || !this.#followsGrowth) return;
     const from = wireStartAt(this.#from);
     const start: ReaderStart = this.#mayLackPartitions || from.kind === 'timestamp' ? from : { kind: 'earliest' };
