@@ -294,7 +294,10 @@ export class SegmentReader {
     const marks = await this.#marks(segment);
     const before = { index: marks.byIndex, nextOffset: marks.byOffset, appendTimeMs: marks.byTime }[field];
     // The entry with an offset is the first one that ends after it.
-    return before.call(marks, field === 'nextOffset' ? least - 1 : least) ?? startOf(segment);
+    const mark = before.call(marks, field === 'nextOffset' ? least - 1 : least);
+    // A search by time falls back on the first mark, which follows the first entry if that was damaged.
+    const mayBeLate = field === 'appendTimeMs' && mark !== undefined && mark.appendTimeMs >= least;
+    return mark === undefined || (mayBeLate && mark.index > segment.before.index + 1) ? startOf(segment) : mark;
   }
 
   async #marks(segment: StoredSegment): Promise<IndexTable> {

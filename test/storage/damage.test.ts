@@ -336,6 +336,23 @@ test('a damaged frame header in a segment that was deleted while it is open does
   expect(log.lastIndex).toBe(4);
 });
 
+test('a search by time never skips a damaged entry', { tags: 'slow' }, async () => {
+  const active = files.filter((path) => path.endsWith('.segment')).at(-1)!;
+  const outcomes = { found: 0, refused: 0 };
+  for (let at = 4_096; at < 4_096 + 500; at += 7) {
+    const disk = pristine.afterCrash(0);
+    disk.damage(active, (bytes) => flipped(bytes, at));
+    const { log } = await openLog(disk, { segmentBytes: SEGMENT_BYTES });
+    for (const { header } of entries) {
+      const first = entries.find((entry) => entry.header.appendTimeMs >= header.appendTimeMs)!.header;
+      const found = await log.offsetOfTime(header.appendTimeMs).catch((error) => error.code);
+      expect([first.baseOffset, 'CORRUPT'], `byte ${at}, entry ${header.index}`).toContain(found);
+      outcomes[found === 'CORRUPT' ? 'refused' : 'found'] += 1;
+    }
+  }
+  expect(Math.min(outcomes.found, outcomes.refused)).toBeGreaterThan(10);
+});
+
 describe('missing and foreign files', () => {
   async function refusal(change: (disk: ModelDisk) => Promise<void>): Promise<string> {
     const disk = pristine.afterCrash(0);
