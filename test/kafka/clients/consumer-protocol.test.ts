@@ -4,6 +4,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Properties } from '../../../bench/kafka/apache-kafka.ts';
 import { utf8 } from '../../../src/client/index.ts';
 import { connectTo, joinAlone } from '../../server/kafka/support/connect.ts';
+import { freePorts } from '../../support/free-ports.ts';
+import { startBalancer } from '../support/balancer.ts';
 import { ListenerCluster } from '../support/listener-cluster.ts';
 import type { Program } from '../support/program.ts';
 import {
@@ -24,11 +26,15 @@ test.skipIf(!HAS_CLIENTS).for(['ordinary', 'shared'])(
   'on the %s port, the crash of a coordinator moves no partition, and that of a member loses no record',
   async (port) => {
     const partitions = 2 * CLIENTS.length;
-    await using cluster = await ListenerCluster.start({ nodes: 3, ...(port === 'shared' && { shared: {} }) });
+    // Without a load balancer, the reconnect backoffs of librdkafka can add up to more than its session.
+    const advertise = port === 'shared' ? `127.0.0.1:${(await freePorts(1))[0]}` : undefined;
+    await using cluster = await ListenerCluster.start({ nodes: 3, ...(advertise && { shared: { advertise } }) });
+    if (advertise !== undefined) await startBalancer(cluster, advertise);
+    const target = { bootstrap: advertise ?? cluster.bootstrap, dir: cluster.dir };
     const { admin } = cluster.client;
     await admin.ensureTopic({ name: 'orders', partitions });
     const join = (): Program[] =>
-      CLIENTS.map((client) => driverOf(client, cluster)('consume', 'orders', { 'group.id': 'billing', ...SETTINGS }));
+      CLIENTS.map((client) => driverOf(client, target)('consume', 'orders', { 'group.id': 'billing', ...SETTINGS }));
     const members = join();
     const consumed = (): string[] => members.flatMap((member) => member.events('record'));
     let sent = 0;
