@@ -35,8 +35,8 @@ const ELIGIBLE = new RegExp(
 const RETENTIONS = [{}, {}, { maxRecords: 20 }, { maxBytes: 48 * 1024 }, { maxAgeMs: 2_000 }] as const;
 /** A limit on age up to this one passes while the end of a run waits, even for records from the future. */
 const SHORT_MS = 1_000;
-/** The manual lets a replica keep this many sealed segments beyond its limits. */
-const WAITING_SEGMENTS_MAX = 3;
+/** Three segments may wait for a snapshot. Two more end where neither an object nor the leader's segment does. */
+const WAITING_SEGMENTS_MAX = 5;
 const PROGRESS_MS = 40_000;
 
 /** Nodes refuse appends below 5% of free space, and evict early below twice as much. */
