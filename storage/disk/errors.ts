@@ -99,6 +99,16 @@ export function isMissing(error: unknown): boolean {
   return isStorageError(error, 'IO') && (error.cause as { readonly code?: unknown } | undefined)?.code === 'ENOENT';
 }
 
+/** The result of work that opens a file by its path, or undefined if that file does not exist. */
+export async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
+  try {
+    return await work;
+  } catch (error) {
+    if (isMissing(error)) return undefined;
+    throw error;
+  }
+}
+
 const MEANINGS: Readonly<Record<string, string>> = {
   EACCES: 'permission denied',
   EDQUOT: 'the quota is used up',

@@ -8,7 +8,7 @@
  */
 import assert from 'node:assert/strict';
 import { type File, PAGE_BYTES } from '../disk/disk.ts';
-import { isUnreadable, StorageError } from '../disk/errors.ts';
+import { isUnreadable, StorageError, unlessMissing } from '../disk/errors.ts';
 import { FileWindow, WINDOW_BYTES } from '../disk/file-window.ts';
 import type { ByteCount, LogEntry } from '../types.ts';
 import type { DamageList } from './damage.ts';
@@ -45,7 +45,10 @@ export async function repairEntry(context: RepairContext, entry: LogEntry): Prom
   }
   const position = nextEntryPosition(fault);
   const end = position + entryBytes(entry);
-  const file = await context.disk.open(found.path, 'write');
+  const file = await unlessMissing(context.disk.open(found.path, 'write'));
+  if (file === undefined) {
+    return new StorageError('IO', 'a deleted segment cannot be repaired in place', { index: header.index });
+  }
   try {
     if (!(await isReadable(file, fault.position, end))) {
       // The code is not OUT_OF_RANGE, since it is unknown whether the entry fits.

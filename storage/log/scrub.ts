@@ -8,7 +8,7 @@
  */
 
 import type { ReadableFile } from '../disk/disk.ts';
-import { isTransient, StorageError } from '../disk/errors.ts';
+import { isTransient, StorageError, unlessMissing } from '../disk/errors.ts';
 import type { ByteCount, EntryHeader, LogIndex } from '../types.ts';
 import type { DamageList } from './damage.ts';
 import type { GroupCommit } from './group-commit.ts';
@@ -90,7 +90,7 @@ async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSeg
       if (!segments.isListed(segment)) throw new StorageError('TRIMMED', 'the segment is gone', { file: segment.path });
     });
     if (!(file instanceof PackedFile) && !(await hasOwnHeader(context, paced, segment)))
-      await rewriteDerived(parts, log, segment, () => writeHeader(context, segment));
+      await rewriteDerived(parts, log, segment, () => writeHeader(context, segment).then(() => true));
     const marks = new IndexTable();
     const note = (header: EntryHeader, position: ByteCount, frame: number): void => marks.add(header, position, frame);
     const { faults, savedBytes } = await scanProven(paced, context.own, segment, note, CHUNK_BYTES);
@@ -139,15 +139,15 @@ async function rewriteDerived(
   parts: ScrubParts,
   log: ScrubLog,
   segment: StoredSegment,
-  write: () => Promise<void>,
+  write: () => Promise<boolean>,
 ): Promise<void> {
   const { commit, segments } = parts;
   if (commit.isFull || commit.hasFailed) return;
   const isRewritten = await commit.step(0, async () => {
     // The segment may have been packed since the pass opened it.
     if (!segments.isListed(segment) || segments.isPacked(segment.segmentId)) return false;
-    await write();
-    return true;
+    // The next pass finds a file that was deleted since.
+    return (await unlessMissing(write())) ?? false;
   });
   // A segment that was cut has no footer until one is needed. That is no damage, so it is not reported.
   if (isRewritten && segment.fileBytes > segment.dataEnd) log.observe({ kind: 'repaired', file: segment.path });

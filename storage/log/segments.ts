@@ -10,7 +10,7 @@
 
 import assert from 'node:assert/strict';
 import { totalBytes } from '../disk/disk.ts';
-import { StorageError } from '../disk/errors.ts';
+import { StorageError, unlessMissing } from '../disk/errors.ts';
 import { temporaryOf } from '../disk/small-file.ts';
 import type { ByteCount, LogEntry, LogIndex } from '../types.ts';
 import { ActiveSegment, type RunWrite } from './active-segment.ts';
@@ -329,8 +329,8 @@ export class Segments {
   }
 
   /** Writes the footer of a sealed segment again. It is derived data, and lies after all entries. */
-  async rewriteFooter(segment: StoredSegment, marks: readonly Mark[]): Promise<void> {
-    if (this.isListed(segment) && !this.isPacked(segment.segmentId)) await this.#writeEnd(segment, marks);
+  async rewriteFooter(segment: StoredSegment, marks: readonly Mark[]): Promise<boolean> {
+    return this.isListed(segment) && !this.isPacked(segment.segmentId) && this.#writeEnd(segment, marks);
   }
 
   /**
@@ -366,12 +366,15 @@ export class Segments {
     await this.#context.handles.dropIn(this.#context.directory);
   }
 
-  /** Cuts a sealed segment's file after its entries and writes its footer. Without marks the next reader creates
-   *  them. */
-  async #writeEnd(segment: StoredSegment, marks: readonly Mark[] | undefined): Promise<void> {
+  /**
+   * Cuts a sealed segment's file after its entries and writes its footer. Without marks the next reader creates them.
+   * Returns false if the file was deleted: the read or scrub that misses it will recreate it.
+   */
+  async #writeEnd(segment: StoredSegment, marks: readonly Mark[] | undefined): Promise<boolean> {
     assert(!this.isPacked(segment.segmentId), 'a packed file is never written');
     const footer = marks === undefined ? [] : encodeFooter(summaryOf(segment), marks, this.#context.own.diskUuid);
-    const file = await this.#context.disk.open(segment.path, 'write');
+    const file = await unlessMissing(this.#context.disk.open(segment.path, 'write'));
+    if (file === undefined) return false;
     try {
       await this.#flush(async () => {
         await file.setBytes(segment.dataEnd);
@@ -383,6 +386,7 @@ export class Segments {
     }
     const at = this.#sealed.findIndex((other) => other.segmentId === segment.segmentId);
     if (at >= 0) this.#sealed[at] = this.#stored(segment, segment.dataEnd + totalBytes(footer));
+    return true;
   }
 
   #flush<T>(flush: () => Promise<T>): Promise<T> {
