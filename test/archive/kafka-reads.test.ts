@@ -61,6 +61,16 @@ test.each(SIDES)('a consumer gets the whole history, and a search is exact at ea
   }
 });
 
+test.each(SIDES)('a consumer with a limit of one byte gets evicted records: %s', async (side) => {
+  const site = await ArchivedSite.start();
+  const wire = site.cluster.connect(site.nodes[side]);
+  const topics = [{ topic: 'cold', partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1 }] }];
+  const fetch = async () => (await wire.ask('Fetch', { minBytes: 1, maxWaitMs: 10_000, topics })).responses[0];
+  // A node without the replica responds at once when it first learns the tail.
+  await fetch();
+  expect((await fetch()).partitions[0].records.length).toBeGreaterThan(0);
+});
+
 test('ListOffsets reports the first local and the last archived offset without the store', async () => {
   const site = await ArchivedSite.start();
   site.mode = 'failing';

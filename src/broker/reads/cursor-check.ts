@@ -15,7 +15,7 @@ export async function checkCursor(
   const where = { topic: { name: topic }, partition, ...startAtCursor(parts, partition) };
   const level = withoutMajority === true ? 'any' : 'linearizable';
   try {
-    await fetch.read({ ...where, level, bytesMax: 1, waitMs: 0, isPrompt: true }, caller);
+    await fetch.read({ ...where, level, bytesMax: 1, waitMs: 0, isPrompt: true, isCheck: true }, caller);
     return { isChecked: true };
   } catch (error) {
     if (LogError.is(error) && error.details.archive === 'cursor') return { isChecked: false };

@@ -60,7 +60,9 @@ export class Forwarding {
     levels.check(route, request);
     const { partition } = route.partition;
     const where = { topicId: route.topic.id, partition, start, bytesMax, waitMs, level, token, unlessStranded, isPoll };
-    const view = { stream, isContinued, isSource, isPrompt: route.topic.archive && request.isPrompt };
+    const { archive } = route.topic;
+    const archived = { isPrompt: archive && request.isPrompt, isCheck: archive && request.isCheck };
+    const view = { stream, isContinued, isSource, ...archived };
     const seenTerm = this.#starts.checkLineage(route, request);
     const call = { ...where, ...view, codecs, seenTerm, isKafka: request.isRemote || undefined };
     if (request.leader !== undefined) return this.#readOn(request.leader, route, call, request, caller);

@@ -46,7 +46,7 @@ export interface LocalReads {
     bytesMax: number,
     level: ReadLevel,
     stream: string | undefined,
-    view?: StreamView & Pick<ReadRequest, 'memory' | 'isPrompt' | 'signal'>,
+    view?: StreamView & Pick<ReadRequest, 'memory' | 'isPrompt' | 'isCheck' | 'signal'>,
   ): Promise<ReadResult>;
   /** Waits until a read needs no more from the archive's store. @throws LogError NOT_YET */
   whenLoaded(source: ReadSource, offset: number, bytesMax: number, signal: AbortSignal): Promise<void>;

@@ -88,7 +88,7 @@ export class ReplicaReads implements LocalReads {
       stream === undefined ? !reads.isInMemory(offset) : !reads.isStreamInMemory(Buffer.from(stream), offset),
     );
     // A check of a cursor does not come back for the records. Their download would keep other readers waiting.
-    if (view?.isPrompt === true && bytesMax <= 1 && reads.needsArchive(offset)) {
+    if (view?.isPrompt === true && view.isCheck === true && reads.needsArchive(offset)) {
       return this.#result(source, level, offset, { ...NO_BATCHES, nextOffset: offset });
     }
     // The wait comes before the read takes memory, which the readers of the disk need too.
