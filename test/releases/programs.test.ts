@@ -331,7 +331,14 @@ describe.runIf(hasReleased).each(VERSIONS)('with %s, a program', (version) => {
       ['consume', topic, '-e', '-o', '@2025-12-01T08:00Z', '--json'],
       ['topic', 'info', topic, '--output', 'json'],
     ]) {
-      expect(JSON.parse(await current(words))).toMatchObject(JSON.parse(await released(words)));
+      // An idle log appends a proof of its last flush, which adds to its size. Such a round is repeated.
+      let ours: string;
+      let theirs: string;
+      do {
+        ours = await current(words);
+        theirs = await released(words);
+      } while (ours !== (await current(words)));
+      expect(JSON.parse(ours)).toMatchObject(JSON.parse(theirs));
     }
   });
 });
