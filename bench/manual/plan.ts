@@ -1,6 +1,6 @@
 /**
  * The measurements of README.md and docs/performance.md, those of the README first, and the table rows that they fill.
- * Sizes are chosen so that the plan takes about 65 minutes on two cores.
+ * Sizes are chosen so that the plan takes about 70 minutes on two cores.
  */
 import type { RatioName } from '../peers/peer.ts';
 
@@ -8,6 +8,7 @@ import type { RatioName } from '../peers/peer.ts';
 export const SECTIONS = [
   'logs',
   'kafka',
+  'codecs',
   'readers',
   'queues',
   'bullmq',
@@ -122,11 +123,17 @@ function kafkaLoad(label: string, work: string): Comparison {
   return { label, work, nodes, other, isInReadme: false };
 }
 
-function jsonLoad(codec: string): Comparison[] {
+function codecRates(label: string, codec: string): Comparison[] {
   return [
-    kafkaLoad(`Producing keyed JSON with ${codec}`, `produce JSON with ${codec}`),
-    kafkaLoad('The same, bytes stored per replica', `stored JSON with ${codec}`),
-    kafkaLoad('The same, bytes sent to a consumer', `sent JSON with ${codec}`),
+    kafkaLoad(`Producing keyed JSON with ${label}`, `produce JSON with ${codec}`),
+    kafkaLoad('Consuming it', `consume JSON with ${codec}`),
+  ];
+}
+
+function jsonSizes(producer: string): Comparison[] {
+  return [
+    kafkaLoad(`Keyed JSON with ${producer}, bytes stored per replica`, `stored JSON with ${producer}`),
+    kafkaLoad('The same, bytes sent to a consumer', `sent JSON with ${producer}`),
   ];
 }
 
@@ -159,15 +166,12 @@ function bullmqLoad(label: string, load: string): Comparison[] {
 export const PLAN: readonly Step[] = [
   inReadme(peer('kafka', 'batches-1k', 145, '--client platformatic --warm-ups 5')),
   inReadme({
-    // Both rates rise throughout the first load, so it serves as a warm-up, and only its sizes are published.
-    ...own('kafka', 720, `kafka --loads java,lz4,zstd,idle --warmups 3 ${WINDOWS}`),
-    comparisons: [
-      ...jsonLoad('zstd'),
-      ...jsonLoad('lz4'),
-      kafkaLoad("Keyed JSON with Java's defaults, bytes stored per replica", "stored JSON with Java's defaults"),
-      kafkaLoad('The same, bytes sent to a consumer', "sent JSON with Java's defaults"),
-      kafkaLoad('Bytes sent to a consumer of 250 partitions, of which one is active', 'sent with idle partitions'),
-    ],
+    ...own(
+      'codecs',
+      620,
+      `kafka --loads zstd,lz4,snappy --fetch-codecs default --warm-kafka 150 --warmups 1 ${WINDOWS}`,
+    ),
+    comparisons: [...codecRates('zstd', 'zstd'), ...codecRates('lz4', 'lz4'), ...codecRates('Snappy', 'snappy')],
   }),
   inReadme(peer('nats-always', 'append', 100, '--client single')),
   inReadme(peer('redis', 'singles', 70)),
@@ -211,6 +215,15 @@ export const PLAN: readonly Step[] = [
     comparisons: [
       kafkaLoad('Producing with librdkafka on both systems', 'produce 100 B'),
       kafkaLoad('Consuming with librdkafka on both systems', 'consume 100 B'),
+    ],
+  },
+  {
+    // Only sizes are published, and they need no warm-up.
+    ...own('kafka', 330, `kafka --loads zstd,java,idle --warmups 0 ${WINDOWS}`),
+    comparisons: [
+      ...jsonSizes('zstd'),
+      ...jsonSizes("Java's defaults"),
+      kafkaLoad('Bytes sent to a consumer of 250 partitions, of which one is active', 'sent with idle partitions'),
     ],
   },
   peer('redis', 'reading', 80),
