@@ -1,6 +1,6 @@
 /** `logdrive dev`: a local cluster that restarts killed nodes. */
 import { once } from 'node:events';
-import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm, symlink } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { connectTo } from '../server/kafka/support/connect.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
-import { Running, runProgram } from './support/command-line.ts';
+import { LOGDRIVE, Running, runProgram } from './support/command-line.ts';
 
 const running: Running[] = [];
 const dirs: string[] = [];
@@ -232,4 +232,15 @@ test('--kafka prints a shared port, and takes another one if the usual port is i
   expect(shared).not.toBe(usual);
   const wire = await connectTo(`127.0.0.1:${shared}`);
   expect((await wire.ask('Metadata')).brokers).toMatchObject([{ nodeId: 0, port: shared }]);
+});
+
+test('suggests npx if it was installed in a project', async () => {
+  const dir = await dataDir();
+  const bin = join(dir, 'node_modules', '.bin');
+  await mkdir(bin, { recursive: true });
+  const program = join(bin, 'logdrive');
+  await symlink(LOGDRIVE, program);
+  const command = new Running(['dev', '--nodes=1', `--data-dir=${dir}`, `--port=${await basePort()}`], { program });
+  running.push(command);
+  expect(await untilReady(command)).toContain('  npx logdrive produce hello');
 });

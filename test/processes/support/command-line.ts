@@ -20,9 +20,9 @@ export class Running {
   readonly #finished: Promise<Finished>;
   readonly #words: readonly string[];
 
-  constructor(words: readonly string[], options: RunOptions = {}) {
+  constructor(words: readonly string[], options: RunOptions & { readonly program?: string } = {}) {
     this.#words = words;
-    this.process = spawn(process.execPath, [LOGDRIVE, ...words], {
+    this.process = spawn(process.execPath, [options.program ?? LOGDRIVE, ...words], {
       stdio: 'pipe',
       env: { ...process.env, NO_COLOR: '1', ...options.env },
     });
