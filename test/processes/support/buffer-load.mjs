@@ -4,17 +4,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { bufferCollector } from '../../../dist/src/server/buffer-collector.js';
 import { NodeTimers } from '../../../dist/src/server/node-env.js';
 
-const collect = bufferCollector();
-const calls = [];
-const timers = new NodeTimers(() => {
-  const fromMs = performance.now();
-  collect();
-  calls.push({ fromMs, toMs: performance.now() });
-});
+const timers = new NodeTimers(bufferCollector());
 const kinds = new Set();
 new PerformanceObserver((list) => {
-  for (const { startTime, detail } of list.getEntries()) {
-    if (!calls.some(({ fromMs, toMs }) => fromMs <= startTime && startTime <= toMs)) continue;
+  for (const { detail } of list.getEntries()) {
+    if ((detail.flags & constants.NODE_PERFORMANCE_GC_FLAGS_FORCED) === 0) continue;
     kinds.add(detail.kind === constants.NODE_PERFORMANCE_GC_MINOR ? 'young' : 'other');
   }
 }).observe({ type: 'gc' });
