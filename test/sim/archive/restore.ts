@@ -18,7 +18,7 @@ import { none } from '../queues/settling.ts';
 import type { ArchiveOracle, Row } from './oracle.ts';
 import type { SimStore } from './store.ts';
 
-const NAME = 'from-archive';
+export const RESTORED_TOPIC = 'from-archive';
 const LOST_CLUSTER = '00000000-0000-4000-8000-000000000000';
 const INTERRUPTIONS_MAX = 3;
 const RUNS_MAX = 12;
@@ -75,12 +75,12 @@ export class ArchiveRestores {
     this.#compare(source);
     await Promise.all(running);
     this.#compare(source);
-    await retry(it, ['TOPIC_NOT_FOUND'], () => it.sdk.admin.deleteTopic(NAME));
+    await retry(it, ['TOPIC_NOT_FOUND'], () => it.sdk.admin.deleteTopic(RESTORED_TOPIC));
     it.count('archive restore');
   }
 
   get #restored(): CatalogTopic | undefined {
-    return this.#parts.oracle.catalog.topic(NAME);
+    return this.#parts.oracle.catalog.topic(RESTORED_TOPIC);
   }
 
   get #isOpen(): boolean {
@@ -106,7 +106,7 @@ export class ArchiveRestores {
     const survey = await surveyTopic(store, all, { topic: source.name, topicId: source.id, without });
     const choices = { partitions: source.partitions.length, atGaps: 'keep', archive } as const;
     const from = { store, survey, clusterId: LOST_CLUSTER };
-    await restoreArchive({ ...from, ...choices, client: command.sdk, name: NAME, report: SILENT });
+    await restoreArchive({ ...from, ...choices, client: command.sdk, name: RESTORED_TOPIC, report: SILENT });
   }
 
   #storeOf(command: SimClient): Store {

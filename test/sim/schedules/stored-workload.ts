@@ -44,7 +44,8 @@ class Digests implements WorkloadRun {
   #scheduler: Scheduler | undefined;
   #finished: readonly StoredSchedule[] = [];
 
-  constructor({ random, logged, fail }: WorkloadContext) {
+  constructor(context: WorkloadContext) {
+    const { random, fail } = context;
     const clock = { nowMs: () => trueTimeMs(this.#scheduler!) + this.#scheduler!.aheadMs };
     this.#digests = Array.from({ length: SCHEDULES }, (_, at) => {
       const periodMs = random.pick([1_000, 1_000, 2_000]);
@@ -57,7 +58,7 @@ class Digests implements WorkloadRun {
       };
     });
     this.invariants = this.#digests.map(({ oracle }) =>
-      followRuns(logged, oracle.timetable.name, (dueMs, group) => oracle.appended(dueMs, group)),
+      followRuns(context, oracle.timetable.name, (dueMs, group) => oracle.appended(dueMs, group)),
     );
   }
 

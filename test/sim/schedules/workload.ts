@@ -37,7 +37,7 @@ export const SCHEDULES: Workload = {
 function create(context: WorkloadContext): WorkloadRun {
   let records: RunOracle | undefined;
   const reclaimed = new ReclaimOracle(context, SCHEDULES_TOPIC, (stream) => !isGarbage(stream));
-  const runs = followRuns(context.logged, RECORD.value, (dueMs, group) => records?.appended(dueMs, group));
+  const runs = followRuns(context, RECORD.value, (dueMs, group) => records?.appended(dueMs, group));
   return {
     invariants: [runs, reclaimed.invariant],
     async run(it) {

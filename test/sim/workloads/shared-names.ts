@@ -40,7 +40,7 @@ export const SHARED_NAMES: Workload = {
       await untilOver(it);
       await Promise.all([blue.close(), green.close()]);
     };
-    return { invariants: [followRuns(logged, RECORD.value, onRun)], run, check: () => anomalies.check() };
+    return { invariants: [followRuns({ logged, view }, RECORD.value, onRun)], run, check: () => anomalies.check() };
   },
 };
 
