@@ -17,7 +17,9 @@ describe.skipIf(!HAS_TOOLS)('in a checkout on Windows', () => {
   const inCheckout = (path: string): string => join(folder, 'prefix/drive_c/my projects/logdrive', path);
 
   function start(line: string) {
-    const inherited = Object.entries(process.env).filter(([name]) => !/^(VITEST|TEST_(?!TOOLS)|NODE_|npm_)/.test(name));
+    const inherited = Object.entries(process.env).filter(
+      ([name]) => !/^(VITEST|TEST_(?!TOOLS)|NODE_(?!EXTRA_CA_CERTS)|npm_)/.test(name),
+    );
     const child = spawn('.ci/wine', line.split(' '), {
       env: { ...Object.fromEntries(inherited), ...SLOW_ELECTIONS, WINE_FOLDER: folder },
     });
