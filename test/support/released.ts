@@ -70,7 +70,8 @@ export type Version =
   | '0.7.0'
   | '0.8.0'
   | '0.9.0'
-  | '0.10.0';
+  | '0.10.0'
+  | '0.11.0';
 
 const RELEASES: Readonly<Record<Version, Release>> = {
   '0.1.0': {
@@ -143,10 +144,20 @@ const RELEASES: Readonly<Record<Version, Release>> = {
     tables: TABLE_FILES,
     modules: ALL_MODULES,
   },
+  '0.11.0': {
+    commit: '557c54635ce7230217b9983525512f0ea01a5636',
+    textWidth: './bin/build/text-width.ts',
+    globalFlags: './bin/cli/command.ts',
+    tables: TABLE_FILES,
+    modules: ALL_MODULES,
+  },
 };
 
 /** Oldest first. */
 export const VERSIONS = Object.keys(RELEASES) as readonly Version[];
+
+/** The only release whose programs, clients and nodes work with today's. Of the others, only the data must open. */
+export const PREVIOUS: Version = '0.11.0';
 
 export function commitOf(version: Version): string {
   return RELEASES[version].commit;
@@ -177,7 +188,7 @@ export class Released {
     this.#dir = dir;
   }
 
-  static async build(version: Version = '0.1.0'): Promise<Released> {
+  static async build(version: Version = PREVIOUS): Promise<Released> {
     const dir = join(CACHE, `${version}-${await cacheKey()}`);
     if (!existsSync(dir)) await buildInto(dir, RELEASES[version]);
     return new Released(version, dir);
