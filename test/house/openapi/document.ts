@@ -1,7 +1,7 @@
 /** Assembles the OpenAPI document. */
 import { STATUS_CODES } from 'node:http';
+import { VERSION } from '../../../src/base/version.ts';
 import { PROBLEM_TYPE } from '../../../src/server/http/problem.ts';
-import { VERSION } from '../../../src/server/version.ts';
 import { PERMISSIONS } from '../permissions.ts';
 import { type Content, type Endpoint, endpointsOf } from './endpoints.ts';
 import type { Schemas } from './schemas.ts';
