@@ -12,6 +12,7 @@ import { Catalog } from '../../../../src/machines/index.ts';
 import type { StreamLog } from '../../../../src/node/index.ts';
 import { type AppendOutcome, crc32c } from '../../../../src/partition/index.ts';
 import { nextEpochOf, ProducerTable } from '../../../../src/partition/state/producer-table.ts';
+import { LEVEL_MIN } from '../../../../src/protocol/feature-level.ts';
 import {
   BATCH_BYTES_MAX,
   decodeRecords,
@@ -101,7 +102,7 @@ export class LaterLogs {
     const at = (index: number) => ({ index, appendTimeMs: 0 });
     const topic = (name: string) => ({ kind: 'create-topic', name, partitions: 1, replicas: 1, retention: {} });
     const birth = { kind: 'birth', clusterId: 'c', nodes: [{ id: 'n1', diskUuid: 'd1' }] };
-    const raise = { kind: 'raise-level', level: 10 };
+    const raise = { kind: 'raise-level', level: LEVEL_MIN };
     for (const [index, command] of [birth, topic('a'), topic('b'), raise].entries())
       this.catalog.apply(command, at(index));
     this.leader = this.#newLeader();
@@ -246,7 +247,6 @@ export class LaterLogs {
         await this.#request(request.producer?.sequence === PROBE_SEQUENCE ? 'probe' : 'append', arrive, true);
         return { baseOffset: undefined, isDuplicate };
       },
-      tryRaiseLevel: async (level) => this.catalog.level >= level,
       onFull: () => undefined,
       onDelivered: () => undefined,
       onDropped: (records) => {

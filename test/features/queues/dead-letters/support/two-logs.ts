@@ -12,7 +12,7 @@ import { encodeQueueCommand, type QueueCommand, Queues } from '../../../../../sr
 import { Catalog } from '../../../../../src/machines/index.ts';
 import { crc32c } from '../../../../../src/partition/index.ts';
 import { nextEpochOf, ProducerTable } from '../../../../../src/partition/state/producer-table.ts';
-import { JOBS_LEVEL } from '../../../../../src/protocol/feature-level.ts';
+import { LEVEL_MIN } from '../../../../../src/protocol/feature-level.ts';
 import {
   BATCH_BYTES_MAX,
   type DecodedRecord,
@@ -79,7 +79,7 @@ export class TwoLogs {
       { kind: 'create-topic', name: 'mails', partitions: 1, replicas: 1, retention: {} },
       { kind: 'create-topic', name: 'mails.dead', partitions: 1, replicas: 1, retention: {} },
       { kind: 'set-queue', topic: 'mails', queue: QUEUE },
-      { kind: 'raise-level', level: JOBS_LEVEL },
+      { kind: 'raise-level', level: LEVEL_MIN },
     ];
     for (const [index, command] of commands.entries()) this.catalog.apply(command, at(index));
     this.apply({ kind: 'open', queue: 'send', next: 0 });
@@ -111,10 +111,9 @@ export class TwoLogs {
   }
 
   /** Opens a second queue with the id of the first, as version 0.5.0 did if both were opened in one entry. */
-  openTwin(name: string, level: number): void {
+  openTwin(name: string): void {
     const at = { index: this.machine.get('send')!.id, appendTimeMs: 0 };
     this.catalog.apply({ kind: 'set-queue', topic: 'mails', queue: { ...QUEUE, name } }, { ...at, index: 10 });
-    this.catalog.apply({ kind: 'raise-level', level }, { ...at, index: 11 });
     this.machine.apply(encodeQueueCommand({ kind: 'open', queue: name, next: this.#tail }), at);
     this.elect();
   }
@@ -177,7 +176,6 @@ export class TwoLogs {
         await this.#request(request.producer?.sequence === PROBE_SEQUENCE ? 'probe' : 'append', append, true);
         return { baseOffset, isDuplicate: baseOffset === undefined };
       },
-      tryRaiseLevel: async () => true,
       readCarried: async () => undefined,
       readOriginal: async () => undefined,
       log: {
