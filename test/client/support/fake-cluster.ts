@@ -10,12 +10,9 @@ import {
   type FieldsOf,
   type Frame,
   failureOf,
-  type LegacyResult,
   LogError,
   type Message,
-  OPERATIONS,
   type OperationBody,
-  type OperationName,
   type ProducerTuple,
   readBatchHeader,
   type StartAt,
@@ -55,7 +52,7 @@ export class FakeCluster {
   batchBytesMax: number = 4 * 1024 * 1024;
   /** False: its nodes send no append times, as those of version 0.1.0 do. */
   sendsAppendTimes: boolean = true;
-  /** 0: the nodes are of version 0.1.0. */
+  /** The highest feature level that the nodes support. */
   featureLevel: number = FEATURE_LEVEL;
   id = 'c1';
   connections = 0;
@@ -263,12 +260,8 @@ export class FakeCluster {
     switch (body.kind) {
       case 'operation':
         try {
-          const name = body.name as OperationName;
-          // As 0.1.0 does with a kind of request that it does not know.
-          if (this.featureLevel === 0 && !body.isLegacy) throw new Error(`no node of 0.1.0 takes ${name} by name`);
           const result = this.#run(session, body);
-          const legacy = body.isLegacy ? (OPERATIONS[name].result as LegacyResult) : undefined;
-          session.send(0, { kind: 'response', requestId, body: { kind: 'result', result, legacy } });
+          session.send(0, { kind: 'response', requestId, body: { kind: 'result', result } });
         } catch (error) {
           if (!LogError.is(error)) throw error;
           fail(error.code);
