@@ -6,7 +6,6 @@
 
 import { createHash } from 'node:crypto';
 import type { BrokerOptions } from '../../src/api/index.ts';
-import { RELOCATION_LEVEL } from '../../src/protocol/feature-level.ts';
 import { Prng } from '../raft/support/prng.ts';
 import { ARCHIVE, ARCHIVE_KINDS, type ArchivePlan, planArchive } from './archive/plan.ts';
 import type { SimTopic } from './clients/client-world.ts';
@@ -21,7 +20,6 @@ import { SLOW_DISKS, SlowDisks } from './faults/slow-disks.ts';
 import { COORDINATED, type CoordinatedKind } from './groups/kinds.ts';
 import { ERASING } from './invariants/erased-bytes-vanish.ts';
 import { JOURNAL_KINDS, planJournal } from './journal-plan.ts';
-import { LEVEL_KINDS, type LevelPlan, planLevels } from './levels/plan.ts';
 import {
   brokerOptions,
   bucketOptions,
@@ -61,7 +59,7 @@ export const KINDS: readonly string[] = [
   SLOW_DISKS,
   NODE_FAILURE,
   ...COORDINATED,
-  ...LEVEL_KINDS,
+  'interrupted-founding',
   ...JOURNAL_KINDS,
   ...ARCHIVE_KINDS,
   ...WORKLOADS.map(({ name }) => name),
@@ -97,9 +95,10 @@ export class Plan {
   readonly workloads: readonly { readonly workload: Workload; readonly random: Prng }[];
   /** Whether the topic of the stream clients has `retention.trimDeleted`. */
   readonly trimsDeleted: boolean;
-  readonly levels: LevelPlan;
   readonly archive: ArchivePlan | undefined;
   readonly slowDisks: SlowDisks | undefined;
+  /** The random stream for crashes while the cluster is founded; undefined: there are none. */
+  readonly foundingCrashes: Prng | undefined;
   /** The random stream for growing the cluster from one node; undefined: all nodes found it. */
   readonly growth: Prng | undefined;
   /** The random stream for the failure of one node after all other checks; undefined: there is none. */
@@ -200,12 +199,13 @@ export class Plan {
     const paceMs = random.pick([15, 40, 120]) * (this.workloads.length > 0 ? WORKLOAD_SLOWDOWN : 1);
     this.paceMs = Math.max(paceMs, (this.slowDisks?.flushMs ?? 0) / 2);
     this.clusterSeed = random.below(2 ** 31);
-    const levelNeeds = [...this.workloads.map(({ workload }) => workload), { levelMin: this.archive?.levelMin ?? 0 }];
-    const levelStreams = { random: namedStream(seed, 'levels'), recent: namedStream(seed, 'recent-level') };
-    this.levels = planLevels(levelStreams, nodeIds, levelNeeds, without);
+    const founding = namedStream(seed, 'levels');
+    // The third draw of this stream decides, so that the recorded seeds keep their plans.
+    const isInterrupted = [1, 2, 3].map(() => founding.chance(0.35))[2]! && !without.includes('interrupted-founding');
+    this.foundingCrashes = isInterrupted && nodeIds.length >= 3 ? founding : undefined;
     const growth = namedStream(seed, 'single-founder');
-    // The other kinds of levels need several founders.
-    const mayGrow = this.levels.kinds.every((kind) => kind === 'upgrade') && !without.includes('single-founder');
+    // An interrupted founding needs several founders.
+    const mayGrow = this.foundingCrashes === undefined && !without.includes('single-founder');
     this.growth = mayGrow && growth.chance(0.25) ? growth : undefined;
     const bulk = namedStream(seed, 'bulk-load');
     const hasBulk = bulk.chance(0.25) && !without.includes('bulk-load');
@@ -235,7 +235,7 @@ export class Plan {
       latencyMs: random.pick([0.3, 1, 5]),
       flushMs: random.pick([0.3, 2, 8]),
     };
-    const mayTrim = this.coordinated.includes('streams') && this.levels.initialLevel >= RELOCATION_LEVEL;
+    const mayTrim = this.coordinated.includes('streams');
     this.trimsDeleted = mayTrim && new Prng(seed * 64 + 52).chance(0.4) && !without.includes('trim-deleted');
     const nodeFailure = namedStream(seed, NODE_FAILURE);
     this.nodeFailure = nodeFailure.chance(0.3) && !without.includes(NODE_FAILURE) ? nodeFailure : undefined;
@@ -254,7 +254,8 @@ export class Plan {
     const clients = [...this.inProcess, ...this.coordinated, ...this.workloads.map(({ workload }) => workload.name)];
     if (this.nodeFailure !== undefined) clients.push(NODE_FAILURE);
     if (this.#hasOrdinaryRecords) clients.push('ordinary-records');
-    const features = [...this.features, ...this.levels.kinds, ...(this.growth === undefined ? [] : ['single-founder'])];
+    const features = [...this.features, ...(this.growth === undefined ? [] : ['single-founder'])];
+    if (this.foundingCrashes !== undefined) features.push('interrupted-founding');
     const buckets = this.cluster.broker?.delayedIndexedMax === undefined ? [] : ['small-buckets'];
     const erasing = this.coordinated.includes('streams') && this.cluster.broker.eraseMs ? ['erasing'] : [];
     const storage = [...compaction, ...erasing, ...packing, ...buckets, ...this.cluster.journal.kinds];

@@ -33,6 +33,7 @@ import { failOneNode, NODE_FAILURE, NODE_FAILURE_MS } from './end/node-failure.t
 import type { Fault } from './faults/fault.ts';
 import { Harm } from './faults/harm.ts';
 import { groupFiles } from './faults/log-files.ts';
+import { foundCluster } from './founding.ts';
 import { TOPIC as CONSUMED_TOPIC, GROUP, useGroup } from './groups/consumers.ts';
 import { GroupOracle } from './groups/group-oracle.ts';
 import { useLock } from './groups/locks.ts';
@@ -43,8 +44,6 @@ import { LoggedRecords } from './invariants/logged-records.ts';
 import { recoveryIsFaithful } from './invariants/recovery-is-faithful.ts';
 import { type GroupView, View, Violation } from './invariants/view.ts';
 import { COMPRESSED_TOPIC } from './kafka/compressed-topic.ts';
-import { foundCluster } from './levels/founding.ts';
-import { Upgrade } from './levels/upgrade.ts';
 import { dropsTombstones } from './node-features.ts';
 import { interruptedCatchUps } from './oracle/interrupted-catch-ups.ts';
 import { namedStream, Plan, type PlanOptions } from './plan.ts';
@@ -152,7 +151,6 @@ class Simulation {
   readonly #workloads: readonly { readonly name: string; readonly random: Prng; readonly run: WorkloadRun }[];
   readonly #options: SimulationOptions;
   readonly #plan: Plan;
-  readonly #upgrade: Upgrade;
   readonly #archive: Archive | undefined;
   readonly #stalls: StallOracle | undefined;
   readonly #cluster: SimCluster;
@@ -173,11 +171,6 @@ class Simulation {
     this.#options = options;
     const plan = new Plan(options);
     this.#plan = plan;
-    this.#upgrade = new Upgrade(
-      plan.levels,
-      () => this.view,
-      () => this.#cluster.kafkaAfterAbort === 'continue',
-    );
     this.#workloads = plan.workloads.map(({ workload, random }) => ({
       name: workload.name,
       random,
@@ -226,7 +219,7 @@ class Simulation {
         }),
         ...[this.#groupOracle.invariant, this.#queueOracle.invariant],
         ...[this.#logged.invariant, this.#streamOracle.invariant],
-        ...[this.#keyOracle.invariant, this.#letterOracle.invariant, this.#upgrade.invariant],
+        ...[this.#keyOracle.invariant, this.#letterOracle.invariant],
         ...this.#workloads.flatMap(({ run }) => run.invariants ?? []),
         ...(this.#archive?.invariants ?? []),
       ],
@@ -286,7 +279,7 @@ class Simulation {
     );
     foundCluster({
       cluster: this.#cluster,
-      plan: this.#plan.levels,
+      crashes: this.#plan.foundingCrashes,
       growth: this.#plan.growth,
       isReady: (nodes) => this.#isReady(nodes),
       until: (condition, what) => {
@@ -415,13 +408,9 @@ class Simulation {
     if (kinds.includes('create-topics')) this.#startClient('creator', createTopics);
     if (kinds.includes('more-replicas')) this.#startClient('replicas', (it) => addReplicas(it, 'u'));
     if (kinds.includes('more-partitions')) this.#startClient('partitions', addPartitions);
-    const { coordinated, levels, chaosMs } = this.#plan;
-    if (levels.kinds.includes('upgrade'))
-      this.#startClient('upgrade', (it) => this.#upgrade.run(it, chaosMs), levels.random);
+    const { coordinated } = this.#plan;
     if (coordinated.includes('groups'))
-      this.#startClient('group', (it) =>
-        useGroup(it, this.#groupOracle, levels.initialLevel, (name) => this.#newClient(name, it.random)),
-      );
+      this.#startClient('group', (it) => useGroup(it, this.#groupOracle, (name) => this.#newClient(name, it.random)));
     if (coordinated.includes('locks'))
       this.#startClient('lock', (it) => useLock(it, (name) => this.#newClient(name, it.random)));
     if (coordinated.includes('queues'))

@@ -5,7 +5,6 @@
 
 import { utf8 } from '../../../src/client/records/codec.ts';
 import type { CatalogTopic } from '../../../src/machines/catalog/types.ts';
-import { ARCHIVE_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { type ArchiveSettings, mayHaveLoss } from '../../../src/protocol/index.ts';
 import { parseName } from '../../../storage/archive/index.ts';
 import type { Log, SegmentInfo } from '../../../storage/index.ts';
@@ -103,7 +102,7 @@ export class Archive {
   async create(it: SimClient): Promise<void> {
     const { sdk, random, world } = it;
     for (;;) {
-      const archive = this.#hasLevel && random.chance(0.5) && { archive: settingsOf(random) };
+      const archive = random.chance(0.5) && { archive: settingsOf(random) };
       const spec = { name: OWN_TOPIC, partitions: 1 + random.below(3), retention: random.pick(RETENTIONS), ...archive };
       await retry(it, ['TOPIC_EXISTS'], () => sdk.admin.createTopic(spec));
       await it.waitFor(() => world.isHealed, 1_500 + random.below(12_000));
@@ -146,10 +145,6 @@ export class Archive {
     await this.#restores!.check(it);
   }
 
-  get #hasLevel(): boolean {
-    return this.#oracle.catalog.level >= ARCHIVE_LEVEL;
-  }
-
   get #archived(): readonly CatalogTopic[] {
     return [...this.#oracle.catalog.topics()].filter(({ archive }) => archive !== undefined);
   }
@@ -167,8 +162,7 @@ export class Archive {
     const changes = new Map<string, Promise<unknown>>();
     if (random.chance(0.2)) await it.sleep(random.below(2_000));
     for (; !world.isHealed; await it.sleep(random.below(400))) {
-      const topics = this.#hasLevel ? [...this.#oracle.catalog.topics()] : [];
-      for (const topic of topics) {
+      for (const topic of this.#oracle.catalog.topics()) {
         const { name, compaction, streams } = topic;
         if (!ELIGIBLE.test(name) || (compaction ?? streams) !== undefined || changes.has(name)) continue;
         const changed = change(topic).catch(none);

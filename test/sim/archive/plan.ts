@@ -1,6 +1,5 @@
 /** What a seed decides about the archive of its cluster. */
 import type { BrokerOptions } from '../../../src/api/index.ts';
-import { ARCHIVE_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 
 export const ARCHIVE = 'archive';
@@ -15,8 +14,6 @@ export const ARCHIVE_EFFECTS: readonly string[] = [
 
 export interface ArchivePlan {
   readonly kinds: readonly string[];
-  /** Most clusters start with the level of the archive. The others may reach it only after their faults. */
-  readonly levelMin: number;
   /** Also used during the run. */
   readonly random: Prng;
   readonly store: { readonly requestsMax: number; readonly cacheBytes: number; readonly deleteAfterMs: number };
@@ -37,5 +34,5 @@ export function planArchive(random: Prng, chance: number, without: readonly stri
   };
   const options = { segmentBytes: 8 * 1024, archivePeriods: { lookMs: 100, retryMs: 100, sealMs: 2_000 } };
   const kinds = [ARCHIVE, ...faults.filter((kind) => !without.includes(kind))];
-  return { kinds, levelMin: random.chance(0.75) ? ARCHIVE_LEVEL : 0, random, store, options };
+  return { kinds, random, store, options };
 }

@@ -4,7 +4,6 @@
  */
 import { parseClaimName } from '../../../src/base/archive-claims.ts';
 import { type Store, StoreError, StoreFullError } from '../../../src/base/store.ts';
-import { ARCHIVE_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { parseName } from '../../../storage/archive/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
@@ -83,7 +82,6 @@ export class StallOracle {
   /** Runs after all other archived topics were deleted. */
   async check(it: SimClient): Promise<void> {
     const { admin } = it.sdk;
-    if (((await admin.cluster().catch(none))?.featureLevel ?? 0) < ARCHIVE_LEVEL) return;
     const fault = it.random.pick(FAULTS);
     await this.#giveWork(it, fault);
     const { title, report } = fault;

@@ -29,7 +29,7 @@ export const BALANCING: Workload = {
     const oracle = new MoveOracle(view, hasLog);
     const run = async (it: SimClient): Promise<void> => {
       const operator = new Operator(it, oracle, view(), kinds.includes('member-changes'), isIntact);
-      // Without an operator, zones and a raised feature level must move nothing.
+      // Without an operator, zones must move nothing.
       if (random.chance(0.9)) await operator.work();
       await it.waitFor(() => it.world.isOver, Number.POSITIVE_INFINITY);
       await operator.finish();
@@ -68,7 +68,6 @@ class Operator {
     const { random, world, sdk } = this.#it;
     // A run justifies any move, so some seeds have none.
     const runOrMove = random.chance(0.6) ? () => this.#start() : () => this.#move();
-    // The feature level is raised only while all nodes are up, which may not last.
     runOrMove();
     await retry(this.#it, ['TOPIC_EXISTS'], () => sdk.admin.createTopic({ name: SMALL, replicas: 1 }));
     const acts = [

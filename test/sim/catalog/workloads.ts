@@ -9,14 +9,11 @@ import { SCENARIOS, type ScenarioRun } from './scenarios.ts';
 
 /** Workloads that restart nodes, move replicas or slow links down. */
 const DISRUPTIVE = ['delayed', 'outbox', 'balancing', 'slow-follower', 'long-absence'];
-/** The scenarios create users before the faults begin. */
-const USERS_LEVEL = 4;
 
 export const CATALOG_WORKLOADS: readonly Workload[] = [
   {
     name: 'catalog',
     chance: 0.08,
-    preparedLevel: USERS_LEVEL,
     shape: () => ({ chaosMsMin: 5_000, lastingFaultChance: 0.7 }),
     // The two workloads would share their topics.
     create: (context) => changeCatalog(context, context.kinds.includes('calm-catalog') ? [] : SCENARIOS, false),
@@ -26,7 +23,6 @@ export const CATALOG_WORKLOADS: readonly Workload[] = [
     chance: 0.03,
     // `bulk-load` may throttle a volume so much that it cannot fill a segment within the time limit.
     excludes: [...FAULTS.map(({ name }) => name), 'member-changes', 'direct-changes', 'bulk-load'],
-    preparedLevel: USERS_LEVEL,
     shape: () => ({ chaosMsMin: 11_000, lastingFaultChance: 1 }),
     create: (context) => changeCatalog(context, SCENARIOS, !DISRUPTIVE.some((name) => context.kinds.includes(name))),
   },
@@ -36,11 +32,7 @@ export const CATALOG_WORKLOADS: readonly Workload[] = [
     excludes: [...[...FAULTS, ...LASTING_FAULTS].map(({ name }) => name), 'member-changes', 'direct-changes'],
     shape: () => ({ chaosMsMin: 10_000 }),
     create: (context) =>
-      changeCatalog(
-        context,
-        [runRaces],
-        ![...DISRUPTIVE, 'calm-catalog', 'held-level'].some((name) => context.kinds.includes(name)),
-      ),
+      changeCatalog(context, [runRaces], ![...DISRUPTIVE, 'calm-catalog'].some((name) => context.kinds.includes(name))),
   },
 ];
 

@@ -7,7 +7,7 @@ export type Operation = (typeof OPERATIONS)[number];
 /** Added later: more replicas for a topic, and members that leave before a new one joins (member-changes.ts). */
 export const LATER_OPERATIONS = ['more-replicas', 'remove-first'] as const;
 
-/** Added after those: partitions for a topic, for which the cluster raises its feature level. */
+/** Added after those: partitions for a topic. */
 export const NEW_OPERATIONS = ['more-partitions'] as const;
 
 /** Repeats random operations on a topic. Refused ones are skipped. */

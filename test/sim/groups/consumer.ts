@@ -5,7 +5,6 @@ import type { RecordBatch } from '../../../src/client/records/decode.ts';
 import type { LogRecord } from '../../../src/client/records/record.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
-import type { SimCluster } from '../world/cluster.ts';
 import type { GroupOracle } from './group-oracle.ts';
 import type { Work } from './members.ts';
 
@@ -17,8 +16,6 @@ export interface ConsumerParts {
   readonly sideTopic: string;
   readonly instance: string | undefined;
   readonly sessionMs: number;
-  /** The feature level at which the cluster started. */
-  readonly initialLevel: number;
 }
 
 /** Time to handle a record, at most: a few take longer than it takes to give a partition up. */
@@ -37,17 +34,14 @@ export class Consumer implements Work {
   }
 
   async run(): Promise<void> {
-    const { it, oracle, group, topic, instance, sessionMs, initialLevel } = this.#parts;
+    const { it, oracle, group, topic, instance, sessionMs } = this.#parts;
     const { random, sdk } = it;
     const revokeMs = random.pick([HURRIED_MS, 60_000]);
-    const levelAtStart = Math.max(initialLevel, featureLevelOf(it.world.cluster));
-    let hasGained = false;
     const member = { group, sessionMs, revokeMs, ...(instance !== undefined && { instance }) };
     const subscription = sdk.topic(topic, utf8).subscribe({
       ...member,
       saveMs: random.pick([50, 300, 1_000]),
       onGained: (partitions) => {
-        hasGained = true;
         for (const partition of partitions) {
           oracle.gained(consumer, partition);
           const signal = subscription.signalOf(partition);
@@ -66,8 +60,6 @@ export class Consumer implements Work {
     try {
       await this.#read(subscription);
     } catch (error) {
-      // In an upgraded cluster, the first group raises the level, which needs every node. The slot gets a new consumer.
-      if (!hasGained && isLevelBlocked(error, levelAtStart)) return;
       ignore(error);
       const { owner, partition } = (error as LogError).details;
       // Otherwise the last save failed.
@@ -127,18 +119,6 @@ export class Consumer implements Work {
     const { it, oracle } = this.#parts;
     for await (const { kind } of it.sdk.events()) if (kind === 'unsaved') oracle.unsaved(consumer);
   }
-}
-
-/** The highest feature level that a running node has applied. */
-function featureLevelOf({ nodes }: SimCluster): number {
-  return Math.max(0, ...[...nodes.values()].map(({ broker }) => broker?.api.cluster().featureLevel ?? 0));
-}
-
-/** Whether a feature level above `reached` was refused because a node was unreachable or held the level. */
-function isLevelBlocked(error: unknown, reached: number): boolean {
-  if (!LogError.is(error) || error.code !== 'UNSUPPORTED') return false;
-  const needed = /feature level (\d+) .* (cannot be reached|holds the level)/.exec(error.message)?.[1];
-  return needed !== undefined && Number(needed) > reached;
 }
 
 /** No node answered in time, or another consumer has the partitions or the instance. @throws any other error. */

@@ -20,7 +20,6 @@ export const GROUP = 'workers';
 export async function useGroup(
   it: SimClient,
   oracle: GroupOracle,
-  initialLevel: number,
   newClient: (name: string) => SimClient,
 ): Promise<void> {
   await retry(it, ['TOPIC_EXISTS'], () => it.sdk.admin.createTopic({ name: TOPIC, partitions: PARTITIONS[0] }));
@@ -46,7 +45,6 @@ export async function useGroup(
         sideTopic: SIDE_TOPIC,
         instance,
         sessionMs: SESSION_MS,
-        initialLevel,
       });
     },
   });

@@ -76,9 +76,9 @@ function consumer({ random, sdk }: SimClient, oracle: ParkingOracle): Work {
   return { run: () => run().catch(ignore), drain };
 }
 
-/** An outage, a lost partition, or a feature level that cannot be raised yet. @throws any other error. */
+/** An outage or a lost partition. @throws any other error. */
 function ignore(error: unknown): void {
-  const isExpected = LogError.is(error) && (error.retriable || ['CONSUMER_FENCED', 'UNSUPPORTED'].includes(error.code));
+  const isExpected = LogError.is(error) && (error.retriable || error.code === 'CONSUMER_FENCED');
   if (!isExpected) throw error;
 }
 

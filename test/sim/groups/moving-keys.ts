@@ -9,7 +9,6 @@
  */
 import type { Producer } from '../../../src/client/producer/producer.ts';
 import { json } from '../../../src/client/records/codec.ts';
-import { PLACING_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { isRefusal, type SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Violation } from '../invariants/view.ts';
@@ -34,7 +33,6 @@ interface Sent {
 export const MOVING_KEYS: Workload = {
   name: 'moving-keys',
   chance: 0.1,
-  levelMin: PLACING_LEVEL,
   create: (context) => {
     const keys = new MovingKeys(context);
     return { prepare: (it) => keys.prepare(it), run: (it) => keys.run(it), check: () => keys.check() };

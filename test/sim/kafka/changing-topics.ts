@@ -6,7 +6,6 @@
 import { compress } from 'snappyjs';
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { CODECS } from '../../../src/protocol/decompress.ts';
-import { COMPRESSION_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { partitionOfKey } from '../../../src/protocol/index.ts';
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { batchOf, produceRequest } from '../../server/kafka/support/requests.ts';
@@ -50,7 +49,6 @@ function keyOf(batch: number, misplacedFrom: number): string {
 export const CHANGING_TOPICS: Workload = {
   name: 'changing-topics',
   chance: 0.02,
-  levelMin: COMPRESSION_LEVEL,
   create: () => ({ run }),
 };
 

@@ -1,5 +1,4 @@
 /** Idempotent producers and a classic group, which speak Kafka's protocol with the production sessions. */
-import { DELETE_POSITIONS_LEVEL, SHARED_PORT_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { ERASING } from '../invariants/erased-bytes-vanish.ts';
@@ -30,7 +29,7 @@ export const KAFKA: Workload = {
       const it = context.newClient(name);
       await it.sleep(0);
       while (!isDone()) {
-        const isShared = ports.chance(sharedChance) && context.view().catalog.level >= SHARED_PORT_LEVEL;
+        const isShared = ports.chance(sharedChance);
         const client = new KafkaClient(it, isShared ? 'kafka-shared' : 'kafka');
         await run(client);
         client.close();
@@ -52,8 +51,7 @@ export const KAFKA: Workload = {
         const instance = it.random.chance(0.4) ? `static-${at}` : null;
         return repeat(`kafka-m${at}`, isDone, async (client) => {
           await new Member(client, oracle, instance).run(isDone);
-          const hasLevel = context.view().catalog.level >= DELETE_POSITIONS_LEVEL;
-          if (!runsTools || !hasLevel || (it.world.isHealed && !isDone())) return;
+          if (!runsTools || (it.world.isHealed && !isDone())) return;
           await deleteOffset(client, oracle);
           await settings.run(client);
         });

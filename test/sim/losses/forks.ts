@@ -200,7 +200,7 @@ export class Forks {
     const forkOf = (at: number): Fork => {
       if (!isHit[at]) return 'none';
       const isAccepted = this.#operator.seen.get(`${replicas[at]![0]}/${at + 1}`)?.state === 'stopped';
-      return isAccepted && !plan.has('earlier-level') ? 'timeline' : 'terms';
+      return isAccepted ? 'timeline' : 'terms';
     };
     await this.#recover(forkOf);
   }

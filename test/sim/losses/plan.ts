@@ -1,5 +1,4 @@
 /** What a seed with damage to groups of one and two replicas switches on. */
-import { LOSS_TIMELINES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import { ARCHIVE, type ArchivePlan, planArchive } from '../archive/plan.ts';
 import { planJournal } from '../journal-plan.ts';
@@ -17,7 +16,6 @@ const OUTAGE_KINDS: readonly string[] = ['catalog-end', 'partial-outage', 'inter
 /** The kinds of a run with `forks` (forks.ts), with their chances and the earlier kinds that rule them out. */
 const FORK_KINDS: Readonly<Record<string, readonly [chance: number, ...unless: string[]]>> = {
   'wrong-clocks': [0.15],
-  'earlier-level': [0.15],
   rollback: [0.5],
   queues: [0.5],
   locks: [0.2],
@@ -28,7 +26,7 @@ const FORK_KINDS: Readonly<Record<string, readonly [chance: number, ...unless: s
   mirror: [0.3],
   backups: [0.5, 'mirror'],
   'job-mirror': [0.7, 'mirror', 'backups'],
-  [ARCHIVE]: [0.35, 'compaction', 'earlier-level'],
+  [ARCHIVE]: [0.35, 'compaction'],
 };
 
 export const LOSS_KINDS: readonly string[] = [...OUTAGE_KINDS, 'forks', ...Object.keys(FORK_KINDS)];
@@ -59,7 +57,6 @@ export class LossesPlan {
       ),
       journal: planJournal(namedStream(seed, 'losses journal'), without),
       broker: {
-        ...(this.has('earlier-level') && { initialLevel: LOSS_TIMELINES_LEVEL - 1 }),
         ...(this.has('compaction') && { compactionPeriods: { lookMs: 100, retryMs: 200, reportMs: 200 } }),
         ...(this.has('forks') && { compactionMapBytes: 64 * 1024 }),
         ...archive?.options,
@@ -77,7 +74,10 @@ export class LossesPlan {
 function forkKinds(random: Prng, without: readonly string[]): readonly string[] {
   if (!random.chance(0.7) || without.includes('forks')) return [];
   const drawn: string[] = [];
-  for (const [kind, [chance, ...unless]] of Object.entries(FORK_KINDS))
+  for (const [kind, [chance, ...unless]] of Object.entries(FORK_KINDS)) {
+    // One draw is skipped here, so that the recorded seeds keep their plans.
+    if (kind === 'rollback') random.chance(0);
     if (random.chance(chance) && !unless.some((other) => drawn.includes(other))) drawn.push(kind);
+  }
   return ['forks', ...drawn.filter((kind) => !without.includes(kind))];
 }

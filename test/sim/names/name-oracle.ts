@@ -1,7 +1,7 @@
 /** Checks P27 and P30 to P32 by the committed records of a topic, and by what its producers and workers see. */
 import type { Enqueued } from '../../../src/client/enqueue.ts';
 import type { Job } from '../../../src/client/queue/job.ts';
-import { jobMarkIn } from '../../../src/protocol/index.ts';
+import { storedOptionsOf } from '../options/log-follower.ts';
 import type { Committed } from '../regions/committed-records.ts';
 
 /** After a skip of time, the cluster clock of a node lags until its peers have reported their new time. */
@@ -34,6 +34,7 @@ type Place = Pick<Committed, 'partition' | 'offset' | 'value'>;
 
 export class NameOracle {
   readonly #world: NameWorld;
+  readonly #topic: string;
   /** The call that sent each job, by the job's value. */
   readonly #calls = new Map<string, { readonly beganMs: number; readonly afterMs: number }>();
   readonly #far = new Set<string>();
@@ -45,8 +46,9 @@ export class NameOracle {
   readonly #mayBeDropped = new Set<string | undefined>();
   readonly #running = new Set<() => boolean>();
 
-  constructor(world: NameWorld) {
+  constructor(world: NameWorld, topic: string) {
     this.#world = world;
+    this.#topic = topic;
   }
 
   /** Returns the value for a job that is about to be sent. */
@@ -57,14 +59,18 @@ export class NameOracle {
     return value;
   }
 
-  /** @param isUnique No call replaces the job of this name. */
-  enqueued(name: string, value: string, { id, isNew }: Enqueued, isUnique: boolean): void {
+  /** Checks an acknowledged append of a marked record. */
+  appended(name: string, value: string): void {
+    const own = this.#jobsOf(name).filter((job) => job.value === value);
+    if (own.length !== 1) this.#world.report('wrong-count', `${value} of ${name} has the records [${own.map(keyOf)}]`);
+  }
+
+  /** Checks the answer for a name that no call replaces. */
+  enqueued(name: string, value: string, { id, isNew }: Enqueued): void {
     const jobs = this.#jobsOf(name);
-    const own = jobs.filter((job) => job.value === value);
-    const job = isNew ? own[0] : jobs[0];
-    if (own.length > 1 || (isUnique && jobs.length > 1))
-      this.#world.report('duplicate', `${name} has ${jobs.map(keyOf)}`);
-    else if (job === undefined || !hasId(job, id))
+    const [job] = jobs;
+    if (jobs.length > 1) this.#world.report('duplicate', `${name} has ${jobs.map(keyOf)}`);
+    else if (job === undefined || !hasId(job, id) || (isNew && job.value !== value))
       this.#world.report('wrong-id', `${value} of ${name} got the id ${id}`);
   }
 
@@ -144,7 +150,7 @@ export class NameOracle {
   /** The stored due time counts only if it is `afterMs` after a time that a node has read since the call began. */
   #dueMsOf(job: Place, beganMs: number, afterMs: number): number {
     const record = this.#world.records().find((other) => keyOf(other) === keyOf(job));
-    const { dueMs = 0 } = jobMarkIn(record?.headers ?? []) ?? {};
+    const { dueMs = 0 } = (record && storedOptionsOf(record, this.#topic)) ?? {};
     return this.#world.clocks?.wasRead(dueMs - afterMs, beganMs) === true ? dueMs : beganMs + afterMs;
   }
 

@@ -1,18 +1,25 @@
-/** An application that enqueues, replaces, finds and cancels named jobs. It runs on one cluster and on two. */
+/**
+ * An application that enqueues, replaces, finds and cancels named jobs. It runs on one cluster and on two.
+ *
+ * Its reminders are the marked records of old data, which replace each other. In half of the runs it also enqueues
+ * receipts, whose names are unique. These switch admission on. The name of either kind is also the key of its record.
+ */
 import type { Outbox } from '../../../src/client/outbox.ts';
 import type { Job } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { LogError } from '../../../src/protocol/index.ts';
+import { JOB_DELAY_MS_MAX, LogError } from '../../../src/protocol/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { SESSION_MS, type Work } from '../groups/members.ts';
 import { isStopped, listOf, none } from '../queues/settling.ts';
 import { repeat } from '../regions/applications/application.ts';
+import { markedRecordOf } from './marked-record.ts';
 import { FAR_MS, NameOracle, type NameWorld, ORDINARY } from './name-oracle.ts';
 
 export const TOPIC = 'notices';
 export const WORKERS: readonly string[] = ['notifier1', 'notifier2'];
 const QUEUE = 'send';
+const RECEIPT = 'receipt';
 /** New names come into use after this many jobs. */
 const JOBS_PER_NAME = 6;
 
@@ -21,13 +28,15 @@ export class Notices {
   readonly #world: NameWorld;
   readonly #concurrency: number | undefined;
   readonly #isOrdered: boolean;
+  readonly #hasReceipts: boolean;
   #jobs = 0;
 
   constructor(world: NameWorld, random: Prng) {
-    this.oracle = new NameOracle(world);
+    this.oracle = new NameOracle(world, TOPIC);
     this.#world = world;
     this.#concurrency = random.pick([undefined, 1, 2]);
     this.#isOrdered = random.chance(0.5);
+    this.#hasReceipts = random.chance(0.5);
   }
 
   async setUp({ sdk: { admin } }: SimClient): Promise<void> {
@@ -47,7 +56,7 @@ export class Notices {
   appendOrdinary(it: SimClient): Promise<void> {
     const topic = it.sdk.topic(TOPIC, utf8);
     const append = (ahead: number): Promise<unknown> =>
-      topic.append({ key: this.#nameOf(it, true, ahead), value: ORDINARY }).catch(none);
+      topic.append({ key: this.#nameOf(it, false, ahead), value: ORDINARY }).catch(none);
     return repeat(it, 400, () => Promise.all([0, 2, 3].map(append)));
   }
 
@@ -55,9 +64,9 @@ export class Notices {
   async produce(it: SimClient): Promise<void> {
     const outbox = it.sdk.outbox(TOPIC, { check: () => 'commit', checkAfterMs: 400 });
     await Promise.all([
-      ...[true, false, false].map((isUnique) => repeat(it, 400, () => this.#enqueue(it, isUnique).catch(none))),
+      ...[true, false, false].map((isUnique) => repeat(it, 400, () => this.#send(it, isUnique).catch(none))),
       // The client merges these calls.
-      repeat(it, 1_200, () => Promise.all([1, 2, 3].map(() => this.#enqueue(it, true).catch(none)))),
+      repeat(it, 1_200, () => Promise.all([1, 2, 3].map(() => this.#send(it, true).catch(none)))),
       repeat(it, 1_000, () => this.#commit(it, outbox).catch(none)),
       repeat(it, 500, () => this.#find(it).catch(none)),
       repeat(it, 1_000, () => this.#drop(it, this.#nameOf(it, it.random.chance(0.3))).catch(none)),
@@ -82,7 +91,8 @@ export class Notices {
   }
 
   #nameOf({ random }: SimClient, isUnique: boolean, ahead = 0): string {
-    return `${isUnique ? 'receipt' : 'reminder'}-${Math.floor(this.#jobs / JOBS_PER_NAME) + ahead + random.below(2)}`;
+    const kind = isUnique && this.#hasReceipts ? RECEIPT : 'reminder';
+    return `${kind}-${Math.floor(this.#jobs / JOBS_PER_NAME) + ahead + random.below(2)}`;
   }
 
   #newJob(
@@ -94,15 +104,25 @@ export class Notices {
     return { name: this.#nameOf(it, isUnique), value: this.oracle.begin(afterMs), afterMs };
   }
 
-  async #enqueue(it: SimClient, isUnique: boolean): Promise<void> {
-    const { name, value, afterMs } = this.#newJob(it, isUnique);
-    const result = await it.sdk.topic(TOPIC, utf8).enqueue({ name, value }, { afterMs, replace: !isUnique });
-    this.oracle.enqueued(name, value, result, isUnique);
+  async #send(it: SimClient, isUnique: boolean): Promise<void> {
+    const job = this.#newJob(it, isUnique);
+    const topic = it.sdk.topic(TOPIC, utf8);
+    if (!job.name.startsWith(RECEIPT)) {
+      await topic.append(markedRecordOf(job, this.#world.nowMs()));
+      this.oracle.appended(job.name, job.value);
+      it.count('marked job appended');
+      return;
+    }
+    const result = await topic.enqueue({ ...job, key: job.name, keepNameMs: JOB_DELAY_MS_MAX });
+    this.oracle.enqueued(job.name, job.value, result);
     it.count(result.isNew ? 'named job enqueued' : 'name taken');
   }
 
   async #commit(it: SimClient, outbox: Outbox): Promise<void> {
-    const prepared = await outbox.prepare({ topic: TOPIC, ...this.#newJob(it, false) });
+    const prepared = await outbox.prepare({
+      topic: TOPIC,
+      ...markedRecordOf(this.#newJob(it, false), this.#world.nowMs()),
+    });
     await prepared.commit();
   }
 
@@ -119,7 +139,8 @@ export class Notices {
   }
 
   #drop(it: SimClient, name: string): Promise<void> {
-    return this.oracle.drop(name, () => it.sdk.admin.dropJobs(TOPIC, QUEUE, { name }));
+    const key = name.startsWith(RECEIPT) && { key: name };
+    return this.oracle.drop(name, () => it.sdk.admin.dropJobs(TOPIC, QUEUE, { name, ...key }));
   }
 
   async #handle(own: SimClient, job: Job<string, string>, workerSinceMs: number): Promise<void> {

@@ -1,6 +1,5 @@
 /** Named and delayed jobs, and the concurrency of a queue (P27, P30 to P32), while workers die and stall. */
 
-import { NAMES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { retry } from '../clients/operators.ts';
 import { LeaderTime } from '../delayed/leader-time.ts';
 import { Members } from '../groups/members.ts';
@@ -17,7 +16,6 @@ export const NAMED_JOBS: Workload = {
   chance: 0.08,
   // Workers measure their leases.
   excludes: ['clock-drift'],
-  levelMin: NAMES_LEVEL,
   shape: () => ({ chaosMsMin: 6_000 }),
   create({ random, kinds, logged, view, newClient, fail }) {
     const records: Committed[] = [];

@@ -51,13 +51,12 @@ export function drawJob(random: Prng, number: number, nowMs: number): JobRequest
   return { ...Object.fromEntries(Object.entries(job).filter(([, value]) => value !== undefined)), value: job.value };
 }
 
-/** A call that worked in version 0.5.0, on a topic with streams. */
-export function drawReleasedJob(random: Prng, number: number, nowMs: number): JobRequest {
-  const { value, name, replace, afterMs } = drawJob(random, number, nowMs);
+/** A job with only the options that the header `logdrive-job` can express. Its name always replaces an earlier job. */
+export function drawMarkedJob(random: Prng, number: number, nowMs: number): JobRequest {
+  const { value, name, afterMs } = drawJob(random, number, nowMs);
   return {
     value,
-    ...(name !== undefined && { name }),
-    ...(replace !== undefined && { replace }),
+    ...(name !== undefined && { name, replace: true }),
     ...(afterMs !== undefined && { afterMs: Math.min(Math.max(0, Math.ceil(afterMs)), LATER_MS_MAX) }),
   };
 }

@@ -4,7 +4,7 @@
  */
 import type { Enqueued } from '../../../src/client/enqueue.ts';
 import { reserveOf } from '../../../src/features/queues/leader/limits.ts';
-import { type Call, isPending, isUnfinished, type Job, type Moment, type StoryWorld, shown } from './story.ts';
+import { type Call, isPending, type Job, type Moment, type StoryWorld, shown } from './story.ts';
 
 /** What one `admit` command has done. */
 export interface Admission {
@@ -38,14 +38,9 @@ export class NameRules {
   }
 
   /** To be called before an early job joins the others. A queue drops its predecessors when it reaches them. */
-  released(job: Job): void {
+  appendedEarly(job: Job): void {
     job.verdict = 'accepted';
-    for (const earlier of this.#jobs.filter((other) => slotOf(other) === slotOf(job))) {
-      const isTaken = earlier.runs.some((run) => isUnfinished(run) && run.isWithdrawn !== true);
-      if (isTaken && !job.replaces && earlier.revivedAt === undefined)
-        this.#world.report('name-not-unique', `${shown(job)} is appended while ${shown(earlier)} has the name`);
-      withdraw(earlier);
-    }
+    for (const earlier of this.#jobs.filter((other) => slotOf(other) === slotOf(job))) withdraw(earlier);
   }
 
   /** @param jobs The jobs that one command admits, in order. */
@@ -55,7 +50,7 @@ export class NameRules {
       const slot = slotOf(job)!;
       const holder = this.#holders.get(slot)?.job;
       if (job.isTrimmed === true && !job.isEarly) this.#uncertain.add(slot);
-      const isReplacement = (other: Job): boolean => (other.replaces || other.isEarly) && slotOf(other) === slot;
+      const isReplacement = (other: Job): boolean => other.replaces && slotOf(other) === slot;
       const isOvertaken = !(isKept(job) && !job.isEarly) && jobs.slice(at + 1).some(isReplacement);
       const isChecked = !isOvertaken && !job.isEarly && !this.#uncertain.has(slot);
       if (isChecked) this.#check(job, job.replaces ? undefined : holder, isKept(job), now);
@@ -65,8 +60,8 @@ export class NameRules {
       if (isChecked) this.#checkRoom(job, holder, isNameless);
       if (this.#uncertain.has(slot)) for (const other of this.#namesakesOf(job)) withdraw(other);
       else if (holder !== undefined && isPending(holder)) {
-        if (job.replaces || job.isEarly || isOvertaken) holder.verdict = 'replaced';
-        if (holder.verdict === 'replaced' || job.isNameKey) withdraw(holder);
+        if (job.replaces || isOvertaken) holder.verdict = 'replaced';
+        if (holder.verdict === 'replaced') withdraw(holder);
       }
       this.#give(slot, isNameless ? undefined : job);
     }
@@ -121,8 +116,7 @@ export class NameRules {
       if (job.verdict === 'duplicate') report('lost-job', `${what} as a new job, which was skipped as a duplicate`);
     } else if (call.replaces || slotOf(call) === undefined || job.request === call.request)
       report('name-refused', `${what} as an existing job`);
-    else if (!call.isNameKey && this.#wasFree(job, call))
-      report('name-refused', `${what}, although ${shown(job)} had given up the name`);
+    else if (this.#wasFree(job, call)) report('name-refused', `${what}, although ${shown(job)} had given up the name`);
   }
 
   #give(slot: string, job: Job | undefined): void {
@@ -145,14 +139,10 @@ export class NameRules {
       const { logMs = Number.POSITIVE_INFINITY } = lastOf(holder, 'decided') ?? {};
       // A job that is revived and ends between two reviews does not keep its name a second time.
       const keepNameMs = holder.revivedAt === undefined ? (holder.request.keepNameMs ?? 0) : 0;
-      // The header of a released call says `replace`, and only its leader has checked the name.
-      const mayRace = job.isNameKey && (holder.revivedAt ?? 0) > job.beganAt;
-      if (now.logMs < logMs + keepNameMs && !mayRace)
+      if (now.logMs < logMs + keepNameMs)
         report('name-not-unique', `${shown(job)} is accepted while ${shown(holder)} has the name`);
     } else if (!isKept) {
-      const isFree = job.isNameKey
-        ? job.replaces || this.#namesakesOf(job).length === 0
-        : holder === undefined || isFreeAt(holder, job.appended);
+      const isFree = holder === undefined || isFreeAt(holder, job.appended);
       if (isFree) report('name-refused', `${shown(job)} is skipped, although its name is free`);
     }
   }
@@ -182,7 +172,7 @@ export class NameRules {
 function isFreeAt(holder: Job, { event, logMs }: Moment): boolean {
   const settled = lastOf(holder, 'settled');
   const { keepNameMs = 0 } = holder.request;
-  if (settled === undefined || settled.event > event || holder.isNameKey) return false;
+  if (settled === undefined || settled.event > event) return false;
   // After a trim, the time for which the name is kept begins with the leader's next sweep.
   return keepNameMs === 0 || (holder.isTrimmed !== true && settled.logMs + keepNameMs < logMs);
 }

@@ -187,13 +187,13 @@ describe('names', () => {
     expect(it.found).toEqual(unless(ms === 5_000, 'name-refused'));
   });
 
-  test('a name that is the key of its record outlasts its job', () => {
+  test('a name that is the key of its record is free once its job has ended', () => {
     const it = new History();
-    it.append(it.request({ name: 'a' }, true));
+    it.append(it.request({ name: 'a', replace: true }, true));
     it.admit(0);
     it.deliver(0, 'completed');
-    it.oracle.answered(it.request({ name: 'a' }, true), { id: '1-0-0', isNew: false });
-    expect(it.found).toEqual([]);
+    it.oracle.answered(it.request({ name: 'a' }), { id: '1-0-0', isNew: false });
+    expect(it.found).toEqual(['name-refused']);
   });
 
   test('an answer names another job, or calls a duplicate new', () => {
@@ -247,9 +247,9 @@ describe('names of redriven jobs, later queues and full tables', () => {
     expect(it.found).toEqual(found);
   });
 
-  test.each([false, true])('a released job starts after its replacement, which was scanned: %s', (isScanned) => {
+  test.each([false, true])('a marked job starts after its replacement, which was scanned: %s', (isScanned) => {
     const it = new History();
-    for (const replace of [false, true]) it.append(it.request({ name: 'a', replace }, true), 0, false);
+    for (let jobs = 0; jobs < 2; jobs += 1) it.append(it.request({ name: 'a', replace: true }, true), 0, false);
     if (isScanned) it.admit(1);
     it.move(0, 'leased');
     expect(it.found).toEqual(unless(!isScanned, 'doubled-job'));

@@ -141,7 +141,7 @@ export class OptionsOracle {
     const first = this.jobs.find(({ request }) => request === call.request);
     if (first !== undefined) this.#world.report('doubled-job', `${shown(first)} is appended again at ${offset}`);
     job.runs.push(...(this.#queues.get(partition) ?? []).map((queue) => this.#newRun(job, queue, false)));
-    if (job.isEarly) this.names.released(job);
+    if (job.isEarly) this.names.appendedEarly(job);
     this.jobs.push(job);
     this.#owed.delete(call.request);
     if (call.request.name === undefined) job.verdict = 'accepted';

@@ -1,21 +1,22 @@
 /** Sends jobs through single calls, lists and an outbox, and cancels some. */
 import type { Outbox } from '../../../src/client/outbox.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { isNameKey, type RecordHeader } from '../../../src/protocol/index.ts';
+import type { RecordHeader } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
+import { type MarkedRecord, markedRecordOf } from '../names/marked-record.ts';
 import { none } from '../queues/settling.ts';
 import { trueTimeMs } from '../workloads/skip-time.ts';
-import { drawJob, drawReleasedJob, drawValue } from './draws.ts';
+import { drawJob, drawMarkedJob, drawValue } from './draws.ts';
 import type { OptionsOracle } from './oracle.ts';
 import { isPending, type JobRequest } from './story.ts';
 
 export interface ProducerParts {
   readonly it: SimClient;
-  readonly topic: { readonly name: string; readonly streams: boolean };
+  readonly topic: { readonly name: string };
   readonly queues: readonly string[];
   readonly oracle: OptionsOracle;
-  /** The first so many jobs use only the calls of version 0.5.0. */
-  readonly releasedJobs: number;
+  /** The first so many jobs are marked records, as in old data. */
+  readonly markedJobs: number;
   /** Whether an operator is trying to add a partition, which taken names prevent. */
   isGrowing(): boolean;
   isEnding(): boolean;
@@ -43,10 +44,10 @@ export class Producer {
       for (; !isEnding() && this.#jobs < JOBS_MAX; await it.sleep(it.random.below(pauseMs))) await act().catch(none);
     };
     await Promise.all([
-      every(400, () => this.#enqueue()),
-      every(400, () => this.#enqueue()),
+      every(400, () => this.#sendOne()),
+      every(400, () => this.#sendOne()),
       // The client merges these calls.
-      every(1_600, () => Promise.all(Array.from({ length: BURST_CALLS }, () => this.#enqueue().catch(none)))),
+      every(1_600, () => Promise.all(Array.from({ length: BURST_CALLS }, () => this.#sendOne().catch(none)))),
       every(1_000, () => this.#enqueueList()),
       every(1_000, () => this.#reuseName()),
       every(1_000, () => this.#commit(outbox)),
@@ -64,33 +65,30 @@ export class Producer {
     await this.#sendList(jobs.map((job) => this.#announced(numbered(job)))).catch(none);
   }
 
-  get #isReleased(): boolean {
-    return this.#jobs < this.#parts.releasedJobs;
+  get #isMarking(): boolean {
+    return this.#jobs < this.#parts.markedJobs;
+  }
+
+  #newMarkedJob(isPrepared: boolean): { readonly request: JobRequest; readonly record: MarkedRecord } {
+    const { it, oracle } = this.#parts;
+    const nowMs = trueTimeMs(it.process.scheduler);
+    const request = drawMarkedJob(it.random, this.#jobs++, nowMs);
+    const isNamed = request.name !== undefined;
+    oracle.requested({ request, isPrepared, isNameKey: isNamed, replaces: isNamed });
+    return { request, record: markedRecordOf(request, nowMs) };
   }
 
   #newJob(isPrepared = false): JobRequest {
     const { it, isGrowing } = this.#parts;
-    const draw = this.#isReleased ? drawReleasedJob : drawJob;
-    const drawn = draw(it.random, this.#jobs++, trueTimeMs(it.process.scheduler));
-    const { name: _, keepNameMs: __, replace, ...unnamed } = drawn;
-    // An outbox needs the options header to keep the earlier job.
-    if (draw === drawReleasedJob && isPrepared && replace === false)
-      return this.#announced({ ...drawn, replace: true }, true);
+    const drawn = drawJob(it.random, this.#jobs++, trueTimeMs(it.process.scheduler));
+    const { name: _, keepNameMs: __, replace: ___, ...unnamed } = drawn;
     if (!isGrowing()) return this.#announced(drawn, isPrepared);
     // One short-lived name races with the operator.
     return this.#announced(it.random.chance(0.1) ? { value: drawn.value, name: 'racer' } : unnamed, isPrepared);
   }
 
   #announced(request: JobRequest, isPrepared = false): JobRequest {
-    const { topic, oracle } = this.#parts;
-    const key = request.key === undefined ? undefined : Buffer.from(request.key);
-    const hasNameKey = isNameKey(topic, { ...request, key });
-    oracle.requested({
-      request,
-      isPrepared,
-      isNameKey: hasNameKey,
-      replaces: request.replace ?? (isPrepared && hasNameKey),
-    });
+    this.#parts.oracle.requested({ request, isPrepared, isNameKey: false, replaces: request.replace === true });
     return request;
   }
 
@@ -98,7 +96,12 @@ export class Producer {
     return this.#parts.it.sdk.topic(this.#parts.topic.name, utf8);
   }
 
-  async #enqueue(request = this.#newJob()): Promise<void> {
+  async #sendOne(): Promise<void> {
+    if (this.#isMarking) await this.#topic.append(this.#newMarkedJob(false).record);
+    else await this.#enqueue(this.#newJob());
+  }
+
+  async #enqueue(request: JobRequest): Promise<void> {
     const { it, oracle } = this.#parts;
     const { at } = request;
     const answer = await this.#topic.enqueue(Number.isInteger(at) ? { ...request, at: new Date(at!) } : request);
@@ -110,14 +113,14 @@ export class Producer {
   async #reuseName(): Promise<void> {
     const { it, oracle, isGrowing } = this.#parts;
     const ended = oracle.jobs.filter((job) => job.request.name !== undefined && !isPending(job));
-    if (ended.length === 0 || this.#isReleased || isGrowing()) return;
+    if (ended.length === 0 || this.#isMarking || isGrowing()) return;
     const { name, key } = it.random.pick(ended).request;
     const drawn = drawJob(it.random, this.#jobs++, trueTimeMs(it.process.scheduler));
     await this.#enqueue(this.#announced({ ...drawn, name, key }));
   }
 
   async #enqueueList(): Promise<void> {
-    if (this.#isReleased) return;
+    if (this.#isMarking) return;
     await this.#sendList(Array.from({ length: 1 + this.#parts.it.random.below(LIST_MAX) }, () => this.#newJob()));
   }
 
@@ -128,13 +131,17 @@ export class Producer {
 
   async #commit(outbox: Outbox): Promise<void> {
     const { it, topic, oracle } = this.#parts;
-    const requests = Array.from({ length: 1 + it.random.below(3) }, () => this.#newJob(true));
-    const prepared = await outbox.prepare(requests.map((request) => ({ ...request, topic: topic.name })));
+    const jobs = Array.from({ length: 1 + it.random.below(3) }, () => {
+      if (this.#isMarking) return this.#newMarkedJob(true);
+      const request = this.#newJob(true);
+      return { request, record: request };
+    });
+    const prepared = await outbox.prepare(jobs.map(({ record }) => ({ ...record, topic: topic.name })));
     await prepared.commit();
-    for (const request of requests) oracle.committed(request);
+    for (const { request } of jobs) oracle.committed(request);
   }
 
-  /** A worker of version 0.5.0 passes the header of its job on to the records that it appends. */
+  /** A subscriber passes the headers of a job on to the records that it appends. */
   async #forward(): Promise<void> {
     const { it, someHeaders } = this.#parts;
     const request = this.#announced({ value: drawValue(it.random, this.#jobs++), key: 'forwarded' });

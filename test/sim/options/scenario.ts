@@ -14,8 +14,8 @@ export interface Scenario {
   readonly hasSteps: boolean;
   readonly hasRedrives: boolean;
   readonly addsPartition: boolean;
-  /** The first so many jobs use only the calls of version 0.5.0. */
-  readonly releasedJobs: number;
+  /** The first so many jobs are marked records, as in old data. */
+  readonly markedJobs: number;
 }
 
 const [BY_AGE, BY_SIZE] = [{ maxAgeMs: 1_000 }, { maxBytes: 48 * 1024 }];
@@ -33,6 +33,6 @@ export function drawScenario(random: Prng): Scenario {
     hasRedrives: random.chance(0.6),
     // A topic with streams cannot grow.
     addsPartition: !topic.streams && random.chance(0.4),
-    releasedJobs: topic.streams ? random.pick([0, 15, 40]) : 0,
+    markedJobs: topic.streams ? random.pick([0, 15, 40]) : 0,
   };
 }

@@ -44,10 +44,10 @@ export interface Moment {
 
 export interface Call {
   readonly request: JobRequest;
-  /** Whether it replaces the job that has its name, which an outbox may do unasked. */
+  /** Whether it replaces the job that has its name. */
   readonly replaces: boolean;
   readonly isPrepared: boolean;
-  /** Whether its name is the record's key, and so stays taken while the record is retained. */
+  /** Whether it is a marked record, whose key is its name. Such a job always replaces. */
   readonly isNameKey: boolean;
   readonly beganMs: number;
   readonly beganAt: number;
@@ -62,7 +62,7 @@ export interface Job extends Call {
   readonly runs: Run[];
   /** Absent until a named job is admitted. */
   verdict?: 'accepted' | 'duplicate' | 'replaced';
-  /** Its name has the form of version 0.5.0, and no record of its partition had options yet. It needs no admission. */
+  /** Its name is its key, and no record of its partition had options yet. It needs no admission. */
   readonly isEarly: boolean;
   /** The event at which a redrive or a new queue last gave it another run. */
   revivedAt?: number;

@@ -4,7 +4,6 @@
  * Then an operator starts the others early.
  */
 
-import { OPTIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { JOB_DELAY_MS_MAX, jobIdOf } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
@@ -48,7 +47,6 @@ export const JOB_OPTIONS: Workload = {
   chance: 0.08,
   // Workers measure their leases.
   excludes: ['clock-drift'],
-  levelMin: OPTIONS_LEVEL,
   settleMs: 6 * SETTLE_MS,
   shape: () => ({ chaosMsMin: 6_000 }),
   options: (random) => ({
@@ -103,7 +101,7 @@ class Errands implements WorkloadRun {
 
   async run(it: SimClient): Promise<void> {
     const [scenario, oracle] = [this.#scenario, this.#oracle];
-    const { topic, hasSteps, releasedJobs } = scenario;
+    const { topic, hasSteps, markedJobs } = scenario;
     const { newClient, fail } = this.#context;
     const queues = this.#queues.map(({ name }) => name);
     const end = new AbortController();
@@ -115,12 +113,12 @@ class Errands implements WorkloadRun {
       workOf: (own, slot) => workOf({ own, topic: TOPIC, queue: slot.slice(0, -1), hasSteps, ...shared }),
     });
     members.startAll();
-    if (it.random.chance(0.4)) this.#oldWorker(it).run(end.signal).catch(fail);
+    if (it.random.chance(0.4)) this.#plainWorker(it).run(end.signal).catch(fail);
     const operator = new Operator({ scenario, ...shared });
     const producer = new Producer({
       topic,
       queues,
-      releasedJobs,
+      markedJobs,
       ...shared,
       isGrowing: () => operator.isGrowing,
       someHeaders: () => this.#follower.latestHeaders,
@@ -207,8 +205,7 @@ class Errands implements WorkloadRun {
       await producer.send(Array.from({ length: FILLERS_PER_LIST }, () => filler));
   }
 
-  /** It knows only the calls of version 0.5.0. */
-  #oldWorker(it: SimClient): PlainWorker {
+  #plainWorker(it: SimClient): PlainWorker {
     const oracle = this.#oracle;
     const started: ConstructorParameters<typeof PlainWorker>[1]['started'] = ({ partition, offset, ...start }) =>
       oracle.started({ ...start, run: oracle.runAt('deliver', partition, offset) });

@@ -7,7 +7,6 @@
  */
 import type { Admin } from '../../../src/client/admin.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { PAGES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { jobIdOf } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
@@ -30,7 +29,6 @@ type Removal = Parameters<Admin['removeCompletedJobs']>[2];
 export const COMPLETED_JOBS: Workload = {
   name: 'completed-jobs',
   chance: 0.04,
-  levelMin: PAGES_LEVEL,
   settleMs: 120_000,
   create: (context) => new Thumbnails(context),
 };

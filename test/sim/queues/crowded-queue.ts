@@ -6,7 +6,6 @@
  */
 import type { Job } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { QUEUE_SETTINGS } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';
@@ -29,7 +28,6 @@ const SCENES = [
 export const CROWDED_QUEUE: Workload = {
   name: 'crowded-queue',
   chance: 0.03,
-  levelMin: QUEUE_SETTINGS.concurrency.level,
   settleMs: 2 * SETTLE_MS,
   options: () => ({ queueLimits: new Map(SCENES.map(({ topic, limits }) => [topic, limits])) }),
   create: (context) => ({ run: (it) => new CrowdedQueue(it, context).run() }),

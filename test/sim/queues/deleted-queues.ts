@@ -3,7 +3,6 @@
  * acknowledged rejection must get its letter in that topic, although the settings of the queue are gone.
  */
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { LETTER_TOPIC_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { DEAD_LETTER_HEADER, type DeadLetter } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
@@ -17,7 +16,6 @@ const QUEUES_MAX = 12;
 export const DELETED_QUEUES: Workload = {
   name: 'deleted-queues',
   chance: 0.04,
-  levelMin: LETTER_TOPIC_LEVEL,
   create: () => ({ run: deleteQueues }),
 };
 

@@ -6,7 +6,6 @@
 import type { DropOptions } from '../../../src/client/admin.ts';
 import { type Job, Reject } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { NAMES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { JOB_STATES, type JobState, jobIdOf, type QueueInfo, sumOfCounts } from '../../../src/protocol/index.ts';
 import { isRefusal, type SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
@@ -33,10 +32,8 @@ export const DROP_JOBS: Workload = {
 async function dropJobs(it: SimClient, { fail }: WorkloadContext): Promise<void> {
   const { random, sdk, world, process } = it;
   const oracle = new DropOracle(process.scheduler, fail);
-  let [topicId, hasDelays] = [0, random.chance(0.5)];
-  await retry(it, [], async () => {
-    hasDelays &&= ((await sdk.admin.cluster()).featureLevel ?? 0) >= NAMES_LEVEL;
-  });
+  const hasDelays = random.chance(0.5);
+  let topicId = 0;
   await retry(it, [], async () => {
     topicId = Number((await sdk.admin.ensureTopic({ name: TOPIC, partitions: PARTITIONS, streams: hasDelays })).id);
   });

@@ -6,7 +6,6 @@ import { utf8 } from '../../../src/client/records/codec.ts';
 import { ATTEMPTS_TOPIC, topicIdIn } from '../../../src/features/queues/attempts/records.ts';
 import { CATALOG_GROUP } from '../../../src/machines/index.ts';
 import { MARKS } from '../../../src/partition/streams/index-range.ts';
-import { RELATED_TOPICS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';
@@ -24,7 +23,6 @@ const SCANNED_MS = 11_000;
 export const DROPPED_TOPICS: Workload = {
   name: 'dropped-topics',
   chance: 0.04,
-  levelMin: RELATED_TOPICS_LEVEL,
   // The run waits for three scans of the purge.
   settleMs: 80_000,
   create(context) {

@@ -1,6 +1,5 @@
 /** Jobs fail until they are dead, during the faults and afterward, while an operator reads their attempts. */
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { ATTEMPTS_TOPIC } from '../../../src/features/queues/attempts/records.ts';
 import type { ExportedJob } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
@@ -29,14 +28,9 @@ async function failJobs(it: SimClient, { fail }: WorkloadContext): Promise<void>
   await retry(it, [], () => sdk.admin.ensureTopic({ name: TOPIC, partitions: 1 }));
   await retry(it, [], () => sdk.admin.ensureQueue({ topic: TOPIC, name: QUEUE, ...SETTINGS }));
   const topic = sdk.topic(TOPIC, utf8);
-  const hasLevel = (): boolean =>
-    [...world.cluster.running()].every(
-      ({ broker }) => (broker.api.cluster().featureLevel ?? 0) >= ATTEMPTS_TOPIC.level,
-    );
   const worker = topic.queue(QUEUE).work(async (job) => {
     const reason = oracle.failed(job.offset, job.deliveries);
-    // A thrown error raises the feature level at which attempts are stored, and retry() does not.
-    if (!world.isOver || !hasLevel()) throw new Error(reason);
+    if (!world.isOver) throw new Error(reason);
     await job.retry({ reason }).then(() => oracle.mustBeStored(reason), none);
   });
   const read = async (): Promise<readonly ExportedJob[] | undefined> => {
@@ -50,11 +44,6 @@ async function failJobs(it: SimClient, { fail }: WorkloadContext): Promise<void>
     if (random.chance(0.1)) await read();
   }
   await untilOver(it);
-  await settleDelayed(it, async () => {
-    if (hasLevel()) return undefined;
-    await topic.append({ value: 'charge' }).catch(none);
-    return 'thrown errors have not raised the feature level';
-  });
   let last = 0;
   await retry(it, [], async () => {
     last = (await topic.append({ value: 'last' })).offset ?? 0;

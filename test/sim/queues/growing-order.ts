@@ -8,7 +8,6 @@
  */
 import type { Job } from '../../../src/client/queue/job.ts';
 import { json } from '../../../src/client/records/codec.ts';
-import { BARRIER_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';
@@ -61,26 +60,23 @@ class Accounts {
     await retry(it, [], () => sdk.admin.ensureTopic({ name: TOPIC }));
     await retry(it, [], () => sdk.admin.ensureQueue({ topic: TOPIC, name: QUEUE, backoffMs, ...SETTINGS }));
     const queue = sdk.topic(TOPIC, json<Booking>()).queue(QUEUE);
-    // Below that level, one sleeping job blocks all keys of an added partition, and only multiples keep the order.
-    const maySleep = this.#context.view().catalog.level >= BARRIER_LEVEL;
     const workers = [];
-    const counts = maySleep ? [1, 2, 3, 4] : [1, 2, 4];
-    for (const partitions of counts) {
+    for (const partitions of [1, 2, 3, 4]) {
       if (partitions > 1) await retry(it, [], () => sdk.admin.setPartitions(TOPIC, partitions));
       // A running worker takes up to a minute to notice new partitions.
       workers.push(queue.work((job) => this.#handle(job)));
-      const sleepers = Array.from({ length: maySleep ? random.pick([0, 1, 15]) : 0 }, (_, at) => `${partitions}/${at}`);
+      const sleepers = Array.from({ length: random.pick([0, 1, 15]) }, (_, at) => `${partitions}/${at}`);
       await Promise.all(sleepers.map((key) => this.#append(key, 0, true)));
-      if (maySleep && partitions > 1) await this.#append(`${partitions - 1}/0`, partitions - 1);
+      if (partitions > 1) await this.#append(`${partitions - 1}/0`, partitions - 1);
       for (let left = 2 + random.below(6); left > 0; left -= 1, await it.sleep(random.below(200))) {
         const key = random.below(KEYS);
         await this.#append(`key ${key}`, key % partitions);
       }
       // This key moves from partition 1 back to partition 0.
-      if (maySleep && partitions === 2) await this.#append('returning', 1, true);
+      if (partitions === 2) await this.#append('returning', 1, true);
       if (partitions === 3) await this.#append('returning', 0);
     }
-    const hasStray = maySleep && this.#started.has(1);
+    const hasStray = this.#started.has(1);
     if (hasStray) await this.#append('stray', 0, true);
     await untilOver(it);
     this.#bookings.delete('stray');

@@ -5,7 +5,7 @@
  */
 import type { QueueSpec } from '../../../src/client/admin.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { type JobInfo, QUEUE_SETTINGS } from '../../../src/protocol/index.ts';
+import type { JobInfo } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';
@@ -32,7 +32,6 @@ const LIMITS: readonly Limits[] = [
 export const HELD_JOBS: Workload = {
   name: 'held-jobs',
   chance: 0.03,
-  levelMin: QUEUE_SETTINGS.concurrency.level,
   create: () => ({ run: holdJobs }),
 };
 

@@ -9,7 +9,6 @@
 import { type Job, Reject } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { isAck, offsetsOf } from '../../../src/features/queues/machine/index.ts';
-import { HISTORY_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { isFinishedState, jobIdOf, LogError } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
@@ -31,7 +30,6 @@ const SMALL_SHARE = 12;
 export const HISTORY: Workload = {
   name: 'job-history',
   chance: 0.08,
-  levelMin: HISTORY_LEVEL,
   settleMs: 90_000,
   options: (random) => (random.chance(0.5) ? { historyStreamsMax: SMALL_SHARE } : {}),
   create(context) {

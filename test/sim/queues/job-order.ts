@@ -3,7 +3,6 @@
  * that it returns what it has prefetched. Neither may show in the order in which the jobs start.
  */
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { OPTIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Violation } from '../invariants/view.ts';
@@ -21,7 +20,6 @@ const KEY_SETTINGS = [{}, { order: 'key' }, { perKey: 1 }, { perKey: 2 }, { shar
 export const JOB_ORDER: Workload = {
   name: 'job-order',
   chance: 0.04,
-  levelMin: OPTIONS_LEVEL,
   settleMs: 90_000,
   create: () => ({ run }),
 };

@@ -5,7 +5,6 @@
  * - It has the job's value and its failed attempt, unless it says that a part cannot be read now.
  */
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { KEPT_JOBS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { failure, type SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';
@@ -34,7 +33,6 @@ export const KEPT_JOBS: Workload = {
   name: 'kept-jobs',
   chance: 0.04,
   excludes: ['clock-drift'],
-  levelMin: KEPT_JOBS_LEVEL,
   settleMs: 90_000,
   shape: () => ({ chaosMsMin: 6_000 }),
   options: () => ({

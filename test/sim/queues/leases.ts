@@ -5,7 +5,6 @@
 import type { QueueChanges } from '../../../src/client/admin.ts';
 import type { Job } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { LEASES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { LogError, SESSION_MS_MAX, SESSION_MS_MIN, WORKER_JOBS_MAX } from '../../../src/protocol/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import type { SimClient } from '../clients/client-world.ts';
@@ -46,7 +45,6 @@ const MODES = ['crashing', 'crashing', 'crashing', 'steady', 'steady', 'flood'] 
 export const LEASES: Workload = {
   name: 'worker-leases',
   chance: 0.1,
-  levelMin: LEASES_LEVEL,
   settleMs: 2 * SETTLE_MS,
   shape: () => ({ chaosMsMin: 6_000 }),
   options(random) {

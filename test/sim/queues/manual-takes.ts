@@ -8,7 +8,6 @@
 import type { JobLeases, LeasedJob, LeaseSettlement } from '../../../src/client/queue/leases.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { offsetsOf } from '../../../src/features/queues/machine/index.ts';
-import { MANUAL_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { JOB_DELAY_MS_MAX } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
@@ -43,7 +42,6 @@ interface Story {
 export const MANUAL_TAKES: Workload = {
   name: 'manual-takes',
   chance: 0.04,
-  levelMin: MANUAL_LEVEL,
   settleMs: 120_000,
   create: (context) => new Transcripts(context),
 };

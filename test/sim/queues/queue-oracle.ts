@@ -4,8 +4,7 @@
  * - A worker gets a job only after that was applied, and each delivery once.
  * - Two workers have a record at a time only if one of them is paused, or ignores the signal of its job.
  * - When a settlement resolves, it was applied. After `ack()` resolved, no worker begins the job again.
- * - With an order or a limit by key, no more workers have records of a key at a time. The exception is a job that
- *   was removed while it ran below feature level 11, of which a later leader knows nothing.
+ * - With an order or a limit by key, no more workers have records of a key at a time.
  * - In the end each record was settled, by a worker or as a dead letter. The exceptions are those that were trimmed
  *   before.
  */
@@ -24,8 +23,6 @@ interface Story {
   /** The due time of a retry, in ms since the epoch. */
   dueMs: number;
   end: End | undefined;
-  /** Whether its queue had used feature level 11 when it ended. */
-  hadLeasesLevel?: boolean;
 }
 
 /** Trimmed: also with its stream, which was deleted. */
@@ -34,8 +31,6 @@ export type End = 'done' | 'dead' | 'trimmed';
 interface PartitionStory {
   readonly records: Map<number, Story>;
   logStart: number;
-  /** The terms of its entries, by index. A grant is such an index. */
-  terms: GroupView['committedTerms'];
 }
 
 export interface WorkerView {
@@ -56,8 +51,6 @@ export interface SeenJob {
 interface Working {
   readonly worker: WorkerView;
   readonly story: Story;
-  /** The term of the leader that leased the job. */
-  readonly term: number;
   readonly signal: AbortSignal;
   /** Partition and key. Undefined: the record has none. */
   readonly key: string | undefined;
@@ -120,15 +113,11 @@ export class QueueOracle {
     if (this.#acked.has(place)) throw new Violation(`${what}, after it was settled`);
     const other = this.#work.get(place);
     if (other !== undefined && isUnderWay(other)) throw new Violation(`${what}, and ${other.worker.name} works on it`);
-    const term = this.#storiesOf(partition).terms.get(grant)!;
-    const work: Working = { worker, story, term, signal, key: key === undefined ? undefined : `${partition}/${key}` };
+    const work: Working = { worker, story, signal, key: key === undefined ? undefined : `${partition}/${key}` };
     this.#work.set(place, work);
     const { order, perKey = Number.POSITIVE_INFINITY } = this.keys.rules;
     const alike = [...this.#work].filter(([, each]) => each.key !== undefined && each.key === work.key);
-    const running = alike.filter(([, each]) => isUnderWay(each));
-    const isForgotten = (job: Working): boolean =>
-      job.story.end === 'trimmed' && !job.story.hadLeasesLevel && running.some(([, later]) => later.term > job.term);
-    const places = running.filter(([, each]) => !isForgotten(each)).map(([each]) => each);
+    const places = alike.filter(([, each]) => isUnderWay(each)).map(([each]) => each);
     if (places.length > (order === undefined ? perKey : 1)) throw new Violation(`${what}, and workers have ${places}`);
   }
 
@@ -149,14 +138,13 @@ export class QueueOracle {
 
   // What partitions have applied.
 
-  #queued({ id: group, committedTerms }: GroupView, step: QueueStep): void {
+  #queued({ id: group }: GroupView, step: QueueStep): void {
     const queue = step.machine.get(this.#queue);
     const before = step.before.get(this.#queue);
     const partition = this.#partitionOf(group);
     // A trim may precede the opening of the queue.
     if ('logStart' in step.change) partition.logStart = Math.max(partition.logStart, step.change.logStart);
     if (queue === undefined || !this.#isNew(group, step)) return;
-    partition.terms = committedTerms;
     const change = changeOf(step);
     const [open, openBefore] = [openIn(queue), before === undefined ? undefined : openIn(before)];
     for (const [offset, { grant, worker, reason, dueMs }] of open) {
@@ -178,9 +166,7 @@ export class QueueOracle {
       }
     }
     for (const offset of openBefore?.keys() ?? []) {
-      if (open.has(offset)) continue;
-      this.#end(partition, offset, change);
-      partition.records.get(offset)!.hadLeasesLevel = queue.leaseMs > 0;
+      if (!open.has(offset)) this.#end(partition, offset, change);
     }
   }
 
@@ -269,7 +255,7 @@ export class QueueOracle {
   }
 
   #partitionOf(group: number): PartitionStory {
-    const known = this.#partitions.get(group) ?? { records: new Map(), logStart: 0, terms: new Map() };
+    const known = this.#partitions.get(group) ?? { records: new Map(), logStart: 0 };
     this.#partitions.set(group, known);
     return known;
   }

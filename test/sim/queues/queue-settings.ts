@@ -22,9 +22,8 @@ const CHANGES: readonly QueueChanges[] = [
   { share: 'key' },
   { holdMs: 5_000, maxDeliveries: 3 },
   { backoffMs: [10, 20] },
+  { jitterPercent: 50 },
 ];
-/** The feature level of jitter, and of raising a retention limit. */
-const UPDATES_LEVEL = 11;
 
 export const QUEUE_SETTINGS: Workload = {
   name: 'queue-settings',
@@ -35,14 +34,12 @@ export const QUEUE_SETTINGS: Workload = {
 async function changeSettings(it: SimClient, { newClient }: WorkloadContext): Promise<void> {
   const { random, sdk, world } = it;
   await retry(it, [], () => sdk.admin.ensureTopic({ name: TOPIC, retention: { maxRecords: 1 } }));
-  const hasUpdates = ((await sdk.admin.cluster().catch(none))?.featureLevel ?? 0) >= UPDATES_LEVEL;
-  const possible = hasUpdates ? [...CHANGES, { jitterPercent: 50 }] : CHANGES;
   let maxRecords = 1;
   const operators = OPERATORS.map((name) => newClient(name));
   const expected = new Map<string, object>();
   do {
     const queue = `q${expected.size}`;
-    const changes = possible.filter(() => random.chance(0.7)).map((change) => ({ change, by: random.pick(operators) }));
+    const changes = CHANGES.filter(() => random.chance(0.7)).map((change) => ({ change, by: random.pick(operators) }));
     await Promise.all(
       operators.map((operator) => {
         const own = changes.filter(({ by }) => by === operator).map(({ change }) => change);
@@ -50,7 +47,7 @@ async function changeSettings(it: SimClient, { newClient }: WorkloadContext): Pr
       }),
     );
     expected.set(queue, Object.assign({ ...FIRST }, ...changes.map(({ change }) => change)));
-    if (hasUpdates) maxRecords = await raiseRetention(operators, maxRecords);
+    maxRecords = await raiseRetention(operators, maxRecords);
     await it.sleep(random.below(2_000));
   } while (!world.isHealed && expected.size < QUEUES_MAX);
   await untilOver(it);

@@ -8,7 +8,6 @@
  */
 import type { Job } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { LETTER_RETENTION_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';
@@ -131,7 +130,6 @@ class Claims {
   async #expireLetters(): Promise<void> {
     const it = this.#it;
     const { random, sdk } = it;
-    if (this.#context.view().catalog.level < LETTER_RETENTION_LEVEL) return;
     if (random.chance(0.3)) await sdk.admin.setQueue(TOPIC, QUEUE, { deadLetters: 'claims.lost' }).catch(none);
     await sdk.admin.setRetention(LETTERS, { maxAgeMs: 1_000 }).catch(none);
   }

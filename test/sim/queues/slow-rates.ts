@@ -4,7 +4,6 @@
  */
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { offsetsOf } from '../../../src/features/queues/machine/index.ts';
-import { PAGES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { TOLERATED_DRIFT, TOLERATED_RATIO } from '../faults/process-faults.ts';
@@ -28,7 +27,6 @@ export const SLOW_RATES: Workload = {
   chance: 0.04,
   // Leaders measure the intervals.
   excludes: ['clock-drift'],
-  levelMin: PAGES_LEVEL,
   settleMs: 120_000,
   create: (context) => new Crawls(context),
 };

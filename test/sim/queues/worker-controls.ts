@@ -12,7 +12,6 @@ import type { ClientJob } from '../../../src/client/queue/client-job.ts';
 import type { Job } from '../../../src/client/queue/job.ts';
 import type { Worker } from '../../../src/client/queue/worker.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { LEASES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members, SESSION_MS, type Work } from '../groups/members.ts';
@@ -41,7 +40,6 @@ export const WORKER_CONTROLS: Workload = {
   chance: 0.04,
   // Workers measure their leases.
   excludes: ['clock-drift'],
-  levelMin: LEASES_LEVEL,
   settleMs: 90_000,
   create: (context) => new Transcoders(context),
 };

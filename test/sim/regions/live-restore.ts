@@ -1,7 +1,6 @@
 /** Checks what applications see of a restore, and compares a topic that `--as` restores with its ordinary restore. */
 
 import type { Client, JobInfo } from '../../../src/client/index.ts';
-import { DEMOTION_LEVEL, TIMELINES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { LogError, relatedTopicsOf } from '../../../src/protocol/index.ts';
 import { isBeingRestored } from '../../../src/protocol/restores.ts';
 import type { BackupSummary } from '../../../src/tools/backup/summary.ts';
@@ -34,12 +33,12 @@ export async function restoreAll(
   const sightings = new Map<number, Sighting>();
   const callers = isLive ? names.map((name) => watch(world, region, name, sightings)) : [];
   const run = async (it: SimClient): Promise<BackupSummary> => {
-    await deleteUnlessResumed(world, it, isLive && mayResume(region), () => true);
+    await deleteUnlessResumed(world, it, isLive, () => true);
     return await restore(it, { topics: [] });
   };
   const summary = await world.command(region, 'restore', run, RESTORE_MS);
   for (const it of callers) world.kill(it);
-  if (!isLive || region.view.catalog.level < TIMELINES_LEVEL) return;
+  if (!isLive) return;
   for (const [id, { name, tail, queues }] of sightings) {
     const saved = summary.topics.find((topic) => topic.name === name);
     if (region.topic(name)?.id !== id || saved === undefined) continue;
@@ -48,11 +47,6 @@ export async function restoreAll(
   }
   const withJobs = summary.topics.filter(({ queues }) => queues.length > 0);
   if (withJobs.length > 0) await restoreBeside(world, region, world.random.pick(withJobs), restore);
-}
-
-/** Below this level, delayed records follow the promotion, so the command refuses a topic that it has opened. */
-function mayResume({ view }: Region): boolean {
-  return view.catalog.level >= DEMOTION_LEVEL;
 }
 
 /** A restore only creates topics, so those of an earlier attempt or of an earlier life of the cluster must go. */
@@ -99,7 +93,7 @@ async function restoreBeside(
 ): Promise<void> {
   const isOwn = (topic: string): boolean => topic.startsWith(BESIDE);
   const run = async (it: SimClient): Promise<void> => {
-    await deleteUnlessResumed(world, it, mayResume(region), isOwn);
+    await deleteUnlessResumed(world, it, true, isOwn);
     await restore(it, { topics: [name], as: BESIDE });
   };
   await world.command(region, 'restore', run, RESTORE_MS);

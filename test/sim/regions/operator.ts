@@ -3,7 +3,6 @@
  * one as docs/losing-a-region.md and docs/backups.md say. After each move the oracles compare and continue.
  */
 
-import { DEMOTION_LEVEL, TIMELINES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { restoreBackup } from '../../../src/tools/backup/restore.ts';
 import { saveBackup } from '../../../src/tools/backup/save.ts';
 import type { Report } from '../../../src/tools/backup/summary.ts';
@@ -36,7 +35,7 @@ const COMMAND_MS = 400;
 const OVERTAKING_MS = 4_000;
 const SWITCH_TIMEOUT_MS = 5_000;
 
-type Recovery = Pick<Fork, 'attempts' | 'chain' | 'isDemoted' | 'isRestore' | 'recoveryMs' | 'warnings'>;
+type Recovery = Pick<Fork, 'attempts' | 'chain' | 'isSwitch' | 'isRestore' | 'recoveryMs' | 'warnings'>;
 
 export class Operator {
   readonly #world: World;
@@ -81,7 +80,6 @@ export class Operator {
     for (const move of world.plan.moves) {
       await this.#workAndStopMirror();
       await this.#start(this.#standby);
-      if (move === 'restore' && this.#standby.nodeIds.length > 1) await this.#raiseLevel();
       this.#say(`${move} from ${this.#active.name} to ${this.#standby.name}`);
       const restore = world.plan.has('repository') ? this.#restoreFromRepository : this.#restore;
       const moves = { restore, promote: this.#promote, switch: this.#switch };
@@ -103,21 +101,6 @@ export class Operator {
       await it.sdk.admin.ensureTopic({ name: DRILL_TOPIC });
       for (const application of this.#applications.values()) await application.setUp(it);
     });
-  }
-
-  /**
-   * P26 needs feature level 10 in the target. A restore goes on without it if a node is down, so the operator raises
-   * the level of an upgraded cluster beforehand, by creating a copy.
-   */
-  async #raiseLevel(): Promise<void> {
-    if (this.#standby.view.catalog.level >= TIMELINES_LEVEL) return;
-    const [name, clusterId] = ['probe', '0'.repeat(32)];
-    const mirror = { source: name, clusterId, topicId: 1, epoch: 1 };
-    const spec = { name, mirror, timelines: [{ clusterId, number: 1, firstOffsets: [] }] };
-    await this.#world.command(this.#standby, 'setup', (it) =>
-      retry(it, ['TOPIC_EXISTS'], () => it.sdk.admin.createTopic(spec)),
-    );
-    await this.#deleteInStandby(name);
   }
 
   /** Creates a topic in the second cluster whose settings differ from those in the first. */
@@ -234,10 +217,8 @@ export class Operator {
     const mirror = await this.#protect();
     await this.#deployment!.stop();
     const recoveryMs = world.nowMs;
-    const isDemoted = this.#active.view.catalog.level >= DEMOTION_LEVEL;
     const left = world.newClient(this.#active, 'forgotten');
-    for (const each of this.#applications.values())
-      left.process.in(0, 'client', () => void each.duringSwitch?.(left, isDemoted));
+    for (const each of this.#applications.values()) left.process.in(0, 'client', () => void each.duringSwitch?.(left));
     if (world.plan.has('forgotten')) world.allowFaults(4 * COMMAND_MS);
     let attempts = 0;
     const warnings: string[] = [];
@@ -255,7 +236,12 @@ export class Operator {
     await world.sleep(world.random.below(COMMAND_MS));
     world.kill(left);
     // No warning excuses a loss in a switch.
-    return { recoveryMs, attempts, isDemoted, warnings: warnings.filter((line) => line.includes('logdrive schedule')) };
+    return {
+      recoveryMs,
+      attempts,
+      isSwitch: true,
+      warnings: warnings.filter((line) => line.includes('logdrive schedule')),
+    };
   }
 
   /** Abandons an interrupted switch. That is refused once a promotion has begun. */

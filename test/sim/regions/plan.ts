@@ -1,12 +1,10 @@
 /** What a seed with two clusters switches on. It shares no random stream with the same seed on one cluster. */
-import { FEATURE_LEVEL } from '../../../src/protocol/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import { ARCHIVE, ARCHIVE_KINDS, type ArchivePlan, planArchive } from '../archive/plan.ts';
 import type { Fault } from '../faults/fault.ts';
 import { NETWORK_FAULTS } from '../faults/network-faults.ts';
 import { PROCESS_FAULTS } from '../faults/process-faults.ts';
 import { JOURNAL_KINDS, planJournal } from '../journal-plan.ts';
-import { EARLIER_LEVELS } from '../levels/plan.ts';
 import { CARRY_SOON } from '../options/draws.ts';
 import { namedStream, type PlanOptions } from '../plan.ts';
 import type { ClusterSettings } from '../world/cluster.ts';
@@ -123,8 +121,6 @@ export class RegionsPlan {
       nodeIds: Array.from({ length: Math.min(nodes, random.pick([1, 1, 1, 3])) }, (_, at) => `${name}${at + 1}`),
       journal,
       broker: {
-        // A cluster of an earlier level does not store growths.
-        initialLevel: this.has('rebuilds') ? FEATURE_LEVEL : initialLevelOf(this.stream(`level of ${name}`)),
         tickMs: 20,
         timing: { electionTicksMin: 10, electionTicksMax: 20, heartbeatTicks: 2 },
         segmentBytes: 8 * 1024,
@@ -149,8 +145,4 @@ export class RegionsPlan {
   stream(name: string): Prng {
     return namedStream(this.#seed, `regions ${name}`);
   }
-}
-
-function initialLevelOf(random: Prng): number {
-  return random.chance(0.3) ? random.pick(EARLIER_LEVELS) : FEATURE_LEVEL;
 }

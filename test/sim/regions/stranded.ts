@@ -3,7 +3,6 @@
  * `--discard-from` that names it (P26).
  */
 
-import { DEMOTION_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { Anomalies } from '../workloads/anomalies.ts';
 import type { Committed } from './committed-records.ts';
 import type { Region } from './region.ts';
@@ -33,7 +32,7 @@ export class Stranded {
   /** A topic that is gone, or has become a copy, has lost its own data. */
   check(region: Region, discarded: ReadonlySet<string>, anomalies: Anomalies): void {
     const hasFlag = (prefix: string): boolean => [...discarded].some((token) => token.startsWith(prefix));
-    for (const [topic, id] of region.view.catalog.level < DEMOTION_LEVEL ? [] : this.#prepared) {
+    for (const [topic, id] of this.#prepared) {
       if (region.topic(topic)?.id === id || hasFlag(`${topic}/prepared:`)) continue;
       anomalies.add('deleted-unasked', `${topic} had a prepared record; the flags were "${[...discarded]}"`);
     }

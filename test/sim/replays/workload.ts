@@ -1,5 +1,4 @@
 /** A subscription and a group of two begin to rebuild the stock during the faults, and new ones after them. */
-import { GROWTHS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members } from '../groups/members.ts';
@@ -11,7 +10,6 @@ import { STOCK_PARTITIONS_MAX, STOCK_TOPIC, Stock } from './stock.ts';
 export const REBUILDS: Workload = {
   name: 'rebuilds',
   chance: 0.06,
-  levelMin: GROWTHS_LEVEL,
   create: (context) => {
     const anomalies = new Anomalies(REBUILDS.name);
     const stock = new Stock(anomalies);

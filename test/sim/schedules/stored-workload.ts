@@ -3,7 +3,6 @@
  * After the faults, each must reach its number of runs, with exactly one record for each run that it has counted.
  */
 import type { StoredSchedule } from '../../../src/client/index.ts';
-import { OPTIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';
@@ -25,7 +24,6 @@ const SETTLE_MS = 40_000;
 export const STORED_SCHEDULES: Workload = {
   name: 'stored-schedules',
   chance: 0.08,
-  levelMin: OPTIONS_LEVEL,
   settleMs: SETTLE_MS + 10_000,
   shape: () => ({ chaosMsMin: 6_000 }),
   create: (context) => new Digests(context),

@@ -20,10 +20,6 @@ export interface Attempt {
   readonly worker: SimClient;
   readonly job: Job<Order, unknown>;
   readonly story: OrderStory;
-  /** The result of `nodesThatWake` when the attempt began. */
-  readonly nodes: string | undefined;
-  /** The result of `storesDelays` when the attempt began. */
-  readonly isDelayStored: boolean;
   /** The handler and the steps that are running. */
   running: number;
   isPostponed: boolean;
@@ -63,18 +59,10 @@ export interface OrderStory {
 
 export class StepOracle {
   readonly #fail: (error: unknown) => void;
-  readonly #nodesThatWake: () => string | undefined;
-  readonly #storesDelays: () => boolean;
   readonly #stories = new Map<string, OrderStory>();
 
-  /**
-   * @param nodesThatWake Names the running nodes if all of them guarantee the wake-up of a waiting job.
-   * @param storesDelays Whether the cluster has the feature level at which a postponement outlasts its leader.
-   */
-  constructor(fail: (error: unknown) => void, nodesThatWake: () => string | undefined, storesDelays = () => true) {
-    this.#storesDelays = storesDelays;
+  constructor(fail: (error: unknown) => void) {
     this.#fail = fail;
-    this.#nodesThatWake = nodesThatWake;
   }
 
   /** The jobs that still have work to do. */
@@ -103,14 +91,11 @@ export class StepOracle {
       other !== undefined && other.job.grant < job.grant;
     const busy = attempts.find((other) => isAfter(other) && isUnderWay(other));
     if (busy !== undefined) this.#violated(story, `begins again while its attempt in ${busy.worker.name} still runs`);
-    if (isAfter(parkedBy) && parkedBy.isDelayStored)
-      this.#violated(story, 'begins again long before the end of its postpone()');
+    if (isAfter(parkedBy)) this.#violated(story, 'begins again long before the end of its postpone()');
     if (isAfter(waitsAfter) && ![...waitsAfter.awaited].some((name) => story.questions.get(name)?.sent.size)) {
       this.#violated(story, `waits for ${[...waitsAfter.awaited]}, and begins again without an answer`);
     }
-    const nodes = this.#nodesThatWake();
-    const progress = { running: 1, isPostponed: false, awaited: new Set<string>() };
-    const attempt = { worker, job, story, nodes, isDelayStored: this.#storesDelays(), ...progress };
+    const attempt = { worker, job, story, running: 1, isPostponed: false, awaited: new Set<string>() };
     attempts.push(attempt);
     return attempt;
   }
@@ -122,15 +107,14 @@ export class StepOracle {
   parked(attempt: Attempt): void {
     const { job, story } = attempt;
     // A worker that has lost the job may have postponed nothing.
-    if (!job.signal.aborted && story.parkedBy?.isDelayStored !== true) story.parkedBy = attempt;
+    if (!job.signal.aborted) story.parkedBy ??= attempt;
   }
 
   /** The queue lists the job as waiting. That is the work of an attempt that has begun by now. */
   listedAsWaiting(id: string): void {
     const attempts = this.#stories.get(id)?.attempts;
     const latest = attempts?.toSorted((a, b) => a.job.grant - b.job.grant).at(-1);
-    // Below the feature level, a waiting job runs once per hour.
-    if (latest?.nodes === undefined || latest.nodes !== this.#nodesThatWake()) return;
+    if (latest === undefined) return;
     // The list may show a wait that ends by itself.
     if (latest.story.order.parts.some((part) => TIMED.includes(part))) return;
     // With several attempts, the list may show an earlier one.

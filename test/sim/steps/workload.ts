@@ -4,8 +4,6 @@
  * to finish.
  */
 import { json } from '../../../src/client/records/codec.ts';
-import { CATALOG_GROUP } from '../../../src/machines/index.ts';
-import { JOBS_LEVEL, WAITS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { jobIdOf, LogError, stepsTopicOf } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
@@ -49,14 +47,11 @@ class Shop {
   readonly #oracle: StepOracle;
   /** The questions for which answer() has returned a final response, by job and name. */
   readonly #closed = new Set<string>();
-  /** The catalog has the feature level of waiting jobs from this index on, at the latest. */
-  #raisedIndex: number | undefined;
 
   constructor(it: SimClient, context: WorkloadContext) {
     this.#it = it;
     this.#context = context;
-    const storesDelays = (): boolean => context.view().catalog.level >= JOBS_LEVEL;
-    this.#oracle = new StepOracle(context.fail, () => this.#nodesThatWake(), storesDelays);
+    this.#oracle = new StepOracle(context.fail);
   }
 
   async run(): Promise<void> {
@@ -94,18 +89,6 @@ class Shop {
   /** Whether a stream has the steps or an answer of an unfinished job. */
   needs(stream: string): boolean {
     return this.#oracle.unfinished.some(({ id }) => stream.split('/')[1] === id);
-  }
-
-  /** Names the running processes of the nodes, if each of them has applied the feature level of waiting jobs. */
-  #nodesThatWake(): string | undefined {
-    const view = this.#context.view();
-    this.#raisedIndex ??= view.catalog.level >= WAITS_LEVEL ? view.groups.get(CATALOG_GROUP)!.commit : undefined;
-    const index = this.#raisedIndex ?? Number.POSITIVE_INFINITY;
-    const running = [...this.#it.world.cluster.nodes.values()].filter(({ process }) => process !== undefined);
-    const isApplied = running.every(
-      ({ partitions }) => (partitions.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0) >= index,
-    );
-    return isApplied ? running.map(({ process }) => process!.number).join() : undefined;
   }
 
   async #order(topicId: number, partitions: number): Promise<void> {

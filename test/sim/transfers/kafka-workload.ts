@@ -1,6 +1,5 @@
 /** The transfers with Kafka's transactions, on both ports, while abandoned requests arrive at any time. */
 import { ASSIGNED_PREFIX } from '../../../src/features/groups/kafka-consumer/consumer-member.ts';
-import { KAFKA_TRANSACTIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { KafkaClient } from '../kafka/kafka-client.ts';
 import { none } from '../queues/settling.ts';
@@ -15,7 +14,6 @@ const NAME = 'kafka-transfers';
 export const KAFKA_TRANSFERS: Workload = {
   name: NAME,
   chance: 0.06,
-  levelMin: KAFKA_TRANSACTIONS_LEVEL,
   // After the usual time, an abandoned transaction has to time out, on a clock that may run half as fast.
   settleMs: 40_000 + 2 * TIMEOUT_MS_MAX,
   // A group that expires loses its positions.

@@ -64,8 +64,8 @@ export class NativePipeline implements Work {
   }
 }
 
-/** An outage, a replaced consumer, or a feature level that cannot be raised yet. @throws any other error. */
+/** An outage or a replaced consumer. @throws any other error. */
 function ignore(error: unknown): void {
-  const isExpected = LogError.is(error) && (error.retriable || ['CONSUMER_FENCED', 'UNSUPPORTED'].includes(error.code));
+  const isExpected = LogError.is(error) && (error.retriable || error.code === 'CONSUMER_FENCED');
   if (!isExpected) throw error;
 }

@@ -1,6 +1,5 @@
 /** Pipelines turn transfers into records in several partitions and a queue, while they die, stall and are replaced. */
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { TRANSACTIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members, type Work } from '../groups/members.ts';
@@ -36,7 +35,6 @@ interface Protocol {
 export const TRANSFERS: Workload = {
   name: NAME,
   chance: 0.06,
-  levelMin: TRANSACTIONS_LEVEL,
   create: (context) =>
     transfers(NAME, context, { createInternalTopics, pipelineOf: (it, _, bank) => new NativePipeline(it, bank) }),
 };

@@ -8,7 +8,6 @@
  */
 import { json } from '../../../src/client/records/codec.ts';
 import type { NewRecord } from '../../../src/client/records/record.ts';
-import { GROWTHS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { failure, type SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
@@ -37,7 +36,6 @@ interface Import {
 export const IMPORTS: Workload = {
   name: 'imports',
   chance: 0.04,
-  levelMin: GROWTHS_LEVEL,
   create: (context) => {
     const imports = new Imports(context);
     return {

@@ -3,7 +3,6 @@
  * only a user who may append the records of a transaction gets its checks or decides it.
  */
 import type { Client } from '../../../src/client/index.ts';
-import { SHARED_ID_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { CHECK_MS_MAX } from '../../../src/protocol/index.ts';
 import { orUndefined, type SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
@@ -29,12 +28,9 @@ export const SHARED_NAMES: Workload = {
       const { admin } = it.sdk;
       await retry(it, [], () => admin.ensureTopic({ name: NAME, streams: true }));
       await retry(it, [], () => admin.setUser({ name: 'root', admin: true }));
-      // A node that knows a user also knows the level at which it was created.
-      const hasSharedIds = view().catalog.level >= SHARED_ID_LEVEL;
       const [blue, green] = await Promise.all([login(it, 'blue', 'b*'), login(it, 'green', RECORD.key)]);
-      const schedulers = hasSharedIds ? [blue, green] : [blue];
       await Promise.all([
-        ...schedulers.map((client) => orUndefined(client.schedule(NAME, { everyMs: 1_000 }, RECORD))),
+        ...[blue, green].map((client) => orUndefined(client.schedule(NAME, { everyMs: 1_000 }, RECORD))),
         decideAsStranger(it, blue, green, anomalies),
       ]);
       await untilOver(it);

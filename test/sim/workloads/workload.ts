@@ -12,10 +12,6 @@ export interface Workload {
   readonly chance: number;
   /** Kinds of faults that its promises do not cover. A seed with this workload leaves them out. */
   readonly excludes?: readonly string[];
-  /** The lowest feature level at which its promises hold. An upgraded cluster starts no lower. */
-  readonly levelMin?: number;
-  /** The feature level to which prepare() raises the cluster. No node holds a lower one. */
-  readonly preparedLevel?: number;
   /** Time limit for run() after `world.isOver` is set, if the usual 40 simulated seconds are too few. */
   readonly settleMs?: number;
   /** What the workload needs of the cluster and of the run. */

@@ -123,8 +123,6 @@ export class SimCluster {
   archiveOf: (process: SimProcess) => BrokerDependencies['archive'] = () => undefined;
   /** Options that an operator has changed during the run. A node gets them at its next start. */
   reconfigured: Partial<BrokerOptions> = {};
-  /** Options of single nodes, which take effect in the same way. */
-  readonly nodeOptions: Map<string, Partial<BrokerOptions>> = new Map();
   /** Multiplies the limit for snapshots and for entries to learners, also on nodes that are running. */
   copySpeedup = 1;
   /** The heartbeat of new sessions. It is short, so that a run has several. */
@@ -499,7 +497,6 @@ export class SimCluster {
       ...this.#settings.broker,
       ...this.#snapshotOptions(),
       ...this.reconfigured,
-      ...this.nodeOptions.get(id),
     };
   }
 

@@ -1,5 +1,4 @@
 /** Members of Kafka's consumer protocol (KIP-848), which come and go. After the faults, each partition has an owner. */
-import { CONSUMER_PROTOCOL_LEVEL, RANGE_ASSIGNOR_LEVEL } from '../../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../../clients/client-world.ts';
 import { retry } from '../../clients/operators.ts';
 import type { Workload } from '../../workloads/workload.ts';
@@ -33,7 +32,7 @@ export const ASSIGNED_MEMBERS: Workload = {
       for (let number = 0; uncommitted.size > 0; number += 1) {
         const client = new KafkaClient(it, it.random.chance(sharedChance) ? 'kafka-shared' : 'kafka');
         const id = `${name}-${number}`;
-        const asksForRange = context.view().catalog.level >= RANGE_ASSIGNOR_LEVEL && assignors.chance(rangeChance);
+        const asksForRange = assignors.chance(rangeChance);
         const member = new AssignedMember(client, oracle, { id, instanceId: instance, asksForRange });
         const hasLeft = await member.run(isDone, onCommitted);
         ended += 1;
@@ -46,10 +45,6 @@ export const ASSIGNED_MEMBERS: Workload = {
       await it.sdk.close();
     };
     const run = async (it: SimClient): Promise<void> => {
-      while (context.view().catalog.level < CONSUMER_PROTOCOL_LEVEL) {
-        if (it.world.isOver) return;
-        await it.sleep(100);
-      }
       await retry(it, [], () => it.sdk.admin.ensureTopic({ name: TOPIC, partitions: PARTITIONS.length }));
       // The first member lasts, so that its partitions leave and come back.
       const endChances = [0.005, 0.08, 0.08].slice(0, 2 + it.random.below(2));

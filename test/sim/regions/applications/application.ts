@@ -21,8 +21,8 @@ export type NewClient = (name: string, change?: PlatformChange) => SimClient;
 export interface Fork {
   /** How often the promotion was started. */
   readonly attempts: number;
-  /** The source was demoted before the last round, so nothing may be repeated. */
-  readonly isDemoted?: boolean;
+  /** A switch demotes the source before the last round, so nothing may be repeated. */
+  readonly isSwitch?: boolean;
   readonly isRestore?: boolean;
   /** The backups of a repository that were restored. */
   readonly chain?: readonly { readonly takenAtMs?: number | undefined; readonly endedAtMs?: number | undefined }[];
@@ -43,7 +43,7 @@ export interface Application {
   /** Produces until `isHealed` and consumes until `isOver`, unless its processes are lost with their region. */
   work(it: SimClient, newClient: NewClient): Promise<void>;
   /** Runs in the source from the start of a switch until its process is killed, shortly after the end. */
-  duringSwitch?(it: SimClient, isDemoted: boolean): Promise<void>;
+  duringSwitch?(it: SimClient): Promise<void>;
   moved?(fork: Fork): void;
   /** Checks the state in the new region before any process starts there. It is repeated if it fails. */
   check?(it: SimClient): Promise<void>;

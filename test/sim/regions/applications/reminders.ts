@@ -69,7 +69,7 @@ export class Reminders implements Application {
     await this.#watch(it);
   }
 
-  async duringSwitch(it: SimClient, isDemoted: boolean): Promise<void> {
+  async duringSwitch(it: SimClient): Promise<void> {
     const outbox = it.sdk.outbox('shop', { check: () => 'commit', checkAfterMs: 400 });
     this.#undecidedIn = undefined;
     this.#isSwitching = true;
@@ -79,7 +79,7 @@ export class Reminders implements Application {
       () => this.#append(it),
       () => this.#prepare(outbox),
     ];
-    const isForgotten = isDemoted && this.#context.world.plan.has('forgotten');
+    const isForgotten = this.#context.world.plan.has('forgotten');
     const chosen = isForgotten ? [it.random.pick(writes), it.random.pick(writes)] : [];
     await Promise.all([
       repeat(it, 400, () => rollBack(it).catch(none)),
@@ -87,11 +87,11 @@ export class Reminders implements Application {
     ]);
   }
 
-  moved({ attempts, isDemoted, stranded }: Fork): void {
+  moved({ attempts, isSwitch, stranded }: Fork): void {
     if (this.#undecidedIn !== undefined) stranded.addPrepared(TOPIC, this.#undecidedIn);
     [this.#undecidedIn, this.#isSwitching] = [undefined, false];
     this.#collect();
-    for (const value of isDemoted === true ? [] : this.#calls.keys()) {
+    for (const value of isSwitch === true ? [] : this.#calls.keys()) {
       // Each attempt of a promotion may send a record that is due.
       const allowed = (this.#arrivals.get(value)?.length ?? 0) + attempts;
       if (!this.#delivered.has(value)) this.#allowed.set(value, Math.max(allowed, this.#allowed.get(value) ?? 0));

@@ -117,10 +117,7 @@ class MovingStepOracle extends StepOracle {
   readonly #stories = new Set<OrderStory>();
 
   constructor(context: ApplicationContext) {
-    super(
-      (error) => context.world.anomalies.add('broken-step', (error as Error).message),
-      () => undefined,
-    );
+    super((error) => context.world.anomalies.add('broken-step', (error as Error).message));
     this.#context = context;
   }
 

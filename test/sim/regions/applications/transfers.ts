@@ -1,9 +1,8 @@
 /**
  * Transfers with `exactlyOnce`, in one or two stages. A switch keeps every promise of the ledger, even if a pipeline
- * keeps running in the source. A restore or a promotion may repeat outputs, so a new ledger begins after those. From
- * feature level 15 they lose no output, and no position that was saved before the recovery point.
+ * keeps running in the source. A restore or a promotion may repeat outputs, so a new ledger begins after those. They
+ * lose no output, and no position that was saved before the recovery point.
  */
-import { GROUP_TARGETS_LEVEL } from '../../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../../clients/client-world.ts';
 import { none } from '../../queues/settling.ts';
 import { Bank } from '../../transfers/bank.ts';
@@ -51,8 +50,8 @@ export class Transfers implements Application {
     await Promise.all(members);
   }
 
-  async duringSwitch(it: SimClient, isDemoted: boolean): Promise<void> {
-    if (!isDemoted || !this.#context.world.plan.has('forgotten')) return;
+  async duringSwitch(it: SimClient): Promise<void> {
+    if (!this.#context.world.plan.has('forgotten')) return;
     const [{ bank }] = this.#stages;
     await Promise.all([repeat(it, 60, () => bank.order(it)), new NativePipeline(it, bank).run()]);
   }
@@ -63,9 +62,8 @@ export class Transfers implements Application {
 
   async check(it: SimClient): Promise<void> {
     // The check is repeated if a request fails, so no ledger changes before the last request.
-    const { featureLevel = 0 } = await it.sdk.admin.cluster();
     const positions = await Promise.all(this.#stages.map(({ bank }) => positionsIn(it, bank.name)));
-    for (const [at, stage] of this.#stages.entries()) stage.check(this.#fork!, positions[at]!, featureLevel);
+    for (const [at, stage] of this.#stages.entries()) stage.check(this.#fork!, positions[at]!);
   }
 
   remaining(): string | undefined {
@@ -86,14 +84,11 @@ class Stage {
   readonly #taken = new Map<string, number>();
   /** The saved positions, as last seen in the active region. A move rewinds them to its recovery point. */
   #positions: ReadonlyMap<number, number> = new Map();
-  /** Whether every cluster in which the present ledger has run stores the targets of groups. */
-  #hasTargets: boolean;
 
   constructor(context: ApplicationContext, name: string) {
     this.#context = context;
     this.bank = new Bank(name, this.#newLedger());
     this.targets = [this.bank.topicOf('accounts'), this.bank.topicOf('receipts')];
-    this.#hasTargets = context.world.plan.clusters[0]!.broker.initialLevel! >= GROUP_TARGETS_LEVEL;
   }
 
   async watch(it: SimClient): Promise<void> {
@@ -106,7 +101,7 @@ class Stage {
     });
   }
 
-  check({ isDemoted, isRestore, warnings }: Fork, positions: ReadonlyMap<number, number>, level: number): void {
+  check({ isSwitch }: Fork, positions: ReadonlyMap<number, number>): void {
     const { name } = this.bank;
     for (const [partition, known] of this.#positions) {
       const next = positions.get(partition) ?? 0;
@@ -115,11 +110,8 @@ class Stage {
     }
     this.#positions = positions;
     this.#reportArrivals();
-    const isSwitch = isDemoted !== undefined;
-    const lacksTarget = warnings.some((line) => line.includes(`${name}-`) && line.includes('has no leader'));
-    if (this.#hasTargets || isSwitch || (isRestore === true && !lacksTarget)) this.#reportPositions();
-    this.#hasTargets = level >= GROUP_TARGETS_LEVEL && (this.#hasTargets || !isSwitch);
-    if (!isSwitch) this.bank.ledger = this.#newLedger();
+    this.#reportPositions();
+    if (isSwitch !== true) this.bank.ledger = this.#newLedger();
   }
 
   remaining(): string | undefined {

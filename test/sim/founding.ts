@@ -1,17 +1,17 @@
 /** Founds the cluster of a run, with crashes in some seeds, and checks the feature level at which it starts. */
-import { FEATURE_LEVEL } from '../../../src/protocol/index.ts';
-import type { Prng } from '../../raft/support/prng.ts';
-import { failure } from '../clients/client-world.ts';
-import { Violation } from '../invariants/view.ts';
-import type { SimCluster } from '../world/cluster.ts';
-import { peerAddressOf } from '../world/peer-network.ts';
-import type { LevelPlan } from './plan.ts';
+import { FEATURE_LEVEL } from '../../src/protocol/index.ts';
+import type { Prng } from '../raft/support/prng.ts';
+import { failure } from './clients/client-world.ts';
+import { Violation } from './invariants/view.ts';
+import type { SimCluster } from './world/cluster.ts';
+import { peerAddressOf } from './world/peer-network.ts';
 
 const RETRY_MS = 200;
 
 export interface FoundingParts {
   readonly cluster: SimCluster;
-  readonly plan: LevelPlan;
+  /** See Plan.foundingCrashes. */
+  readonly crashes: Prng | undefined;
   /** See Plan.growth. */
   readonly growth: Prng | undefined;
   isReady(ids: readonly string[]): boolean;
@@ -20,13 +20,10 @@ export interface FoundingParts {
 }
 
 export function foundCluster(parts: FoundingParts): void {
-  const { cluster, plan } = parts;
-  const { holder, initialLevel, kinds } = plan;
+  const { cluster } = parts;
   const ids = [...cluster.nodes.keys()];
-  if (holder === undefined) cluster.nodeOptions.set(ids[0]!, { initialLevel });
-  else cluster.nodeOptions.set(holder, { featureLevelMax: initialLevel });
   for (const id of ids) cluster.boot(id);
-  if (kinds.includes('interrupted-founding')) interrupt(parts, ids);
+  if (parts.crashes !== undefined) interrupt(parts, ids, parts.crashes);
   if (parts.growth !== undefined) grow(parts, ids, parts.growth);
   expectStart(parts, ids);
 }
@@ -58,9 +55,8 @@ function grow(parts: FoundingParts, ids: readonly string[], random: Prng): void 
 }
 
 /** Once two founders have entry 1, one node stays down and the others may lose power. They must start without it. */
-function interrupt(parts: FoundingParts, ids: readonly string[]): void {
+function interrupt(parts: FoundingParts, ids: readonly string[], random: Prng): void {
   const { cluster, until } = parts;
-  const { random } = parts.plan;
   const hasJoined = (id: string): boolean => cluster.node(id).directory?.clusterId !== undefined;
   until(() => ids.filter(hasJoined).length >= 2, 'two founders have the first entry');
   const atMs = cluster.scheduler.nowMs + random.below(random.pick([1, 30, 150]));
@@ -74,12 +70,9 @@ function interrupt(parts: FoundingParts, ids: readonly string[]): void {
   cluster.boot(absent);
 }
 
-function expectStart({ cluster, plan, isReady, until }: FoundingParts, ids: readonly string[]): void {
-  const { initialLevel } = plan;
-  const hasLevel = (id: string): boolean => (cluster.node(id).broker?.api.cluster().featureLevel ?? 0) >= initialLevel;
+function expectStart({ cluster, isReady, until }: FoundingParts, ids: readonly string[]): void {
   until(() => isReady(ids), `the cluster has started on ${ids}`);
-  if (initialLevel === FEATURE_LEVEL && !ids.every(hasLevel)) {
-    throw new Violation(`a node of a new cluster is ready below feature level ${initialLevel}`);
-  }
-  until(() => ids.every(hasLevel), `the cluster has its initial feature level ${initialLevel}`);
+  const early = ids.find((id) => cluster.node(id).broker?.api.cluster().featureLevel !== FEATURE_LEVEL);
+  if (early !== undefined)
+    throw new Violation(`${early} of a new cluster is ready below feature level ${FEATURE_LEVEL}`);
 }
