@@ -1,11 +1,11 @@
 /** The Groups screen: consumer groups with their members, positions and lag. */
+import pLimit from 'p-limit';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { GroupInfo, PositionUpdate, StartAt } from '../client/browser.ts';
 import { Chart } from './chart.tsx';
 import { count, counted, duration } from './format.ts';
 import { GroupFailures } from './group-failures.tsx';
-import { Limiter } from './limiter.ts';
 import { useList, usePolled } from './polled.ts';
 import { may } from './rights.ts';
 import { goTo, linkTo, route } from './route.ts';
@@ -17,7 +17,7 @@ const AGAIN_MS = 5_000;
 /** The time span of the lag chart, whose samples are collected only while the page is open. */
 const MINUTES = 10;
 const LIST_LAG_MS = 10_000;
-const lagRequests = new Limiter(4);
+const limitLagRequests = pLimit(4);
 
 export function Groups(now: Session): JSX.Element {
   const [, name] = route.value.path;
@@ -58,7 +58,7 @@ function List({ client }: Session): JSX.Element {
 /** The list of groups has no lag, so each visible row loads its own. The rows take turns to spread the load. */
 function LagCell({ client, group }: Pick<Session, 'client'> & { group: string }): JSX.Element {
   const { value, problem } = usePolled(
-    (signal) => lagRequests.run(() => client.admin.describeGroup(group, { details: true, signal })),
+    (signal) => limitLagRequests(() => client.admin.describeGroup(group, { details: true, signal })),
     LIST_LAG_MS,
     [client, group],
   );

@@ -1,8 +1,8 @@
 /** The buttons that retry, run, answer or drop one job. */
+import pLimit from 'p-limit';
 import type { JSX } from 'preact';
 import type { JobDetails } from '../client/browser.ts';
 import { isFinished } from './job-state.ts';
-import { Limiter } from './limiter.ts';
 import { usePolled } from './polled.ts';
 import { may, mayRetry } from './rights.ts';
 import type { Session } from './session.ts';
@@ -13,7 +13,7 @@ const SLEEP_SLACK_MS = 10_000;
 
 /** How often a row's details are read while the row itself stays the same. */
 const DETAILS_AGAIN_MS = 300_000;
-const DETAILS_LIMITER = new Limiter(2);
+const limitDetailRequests = pLimit(2);
 
 export interface JobRef {
   readonly topic: string;
@@ -30,7 +30,7 @@ interface JobActionsProps extends Session, Omit<JobRef, 'id'> {
 export function PostponedActions(props: JobActionsProps): JSX.Element {
   const { client, topic, queue, job } = props;
   const { value } = usePolled(
-    (signal) => DETAILS_LIMITER.run(() => client.admin.getJob(topic, queue, job.job, { signal })),
+    (signal) => limitDetailRequests(() => client.admin.getJob(topic, queue, job.job, { signal })),
     DETAILS_AGAIN_MS,
     [client, job.job, job.dueMs, job.error],
   );

@@ -50,8 +50,8 @@ export function JobFinder({ topic, queue }: QueueRef): JSX.Element {
   );
 }
 
-/** The errors with which a node says that no job has a name, or that the topic or the cluster has no names. */
-const WITHOUT_NAME = ['NOT_FOUND', 'INVALID', 'UNSUPPORTED'];
+/** The errors with which a node says that no job has a name, or that the topic has no names. */
+const WITHOUT_NAME = ['NOT_FOUND', 'INVALID'];
 
 /** Redirects to the job with this name, which needs no scan, or else to the search for it as a key. */
 export function JobOfName({ client, topic, queue, name }: Session & QueueRef & { name: string }): JSX.Element {

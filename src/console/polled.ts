@@ -1,6 +1,6 @@
 /** Repeats a request while its screen is shown, and keeps the last response when one fails. */
+import pLimit from 'p-limit';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { Limiter } from './limiter.ts';
 import { noteError, textOf } from './session.ts';
 
 export interface Polled<T> {
@@ -28,7 +28,7 @@ const DETAILS_AGAIN_MS = 10_000;
 /** The poll interval per row whose details need a request of their own. */
 const DETAIL_AGAIN_MS = 50;
 const DETAILS_SHOW_MS = 500;
-const detailRequests = new Limiter(4);
+const limitDetailRequests = pLimit(4);
 
 /** Polls the first pages of a list that may have millions of rows. */
 export function useRows<Row>(list: List<Row>, about: unknown[]): PolledRows<Row> {
@@ -73,7 +73,7 @@ export function useDetails<T>(
     };
     // New rows come first, because each change of the list's length starts the round again.
     const ordered = [...listed].sort((a, b) => Number(details.has(a)) - Number(details.has(b)));
-    await Promise.all(ordered.map((name) => detailRequests.run(() => ask(name))));
+    await Promise.all(ordered.map((name) => limitDetailRequests(() => ask(name))));
   };
   usePolled(askAll, Math.max(DETAILS_AGAIN_MS, DETAIL_AGAIN_MS * names.length), about, names.length);
   return details;

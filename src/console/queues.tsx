@@ -53,10 +53,10 @@ function List(now: Session): JSX.Element {
           columns={[
             { title: 'Queue', cell: ({ topic, queue }) => <a href={linkTo(['queues', topic, queue])}>{queue}</a> },
             { title: 'Topic', cell: ({ topic }) => <a href={linkTo(['topics', topic])}>{topic}</a> },
-            { title: 'Waiting', cell: (row) => count((row.jobs ?? row).waiting), isNumber: true },
-            { title: 'Running', cell: (row) => count((row.jobs ?? row).running), isNumber: true },
-            { title: 'Postponed', cell: (row) => count((row.jobs ?? row).postponed), isNumber: true },
-            { title: 'Dead', cell: (row) => count((row.jobs ?? row).dead), isNumber: true },
+            { title: 'Waiting', cell: ({ jobs }) => count(jobs!.waiting), isNumber: true },
+            { title: 'Running', cell: ({ jobs }) => count(jobs!.running), isNumber: true },
+            { title: 'Postponed', cell: ({ jobs }) => count(jobs!.postponed), isNumber: true },
+            { title: 'Dead', cell: ({ jobs }) => count(jobs!.dead), isNumber: true },
             { title: 'Completed/s', cell: ({ donePerSecond }) => short(donePerSecond), isNumber: true },
             { title: 'Oldest active job', cell: ({ oldestSeconds }) => age(oldestSeconds), isNumber: true },
           ]}
@@ -165,11 +165,7 @@ function age(seconds: number): string {
 
 /** Counts the jobs in a state, in the partitions that responded. */
 function jobsIn({ partitions }: QueueInfo, state: JobState): number {
-  const counts = partitions.map(({ jobs, lag, held, waiting, leaving, dead = 0 }) => {
-    // A leader of version 0.3.0 reports no `jobs`.
-    return jobs ?? { waiting: lag, running: held, postponed: waiting, dead: dead + leaving };
-  });
-  return counts.reduce((sum, row) => sum + row[state], 0);
+  return partitions.reduce((sum, { jobs }) => sum + jobs![state], 0);
 }
 
 /** Shows why partitions deliver nothing, cannot write dead letters, have stuck handlers, or did not respond. */

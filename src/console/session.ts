@@ -15,7 +15,6 @@ export interface Session {
 const STORED = 'logdrive-token';
 /** The timeout of a logout is short, because users close the page soon afterwards. */
 const LOG_OUT_MS = 3_000;
-const WITHOUT_SESSIONS = ['INVALID', 'UNSUPPORTED'];
 
 /** The client of the logged-in user. */
 export const connection = signal<Client | undefined>(undefined);
@@ -42,8 +41,8 @@ export async function logIn(token: string): Promise<void> {
   try {
     const client = await connectWith(token);
     const kept = await client.admin.createSession().catch((error: unknown) => {
-      // An issuer's token gets no session, nor does any token during an upgrade, so the token itself is stored.
-      if (LogError.is(error) && WITHOUT_SESSIONS.includes(error.code)) return { token };
+      // An issuer's token gets no session, so the token itself is stored.
+      if (LogError.is(error) && error.code === 'INVALID') return { token };
       throw error;
     });
     await client.close();
@@ -61,7 +60,7 @@ export async function logOut(): Promise<void> {
     await client?.admin.endSession({ signal: AbortSignal.timeout(LOG_OUT_MS) });
   } catch (error) {
     // A token that was stored as it is has no session to end.
-    const hadNone = LogError.is(error) && [...WITHOUT_SESSIONS, 'UNAUTHENTICATED'].includes(error.code);
+    const hadNone = LogError.is(error) && ['INVALID', 'UNAUTHENTICATED'].includes(error.code);
     if (!hadNone) {
       reason = `This browser has forgotten your session, but the cluster accepts it for up to 12 h: ${textOf(error)}`;
     }

@@ -1,7 +1,7 @@
 /** The schedules that the cluster runs itself, on the Schedules screen. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { type Client, LogError, type ScheduleInfo, type StoredSchedule } from '../client/browser.ts';
+import type { ScheduleInfo, StoredSchedule } from '../client/browser.ts';
 import { count, duration } from './format.ts';
 import { useRows } from './polled.ts';
 import { may, mayOnStream } from './rights.ts';
@@ -32,7 +32,10 @@ export const TIME_COLUMNS: readonly Column<ScheduleInfo | StoredSchedule>[] = [
 
 export function StoredSchedules({ client, caller }: Session): JSX.Element {
   const [prefix, setPrefix] = useState('');
-  const { value, problem, refresh, more } = useRows((signal) => listed(client, prefix, signal), [client, prefix]);
+  const { value, problem, refresh, more } = useRows(
+    (signal) => client.admin.listSchedules({ prefix, signal }),
+    [client, prefix],
+  );
   const { admin } = client;
   const mayChange = ({ name, topic, record, status }: StoredSchedule): boolean =>
     status !== 'standby' &&
@@ -84,13 +87,4 @@ export function StoredSchedules({ client, caller }: Session): JSX.Element {
       />
     </section>
   );
-}
-
-async function* listed({ admin }: Client, prefix: string, signal: AbortSignal): AsyncGenerator<StoredSchedule> {
-  try {
-    yield* admin.listSchedules({ prefix, signal });
-  } catch (error) {
-    // During an upgrade, the page may be connected to a node that stores no schedules.
-    if (!LogError.is(error) || error.code !== 'UNSUPPORTED') throw error;
-  }
 }
