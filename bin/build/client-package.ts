@@ -10,13 +10,8 @@ import { type BuildOptions, build } from 'esbuild';
 import { bullmqBundles } from './bullmq.ts';
 import { copyDeclarations } from './declarations.ts';
 import { HOST_GLOBAL, NODE_GLOBALS } from './jsdom.ts';
-import { leanClient } from './lean-client.ts';
 import { isMain } from './main-module.ts';
 import { writeNotices } from './notices.ts';
-
-const OPERATION_TABLES = /^export declare const \w+_OPERATIONS: \{$.*?^\};$/gms;
-/** The client's types use only the fields and the result of an operation, and add `readonly` themselves. */
-const UNUSED_IN_TABLES = /^\t\treadonly (?!fields|result)\w+: .*;\n|(?<=\t)readonly /gm;
 
 /** The entry modules, relative to src, by subpath of the package. */
 const ENTRIES = { index: 'client/index', tokens: 'client/tokens/index', webhook: 'client/webhook/index' };
@@ -42,7 +37,6 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
     lineLimit: 400,
     metafile: true,
     legalComments: 'eof',
-    plugins: [leanClient],
     logLevel: 'warning',
   };
   const clients = await build({
@@ -79,12 +73,6 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
   await copyFile(join(root, 'bin/build/client-package.md'), join(outDir, 'README.md'));
   const entries = [...Object.values(ALL_ENTRIES), 'client/browser'];
   await copyDeclarations({ from: join(root, 'dist/src'), to: join(outDir, 'types'), entries });
-  const operations = join(outDir, 'types/protocol/operations.d.cts');
-  const declared = await readFile(operations, 'utf8');
-  await writeFile(
-    operations,
-    declared.replace(OPERATION_TABLES, (table) => table.replace(UNUSED_IN_TABLES, '')),
-  );
   // Both module formats share one set of declarations.
   for (const entry of entries) {
     const shared = JSON.stringify(`./${basename(entry)}.cjs`);
