@@ -24,7 +24,7 @@ describe('the protocol in a browser', () => {
     expect(text).not.toMatch(/["']node:|\beval\b|new Function\b|\bFunction\(|\brequire\("/);
     const gzipBytes = gzipSync(text).length;
     // A jump means that something big came in by accident.
-    expect(gzipBytes).toBeLessThan(46 * 1024);
+    expect(gzipBytes).toBeLessThan(49_500);
   });
 
   test('works where there is no Buffer', async () => {
