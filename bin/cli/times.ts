@@ -7,7 +7,7 @@ import { wholeNumber } from './values.ts';
 type Warnings = Pick<Terminal, 'warn'>;
 
 const TIME_FORMS =
-  'a date such as 2026-12-01 or 2026-12-01T08:00Z (UTC unless it has a zone), or seconds or ms since 1970';
+  'a date such as 2026-12-01 or 2026-12-01T08:00Z (UTC unless it has an offset such as +02:00), or seconds or ms since 1970';
 const YEAR_MS = 365 * 86_400_000;
 /** The latest time that a Date can hold. */
 const DATE_MS_MAX = 8.64e15;
@@ -78,27 +78,8 @@ function readDate(typed: string): Reading | undefined {
   if (/[+-](?!0000)\d{4} (UTC|GMT)$/.test(typed)) return undefined;
   const text = typed.replace(NAME_AFTER_OFFSET, '');
   const ms = timeOf(text);
-  if (ms === undefined) return readFreeForm(text);
-  return { ms, doubt: timeOf(text, '') === ms ? undefined : WITHOUT_ZONE };
-}
-
-const WITHOUT_ZONE = 'a time without a zone is in UTC, not in local time';
-const DAY = /^\d{4}-(?:\d\d?|[a-z]{3,9})\W+(\d\d?)/i;
-const US_ZONE = /(?<![a-z])[ECMP][SD]T\b/i;
-const ZONE = /(?<![a-z])(Z|UTC?|GMT)(?![a-z])|:\d.*[+-]\d/i;
-
-/** The other forms that Date.parse() knows, such as `2026-Dec-01 8:00 PM EST`. */
-function readFreeForm(typed: string): Reading | undefined {
-  if (!/^\d{4}-/.test(typed)) return undefined;
-  // Date.parse() skips comments in parentheses, and takes February 30 for March 2.
-  const text = typed.replace(/\(.*\)/, '').trim();
-  const [date, day] = DAY.exec(text) ?? [];
-  if (date !== undefined && new Date(`${date} 00:00 UTC`).getUTCDate() !== Number(day)) return undefined;
-  const isUsZone = US_ZONE.test(text);
-  const ms = Date.parse(isUsZone || ZONE.test(text) ? text : `${text} UTC`);
-  if (!(ms >= 0)) return undefined;
-  if (isUsZone) return { ms, doubt: 'the zone is taken as that of the United States' };
-  return { ms, doubt: Date.parse(text) === ms ? undefined : WITHOUT_ZONE };
+  if (ms === undefined) return undefined;
+  return { ms, doubt: timeOf(text, '') === ms ? undefined : 'a time without a zone is in UTC, not in local time' };
 }
 
 export function shownTime(ms: number): string {
