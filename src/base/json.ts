@@ -12,14 +12,10 @@ export function parseJson(bytes: Uint8Array, what = 'the body'): unknown {
     return JSON.parse(utf8.decode(bytes));
   } catch {
     // The parser's own message quotes the input, and payload must not come back in errors or reach the log.
-    if (isUtf16(bytes)) throw new LogError('INVALID', `${what} is UTF-16: send it as UTF-8`);
-    const problem = isUtf8(bytes) ? describeSyntaxError(utf8.decode(bytes)) : 'it has bytes of another encoding';
+    const isText = isUtf8(bytes) && !bytes.includes(0);
+    const problem = isText
+      ? describeSyntaxError(utf8.decode(bytes))
+      : 'it is binary, or in another encoding such as UTF-16';
     throw new LogError('INVALID', `${what} is not valid JSON in UTF-8: ${problem}`);
   }
-}
-
-/** JSON begins with two ASCII characters, so that one of the first two bytes is zero, or they are a byte-order mark. */
-function isUtf16([first, second]: Uint8Array): boolean {
-  const mark = ((first ?? 1) << 8) | (second ?? 1);
-  return mark === 0xfeff || mark === 0xfffe || (mark & 0xff) === 0 || mark >>> 8 === 0;
 }

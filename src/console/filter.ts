@@ -1,5 +1,4 @@
 /** The filter of a list of records: text to find, or a comparison with a JSON field, such as `customer.id != 7`. */
-import { textIn } from '../base/record-json.ts';
 import type { Entry } from './record-text.ts';
 
 export type Filter = (record: Entry) => boolean;
@@ -25,6 +24,7 @@ const ALIASES: Readonly<Record<string, string>> = { '==': '=', '===': '=', '!=='
 const QUOTED = /^(?:"([^"]*)"|'([^']*)'|“([^”]*)”|‘([^’]*)’)$/;
 const SECOND_COMPARISON = /(?:\s(?:and|or)\s|&&|\|\|)\s*[^\s=<>!]+\s*(?:!=|[=<>])/i;
 const NUMBER = /^-?\d+(?:\.\d+)?(?:e[+-]?\d+)?$/i;
+const STRICT = new TextDecoder('utf-8', { fatal: true });
 const LENIENT = new TextDecoder();
 
 /**
@@ -105,11 +105,9 @@ type Field = string | number | boolean | null;
 
 /** Returns undefined if the value is not JSON or has no such field. */
 function fieldOf(bytes: Uint8Array, names: readonly string[]): Field | undefined {
-  // Programs on Windows often write a byte order mark.
-  const text = textIn(bytes)?.replace(/^\ufeff/, '');
-  if (text === undefined) return undefined;
   try {
-    let found = parsed(text);
+    // The decoder removes a byte order mark, which programs on Windows often write.
+    let found = parsed(STRICT.decode(bytes));
     for (const name of names) {
       if (typeof found !== 'object' || found === null || !Object.hasOwn(found, name)) return undefined;
       found = (found as Record<string, unknown>)[name];
