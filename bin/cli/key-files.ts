@@ -7,11 +7,9 @@ import type { PublicKey } from '../../src/protocol/index.ts';
 import { parseEditedJson } from './edited-json.ts';
 
 /** Returns only the public part of each key. @throws UsageError that does not quote the file's content. */
-export function readPublicKeys(flag: string, file: string, warn: (line: string) => void): readonly PublicKey[] {
+export function readPublicKeys(flag: string, file: string): readonly PublicKey[] {
   const text = readPemFile(file, flag);
-  const keys = text.includes('-----BEGIN')
-    ? keysOfPem(text)
-    : keysOfJson(parseEditedJson(`${flag} ${file}`, text, warn));
+  const keys = text.includes('-----BEGIN') ? keysOfPem(text) : keysOfJson(parseEditedJson(`${flag} ${file}`, text));
   if (keys.length > 0) return keys;
   const forms = 'It must be a JSON Web Key, a set of them ({"keys": [...]}), or PEM';
   throw new UsageError(`${flag} ${file}: this is no public key. ${forms}`);

@@ -1,8 +1,5 @@
-/**
- * Parses text in configurations: encodings, sizes and durations with units, comments. Also patterns for values, and
- * suggestions for mistyped names.
- */
-import { describeSyntaxError } from '../base/json-text.ts';
+/** Parses text in configurations: encodings, lists, and sizes and durations with units. Also patterns for values. */
+import { legacyHookDecode } from '@exodus/bytes/encoding-lite.js';
 
 export const NODE_ID = '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$';
 /** Allows the length of a DNS name, which is also the limit for the name of a Kubernetes node. */
@@ -36,15 +33,16 @@ export function pathProblem(path: string): string | undefined {
 }
 
 /**
- * Decodes UTF-8 and UTF-16, as Windows editors write it. Removes a byte order mark.
- * @throws TypeError for invalid bytes.
+ * Decodes UTF-8, or UTF-16 with a byte order mark, as Windows programs write it. Removes the mark.
+ * @throws Error whose message continues the name of the input.
  */
 export function decodeText(bytes: Uint8Array): string {
-  const [first, second] = bytes;
-  // Without a mark: the first character of configuration, JSON or a token is ASCII.
-  const isLittle = (first === 0xff && second === 0xfe) || (first !== 0 && second === 0);
-  const isBig = (first === 0xfe && second === 0xff) || (first === 0 && second !== 0);
-  return new TextDecoder(isLittle ? 'utf-16le' : isBig ? 'utf-16be' : 'utf-8', { fatal: true }).decode(bytes);
+  const text = legacyHookDecode(bytes);
+  // Invalid bytes become U+FFFD. UTF-16 without a byte order mark and binary files contain NUL.
+  if (text.includes('\uFFFD') || text.includes('\0')) {
+    throw new Error('is not text in UTF-8, or in UTF-16 with a byte order mark; save it as UTF-8');
+  }
+  return text;
 }
 
 /**
@@ -120,100 +118,4 @@ function withUnit(text: string, units: ReadonlyMap<string, number>): number | un
   if (factor === undefined || (factor === 1 && digits.includes('.')) || THOUSANDS.test(digits)) return undefined;
   const value = Math.round(Number(digits) * factor);
   return Number.isSafeInteger(value) ? value : undefined;
-}
-
-/**
- * Replaces comments and trailing commas in JSON with spaces, so that positions in error messages stay correct.
- */
-export function withoutComments(source: string): string {
-  const comments = /"(?:[^"\\]|\\.)*"|\/\/[^\n]*|\/\*[\s\S]*?\*\//g;
-  const commas = /"(?:[^"\\]|\\.)*"|,(?=\s*[}\]])/g;
-  const blank = (found: string): string => (found.startsWith('"') ? found : found.replace(/[^\n]/g, ' '));
-  return source.replace(comments, blank).replace(commas, blank);
-}
-
-/** `; did you mean NAME?` for an unknown name; empty if no known name is similar. */
-export function suggestion(name: string, known: Iterable<string>, prefix: string): string {
-  const similar = closest(name, known);
-  return similar === undefined ? '' : `; did you mean ${prefix}${similar}?`;
-}
-
-/** The known name that is most similar to `name`; undefined if more than a third of it, or two letters, differ. */
-export function closest(name: string, known: Iterable<string>): string | undefined {
-  let best: string | undefined;
-  let bestDistance = Math.min(2, Math.max(1, Math.floor(name.length / 3))) + 1;
-  for (const candidate of known) {
-    const distance = editDistance(name.toLowerCase(), candidate.toLowerCase());
-    if (distance < bestDistance) {
-      best = candidate;
-      bestDistance = distance;
-    }
-  }
-  return best;
-}
-
-/** Levenshtein distance, except that swapping two adjacent letters, a common typing error, counts as one edit. */
-function editDistance(from: string, to: string): number {
-  let beforePrevious: number[] = [];
-  let previous = Array.from({ length: to.length + 1 }, (_, column) => column);
-  for (let row = 1; row <= from.length; row++) {
-    const current = [row];
-    for (let column = 1; column <= to.length; column++) {
-      const substitution = previous[column - 1]! + (from[row - 1] === to[column - 1] ? 0 : 1);
-      let best = Math.min(substitution, previous[column]! + 1, current[column - 1]! + 1);
-      const isSwap = row > 1 && column > 1 && from[row - 1] === to[column - 2] && from[row - 2] === to[column - 1];
-      if (isSwap) best = Math.min(best, beforePrevious[column - 2]! + 1);
-      current.push(best);
-    }
-    beforePrevious = previous;
-    previous = current;
-  }
-  return previous[to.length]!;
-}
-
-export interface ParsedJson {
-  readonly value: unknown;
-  /** Paths of the keys whose earlier value was replaced, such as `log.level`. */
-  readonly replaced: readonly string[];
-}
-
-/**
- * Parses JSON in which an object may have the same key twice. JSON.parse() silently keeps only the last value.
- * @param isMerged Whether repeated objects at this path are combined. Otherwise the last value replaces the others.
- * @throws SyntaxError
- */
-export function parseWithRepeatedKeys(json: string, isMerged: (path: string) => boolean = () => false): ParsedJson {
-  // Syntax errors must name positions in the original text.
-  try {
-    JSON.parse(json);
-  } catch {
-    throw new SyntaxError(describeSyntaxError(json));
-  }
-  let count = 0;
-  const withUniqueKeys = json.replace(/"(?:[^"\\]|\\.)*"(\s*:)?/g, (text, colon?: string) =>
-    colon === undefined ? text : `"${count++}:${text.slice(1)}`,
-  );
-  const replaced = new Set<string>();
-  const restore = (node: unknown, prefix: string): unknown => {
-    if (Array.isArray(node)) return node.map((item, index) => restore(item, `${prefix}${index}.`));
-    if (!isObject(node)) return node;
-    const fields = new Map<string, unknown>();
-    for (const [uniqueKey, value] of Object.entries(node)) {
-      const key = uniqueKey.slice(uniqueKey.indexOf(':') + 1);
-      const earlier = fields.get(key);
-      const merges = isObject(earlier) && isObject(value) && isMerged(prefix + key);
-      if (fields.has(key) && !merges) replaced.add(prefix + key);
-      fields.set(key, merges ? { ...earlier, ...value } : value);
-    }
-    return Object.fromEntries([...fields].map(([key, value]) => [key, restore(value, `${prefix}${key}.`)]));
-  };
-  return { value: restore(JSON.parse(withUniqueKeys), ''), replaced: [...replaced] };
-}
-
-export function replacedKeyWarning(file: string, path: string): string {
-  return `${file}: ${path} is given more than once; only the last value is used`;
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

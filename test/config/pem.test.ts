@@ -26,10 +26,8 @@ test.each<[string, () => string | Buffer]>([
   ['no line end between them', bundle],
   ['line ends of Windows and a byte order mark', () => `\ufeff${made.ca}${next.ca}`.replaceAll('\n', '\r\n')],
   ['UTF-16', () => Buffer.from(`\ufeff${bundle()}`, 'utf16le')],
-  ['line ends as text, from a variable', () => bundle().replaceAll('\n', '\\n')],
-  ['spaces for line ends', () => bundle().replaceAll('\n', ' ')],
+  ['CR as the line ending', () => bundle().replaceAll('\n', '\r')],
   ['the name of each before it, as openssl prints it', () => ` 0 s:CN=BACKEND CA-1\n${made.ca} 1 s:CN=B\n${next.ca}`],
-  ['names in another encoding between them', () => Buffer.from(`Müller\n${made.ca}Müller\n${next.ca}`, 'latin1')],
 ])('a file with two certificates has both, with %s', (_, encoded) => {
   expect(fingerprintsOf(Buffer.from(encoded() as string))).toEqual(both);
 });
@@ -61,11 +59,12 @@ describe('refuses', () => {
       () => next.ca + made.ca.replace(/\n.{8}/, '\nAAAAAAAA'),
       'damaged certificate (number 2)',
     ],
+    ['spaces for line endings', () => made.ca.replaceAll('\n', ' '), 'damaged certificate'],
     ['an empty file', () => '', 'no certificate in PEM format'],
     ['a key', () => '-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----', 'but: public key'],
-    ['PKCS #7', () => Buffer.concat([signedData, Buffer.alloc(900)]), 'openssl pkcs7'],
-    ['PKCS #7 as text', () => '-----BEGIN PKCS7-----\nAAAA\n-----END PKCS7-----', 'openssl pkcs7'],
-    ['PKCS #12', () => Buffer.concat([data, Buffer.alloc(900)]), 'openssl pkcs12'],
+    ['PKCS #7', () => Buffer.concat([signedData, Buffer.alloc(900)]), 'with openssl'],
+    ['PKCS #7 as text', () => '-----BEGIN PKCS7-----\nAAAA\n-----END PKCS7-----', 'but: pkcs7'],
+    ['PKCS #12', () => Buffer.concat([data, Buffer.alloc(900)]), 'with openssl'],
   ])('%s', (_, encoded, reason) => {
     expect(() => fingerprintsOf(Buffer.from(encoded() as string))).toThrow(reason);
   });

@@ -16,7 +16,6 @@ test.each<[string, Buffer]>([
   ['UTF-8', Buffer.from('{"é":1}\r\n')],
   ['UTF-8 with a byte order mark', Buffer.from('\ufeff{"é":1}\r\n')],
   ['UTF-16 with a byte order mark', Buffer.from('\ufeff{"é":1}\r\n', 'utf16le')],
-  ['UTF-16', Buffer.from('{"é":1}\r\n', 'utf16le')],
   ['UTF-16 with the other order of bytes', Buffer.from('\ufeff{"é":1}\r\n', 'utf16le').swap16()],
 ])('reads text in %s', async (_, bytes) => {
   const path = join(dir, 'text');
@@ -24,14 +23,22 @@ test.each<[string, Buffer]>([
   expect(readTextFile(path)).toBe('{"é":1}\r\n');
 });
 
-test('an endless file is refused', { tags: 'needs-devices' }, () => {
-  expect(() => readTextFile('/dev/zero', '--ca')).toThrow('--ca: /dev/zero has more than 64 MiB');
+test.each<[string, Buffer]>([
+  ['Latin-1', Buffer.from('Müller', 'latin1')],
+  ['UTF-16 without a byte order mark', Buffer.from('{}', 'utf16le')],
+  ['UTF-16 that ends within a character', Buffer.from('\ufeff{}', 'utf16le').subarray(0, -1)],
+  ['text that an earlier conversion has damaged', Buffer.from('M\ufffdller')],
+])('refuses %s', async (_, bytes) => {
+  const path = join(dir, 'other');
+  await writeFile(path, bytes);
+  expect(() => readTextFile(path, '--token-file')).toThrow(
+    `--token-file: ${path} is not text in UTF-8, or in UTF-16 with a byte order mark; save it as UTF-8.`,
+  );
 });
 
 test('an error names the flag, the file and the reason', async () => {
-  const path = join(dir, 'latin1');
-  await writeFile(path, Buffer.from('Müller', 'latin1'));
-  expect(() => readTextFile(path, '--token-file')).toThrow(`--token-file: ${path} is not text in UTF-8 or UTF-16.`);
+  const path = join(dir, 'name');
+  await writeFile(path, 'Müller');
   expect(() => readTextFile(dir, '--config')).toThrow(`--config: ${dir} is a folder, not a file.`);
   expect(() => readTextFile(join(dir, 'none'))).toThrow(/^ENOENT.*none'\.$/);
   expect(() => readTextFile('~/token', 'LOGDRIVE_CA')).toThrow(/~[/\\]token.* without ~, \$ or file: at its start/);

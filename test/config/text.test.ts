@@ -1,11 +1,13 @@
 import { expect, test } from 'vitest';
-import { closest, itemsOf, tokenIn } from '../../src/config/text.ts';
+import { closest } from '../../src/config/suggestions.ts';
+import { itemsOf, tokenIn } from '../../src/config/text.ts';
 
-const known = ['partition', 'partitions', 'output', 'server', 'key-separator'];
+const known = ['partition', 'partitions', 'output', 'server', 'key-separator', 'yes'];
 
 test.each([
   ['patition', 'partition'],
   ['partitoin', 'partition'],
+  ['yse', 'yes'],
   ['ouput', 'output'],
   ['sever', 'server'],
   ['key-seperator', 'key-separator'],

@@ -2,6 +2,7 @@ import { Settings } from 'typebox/system';
 import { describe, expect, test } from 'vitest';
 import {
   ConfigError,
+  type ConfigFile,
   type ConfigSources,
   configOf,
   isLoopback,
@@ -12,9 +13,9 @@ import {
 import { CONFIG_KEYS } from '../../src/config/keys.ts';
 import { BATCH_BYTES_MAX, RECORD_BYTES_MAX } from '../../src/protocol/index.ts';
 
-const file = (value: unknown): { path: string; text: string } => ({
+const file = (value: unknown): ConfigFile => ({
   path: 'logdrive.json',
-  text: JSON.stringify(value),
+  value,
 });
 
 function problemsOf(sources: ConfigSources): readonly string[] {
@@ -149,23 +150,6 @@ describe('sources of values', () => {
     ]);
   });
 
-  test('the file may contain comments and trailing commas', () => {
-    const text =
-      '{ // which\n "dataDir": "/a//b,}", /* both\n lines */ "http": { "origins": [], }, // "nodeId": "n1"\n }';
-    expect(loadConfig({ file: { path: 'f', text } }).config.dataDir).toBe('/a//b,}');
-    expect(problemsOf({ file: { path: 'f', text: '{ "dataDir": "a",, }' } })).toHaveLength(1);
-  });
-
-  test('the file may be UTF-8 or UTF-16', () => {
-    const text = '\ufeff{ "dataDir": "/ä" }';
-    const utf16 = Buffer.from(text, 'utf16le');
-    for (const bytes of [Buffer.from(text), Buffer.from(text.slice(1)), utf16, Buffer.from(utf16).swap16()]) {
-      expect(loadConfig({ file: { path: 'f', text: bytes } }).config.dataDir).toBe('/ä');
-    }
-    const latin1 = { path: 'f', text: Buffer.from(text.slice(1), 'latin1') };
-    expect(problemsOf({ file: latin1 })).toEqual([expect.stringMatching(/^f: not text: .*utf-8/)]);
-  });
-
   test('the result is frozen', () => {
     const config = configOf();
     expect(() => Object.assign(config.raft, { tickMs: 1 })).toThrow(TypeError);
@@ -177,7 +161,6 @@ describe('errors', () => {
     ['an unknown flag', { flags: { 'data-dri': 'x' } }, 'unknown flag --data-dri; did you mean --data-dir?'],
     ['an unknown key', { file: file({ dataDri: 'x' }) }, 'logdrive.json: unknown key dataDri; did you mean dataDir?'],
     ['an unknown nested key', { file: file({ raft: { x: 1 } }) }, 'logdrive.json: unknown key raft.x'],
-    ['a key called __proto__', { file: { path: 'f', text: '{"__proto__": {"a": 1}}' } }, 'f: unknown key __proto__'],
     ['a value out of range', { flags: { 'raft-tick-ms': 0 } }, 'raft.tickMs (from --raft-tick-ms): 0 must be >= 1'],
     ['text instead of a number', { flags: { 'raft-tick-ms': 'constructor' } }, '"constructor" must be a whole number'],
     [
@@ -186,11 +169,6 @@ describe('errors', () => {
       '"constructor" must be true or false',
     ],
     ['an unknown storage', { flags: { storage: 'tape' } }, 'allowed values: disk, memory'],
-    [
-      'a file that is not JSON',
-      { file: { path: 'f', text: '{ // one\n"nodeId": n1}' } },
-      'f: not JSON: unexpected character at line 2, column 11',
-    ],
     ['a group that is not an object', { file: file({ raft: 3 }) }, 'logdrive.json: raft must be an object'],
     [
       'a node id with a slash',
@@ -279,8 +257,8 @@ describe('errors', () => {
     const flags = { storage: 'tape', peers: 'n2=a:1' };
     const problem = '--config: there is no file f';
     expect(problemsOf({ flags, file: { path: 'f', problem } })).toEqual([problem, expect.stringContaining('storage')]);
-    expect(problemsOf({ flags, file: { path: 'f', text: '{' } })).toEqual([
-      expect.stringContaining('f: not JSON'),
+    expect(problemsOf({ flags, file: { path: 'f', problem: 'f is empty' } })).toEqual([
+      'f is empty',
       expect.stringContaining('storage'),
     ]);
   });
