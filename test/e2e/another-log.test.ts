@@ -6,14 +6,12 @@ import { testBroker } from '../../src/testing/index.ts';
 import { PartitionCopy } from '../../src/tools/mirror/partition-copy.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
-import { foundClustersAt } from '../support/initial-level.ts';
 import { Mirror, Region, until } from '../tools/mirror/support.ts';
 import { ReplaceableNode } from './support/replaceable-node.ts';
 import { events, failure, forkAt, take, WAYS } from './support/resuming.ts';
 
 describe('a running subscription', () => {
-  test.each([11, 12])('ends when its node returns empty, at feature level %i', async (level) => {
-    foundClustersAt(level);
+  test('ends when its node returns empty', async () => {
     await using node = await ReplaceableNode.start();
     await node.append('a');
     const subscription = node.client.topic('orders').subscribe({ from: 'latest' });
@@ -59,30 +57,32 @@ test('after an accepted loss, cursors and groups name the fork', async () => {
 });
 
 test.each([
-  [12, 'has records that its source does not have'],
-  [13, 'has accepted a loss'],
-])('a running mirror stops at a fork of its source, at feature level %i', async (level, problem) => {
-  foundClustersAt(level);
+  ['an older image', 'has records that its source does not have'],
+  ['an accepted loss', 'has accepted a loss'],
+])('a running mirror stops when its source forks through %s', async (cause, problem) => {
   await using node = await ReplaceableNode.start();
   await using us = await Region.start();
-  await node.append('kept', 'doomed');
+  await node.append('kept');
+  node.saveImage();
+  await node.append('doomed');
   await using mirror = new Mirror(us, us, { source: () => node.client });
   await until('the copy', async () => (await us.values('orders')).length === 2);
-  await node.loseFrom('doomed', 'x', 'y');
+  await (cause === 'an older image' ? node.restart('image', 'x', 'y') : node.loseFrom('doomed', 'x', 'y'));
   const hasStopped = (): boolean => mirror.log.includes(problem);
   await until('the next step', async () => hasStopped() || (await us.values('orders')).length > 2);
   expect(await us.values('orders')).toEqual(['kept', 'doomed']);
 });
 
 test('it stays stopped after compaction removes the record that differs, until the copy is deleted', async () => {
-  foundClustersAt(12);
   await using node = await ReplaceableNode.start({ isCompacted: true });
   await using us = await Region.start();
   const orders = node.client.topic('orders', utf8);
-  for (const value of ['kept', 'doomed']) await orders.append({ key: 'k', value });
+  await orders.append({ key: 'k', value: 'kept' });
+  node.saveImage();
+  await orders.append({ key: 'k', value: 'doomed' });
   await using mirror = new Mirror(us, us, { source: () => node.client });
   await until('the copy', async () => (await us.values('orders')).includes('doomed'));
-  await node.loseFrom('doomed', 'x', 'y');
+  await node.restart('image', 'x', 'y');
   await mirror.logged('has records that its source does not have');
   const hasCompacted = async (): Promise<boolean> => {
     await node.append('y');

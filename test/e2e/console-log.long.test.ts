@@ -269,8 +269,8 @@ describe.skipIf(executablePath === undefined)('the console for the users of a lo
   });
 
   // During an upgrade, a load balancer can take the page from one node and its connection to another.
-  test.skipIf(!hasReleased)('works with a node of 0.9.0', async () => {
-    const released = await (await Released.build('0.9.0')).module('logdrive/testing');
+  test.skipIf(!hasReleased)('works with a node of the previous release', async () => {
+    const released = await (await Released.build()).module('logdrive/testing');
     const old = await released.testBroker({ listen: true });
     onTestFinished(() => old.stop());
     const { admin } = old.client();

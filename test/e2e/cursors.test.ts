@@ -3,7 +3,6 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../src/broker/topics.ts';
 import { utf8 } from '../../src/client/index.ts';
-import { foundClustersAt } from '../support/initial-level.ts';
 import { Scene } from '../tools/backup/support/scene.ts';
 import { copy, Region } from '../tools/mirror/support.ts';
 import { ReplaceableNode } from './support/replaceable-node.ts';
@@ -11,8 +10,6 @@ import { failure, forkAt, take, WAYS } from './support/resuming.ts';
 
 describe.each(Object.entries(WAYS))('the cursor of %s', (_, read) => {
   test('survives a restart, names the fork after a loss, and fails in another cluster', async () => {
-    // At this level, topic ids do not tell clusters apart.
-    foundClustersAt(11);
     await using node = await ReplaceableNode.start();
     await node.append('a', 'b');
     node.saveImage();

@@ -212,11 +212,10 @@ for (const target of TARGETS) {
       await project.app('kept', servers);
     });
 
-    test('the files of a stopped node are unpacked and verified', async () => {
+    test('the files of a stopped node are verified', async () => {
       dev!.pressCtrlC();
       await dev!.ends();
       const folder = project.typed(`${CLUSTER}/n1`);
-      expect(await project.logdrive('wal', 'unpack', folder)).toMatch(/unpacked segments: [1-9]/);
       await project.logdrive('wal', 'verify', folder);
     });
 

@@ -2,16 +2,13 @@
  * Backup and restore of a cluster into a new one with other ids, with the same offsets and bytes; and the tools for the
  * data directory of a stopped node.
  */
-import { execFile } from 'node:child_process';
 import { readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { type Client, connect, type Job, utf8 } from '../../src/client/index.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { HANG_MS } from '../support/real-time.ts';
-import { hasReleased, Released } from '../support/released.ts';
 import { Running } from './support/command-line.ts';
 import { QueueScene } from './support/queue-scene.ts';
 import { replicated } from './support/replicated.ts';
@@ -235,36 +232,6 @@ describe('positions of consumer groups', () => {
     const continued = (await logdriveOk(words)).stdout.toString();
     expect(continued).toBe(Array.from({ length: tail - next }, (_, at) => `${next + at}\n`).join(''));
   });
-
-  test.runIf(hasReleased)(
-    'make version 0.1 refuse a backup, which it restores without them, and its own are restored',
-    async () => {
-      const released = await Released.build();
-      const runReleased = (...words: readonly string[]): Promise<unknown> =>
-        promisify(execFile)(process.execPath, [released.executable, 'snapshot', ...words]);
-      await using cluster = await TestCluster.create({ isNear: true, nodes: 1 });
-      await using target = await TestCluster.create({ isNear: true, nodes: 1 });
-      await logdriveOk(['produce', TOPIC, '--create', '-s', cluster.servers], { stdin: LINES });
-      const [plain, file, old] = ['plain', 'new', 'old'].map((name) => join(cluster.dir, name)) as [
-        string,
-        string,
-        string,
-      ];
-      await logdriveOk(['snapshot', 'save', plain, '-s', cluster.servers]);
-      await savePositions(cluster, 'billing', [2_000]);
-      await logdriveOk(['queue', 'create', TOPIC, 'mails', '--without-dead-letters', '-s', cluster.servers]);
-      await logdriveOk(['snapshot', 'save', file, '-s', cluster.servers]);
-      await expect(runReleased('restore', file, '-s', target.servers)).rejects.toThrow(/version 5/);
-      await runReleased('restore', plain, '-s', target.servers);
-      expect(await partitionsOf(target, TOPIC)).toEqual([{ earliest: 0, tail: COUNT }]);
-      expect(await target.nodes[0]!.get('/v1/groups')).toEqual({ groups: [] });
-
-      await logdriveOk(['topic', 'rm', TOPIC, '--yes', '-s', target.servers]);
-      await runReleased('save', old, '-s', cluster.servers);
-      await logdriveOk(['snapshot', 'restore', old, '-s', target.servers]);
-      expect(await recordsOf(target, TOPIC, 0)).toBe(await recordsOf(cluster, TOPIC, 0));
-    },
-  );
 });
 
 describe('work queues', () => {

@@ -9,7 +9,6 @@ import * as today from '../../src/client/index.ts';
 import { testCertificates } from '../support/certificates.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
-import { hasReleased, Released } from '../support/released.ts';
 import { Caller, ClientProgram } from './support/programs.ts';
 import { compare, createTopic, describeReport, problemsIn, type Restart, Stalls } from './support/rolling-upgrade.ts';
 import { TestCluster } from './support/test-cluster.ts';
@@ -38,8 +37,7 @@ async function restartEach(
     const stoppedMs = performance.now();
     node.start({ flags: flags(node) });
     await node.reportsReady(READY_MS);
-    const { id, address } = node;
-    restarts.push({ node: id, address, from: 'today', to: 'today', beganMs, stoppedMs, readyMs: performance.now() });
+    restarts.push({ node: node.id, from: 'today', to: 'today', beganMs, stoppedMs, readyMs: performance.now() });
   }
   return restarts;
 }
@@ -64,7 +62,6 @@ async function reloadCertificates(node: TestNode, dir: string): Promise<void> {
 
 test('a cluster changes to TLS and to a new authority under load', { timeout: 180_000 }, async ({ skip }) => {
   const dir = await mkdtemp(join(tmpdir(), 'logdrive-tls-'));
-  const released = hasReleased ? await Released.build() : undefined;
   await using cluster = await TestCluster.create({ start: false });
   const hosts = cluster.nodes.map(({ id, host }) => `${id}=${host}`);
   await logdriveOk(['cert', 'create', ...hosts, '--out', join(dir, 'first')]);
@@ -74,8 +71,6 @@ test('a cluster changes to TLS and to a new authority under load', { timeout: 18
   const install = (folder: string, node: TestNode): Promise<void> =>
     cp(join(dir, folder, node.id), tlsDir(node), { recursive: true });
 
-  // Nodes of 0.1.0 have no TLS. They stay in the cluster until it is their turn.
-  for (const node of cluster.nodes) node.start(released && { executable: released.executable });
   await cluster.start();
   await createTopic(cluster.servers);
   const stalls = new Stalls();

@@ -5,7 +5,7 @@ import { connect, utf8 } from '../../src/client/index.ts';
 import { listedSegments } from '../../src/tools/crash-lab/files.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
-import { hasReleased, Released } from '../support/released.ts';
+import { hasReleased, PREVIOUS, Released } from '../support/released.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
 /** Kills the nodes, and leaves an unfinished write in the catalog's log and in the topic's. */
@@ -18,11 +18,16 @@ async function tear(cluster: TestCluster, ids: readonly string[]): Promise<void>
 }
 
 /** Appends through one node, and returns all records once the `replicas` have them. */
-async function append(cluster: TestCluster, replicas: readonly string[], value: string): Promise<string[]> {
+async function append(
+  cluster: TestCluster,
+  replicas: readonly string[],
+  value: string,
+  open: typeof connect = connect,
+): Promise<string[]> {
   let values: string[] = [];
   for (const id of replicas) {
     await cluster.node(id).ready();
-    await using client = await connect(cluster.node(id).address, { discover: false });
+    await using client = await open(cluster.node(id).address, { discover: false });
     await client.admin.ensureTopic({ name: 'orders' });
     const orders = client.topic('orders', utf8);
     if (id === replicas[0]) await orders.append({ value });
@@ -34,10 +39,10 @@ async function append(cluster: TestCluster, replicas: readonly string[], value: 
 const ALL = ['n1', 'n2', 'n3'];
 
 test.runIf(hasReleased)(
-  'a cluster with a node of 0.4.0 elects leaders of either version after torn writes',
+  'a cluster with a node of the previous release elects leaders of either version after torn writes',
   async () => {
-    await using cluster = await TestCluster.create({ released: { n3: '0.4.0' } });
-    const { executable } = await Released.build('0.4.0');
+    await using cluster = await TestCluster.create({ released: { n3: PREVIOUS } });
+    const { executable } = await Released.build();
     const start = (id: string): void => cluster.node(id).start(id === 'n3' ? { executable } : {});
     await append(cluster, ALL, 'a');
     await tear(cluster, ['n3']);
@@ -144,21 +149,35 @@ test('`cluster info` explains a waiting catalog, and `wal accept-end` ends the w
   expect(await append(cluster, ['n1', 'n2'], 'b')).toEqual(['a', 'b']);
 });
 
-test.runIf(hasReleased)('a loss after which 0.5.0 has continued does not stop the next upgrade', async () => {
-  await using cluster = await TestCluster.create({ isNear: true, nodes: 1, released: { n1: '0.5.0' } });
-  const { executable } = await Released.build('0.5.0');
+/** Appends `a` and another record to the only node, which runs `release`. Stops the node, and cuts that record off. */
+async function loseRecord(cluster: TestCluster, release: Released): Promise<void> {
+  const released = await release.client();
+  for (const value of ['a', 'vanishes']) await append(cluster, ['n1'], value, released.connect);
   const node = cluster.node('n1');
-  for (const value of ['a', 'vanishes']) await append(cluster, ['n1'], value);
   await node.drain();
   const { path } = (await listedSegments(node.dataDir, 1)).at(-1)!;
   await truncate(path, (await readFile(path)).indexOf('vanishes'));
-  node.start();
-  const preview = () => logdrive(['cluster', 'accept-end', '--data-dir', node.dataDir, '--dry-run']);
-  await eventually(async () => (await preview()).stdout.includes('orders: stopped'), { what: 'the stop' });
-  await node.drain();
-  node.start({ executable });
-  await append(cluster, ['n1'], 'b');
+}
+
+test.runIf(hasReleased)('a loss after which 0.5.0 has continued does not stop the upgrade', async () => {
+  await using cluster = await TestCluster.create({ isNear: true, nodes: 1, released: { n1: '0.5.0' } });
+  const release = await Released.build('0.5.0');
+  const node = cluster.node('n1');
+  await loseRecord(cluster, release);
+  node.start({ executable: release.executable });
+  await append(cluster, ['n1'], 'b', (await release.client()).connect);
   await node.drain();
   node.start();
   expect(await append(cluster, ['n1'], 'c')).toEqual(['a', 'b', 'c']);
+});
+
+test.runIf(hasReleased)('a loss in the data of 0.5.0 stops the partition after the upgrade', async () => {
+  await using cluster = await TestCluster.create({ isNear: true, nodes: 1, released: { n1: '0.5.0' } });
+  const node = cluster.node('n1');
+  await loseRecord(cluster, await Released.build('0.5.0'));
+  node.start();
+  const accept = (flag: string) => logdrive(['cluster', 'accept-end', '--data-dir', node.dataDir, flag]);
+  await eventually(async () => (await accept('--dry-run')).stdout.includes('orders: stopped'), { what: 'the stop' });
+  expect((await accept('--yes')).stderr).toContain('accepted the end of log 1');
+  expect(await append(cluster, ['n1'], 'b')).toEqual(['a', 'b']);
 });

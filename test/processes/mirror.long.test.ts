@@ -3,7 +3,6 @@ import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
-import { hasReleased, Released } from '../support/released.ts';
 import { Running } from './support/command-line.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
@@ -70,19 +69,3 @@ test('the copy of a killed cluster is complete up to the offset that its promoti
   const { code, stderr } = await mirror.finished();
   expect(code, `signal ${mirror.process.signalCode}: ${stderr}`).toBe(0);
 }, 180_000);
-
-test.runIf(hasReleased)(
-  'a target of an older version is refused by its name, and gets no topic',
-  async () => {
-    const released = await Released.build();
-    await using eu = await TestCluster.create({ nodes: 1, isNear: true });
-    await using us = await TestCluster.create({ nodes: 1, start: false });
-    us.nodes[0]!.start({ executable: released.executable });
-    await us.nodes[0]!.ready();
-    await logdriveOk(['topic', 'create', 'orders', '-s', eu.servers]);
-    const { code, stderr } = await logdrive(['mirror', '--from', eu.servers, '--to', us.servers]);
-    expect([code, stderr]).toEqual([2, expect.stringContaining('ersion 0.1.0')]);
-    expect(await us.nodes[0]!.get('/v1/topics')).toEqual({ topics: [] });
-  },
-  60_000,
-);

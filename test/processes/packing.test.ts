@@ -1,13 +1,14 @@
-/** Packed segments on real nodes and disks: readers, tools, repair, erasing, backups, and the way back to 0.3.0. */
+/** Packed segments on real nodes and disks: readers, tools, repair, erasing, backups, and the segments of 0.3.0. */
+
 import { chown, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { type Client, connect, utf8 } from '../../src/client/index.ts';
 import { inspectDirectory, NodeDisk, type SegmentReport } from '../../storage/index.ts';
+import { openSegment } from '../../storage/log/open-segment.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';
-import { LOGDRIVE } from './support/command-line.ts';
 import { replicated } from './support/replicated.ts';
 import { TestCluster } from './support/test-cluster.ts';
 import type { TestNode } from './support/test-node.ts';
@@ -40,6 +41,22 @@ async function allPacked(cluster: TestCluster): Promise<void> {
     };
     await eventually(isPacked, { what: `packed segments on ${node.id}` });
   }
+}
+
+/** The bytes of all files of a log, with packed segments expanded so that they can be searched. */
+async function plainBytesOf(folder: string): Promise<Buffer> {
+  const read = async (path: string): Promise<Uint8Array> => {
+    if (!path.endsWith('.segment')) return await readFile(path);
+    const file = await openSegment(new NodeDisk(), path);
+    try {
+      const bytes = new Uint8Array(await file.bytes());
+      await file.read(0, bytes);
+      return bytes;
+    } finally {
+      await file.close();
+    }
+  };
+  return Buffer.concat(await Promise.all((await readdir(folder)).map((name) => read(join(folder, name)))));
 }
 
 async function consumed(topic: string, server: string): Promise<string[]> {
@@ -95,12 +112,8 @@ test('three nodes pack, show both sizes, serve every reader, and repair a flippe
   bytes[4_200]! ^= 1;
   await writeFile(path, bytes);
   expect((await logdrive(['wal', 'verify', dataDir])).code).toBe(1);
-  const refused = await logdrive(['wal', 'unpack', dataDir]);
-  expect([refused.code, refused.stdout.toString()]).toEqual([1, expect.stringContaining(`not unpacked: ${path}`)]);
 
   await cluster.start();
-  const running = await logdrive(['wal', 'unpack', dataDir]);
-  expect([running.code, running.stderr]).toEqual([2, expect.stringContaining('stop the node first')]);
   const isRepaired = async (): Promise<boolean> => {
     await fetch(`http://${victim.address}/v1/topics/lines/records?offset=1000&limit=1`).then((answer) => answer.text());
     return !(await sealedSegments(cluster, victim)).some((segment) => segment.path === path);
@@ -137,80 +150,44 @@ test('a stream in packed segments is read, erased, and the rest is packed again'
   await allPacked(cluster);
   expect(await valuesOf('bob')).toEqual(LINES.slice(0, 1_500));
   await cluster.nodes[0]!.kill();
-  // Only plain files can be searched.
-  await logdriveOk(['wal', 'unpack', join(cluster.dir, 'n1')]);
-  const log = join(cluster.dir, 'n1', 'logs', '0000000001');
-  const files = Buffer.concat(await Promise.all((await readdir(log)).map((name) => readFile(join(log, name)))));
+  const files = await plainBytesOf(join(cluster.dir, 'n1', 'logs', '0000000001'));
   expect([files.includes('line 7:'), files.includes('secret')]).toEqual([true, false]);
 });
 
-test.runIf(process.geteuid?.() === 0)(
-  "`wal repair` and `wal unpack` of root leave only files of the node's user",
-  async () => {
-    const flags = [...SMALL, '--wal-pack-after-ms', '0'];
-    await using cluster = await TestCluster.create({ isNear: true, nodes: 1, flags });
-    const [node] = cluster.nodes as [TestNode];
-    {
-      await using client = await connect(cluster.servers);
-      await fill(client, 'lines');
-    }
-    await allPacked(cluster);
-    await node.kill();
-    const paths = async (): Promise<string[]> =>
-      (await readdir(node.dataDir, { recursive: true })).map((name) => join(node.dataDir, name));
-    const owners = async (): Promise<Set<string>> =>
-      new Set((await Promise.all((await paths()).map((path) => stat(path)))).map(({ uid, gid }) => `${uid}:${gid}`));
-    for (const path of await paths()) await chown(path, 1234, 5678);
-    const [{ path: segment }] = (await sealedSegments(cluster, node)) as [SegmentReport];
-    for (const path of [join(node.dataDir, 'identity'), join(dirname(segment), 'manifest'), segment]) {
-      const bytes = await readFile(path);
-      bytes[40]! ^= 1;
-      await writeFile(path, bytes);
-    }
-    const repair = await logdriveOk(['wal', 'repair', node.dataDir]);
-    expect(repair.stdout.toString().match(/^replace /gm)).toHaveLength(3);
-    expect(await owners()).toEqual(new Set(['1234:5678']));
-    const unpack = await logdriveOk(['wal', 'unpack', node.dataDir]);
-    expect(unpack.stdout.toString()).toContain('unpacked segments');
-    expect(await owners()).toEqual(new Set(['1234:5678']));
-  },
-);
-
-test.runIf(hasReleased)('0.3.0 changes no packed byte, and reads everything after `wal unpack`', async () => {
-  const release = await Released.build('0.3.0');
-  await using cluster = await TestCluster.create({ nodes: 1, flags: SMALL, env: PACKING, released: { n1: '0.3.0' } });
+test.runIf(process.geteuid?.() === 0)("`wal repair` of root leaves only files of the node's user", async () => {
+  const flags = [...SMALL, '--wal-pack-after-ms', '0'];
+  await using cluster = await TestCluster.create({ isNear: true, nodes: 1, flags });
   const [node] = cluster.nodes as [TestNode];
-  const contents = async (): Promise<Buffer[]> =>
-    Promise.all((await sealedSegments(cluster, node)).map(({ path }) => readFile(path)));
-  const restart = async (
-    executable: string,
-    between: () => Promise<unknown> = async () => undefined,
-  ): Promise<void> => {
-    await node.kill();
-    await between();
-    node.start({ executable });
-  };
   {
     await using client = await connect(cluster.servers);
     await fill(client, 'lines');
   }
-  const plain = await contents();
-  await restart(LOGDRIVE);
-  await node.ready();
   await allPacked(cluster);
-  const packed = await contents();
-  const oldClient = await (await release.client()).connect(cluster.servers);
-  expect((await oldClient.admin.describeTopic('lines')).partitions).toMatchObject([{ tail: LINES.length }]);
-  await oldClient.close();
+  await node.kill();
+  const paths = async (): Promise<string[]> =>
+    (await readdir(node.dataDir, { recursive: true })).map((name) => join(node.dataDir, name));
+  const owners = async (): Promise<Set<string>> =>
+    new Set((await Promise.all((await paths()).map((path) => stat(path)))).map(({ uid, gid }) => `${uid}:${gid}`));
+  for (const path of await paths()) await chown(path, 1234, 5678);
+  const [{ path: segment }] = (await sealedSegments(cluster, node)) as [SegmentReport];
+  for (const path of [join(node.dataDir, 'identity'), join(dirname(segment), 'manifest'), segment]) {
+    const bytes = await readFile(path);
+    bytes[40]! ^= 1;
+    await writeFile(path, bytes);
+  }
+  const repair = await logdriveOk(['wal', 'repair', node.dataDir]);
+  expect(repair.stdout.toString().match(/^replace /gm)).toHaveLength(3);
+  expect(await owners()).toEqual(new Set(['1234:5678']));
+});
 
-  await restart(release.executable);
-  await eventually(async () => node.log.includes('format version 2'), { what: 'the refusal of the packed log' });
-  await restart(release.executable, async () => {
-    expect((await contents()).map((bytes, at) => bytes.equals(packed[at]!))).toEqual(packed.map(() => true));
-    const { stdout } = await logdriveOk(['wal', 'unpack', join(cluster.dir, 'n1')]);
-    expect(stdout.toString()).toContain(`unpacked segments: ${plain.length}, from`);
-    expect((await contents()).map((bytes, at) => bytes.equals(plain[at]!))).toEqual(plain.map(() => true));
-  });
-  await node.ready();
+test.runIf(hasReleased)('the plain segments of 0.3.0 are packed after the upgrade', async () => {
+  await using cluster = await TestCluster.create({ nodes: 1, flags: SMALL, env: PACKING, released: { n1: '0.3.0' } });
+  {
+    await using client = await (await (await Released.build('0.3.0')).client()).connect(cluster.servers);
+    await fill(client, 'lines');
+  }
+  await cluster.node('n1').kill();
+  await cluster.start();
+  await allPacked(cluster);
   expect(await consumed('lines', cluster.servers)).toEqual(LINES);
 });

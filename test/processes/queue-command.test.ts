@@ -118,7 +118,7 @@ test('queues are created, listed, described and deleted', async () => {
   const text = (await logdriveOk(words('queue info orders mails'))).stdout.toString();
   expect(text).toMatch(/^orders\/mails: 0 workers, lag 0 records\n/);
   expect(text).toMatch(/^mails +latest +3 +1s,1m +10s +50\/s +order, 2 at a time +failed$/m);
-  expect(text).toMatch(/^PARTITION +WAITING +RUNNING +POSTPONED +DEAD +HELD +LEAVING +LAG$/m);
+  expect(text).toMatch(/^PARTITION +WAITING +RUNNING +POSTPONED +DEAD$/m);
   await logdriveOk(words('queue rm orders mails'));
   const { code, stderr } = await logdrive(words('queue info orders mails'));
   expect([code, stderr]).toEqual([7, expect.stringContaining('QUEUE_NOT_FOUND')]);
@@ -235,18 +235,18 @@ test('webhook sends jobs over TLS, and the last status is the reason of a dead l
   receiver.close();
 });
 
-test('webhook --job-ids sends the job id, and --stop-on-gone sends nothing after status 410', async () => {
+test('webhook --stop-on-gone sends nothing after status 410', async () => {
   await withQueue('gone', '', ['1', '2']);
-  const ids: unknown[] = [];
-  const receiver = createHttpServer((request, response) => {
-    ids.push(request.headers['webhook-id']);
+  let requests = 0;
+  const receiver = createHttpServer((_, response) => {
+    requests++;
     response.writeHead(410).end();
   });
   await new Promise<void>((resolve) => receiver.listen(0, '127.0.0.1', resolve));
   const url = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}/`;
   const env = { LOGDRIVE_WEBHOOK_SECRETS: `whsec_${Buffer.alloc(32).toString('base64')}` };
-  start(words(`webhook gone work ${url} --allow 127.0.0.1 -c 1 --job-ids --stop-on-gone`), { env });
+  start(words(`webhook gone work ${url} --allow 127.0.0.1 -c 1 --stop-on-gone`), { env });
   await done('gone');
-  expect([ids, (await deadLettersOf('gone')).length]).toEqual([[expect.stringMatching(/^\d+-0-0$/)], 2]);
+  expect([requests, (await deadLettersOf('gone')).length]).toEqual([1, 2]);
   receiver.close();
 });

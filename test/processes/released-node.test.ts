@@ -1,4 +1,4 @@
-/** Today's client towards nodes of earlier versions. */
+/** Today's client and nodes with a node of the previous release. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
 import type { Verbs } from '../contract/verbs.ts';
@@ -7,17 +7,16 @@ import { READ_CASES } from '../contract/verbs-reads.ts';
 import { sdkVerbs } from '../contract/verbs-sdk.ts';
 import { TOPIC_CASES } from '../contract/verbs-topics.ts';
 import { eventually } from '../support/eventually.ts';
-import { hasReleased } from '../support/released.ts';
+import { hasReleased, PREVIOUS } from '../support/released.ts';
 import { STEADY_LEADERS, TestCluster } from './support/test-cluster.ts';
 import { underLeader } from './support/under-leader.ts';
 
-// It does not support named operations. The behavior that both versions share is unchanged.
-describe.runIf(hasReleased)("today's client towards a node of 0.1.0", () => {
+describe.runIf(hasReleased)("today's client with a node of the previous release", () => {
   let cluster: TestCluster;
   let verbs: Verbs;
 
   beforeAll(async () => {
-    cluster = await TestCluster.create({ nodes: 1, released: { n1: '0.1.0' } });
+    cluster = await TestCluster.create({ nodes: 1, released: { n1: PREVIOUS } });
     verbs = sdkVerbs('WebSocket', 'n1', await connect(cluster.servers, { discover: false }));
   });
 
@@ -30,55 +29,32 @@ describe.runIf(hasReleased)("today's client towards a node of 0.1.0", () => {
   for (const [at, { title, run }] of cases.entries()) test(title, () => run(verbs, `topic-${at}`));
 });
 
-test.runIf(hasReleased)("today's consumers share a topic in a group of a node of 0.2.0", async () => {
-  await using cluster = await TestCluster.create({ nodes: 1, released: { n1: '0.2.0' } });
-  await using client = await connect(cluster.servers);
-  await client.admin.ensureTopic({ name: 'orders', partitions: 2 });
-  const read = async (): Promise<void> => {
-    for await (const _ of client.topic('orders', utf8).subscribe({ group: 'readers' }));
-  };
-  const failed = Promise.race([read(), read()]);
-  const consumers = async (): Promise<number> => {
-    const { partitions } = await client.admin.describeGroup('readers');
-    return new Set(partitions.flatMap(({ owner }) => owner ?? [])).size;
-  };
-  const shared = eventually(async () => (await consumers()) === 2, { what: 'a partition for each consumer' });
-  await Promise.race([shared, failed]);
-  expect(await consumers()).toBe(2);
-});
-
-test.runIf(hasReleased)("a node of 0.3.0 forwards appends in a cluster of today's nodes", async () => {
-  await using cluster = await TestCluster.create({ isNear: true, released: { n3: '0.3.0' } });
-  await using client = await connect(cluster.node('n3').address, { discover: false });
-  await client.admin.ensureTopic({ name: 'orders', partitions: 3 });
-  const orders = client.topic('orders', utf8);
-  for (const partition of [0, 1, 2]) {
-    await orders.append({ value: `to ${partition}`, partition });
-    const { records } = await orders.read({ partition, level: 'linearizable' });
-    expect(records.map(({ value }) => value)).toEqual([`to ${partition}`]);
-  }
-});
-
-test.runIf(hasReleased)('conditions and producer headers on a stream hold when a node of 0.3.0 leads it', async () => {
-  await using cluster = await TestCluster.create({ isNear: true, released: { n3: '0.3.0' }, flags: STEADY_LEADERS });
-  await using client = await connect(cluster.servers.split(','));
-  await client.admin.ensureTopic({ name: 'chats', streams: true });
-  await underLeader(client, 'chats', 'n3', async (attempt) => {
-    const send = async (method: string, headers: Record<string, string>): Promise<{ status: number; text: string }> => {
-      const url = `http://${cluster.node('n1').address}/v1/topics/chats/streams/chat-${attempt}`;
-      const response = await fetch(url, { method, headers, ...(method === 'POST' && { body: 'a' }) });
-      return { status: response.status, text: await response.text() };
-    };
-    const append = async (): Promise<{ version: number; duplicate: boolean }> =>
-      JSON.parse(
-        (await send('POST', { 'producer-id': `shop-${attempt}`, 'producer-epoch': '0', 'producer-seq': '0' })).text,
-      );
-    await eventually(async () => (await send('GET', {})).status === 200, { what: 'n1 to know the topic' });
-    const { version } = await append();
-    expect(await append()).toMatchObject({ version, duplicate: true });
-    expect((await send('DELETE', { 'if-match': `"${version + 1}"` })).status).toBe(412);
-    expect((await send('DELETE', { 'if-match': `"${version}"` })).status).toBe(204);
-    await client.topic('chats', utf8).stream(`chat-${attempt}`).append('of another writer');
-    expect([(await append()).duplicate, (await append()).duplicate]).toEqual([false, true]);
-  });
-});
+test.runIf(hasReleased)(
+  'conditions and producer headers on a stream hold when the previous release leads it',
+  async () => {
+    await using cluster = await TestCluster.create({ isNear: true, released: { n3: PREVIOUS }, flags: STEADY_LEADERS });
+    await using client = await connect(cluster.servers.split(','));
+    await client.admin.ensureTopic({ name: 'chats', streams: true });
+    await underLeader(client, 'chats', 'n3', async (attempt) => {
+      const send = async (
+        method: string,
+        headers: Record<string, string>,
+      ): Promise<{ status: number; text: string }> => {
+        const url = `http://${cluster.node('n1').address}/v1/topics/chats/streams/chat-${attempt}`;
+        const response = await fetch(url, { method, headers, ...(method === 'POST' && { body: 'a' }) });
+        return { status: response.status, text: await response.text() };
+      };
+      const append = async (): Promise<{ version: number; duplicate: boolean }> =>
+        JSON.parse(
+          (await send('POST', { 'producer-id': `shop-${attempt}`, 'producer-epoch': '0', 'producer-seq': '0' })).text,
+        );
+      await eventually(async () => (await send('GET', {})).status === 200, { what: 'n1 to know the topic' });
+      const { version } = await append();
+      expect(await append()).toMatchObject({ version, duplicate: true });
+      expect((await send('DELETE', { 'if-match': `"${version + 1}"` })).status).toBe(412);
+      expect((await send('DELETE', { 'if-match': `"${version}"` })).status).toBe(204);
+      await client.topic('chats', utf8).stream(`chat-${attempt}`).append('of another writer');
+      expect([(await append()).duplicate, (await append()).duplicate]).toEqual([false, true]);
+    });
+  },
+);

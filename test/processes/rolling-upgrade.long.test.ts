@@ -1,4 +1,4 @@
-/** Nodes are replaced by another version, and back, while programs without retries work. */
+/** Nodes are replaced by the nodes of another release, and back, while programs without retries work. */
 import { expect, test } from 'vitest';
 import { amount } from '../support/amount.ts';
 import { MEASURED, TIMING } from '../support/measured.ts';
@@ -17,7 +17,7 @@ const ALTERNATING = Array.from(
 
 test.runIf(hasReleased).for<[string, Version[]]>([
   ['a rolling upgrade, and the way back', ALTERNATING],
-  ['a rolling restart, also with clients that do not reconnect', ['today', 'today']],
+  ['a rolling restart', ['today', 'today']],
 ])('%s', { ...MEASURED, timeout: 600_000 }, async ([, versions], { skip }) => {
   const released = await Released.build();
   const report = await runRollingUpgrade({ released, versions, callsPerSecond: amount(100, 1_000) });

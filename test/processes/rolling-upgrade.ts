@@ -1,6 +1,6 @@
 /**
  * Rolling upgrades by hand: `npm run rolling-upgrade -- ROUNDS [CALLS PER SECOND] [today]`. Each node is replaced once
- * in a round, by today's version in the first, by the released one in the second, and so on; with `today`, nodes of
+ * in a round, by today's version in the first, by the previous release in the second, and so on; with `today`, nodes of
  * today's version are only started again. Ends with 1 if a call failed or a value was lost.
  */
 import { Released } from '../support/released.ts';

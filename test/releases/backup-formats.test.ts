@@ -1,6 +1,6 @@
-/** The files that the executable of each release writes can be restored. */
+/** The files and repositories that the executables of earlier releases have written can be restored. */
 import { execFile } from 'node:child_process';
-import { readdir, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { nodePlatform, utf8 } from '../../src/client/index.ts';
@@ -9,7 +9,8 @@ import { RepositoryWriter } from '../../src/tools/backup/repository/repository-w
 import { restorePoint } from '../../src/tools/backup/repository/restore-point.ts';
 import { hasReleased, Released, type Version } from '../support/released.ts';
 import { listOf, Scene } from '../tools/backup/support/scene.ts';
-import { expectFilled, fill, startNode } from './support/backup-node.ts';
+import { expectBasics, expectFilled, fill, fillBasics } from './support/backup-data.ts';
+import { newFolder, startNode, withNode } from './support/stored-node.ts';
 
 /** Saves a node with the command line of a release. @returns the format version of the file. */
 async function saveAsReleased(version: Version, address: string, path: string): Promise<number> {
@@ -24,15 +25,16 @@ test.runIf(hasReleased).each([
   { format: 5, version: '0.4.0', settings: { streams: true } },
 ] as const)('a file of format $format that $version wrote restores', async ({ format, version, settings }) => {
   await using scene = await Scene.start();
-  const { client, address } = await startNode(version);
+  await using node = await startNode(version);
+  const { client, address } = node;
   // Delayed records would raise the format to 4.
-  await fill(client, '0.2.0');
+  await fillBasics(client);
   await client.admin.createTopic({ name: 'prices', ...settings });
   const records = ['tea', 'milk', 'tea'].map((key, at) => ({ key, value: String(at) }));
   for (const record of records) await client.topic('prices', utf8).append(record);
   expect(await saveAsReleased(version, address, scene.pathOf('backup'))).toBe(format);
   await scene.restore();
-  await expectFilled(scene.target, '0.2.0');
+  await expectBasics(scene.target);
   const prices = scene.target.topic('prices', utf8);
   expect(await scene.target.admin.describeTopic('prices')).toMatchObject(settings);
   expect((await prices.read()).records).toMatchObject(records);
@@ -41,32 +43,28 @@ test.runIf(hasReleased).each([
   expect(await prices.append({ key: 'tea', value: '3' })).toMatchObject({ offset: 3 });
 });
 
-test.runIf(hasReleased)('a chain of 0.6.0 is continued, after which 0.6.0 refuses it and changes nothing', async () => {
+test.runIf(hasReleased)('a chain of 0.6.0 is continued, gets a new base, and restores', async () => {
   await using scene = await Scene.start();
-  const { client, address } = await startNode('0.6.0');
-  const { executable } = await Released.build('0.6.0');
   const store = new FolderStore(scene.pathOf('repository'));
-  const released = (...words: string[]): Promise<unknown> =>
-    promisify(execFile)(process.execPath, [executable, 'snapshot', ...words, '-s', address]);
-  await fill(client, '0.6.0');
-  await client.admin.createTopic({ name: 'log' });
-  await client.topic('log', utf8).append({ value: 'old' });
-  await released('save', store.location);
+  const dataDir = newFolder();
+  await withNode('0.6.0', dataDir, async ({ client, command }) => {
+    await fill(client);
+    await client.admin.createTopic({ name: 'log' });
+    await client.topic('log', utf8).append({ value: 'old' });
+    await command('snapshot', 'save', store.location);
+  });
+  await using node = await startNode('today', dataDir);
+  const { client } = node;
   await client.topic('log', utf8).append({ value: 'new' });
   const { report, target } = scene;
   const writer = new RepositoryWriter({ env: nodePlatform, store, topics: [], report });
   await writer.save(client);
   const { manifest } = await writer.save(client);
   expect(manifest).toMatchObject({ number: 3, point: { chain: { number: 1 } } });
-  const base = await writer.saveBase(client, manifest);
-  const names = await readdir(store.location);
-  await expect(released('save', store.location, '--full', '--keep', '1ms')).rejects.toThrow('a newer version');
-  await expect(released('restore', store.location)).rejects.toThrow('a newer version');
-  await expect(released('restore', store.location + base.saved.file)).rejects.toThrow('version 7 is not supported');
-  expect(await readdir(store.location)).toEqual(names);
+  await writer.saveBase(client, manifest);
   for (const topics of [['log'], ['orders', '.schedules']]) {
     await restorePoint({ client: target, store, report, topics, atMs: Number.POSITIVE_INFINITY, withoutUsers: false });
   }
-  await expectFilled(target, '0.6.0');
+  await expectFilled(target);
   expect((await target.topic('log', utf8).read()).records).toMatchObject([{ value: 'old' }, { value: 'new' }]);
 });

@@ -1,4 +1,4 @@
-/** The BullMQ back ends of a release and of today on one queue, with the node of either. */
+/** The BullMQ back ends of the previous release and of today on one queue, with the node of either. */
 // @module-tag slow
 import type { Job } from 'bullmq';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -6,10 +6,10 @@ import { Appender } from '../../src/bullmq/appender.ts';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
 import * as today from '../../src/index.ts';
 import { Application, HOUR_MS, namesOf, TOKEN, until } from '../bullmq/scenarios/application.ts';
-import { hasReleased, Released, type Version } from '../support/released.ts';
+import { hasReleased, PREVIOUS, Released } from '../support/released.ts';
 
-async function start(version: Version, node: string): Promise<readonly [old: Application, current: Application]> {
-  const released = await Released.build(version);
+async function start(node: string): Promise<readonly [old: Application, current: Application]> {
+  const released = await Released.build();
   const { createBroker } = node === 'today' ? today : await released.module('logdrive');
   const broker = await createBroker({ storage: 'memory', listen: '127.0.0.1:0', log: { level: 'silent' } });
   onTestFinished(() => broker.stop());
@@ -22,18 +22,9 @@ async function start(version: Version, node: string): Promise<readonly [old: App
   return [open((await released.module('logdrive/bullmq')).createBackendFactory), open(createBackendFactory)];
 }
 
-describe.runIf(hasReleased).for([
-  ['0.7.0', '0.7.0'],
-  ['0.7.0', 'today'],
-  ['0.8.0', '0.8.0'],
-  ['0.8.0', 'today'],
-  ['0.9.0', '0.9.0'],
-  ['0.9.0', 'today'],
-  ['0.10.0', '0.10.0'],
-  ['0.10.0', 'today'],
-] as const)('with %s, on a node of %s', ([version, node]) => {
+describe.runIf(hasReleased).for([PREVIOUS, 'today'])('on a node of %s', (node) => {
   test('their workers share one rate limit', async () => {
-    const apps = await start(version, node);
+    const apps = await start(node);
     const { queue } = apps[1];
     await queue.addBulk(Array.from({ length: 220 }, (_, data) => ({ name: 'a', data })));
     const runs: [number[], number[]] = [[], []];
@@ -54,7 +45,7 @@ describe.runIf(hasReleased).for([
   });
 
   test("they honor each other's deduplication, and continue each other's scheduler", async () => {
-    const [old, current] = await start(version, node);
+    const [old, current] = await start(node);
     const debounce = { delay: HOUR_MS, deduplication: { id: 'save', ttl: HOUR_MS, extend: true, replace: true } };
     await old.queue.upsertJobScheduler('tick', { every: 2 * HOUR_MS });
     for (const [at, app] of [current, old, current, old].entries()) {
@@ -67,7 +58,7 @@ describe.runIf(hasReleased).for([
   });
 
   test('a released worker runs a job with a jobId and deduplication, and one with a changed delay', async () => {
-    const [old, current] = await start(version, node);
+    const [old, current] = await start(node);
     const opts = { deduplication: { id: 'charge' }, removeOnComplete: true };
     for (const data of [1, 2]) {
       await current.queue.add('a', data, { ...opts, jobId: 'one' });
@@ -82,9 +73,9 @@ describe.runIf(hasReleased).for([
   });
 });
 
-describe.runIf(hasReleased)('the claims of 0.8.0 and of today', () => {
+describe.runIf(hasReleased)('the claims of the previous release and of today', () => {
   test('let each replace the job of the other', async () => {
-    const apps = await start('0.8.0', 'today');
+    const apps = await start('today');
     for (const [at, { queue }] of [...apps, ...apps].entries()) {
       await queue.add('save', {}, { jobId: `v${at}`, delay: HOUR_MS, deduplication: { id: 'x', replace: true } });
       expect((await queue.getDelayed()).map(({ id }) => id)).toEqual([`v${at}`]);
@@ -92,7 +83,7 @@ describe.runIf(hasReleased)('the claims of 0.8.0 and of today', () => {
   });
 
   test('pass to the job that the other has kept', async () => {
-    const [old, current] = await start('0.8.0', 'today');
+    const [old, current] = await start('today');
     const opts = { deduplication: { id: 'x', keepLastIfActive: true } };
     await old.queue.add('0', {}, opts);
     for (const [at, worker] of [current, old, current].entries()) {
@@ -104,8 +95,8 @@ describe.runIf(hasReleased)('the claims of 0.8.0 and of today', () => {
     }
   });
 
-  test('let 0.8.0 store a job that was left pending', async () => {
-    const [old, current] = await start('0.8.0', 'today');
+  test('let the previous release store a job that was left pending', async () => {
+    const [old, current] = await start('today');
     const append = vi.spyOn(Appender.prototype, 'append').mockRejectedValueOnce(new Error('crashed'));
     onTestFinished(() => append.mockRestore());
     const deduplication = { id: 'x' };

@@ -1,4 +1,4 @@
-/** A group has a member of 0.10.0, which neither waits for earlier partitions nor reports its progress. */
+/** A group has a member of the previous release while its topic gains a partition. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, json } from '../../src/client/index.ts';
@@ -15,7 +15,7 @@ test.runIf(hasReleased).each(['before', 'after'])('a group that begins %s a grow
   onTestFinished(() => broker.stop());
   await broker.ready();
   await using today = await connect(listen);
-  await using released = await (await (await Released.build('0.10.0')).client()).connect(listen);
+  await using released = await (await (await Released.build()).client()).connect(listen);
   await today.admin.createTopic({ name: 'accounts' });
   const subscribe = (client: Client) => client.topic('accounts', json<number>()).subscribe({ group: 'billing' });
   let count = 0;

@@ -1,9 +1,7 @@
-/** Going back to 0.4.0, which has no journal. */
-import { readFile } from 'node:fs/promises';
+/** The journal of a killed node: the tools read it, and the previous release replays it. */
 import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
 import { journaledEntries } from '../../src/tools/crash-lab/files.ts';
-import { inspectJournal, NodeDisk } from '../../storage/index.ts';
 import { replicated } from '../processes/support/replicated.ts';
 import { TestCluster } from '../processes/support/test-cluster.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
@@ -11,13 +9,10 @@ import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';
 
 test.runIf(hasReleased)(
-  '0.4.0 opens a directory after a graceful shutdown, and after a kill only once it is repaired',
+  'the previous release opens the directory of a killed node, with its journal or after `wal repair`',
   async () => {
-    const { executable } = await Released.build('0.4.0');
-    await using cluster = await TestCluster.create({ released: { n3: '0.4.0' } });
-    // The cluster stays at the level of 0.4.0, but uses the journal only once all replicas are upgraded.
-    await cluster.node('n3').drain();
-    await cluster.start();
+    const { executable } = await Released.build();
+    await using cluster = await TestCluster.create();
     await using client = await connect(cluster.node('n3').address, { discover: false });
     await client.admin.ensureTopic({ name: 'orders' });
     const node = cluster.node('n1');
@@ -35,9 +30,16 @@ test.runIf(hasReleased)(
     const wal = async (tool: string, ...flags: string[]): Promise<string> =>
       `${(await logdriveOk(['wal', tool, dataDir, ...flags])).stdout}`;
     const dumpedBatches = async (): Promise<string[]> => (await wal('dump', '--log', '1')).match(/kind=batch.*/g)!;
-    /** The files are checked before the start, after which the other nodes would supply what is missing. */
-    const expectOldReleaseToRead = async (stored: number): Promise<void> => {
-      expect((await dumpedBatches()).filter((line) => line.endsWith('.segment'))).toHaveLength(stored);
+    const batchesInSegments = async (): Promise<string[]> =>
+      (await dumpedBatches()).filter((line) => line.endsWith('.segment'));
+    const killWithJournal = async (): Promise<void> => {
+      // A checkpoint may come just before the kill.
+      do {
+        await appendUntilJournaled();
+        await node.kill();
+      } while (!(await isJournaled()));
+    };
+    const expectPreviousReleaseToRead = async (): Promise<void> => {
       node.start({ executable });
       await node.ready();
       await using direct = await connect(node.address, { discover: false });
@@ -48,31 +50,23 @@ test.runIf(hasReleased)(
 
     await appendUntilJournaled();
     expect((await node.drain()).code).toBe(0);
-    await expectOldReleaseToRead(values.length);
+    expect(await batchesInSegments()).toHaveLength(values.length);
 
-    // A checkpoint may come just before the kill.
-    do {
-      await appendUntilJournaled();
-      await node.kill();
-    } while (!(await isJournaled()));
+    await killWithJournal();
+    await expectPreviousReleaseToRead();
+
+    await killWithJournal();
     const batches = await dumpedBatches();
     expect(await wal('dump', '--log', '1')).toMatch(/journal-\d+\n/);
     expect(JSON.parse(await wal('ls', '--log', '1', '--output', 'json')).at(-1).nextOffset).toBe(batches.length);
     expect(await wal('inspect')).toMatch(/journal-\d+: [1-9]\d* entries/);
     expect(await wal('verify', '--all')).toMatch(/journal-\d+: journal, .* sound/);
     const doctor = await logdrive(['doctor', '--data-dir', dataDir, '--duration', '100ms']);
-    expect(`${doctor.stdout}`).toMatch(/warning +journal: .*\n.*wal repair/);
-
-    const { files } = await inspectJournal(new NodeDisk(), dataDir);
-    const paths = [node.path('identity'), ...files.map(({ file }) => file)];
-    const contents = async (): Promise<Buffer> => Buffer.concat(await Promise.all(paths.map((path) => readFile(path))));
-    const before = await contents();
-    node.start({ executable });
-    expect((await node.exited()).code).not.toBe(0);
-    expect(node.log).toContain('format version 2');
-    expect((await contents()).equals(before)).toBe(true);
+    expect(`${doctor.stdout}`).toMatch(/warning +journal: .*\n.*keep its files/);
 
     expect(await wal('repair')).toContain('remove the replayed journal file');
-    await expectOldReleaseToRead(batches.length);
+    // The files are checked before the start, after which the other nodes would supply what is missing.
+    expect(await batchesInSegments()).toHaveLength(batches.length);
+    await expectPreviousReleaseToRead();
   },
 );

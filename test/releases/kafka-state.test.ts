@@ -1,40 +1,31 @@
-/** What Kafka's clients have stored on a node of 0.8.0, through an upgrade and a rollback. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
-import * as today from '../../src/index.ts';
+/** What Kafka's clients have stored on a node of 0.8.0, through an upgrade and a restart. */
+
+import { describe, expect, test } from 'vitest';
 import { connectTo, coordinates, joinAlone } from '../server/kafka/support/connect.ts';
 import { batchOf, commit, committed, fetchFrom, produce } from '../server/kafka/support/requests.ts';
 import { TopicAdmin } from '../server/kafka/support/topic-admin.ts';
 import type { Wire } from '../server/kafka/support/wire.ts';
-import { hasReleased, Released } from '../support/released.ts';
+import { hasReleased } from '../support/released.ts';
+import { newFolder, type Side, startNode } from './support/stored-node.ts';
 
-type Side = '0.8.0' | 'today';
-
-const LATER_SIDES = ['today', '0.8.0'] as const;
+/** The first start raises the feature level, and the second replays that entry. */
+const LATER_SIDES = ['today', 'today'] as const;
 const BATCH_HEADER_BYTES = 61;
 
 /** @returns a function that runs one version on the test's data directory. */
 function newNode(): <T>(side: Side, work: (wire: Wire) => Promise<T>) => Promise<T> {
-  const dataDir = mkdtempSync(join(tmpdir(), 'logdrive-kafka-state-'));
-  onTestFinished(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = newFolder();
   return async (side, work) => {
-    const { createBroker } = side === 'today' ? today : await (await Released.build(side)).module('logdrive');
-    const kafka = { listen: '127.0.0.1:0' };
-    await using broker = await createBroker({ dataDir, listen: false, kafka, log: { level: 'silent' } });
-    await broker.ready();
-    const { admin } = broker.client();
+    await using node = await startNode(side, dataDir, { kafka: { listen: '127.0.0.1:0' } });
+    const { admin } = node.client;
     await admin.ensureTopic({ name: 'orders' });
     await admin.ensureTopic({ name: 'prices', compaction: {} });
-    using wire = await connectTo(broker.kafkaAddress!);
-    const result = await work(wire);
-    expect((await admin.cluster()).featureLevel).toBe(13);
-    return result;
+    using wire = await connectTo(node.broker.kafkaAddress!);
+    return await work(wire);
   };
 }
 
-describe.runIf(hasReleased)('from 0.8.0 to today and back', () => {
+describe.runIf(hasReleased)('from 0.8.0 to today', () => {
   test('a member keeps its generation and its position', async () => {
     const run = newNode();
     const member = await run('0.8.0', async (wire) => {
@@ -70,29 +61,22 @@ describe.runIf(hasReleased)('from 0.8.0 to today and back', () => {
     expect((await run('today', (wire) => fetchFrom(wire, 'orders'))).values).toEqual(['0', '1', '2']);
   });
 
-  test('requests about settings get the same responses, and store what 0.8.0 reads', async () => {
+  test('a topic keeps its settings, and they can be changed', async () => {
     const run = newNode();
-    const manage = (name: string) => async (wire: Wire) => {
-      const topic = new TopicAdmin(wire, name);
-      const compacted = { 'cleanup.policy': 'compact', 'delete.retention.ms': '9', 'min.compaction.lag.ms': '5' };
-      const steps = [
-        async () => (await topic.create({ ...compacted, 'min.foo': 'x' })).errorCode,
-        () => topic.alter({ 'retention.ms': '7' }),
-        () => topic.alter({ 'segment.ms': '7' }),
-        () => topic.alter({ 'delete.retention.ms': '7' }),
-        () => topic.alter({ 'retention.ms': '7', 'cleanup.policy': 'delete, compact' }),
-        async () => topic.replace(await topic.all()),
-        () => topic.replace({ 'retention.bytes': '1000' }),
-        () => topic.grow(2),
-        () => new TopicAdmin(wire, 'orders').alter({ 'cleanup.policy': 'compact' }),
-      ];
-      const seen = [];
-      for (const step of steps) seen.push({ code: await step(), own: await topic.own(), all: await topic.all() });
-      return seen;
-    };
-    const expected = await run('0.8.0', manage('old'));
-    expect(await run('today', manage('new'))).toEqual(expected);
-    expect(await run('0.8.0', (wire) => new TopicAdmin(wire, 'new').own())).toEqual(expected.at(-1)!.own);
+    const settings = { 'cleanup.policy': 'compact', 'delete.retention.ms': '9', 'min.compaction.lag.ms': '5' };
+    const stored = await run('0.8.0', async (wire) => {
+      const topic = new TopicAdmin(wire, 'old');
+      expect(await topic.create(settings)).toMatchObject({ errorCode: 0 });
+      expect(await topic.alter({ 'retention.ms': '7', 'cleanup.policy': 'delete, compact' })).toBe(0);
+      return await topic.own();
+    });
+    expect(stored).toMatchObject({ 'retention.ms': '7' });
+    await run('today', async (wire) => {
+      const topic = new TopicAdmin(wire, 'old');
+      expect(await topic.own()).toEqual(stored);
+      expect(await topic.alter({ 'retention.ms': '8' })).toBe(0);
+      expect(await topic.own()).toEqual({ ...stored, 'retention.ms': '8' });
+    });
   });
 
   test.for([

@@ -39,6 +39,7 @@ test.runIf(hasReleased)('records, names, delays and results of 0.5.0 survive a k
     for (const node of cluster.nodes) await node.ready();
   }
 
+  await old.close();
   await cluster.start();
   await using client = await connect(addresses);
   const read = () => client.topic('orders', utf8).read({ from: 'earliest', level: 'linearizable' });
@@ -53,5 +54,4 @@ test.runIf(hasReleased)('records, names, delays and results of 0.5.0 survive a k
   expect(await client.admin.getJob('mails', 'send', reminder.id)).toMatchObject({ state: 'postponed' });
   await client.admin.runJob('mails', 'send', reminder.id);
   expect(await queue.result(reminder.id)).toBe('new pay');
-  expect((await client.admin.cluster()).featureLevel).toBe(11);
 });

@@ -35,7 +35,7 @@ afterEach(async () => {
   rmSync(dataDir, { recursive: true });
 });
 
-/** Starts a source with the jobs `a` and `b`. A queue that 0.2.0 has created is below feature level 7. */
+/** Starts a source with the jobs `a` and `b`. The leader must convert a queue that 0.2.0 has created. */
 async function startSource(isOld = false): Promise<Region> {
   const config = { dataDir, listen: '127.0.0.1:0', log: { level: 'silent' } } as const;
   if (isOld) {
@@ -80,11 +80,11 @@ async function statusOfOrders() {
   return (await us.status()).find(({ topic }) => topic === 'orders')!;
 }
 
-describe.each(['exact', 'summary', ...(hasReleased ? ['unscanned'] : [])])('with %s state', (kind) => {
+describe.each(['exact', 'summary', ...(hasReleased ? ['converted'] : [])])('with %s state', (kind) => {
   const base = kind === 'summary' ? summarized : (client: Client) => client;
 
   test('keeps jobs whose dead letters are not copied', async () => {
-    await using eu = await startSource(kind === 'unscanned');
+    await using eu = await startSource(kind === 'converted');
     // The stored state lists both jobs as open, so neither their span nor its deletion may be stored early.
     let copied: Promise<void> | undefined;
     await work(eu.client, 2, async (job) => {
@@ -96,7 +96,7 @@ describe.each(['exact', 'summary', ...(hasReleased ? ['unscanned'] : [])])('with
     {
       await using mirror = new Mirror(eu, us, { source: (c) => withoutRecords('orders.dead', () => true)(base(c)) });
       await rounds(mirror, 2);
-      if (kind !== 'exact') {
+      if (kind === 'summary') {
         expect(await statusOfOrders()).toMatchObject({ stateAtMs, problem: expect.stringContaining('queues waits') });
       }
     }
@@ -104,7 +104,7 @@ describe.each(['exact', 'summary', ...(hasReleased ? ['unscanned'] : [])])('with
   });
 
   test('stores the state once they are copied', async () => {
-    await using eu = await startSource(kind === 'unscanned');
+    await using eu = await startSource(kind === 'converted');
     await work(eu.client, 2, (job) => (job.value === 'a' ? job.reject('down') : undefined));
     let isBlocked = true;
     const source = (client: Client): Client => withoutRecords('orders.dead', () => isBlocked)(base(client));

@@ -1,4 +1,4 @@
-/** Reads at the end of a log, with released clients and released leaders. */
+/** Reads at the end of a log, with a client and a leader of the previous release. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { utf8 } from '../../src/client/index.ts';
@@ -6,13 +6,13 @@ import { createBroker } from '../../src/index.ts';
 import { Reads } from '../../src/partition/reads.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import { freePorts } from '../support/free-ports.ts';
-import { hasReleased, Released, VERSIONS } from '../support/released.ts';
+import { hasReleased, Released } from '../support/released.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 
-test.runIf(hasReleased).for(VERSIONS)('a client of %s reads the last records without a majority', async (version) => {
+test.runIf(hasReleased)('a client of the previous release reads the last records without a majority', async () => {
   await using broker = await testBroker({ nodes: 3, listen: true });
-  const released = await (await Released.build(version)).client();
+  const released = await (await Released.build()).client();
   const client = await released.connect(broker.url!.split(',')[0]!, { discover: false });
   onTestFinished(() => client.close());
   await client.admin.createTopic({ name: 'orders' });
@@ -32,8 +32,8 @@ test.runIf(hasReleased).for(VERSIONS)('a client of %s reads the last records wit
   expect(Date.now() - startMs).toBeLessThan(1_000);
 });
 
-test.runIf(hasReleased)('a lagging follower finds the end of the log at a leader of 0.9.0', async () => {
-  const released = await (await Released.build('0.9.0')).module('logdrive');
+test.runIf(hasReleased)('a lagging follower finds the end of the log at a leader of the previous release', async () => {
+  const released = await (await Released.build()).module('logdrive');
   const ids = ['n1', 'n2', 'n3'];
   const ports = await freePorts(ids.length);
   const peers = Object.fromEntries(ids.map((id, at) => [id, `127.0.0.1:${ports[at]}`]));

@@ -1,10 +1,10 @@
-/** Released clients and tools meet a topic that is being restored. */
+/** The client and the tools of the previous release meet a topic that is being restored. */
 // @module-tag slow
 import { existsSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { logdrive } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
-import { hasReleased, Released, VERSIONS } from '../support/released.ts';
+import { hasReleased, Released } from '../support/released.ts';
 import { createJobs, Scene } from '../tools/backup/support/scene.ts';
 import { intercepted, Region } from '../tools/mirror/support.ts';
 
@@ -19,11 +19,11 @@ async function halfRestore(scene: Scene, { client: target }: Region): Promise<vo
   await expect(scene.restore('backup', { client })).rejects.toThrow('killed');
 }
 
-test.runIf(hasReleased).each(VERSIONS.slice(1))('a worker and a group of %s wait for a restore', async (version) => {
+test.runIf(hasReleased)('a worker and a group wait for a restore', async () => {
   await using scene = await Scene.start();
   await using region = await Region.start();
   await halfRestore(scene, region);
-  const { connect, utf8 } = await (await Released.build(version)).module('logdrive/client');
+  const { connect, utf8 } = await (await Released.build()).module('logdrive/client');
   const client = await connect(region.url, { requestTimeoutMs: 1_000 });
   onTestFinished(() => client.close());
   const orders = client.topic('orders', utf8);
@@ -36,11 +36,11 @@ test.runIf(hasReleased).each(VERSIONS.slice(1))('a worker and a group of %s wait
   await eventually(() => jobs.size === 2, { what: 'the restored jobs' });
 });
 
-test.runIf(hasReleased)('the command line of 0.6.0 does not save an unfinished restore as complete', async () => {
+test.runIf(hasReleased)('the command line does not save an unfinished restore as complete', async () => {
   await using scene = await Scene.start();
   await using region = await Region.start();
   await halfRestore(scene, region);
-  const run = await (await Released.build('0.6.0')).commandLine();
+  const run = await (await Released.build()).commandLine();
   const words = ['snapshot', 'save', scene.pathOf('old'), '-t', 'orders', '-s', region.url, '--timeout', '1s'];
   expect((await logdrive(words, { run })).code).not.toBe(0);
   expect(existsSync(scene.pathOf('old'))).toBe(false);

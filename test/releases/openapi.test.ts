@@ -1,8 +1,7 @@
 /** Generated Java clients take all parameters by position, so even an optional new one breaks their callers. */
-import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { commitOf, hasReleased } from '../support/released.ts';
+import { hasReleased, Released } from '../support/released.ts';
 
 const FILE = 'docs/openapi.json';
 
@@ -21,10 +20,7 @@ function signaturesOf(document: string) {
   );
 }
 
-test.runIf(hasReleased).each(['0.6.0', '0.7.0', '0.8.0', '0.9.0', '0.10.0'] as const)(
-  'the operations of %s keep their parameters; new options go into the body',
-  (version) => {
-    const released = execFileSync('git', ['show', `${commitOf(version)}:${FILE}`], { encoding: 'utf8' });
-    expect(signaturesOf(readFileSync(FILE, 'utf8'))).toMatchObject(signaturesOf(released));
-  },
-);
+test.runIf(hasReleased)('the released operations keep their parameters; new options go into the body', async () => {
+  const released = (await Released.build()).file(FILE);
+  expect(signaturesOf(readFileSync(FILE, 'utf8'))).toMatchObject(signaturesOf(released));
+});

@@ -1,24 +1,21 @@
 /**
- * Programs and scripts as they were written for each release, against today's node: with the released library and
- * command line, and with today's.
+ * Programs and scripts as they were written for the previous release. They run with the library, the command line and
+ * the node of either release.
  */
-import { execFile } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import * as today from '../../src/client/index.ts';
 import { type Broker, createBroker } from '../../src/index.ts';
+import { LEVEL_MIN } from '../../src/protocol/feature-level.ts';
 import { logdriveOk } from '../support/command.ts';
 import { listOf } from '../support/copies.ts';
 import { eventually } from '../support/eventually.ts';
-import { hasReleased, Released, VERSIONS, type Version } from '../support/released.ts';
+import { hasReleased, PREVIOUS, Released } from '../support/released.ts';
+import { newFolder, startNode } from './support/stored-node.ts';
 
 type Library = Pick<typeof today, 'connect' | 'utf8' | 'Reject'>;
 
 interface Program {
-  readonly since: Version;
   readonly title: string;
   /** @param name Unused so far, for a topic and whatever else needs a name. */
   run(client: today.Client, library: Library, name: string): Promise<void>;
@@ -32,7 +29,6 @@ async function valuesOf(records: AsyncIterable<{ readonly value: string }>, coun
 
 const PROGRAMS: readonly Program[] = [
   {
-    since: '0.1.0',
     title: 'produces, subscribes, trims and deletes',
     async run(client, { utf8 }, name) {
       await client.admin.createTopic({ name });
@@ -53,7 +49,6 @@ const PROGRAMS: readonly Program[] = [
     },
   },
   {
-    since: '0.2.0',
     title: 'consumes in a group, under a lock',
     async run(client, { utf8 }, name) {
       await client.admin.ensureTopic({ name });
@@ -65,7 +60,6 @@ const PROGRAMS: readonly Program[] = [
     },
   },
   {
-    since: '0.2.0',
     title: 'works on a queue, and redrives a dead letter',
     async run(client, { utf8, Reject }, name) {
       await client.admin.ensureTopic({ name });
@@ -85,7 +79,6 @@ const PROGRAMS: readonly Program[] = [
     },
   },
   {
-    since: '0.2.0',
     title: 'appends to a stream with a condition, and closes and deletes it',
     async run(client, { utf8 }, name) {
       await client.admin.ensureTopic({ name, streams: true, partitions: 2 });
@@ -98,7 +91,6 @@ const PROGRAMS: readonly Program[] = [
     },
   },
   {
-    since: '0.3.0',
     title: 'delays one record and cancels another',
     async run(client, { utf8 }, name) {
       await client.admin.ensureTopic({ name });
@@ -110,7 +102,6 @@ const PROGRAMS: readonly Program[] = [
     },
   },
   {
-    since: '0.3.0',
     title: 'commits and rolls back in an outbox',
     async run(client, { utf8 }, name) {
       await client.admin.ensureTopic({ name });
@@ -121,7 +112,6 @@ const PROGRAMS: readonly Program[] = [
     },
   },
   {
-    since: '0.3.0',
     title: 'runs a step once, and waits for an answer',
     async run(client, { utf8 }, name) {
       await client.admin.ensureTopic({ name });
@@ -140,7 +130,6 @@ const PROGRAMS: readonly Program[] = [
     },
   },
   {
-    since: '0.3.0',
     title: 'appends on a schedule',
     async run(client, { utf8 }, name) {
       await client.admin.ensureTopic({ name });
@@ -149,7 +138,6 @@ const PROGRAMS: readonly Program[] = [
     },
   },
   {
-    since: '0.4.0',
     title: 'finds a failed job, reads its error, runs it now, and redrives it',
     async run(client, { utf8 }, name) {
       const { admin } = client;
@@ -178,7 +166,6 @@ const PROGRAMS: readonly Program[] = [
     },
   },
   {
-    since: '0.4.0',
     title: 'sleeps in a job, and waits with a timeout',
     async run(client, { utf8 }, name) {
       await client.admin.ensureTopic({ name });
@@ -195,7 +182,6 @@ const PROGRAMS: readonly Program[] = [
     },
   },
   {
-    since: '0.4.0',
     title: 'changes a queue and its topic, and deletes both',
     async run({ admin }, _, name) {
       await admin.ensureTopic({ name });
@@ -211,7 +197,6 @@ const PROGRAMS: readonly Program[] = [
     },
   },
   {
-    since: '0.5.0',
     title: 'deduplicates, delays, replaces and cancels named jobs, and awaits a result',
     async run(client, { utf8 }, name) {
       const { admin } = client;
@@ -229,7 +214,6 @@ const PROGRAMS: readonly Program[] = [
     },
   },
   {
-    since: '0.6.0',
     title: 'gives jobs a key, a name, a delay, a priority and their own retries',
     async run(client, _, name) {
       const queue = await client.queue<string>(name);
@@ -252,7 +236,6 @@ const PROGRAMS: readonly Program[] = [
     },
   },
   {
-    since: '0.6.0',
     title: 'stores, runs, pauses and deletes a schedule',
     async run(client, { utf8 }, name) {
       const { admin } = client;
@@ -267,7 +250,6 @@ const PROGRAMS: readonly Program[] = [
     },
   },
   {
-    since: '0.6.0',
     title: 'resumes at a cursor, and notices a recreated topic',
     async run(client, { utf8 }, name) {
       await client.admin.ensureTopic({ name });
@@ -283,10 +265,6 @@ const PROGRAMS: readonly Program[] = [
   },
 ];
 
-function programsOf(version: Version): readonly Program[] {
-  return PROGRAMS.filter(({ since }) => VERSIONS.indexOf(since) <= VERSIONS.indexOf(version));
-}
-
 let broker: Broker;
 let address: string;
 let names = 0;
@@ -298,30 +276,23 @@ beforeAll(async () => {
 });
 afterAll(() => broker.stop());
 
-function testPrograms(programs: readonly Program[], load: () => Promise<Library>): void {
-  test.each(programs)('$title', async ({ run }) => {
+function testPrograms(load: () => Promise<Library>): void {
+  test.each(PROGRAMS)('$title', async ({ run }) => {
     const library = await load();
     await using client = await library.connect(address);
     await run(client, library, `program-${names++}`);
   });
 }
 
-describe("with today's library, a program", () => testPrograms(PROGRAMS, async () => today));
+describe("with today's library, a program", () => testPrograms(async () => today));
 
-describe.runIf(hasReleased).each(VERSIONS)('with %s, a program', (version) => {
-  testPrograms(programsOf(version), async () => (await Released.build(version)).client());
+describe.runIf(hasReleased)('with the previous release, a program', () => {
+  testPrograms(async () => (await Released.build()).client());
 
   test("gets from its command line what it gets from today's", async () => {
-    const release = await Released.build(version);
-    const { executable } = release;
-    // The first two releases can only run as processes, which take ten times the processor time.
-    const run = VERSIONS.indexOf(version) < 2 ? undefined : await release.commandLine();
-    const released = async (words: readonly string[], stdin = ''): Promise<string> => {
-      if (run !== undefined) return `${(await logdriveOk([...words, '-s', address], { run, stdin })).stdout}`;
-      const running = promisify(execFile)(process.execPath, [executable, ...words, '-s', address]);
-      running.child.stdin!.end(stdin);
-      return (await running).stdout;
-    };
+    const run = await (await Released.build()).commandLine();
+    const released = async (words: readonly string[], stdin = ''): Promise<string> =>
+      `${(await logdriveOk([...words, '-s', address], { run, stdin })).stdout}`;
     const current = async (words: readonly string[]): Promise<string> =>
       `${(await logdriveOk([...words, '-s', address])).stdout}`;
     const topic = `script-${names++}`;
@@ -343,35 +314,22 @@ describe.runIf(hasReleased).each(VERSIONS)('with %s, a program', (version) => {
   });
 });
 
-test.runIf(hasReleased).each([
-  ['0.4.0', 10],
-  ['0.5.0', 11],
-  ['0.6.0', 12],
-  ['0.7.0', 13],
-  ['0.8.0', 13],
-  ['0.9.0', 14],
-  ['0.10.0', 15],
-] as const)(
-  'no program of %s raises the level of an upgraded node, so that release still runs on its data',
-  async (version, level) => {
-    const dataDir = await mkdtemp(join(tmpdir(), 'logdrive-rollback-'));
-    onTestFinished(() => rm(dataDir, { recursive: true }));
-    const release = await Released.build(version);
-    const released = await release.module('logdrive');
+test.runIf(hasReleased)(
+  'no program raises the level of an upgraded node, so the previous release can take it back',
+  async () => {
+    const dataDir = newFolder();
     const rounds = [
-      { create: released.createBroker, libraries: [] },
-      { create: createBroker, libraries: [today, await release.client()] },
-      { create: released.createBroker, libraries: [today] },
-    ];
-    for (const { create, libraries } of rounds) {
-      await using node = await create({ dataDir, listen: '127.0.0.1:0', log: { level: 'silent' } });
-      await node.ready();
-      const { host } = new URL(node.url!);
+      { side: PREVIOUS, libraries: [] },
+      { side: 'today', libraries: [today, await (await Released.build()).client()] },
+      { side: PREVIOUS, libraries: [today] },
+    ] as const;
+    for (const { side, libraries } of rounds) {
+      await using node = await startNode(side, dataDir);
       for (const library of libraries) {
-        await using client = await library.connect(host);
-        for (const { run } of programsOf(version)) await run(client, library, `program-${names++}`);
-        expect((await client.admin.cluster()).featureLevel).toBe(level);
-        expect(await (await fetch(`http://${host}/readyz?verbose`)).text()).toContain('no damage known');
+        await using client = await library.connect(node.address);
+        for (const { run } of PROGRAMS) await run(client, library, `program-${names++}`);
+        expect((await client.admin.cluster()).featureLevel).toBe(LEVEL_MIN);
+        expect(await (await fetch(`http://${node.address}/readyz?verbose`)).text()).toContain('no damage known');
       }
     }
   },

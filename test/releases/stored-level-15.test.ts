@@ -1,63 +1,43 @@
-/** What needs feature level 15, as 0.10.0 has stored it, through an upgrade, a rollback and `cluster upgrade`. */
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+/** What needs feature level 15, as 0.10.0 has stored it, through an upgrade and a restart. */
+
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import * as today from '../../src/index.ts';
-import { FEATURE_LEVEL } from '../../src/protocol/feature-level.ts';
 import { CODES } from '../../src/server/kafka/wire/errors.ts';
 import { connectTo, coordinates } from '../server/kafka/support/connect.ts';
 import { Member } from '../server/kafka/support/member.ts';
 import { committed, searchRequest } from '../server/kafka/support/requests.ts';
 import { Transactional } from '../server/kafka/support/transactional.ts';
 import type { Wire } from '../server/kafka/support/wire.ts';
-import { logdriveOk } from '../support/command.ts';
 import { listOf } from '../support/copies.ts';
 import { eventually } from '../support/eventually.ts';
-import { hasReleased, Released } from '../support/released.ts';
+import { hasReleased } from '../support/released.ts';
+import { newFolder, type Side, type StoredNode, startNode } from './support/stored-node.ts';
 
-/** `upgraded` is today's node after `cluster upgrade`. */
-type Side = '0.10.0' | 'today' | 'upgraded';
-
-interface Node {
-  readonly client: today.Client;
+interface Node extends StoredNode {
   readonly wire: Wire;
-  readonly address: string;
 }
 
-const LATER_SIDES = ['today', '0.10.0', 'upgraded'] as const;
+/** The first start raises the feature level, and the second replays that entry. */
+const LATER_SIDES = ['today', 'today'] as const;
 /** The time that stands for the first offset on the disk in Kafka's ListOffsets. */
 const EARLIEST_LOCAL = -4;
 const SEGMENT_BYTES = 1024 * 1024;
 const KEYS = [...'abcdefghijkl'];
 
-function newFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'logdrive-stored-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  return folder;
-}
-
 /** @returns a function that runs one version on the test's data directory and archive. */
 function newNode(store: string = newFolder()): <T>(side: Side, work: (node: Node) => Promise<T>) => Promise<T> {
   const dataDir = newFolder();
   return async (side, work) => {
-    const { createBroker } = side === '0.10.0' ? await (await Released.build(side)).module('logdrive') : today;
-    await using broker = await createBroker({
-      dataDir,
-      listen: '127.0.0.1:0',
+    await using node = await startNode(side, dataDir, {
       kafka: { listen: '127.0.0.1:0', transactions: true },
       wal: { segmentBytes: SEGMENT_BYTES },
       limits: { batchBytesMax: SEGMENT_BYTES / 4, recordBytesMax: SEGMENT_BYTES / 8 },
       archive: { url: store },
-      log: { level: 'silent' },
     });
-    await broker.ready();
-    const client = broker.client();
-    if (side === 'upgraded') await client.admin.upgradeCluster();
-    using wire = await connectTo(broker.kafkaAddress!);
-    const result = await work({ client, wire, address: new URL(broker.url!).host });
-    expect((await client.admin.cluster()).featureLevel).toBe(side === 'upgraded' ? FEATURE_LEVEL : 15);
-    return result;
+    using wire = await connectTo(node.broker.kafkaAddress!);
+    return await work({ ...node, wire });
   };
 }
 
@@ -78,7 +58,7 @@ async function valuesByKey(client: today.Client): Promise<string[][]> {
   return KEYS.map((key) => records.flatMap((record) => (record.key === key ? record.value : [])));
 }
 
-describe.runIf(hasReleased)('from 0.10.0 to today, back, and to the new feature level', () => {
+describe.runIf(hasReleased)('from 0.10.0 to today', () => {
   test('an archived topic serves its evicted records, and archives further ones', async () => {
     const store = newFolder();
     const run = newNode(store);
@@ -153,7 +133,7 @@ describe.runIf(hasReleased)('from 0.10.0 to today, back, and to the new feature 
         producer = await Transactional.start(wire);
         expect(producer.fields.producerId).toBe(replaced.fields.producerId);
         expect(await replaced.end(true, wire)).toBe(CODES.INVALID_PRODUCER_EPOCH);
-        await commitAndBegin(wire, producer, side);
+        await commitAndBegin(wire, producer, `commit ${values.length}`);
         expect(await valuesOf(client)).toEqual(values);
       });
     }
@@ -170,42 +150,31 @@ describe.runIf(hasReleased)('from 0.10.0 to today, back, and to the new feature 
     });
     for (const side of LATER_SIDES) {
       await run(side, async ({ client }) => {
-        values.push(side);
-        await writeKeys(client, side);
-        expect((await valuesByKey(client)).map((ofKey) => ofKey.sort())).toEqual(KEYS.map(() => values.toSorted()));
+        values.push(`${values.length + 1}`);
+        await writeKeys(client, values.at(-1)!);
+        expect((await valuesByKey(client)).map((ofKey) => ofKey.sort())).toEqual(KEYS.map(() => values));
         expect(await client.admin.describeTopic('orders')).not.toHaveProperty('growths');
       });
     }
-    await run('upgraded', async ({ client }) => {
+    await run('today', async ({ client }) => {
       await client.admin.setPartitions('orders', 4);
-      await writeKeys(client, '4');
-      expect((await valuesByKey(client)).map((ofKey) => ofKey.at(-1))).toEqual(KEYS.map(() => '4'));
+      await writeKeys(client, 'last');
+      expect((await valuesByKey(client)).map((ofKey) => ofKey.at(-1))).toEqual(KEYS.map(() => 'last'));
     });
   });
 
-  test('the command line and the client of 0.10.0 save, restore and read a topic that lists growths', async () => {
-    const release = await Released.build('0.10.0');
-    const commandLine = await release.commandLine();
-    const folder = newFolder();
-    await newNode()('upgraded', async ({ client, address }) => {
+  test('the backup of a topic that has gained partitions restores', async () => {
+    const file = join(newFolder(), 'backup');
+    await newNode()('0.10.0', async ({ client, command }) => {
       await client.admin.createTopic({ name: 'orders' });
       await writeKeys(client, '1');
       await client.admin.setPartitions('orders', 2);
       await writeKeys(client, '2');
-      await using released = await (await release.client()).connect(address);
-      expect(await valuesOf(released)).toHaveLength(2 * KEYS.length);
-      await logdriveOk(['snapshot', 'save', join(folder, 'today'), '-s', address]);
-      await logdriveOk(['snapshot', 'save', join(folder, 'released'), '-s', address], { run: commandLine });
+      await command('snapshot', 'save', file);
     });
-    for (const [file, side, options] of [
-      ['today', '0.10.0', { run: commandLine }],
-      ['today', '0.10.0', {}],
-      ['released', 'upgraded', {}],
-    ] as const) {
-      await newNode()(side, async ({ client, address }) => {
-        await logdriveOk(['snapshot', 'restore', join(folder, file), '-s', address], options);
-        expect((await valuesByKey(client)).map((ofKey) => ofKey.sort())).toEqual(KEYS.map(() => ['1', '2']));
-      });
-    }
+    await newNode()('today', async ({ client, command }) => {
+      await command('snapshot', 'restore', file);
+      expect((await valuesByKey(client)).map((ofKey) => ofKey.sort())).toEqual(KEYS.map(() => ['1', '2']));
+    });
   });
 });

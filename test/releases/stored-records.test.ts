@@ -1,4 +1,4 @@
-/** The records and settings that need feature level 14, as 0.9.0 has stored them, through an upgrade and a rollback. */
+/** The records and settings that need feature level 14, as a cluster of 0.9.0 has stored them. */
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { type Client, connect, utf8 } from '../../src/client/index.ts';
@@ -99,49 +99,34 @@ async function expectFilled(client: Client, wire: Wire, node: TestNode): Promise
   expect((await client.admin.describeTopic('prices')).compactionOptions).toMatchObject({ keepsEmpty: true });
 }
 
-test.runIf(hasReleased)(
-  'nodes of today and of 0.9.0 serve what 0.9.0 has stored, and continue its commits',
-  async () => {
-    await using cluster = await TestCluster.create({ start: false });
-    const release = await Released.build('0.9.0');
-    const libraries = { released: await release.client(), today: { connect } };
-    const ports = await freePorts(cluster.nodes.length);
-    const kafkaOf = (node: TestNode): string => `127.0.0.1:${ports[cluster.nodes.indexOf(node)]}`;
-    const start = (node: TestNode, side: keyof typeof libraries): void =>
-      node.start({
-        flags: ['--kafka-listen', kafkaOf(node)],
-        ...(side === 'released' && { executable: release.executable }),
-      });
-    const [n1, n2, n3] = [cluster.node('n1'), cluster.node('n2'), cluster.node('n3')];
-    for (const node of cluster.nodes) start(node, 'released');
-    await Promise.all(cluster.nodes.map((node) => node.ready()));
-    const orders = ['first'];
-    {
-      await using client = await libraries.released.connect(n1.address, PATIENT);
-      await eventually(() => client.admin.upgradeCluster().then(() => true), { what: 'feature level 14' });
-      using wire = await connectTo(kafkaOf(n1));
-      await fill(client, wire);
-      await bill(client, 'first');
-    }
+test.runIf(hasReleased)('every node serves what 0.9.0 has stored, and continues its commits', async () => {
+  await using cluster = await TestCluster.create({ start: false });
+  const release = await Released.build('0.9.0');
+  const ports = await freePorts(cluster.nodes.length);
+  const kafkaOf = (node: TestNode): string => `127.0.0.1:${ports[cluster.nodes.indexOf(node)]}`;
+  const flagsOf = (node: TestNode): string[] => ['--kafka-listen', kafkaOf(node)];
+  const n1 = cluster.node('n1');
+  for (const node of cluster.nodes) node.start({ flags: flagsOf(node), executable: release.executable });
+  await Promise.all(cluster.nodes.map((node) => node.ready()));
+  const orders = ['first'];
+  {
+    await using client = await (await release.client()).connect(n1.address, PATIENT);
+    await eventually(() => client.admin.upgradeCluster().then(() => true), { what: 'feature level 14' });
+    using wire = await connectTo(kafkaOf(n1));
+    await fill(client, wire);
+    await bill(client, 'first');
+  }
 
-    const steps = [
-      [n1, 'today', 'released'],
-      [n2, 'today', 'today'],
-      [n3, 'today', 'released'],
-      [n1, 'released', 'today'],
-    ] as const;
-    for (const [node, side, library] of steps) {
-      // A killed node also leaves its journal to the next version.
-      await (node === n2 ? node.kill() : node.drain());
-      start(node, side);
-      await node.ready();
-      await using client = await libraries[library].connect(node.address, PATIENT);
-      using wire = await connectTo(kafkaOf(node));
-      await expectFilled(client, wire, node);
-      orders.push(`${node.id} ${side}`);
-      await bill(client, orders.at(-1)!);
-      expect(await valuesOf(client, 'invoices')).toEqual(orders);
-      expect((await client.admin.cluster()).featureLevel).toBe(14);
-    }
-  },
-);
+  // A killed node also leaves its journal to the next release.
+  await Promise.all(cluster.nodes.map((node) => (node === n1 ? node.drain() : node.kill())));
+  for (const node of cluster.nodes) node.start({ flags: flagsOf(node) });
+  for (const node of cluster.nodes) {
+    await node.ready();
+    await using client = await connect(node.address, PATIENT);
+    using wire = await connectTo(kafkaOf(node));
+    await expectFilled(client, wire, node);
+    orders.push(node.id);
+    await bill(client, orders.at(-1)!);
+    expect(await valuesOf(client, 'invoices')).toEqual(orders);
+  }
+});

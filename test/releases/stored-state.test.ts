@@ -1,48 +1,21 @@
-/** What 0.6.0 and 0.7.0 have stored, in a data directory and a repository. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+/** What 0.6.0, 0.7.0 and 0.8.0 have stored, in a data directory and a repository. */
+
+import { readdirSync, readFileSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
-import { runCommand } from '../../bin/run-command.ts';
+import { expect, test } from 'vitest';
 import * as bullmq from '../../src/bullmq/index.ts';
 import type { Job } from '../../src/client/index.ts';
 import * as today from '../../src/index.ts';
 import { listedSegments } from '../../src/tools/crash-lab/files.ts';
-import { Application, namesOf } from '../bullmq/scenarios/application.ts';
+import { Application, namesOf, TOKEN } from '../bullmq/scenarios/application.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';
+import { newFolder, startNode, withNode } from './support/stored-node.ts';
 
 const DAY_MS = 86_400_000;
 const RECEIPT = { key: 'ann', name: 'receipt', value: 'thanks', keepNameMs: DAY_MS };
 const REMINDER = { key: 'bob', name: 'reminder', value: 'pay', afterMs: DAY_MS, maxDeliveries: 1 };
-
-type Side = '0.6.0' | '0.7.0' | 'today';
-
-function newFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'logdrive-stored-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  return folder;
-}
-
-/** A node, a client and the command line of one version. */
-async function start(side: Side, dataDir: string) {
-  const release = side === 'today' ? undefined : await Released.build(side);
-  const { createBroker, connect } = (await release?.module('logdrive')) ?? today;
-  const run = (await release?.commandLine()) ?? runCommand;
-  const broker = await createBroker({ dataDir, listen: '127.0.0.1:0', log: { level: 'silent' } });
-  await broker.ready();
-  const { host } = new URL(broker.url!);
-  const client = await connect(host);
-  return {
-    client,
-    command: (...words: string[]) => logdriveOk([...words, '-s', host], { run }),
-    async [Symbol.asyncDispose](): Promise<void> {
-      await client.close();
-      await broker.stop();
-    },
-  };
-}
 
 /** @returns the id of the job. */
 async function complete(queue: Awaited<ReturnType<today.Client['queue']>>, job: { value: string }): Promise<string> {
@@ -113,23 +86,10 @@ async function expectFilled(client: today.Client, saved: Saved, unread: readonly
   expect(records.map(({ value }) => value)).toEqual([...unread, 'digest']);
 }
 
-describe.runIf(hasReleased).each([
-  ['0.6.0', 'today'],
-  ['today', '0.6.0'],
-] as const)('after %s, %s', (before, after) => {
-  test('opens a data directory of 0.6.0', async () => {
-    const dataDir = newFolder();
-    // The first start decides the feature level.
-    await (await start('0.6.0', dataDir))[Symbol.asyncDispose]();
-    let saved: Saved;
-    {
-      await using node = await start(before, dataDir);
-      saved = await fill(node.client);
-    }
-    await using node = await start(after, dataDir);
-    await expectFilled(node.client, saved, ['unread']);
-    expect((await node.client.admin.cluster()).featureLevel).toBe(12);
-  });
+test.runIf(hasReleased)('a data directory of 0.6.0 opens', async () => {
+  const dataDir = newFolder();
+  const saved = await withNode('0.6.0', dataDir, ({ client }) => fill(client));
+  await withNode('today', dataDir, ({ client }) => expectFilled(client, saved, ['unread']));
 });
 
 test.runIf(hasReleased).each([
@@ -139,16 +99,16 @@ test.runIf(hasReleased).each([
   const [dataDir, repository] = [newFolder(), newFolder()];
   let saved: Saved;
   {
-    await using node = await start('0.6.0', dataDir);
+    await using node = await startNode('0.6.0', dataDir);
     saved = await fill(node.client);
     await node.command('snapshot', 'save', repository);
   }
   {
-    await using node = await start(secondWriter, dataDir);
+    await using node = await startNode(secondWriter, dataDir);
     await node.client.topic('orders', today.utf8).append({ value: 'incremental' });
     await node.command('snapshot', 'save', repository);
   }
-  await using target = await start('today', newFolder());
+  await using target = await startNode('today', newFolder());
   const { stdout } = await logdriveOk(['snapshot', 'inspect', repository]);
   expect(stdout.toString()).toMatch(/full.*\n.*increment/);
   await target.command('snapshot', 'restore', repository);
@@ -162,7 +122,7 @@ const ledgerOf = (client: today.Client) => client.topic('ledger', today.utf8);
 async function loseRecord(dataDir: string): Promise<readonly string[]> {
   const cursors: string[] = [];
   {
-    await using node = await start('0.7.0', dataDir);
+    await using node = await startNode('0.7.0', dataDir);
     await node.client.admin.createTopic({ name: 'ledger' });
     for (const value of ['kept', 'vanishes']) {
       await ledgerOf(node.client).append({ value });
@@ -207,7 +167,7 @@ async function expectBullmq(client: today.Client, jobs: Awaited<ReturnType<typeo
 
 async function fillAfterLoss(dataDir: string, repository: string) {
   const cursors = await loseRecord(dataDir);
-  await using node = await start('0.7.0', dataDir);
+  await using node = await startNode('0.7.0', dataDir);
   const { client } = node;
   await ledgerOf(client).append({ value: 'replaces' });
   const [saved, jobs] = [await fill(client), await fillBullmq(client)];
@@ -228,14 +188,14 @@ test.runIf(hasReleased)(
     );
     expect(readFileSync(join(repository, manifest!), 'utf8')).toMatch(/"version": ?2\b/);
 
-    await using node = await start('today', dataDir);
+    await using node = await startNode('today', dataDir);
     await ledgerOf(node.client).append({ value: 'incremental' });
     const { timelines, partitions } = await node.client.admin.describeTopic('ledger');
     expect(timelines).toEqual(ledger.timelines);
     expect(partitions[0]!.term).toBeGreaterThan(term!);
     await node.command('snapshot', 'save', repository);
     expect((await logdriveOk(['snapshot', 'inspect', repository])).stdout.toString()).toMatch(/full.*\n.*increment/);
-    await using target = await start('today', newFolder());
+    await using target = await startNode('today', newFolder());
     await target.command('snapshot', 'restore', repository);
     await target.command('schedule', 'resume-restored');
 
@@ -247,6 +207,30 @@ test.runIf(hasReleased)(
       await expectFilled(client, saved, ['unread']);
       await expectBullmq(client, jobs);
     }
-    expect((await node.client.admin.cluster()).featureLevel).toBe(13);
   },
 );
+
+test.runIf(hasReleased)('the deduplication claims of 0.8.0 replace their job, and pass to the kept one', async () => {
+  const dataDir = newFolder();
+  const replacing = { delay: DAY_MS, deduplication: { id: 'save', replace: true } };
+  const keeping = { deduplication: { id: 'sync', keepLastIfActive: true } };
+  const { createBackendFactory } = await (await Released.build('0.8.0')).module('logdrive/bullmq');
+  await withNode('0.8.0', dataDir, async ({ client }) => {
+    await using app = new Application('mails', () => createBackendFactory(client));
+    await app.queue.add('save', {}, { ...replacing, jobId: 'old' });
+    await app.queue.add('active', {}, keeping);
+    const active = await app.take();
+    await app.queue.add('kept', {}, keeping);
+    await active.moveToWait(TOKEN);
+  });
+  await withNode('today', dataDir, async ({ client }) => {
+    await using app = new Application('mails', () => bullmq.createBackendFactory(client));
+    await app.queue.add('save', {}, { ...replacing, jobId: 'new' });
+    expect((await app.queue.getDelayed()).map(({ id }) => id)).toEqual(['new']);
+    for (const name of ['active', 'kept']) {
+      const job = await app.take();
+      expect(job.name).toBe(name);
+      await job.moveToCompleted(1, TOKEN, false);
+    }
+  });
+});

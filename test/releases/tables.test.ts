@@ -1,4 +1,4 @@
-/** Every export, command, flag, configuration key, route, metric and error code of a release still exists as it was. */
+/** Every export, command, flag, configuration key, route, metric and error code of the previous release still exists. */
 import { beforeAll, describe, expect, test } from 'vitest';
 import { type Flags, GLOBAL_FLAGS } from '../../bin/cli/command.ts';
 import { COMMANDS, type LazyCommand } from '../../bin/command-list.ts';
@@ -7,38 +7,20 @@ import { loadConfig } from '../../src/config/config.ts';
 import { CONFIG_KEYS } from '../../src/config/keys.ts';
 import { ERROR_TABLE, OPERATIONS, type OperationName } from '../../src/protocol/index.ts';
 import { Routes, type RoutesWorld } from '../../src/server/http/routes.ts';
-import { hasReleased, MODULE_PATHS, Released, type Tables, VERSIONS, type Version } from '../support/released.ts';
+import { hasReleased, MODULE_PATHS, Released, type Tables } from '../support/released.ts';
 
-const RECORD_ROUTES = ['POST /v1/topics/:topic/records', 'GET /v1/topics/:topic/records', 'GET /v1/ws'];
-const ROUTES_SINCE_0_2 = [
-  ...RECORD_ROUTES,
+/** Routes that are not in the table of operations. */
+const OTHER_ROUTES = [
+  ...['GET', 'POST'].map((method) => `${method} /v1/topics/:topic/records`),
+  'GET /v1/ws',
+  'POST /v1/topics/:topic/jobs',
   'POST /v1/topics/:topic/queues/:queue/take',
   ...['GET', 'POST'].map((method) => `${method} /v1/topics/:topic/streams/:stream`),
   ...['GET', 'PUT', 'POST', 'DELETE'].map((method) => `${method} /v1/stream/*`),
 ];
 
-const ROUTES_SINCE_0_5 = [...ROUTES_SINCE_0_2, 'POST /v1/topics/:topic/jobs'];
-
-/** Routes that are not in the table of operations, which 0.1.0 does not have. */
-const OTHER_ROUTES: Readonly<Record<Version, readonly string[]>> = {
-  '0.1.0': [
-    ...RECORD_ROUTES,
-    ...['GET /v1/topics', 'POST /v1/topics', 'GET /v1/topics/:topic', 'DELETE /v1/topics/:topic'],
-    ...['trim', 'replicas', 'retention'].map((action) => `POST /v1/topics/:topic/${action}`),
-    ...['transfer', 'snapshot'].map((action) => `POST /v1/topics/:topic/partitions/:partition/${action}`),
-    ...['GET /v1/cluster', 'POST /v1/cluster/nodes', 'DELETE /v1/cluster/nodes/:node'],
-    ...['replace', 'drain'].map((action) => `POST /v1/cluster/nodes/:node/${action}`),
-  ],
-  '0.2.0': ROUTES_SINCE_0_2,
-  '0.3.0': ROUTES_SINCE_0_2,
-  '0.4.0': ROUTES_SINCE_0_2,
-  '0.5.0': ROUTES_SINCE_0_5,
-  '0.6.0': ROUTES_SINCE_0_5,
-  '0.7.0': ROUTES_SINCE_0_5,
-  '0.8.0': ROUTES_SINCE_0_5,
-  '0.9.0': ROUTES_SINCE_0_5,
-  '0.10.0': ROUTES_SINCE_0_5,
-};
+/** The commands and flags that this release removes on purpose. Each has an upgrade note. */
+const REMOVED = ['logdrive wal unpack', 'logdrive webhook: --job-ids'];
 
 /** What `today` lacks. */
 function missing(released: readonly string[], today: readonly string[]): readonly string[] {
@@ -65,8 +47,8 @@ async function commandLines(commands: readonly LazyCommand[], parent = 'logdrive
     const path = `${parent} ${name}`;
     lines.push(...[name, ...aliases].map((each) => `${parent} ${each}`), ...(await commandLines(children, path)));
     if (load === undefined) continue;
-    // Releases up to 0.3.0 have the usage in the command's module.
-    const { usage, flags } = { ...listed, ...(await load()) };
+    const { usage } = listed;
+    const { flags } = await load();
     const [required, optional] = [/<[^>]+>/g, /\[[^\]]+\]/g].map((form) => usage.match(form)?.length ?? 0) as [
       number,
       number,
@@ -78,12 +60,12 @@ async function commandLines(commands: readonly LazyCommand[], parent = 'logdrive
   return lines;
 }
 
-describe.runIf(hasReleased).each(VERSIONS)('of %s', (version) => {
+describe.runIf(hasReleased)('of the previous release', () => {
   let released: Released;
   let tables: Tables;
 
   beforeAll(async () => {
-    released = await Released.build(version);
+    released = await Released.build();
     tables = await released.tables();
   });
 
@@ -97,7 +79,9 @@ describe.runIf(hasReleased).each(VERSIONS)('of %s', (version) => {
   });
 
   test('every command takes its arguments and flags', async () => {
-    expect(missing(await commandLines(tables.COMMANDS), await commandLines(COMMANDS))).toEqual([]);
+    const lines = await commandLines(tables.COMMANDS);
+    const removed = lines.filter((line) => REMOVED.some((prefix) => line.startsWith(prefix)));
+    expect(missing(lines, await commandLines(COMMANDS))).toEqual(removed);
     expect(missing(flagLines('all', tables.GLOBAL_FLAGS), flagLines('all', GLOBAL_FLAGS))).toEqual([]);
   });
 
@@ -125,7 +109,7 @@ describe.runIf(hasReleased).each(VERSIONS)('of %s', (version) => {
   test('every route exists, every operation has its status and fields, and none requires another field', () => {
     const today = new Routes({} as RoutesWorld).table.map(({ method, url }) => `${method} ${url}`);
     const ofOperations = Object.values(tables.OPERATIONS ?? {}).map(({ http }) => http);
-    expect(missing([...OTHER_ROUTES[version], ...ofOperations], today)).toEqual([]);
+    expect(missing([...OTHER_ROUTES, ...ofOperations], today)).toEqual([]);
     const required = (fields: object): string[] =>
       Object.entries(fields).flatMap(([name, type]) => (type.endsWith('?') ? [] : [name]));
     for (const [name, { http, status, fields }] of Object.entries(tables.OPERATIONS ?? {})) {

@@ -1,10 +1,13 @@
-/** Every type that a release exports is still exported by the build, with all its methods, options and fields. */
+/** Every type that the previous release exports is still exported by the build, with its methods, options and fields. */
 import { spawnSync } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { hasReleased, MODULE_PATHS, Released, VERSIONS } from '../support/released.ts';
+import { hasReleased, MODULE_PATHS, Released } from '../support/released.ts';
 import { ReleasedTypes } from './support/interfaces.ts';
+
+/** The members that this release removes on purpose. Each has an upgrade note. */
+const REMOVED: readonly string[] = ['WebhookOptions.idFrom'];
 
 /** One line for each type, which compiles if the type has these members. */
 function checksOf(released: Released): readonly string[] {
@@ -13,24 +16,21 @@ function checksOf(released: Released): readonly string[] {
     types.exportedBy(`${MODULE_PATHS[module]}.ts`).map(({ name, typeParameters, members }) => {
       const parameters = typeParameters === 0 ? '' : `<${Array(typeParameters).fill('any').join(', ')}>`;
       const today = `import(${JSON.stringify(resolve('dist', `${MODULE_PATHS[module]}.js`))}).${name}${parameters}`;
-      return `{ type Check = Pick<${today}, ${members.map((member) => `'${member}'`).join(' | ') || 'never'}>; }`;
+      const kept = members.filter((member) => !REMOVED.includes(`${name}.${member}`));
+      return `{ type Check = Pick<${today}, ${kept.map((member) => `'${member}'`).join(' | ') || 'never'}>; }`;
     }),
   );
 }
 
-test.runIf(hasReleased)('the types of all releases exist, with their members', async () => {
-  const releases = await Promise.all(VERSIONS.map((version) => Released.build(version)));
+test.runIf(hasReleased)('the released types exist, with their members', async () => {
   // Below node_modules, where the compiler finds the types of Node.js.
   const dir = await mkdtemp(resolve('node_modules/.cache/released-types-'));
   onTestFinished(() => rm(dir, { recursive: true }));
-  for (const released of releases) {
-    const checks = checksOf(released);
-    expect(checks.join('\n')).toMatch(/\.Topic<any, any.*'appendBatch'/);
-    await writeFile(join(dir, `${released.version}.mts`), [...checks, 'export {};'].join('\n'));
-  }
+  const checks = checksOf(await Released.build());
+  expect(checks.join('\n')).toMatch(/\.Topic<any, any.*'appendBatch'/);
+  await writeFile(join(dir, 'checks.mts'), [...checks, 'export {};'].join('\n'));
   const compilerOptions = { module: 'nodenext', strict: true, noEmit: true, skipLibCheck: true, types: ['node'] };
-  const files = VERSIONS.map((version) => `${version}.mts`);
-  await writeFile(join(dir, 'tsconfig.json'), JSON.stringify({ compilerOptions, files }));
+  await writeFile(join(dir, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['checks.mts'] }));
   const { status, stdout } = spawnSync(resolve('node_modules/.bin/tsc'), ['-p', dir], { encoding: 'utf8' });
   expect({ status, stdout }).toEqual({ status: 0, stdout: '' });
 });

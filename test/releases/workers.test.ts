@@ -1,4 +1,4 @@
-/** Released workers with today's node, and today's workers with released nodes. */
+/** Workers of the previous release with today's node, and today's workers with a node of the previous release. */
 // @module-tag slow
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,11 +6,12 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import * as today from '../../src/index.ts';
 import { eventually } from '../support/eventually.ts';
-import { hasReleased, Released } from '../support/released.ts';
+import { hasReleased, PREVIOUS, Released } from '../support/released.ts';
 
-const PAIRS = (['0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0', '0.10.0'] as const).flatMap(
-  (version) => [{ node: version, worker: 'today' } as const, { node: 'today', worker: version } as const],
-);
+const PAIRS = [
+  { node: PREVIOUS, worker: 'today' },
+  { node: 'today', worker: PREVIOUS },
+] as const;
 const FAN_OUT = 3_000;
 
 type Pair = (typeof PAIRS)[number];
@@ -77,19 +78,4 @@ describe.runIf(hasReleased).each(PAIRS)('a worker of $worker with a node of $nod
     await eventually(isDead, { what: 'the dead letter' });
     expect(signals.length).toBeLessThanOrEqual(1);
   });
-});
-
-test.runIf(hasReleased)('a node of 0.6.0 refuses leases() and freeName, and changes no job', async () => {
-  const { topic } = await withJob({ node: '0.6.0', worker: 'today' }, { history: true });
-  const queue = topic.queue('send');
-  const { id } = await queue.enqueue({ value: 'second' });
-  const leases = queue.leases();
-  const calls = [
-    () => leases.take(),
-    () => leases.settle({ id, grant: 1 }, { how: 'ack', discard: true }),
-    () => queue.dropJobs({ job: id, freeName: true }),
-    () => queue.removeCompletedJobs({ all: true, freeName: true }),
-  ];
-  for (const call of calls) await expect(call()).rejects.toMatchObject({ code: 'UNSUPPORTED' });
-  expect(await queue.counts()).toMatchObject({ waiting: 2, running: 0 });
 });

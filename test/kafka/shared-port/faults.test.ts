@@ -1,7 +1,9 @@
 /** Real clients know only the address of HAProxy, and keep working through the faults of nodes. */
+
 import { describe, expect, test } from 'vitest';
 import { checkSharedPort } from '../../../bin/commands/doctor/kafka-check.ts';
 import { eventually } from '../../support/eventually.ts';
+import { PREVIOUS } from '../../support/released.ts';
 import { HAS_CLIENTS, MAIN_CLIENTS } from '../clients/drivers.ts';
 import { Scene } from './support/scene.ts';
 import { PARTITIONS, TOPIC, Traffic } from './support/traffic.ts';
@@ -17,8 +19,8 @@ describe.skipIf(!HAS_CLIENTS)('behind HAProxy', () => {
     await traffic.verify();
   });
 
-  test('three nodes that come from 0.8.0 restart without a rebalance, die and hang', async () => {
-    const scene = await Scene.start({ nodes: 3, release: '0.8.0' });
+  test('three nodes that come from the previous release restart without a rebalance, die and hang', async () => {
+    const scene = await Scene.start({ nodes: 3, release: PREVIOUS });
     const { cluster } = scene;
     await cluster.client.admin.ensureTopic({ name: TOPIC, partitions: PARTITIONS });
     await cluster.upgrade();
@@ -42,7 +44,7 @@ describe.skipIf(!HAS_CLIENTS)('behind HAProxy', () => {
     const traffic = await Traffic.start(scene, [...MAIN_CLIENTS, 'KafkaJS']);
     const isHealthy = async (): Promise<boolean> => {
       const info = await scene.cluster.client.admin.run('cluster', {});
-      const [finding] = await checkSharedPort(info.nodes, info.featureLevel);
+      const [finding] = await checkSharedPort(info.nodes);
       return finding?.found === 'every advertised address can be reached';
     };
     await eventually(isHealthy, { what: 'doctor to find the port on every node' });

@@ -20,10 +20,10 @@ test.each([
   await expect(client.topic('missing').read()).rejects.toBeInstanceOf(LogError);
   await client.admin.ensureQueue({ topic: 'orders', name: 'ship', steps: true, history: true });
   const orders = client.topic('orders', json());
-  const { id } = await orders.enqueue({ name: 'order-7', value: 'book' });
+  const { id } = await orders.enqueue({ name: 'order-7', key: 'ann', value: 'book' });
   orders.queue('ship').work((job) => job.step('pack', () => `packed ${job.value}`));
   expect(await orders.queue('ship').result(id)).toBe('packed book');
-  expect((await orders.subscribe().readable.getReader().read()).value.key).toBe('order-7');
+  expect((await orders.subscribe().readable.getReader().read()).value.key).toBe('ann');
   await client.topic('orders').append({ key: Uint8Array.of(97), value: Uint8Array.of(49) });
   await client.close();
 });

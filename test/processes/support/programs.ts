@@ -20,8 +20,6 @@ export interface Call {
   readonly tookMs: number;
   /** Why it failed. */
   readonly failure: string | undefined;
-  /** For a failed plain HTTP call, the host:port of the node that accepted the connection. */
-  readonly failedAt: string | undefined;
 }
 
 /** One way to make calls. */
@@ -99,7 +97,7 @@ export class HttpProgram implements Program {
       try {
         return await this.#callAt(address, method, query, body);
       } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'ECONNREFUSED') throw Object.assign(error as Error, { address });
+        if ((error as NodeJS.ErrnoException).code !== 'ECONNREFUSED') throw error;
       }
     }
     throw new Error('every node refuses connections');
@@ -172,7 +170,6 @@ export class Caller {
     const kind = !isRead ? 'append' : number % 10 === 0 ? 'read of the tail' : 'read of its own';
     const startedMs = performance.now();
     let failure: string | undefined;
-    let failedAt: string | undefined;
     try {
       if (kind === 'append') {
         const value = `${this.#name}/${number}`;
@@ -183,11 +180,10 @@ export class Caller {
         await this.#program.read(partition, kind === 'read of its own' ? own : undefined);
       }
     } catch (error) {
-      const { code, message, address } = error as NodeJS.ErrnoException & { readonly address?: string };
+      const { code, message } = error as NodeJS.ErrnoException;
       failure = `${code ?? ''} ${message}`.trim();
-      failedAt = address;
     }
     const tookMs = performance.now() - startedMs;
-    this.calls.push({ program: this.#name, kind, startedMs, tookMs, failure, failedAt });
+    this.calls.push({ program: this.#name, kind, startedMs, tookMs, failure });
   }
 }

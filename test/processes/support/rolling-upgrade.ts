@@ -1,5 +1,5 @@
 /**
- * A cluster whose nodes are replaced one by one, as docs/operations.md describes it, while programs without retries
+ * A cluster whose nodes are replaced one by one, as docs/upgrading.md describes it, while programs without retries
  * work: SIGTERM, the other version on the same data, and the next node as soon as /readyz answers 200.
  */
 import * as today from '../../../src/client/index.ts';
@@ -21,7 +21,6 @@ export type Version = 'released' | 'today';
 /** A node was stopped and started again. Times are those of performance.now(). */
 export interface Restart {
   readonly node: string;
-  readonly address: string;
   readonly from: Version;
   readonly to: Version;
   readonly beganMs: number;
@@ -56,7 +55,6 @@ export async function runRollingUpgrade(options: RollingUpgradeOptions): Promise
   const programs = await openPrograms(
     await released.client(),
     cluster.nodes.map(({ address }) => address),
-    !options.versions.includes('released'),
   );
   const callers = programs.map(([name, program]) => new Caller(name, program, callsPerSecond / programs.length));
   const stalls = new Stalls();
@@ -71,7 +69,6 @@ export async function runRollingUpgrade(options: RollingUpgradeOptions): Promise
       await node.ready(READY_MS);
       restarts.push({
         node: node.id,
-        address: node.address,
         from: version,
         to,
         beganMs,
@@ -99,14 +96,10 @@ export async function createTopic(servers: string): Promise<void> {
   await client.close();
 }
 
-/**
- * One of each kind for each node, which is the first that it tries.
- * @param withoutRetries Also clients that repeat nothing themselves. Released nodes refuse them while they stop.
- */
+/** One of each kind for each node, which is the first that it tries. */
 async function openPrograms(
   released: typeof today,
   addresses: readonly string[],
-  withoutRetries: boolean,
 ): Promise<(readonly [name: string, program: Program])[]> {
   const opened = addresses.map(async (_, at) => {
     const own = [...addresses.slice(at), ...addresses.slice(0, at)];
@@ -115,12 +108,8 @@ async function openPrograms(
     return [
       [`released client ${at}`, await clientOf(released)],
       [`client ${at}`, await clientOf(today)],
-      ...(withoutRetries
-        ? ([
-            [`released client without retries ${at}`, await clientOf(released, false)],
-            [`client without retries ${at}`, await clientOf(today, false)],
-          ] as const)
-        : []),
+      [`released client without retries ${at}`, await clientOf(released, false)],
+      [`client without retries ${at}`, await clientOf(today, false)],
       [`kept HTTP connections ${at}`, new HttpProgram(own, true)],
       [`HTTP ${at}`, new HttpProgram(own, false)],
     ] as const;
@@ -167,23 +156,9 @@ export class Stalls {
   }
 }
 
-/**
- * Whether a plain HTTP call failed at a node of the released version that stopped or started. That version refuses such
- * requests with 503 and outcome `none`, or resets the connection, whatever the other nodes do.
- */
-export function isOfReleasedNode({ restarts }: Pick<Report, 'restarts'>, call: Call): boolean {
-  const { startedMs, tookMs, failedAt } = call;
-  const restart = restarts.find(
-    ({ address, beganMs, readyMs }) => address === failedAt && beganMs <= startedMs + tookMs && startedMs <= readyMs,
-  );
-  return restart !== undefined && (startedMs < restart.stoppedMs ? restart.from : restart.to) === 'released';
-}
-
-/** Calls that failed, or took longer than `slowMs`, although the nodes that they met can do better. */
+/** Calls that failed, or took longer than `slowMs`. */
 export function problemsIn(report: Report, slowMs: number): Call[] {
-  return report.calls.filter(
-    (call) => (call.failure !== undefined || call.tookMs > slowMs) && !isOfReleasedNode(report, call),
-  );
+  return report.calls.filter(({ failure, tookMs }) => failure !== undefined || tookMs > slowMs);
 }
 
 /** What the calls of each kind of program came to, and the failures by reason, each with an example. */
@@ -196,10 +171,9 @@ export function describeReport(report: Report, slowMs: number): string[] {
     const times = own.map(({ tookMs }) => tookMs).sort((a, b) => a - b);
     const at = (share: number): string => (times[Math.floor(share * (times.length - 1))] ?? 0).toFixed(0);
     const failed = own.filter(({ failure }) => failure !== undefined);
-    const ofReleased = failed.filter((call) => isOfReleasedNode(report, call)).length;
     const slow = own.filter(({ tookMs }) => tookMs > slowMs).length;
     lines.push(
-      `${kind}: ${own.length} calls, ${failed.length - ofReleased} failed, and ${ofReleased} at released nodes; ` +
+      `${kind}: ${own.length} calls, ${failed.length} failed; ` +
         `${slow} over ${slowMs} ms; p50 ${at(0.5)}, p99 ${at(0.99)}, p99.9 ${at(0.999)}, slowest ${at(1)} ms`,
     );
   }
@@ -214,8 +188,7 @@ export function describeReport(report: Report, slowMs: number): string[] {
         ? 'before the first restart'
         : `${during.node} (${during.from} to ${during.to}) began to stop ${since(during.beganMs)} ms, ` +
           `had stopped ${since(during.stoppedMs)} ms, was ready ${since(during.readyMs)} ms before`;
-    const where = isOfReleasedNode(report, call) ? ' at a released node' : '';
-    const reason = `${kindOf(call)}, ${kind}${where}: ${(failure ?? `over ${slowMs} ms`).replace(/\d{4,}/g, 'N')}`;
+    const reason = `${kindOf(call)}, ${kind}: ${(failure ?? `over ${slowMs} ms`).replace(/\d{4,}/g, 'N')}`;
     const known = reasons.get(reason);
     if (known === undefined) reasons.set(reason, { count: 1, example: `${program}, ${tookMs.toFixed(0)} ms; ${when}` });
     else known.count++;

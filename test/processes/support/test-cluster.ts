@@ -17,7 +17,7 @@ export interface TestClusterOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** True: today's nodes run within the process of the test. */
   readonly isNear?: boolean;
-  /** Nodes that first run a released version, such as `{ n3: '0.3.0' }`. Starting one again upgrades it. */
+  /** Nodes that first run a released version, such as `{ n3: PREVIOUS }`. Starting one again upgrades it. */
   readonly released?: Readonly<Record<string, Version>>;
   /** Returns the port through which the first of two nodes reaches the peer port of the second. */
   readonly route?: (ends: readonly [string, string], peerPort: number) => Promise<number>;
