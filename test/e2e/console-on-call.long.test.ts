@@ -314,6 +314,13 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     // The redirect from the name has left no entry in the browser's history.
     await page.goBack();
     await page.getByRole('region', { name: 'Jobs: finished' }).getByRole('link', { name: id }).waitFor();
+
+    const keyed = { key: 'ann', value: '{}', afterMs: 3_600_000 };
+    await exports.enqueue(keyed);
+    await page.getByLabel('Job ID, name or key').fill((await exports.enqueue(keyed)).id);
+    await page.keyboard.press('Enter');
+    await page.getByRole('link', { name: 'All jobs with this key' }).click();
+    await page.getByText('Found 2 jobs').waitFor();
     await page.getByLabel('Job ID, name or key').fill('nobody');
     await page.keyboard.press('Enter');
     await page.getByText('Found 0 jobs with the key “nobody”.').waitFor();

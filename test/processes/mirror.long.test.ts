@@ -1,7 +1,7 @@
 /** A region is lost: its node is killed under load, and the copy has every record below the offset that it reports. */
 import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
-import { logdrive, logdriveOk } from '../support/command.ts';
+import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { Running } from './support/command-line.ts';
 import { TestCluster } from './support/test-cluster.ts';
