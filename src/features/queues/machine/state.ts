@@ -10,7 +10,7 @@
  * which jobs became due and the late outcomes. The admitted jobs and the state of enqueues.ts may precede the queues,
  * and the carried jobs may follow them, each under a name that no queue has.
  *
- * The lowest version that fits is written, because older nodes cannot read the later ones.
+ * Every version is read, and only the last one is written.
  */
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
@@ -69,8 +69,7 @@ export function* writeState(
   const hasSharedState = (carried ?? admitted ?? enqueues) !== undefined;
   // The state before the first command.
   if (queues.length === 0 && !hasSharedState) return;
-  const version = hasSharedState ? VERSION_WITH_LEVEL : Math.max(...queues.map(versionOf));
-  writer.u8(version);
+  writer.u8(VERSION_WITH_LEVEL);
   if (admitted !== undefined) {
     writer.text(ADMITTED);
     yield* admitted(writer);
@@ -86,10 +85,9 @@ export function* writeState(
     yield* queue.encodeAhead(writer);
     yield* writeOpen(writer, queue.open);
     writeTargets(writer, queue.targets);
-    if (version >= VERSION_WITH_LEVEL) writer.varint(queue.level);
-    if (version >= VERSION_WITH_JOBS) yield* queue.encodeJobs(writer);
-    if (version >= VERSION_WITH_WAITS) yield* queue.waits.encode(writer);
-    if (version < VERSION_WITH_LEASES) continue;
+    writer.varint(queue.level);
+    yield* queue.encodeJobs(writer);
+    yield* queue.waits.encode(writer);
     writer.varint(queue.leaseMs);
     queue.removed.encode(writer);
     RANGES.write(writer, rangesOf([...queue.replaced]));
@@ -105,15 +103,6 @@ export function* writeState(
     writer.text(CARRIED);
     yield* carried(writer);
   }
-}
-
-function versionOf(queue: Queue): number {
-  if (queue.level > 0) return VERSION_WITH_LEVEL;
-  if (queue.leaseMs > 0 || queue.barrier !== undefined || queue.letterTopic !== undefined) return VERSION_WITH_LEASES;
-  if (queue.replaced.size > 0 || queue.cuts.length > 0) return VERSION_WITH_LEASES;
-  if (queue.outcomes.isTracked) return VERSION_WITH_LEASES;
-  if (queue.waits.size > 0) return VERSION_WITH_WAITS;
-  return queue.needsJobsLevel ? VERSION_WITH_JOBS : FIRST_VERSION;
 }
 
 /**
