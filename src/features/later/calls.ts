@@ -66,7 +66,7 @@ const ROWS = {
     answer: { accepted: 'acceptedBatch' },
     isRepeatable: false,
   },
-  // The record batches follow the request. The call needs feature level 10, as timelines do.
+  // The record batches follow the request.
   import: {
     method: 'later',
     form: 'importTo',
@@ -88,7 +88,7 @@ const ROWS = {
     answer: { records: 'count' },
     isRepeatable: false,
   },
-  // These two calls need feature level 11. `drain` lists demoted targets.
+  // `drain` lists demoted targets.
   drain: {
     method: 'later',
     form: 'drain',

@@ -7,7 +7,7 @@
  *   3   committed batch   as 1, from an outbox transaction or moved from another target
  *   4   copy              the id, then 1 or 3; written by the relocator or by a revision
  *
- * A batch with keys has the header `key`, which says whether they chose its partition. Version 0.3.0 ignores it.
+ * A batch with keys has the header `key`, which says whether they chose its partition.
  * The headers `timeline` and `id` determine the public id of a batch in a restored or promoted topic (ids.ts).
  *
  * The keys and headers of the producer stay inside the value, so that none of them can act as a marker in `.later`.
@@ -82,7 +82,7 @@ export function cancellationOf({ dueMs, id }: Due): NewRecord {
   return { key: nameOf(bucketAt(dueMs)), value: writer.finish() };
 }
 
-/** Removes a batch that was delivered out of order from its bucket. Needs ROUTING_LEVEL. */
+/** Removes a batch that was delivered out of order from its bucket. */
 export function deliveryMarkOf(due: Due): NewRecord {
   return { ...cancellationOf(due), headers: [{ key: DELIVERED_HEADER, value: NO_BYTES }] };
 }

@@ -11,8 +11,6 @@
  *
  * Nothing is deleted or rewritten; entries go when the log is trimmed. A pack comes after its entries in the log, so it
  * outlives them, and a crash before it is written loses nothing. Memory holds four bytes per packed entry.
- *
- * Nodes of version 0.3.0 store these records like any others, and never read them.
  */
 import { createHash } from 'node:crypto';
 import { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
