@@ -94,7 +94,7 @@ export interface BeatRequest extends MemberClaim, Pick<JoinRequest, 'clientId' |
   /** Empty for no pattern. */
   readonly pattern: string | null;
   readonly owned: readonly PartitionKey[] | null;
-  /** Absent for no change. `range` needs feature level 16. */
+  /** Absent for no change. */
   readonly assignor?: string | undefined;
 }
 
@@ -167,7 +167,7 @@ interface Calls {
     { readonly topicIds: readonly number[]; readonly rows: readonly PartitionKey[] },
     { readonly subscribedIds: readonly number[] },
   ];
-  /** Checks the member whose positions a transaction is going to save. Needs feature level 15. */
+  /** Checks the member whose positions a transaction is going to save. */
   claim: [Calls['commit'][0], KafkaClaim];
   positions: [PositionsRequest, readonly ClassicPosition[]];
   describe: [

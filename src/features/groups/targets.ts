@@ -1,9 +1,9 @@
 /**
  * The topics to which a group commits output. Mirrors and restores need them to keep a position behind its output.
  *
- * Invariant: from feature level 15, a group has the targets of a commit before any of its records or positions is
- * visible. The coordinator stores them before it reports the verdict `held`, and a home publishes only after that
- * report. After a crash on either side, the home asks for the verdict again.
+ * Invariant: a group has the targets of a commit before any of its records or positions is visible. The coordinator
+ * stores them before it reports the verdict `held`, and a home publishes only after that report. After a crash on
+ * either side, the home asks for the verdict again. Commits from before feature level 15 have left no targets.
  *
  * The targets end with their group. The name of a deleted target stays, so that a restore of that topic finds the
  * group, until the group has more than DELETED_TARGETS_MAX such names.

@@ -59,11 +59,11 @@ export interface JobChange {
   readonly reason?: string | undefined;
   readonly olderThanMs?: number | undefined;
   readonly newerThanMs?: number | undefined;
-  /** Reopens a postponed job even if it has no answer. A leader of 0.3.0 always does. */
+  /** Reopens a postponed job even if it has no answer. */
   readonly isForced?: boolean | undefined;
   /** The user who drops the jobs. */
   readonly by?: string | undefined;
-  /** Ends the `keepNameMs` of the dropped jobs, or of a finished one at `offset`. Needs feature level 13. */
+  /** Ends the `keepNameMs` of the dropped jobs, or of a finished one at `offset`. */
   readonly freesNames?: boolean | undefined;
   /** The offset at which the scan starts. */
   readonly from: number;
@@ -130,7 +130,7 @@ const ROWS = {
     answer: { count: 'count', waitMs: 'number', slot: 'count?' },
     isRepeatable: false,
   },
-  // Returns an unused slot of a rate below one job per second, which needs feature level 12.
+  // Returns an unused slot of a rate below one job per second.
   'return-slot': {
     method: 'take',
     form: 'unusedSlot',
@@ -138,7 +138,7 @@ const ROWS = {
     answer: {},
     isRepeatable: true,
   },
-  // A node before 0.6.0 sends no `withBlockers`. It would pass blockers on to HTTP clients that refuse new fields.
+  // `withBlockers` is ignored, but a leader of 0.11.0 names blockers only if it is set.
   'list-jobs': {
     method: 'take',
     form: 'list',
@@ -146,7 +146,7 @@ const ROWS = {
     answer: { jobs: 'partitionJob[]' },
     isRepeatable: true,
   },
-  // The next four calls need feature level 12. `below` counts the jobs below the place or bound of the query.
+  // `below` counts the jobs below the place or bound of the query.
   'find-unsettled': {
     method: 'take',
     form: 'unsettled',
@@ -178,7 +178,7 @@ const ROWS = {
     answer: { isFlushed: 'flag' },
     isRepeatable: true,
   },
-  // The next two calls need feature level 12. The first goes to a partition of the steps topic. See completedIn().
+  // Goes to a partition of the steps topic. See completedIn().
   'count-completed': {
     method: 'take',
     form: 'completedIn',
@@ -193,15 +193,14 @@ const ROWS = {
     answer: { pairs: 'count[]' },
     isRepeatable: true,
   },
-  // A leader of 0.3.0 takes this call for `describe-queue`, and answers without `jobs`.
   'inspect-jobs': {
     method: 'take',
     form: 'inspect',
     fields: { groupId: 'count', queue: 'text', inspect: 'count[]', withBlockers: 'flag?' },
-    answer: { jobs: 'inspectedJob[]?' },
+    answer: { jobs: 'inspectedJob[]' },
     isRepeatable: true,
   },
-  // A long poll for the job at the offset `awaited`. Needs feature level 11.
+  // A long poll for the job at the offset `awaited`.
   'await-job': {
     method: 'take',
     form: 'awaited',
@@ -217,11 +216,11 @@ const ROWS = {
       records: 'count',
       next: 'count?', // the offset at which to continue; absent if the scan is complete
       state: 'text?', // the earlier state of the job at `offset`; absent if it is settled
-      awaits: 'text[]?', // the names that the job at `offset` waits for; absent from a leader of 0.3.0
+      awaits: 'text[]?', // the names that the job at `offset` waits for
     },
     isRepeatable: false,
   },
-  // A leader of 0.3.0 knows neither of the next two calls.
+  // `withOptions` is ignored, but a leader of 0.11.0 exports the options of jobs only if it is set.
   'export-jobs': {
     method: 'take',
     form: 'exportFrom',
@@ -236,7 +235,7 @@ const ROWS = {
     answer: {},
     isRepeatable: true,
   },
-  // The next four calls need feature level 12. The bytes of a parcel follow the head.
+  // The bytes of a parcel follow the head.
   'export-admission': {
     method: 'take',
     form: 'admissionFrom',
@@ -265,7 +264,7 @@ const ROWS = {
     answer: {},
     isRepeatable: true,
   },
-  // The keys of the unfinished jobs below an offset, for the barrier or cut with `tails`. Unknown to 0.4.0.
+  // The keys of the unfinished jobs below an offset, for the barrier or cut with `tails`.
   'unfinished-keys': {
     method: 'take',
     form: 'keysBefore',
@@ -273,7 +272,7 @@ const ROWS = {
     answer: { keyHashes: 'count[]?', hasDeferred: 'flag?', next: 'count?' },
     isRepeatable: true,
   },
-  // Makes keys wait for the jobs at these offsets of another partition. Needs feature level 12.
+  // Makes keys wait for the jobs at these offsets of another partition.
   'claim-keys': {
     method: 'take',
     form: 'claimedKeys',
@@ -281,7 +280,7 @@ const ROWS = {
     answer: { busy: 'count[]', claimsBelow: 'count?' },
     isRepeatable: true,
   },
-  // Stores the tails of all partitions before their count changes. Needs feature level 11.
+  // Stores the tails of all partitions before their count changes.
   'store-cut': {
     method: 'take',
     form: 'cut',
@@ -289,7 +288,7 @@ const ROWS = {
     answer: {},
     isRepeatable: true,
   },
-  // The offset of the latest job with a name. Needs feature level 11, and 12 with `isInTableOnly` or a key in base64.
+  // The offset of the latest job with a name. `jobKey` is in base64.
   'find-name': {
     method: 'take',
     form: 'jobName',
@@ -297,7 +296,7 @@ const ROWS = {
     answer: { offset: 'count?', running: 'count[]?' }, // the replaced jobs of the name in the queue `runningIn`
     isRepeatable: true,
   },
-  // Ends the `keepNameMs` of the jobs at these ascending offsets. Needs feature level 13.
+  // Ends the `keepNameMs` of the jobs at these ascending offsets.
   'free-names': {
     method: 'take',
     form: 'freedNames',
@@ -305,7 +304,7 @@ const ROWS = {
     answer: {},
     isRepeatable: true,
   },
-  // See name-fence.ts. Needs feature level 12.
+  // See name-fence.ts.
   'count-names': {
     method: 'take',
     form: 'countsNames',
@@ -313,7 +312,7 @@ const ROWS = {
     answer: { taken: 'count' },
     isRepeatable: true,
   },
-  // Forgets the dead jobs whose letters lie below `before` in `letterGroup`. Needs feature level 11.
+  // Forgets the dead jobs whose letters lie below `before` in `letterGroup`.
   'release-letters': {
     method: 'take',
     form: 'letterGroup',
@@ -321,7 +320,7 @@ const ROWS = {
     answer: { firstNeeded: 'count?' }, // the first letter from `from` on whose job was redriven and is unsettled
     isRepeatable: true,
   },
-  // The head of the answer is followed by the records of carried jobs. Needs feature level 12.
+  // The head of the answer is followed by the records of carried jobs.
   'read-carried': {
     method: 'take',
     form: 'carried',
@@ -345,13 +344,13 @@ const ROWS = {
       marksLast: 'flag?',
       lastAttempts: 'jobRange[]?',
       lastAttemptsOfStep: 'jobRange[]?',
-      nowMs: 'count?', // the leader's time, if jobs were taken; absent before 0.6.0
+      nowMs: 'count?', // the leader's time, if jobs were taken
     },
     isRepeatable: false,
   },
-  // With `changedBy`, a catalog index, the leader answers once it follows the settings of that index. 0.3.0 ignores it.
-  // With `mayBeStale`, the leader does not confirm its leadership. A leader of 0.3.0 never does.
-  // A node before 0.6.0 sends no `withStuck`. It would pass `stuck` on to HTTP clients that refuse new fields.
+  // With `changedBy`, a catalog index, the leader answers once it follows the settings of that index.
+  // With `mayBeStale`, the leader does not confirm its leadership.
+  // Only a call with `withStuck` gets `stuck`.
   'describe-queue': {
     method: 'take',
     fields: { groupId: 'count', queue: 'text', changedBy: 'count?', mayBeStale: 'flag?', withStuck: 'flag?' },
@@ -365,12 +364,12 @@ const ROWS = {
       stopped: 'text?',
       stuck: 'text?',
       workers: 'text[]',
-      due: 'count?', // how many of `waiting` are due
-      dead: 'count?',
-      oldestSeconds: 'number?',
-      donePerSecond: 'number?',
-      tail: 'count?',
-      usedAtMs: 'count?',
+      due: 'count', // how many of `waiting` are due
+      dead: 'count',
+      oldestSeconds: 'number',
+      donePerSecond: 'number',
+      tail: 'count',
+      usedAtMs: 'count',
       firstRemoved: 'count?', // the first job that was dropped or trimmed, but may still be running
     },
     isRepeatable: false,

@@ -32,7 +32,7 @@ export class DeadJobPruner {
     this.#background = new Background(context.env.logger, message);
   }
 
-  /** To be called every TICK_MS, from feature level 7 on. */
+  /** To be called every TICK_MS. */
   tick(led: Iterable<Jobs>): void {
     const { clock } = this.#context.env;
     if (clock.monotonicMs() < this.#nextMs) return;

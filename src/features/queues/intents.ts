@@ -1,5 +1,5 @@
 /**
- * Decodes what a worker means by a settlement. `how: 'return'` has seven meanings, which released workers express by
+ * Decodes what a worker means by a settlement. `how: 'return'` has seven meanings, which workers express by
  * absent fields and by the text of the reason. Only this file tells them apart. A new meaning gets a field of its own.
  */
 import {
@@ -18,7 +18,7 @@ import { ANY_GRANT, type Queue } from './machine/index.ts';
 interface Delay {
   readonly delayMs: number;
   readonly reason: string | undefined;
-  /** From feature level 10 on, `timeoutMs` replaces `delayMs`, and a wait without it ends only by an answer. */
+  /** If set, `timeoutMs` replaces `delayMs`, and a wait without it ends only by an answer. */
   readonly isUntilAnswered: boolean;
   readonly timeoutMs: number | undefined;
 }
@@ -71,18 +71,15 @@ export function decodeSettlement(settlement: JobSettlement): DecodedSettlement {
   return { first, last, grant, intent: intentOf(settlement), priority, hasNewStep, freesName };
 }
 
-/** @returns whether any of the settlements sets a priority. @throws LogError INVALID */
-export function checkPriorities(settlements: readonly JobSettlement[]): boolean {
-  let hasAny = false;
+/** @throws LogError INVALID */
+export function checkPriorities(settlements: readonly JobSettlement[]): void {
   for (const settlement of settlements) {
     if (settlement.priority === undefined) continue;
     checkedPriority(settlement.priority);
     if (settlement.how !== 'retry' && !isDelay(settlement)) {
       throw new LogError('INVALID', 'A priority needs a retry, or a return with a delay.');
     }
-    hasAny = true;
   }
-  return hasAny;
 }
 
 /** @throws LogError INVALID for a settlement that may not discard its jobs, or free their names. */
@@ -104,7 +101,7 @@ export function isSurplus(settlement: JobSettlement): boolean {
 }
 
 /** Whether a settlement has a DelayIntent. */
-export function isDelay(settlement: JobSettlement): settlement is JobSettlement & { readonly delayMs: number } {
+function isDelay(settlement: JobSettlement): settlement is JobSettlement & { readonly delayMs: number } {
   return settlement.how === 'return' && settlement.delayMs !== undefined;
 }
 
@@ -130,7 +127,7 @@ function delayIntentOf(delay: Delay, wholeReason: string | undefined): DelayInte
   return { kind: 'awaiting', ...delay, names: awaitedIn(delay.reason), partialNames: isPartial ? sent : undefined };
 }
 
-/** The names that a postponed job waits for. Below feature level 10, only its note has them. */
+/** The names that a postponed job waits for. If it began to wait below level 10, only its note has them. */
 export function awaitedNames(queue: Queue, offset: number): readonly string[] {
   return queue.waits.get(offset) ?? namesInNote(queue, offset);
 }

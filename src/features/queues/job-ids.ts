@@ -36,14 +36,14 @@ export function findJob(catalog: Cluster, topic: CatalogTopic, id: string): JobP
 
 /**
  * Like findJob(), for the id under which a worker keeps steps and reads answers. It also accepts an id that a lost job
- * shares with the new job of a worker before 0.4.0. Later workers never read the streams of such an id.
+ * shares with a new one, because releases before 0.4.0 have stored steps and answers under such ids.
  */
 export function findJobOfStream({ clusterId }: Cluster, topic: CatalogTopic, id: string): JobPosition | undefined {
   const [number, partition, offset] = /^(\d{1,16})-(\d{1,9})-(\d{1,16})$/.exec(id)?.slice(1).map(Number) ?? [];
   if (partition === undefined || offset === undefined || partition >= topic.partitions.length) return undefined;
   if (!Number.isSafeInteger(offset)) return undefined;
   const history = topic.timelines ?? historyOf({ id: topic.id }, clusterId);
-  // Workers before 0.4.0 use the topic id for every job. It is ambiguous if another cluster has used it as a number.
+  // Those releases used the topic id for every job. It is ambiguous if another cluster has used it as a number.
   const isTopicId = number === topic.id && !history.some((one) => one.number === number && one.clusterId !== clusterId);
   return isTopicId || timelineAt(history, partition, offset).number === number ? { partition, offset } : undefined;
 }
@@ -71,7 +71,7 @@ export function canonicalJobId(id: string): string {
   return id.replace(/\b0+(?=\d)/g, '');
 }
 
-/** The ids under which a job may be answered: its own, and the one that workers before 0.4.0 know it by. */
+/** The ids under which a job may be answered: its own, and the one that releases before 0.4.0 gave it. */
 export function answeredIdsAt(
   catalog: Cluster,
   topic: CatalogTopic,

@@ -4,7 +4,7 @@
  * leader counts from zero.
  */
 import type { Clock } from '../../base/env.ts';
-import type { QueueOverview } from '../../protocol/index.ts';
+import type { JobCounts, QueueOverview } from '../../protocol/index.ts';
 
 /** `no-worker`: jobs wait, and there is no worker. `failing`: every attempt fails. */
 export const STALL_REASONS = ['no-worker', 'failing'] as const;
@@ -25,15 +25,14 @@ export interface Stall {
 export type Stalls = Readonly<Record<StallReason, Stall>>;
 
 export interface QueueUse extends QueueOverview {
-  /** Absent if a leader runs 0.4.0 or earlier. */
-  readonly stalls?: Stalls | undefined;
+  readonly jobs: JobCounts;
+  readonly stalls: Stalls;
   /** See QueuePartitionInfo. */
   readonly stuck?: string | undefined;
 }
 
-/** Combines the stalls of two sets of partitions. The result is unknown if either is. */
-export function mergeStalls(a: Stalls | undefined, b: Stalls | undefined): Stalls | undefined {
-  if (a === undefined || b === undefined) return undefined;
+/** Combines the stalls of two sets of partitions. */
+export function mergeStalls(a: Stalls, b: Stalls): Stalls {
   const merged = (reason: StallReason): Stall => ({
     seconds: Math.max(a[reason].seconds, b[reason].seconds),
     healthyAgeSeconds: Math.min(a[reason].healthyAgeSeconds, b[reason].healthyAgeSeconds),

@@ -30,7 +30,7 @@ export interface Member extends Subscriber {
   waiting?: { readonly phase: 'join' | 'sync'; end(result: Promise<Joined> | Uint8Array | Error): void } | undefined;
 }
 
-/** A leader of 0.7.0 may have admitted logdrive consumers beside Kafka's. The group is then theirs. */
+/** A group that 0.7.0 has stored may have logdrive consumers beside Kafka's. The group is then theirs. */
 export function isClassic({ consumers }: Group): boolean {
   return consumers.size > 0 && [...consumers.keys()].every((id) => id.startsWith(STORED_PREFIX));
 }

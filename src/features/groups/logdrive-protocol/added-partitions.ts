@@ -4,7 +4,7 @@
  * could be handled out of order. If the new partition count is not a multiple of the old one, keys also move between
  * the earlier partitions, which are not held back; the manual warns of that.
  *
- * Consumers since 0.11.0 wait by themselves for a growth that the catalog lists (client/consumer/growth-gate.ts), so a
+ * Consumers that report their progress wait by themselves for a growth that the catalog lists (growth-gate.ts), so a
  * group that has only such consumers gets its partitions immediately. Once the group has had another consumer during a
  * hold, that hold stays until the records are handled, because the consumer may only be restarting.
  *

@@ -6,7 +6,7 @@
  * Invariant: a member learns the progress of a partition only from its current owner, and only from a request that
  * arrived after the wait began. A dead member, or one that has been rewound since, therefore ends no wait.
  *
- * An owner that sends no reports, such as a client before 0.11.0, is represented by its saved position.
+ * An owner that sends no reports, such as an HTTP consumer, is represented by its saved position.
  */
 import type { GrowthWait, PartitionProgress } from '../../../protocol/index.ts';
 import { type Group, type GroupPartition, rowOf } from '../machine/index.ts';

@@ -1,4 +1,4 @@
-/** The calls to the leader of the internal topic of failed attempts. They need feature level 10. */
+/** The calls to the leader of the internal topic of failed attempts. */
 import { type CallTable, defineCalls, having, isCount, isText, listOf } from '../../../cluster/index.ts';
 import type { FailedAttempt, JobAttempts } from '../../../protocol/index.ts';
 

@@ -55,7 +55,7 @@ export function expiredAttempts(
     });
 }
 
-/** Workers before 0.4.0, and calls of retry() and reject(), send only a reason. */
+/** Calls of retry() and reject() send only a reason. */
 function errorOf({ how, reason, error, errorTail = 0 }: JobSettlement, base: string): PackedError {
   if (error !== undefined) return bounded({ head: error, base, tailChars: errorTail });
   return pack(captureError({ name: how === 'reject' ? 'Reject' : 'Error', message: reason || 'no reason was given' }));

@@ -187,7 +187,7 @@ export class DeadLetterLeader {
     return destination.partitions[partition % destination.partitions.length]!.groupId;
   }
 
-  /** The topic of the queue's latest batch. Below feature level 11, a deleted queue leaves no other trace of it. */
+  /** The topic of the queue's latest batch. A queue that was deleted below level 11 left no other trace of it. */
   #lastTopicOf(queue: string): string | undefined {
     const { machine, catalog } = this.#partition;
     const [latest] = [...(machine.get(queue)?.targets ?? [])].sort(([, a], [, b]) => b.sinceMs - a.sinceMs);

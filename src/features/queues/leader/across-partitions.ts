@@ -32,7 +32,7 @@ export async function deleteIfUnused(
   if (log.isDemoted) return;
   await flushHistory(context, topic, queue);
   const answers = await describeAll(context, topic.partitions, queue);
-  const isUnused = answers.every(({ workers, usedAtMs = 0 }) => workers.length === 0 && usedAtMs <= sinceMs);
+  const isUnused = answers.every(({ workers, usedAtMs }) => workers.length === 0 && usedAtMs <= sinceMs);
   if (!isUnused || log.isEnded) return;
   // The period may have been changed or removed while the partitions were asked.
   const command = { kind: 'delete-queue', topic: topic.name, name: queue } as const;

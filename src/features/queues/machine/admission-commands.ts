@@ -1,4 +1,4 @@
-/** The commands that admit jobs with options. They belong to the partition, and need feature level 12. */
+/** The commands that admit jobs with options. They belong to the partition. */
 import { MalformedBytes } from '../../../base/byte-fields.ts';
 import { flag, type Layout, struct, varint } from '../../../machines/index.ts';
 import type { OffsetRange } from './offset-set.ts';
@@ -54,7 +54,7 @@ export type AdmissionCommand =
    * row if they have none. The name is needed too, because queues that version 0.5.0 has opened may share an id.
    */
   | ({ readonly kind: 'readmit'; readonly queueId: number; readonly queueName: string } & ScannedJobs)
-  /** Keeps each free name until a `review` evicts it. Needs feature level 13. */
+  /** Keeps each free name until a `review` evicts it. */
   | { readonly kind: 'keep-names' }
   /** Brings the stages of rows up to date, and ends the free names in `evicted`. */
   | { readonly kind: 'review'; readonly offsets: readonly number[]; readonly evicted: readonly number[] }

@@ -2,7 +2,7 @@
  * The outcomes of the last jobs that ended below `unknownBelow`. A low offset is not an old outcome: a reminder or a
  * redriven job may end weeks after its neighbors, and its caller is still waiting.
  *
- * Snapshots have them from feature level 12 on. Below it, a replica knows those that it has applied since its start.
+ * Snapshots have them once the queue has level 12. Until then, a replica knows those that it applied since its start.
  */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';

@@ -1,6 +1,6 @@
 /**
  * What a rate below one job per second must remember, so that an election or a restart starts no job early. A faster
- * rate has used up its past within the election. Needs feature level 12.
+ * rate has used up its past within the election.
  */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';

@@ -1,6 +1,6 @@
 /**
  * The jobs that a trim or an operator has removed while they were leased. They stay here until a leader
- * knows that they have stopped, so that its successors still count them as running. From feature level 11 on.
+ * knows that they have stopped, so that its successors still count them as running.
  */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import { flag, type Layout, list, struct, varint } from '../../../machines/index.ts';

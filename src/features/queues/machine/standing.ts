@@ -1,6 +1,6 @@
 /**
  * What the attempts of a job have changed about its priority and its retry budget in one queue. Most jobs have no
- * standing. It is part of the job's row, and so ends with the job. Needs feature level 12.
+ * standing. It is part of the job's row, and so ends with the job.
  */
 import type { Layout } from '../../../machines/index.ts';
 

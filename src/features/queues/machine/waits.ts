@@ -1,4 +1,4 @@
-/** The postponed jobs that wait for an answer, with the names that they wait for. From feature level 10 on. */
+/** The postponed jobs that wait for an answer, with the names that they wait for. */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
 import { NAMES } from './commands.ts';

@@ -3,8 +3,8 @@
  * of the released form. Until both have passed a record, it may turn out to be postponed, replaced or a duplicate.
  */
 import { readBatchHeader } from '../../../../protocol/index.ts';
+import type { MarkedJobs } from '../../earlier/stream-names/index.ts';
 import type { QueueLog, QueuePartition } from '../queue-log.ts';
-import type { MarkedJobs } from '../stream-names/index.ts';
 
 /** How long a request waits for the scanner, which continues afterward. */
 const WAIT_MS = 500;

@@ -30,7 +30,7 @@ export function letterCopies(context: QueueContext, { machine, name, topicId, pa
       const record = copy && (await letters.read(copy));
       if (record === undefined || record === 'unavailable') return record;
       const topic = context.routes.topic({ id: topicId });
-      // Older workers show the origin header to handlers, so it is sent only if the offset does not give the id.
+      // The origin header is sent only if the offset does not give the id.
       const id = jobIdOf({ ...record, offset }, jobSourceOf(topic, partition));
       const hasOwnId = id === jobIdAt(topic, partition, offset);
       const headers = record.headers.filter(({ key }) => key !== ORIGIN_HEADER || !hasOwnId);

@@ -51,7 +51,7 @@ export function exportPages({ table, skipped }: Admitted, from: number): Admitte
     const first = offset - (offset % SPAN);
     if (pages.length === PAGES_MAX || items >= ITEMS_MAX) return { pages, next: first };
     next = first + SPAN;
-    // A target below feature level 13 lacks the stage `free-dead`, and any other derives it again.
+    // The target derives the stage `free-dead` again.
     const rows = table
       .rowsIn(first, next - 1, SPAN)
       .map((row) => (row.stage === 'free-dead' ? { ...row, stage: 'free' as const } : row));

@@ -51,7 +51,7 @@ export function exportPage(queue: Queue, archive: Queue | undefined, from: numbe
   }
   const runs = [{ first: 0, last: queue.next - 1 }, ...ahead];
   const unarchivedBelow = archive?.hasAdopted === false ? archive.next : undefined;
-  // Below feature level 7 a queue does not know its dead jobs, so any dispatched record may have a dead letter.
+  // Until a queue has adopted its dead letters, any dispatched record may have one.
   const unscannedBelow = queue.hasAdopted ? unarchivedBelow : (queue.ahead.lastOffset ?? queue.next - 1) + 1;
   const [dropped, finished] = [within(allDropped, from, next), within(pending, from, next).map(exportedRow)];
   return {
@@ -68,7 +68,7 @@ export function exportPage(queue: Queue, archive: Queue | undefined, from: numbe
   };
 }
 
-/** Earlier releases refuse to import these fields. */
+/** An import has no fields for the start time and the cause. */
 function exportedRow({ startedMs: _ms, ...row }: PendingJobs): FinishedJobs {
   return withoutCause(row);
 }

@@ -23,7 +23,8 @@ export interface QueueMoment {
 }
 
 /** The counts in the form that nodes exchange. jobCountsOf() turns them into counts by state. */
-export interface JobTally extends Pick<QueuePartitionInfo, 'lag' | 'held' | 'waiting' | 'leaving' | 'dead'> {
+export interface JobTally extends Pick<QueuePartitionInfo, 'lag' | 'held' | 'waiting' | 'leaving'> {
+  readonly dead: number;
   /** How many of `waiting` are due. */
   readonly due: number;
 }

@@ -1,7 +1,7 @@
 /** Finds how long the oldest unsettled job of a queue's partition has been due. */
 import type { TopicLog } from '../../../../node/index.ts';
 import { readBatchHeader } from '../../../../protocol/index.ts';
-import { markedIn } from '../stream-names/index.ts';
+import { markedIn } from '../../earlier/stream-names/index.ts';
 import { dueJobsOf, dueTimeOfRecord, isUndated, type QueueMoment } from './job-state.ts';
 
 /** The sizes of the reads. The second one is only needed if the first job has a delay that the state lacks. */

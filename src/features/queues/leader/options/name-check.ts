@@ -4,8 +4,8 @@ import type { CatalogTopic } from '../../../../machines/index.ts';
 import { overloaded } from '../../../../node/index.ts';
 import type { LogError } from '../../../../protocol/index.ts';
 import type { QueueContext } from '../../context.ts';
+import { findHolderInStream, indexedReads } from '../../earlier/stream-names/index.ts';
 import { type Duplicate, isRedriven, type NamedJob } from '../../machine/index.ts';
-import { findHolderInStream, indexedReads } from '../stream-names/index.ts';
 import type { NamedRecord, NamesLeader } from './named-records.ts';
 
 type Names = readonly (NamedRecord | undefined)[];

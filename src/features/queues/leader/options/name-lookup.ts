@@ -4,8 +4,8 @@ import type { AnswerOf, CallOf } from '../../../../cluster/index.ts';
 import { LogError } from '../../../../protocol/index.ts';
 import type { QueueCalls } from '../../calls.ts';
 import type { QueueContext } from '../../context.ts';
+import { findInStream } from '../../earlier/stream-names/index.ts';
 import type { JobName } from '../../job-names.ts';
-import { findInStream } from '../stream-names/index.ts';
 import { type NamesLeader, namedRecordOf, nameIdOf, readJobRecord, storedOptionsOf } from './named-records.ts';
 
 export async function findName(

@@ -147,7 +147,7 @@ export class AnswerWatcher {
     return false;
   }
 
-  /** The names that a job waits for. Below feature level 10, only its note has them. */
+  /** The names that a job waits for. */
   awaitedBy(offset: number): readonly string[] {
     const queue = this.#parts.queue();
     if (queue?.postponed.has(offset) !== true) return [];

@@ -12,8 +12,7 @@ export interface LeaseDurationsParts {
   readonly storedMs: number;
   /** The running time of this process. See RunningTime. */
   nowMs(): number;
-  /** @returns undefined while the cluster's feature level is too low. */
-  store(leaseMs: number): Promise<unknown> | undefined;
+  store(leaseMs: number): Promise<unknown>;
 }
 
 export class LeaseDurations {
@@ -50,11 +49,11 @@ export class LeaseDurations {
     return neededMs < this.#storedMs && this.#storing === undefined ? this.#store(neededMs) : undefined;
   }
 
-  #store(leaseMs: number): Promise<void> | undefined {
+  #store(leaseMs: number): Promise<void> {
     this.#storedMs = Math.min(this.#storedMs, leaseMs);
     this.#storing = this.#parts
       .store(leaseMs)
-      ?.then(() => {
+      .then(() => {
         this.#storedMs = leaseMs;
       })
       .finally(() => {

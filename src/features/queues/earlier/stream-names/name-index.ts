@@ -3,8 +3,8 @@ import { notIndexed } from '../../../../broker/append-errors.ts';
 import type { Reads } from '../../../../partition/index.ts';
 import { type DecodedRecord, jobMarkIn, LogError, markerOf } from '../../../../protocol/index.ts';
 import type { QueueContext } from '../../context.ts';
+import type { Scan } from '../../leader/options/scanned-jobs.ts';
 import type { NamedJob, Queues } from '../../machine/index.ts';
-import type { Scan } from '../options/scanned-jobs.ts';
 
 /** How many records of a stream are read between two yields. */
 const RECORDS_AT_ONCE = 200;

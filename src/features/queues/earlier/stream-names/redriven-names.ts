@@ -12,9 +12,9 @@ import type { QueueContext } from '../../context.ts';
 import { readRecords } from '../../dead-letters/letters.ts';
 import { recordInLetter } from '../../job-records.ts';
 import { keyHashOf } from '../../key-hash.ts';
+import { type NamesLeader, readJobRecord } from '../../leader/options/named-records.ts';
+import { jobsWithStreamNamesIn, recordsIfNamed } from '../../leader/options/scanned-jobs.ts';
 import { encodeQueueCommand, type Queues } from '../../machine/index.ts';
-import { type NamesLeader, readJobRecord } from '../options/named-records.ts';
-import { jobsWithStreamNamesIn, recordsIfNamed } from '../options/scanned-jobs.ts';
 import { indexedReads, jobsNamed } from './name-index.ts';
 
 /** How many redriven jobs of one key are read, newest first. Only ordinary records make it more than one. */

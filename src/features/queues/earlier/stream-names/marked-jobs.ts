@@ -25,11 +25,11 @@ import {
 } from '../../../../protocol/index.ts';
 import type { QueueContext } from '../../context.ts';
 import { keyHashOf } from '../../key-hash.ts';
+import { KEY_READ_BYTES } from '../../leader/keys/record-keys.ts';
+import { mayHaveOptions } from '../../leader/options/scanned-jobs.ts';
+import type { QueueLog, QueuePartition } from '../../leader/queue-log.ts';
 import { countOf, isFree, type OffsetRange, rangesOf } from '../../machine/index.ts';
 import { mayImport } from '../../settings.ts';
-import { KEY_READ_BYTES } from '../keys/record-keys.ts';
-import { mayHaveOptions } from '../options/scanned-jobs.ts';
-import type { QueueLog, QueuePartition } from '../queue-log.ts';
 import { indexedReads, jobsNamed } from './name-index.ts';
 
 export interface MarkedJob extends JobMark {
