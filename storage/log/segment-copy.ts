@@ -1,5 +1,5 @@
 /**
- * Copies a sealed segment to '<name>.new', packed or plain, and checks the copy. The caller renames it. Frames and
+ * Writes a packed copy of a sealed segment to '<name>.new', and checks the copy. The caller renames it. Frames and
  * entries keep their bytes and positions. Header and footer are created again, so a copy also repairs those.
  *
  * Until the rename nothing refers to the copy, and recovery removes it.
@@ -25,7 +25,7 @@ import {
   encodeTable,
   TRAILER_BYTES,
 } from './packed-format.ts';
-import { encodeSegmentHeader, hasOwnHeader, type LogIdentity, SEGMENT_HEADER_BYTES } from './segment-header.ts';
+import { hasOwnHeader, type LogIdentity, SEGMENT_HEADER_BYTES } from './segment-header.ts';
 import { scanProven } from './segment-scan.ts';
 
 /** Size of one read. */
@@ -39,7 +39,6 @@ export interface SegmentCopy {
   readonly segment: SegmentSummary & { readonly path: string };
   /** The open segment, plain or packed. */
   readonly source: ReadableFile;
-  readonly form: 'packed' | 'plain';
   /** Wraps each change of the disk. Absent: they run as they are. */
   readonly writing?: <T>(write: () => Promise<T>) => Promise<T>;
   /** Called after each read with its size in plain bytes. The copy continues when it resolves. */
@@ -56,7 +55,7 @@ export interface CopySizes {
  * @throws StorageError CORRUPT when the segment is damaged, or the copy reads back with other bytes.
  */
 export async function copySegment(copy: SegmentCopy): Promise<CopySizes> {
-  const { disk, own, segment, form, writing = (write) => write() } = copy;
+  const { disk, own, segment, writing = (write) => write() } = copy;
   const source = throttled(copy.source, copy);
   const footer = Buffer.concat(encodeFooter(segment, await marksOf(source, copy), own.diskUuid));
   const path = temporaryOf(segment.path);
@@ -64,10 +63,12 @@ export async function copySegment(copy: SegmentCopy): Promise<CopySizes> {
   const file = await writing(() => disk.open(path, 'create'));
   const target = new Appender(file, writing);
   try {
-    // A plain copy keeps the bytes that it has read until it flushes them, so it cannot reuse their buffer.
-    const scratch = form === 'packed' ? LAZY_SCRATCH : undefined;
-    const data = new FileWindow(source, segment.dataEnd, { windowBytes: CHUNK_BYTES, isProven: true, scratch });
-    const header = await (form === 'packed' ? writePacked : writePlain)(target, data, footer, copy);
+    const data = new FileWindow(source, segment.dataEnd, {
+      windowBytes: CHUNK_BYTES,
+      isProven: true,
+      scratch: LAZY_SCRATCH,
+    });
+    const header = await writePacked(target, data, footer, copy);
     await target.finish(header);
   } finally {
     await file.close();
@@ -91,20 +92,6 @@ export async function needsRepacking(
 }
 
 /** Writes everything after the first page, and returns that page. */
-async function writePlain(
-  target: Appender,
-  data: FileWindow,
-  footer: Uint8Array,
-  copy: SegmentCopy,
-): Promise<Uint8Array> {
-  for (let position = SEGMENT_HEADER_BYTES; position < data.end; position += CHUNK_BYTES) {
-    await target.append(await load(data, position, Math.min(position + CHUNK_BYTES, data.end), copy));
-  }
-  await target.append(footer);
-  return encodeSegmentHeader({ ...copy.own, ...copy.segment });
-}
-
-/** Like writePlain(), but packs the blocks. */
 async function writePacked(
   target: Appender,
   data: FileWindow,
@@ -172,14 +159,10 @@ export async function storedMarks(
 
 /** Reads the copy as recovery would. This also checks the original, whose bytes were copied unchecked. */
 async function assertReadsBack(file: ReadableFile, copy: SegmentCopy): Promise<void> {
-  const { own, segment, form } = copy;
+  const { own, segment } = copy;
   const { faults } = await scanProven(throttled(file, copy), own, segment, () => undefined, CHUNK_BYTES);
   if (faults.length > 0) throw damaged('the segment or its copy is damaged', segment.path, faults[0]!.position);
-  const isPacked = file instanceof PackedFile;
-  const isIntact = isPacked
-    ? !(await needsRepacking(file, copy))
-    : (await hasOwnHeader({ own }, file, segment)) && (await storedMarks(file, segment)) !== undefined;
-  if (isIntact && isPacked === (form === 'packed')) return;
+  if (file instanceof PackedFile && !(await needsRepacking(file, copy))) return;
   throw damaged('the copy of a segment reads back with other bytes', temporaryOf(segment.path), undefined);
 }
 

@@ -30,8 +30,8 @@ import { WriteBacklog } from '../log/write-backlog.ts';
 import type { ByteCount, GroupId } from '../types.ts';
 import { isBad, needsOf, type Unrepaired } from './file-report.ts';
 import { inspectJournal } from './inspect-journal.ts';
+import { replaceByCopy } from './replace-segment.ts';
 import { replayJournal } from './replay-journal.ts';
-import { replaceByCopy } from './unpack.ts';
 import { findLoss, groupsIn } from './verify-standings.ts';
 
 /** Repairs the directory and empties its journal, or repairs one log. Returns the damage that remains. */
@@ -178,7 +178,7 @@ async function repairSealed(
   });
   if (isRepacked) {
     await handles.drop(segment.path);
-    await replaceByCopy({ disk, own, segment, form: 'packed' });
+    await replaceByCopy({ disk, own, segment });
   }
   return damage;
 }

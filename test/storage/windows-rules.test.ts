@@ -17,7 +17,6 @@ import {
   prepare,
   temporaryFiles,
   UNTHROTTLED,
-  unpack,
 } from './packing/fixture.ts';
 
 const plain = await prepare('plain');
@@ -61,11 +60,5 @@ describe('with the rules of Windows', () => {
     flipBit(disk, FIRST, -10);
     await repair(disk);
     expect(isSameBytes(disk.peek(FIRST), packed.disk.peek(FIRST))).toBe(true);
-  });
-
-  test('wal unpack replaces a packed segment', async () => {
-    const disk = onWindows(packed);
-    await unpack(disk);
-    expect(isSameBytes(disk.peek(FIRST), packed.plain)).toBe(true);
   });
 });

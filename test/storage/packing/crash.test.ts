@@ -1,5 +1,5 @@
 // @module-tag slow
-/** Power cuts, kills and failures at every disk call of packing and unpacking. */
+/** Power cuts, kills and failures at every disk call of packing. */
 import { describe, expect, test } from 'vitest';
 import { isStorageError, type LogEntry } from '../../../storage/index.ts';
 import type { Call, ModelDisk } from '../../support/model-disk.ts';
@@ -13,10 +13,8 @@ import {
   open,
   prepare,
   readSegment,
-  SECOND,
   temporaryFiles,
   UNTHROTTLED,
-  unpack,
 } from './fixture.ts';
 
 const STATES_MAX = 6;
@@ -84,22 +82,6 @@ describe('a power cut or a kill at every disk call', () => {
       }
     });
     expect(packed).toBeGreaterThan(0);
-  });
-
-  test('of unpacking keeps every entry, and a second run finishes durably', async () => {
-    const { disk: start, entries, plain } = await prepare('packed');
-    const cuts = await cutEverywhere(start, unpack, async (survivor, story) => {
-      await expectEntries((await open(survivor.copy())).log, entries, story);
-      expect(
-        (await unpack(survivor)).filter(({ kind }) => kind !== 'unpacked'),
-        story,
-      ).toEqual([]);
-      for (const { disk } of survivor.crashStates(STATES_MAX, 1)) {
-        expect(isSameBytes(disk.peek(FIRST), plain), story).toBe(true);
-        expect(isPacked(disk, SECOND), story).toBe(false);
-      }
-    });
-    expect(cuts).toBeGreaterThan(40);
   });
 });
 

@@ -41,7 +41,6 @@ import {
   SECOND,
   temporaryFiles,
   UNTHROTTLED,
-  unpack,
 } from './fixture.ts';
 
 const { disk: packed, entries, plain } = await prepare('packed');
@@ -195,11 +194,8 @@ describe('a damaged packed file', () => {
     const dryRun = new DryRunDisk(offline);
     expect(await repairDirectory(dryRun, DATA_PATH)).toEqual([]);
     expect(dryRun.steps).toEqual([{ kind: 'replace', file: FIRST, bytes: original.length }]);
-    const unpacked = offline.copy();
     await repairDirectory(offline, DATA_PATH);
     expect(isSameBytes(offline.peek(FIRST), original)).toBe(true);
-    await unpack(unpacked);
-    expect(isSameBytes(unpacked.peek(FIRST), plain)).toBe(true);
   });
 
   test('is repaired by a dry run although an earlier repair left its copy', async () => {
@@ -223,7 +219,6 @@ describe('a damaged packed file', () => {
       disk.damage(FIRST, LOSSES[loss]!);
       const damaged = disk.peek(FIRST);
       expect((await repairDirectory(disk, DATA_PATH)).at(-1)).toMatchObject({ file: FIRST, needs: 'peer' });
-      expect(await unpack(disk)).toMatchObject([{ kind: 'refused', file: FIRST }, { kind: 'unpacked' }]);
       expect([isSameBytes(disk.peek(FIRST), damaged), temporaryFiles(disk)]).toEqual([true, []]);
       const { log } = await open(disk);
       expect(log.damage.at(-1)).toMatchObject({ file: FIRST, lastIndex: 12, where: 'sealed' });
@@ -335,13 +330,11 @@ describe('a hostile packed file, with correct checksums', () => {
     const message = expect.stringContaining('unknown codec or layout');
     await expect(open(disk.copy())).rejects.toMatchObject({ code: 'UNSUPPORTED', file: FIRST, message });
     expect(await findings(disk)).toMatchObject([{ state: 'unsupported' }]);
-    expect(await unpack(disk)).toMatchObject([{ kind: 'refused', what: message }, { kind: 'unpacked' }]);
   });
 
   test('a header that claims the largest segment is read only as far as the manifest says', async () => {
     const disk = guardedCopy();
     disk.damage(FIRST, () => forgeFile(forgeBlock(body), { dataEnd: 2 ** 34, plainBytes: 2 ** 34 + 2 ** 25 }));
     expect(await refusedIndexes((await open(disk.copy())).log)).toEqual([9, 10, 11, 12]);
-    expect(await unpack(disk)).toMatchObject([{ kind: 'refused' }, { kind: 'unpacked' }]);
   });
 });

@@ -7,7 +7,7 @@ import { LOCAL_REPAIR } from '../../../storage/log/rewrite.ts';
 import { repairDirectory } from '../../../storage/tools/offline-repair.ts';
 import { ModelDisk } from '../../support/model-disk.ts';
 import { DATA_PATH, readAll } from '../../support/storage-fixture.ts';
-import { appendBatch, appendSegment, expectEntries, FIRST, flipBit, open, UNTHROTTLED, unpack } from './fixture.ts';
+import { appendBatch, appendSegment, expectEntries, FIRST, flipBit, open, UNTHROTTLED } from './fixture.ts';
 
 const READS = ['read', 'open', 'stat', 'bytes', 'list'];
 const WRITES = ['write', 'writeDurable', 'setBytes'];
@@ -56,7 +56,6 @@ const SCENARIOS: Record<string, (disk: ModelDisk, endErrors: () => void, story: 
     await directory.close();
   },
   'wal repair': (disk) => repairDirectory(disk, DATA_PATH).catch(tolerate),
-  'wal unpack': (disk) => unpack(disk).catch(tolerate),
 };
 
 describe.each([

@@ -1,14 +1,6 @@
 /** A log with compressible entries, for the tests of packing. */
 import { expect } from 'vitest';
-import {
-  type Disk,
-  encodeEntry,
-  type Log,
-  type LogEntry,
-  type UnpackResult,
-  unpackLog,
-} from '../../../storage/index.ts';
-import { loadIdentity } from '../../../storage/log/identity.ts';
+import { type Disk, encodeEntry, type Log, type LogEntry } from '../../../storage/index.ts';
 import { withSegment } from '../../../storage/log/open-segment.ts';
 import { segmentPath } from '../../../storage/log/stored-segment.ts';
 import { ModelDisk } from '../../support/model-disk.ts';
@@ -96,14 +88,6 @@ export function isPacked(disk: ModelDisk, path: string): boolean {
 
 export function temporaryFiles(disk: ModelDisk): string[] {
   return disk.files().filter((path) => path.endsWith('.segment.new'));
-}
-
-export async function unpack(disk: Disk): Promise<UnpackResult[]> {
-  const results: UnpackResult[] = [];
-  for await (const result of unpackLog(disk, DATA_PATH, (await loadIdentity(disk, DATA_PATH))!.identity, 1)) {
-    results.push(result);
-  }
-  return results;
 }
 
 export function flipBit(disk: ModelDisk, path: string, position: number): void {

@@ -27,7 +27,6 @@ import {
   readSegment,
   temporaryFiles,
   UNTHROTTLED,
-  unpack,
 } from './fixture.ts';
 
 const ERASE = { keep: (): Uint8Array => new Uint8Array(0), throttle: UNTHROTTLED };
@@ -79,8 +78,6 @@ describe('a packed segment', () => {
         expect((await log.pack(1, UNTHROTTLED))!.diskBytes).toBeLessThan(plain.length + 700);
         expect(isSameBytes(await readSegment(disk, FIRST), plain)).toBe(true);
         await directory.close();
-        await unpack(disk);
-        expect(isSameBytes(disk.peek(FIRST), plain)).toBe(true);
       }
     },
   );

@@ -4,17 +4,7 @@ import { isStorageError, type LogEvent } from '../../../storage/index.ts';
 import { decodePackedHeader, decodeTable } from '../../../storage/log/packed-format.ts';
 import { ModelDisk } from '../../support/model-disk.ts';
 import { readAll } from '../../support/storage-fixture.ts';
-import {
-  appendSegment,
-  expectEntries,
-  FIRST,
-  flipBit,
-  isSameBytes,
-  open,
-  prepare,
-  UNTHROTTLED,
-  unpack,
-} from './fixture.ts';
+import { appendSegment, expectEntries, FIRST, flipBit, isSameBytes, open, prepare, UNTHROTTLED } from './fixture.ts';
 
 const { disk: packed, entries } = await prepare('packed');
 
@@ -56,12 +46,6 @@ describe('transient read errors', () => {
     await directory.close();
     await expectEntries((await open(disk)).log, entries);
   });
-});
-
-test('unpacking reports a segment of which it cannot tell whether it is packed', async () => {
-  const { disk, fail } = flakyCopy();
-  fail(0, Number.POSITIVE_INFINITY);
-  expect(await unpack(disk)).toMatchObject([{ kind: 'refused', file: FIRST }, { kind: 'unpacked' }]);
 });
 
 test.each(['last', 'inner'])(
