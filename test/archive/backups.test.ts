@@ -297,25 +297,23 @@ describe('a backup that skips the archived records', () => {
     expect(await recordsIn(scene.target)).toEqual(await recordsIn(scene.source));
   });
 
-  test.each(['archive.url is not set', 'needs feature level 15'])('is restored to disk if %s', async (why) => {
+  test('is restored to disk if archive.url is not set', async () => {
     const archives = new Archives();
     await using scene = await Scene.start();
     await create(scene.source, 3);
     const limit = { retention: { maxBytes: 1_000_000 }, kafka: { settings: { 'retention.bytes': '1000000' } } };
     await scene.source.admin.run('configureTopic', { topic: 't', ...limit });
     await scene.save('backup', SKIP);
-    if (why.includes('url')) archives.hasStore = false;
-    else archives.level = 14;
+    archives.hasStore = false;
     await using other = await testBroker();
     const client = other.client(AS_RESTORE);
-    const { featureLevel } = await client.admin.cluster();
     await scene.restore('backup', { ...from(archives), client });
-    expect(scene.lines.find((line) => line.startsWith('t: the copy is not archived'))).toContain(why);
+    expect(scene.lines.find((line) => line.startsWith('t: the copy is not archived'))).toContain(
+      'archive.url is not set',
+    );
     expect(await recordsIn(client)).toEqual(await recordsIn(scene.source));
-    expect((await client.admin.cluster()).featureLevel).toBe(featureLevel);
-    // Level 14 would apply Kafka's limit to the uncompressed size of the skipped records, which is unknown.
     const { maxBytes } = (await client.admin.describeTopic('t')).retention;
-    expect(maxBytes).toBe(featureLevel === 14 ? Number.MAX_SAFE_INTEGER : 1_000_000);
+    expect(maxBytes).toBe(1_000_000);
   });
 });
 

@@ -2,7 +2,6 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { declarationsOf } from '../../src/client/kafka-declarations.ts';
-import { FEATURE_LEVEL } from '../../src/protocol/feature-level.ts';
 import { CODES } from '../../src/server/kafka/wire/errors.ts';
 import { startNode } from '../server/kafka/support/connect.ts';
 import { type Texts, TopicAdmin } from '../server/kafka/support/topic-admin.ts';
@@ -83,7 +82,6 @@ test('values that 0.9.0 stored stay without effect, also when they are sent agai
 });
 
 test.for([
-  ['needs feature level 15', { initialLevel: 14 }, {}],
   ['archive.url is not set', undefined, {}],
   ['it is compacted', {}, { 'cleanup.policy': 'compact' }],
 ] as const)('the settings are stored without effect, and with a warning: %s', async ([cause, stores, more]) => {
@@ -97,5 +95,4 @@ test.for([
     expect((await admin.describeTopic(name)).archive).toBeUndefined();
     expect(log()).toMatch(new RegExp(`"${name}.": remote.storage.enable is stored without effect.*${cause}`));
   }
-  expect((await admin.cluster()).featureLevel).toBe(cause.includes('level') ? 14 : FEATURE_LEVEL);
 });

@@ -102,30 +102,24 @@ test('a promotion keeps its queue right after a former dead-letter topic was arc
   expect(await us.queues('t')).toEqual(['q']);
 });
 
-test.each(['archive.url is not set', 'needs feature level 15'])(
-  'a mirror warns once, and copies, if %s',
-  async (why) => {
-    const archives = new Archives();
-    await using eu = await Region.start();
-    if (why.includes('url')) archives.hasStore = false;
-    else archives.level = 14;
-    await using us = await Region.start();
-    const { featureLevel } = await us.admin.cluster();
-    await eu.admin.createTopic({ name: 't', archive: { localMs: 1 } });
-    await fill(eu.client, 3);
-    let skippedMs = 0;
-    const clock = { ...nodePlatform.clock, monotonicMs: () => nodePlatform.clock.monotonicMs() + skippedMs };
-    await using mirror = new Mirror(eu, us, { env: { ...nodePlatform, clock }, pollMs: 100 });
-    await mirror.round('t');
-    skippedMs = 60_000;
-    await mirror.round('t');
-    expect(mirror.log.split('\n').filter((line) => line.includes('is not archived'))).toEqual([
-      expect.stringContaining(why),
-    ]);
-    expect(await recordsIn(us.client)).toEqual(await recordsIn(eu.client));
-    expect((await us.admin.cluster()).featureLevel).toBe(featureLevel);
-  },
-);
+test('a mirror warns once, and copies, if archive.url is not set', async () => {
+  const archives = new Archives();
+  await using eu = await Region.start();
+  archives.hasStore = false;
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 't', archive: { localMs: 1 } });
+  await fill(eu.client, 3);
+  let skippedMs = 0;
+  const clock = { ...nodePlatform.clock, monotonicMs: () => nodePlatform.clock.monotonicMs() + skippedMs };
+  await using mirror = new Mirror(eu, us, { env: { ...nodePlatform, clock }, pollMs: 100 });
+  await mirror.round('t');
+  skippedMs = 60_000;
+  await mirror.round('t');
+  expect(mirror.log.split('\n').filter((line) => line.includes('is not archived'))).toEqual([
+    expect.stringContaining('archive.url is not set'),
+  ]);
+  expect(await recordsIn(us.client)).toEqual(await recordsIn(eu.client));
+});
 
 test('a failback reports an archived copy that gets dead letters in its source', async () => {
   const archives = new Archives();

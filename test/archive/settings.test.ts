@@ -149,8 +149,8 @@ test('the Durable Streams protocol and the archive exclude each other', async ()
   }
 });
 
-test('a refused or validated request keeps the feature level, and an accepted one raises it', async () => {
-  giveStores({ initialLevel: 14 });
+test('a refused or validated request changes nothing, and an accepted one sets the archive', async () => {
+  giveStores();
   const { admin, archiveOf } = await startNode();
   await admin.createTopic({ name: 't' });
   await admin.createTopic({ name: 'table', compaction: {} });
@@ -165,17 +165,9 @@ test('a refused or validated request keeps the feature level, and an accepted on
     await expect(request()).rejects.toMatchObject({ code });
   }
   await admin.run('configureTopic', { topic: 't', archive, validateOnly: true });
-  expect([(await admin.cluster()).featureLevel, await archiveOf('t')]).toEqual([14, undefined]);
+  expect(await archiveOf('t')).toBeUndefined();
   await admin.setArchive('t', archive);
-  expect([(await admin.cluster()).featureLevel, await archiveOf('t')]).toEqual([15, archive]);
-});
-
-test('validateOnly reports a node that holds the feature level', async () => {
-  giveStores();
-  const { admin } = await startNode({ featureLevelMax: 14 });
-  await admin.createTopic({ name: 't' });
-  const validated = admin.run('configureTopic', { topic: 't', archive, validateOnly: true });
-  await expect(validated).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+  expect(await archiveOf('t')).toEqual(archive);
 });
 
 test('the version of the settings covers the archive, except for tools that never change it', async () => {

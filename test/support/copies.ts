@@ -22,7 +22,7 @@ export async function createCopy(source: Client, target: Client, name: string): 
 export async function openWriter(target: Client, name: string, partition = 0): Promise<CopyWriter> {
   const topic = target.topic(name);
   const { offset } = await topic.tail(partition);
-  return new CopyWriter(await topic.batchAppender(partition, { mirrorEpoch: EPOCH }), offset, target);
+  return new CopyWriter(await topic.batchAppender(partition, { mirrorEpoch: EPOCH }), offset);
 }
 
 /** Creates the copy of a small topic with the records that it has now. */

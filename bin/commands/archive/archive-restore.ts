@@ -1,7 +1,7 @@
 /** `logdrive archive restore`: loads a topic from the archive of a lost cluster into a running one. */
 import { countOf, formatBytes, groupDigits } from '../../../src/base/format.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
-import type { Client } from '../../../src/client/index.ts';
+import { type Client, nodePlatform } from '../../../src/client/index.ts';
 import { RESTORE_CLIENT_ID } from '../../../src/protocol/restores.ts';
 import type { OffsetRange } from '../../../src/tools/archive/contents.ts';
 import { entryBytesFrom, type SurveyedPartition, surveyTopic } from '../../../src/tools/archive/topic-survey.ts';
@@ -14,6 +14,7 @@ import {
   unknownsOf,
 } from '../../../src/tools/backup/from-archive/choices.ts';
 import { restoreArchive } from '../../../src/tools/backup/from-archive/restore-archive.ts';
+import { expectLevelMin } from '../../../src/tools/copy/level-check.ts';
 import { CLIENT_FLAGS, type Command, type Invocation } from '../../cli/command.ts';
 import { withClient } from '../../cli/open-client.ts';
 import { type Column, renderDocument, renderTable } from '../../cli/render.ts';
@@ -98,6 +99,7 @@ export const archiveRestore: Command = {
       terminal.caution(listed('The archive does not know:', unknownsOf(survey, choices)));
       if (invocation.isOn('dry-run')) return;
       const restoreWith = async (client: Client): Promise<void> => {
+        await expectLevelMin(nodePlatform, client, 'cluster');
         if ((await client.admin.cluster()).clusterId === clusterId) terminal.caution(OWN_ARCHIVE);
         await restoreArchive({ ...choices, ...settings, client, store, clusterId, survey, report: terminal });
         terminal.clearProgress();

@@ -5,6 +5,7 @@ import { UsageError } from '../../../src/base/usage-error.ts';
 import { type Client, connect, createClient, nodePlatform } from '../../../src/client/index.ts';
 import { itemsOf } from '../../../src/config/text.ts';
 import { isCovered } from '../../../src/protocol/index.ts';
+import { expectLevelMin } from '../../../src/tools/copy/level-check.ts';
 import { runMirror } from '../../../src/tools/mirror/mirror.ts';
 import { PROMOTION_NOTICES, type Promoted, promote } from '../../../src/tools/mirror/promotion.ts';
 import { demotedIn, reinstate, reinstateUnchecked } from '../../../src/tools/mirror/reinstatement.ts';
@@ -132,6 +133,7 @@ async function withCluster(
   const options = { clientId: 'logdrive-cli', requestTimeoutMs: requestTimeoutMs(invocation) };
   const client = await connect(addresses, { ...options, ...securityOf(invocation, `${side}-`) });
   try {
+    await expectLevelMin(nodePlatform, client, side === 'to' ? 'target' : 'source');
     await use(client);
   } finally {
     await client.close();

@@ -1,12 +1,13 @@
 /** `logdrive snapshot restore`: verifies a backup, and creates its topics with their records and state. */
 
-import type { Client } from '../../../src/client/index.ts';
+import { type Client, nodePlatform } from '../../../src/client/index.ts';
 import { RESTORE_CLIENT_ID } from '../../../src/protocol/restores.ts';
 import { NODE_FILES } from '../../../src/tools/backup/files.ts';
 import { describePoint, restorePoint, USERS } from '../../../src/tools/backup/repository/restore-point.ts';
 import { restoreBackup } from '../../../src/tools/backup/restore.ts';
 import type { ArchiveOptions } from '../../../src/tools/backup/skipped-records.ts';
 import { describeSummary, TOPIC_FLAG } from '../../../src/tools/backup/summary.ts';
+import { expectLevelMin } from '../../../src/tools/copy/level-check.ts';
 import { CLIENT_FLAGS, type Command } from '../../cli/command.ts';
 import { withClient } from '../../cli/open-client.ts';
 import { renderDocument } from '../../cli/render.ts';
@@ -54,9 +55,13 @@ export const snapshotRestore: Command = {
     const print = (summary: object, text: string): void =>
       terminal.out.writeText(renderDocument(output, summary, () => `restored and verified from ${text}`));
     const asRestore = (use: (client: Client, archive: ArchiveOptions) => Promise<void>): Promise<void> =>
-      withArchive(invocation, (archive) =>
-        withClient(invocation, (client) => use(client, archive), { clientId: RESTORE_CLIENT_ID }),
-      );
+      withArchive(invocation, (archive) => {
+        const restoreWith = async (client: Client): Promise<void> => {
+          await expectLevelMin(nodePlatform, client, 'cluster');
+          await use(client, archive);
+        };
+        return withClient(invocation, restoreWith, { clientId: RESTORE_CLIENT_ID });
+      });
     const isRepository = await ifRepository(
       invocation,
       ['at', 'without-users'],

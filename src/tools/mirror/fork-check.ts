@@ -4,7 +4,7 @@ import { parseName } from '../../../storage/archive/index.ts';
 import { mayHaveLoss, type TopicInfo } from '../../protocol/index.ts';
 import { isArchiveUnavailable } from '../../protocol/refusals.ts';
 import { findFork, UNCHECKED } from '../copy/read-batches.ts';
-import { ignoring, isRefusal } from '../copy/refusal.ts';
+import { isRefusal } from '../copy/refusal.ts';
 import { differsAt, type Pair } from './records.ts';
 import type { DeferredCheck } from './state.ts';
 
@@ -23,8 +23,7 @@ export async function compareTerm(
 ): Promise<Verdict> {
   if (term === undefined) return 'same';
   const source = { client, topic, partition, isArchived: original().archive !== undefined };
-  // A node before 0.6.0 ignores the term, and refuses an offset beyond its tail.
-  const fork = await findFork(source, { offset, seen: { lineage, term } }).catch(ignoring('OUT_OF_RANGE'));
+  const fork = await findFork(source, { offset, seen: { lineage, term } });
   return typeof fork === 'number' ? 'forked' : (fork ?? 'same');
 }
 

@@ -24,8 +24,8 @@ export interface Pair {
 
 type Compared = Pick<DecodedRecord, 'offset' | 'key' | 'value' | 'timestampMs' | 'headers' | 'isNull'>;
 
-/** Copies without a history have filler records with this prefix in their keys, where their source has gaps. */
-export const FILLER_PREFIX = 'erased-';
+/** A copy that began without a history has filler records for its source's gaps. Their keys have this prefix. */
+const FILLER_PREFIX = 'erased-';
 
 /** The number of keys that the search for missed tombstones holds at a time: about 20 MB. */
 const KEYS_MAX = 200_000;

@@ -17,8 +17,7 @@
  *   CLUSTER request   -                         `mirror switch` asks for a round of state
  *   CLUSTER claim     - TARGET                  the mirror that may write, as row-writer.ts describes
  *
- * Version 0.3.0 reads the same topic, and ignores rows of unknown kinds if their keys have five words. So shorter keys
- * are padded.
+ * Except for `topic`, kinds with shorter keys are padded to five words.
  */
 import { createHash } from 'node:crypto';
 import type { Client, Tail, Timeline } from '../../client/index.ts';
@@ -112,11 +111,6 @@ const NEWLINE = 0x0a;
 const PRESENT = Buffer.from('1');
 const NO_BYTES = new Uint8Array(0);
 const REPORT_VERSION = 2;
-/**
- * `mirror promote` of 0.3.0 cannot read items, and would promote a topic without its queues and delayed records. A
- * queue without a name makes it fail before it has changed anything.
- */
-const REPORT_HEAD = { version: REPORT_VERSION, queues: [{ name: '', firstOffsets: [] }] };
 
 /** The name of the lock that elects the mirror of a source cluster. */
 export function lockOf(clusterId: string): string {
@@ -156,7 +150,7 @@ export class MirrorState {
 
   async writeReports(reports: ReadonlyMap<string, Report | undefined>): Promise<void> {
     const changes = [...reports].map(([topic, report]): RowChange => {
-      return [[this.clusterId, 'topic', topic], report && json({ ...report, ...REPORT_HEAD })];
+      return [[this.clusterId, 'topic', topic], report && json({ ...report, version: REPORT_VERSION })];
     });
     await this.rows.write(changes);
   }

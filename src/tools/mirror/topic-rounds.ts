@@ -34,8 +34,8 @@ export class TopicRounds {
   /** Why the last round could not read all state. */
   problem: string | undefined;
   hasHadRound = false;
-  /** What the target has been prepared for: see prepareForJobs(). */
-  prepared: { readonly hasJobOptions: boolean } | undefined;
+  /** Whether this mirror has turned job options on in the copy. */
+  usesJobOptions = false;
   /** When the last export began that has read all parcels, known or not. */
   parcelsReadAtMs: number = Number.NEGATIVE_INFINITY;
   /** Whether the held items of any export are stored. */

@@ -15,7 +15,7 @@ import { limitsOf } from '../copy/archive.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring } from '../copy/refusal.ts';
-import { boundsOf, settingsOf, withoutTrimDeleted } from '../copy/topic-settings.ts';
+import { boundsOf, settingsOf } from '../copy/topic-settings.ts';
 
 /** A topic that is a copy, or was one until its promotion. */
 export type Marked = TopicInfo & { readonly mirror: MirrorMark };
@@ -23,27 +23,13 @@ export type Marked = TopicInfo & { readonly mirror: MirrorMark };
 export interface CopySettings {
   /** The topic in the target. */
   info: TopicInfo;
-  /** Set while the target refuses `retention.trimDeleted`: when it is asked again, on the monotonic clock. */
-  trimRetryAtMs?: number | undefined;
-  /** The same for a change of compaction. */
-  compactionRetryAtMs?: number | undefined;
-  /** The same for the declarations of Kafka's clients. */
-  declarationsRetryAtMs?: number | undefined;
-  /** The same for the archive. */
+  /** Set while the copy cannot get the archive: when the target is asked again, on the monotonic clock. */
   archiveRetryAtMs?: number | undefined;
 }
 
 /** Whether only a mirror may write to the topic. */
 export function isCopy(topic: TopicInfo): topic is Marked {
   return topic.mirror !== undefined && topic.mirror.isPromoted !== true;
-}
-
-/**
- * The options that keep setMirror() from marking a topic that has replaced this copy. They need feature level 10, which
- * a history proves.
- */
-export function onlyThisCopy({ id, timelines }: TopicInfo): { readonly topicId?: number } {
-  return timelines === undefined ? {} : { topicId: id };
 }
 
 /** Whether a topic of the source is the adopted one, and has had no promotion or accepted loss since. */
@@ -74,10 +60,9 @@ export function retentionChangeOf(topic: TopicInfo): RetentionChange {
   return Object.fromEntries(RETENTION_NAMES.map((name) => [name, wanted[name] ?? offOf(name)]));
 }
 
-/** Whether a copy has the retention of its source, as far as its cluster accepts it. */
+/** Whether a copy has the retention of its source. */
 export function hasSameRetention(source: TopicInfo, copy: CopySettings): boolean {
-  const wanted = copy.trimRetryAtMs === undefined ? retentionOf(source) : withoutTrimDeleted(retentionOf(source));
-  return JSON.stringify(wanted) === JSON.stringify(retentionOf(copy.info));
+  return JSON.stringify(retentionOf(source)) === JSON.stringify(retentionOf(copy.info));
 }
 
 /** The change that gives a copy the compaction of this topic. */
@@ -86,9 +71,9 @@ export function compactionOf({ compaction, compactionOptions = {} }: TopicInfo):
   return compaction && { tombstoneRetentionMs: compaction.tombstoneRetentionMs, minLagMs, maxLagMs };
 }
 
-/** Whether a copy has the compaction of its source, as far as its cluster accepts it. */
+/** Whether a copy has the compaction of its source. */
 export function hasSameCompaction(source: TopicInfo, copy: CopySettings): boolean {
-  if (source.compaction === undefined || copy.compactionRetryAtMs !== undefined) return true;
+  if (source.compaction === undefined) return true;
   return JSON.stringify(compactionOf(source)) === JSON.stringify(compactionOf(copy.info));
 }
 
@@ -98,7 +83,7 @@ export function hasSameArchive({ archive }: TopicInfo, copy: CopySettings): bool
   return JSON.stringify(limitsOf(archive)) === JSON.stringify(copy.info.archive && limitsOf(copy.info.archive));
 }
 
-/** Whether a copy has the declarations of its source, as far as its cluster accepts them. */
+/** Whether a copy has the declarations of its source. */
 export function hasSameDeclarations(source: TopicInfo, copy: CopySettings): boolean {
   const textOf = ({ kafka }: TopicInfo): string => {
     // The catalog drops the declarations that contradict the archive of the copy, which may be paused by itself.
@@ -109,7 +94,7 @@ export function hasSameDeclarations(source: TopicInfo, copy: CopySettings): bool
       kafka?.replicationFactor,
     ]);
   };
-  return copy.declarationsRetryAtMs !== undefined || textOf(source) === textOf(copy.info);
+  return textOf(source) === textOf(copy.info);
 }
 
 export function hasSameSettings(source: TopicInfo, copy: CopySettings): boolean {
@@ -162,14 +147,8 @@ export async function tailOf(client: Client, topic: string, partition: number): 
 }
 
 /** False if a switch to streams is unfinished, or a lagging or damaged replica may have reported too low a start. */
-export async function hasFinalStreamsFrom(client: Client, { name, partitions }: TopicInfo): Promise<boolean> {
-  for (const { partition, tail, streamsFrom, isStreamsFromFinal } of partitions) {
-    if (isStreamsFromFinal === false) return false;
-    // A node before 0.4.0 reports the tail of such a replica instead, and does not say so.
-    const mayBeLow = isStreamsFromFinal === undefined && streamsFrom === tail;
-    if (mayBeLow && (await tailOf(client, name, partition)) > tail) return false;
-  }
-  return true;
+export function hasFinalStreamsFrom({ partitions }: TopicInfo): boolean {
+  return partitions.every(({ isStreamsFromFinal }) => isStreamsFromFinal !== false);
 }
 
 /** The tails of all partitions of the topics, by topic. */

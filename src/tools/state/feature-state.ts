@@ -20,7 +20,6 @@ export interface ExportContext {
   readonly client: Client;
   readonly lookups: Lookups;
   readonly clusterId: string;
-  readonly featureLevel: number;
   /** The topics whose state is wanted. */
   readonly topics: readonly TopicInfo[];
   /** Every topic that the caller may know, by name. */
@@ -28,8 +27,8 @@ export interface ExportContext {
   readonly wantsSchedules: boolean;
   /** Whether the caller already has an immutable item, whose value may then be left undefined. */
   isKnown(id: ItemId): boolean;
-  /** Called before the first item of a topic that needs feature level 12. Its LogError becomes a gap. */
-  onJobLevel(topic: string, hasJobOptions: boolean): Promise<void>;
+  /** Called before the jobs or schedules of a topic with job options are written. Its LogError becomes a gap. */
+  onJobOptions(topic: string): Promise<void>;
   /** @param letters A dead-letter topic whose records stand for dead jobs that the items do not list. */
   write(items: readonly StateItem[], letters?: string): Promise<void>;
   /** Runs a part of the export, and records a gap if the source fails it. */

@@ -1,9 +1,9 @@
 /**
- * The item that says that the jobs of a topic need feature level 12. It precedes the items that need that level, and
- * its import raises the level. A tool of an earlier release does not know its feature, and refuses the whole state.
+ * The item that says that a topic may have job options, named jobs or carried jobs. It precedes the items that describe
+ * those jobs, and its import turns job options on if the source had them.
  */
 import { concurrently } from '../copy/concurrently.ts';
-import { prepareForJobs } from '../copy/job-options.ts';
+import { useJobOptions } from '../copy/job-options.ts';
 import type { FeatureState } from './feature-state.ts';
 import type { StateItem } from './items.ts';
 import { QUEUES } from './queue-items.ts';
@@ -19,8 +19,9 @@ export const jobLevelState: FeatureState<JobLevelValue> = {
   exportState: QUEUES,
 
   importState: ({ client, conditions }, items) =>
-    concurrently(items, ({ topic, value }) =>
-      prepareForJobs(client, topic, value.hasJobOptions, conditions.get(topic)),
+    concurrently(
+      items.filter(({ value }) => value.hasJobOptions),
+      ({ topic }) => useJobOptions(client, topic, conditions.get(topic)),
     ),
 };
 

@@ -51,7 +51,7 @@ export interface PartitionValue {
   readonly partition: number;
   /** All records before this offset are settled. */
   readonly firstOpen: number;
-  /** The exact state. It is absent in a summary, which is all that a source before 0.4.0 provides. */
+  /** The exact state. It is absent in a summary, as an old backup or a user without `work` provides it. */
   readonly exact?: Pick<
     JobExport,
     | 'dispatched'
@@ -64,7 +64,7 @@ export interface PartitionValue {
     | 'unknownBelow'
     | 'finished'
   >;
-  /** Continues `exact.dispatched`, in texts of packed-ranges.ts. A release before 0.6.0 repeats the jobs of these. */
+  /** Continues `exact.dispatched`, in texts of packed-ranges.ts. */
   readonly moreDispatched?: readonly string[] | undefined;
   /** The numbers of the spans in the same export, as a text of packed-ranges.ts. Only an ordered queue has it. */
   readonly spans?: string | undefined;
@@ -83,7 +83,7 @@ type Drops = Pick<JobExport, 'dropped' | 'unknownBelow'>;
 
 interface SpanValue extends Span, Drops {
   readonly kind: 'span';
-  /** `readyMs` of the jobs, by offset. It is stored apart, because a target below feature level 12 refuses it. */
+  /** `readyMs` of the jobs, by offset. The items in `jobs` lack that field. */
   readonly readyMs?: Readonly<Record<number, number>>;
 }
 

@@ -23,10 +23,10 @@ export interface SavedDeadJobs {
 
 /** The summary of groups and queues that backup versions 1 to 4 store. */
 export interface TopicState {
-  /** The groups that have a position, if there are any. Version 0.1 of logdrive ignores them. */
+  /** The groups that have a position, if there are any. */
   readonly groups?: readonly SavedGroup[];
-  /** The queues of the topic, if there are any. Version 0.1 of logdrive ignores them. */
+  /** The queues of the topic, if there are any. */
   readonly queues?: readonly SavedQueue[];
-  /** If a queue is not listed here, all its dead letters count as dead jobs. Versions before 0.3 ignore this field. */
+  /** If a queue is not listed here, all its dead letters count as dead jobs. */
   readonly deadJobs?: readonly SavedDeadJobs[];
 }

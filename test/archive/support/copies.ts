@@ -12,8 +12,6 @@ import { SEGMENT_BYTES } from './cluster.ts';
 export class Archives {
   /** The clusters that start from now on have a store. */
   hasStore = true;
-  /** The feature level of those clusters, by default the newest one. */
-  level: number | undefined;
   /** The clusters whose requests fail. */
   readonly away: Set<string> = new Set();
   readonly #folders = new Map<string, MemoryObjects>();
@@ -30,7 +28,7 @@ export class Archives {
     const limits = { requestsMax: 4, cacheBytes: 1024 * 1024, deleteAfterMs: 3_600_000 };
     const archive = { ...limits, open: open ?? ((clusterId: string) => this.open(clusterId)) };
     const spy = vi.spyOn(Broker, 'start').mockImplementation((options, dependencies, ...rest) => {
-      const small = { ...options, segmentBytes: SEGMENT_BYTES, space, ...(this.level && { initialLevel: this.level }) };
+      const small = { ...options, segmentBytes: SEGMENT_BYTES, space };
       return start(small, { ...dependencies, archive: this.hasStore ? archive : undefined }, ...rest);
     });
     onTestFinished(() => spy.mockRestore());

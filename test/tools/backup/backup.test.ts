@@ -240,7 +240,7 @@ describe('an interrupted backup', () => {
     }
     await writer.write({ kind: 'plan', plan: { ...PLAN, revision: 1 } });
     await writer.abandon();
-    expect(readFileSync(partialOf(path)).readUInt32LE(8)).toBe(5);
+    expect(readFileSync(partialOf(path)).readUInt32LE(8)).toBe(6);
   });
 
   test('cannot be resumed if its plan is damaged', async () => {

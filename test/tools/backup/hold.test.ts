@@ -8,7 +8,6 @@ import { LEASE_MS } from '../../../src/tools/backup/retention-hold.ts';
 import { setDemotion } from '../../../src/tools/copy/demotion.ts';
 import { ignoring } from '../../../src/tools/copy/refusal.ts';
 import { eventually } from '../../support/eventually.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { intercepted } from '../mirror/support.ts';
 import { createJobs, DAY_MS, jobsIn, listOf, Scene, work } from './support/scene.ts';
 
@@ -91,8 +90,7 @@ test.each(['trim', 'size limit'])('does not delay a %s, and reports the lost rec
   expect((await scene.restore()).topics[0]).toMatchObject({ lostRecords: 2 });
 });
 
-test.each(['feature level 11', 'manage', 'a majority'])('saves without %s, and warns once', async (need) => {
-  if (need === 'feature level 11') foundClustersAt(10);
+test.each(['manage', 'a majority'])('saves without %s, and warns once', async (need) => {
   await using scene = await start();
   const client = intercepted(scene.source, (_, [operation], call) =>
     need === 'manage' && operation === 'holdRetention' ? Promise.reject(new LogError('FORBIDDEN', need)) : call(),

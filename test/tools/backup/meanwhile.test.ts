@@ -960,7 +960,6 @@ test('a backup ends although partitions are added while dead letters are trimmed
 test.each([
   { status: { state: 'damaged' }, isNamed: false },
   { status: { state: 'damaged', isStreamsFromFinal: false }, isNamed: true },
-  { status: { tail: 16, isStreamsFromFinal: undefined }, isNamed: true },
 ])('a backup doubts the start of the streams only if the source does: %j', async ({ status, isNamed }) => {
   await using scene = await Scene.start();
   await switchChats(scene.source, 1);

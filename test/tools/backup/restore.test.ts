@@ -7,7 +7,6 @@ import { LogError } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { CopyWriter } from '../../../src/tools/copy/copy-writer.ts';
 import { eventually } from '../../support/eventually.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { intercepted } from '../mirror/support.ts';
 import { AS_RESTORE, createJobs, DAY_MS, delayInEachPartition, jobsIn, listOf, Scene, work } from './support/scene.ts';
 
@@ -204,8 +203,7 @@ describe('delayed records', () => {
     expect((await target.topic('reminders', utf8).read()).records.map(({ key }) => key)).toEqual(['bob', 'c', 'f']);
   });
 
-  test.each([14, 15])('that exceed a request are saved, and get new ids only below level 15 (%i)', async (level) => {
-    foundClustersAt(level);
+  test('that exceed a request are saved, and keep their ids', async () => {
     await using scene = await Scene.start();
     const { source, target } = scene;
     const at = Date.now() + DAY_MS;
@@ -216,9 +214,7 @@ describe('delayed records', () => {
     const after = await remind(source, 'after', at + 2);
     await scene.save();
     await scene.restore();
-    expect(await waiting(target)).toMatchObject([{ id: before.id }, { records: 4 }, { id: after.id }]);
-    expect((await waiting(target))[1]!.id === id).toBe(level === 15);
-    expect(scene.lines.join().includes(`such as ${id}.`)).toBe(level === 14);
+    expect(await waiting(target)).toMatchObject([{ id: before.id }, { id, records: 4 }, { id: after.id }]);
     await scene.us.advance(DAY_MS + 60_000);
     const reminders = target.topic('reminders', utf8);
     await eventually(async () => (await reminders.tail()).offset === 6, { what: 'the records' });
@@ -340,27 +336,21 @@ test.each([4, 5])(
   },
 );
 
-test('a source with a node down saves each job, and such a target says that it restores a summary', async () => {
-  foundClustersAt(0);
+test('a source with a node down saves each job, and such a target restores it', async () => {
   await using scene = await Scene.start();
   await using eu = await testBroker({ nodes: 3 });
   await using us = await testBroker({ nodes: 3 });
-  const [source, target] = [eu.client(), us.client()];
+  const [source, target] = [eu.client(), us.client(AS_RESTORE)];
   await createJobs(source, ['postponed', 'done']);
   await work(source, 2, (job) => (job.value === 'done' ? undefined : job.postpone({ afterMs: DAY_MS })));
-  expect((await source.admin.cluster()).featureLevel).toBeLessThan(10);
   await eu.kill('n3');
   await scene.save('backup', { client: source });
   await scene.restore();
   expect(await jobsIn(scene.target)).toMatchObject([{ offset: 0, state: 'postponed' }]);
 
-  // The target has used queues before, but nothing of feature level 10.
-  await target.admin.createTopic({ name: 'other' });
-  await target.admin.ensureQueue({ topic: 'other', name: 'jobs' });
   await us.kill('n3');
   await scene.restore('backup', { client: target, replicas: 2 });
-  expect(scene.lines.join('\n')).toMatch(/continues at its oldest unsettled job[\s\S]*the jobs of orders have new ids/);
-  expect((await work(target, 2)).sort()).toEqual(['done', 'postponed']);
+  expect(await jobsIn(target)).toMatchObject([{ offset: 0, state: 'postponed' }]);
 });
 
 describe('a topic that has replaced the restored one', () => {
@@ -430,8 +420,7 @@ describe('a topic that has replaced the restored one', () => {
   });
 });
 
-test('trimDeleted is held and restored, and left out with a warning below feature level 12', async () => {
-  foundClustersAt(11);
+test('trimDeleted is held and restored', async () => {
   await using scene = await Scene.start();
   const retention = { trimDeleted: true };
   await scene.source.admin.createTopic({ name: 'chats', streams: true, retention });
@@ -445,12 +434,5 @@ test('trimDeleted is held and restored, and left out with a warning below featur
   expect(operations).toContain('holdRetention');
   await scene.restore();
   expect((await scene.target.admin.describeTopic('chats')).retention).toEqual(retention);
-
-  await using us = await testBroker({ nodes: 3 });
-  const target = us.client();
-  await us.kill('n3');
-  await scene.restore('backup', { client: us.client(AS_RESTORE), replicas: 1 });
-  expect(scene.lines.join('\n')).toMatch(/chats: retention.trimDeleted was not restored/);
-  expect((await target.admin.describeTopic('chats')).retention).toEqual({});
-  expect(await target.topic('chats').stream('ann').info()).toMatchObject({ records: 1 });
+  expect(await scene.target.topic('chats').stream('ann').info()).toMatchObject({ records: 1 });
 });

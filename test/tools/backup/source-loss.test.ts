@@ -112,22 +112,3 @@ test('a stale position is exported as the fork, and a position is checked once p
   await node.loseFrom('doomed', 'new', 'newer');
   expect(await exported()).toEqual({ next: 1, checks: 2 });
 });
-
-test('a position beyond the tail of a node before 0.6.0 is exported unchanged', async () => {
-  await using node = await ReplaceableNode.start();
-  await node.append('a', 'b');
-  const { term } = await node.client.topic('orders').tail();
-  const positions = [{ topic: 'orders', partition: 0, next: 2, term }];
-  await node.client.admin.run('savePositions', { group: 'billing', positions });
-  await node.restart('kept');
-  await node.client.topic('orders').tail();
-  let checks = 0;
-  const client = intercepted(node.client, async (method, _, call) => {
-    if (method !== 'readBatches') return await call();
-    checks++;
-    throw new LogError('OUT_OF_RANGE');
-  });
-  const items: StateItem[] = [];
-  expect(await exportState({ client, topics: ['orders'] }, async (some) => void items.push(...some))).toEqual([]);
-  expect({ next: savedGroups(items)[0]?.positions[0]?.next, checks }).toEqual({ next: 2, checks: 1 });
-});

@@ -1,8 +1,7 @@
 /** Mirrors and backups of a topic whose compaction changes, or that keeps empty values. */
 // @module-tag slow
-import { expect, test, vi } from 'vitest';
-import { Broker } from '../../../src/api/index.ts';
-import { utf8 } from '../../../src/client/index.ts';
+import { expect, test } from 'vitest';
+import { type Client, type TopicSpec, utf8 } from '../../../src/client/index.ts';
 import { compactFor, HOUR_MS, put, rowsOf } from '../../support/tables.ts';
 import { Scene } from '../backup/support/scene.ts';
 import { LATEST, Site } from '../backup/support/site.ts';
@@ -10,11 +9,13 @@ import { copy, intercepted, Mirror, Region, until, withoutRecords } from '../mir
 
 const COMPACTION = { tombstoneRetentionMs: HOUR_MS };
 
-async function regionAtLevel13(): Promise<Region> {
-  const { start } = Broker;
-  using spy = vi.spyOn(Broker, 'start');
-  spy.mockImplementation((options, ...rest) => start({ ...options, initialLevel: 13, featureLevelMax: 13 }, ...rest));
-  return await Region.start();
+/** Creates topics without the options of compaction, as they were created below feature level 14. */
+function withoutOptions(client: Client): Client {
+  return intercepted(client, (method, [spec], call) =>
+    method === 'createTopic' && (spec as TopicSpec).name === 'table'
+      ? client.admin.createTopic({ ...(spec as TopicSpec), compaction: COMPACTION })
+      : call(),
+  );
 }
 
 test('a copy follows compaction and growth, and a failback follows a change after the promotion', async () => {
@@ -87,29 +88,26 @@ test('a mirror whose polls are outdated notices the missed deletion of an empty 
   await mirror.logged('has keys that the source has deleted');
 });
 
-test('an older target gets the topic, until an empty value would delete its key there', async () => {
+test('a copy without keepsEmpty gets records until an empty value would delete its key there', async () => {
   await using eu = await Region.start();
-  await using us = await regionAtLevel13();
+  await using us = await Region.start();
   await using scene = await Scene.start();
   await eu.admin.createTopic({ name: 'table', compaction: { keepsEmpty: true, minLagMs: 5 } });
-  await eu.admin.createTopic({ name: 'plain' });
   await put(eu.client, 'k=1', 'gone=');
   await scene.save('without', { client: eu.client, topics: ['table'] });
   {
-    await using mirror = new Mirror(eu, us);
-    await mirror.round('table', 'plain');
+    await using mirror = new Mirror(eu, us, { target: withoutOptions });
+    await mirror.round('table');
     await put(eu.client, 'k=empty');
     await mirror.logged('offset 2 of table/0 has an empty value');
     expect(await rowsOf(us.client)).toEqual(['k=1', 'gone=null']);
-    await eu.admin.setCompaction('plain', {});
-    await mirror.logged('"plain" is compacted now');
   }
   await scene.save('with', { client: eu.client, topics: ['table'] });
   await us.admin.deleteTopic('table');
-  await scene.restore('without', { client: us.client });
+  await scene.restore('without', { client: withoutOptions(us.client) });
   expect(await rowsOf(us.client)).toEqual(['k=1', 'gone=null']);
   await us.admin.deleteTopic('table');
-  await expect(scene.restore('with', { client: us.client })).rejects.toThrow('has an empty value');
+  await expect(scene.restore('with', { client: withoutOptions(us.client) })).rejects.toThrow('has an empty value');
 });
 
 test('a backup during which compaction is turned on keeps the records before a gap', async () => {

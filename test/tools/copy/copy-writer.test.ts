@@ -1,4 +1,4 @@
-/** Small batches share their requests where the target allows it, and keep their boundaries. */
+/** Small batches share their requests, and keep their boundaries. */
 // @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.ts';
@@ -9,7 +9,6 @@ import { closeAll, closeLater } from '../../server/support/closing.ts';
 import { openCluster, openNode } from '../../server/support/real-node.ts';
 import { welcomed } from '../../server/support/session-client.ts';
 import { EPOCH } from '../../support/copies.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 
 const BATCHES = Array.from({ length: 200 }, (_, offset) => {
   const batch = encodeRecordBatch([{ value: Buffer.alloc(500, offset) }], { nowMs: 1, crc32c: crc32cPortable });
@@ -35,11 +34,7 @@ async function expectStored(client: Client, expected: readonly Uint8Array[]): Pr
   expect(batches.map(({ bytes }) => withoutEpoch(bytes))).toEqual(expected.map(withoutEpoch));
 }
 
-test.each([
-  [13, 2],
-  [12, 200],
-])('at feature level %i, 200 batches take %i requests, also with the lowest size limit', async (level, expected) => {
-  foundClustersAt(level);
+test('200 batches take 2 requests, also with the lowest size limit', async () => {
   const node = await openNode({ limits: { batchBytesMax: 4_096, recordBytesMax: 1_024 } });
   const client = await withCopy(node.clientUrl!);
   const appender = await client.topic('copy').batchAppender(0, { mirrorEpoch: EPOCH });
@@ -48,12 +43,11 @@ test.each([
     requests += 1;
     return appender.append(bytes, offsets);
   };
-  const writer = new CopyWriter({ append, close: () => appender.close() }, 0, client);
+  const writer = new CopyWriter({ append, close: () => appender.close() }, 0);
   for (const batch of BATCHES) await writer.write(batch);
   await writer.settled();
-  expect(requests).toBe(expected);
+  expect(requests).toBe(2);
   await expectStored(client, BATCHES);
-  expect((await client.admin.cluster()).featureLevel).toBe(level);
 });
 
 test('a resent bundle that begins with a gap resolves with its offset, which the leader has forgotten', async () => {

@@ -2,16 +2,14 @@
 // @module-tag slow
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
-import { nodePlatform } from '../../../src/client/index.ts';
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { connectTo } from '../../server/kafka/support/connect.ts';
 import { batchOf, fetchFrom, produce } from '../../server/kafka/support/requests.ts';
 import { type Texts, TopicAdmin } from '../../server/kafka/support/topic-admin.ts';
 import { logdriveOk } from '../../support/command.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { Scene, work } from '../backup/support/scene.ts';
-import { Mirror, Region, until } from '../mirror/support.ts';
+import { Mirror, Region } from '../mirror/support.ts';
 
 const MiB = 1 << 20;
 const SETTINGS = { 'max.message.bytes': '9000000', 'segment.ms': '60000', 'retention.ms': '-1' };
@@ -83,23 +81,4 @@ test('a mirror copies large records, and follows the declarations', async () => 
     expect(await declaredIn(us)).toEqual(settings);
   }
   expect(await sizesIn(us)).toEqual([LARGE_BYTES]);
-});
-
-test('a target at level 13 stays there, and a mirror sends the declarations after the upgrade', async () => {
-  await using eu = await startSource();
-  await (await withTopic(eu)).send(1);
-  foundClustersAt(13);
-  await using us = await Region.start();
-  await using scene = await Scene.start();
-  await scene.save('backup', { client: eu.client });
-  await scene.restore();
-  let skippedMs = 0;
-  const clock = { ...nodePlatform.clock, monotonicMs: () => nodePlatform.clock.monotonicMs() + skippedMs };
-  await using mirror = new Mirror(eu, us, { env: { ...nodePlatform, clock } });
-  await mirror.round('orders');
-  for (const log of [mirror.log, scene.lines.join()]) expect(log).toContain('need feature level 14');
-  for (const { admin } of [us, scene.target]) expect((await admin.cluster()).featureLevel).toBe(13);
-  await us.admin.run('configureTopic', { topic: (await us.admin.createTopic({ name: 'other' })).name });
-  skippedMs = 60_000;
-  expect(await until('the declarations', () => declaredIn(us))).toEqual(SETTINGS);
 });

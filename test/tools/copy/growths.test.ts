@@ -3,8 +3,6 @@
 import { expect, test } from 'vitest';
 import { type Client, type Growth, LogError, nodePlatform, type TopicSpec, utf8 } from '../../../src/client/index.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
-import { INTERVALS } from '../../../src/tools/mirror/timing.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { Scene } from '../backup/support/scene.ts';
 import { Site } from '../backup/support/site.ts';
 import { copy, Death, intercepted, listOf, Mirror, QUICK, Region, until } from '../mirror/support.ts';
@@ -183,39 +181,34 @@ test('wherever a mirror dies, the promoted copy lists exactly the growths whose 
   expect([...seen]).toEqual(['1 partitions, 0 growths', '1 partitions, 2 growths', '4 partitions, 2 growths']);
 });
 
-test('a target below feature level 16 stays there with a warning, and a mirror catches up after the upgrade', async () => {
+/** Leaves copies without their growths, as they were created below feature level 16. */
+function withoutGrowths(client: Client): Client {
+  return intercepted(client, async (method, [first], call) => {
+    if (method !== 'createTopic') return first === 'setGrowths' ? {} : await call();
+    const { growths: _, ...spec } = first as TopicSpec;
+    return await client.admin.createTopic(spec);
+  });
+}
+
+test('a mirror adds the growths that a copy lacks', async () => {
   await using eu = await Region.start();
-  foundClustersAt(15);
   await using us = await Region.start();
-  await using scene = await Scene.start();
   await create(eu.client, 2);
-  await scene.save('backup', { client: eu.client });
-  await scene.restore();
-  expect(scene.lines.join()).toContain('orders: the target needs feature level 16');
-  await using mirror = new Mirror(eu, us);
-  await mirror.round('orders');
-  expect(mirror.log.match(/needs feature level 16/g)).toHaveLength(1);
-  for (const { admin } of [us, scene.target]) expect(await admin.cluster()).toMatchObject({ featureLevel: 15 });
-  await us.admin.upgradeCluster();
+  await copy(eu, us, ['orders'], { target: withoutGrowths });
+  expect(await growthsIn(us.client)).toBeUndefined();
+  await using _mirror = new Mirror(eu, us);
   await until('the growths', () => growthsIn(us.client));
   await us.promote();
   await expectReplay(us.client, '1', '2');
 });
 
-test('a switch after the upgrade of the target carries the growths, although the last poll has failed', async () => {
+test('a switch carries the growths that the mirror has not sent', async () => {
   await using eu = await Region.start();
-  foundClustersAt(15);
   await using us = await Region.start();
   await create(eu.client, 2);
-  let failure: LogError | undefined;
-  const target = (client: Client): Client =>
-    intercepted(client, (method, _, call) => (method === 'cluster' && failure ? Promise.reject(failure) : call()));
-  await using mirror = new Mirror(eu, us, { target, topicRetryMs: INTERVALS.topicRetryMs });
+  await using mirror = new Mirror(eu, us, { target: withoutGrowths });
   await mirror.round('orders');
-  failure = new LogError('TIMEOUT', 'The target restarts.');
-  await until('the failed poll', () => mirror.log.includes('The target restarts.'));
-  failure = undefined;
-  await us.admin.upgradeCluster();
+  expect(await growthsIn(us.client)).toBeUndefined();
   await move(eu, us);
   expect(await growthsIn(us.client)).toEqual(await growthsIn(eu.client));
   await expectReplay(us.client, '1', '2');

@@ -10,7 +10,6 @@ import type { TestBroker } from '../../../src/testing/index.ts';
 import { FAILED_ROUNDS_MAX } from '../../../src/tools/mirror/held-export.ts';
 import { MirrorState, stateRows } from '../../../src/tools/mirror/state.ts';
 import { isParcel } from '../../../src/tools/state/index.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { DAY_MS, Scene } from '../backup/support/scene.ts';
 import { copy, HOUR_MS, intercepted, listOf, Mirror, Region, until, withoutRecords } from '../mirror/support.ts';
 
@@ -161,8 +160,7 @@ describe('a backup', () => {
     await check(scene.us, scene.target);
   });
 
-  test('keeps options, names and carried jobs, and raises the level of its target', async () => {
-    foundClustersAt(11);
+  test('keeps options, names and carried jobs', async () => {
     await using scene = await Scene.start();
     const check = await fill(scene.eu, scene.source);
     await scene.save();
@@ -220,22 +218,6 @@ describe('a backup', () => {
     expect(ran).toEqual(['retried 809662922-0-4', 'urgent 809662922-0-3', 'new 809662922-0-2']);
   });
 
-  test('without such state keeps its format and the level of its target', async () => {
-    foundClustersAt(11);
-    await using scene = await Scene.start();
-    await scene.source.admin.upgradeCluster();
-    await create(scene.source);
-    await mailsOf(scene.source).enqueue({ value: 'plain' });
-    for await (const job of mailsOf(scene.source).queue('send').jobs()) {
-      await job.retry({ afterMs: DAY_MS });
-      break;
-    }
-    await scene.save();
-    expect(versionOf(scene)).toBe(5);
-    await scene.restore();
-    expect((await scene.target.admin.cluster()).featureLevel).toBe(11);
-  });
-
   test('keeps a sleeping job that was carried in a topic without options', async () => {
     await using scene = await Scene.start();
     await create(scene.source);
@@ -246,7 +228,6 @@ describe('a backup', () => {
       break;
     }
     await carry(scene.eu, scene.source);
-    await expect(scene.source.admin.run('exportJobs', { ...QUEUE, partition: 0 })).rejects.toThrow('0.6.0');
     await scene.save();
     await scene.restore();
     expect(await run(scene.us, 11 * DAY_MS)).toEqual([`${value} ${id}`]);
@@ -514,8 +495,8 @@ describe('a backup', () => {
     const reader = refusing(scene.source, 'exportJobs', new LogError('FORBIDDEN', 'The user may not work.'));
     await expect(scene.save('summary', { client: reader })).rejects.toThrow('job by job. The user may not work.');
     await scene.save();
-    const old = refusing(scene.target, 'importAdmission', new LogError('UNSUPPORTED', 'n2 is too old.'));
-    await expect(scene.restore('backup', { client: old })).rejects.toThrow('level 12 in the target. n2 is too old.');
+    const target = refusing(scene.target, 'importAdmission', new LogError('FORBIDDEN', 'The user may not manage.'));
+    await expect(scene.restore('backup', { client: target })).rejects.toThrow('The user may not manage.');
   });
 });
 
@@ -530,13 +511,11 @@ describe('a mirror', () => {
     await check(us.broker, us.client);
   });
 
-  test('raises the level of its target, and a promotion keeps options, names and carried jobs', async () => {
-    foundClustersAt(11);
+  test('is promoted with options, names and carried jobs', async () => {
     await using eu = await Region.start();
     await using us = await Region.start();
     const check = await fill(eu.broker, eu.client);
     await copy(eu, us, ['mails']);
-    expect((await us.admin.cluster()).featureLevel).toBe(12);
     await us.promote();
     await check(us.broker, us.client);
   });
@@ -944,17 +923,6 @@ describe('the order of a key', () => {
     await us.promote();
     expect(await run(us.broker, 2 * DAY_MS)).toEqual([]);
   });
-});
-
-test('a tool before 0.6.0 is refused only for a topic with options', async () => {
-  await using eu = await Region.start();
-  await create(eu.client);
-  const exportAsReleased = () => eu.admin.run('exportJobs', { ...QUEUE, partition: 0 });
-  await mailsOf(eu.client).enqueue({ value: 'plain' });
-  await exportAsReleased();
-  await mailsOf(eu.client).enqueue({ value: 'urgent', priority: 1 });
-  // Released tools answer UNSUPPORTED and FORBIDDEN with a summary of the queue.
-  await expect(exportAsReleased()).rejects.toMatchObject({ code: 'INVALID' });
 });
 
 test('only a copy imports names and parcels, and only valid ones', async () => {

@@ -2,14 +2,12 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { type Client, createClient, nodePlatform } from '../../../src/client/index.ts';
-import { BATCH_BYTES_MAX, encodeRecordBatch, LogError } from '../../../src/protocol/index.ts';
+import { BATCH_BYTES_MAX, encodeRecordBatch } from '../../../src/protocol/index.ts';
 import type { TestBroker } from '../../../src/testing/index.ts';
-import { CopyWriter } from '../../../src/tools/copy/copy-writer.ts';
 import { crc32c } from '../../../storage/index.ts';
 import { openNode } from '../../server/support/real-node.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { AS_RESTORE, DAY_MS, Scene } from '../backup/support/scene.ts';
-import { copy, HOUR_MS, intercepted, Region, until } from '../mirror/support.ts';
+import { copy, HOUR_MS, Region, until } from '../mirror/support.ts';
 
 /** The size of the value that fills the largest batch. */
 const LARGEST = BATCH_BYTES_MAX - 74;
@@ -78,35 +76,6 @@ test('a carried job is mirrored and promoted', async () => {
   await us.promote();
   await us.broker.advance(31 * DAY_MS);
   expect(await work(us.client, 1, 'ack')).toEqual([LARGEST]);
-});
-
-test('below feature level 15, a carried job is saved, and its restore continues after the upgrade', async () => {
-  foundClustersAt(14);
-  await using scene = await Scene.start();
-  await carry(scene.eu, scene.source, LARGEST);
-  await scene.save();
-  await expect(scene.restore()).rejects.toThrow('logdrive cluster upgrade');
-  await scene.target.admin.upgradeCluster();
-  await scene.restore();
-  await scene.us.advance(31 * DAY_MS);
-  expect(await work(scene.target, 1, 'ack')).toEqual([LARGEST]);
-});
-
-test('a backup names the remedy if a node cannot send a parcel in chunks', async () => {
-  await using scene = await Scene.start();
-  await carry(scene.eu, scene.source, LARGEST);
-  const unknown = new LogError('INVALID', undefined, { details: { unknownField: 'batchFrom' } });
-  const client = intercepted(scene.source, (_, [name, fields], call) =>
-    name === 'exportParcels' && 'batchFrom' in (fields as object) ? Promise.reject(unknown) : call(),
-  );
-  await expect(scene.save('backup', { client })).rejects.toThrow();
-  expect(scene.lines.join()).toContain('nodes before 0.10.0 cannot export');
-});
-
-test('a copy names the remedy if an older node refuses a stored batch', async () => {
-  const writer = new CopyWriter({ append: () => Promise.reject(new LogError('TOO_LARGE')), close: () => undefined }, 0);
-  await writer.write(encodeRecordBatch([{ value: letterValue(1) }], { nowMs: 0, crc32c }));
-  await expect(writer.settled()).rejects.toThrow('Upgrade the target to feature level 15');
 });
 
 test('a cluster with the lowest limits restores a job, keeps its dead letter, and redrives it from there', async () => {

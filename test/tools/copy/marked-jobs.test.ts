@@ -5,7 +5,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { type BatchReadResult, type Client, utf8 } from '../../../src/client/index.ts';
 import { LogError, readBatchHeader } from '../../../src/protocol/index.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { DAY_MS, Scene } from '../backup/support/scene.ts';
 import { copy, intercepted, listOf, Mirror, Region, until, withoutRecords } from '../mirror/support.ts';
 
@@ -19,7 +18,6 @@ async function fill(source: Client): Promise<(target: Client) => Promise<void>> 
   await source.admin.dropJobs('mails', 'send', { name: 'dropped' });
   const { job, dueMs } = await source.admin.getJob('mails', 'send', { name: 'moved' });
   return async (target) => {
-    expect((await target.admin.cluster()).featureLevel).toBe(11);
     expect(await enqueue(target, 'moved', false)).toEqual({ id: job, isNew: false });
     expect(await listOf(target.admin.listJobs('mails', 'send'))).toMatchObject([{ job, state: 'postponed', dueMs }]);
     expect(await target.admin.describeQueue('mails', 'send')).toMatchObject({ concurrency: 2, jitterPercent: 30 });
@@ -27,7 +25,6 @@ async function fill(source: Client): Promise<(target: Client) => Promise<void>> 
 }
 
 test('a slow restore keeps names, due times and drops', async () => {
-  foundClustersAt(10);
   await using scene = await Scene.start();
   const check = await fill(scene.source);
   await scene.save();
@@ -39,13 +36,11 @@ test('a slow restore keeps names, due times and drops', async () => {
   await check(scene.target);
 });
 
-test('a mirror raises the level of its target, and a promotion keeps names, due times and drops', async () => {
-  foundClustersAt(10);
+test('a promotion keeps names, due times and drops', async () => {
   await using eu = await Region.start();
   await using us = await Region.start();
   const check = await fill(eu.client);
   await copy(eu, us, ['mails']);
-  expect((await us.admin.cluster()).featureLevel).toBe(11);
   await us.promote();
   await check(us.client);
 });
@@ -77,7 +72,6 @@ test.each([true, false])('a promotion keeps one job of a replaced name (records 
 });
 
 test('the first recovery point keeps a job that was replaced during the first copy', async () => {
-  foundClustersAt(11);
   await using eu = await Region.start();
   await using us = await Region.start();
   const check = await fill(eu.client);

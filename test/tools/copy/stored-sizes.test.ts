@@ -9,7 +9,6 @@ import { connectTo } from '../../server/kafka/support/connect.ts';
 import { batchOf, produce } from '../../server/kafka/support/requests.ts';
 import { TopicAdmin } from '../../server/kafka/support/topic-admin.ts';
 import { logdriveOk } from '../../support/command.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { Scene } from '../backup/support/scene.ts';
 import { copy, Mirror, Region } from '../mirror/support.ts';
 
@@ -63,12 +62,6 @@ test("the limit counts stored bytes until logdrive's own limit replaces it, with
   expect([stderr, await keptBy(eu.broker)]).toEqual([expect.stringContaining('counts uncompressed bytes'), 5]);
 });
 
-test('below feature level 15, the limit counts plain bytes', async () => {
-  foundClustersAt(14);
-  await using eu = await startFull();
-  expect(await keptBy(eu.broker)).toBe(5);
-});
-
 test.for(['restore', 'mirror'])('a %s keeps all of a full topic, until new records replace it', async (way) => {
   await using eu = await startFull();
   await using us = await start();
@@ -86,28 +79,6 @@ test.for(['restore', 'mirror'])('a %s keeps all of a full topic, until new recor
   expect(await keptBy(us.broker)).toBe(kept);
   await fill(us);
   expect(await keptBy(us.broker)).toBe(kept);
-});
-
-test('for a target below feature level 15, a restore raises the limit, and a mirror warns', async () => {
-  await using eu = await startFull();
-  await keptBy(eu.broker);
-  foundClustersAt(14);
-  await using us = await Region.start();
-  await using scene = await Scene.start();
-  await scene.save('backup', { client: eu.client });
-  await scene.restore();
-  const { retention, kafka } = await scene.target.admin.describeTopic('orders');
-  expect(retention.maxBytes).toBeGreaterThan(LIMIT + (await keptBy(eu.broker)) * VALUE_BYTES);
-  expect(kafka?.settings).toEqual({ 'retention.bytes': `${retention.maxBytes}` });
-  expect(scene.lines.join()).toContain('counts uncompressed bytes');
-  await using mirror = new Mirror(eu, us);
-  await mirror.round('orders');
-  const warnings = (): number => mirror.log.split('counts retention.bytes before compression').length - 1;
-  expect(warnings()).toBe(1);
-  const larger = { settings: { 'retention.bytes': `${2 * LIMIT}` } };
-  await eu.admin.run('configureTopic', { topic: 'orders', retention: { maxBytes: 2 * LIMIT }, kafka: larger });
-  await mirror.round('orders');
-  expect(warnings()).toBe(2);
 });
 
 test("a mirror changes Kafka's size limit in one step, so that a promotion never finds it undeclared", async () => {

@@ -5,7 +5,6 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Client, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { type Switched, type SwitchParts, switchOver } from '../../../src/tools/mirror/switch.ts';
 import { type Finished, logdrive } from '../../support/command.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { copy, Death, intercepted, Mirror, QUICK, Region, until, withoutDemotions } from './support.ts';
 
 /** For mirrors that run for seconds. */
@@ -143,20 +142,6 @@ describe('a switch', () => {
     expect(await run({ source, target: preceding('promoteTopic', us.client, change) })).toMatchObject({
       changed: ['orders'],
     });
-  });
-
-  test('and its failback work at feature level 10, say so, and do not raise it', async () => {
-    foundClustersAt(10);
-    await using old = await Region.start();
-    await old.admin.createTopic({ name: 'orders' });
-    await old.appendLater('orders', 'later');
-    await using _mirror = new Mirror(old, us);
-    expect(await run({ source: old.client })).toMatchObject({ promoted: [{ waiting: 1 }], changed: [] });
-    expect(lines).toEqual([expect.stringMatching(/stays writable.*feature level 11/)]);
-    await using back = new Mirror(us, old);
-    await back.round('orders');
-    expect(back.log).toContain('without a demotion');
-    expect([await old.delayedIds('orders'), (await old.admin.cluster()).featureLevel]).toEqual([[], 10]);
   });
 });
 

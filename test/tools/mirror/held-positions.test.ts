@@ -304,11 +304,11 @@ describe('a switch', () => {
   });
 });
 
-describe.runIf(hasReleased)('version 0.9.0', () => {
+describe.runIf(hasReleased)('version 0.11.0', () => {
   const startReleased = async (): Promise<Region> =>
-    await Region.start((await (await Released.build('0.9.0')).module('logdrive/testing')).testBroker);
+    await Region.start((await (await Released.build()).module('logdrive/testing')).testBroker);
 
-  test('as the source has its positions copied at once, and as the target gets them held', async () => {
+  test('has its positions held, as the target and as the source', async () => {
     await using scene = await regions();
     await using old = await startReleased();
     const { eu, link } = scene;
@@ -320,18 +320,21 @@ describe.runIf(hasReleased)('version 0.9.0', () => {
       link.ends.clear();
       await mirror.round(...TOPICS);
       await switchTo(eu, old);
-      expect(old.warnings).toEqual([expect.stringContaining('does not know that group billing commits output')]);
+      expect(old.warnings).toEqual([]);
     }
     await commit(old.client);
     link.ends.set('invoices', 1);
     await using _failback = new Mirror(old, eu, { ...FAST, source: link.source });
+    await someRounds();
+    expect(await positionIn(eu.client)).toBe(1);
+    link.ends.clear();
     await isAt(eu, 2);
   });
 
   test("as the mirror copies such a group for today's switch, and promotes what today's mirror holds", async () => {
     await using scene = await regions();
     const { eu, us, link } = scene;
-    const run = await (await Released.build('0.9.0')).commandLine();
+    const run = await (await Released.build()).commandLine();
     await commit(eu.client);
     const released = new Command(['mirror', '--from', eu.url, '--to', us.url], { run });
     await isAt(us, 1);

@@ -126,8 +126,6 @@ test('promotes a copy that a lagging node describes as it was before a failback'
 test.each([
   { state: 'ok', streamsFrom: 1, isStreamsFromFinal: false },
   { state: 'damaged', streamsFrom: 0, isStreamsFromFinal: false },
-  // A node of version 0.3.0 gives this answer.
-  { state: 'ok', streamsFrom: 1, isStreamsFromFinal: undefined },
 ])('does not create a copy with the start of the streams of a lagging replica: %j', async (replica) => {
   await us.admin.deleteTopic('orders');
   await eu.client.topic('orders', utf8).append({ key: 'first', value: '', headers: { [MARKER_HEADER]: 'delete' } });

@@ -223,10 +223,7 @@ test('warns of state that was never copied, and of dead letters that stay a copy
   await eu.admin.ensureQueue({ topic: 'orders', name: 'mails' });
   await copy(eu, us, ['orders', 'orders.dead']);
   await us.promote(['orders']);
-  expect(us.warnings.splice(0)).toEqual([
-    expect.stringContaining('orders.dead, which stays a copy'),
-    expect.stringContaining('Workers before 0.4.0'),
-  ]);
+  expect(us.warnings.splice(0)).toEqual([expect.stringContaining('orders.dead, which stays a copy')]);
   await us.admin.deleteTopic('logdrive-mirror');
   await us.promote(['orders.dead']);
   expect(us.warnings).toEqual([expect.stringContaining('never copied in full')]);

@@ -1,18 +1,30 @@
 /** A mirror that runs while its source loses records never combines records and state from both sides of the fork. */
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { Topics } from '../../../src/broker/topics.ts';
 import { type Client, LogError, type TopicInfo, utf8 } from '../../../src/client/index.ts';
 import { MIRROR_STATE_TOPIC } from '../../../src/protocol/index.ts';
 import { MirrorState, stateRows } from '../../../src/tools/mirror/state.ts';
 import { isParcel } from '../../../src/tools/state/index.ts';
 import { ReplaceableNode } from '../../e2e/support/replaceable-node.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { block } from '../../support/virtual/block.ts';
 import { copy, HOUR_MS, intercepted, listOf, Mirror, Region, until } from './support.ts';
 
 /** Time for several polls and rounds. */
 const ROUNDS_MS = 400;
+
+/** Whether a timeline records an accepted loss. None does if a partition has several voters or a full history. */
+type Loss = 'recorded' | 'unrecorded';
+
+function recordNoLosses(): void {
+  const { change } = Topics.prototype;
+  const spy = vi.spyOn(Topics.prototype, 'change');
+  spy.mockImplementation(function (this: Topics, command, ...rest) {
+    return command.kind === 'fork-partition' ? Promise.resolve('too-many') : change.call(this, command, ...rest);
+  });
+  onTestFinished(() => spy.mockRestore());
+}
 
 /** A source with the queue `ship`, and a mirror whose polls reach a node that learns of no timeline. */
 class Scene implements AsyncDisposable {
@@ -28,8 +40,8 @@ class Scene implements AsyncDisposable {
     this.mirror = this.#startMirror();
   }
 
-  static async start(level: number, ...values: readonly string[]): Promise<Scene> {
-    foundClustersAt(level);
+  static async start(loss: Loss, ...values: readonly string[]): Promise<Scene> {
+    if (loss === 'unrecorded') recordNoLosses();
     const node = await ReplaceableNode.start();
     await node.client.admin.ensureQueue({ topic: 'orders', name: 'ship', deadLetters: false });
     await node.client.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 0 }]);
@@ -102,20 +114,23 @@ function noLeader(): Promise<never> {
   return Promise.reject(new LogError('NO_LEADER'));
 }
 
-test.each([12, 13])('state from after a loss does not settle the lost jobs in the copy, at level %i', async (level) => {
-  await using scene = await Scene.start(level, 'kept', 'doomed');
-  await scene.during('cluster', 'request', async () => {
-    await scene.node.loseFrom('doomed', 'new');
-    await scene.consume(2);
-  });
-  expect(await scene.promoted()).toEqual({ values: ['kept', 'doomed'], waiting: [0, 1], next: 0 });
-});
+test.each(['unrecorded', 'recorded'] as const)(
+  'state from after a loss (%s) settles no lost job in the copy',
+  async (loss) => {
+    await using scene = await Scene.start(loss, 'kept', 'doomed');
+    await scene.during('cluster', 'request', async () => {
+      await scene.node.loseFrom('doomed', 'new');
+      await scene.consume(2);
+    });
+    expect(await scene.promoted()).toEqual({ values: ['kept', 'doomed'], waiting: [0, 1], next: 0 });
+  },
+);
 
 test.each([
-  ['running', 13],
-  ['restarted', 12],
-])('a %s mirror copies no new jobs that the state of lost ones would settle, at level %i', async (how, level) => {
-  await using scene = await Scene.start(level, 'kept');
+  ['running', 'recorded'],
+  ['restarted', 'unrecorded'],
+] as const)('a %s mirror copies no new jobs that the state of lost ones would settle (%s)', async (how, loss) => {
+  await using scene = await Scene.start(loss, 'kept');
   scene.hooks = { records: noLeader };
   await scene.node.append('doomed');
   await scene.consume(2);
@@ -131,7 +146,7 @@ test.each([
 });
 
 test('an export that a loss has overtaken is not stored, although the cursor holds', async () => {
-  await using scene = await Scene.start(12, 'kept');
+  await using scene = await Scene.start('unrecorded', 'kept');
   await scene.during('cluster', 'request', async () => {
     scene.hooks.records = noLeader;
     await scene.node.append('doomed');
@@ -146,7 +161,7 @@ test('an export that a loss has overtaken is not stored, although the cursor hol
 });
 
 test('lost records that arrive after a round has entered the new term are not copied', async () => {
-  await using scene = await Scene.start(12, 'kept');
+  await using scene = await Scene.start('unrecorded', 'kept');
   scene.hooks.cluster = noLeader;
   await sleep(ROUNDS_MS);
   const lost = scene.during('records', 'response', async () => {
@@ -159,7 +174,7 @@ test('lost records that arrive after a round has entered the new term are not co
 });
 
 test('without a leader of the catalog, a mirror continues after an election and stops at a timeline', async () => {
-  await using scene = await Scene.start(13, 'kept');
+  await using scene = await Scene.start('recorded', 'kept');
   scene.hooks.catalog = noLeader;
   await scene.node.restart('kept', 'rescued');
   await until('the rescue', async () => (await scene.us.values('orders')).includes('rescued'));
@@ -172,7 +187,7 @@ test('without a leader of the catalog, a mirror continues after an election and 
 });
 
 test('a parcel from after a loss is not stored, and no delayed record is deleted', async () => {
-  await using scene = await Scene.start(12, 'kept');
+  await using scene = await Scene.start('unrecorded', 'kept');
   const { client } = scene.node;
   const orders = client.topic('orders', utf8);
   await orders.enqueue({ key: 's', value: 'waits', afterMs: HOUR_MS });
@@ -195,7 +210,7 @@ test('a parcel from after a loss is not stored, and no delayed record is deleted
 });
 
 test('a trim and a tail that only a poll has seen are forgotten when the source loses them', async () => {
-  await using scene = await Scene.start(12, 'kept');
+  await using scene = await Scene.start('unrecorded', 'kept');
   const { node } = scene;
   scene.hooks = { cluster: noLeader, records: noLeader };
   await sleep(ROUNDS_MS);
@@ -212,7 +227,7 @@ test('a trim and a tail that only a poll has seen are forgotten when the source 
 });
 
 test('the next mirror knows of a fork whose evidence the source has trimmed', async () => {
-  await using scene = await Scene.start(12, 'kept', 'doomed');
+  await using scene = await Scene.start('unrecorded', 'kept', 'doomed');
   await scene.node.loseFrom('doomed', 'x', 'y', 'z');
   await scene.mirror.logged('has records that its source does not have');
   // A node knows the terms of trimmed records until it has removed their segment.

@@ -1,12 +1,12 @@
 /** `mirror status` never shows an old report as the present. */
 // @module-tag slow
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { type Client, LogError, nodePlatform } from '../../../src/client/index.ts';
+import { Catalog } from '../../../src/machines/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { MirrorState, stateRows } from '../../../src/tools/mirror/state.ts';
 import { readStatus, type StatusRow } from '../../../src/tools/mirror/status.ts';
 import { logdrive } from '../../support/command.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { copy, HOUR_MS, intercepted, Mirror, QUICK, Region, until } from './support.ts';
 
 let eu: Region;
@@ -98,7 +98,8 @@ test('says that the topic was deleted or recreated in the source, also after a r
 });
 
 test('copies nothing from another cluster at the address of the source, although its topic has the same id', async () => {
-  foundClustersAt(11);
+  // Topics that were created below feature level 12 have ids that do not depend on their cluster.
+  using _ids = vi.spyOn(Catalog.prototype, 'topicIdAt').mockImplementation((index) => index);
   await using eu = await Region.start();
   await eu.admin.createTopic({ name: 'orders' });
   await eu.append('orders', 'a');
@@ -285,13 +286,10 @@ test('prints every row if the reports cannot be read', async () => {
   ]);
 });
 
-test('waits for a node of an upgraded target that is down, and then creates a copy with a history', async () => {
-  foundClustersAt(0);
+test('creates a copy with a history while a node of the target is down', async () => {
   await using target = new Region(await testBroker({ nodes: 3, listen: true }));
   await target.broker.kill('n3');
   await using mirror = new Mirror(eu, target);
-  await mirror.logged('cannot be reached');
-  await target.broker.restart();
   await mirror.round('orders');
   expect((await target.admin.describeTopic('orders')).timelines).toHaveLength(1);
 });

@@ -200,7 +200,7 @@ describe('a queue', () => {
     await source.admin.trim('orders', 3);
     await source.admin.dropJobs('orders', 'mails', { job: handled!.job });
     await source.admin.redriveQueue('orders', 'mails', { job: redriven!.job });
-    refuse(source, 'exportJobs', 'UNSUPPORTED');
+    refuse(source, 'exportJobs', 'FORBIDDEN');
     const items = await exported(source);
     for (const name of ['orders', 'orders.dead']) await copy(scene, name);
     await promote(scene, items);

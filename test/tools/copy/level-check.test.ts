@@ -1,0 +1,104 @@
+/** Backups, restores and mirrors refuse a cluster below the lowest feature level before they change anything. */
+// @module-tag slow
+import { existsSync } from 'node:fs';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { type Client, connect, LogError, nodePlatform, utf8 } from '../../../src/client/index.ts';
+import { LEVEL_MIN } from '../../../src/protocol/feature-level.ts';
+import { expectLevelMin } from '../../../src/tools/copy/level-check.ts';
+import { logdrive, logdriveOk } from '../../support/command.ts';
+import { hasReleased, Released } from '../../support/released.ts';
+import { Scene } from '../backup/support/scene.ts';
+import { intercepted, listOf, Region } from '../mirror/support.ts';
+
+/** A node that reports level 0 in its first answers. */
+function starting(client: Client, answers: number, lookUp?: () => Promise<never>): Client {
+  let left = answers;
+  return intercepted(client, async (method, [operation], call) => {
+    if (operation === 'listTopics' && lookUp !== undefined) return await lookUp();
+    const result = await call();
+    return method === 'cluster' && left-- > 0 ? { ...(result as object), featureLevel: 0 } : result;
+  });
+}
+
+const noLeader = (): Promise<never> => Promise.reject(new LogError('NO_LEADER'));
+
+test('waits for a node that has only just started', async () => {
+  await using region = await Region.start();
+  await expect(expectLevelMin(nodePlatform, starting(region.client, 3), 'cluster')).resolves.toBeUndefined();
+});
+
+test('needs a majority only to confirm a level that is too low', async () => {
+  await using region = await Region.start();
+  await expectLevelMin(nodePlatform, starting(region.client, 0, noLeader), 'source');
+  await expect(expectLevelMin(nodePlatform, starting(region.client, 1, noLeader), 'source')).rejects.toMatchObject({
+    code: 'NO_LEADER',
+    message: expect.stringMatching(/The source is at feature level 0.*Start a majority.*logdrive cluster upgrade/),
+  });
+});
+
+describe.runIf(hasReleased)('a cluster of 0.11.0', () => {
+  /** @returns the address of its only node. */
+  async function startHeldAt(featureLevelMax: number, dataDir: string): Promise<string> {
+    const { createBroker } = await (await Released.build()).module('logdrive');
+    const broker = await createBroker({ dataDir, listen: '127.0.0.1:0', featureLevelMax, log: { level: 'silent' } });
+    await broker.ready();
+    onTestFinished(() => broker.stop());
+    return broker.url!;
+  }
+
+  test('below the level is refused by every command, which names the step and changes nothing', async () => {
+    await using scene = await Scene.start();
+    await using today = await Region.start();
+    const held = await startHeldAt(LEVEL_MIN - 1, scene.pathOf('data'));
+    await using client = await connect(held);
+    await client.admin.createTopic({ name: 'own' });
+    await today.admin.createTopic({ name: 'orders' });
+    await scene.save('backup', { client: today.client });
+    const commands: readonly (readonly [role: string, words: string])[] = [
+      ['cluster', `snapshot save ${scene.pathOf('refused')} -s ${held}`],
+      ['cluster', `snapshot save - -s ${held}`],
+      ['cluster', `snapshot save ${scene.pathOf('repository')}/ -s ${held}`],
+      ['cluster', `snapshot restore ${scene.pathOf('backup')} -s ${held}`],
+      ['source', `mirror --from ${held} --to ${today.url}`],
+      ['target', `mirror --from ${today.url} --to ${held}`],
+      ['target', `mirror status --to ${held}`],
+      ['target', `mirror promote --to ${held}`],
+      ['source', `mirror switch --from ${held} --to ${today.url}`],
+      ['target', `mirror switch --from ${today.url} --to ${held}`],
+      ['source', `mirror reinstate --from ${held} --force`],
+    ];
+    await Promise.all(
+      commands.map(async ([role, words]) => {
+        const { code, stdout, stderr } = await logdrive(words.split(' '));
+        expect(stderr, words).toMatch(new RegExp(`The ${role} is at feature level 15.*logdrive cluster upgrade`));
+        expect([code === 0, stdout.length], words).toEqual([false, 0]);
+      }),
+    );
+    expect(await listOf(client.admin.listTopics())).toMatchObject([{ name: 'own' }]);
+    expect(await listOf(today.admin.listTopics())).toMatchObject([{ name: 'orders' }]);
+    expect(existsSync(scene.pathOf('refused.partial'))).toBe(false);
+  });
+
+  test.each([LEVEL_MIN - 1, LEVEL_MIN])('at level %i shows it to a user without any permission', async (level) => {
+    await using scene = await Scene.start();
+    const held = await startHeldAt(level, scene.pathOf('data'));
+    await using owner = await connect(held);
+    await owner.admin.setUser({ name: 'guest' });
+    const { token } = await owner.admin.createToken('guest');
+    await using guest = await connect(held, { auth: { token } });
+    await expect(guest.admin.overview()).rejects.toMatchObject({ code: 'FORBIDDEN' });
+    const outcome = await expectLevelMin(nodePlatform, guest, 'cluster').catch((error: LogError) => error.code);
+    expect(outcome).toBe(level < LEVEL_MIN ? 'UNSUPPORTED' : undefined);
+  });
+
+  test("at the level restores today's backup with its own command", async () => {
+    await using scene = await Scene.start();
+    const address = await startHeldAt(LEVEL_MIN, scene.pathOf('data'));
+    await scene.source.admin.createTopic({ name: 'orders' });
+    await scene.source.topic('orders', utf8).append({ value: 'a' });
+    await scene.save();
+    const run = await (await Released.build()).commandLine();
+    await logdriveOk(['snapshot', 'restore', scene.pathOf('backup'), '-s', address], { run });
+    expect(String((await logdriveOk(['consume', 'orders', '-e', '-s', address])).stdout)).toBe('a\n');
+  });
+});
