@@ -21,14 +21,12 @@ export const failures: Scenario = defineScenario({
     stack: {
       default: 4_096,
       least: 0,
-      description: 'bytes of a stack; with 0, only a reason is sent and nothing stored',
+      description: 'bytes of a stack; with 0, only a reason is sent',
     },
     nodes: { default: 1, least: 1, description: 'nodes of the cluster' },
   },
   async run(context, { jobs, stack, nodes }) {
-    // Attempts are stored from feature level 10 on.
-    const flags = stack === 0 ? ['--feature-level-max', '9'] : [];
-    const cluster = await BenchCluster.start(context, { nodes, flags });
+    const cluster = await BenchCluster.start(context, { nodes });
     const client = await connectTo(context, cluster);
     await cluster.createTopic(TOPIC);
     await client.admin.ensureQueue({ topic: TOPIC, name: QUEUE, backoffMs: [DAY_MS] });

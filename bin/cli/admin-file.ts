@@ -21,7 +21,7 @@ export async function readAdminFile(dataDir: string): Promise<AdminFileContent> 
   }
   if (text === undefined) {
     throw new UsageError(
-      `process ${pid} is running on ${directory}, and has written no admin.json: it is an older version, or has no port for clients`,
+      `process ${pid} is running on ${directory}, and has written no admin.json: it is still starting, or has no port for clients`,
     );
   }
   return JSON.parse(text) as AdminFileContent;

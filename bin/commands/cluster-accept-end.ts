@@ -11,7 +11,7 @@ export const CATALOG_LOG = 0;
 export const CATALOG_WARNING =
   'Recent changes of topics, users and permissions may be lost, including revocations: revoke those tokens again.';
 export const JOBS_WARNING: string =
-  'Below feature level 13, or with several voters, new jobs reuse the ids of lost ones, and inherit their steps, ' +
+  'With several voters, new jobs reuse the ids of lost ones, and inherit their steps, ' +
   'answers, history and idempotency keys. In that case, delete the streams of lost jobs in TOPIC.steps before ' +
   'workers continue: see "Accept a loss" in docs/troubleshooting.md.';
 

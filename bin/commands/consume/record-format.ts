@@ -46,8 +46,8 @@ export const rawFormat: RecordFormat = (record, write) => {
 export const jsonFormat: RecordFormat = (record, write) => write(jsonLineOf(record));
 
 /**
- * Adds `isNull` on request, because nodes and commands before 0.9.0 refuse that field. A topic with `keepsEmpty` always
- * gets it: without `isNull: false`, an empty value would delete its key when the line is appended.
+ * Adds `isNull` on request. A topic with `keepsEmpty` always gets that field: without `isNull: false`,
+ * an empty value would delete its key when the line is appended.
  */
 export function jsonFormatOf({ compaction, compactionOptions }: Partial<TopicInfo>, wantsNulls: boolean): RecordFormat {
   const keepsEmpty = compactionOptions?.keepsEmpty === true;

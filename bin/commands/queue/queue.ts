@@ -9,8 +9,6 @@ import {
   type ChangeableQueueSetting,
   DELIVERIES_DEFAULT,
   JOB_STATES,
-  type JobCounts,
-  jobCountsOf,
   LEASE_MS_DEFAULT,
   LogError,
   type QueueInfo,
@@ -50,28 +48,18 @@ const QUEUE_COLUMNS: readonly Column<QueueSettings>[] = [
   { title: 'DEAD LETTERS', text: (row) => row.deadLetters || '-' },
 ];
 
-/** A node of 0.3.0 sends no `jobs`. */
-const countsOf = (row: QueuePartitionInfo): JobCounts => row.jobs ?? jobCountsOf(row);
-
 const PARTITION_COLUMNS: readonly Column<QueuePartitionInfo>[] = [
   { title: 'PARTITION', text: (row) => String(row.partition), align: 'right' },
   ...JOB_STATES.map(
     (state): Column<QueuePartitionInfo> => ({
       title: state.toUpperCase(),
-      text: (row) => (state === 'dead' && row.dead === undefined ? '-' : groupDigits(countsOf(row)[state])),
+      text: (row) => (state === 'dead' && row.dead === undefined ? '-' : groupDigits(row.jobs![state])),
       align: 'right',
     }),
   ),
 ];
 
-/** Scripts written for 0.3.0 read these columns. A terminal does not show them. */
-const SCRIPT_COLUMNS: readonly Column<QueuePartitionInfo>[] = [
-  { title: 'HELD', text: (row) => groupDigits(row.held), align: 'right' },
-  { title: 'LEAVING', text: (row) => groupDigits(row.leaving), align: 'right' },
-  { title: 'LAG', text: (row) => groupDigits(row.lag), align: 'right' },
-];
-
-function describeQueue(queue: QueueInfo, isTerminal: boolean): string {
+function describeQueue(queue: QueueInfo): string {
   const { topic, name, workers, partitions, paused, concurrency } = queue;
   const limit = concurrency === undefined ? '' : `, concurrency ${concurrency}`;
   const lag = partitions.reduce((sum, row) => sum + row.lag, 0);
@@ -89,15 +77,14 @@ function describeQueue(queue: QueueInfo, isTerminal: boolean): string {
   return [
     `${topic}/${name}: ${countOf(workers, 'worker')}, lag ${countOf(lag, 'record')}${limit}${notes}\n`,
     renderTable(QUEUE_COLUMNS, [queue]),
-    renderTable(isTerminal ? PARTITION_COLUMNS : [...PARTITION_COLUMNS, ...SCRIPT_COLUMNS], partitions),
+    renderTable(PARTITION_COLUMNS, partitions),
     ...(problems.length === 0 ? [] : [problems.join('')]),
   ].join('\n');
 }
 
 const printQueue = (invocation: Invocation, info: QueueInfo): void => {
   const queue = queueDocument(info);
-  const isTerminal = invocation.process.stdout.isTTY === true;
-  invocation.terminal.out.writeText(renderDocument(invocation.output, queue, () => describeQueue(queue, isTerminal)));
+  invocation.terminal.out.writeText(renderDocument(invocation.output, queue, () => describeQueue(queue)));
 };
 
 /** The flags that `create` and `set` share. A limit can be `none`. */

@@ -58,7 +58,6 @@ test('topic set changes nothing if one of its changes is impossible', async () =
 
 test('topic set asks before it turns compaction on, and JSON lines keep null and empty apart', async () => {
   await ok('produce table --create --json', '{"key":"a","value":""}\n{"key":"b","value":"","isNull":true}\n');
-  // Older nodes and commands refuse the field.
   expect(await ok('consume table --json -e')).not.toContain('isNull');
   expect(await ok('consume table --json -e --nulls')).toContain('"isNull":true');
   expect((await run('topic set table --min-compaction-lag 1h')).stderr).toContain('requires --compact');

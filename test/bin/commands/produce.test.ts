@@ -1,6 +1,7 @@
 /** `logdrive produce` reports exactly what is in the log. */
 // @module-tag slow
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { connect } from '../../../src/client/index.ts';
 import { closeAll } from '../../server/support/closing.ts';
 import { node, startNode } from '../../server/support/real-node.ts';
 import { Command, logdrive, logdriveOk } from '../../support/command.ts';
@@ -131,6 +132,21 @@ test('enqueues a named job once, which the queue commands find and drop', async 
     expect((await logdrive(['produce', 'mails', '--name', 'order-8', ...server], { stdin })).code).toBe(2);
   }
   expect(await recordsOf('mails')).toBe('a\nc\n');
+});
+
+test('enqueues a job with the same name again once the first has ended', async () => {
+  const words = ['produce', 'reports', '--name', 'nightly', '--create', '--output', 'json', ...server];
+  const enqueue = async (stdin: string) => JSON.parse((await logdriveOk(words, { stdin })).stdout.toString());
+  const first = await enqueue('monday\n');
+  await logdriveOk(['queue', 'create', 'reports', 'build', ...server]);
+  expect(await enqueue('too early\n')).toEqual({ ...first, isNew: false });
+  await using client = await connect(server[1]!);
+  for await (const job of client.topic('reports').queue('build').jobs()) {
+    await job.ack();
+    break;
+  }
+  expect(await enqueue('tuesday\n')).toMatchObject({ isNew: true });
+  expect(await recordsOf('reports')).toBe('monday\ntuesday\n');
 });
 
 test('the flags of a job combine, and the queue commands find its name with its key', async () => {

@@ -3,14 +3,12 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../../src/broker/topics.ts';
 import { utf8 } from '../../../src/client/index.ts';
-import { GROWTHS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { started } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import { Command, logdrive } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 
 const WAYS = ['command', 'setPartitions', 'ensureTopic'] as const;
 
@@ -46,13 +44,6 @@ test.each(WAYS)('%s warns of a count that is not a multiple, and names one', asy
   expect(await grow(way, 4)).toEqual([]);
   expect(await grow(way, 6)).toEqual([expect.stringMatching(/6 is not a multiple of the 4 .* such as 8,/)]);
   expect(await grow(way, 6)).toEqual([]);
-});
-
-test.each(WAYS)('%s warns below the feature level, and does not raise it', async (way) => {
-  foundClustersAt(GROWTHS_LEVEL - 1);
-  const { admin, grow } = await setUp();
-  expect(await grow(way, 4)).toEqual([expect.stringContaining('below feature level 16')]);
-  expect((await admin.run('cluster', {})).featureLevel).toBe(GROWTHS_LEVEL - 1);
 });
 
 test.each(WAYS)('%s warns if a leader has not confirmed the change', async (way) => {
