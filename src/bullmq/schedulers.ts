@@ -14,6 +14,7 @@
 
 import type { JobsOptions, RepeatableOptions } from 'bullmq';
 import { mapBounded } from '../base/map-bounded.ts';
+import { expectZoneName } from '../client/zone-names.ts';
 import { addJob, announceJob } from './adding.ts';
 import type { Cell } from './cells.ts';
 import { runExists, unsupported } from './errors.ts';
@@ -64,6 +65,7 @@ export function upsertScheduler(
     for (;;) {
       const cell = await readScheduler(store, key);
       const old = cell.value;
+      checkZone(times, old?.definition.times);
       const previous = old && (await findJob(store, runIdOf(old)));
       const queued = previous && isQueued(previous) ? previous : undefined;
       let nextMs = patternMs;
@@ -91,6 +93,11 @@ export function upsertScheduler(
       return result;
     }
   });
+}
+
+/** Refuses an abbreviation as `tz`, unless the scheduler is stored with these times. @throws LogError INVALID */
+function checkZone({ pattern, tz }: RepeatableOptions, stored: RepeatableOptions | undefined): void {
+  if (pattern && (stored?.pattern !== pattern || stored.tz !== tz)) expectZoneName(tz, 'tz');
 }
 
 /** Plans the run after `runId`. @returns its id, or null if `runId` is not the current run. */

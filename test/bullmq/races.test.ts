@@ -267,6 +267,21 @@ test('a refused upsert leaves its scheduler running', async () => {
   await until(async () => (await app.queue.getCompletedCount()) === 2);
 });
 
+test('an abbreviation as tz is refused, unless the scheduler is stored with these times', async () => {
+  const times = { pattern: '0 9 * * *', tz: 'BST' };
+  const refusal = { code: 'INVALID', message: expect.stringContaining('Area/City') };
+  await expect(app.queue.upsertJobScheduler('tick', times)).rejects.toMatchObject(refusal);
+  const { swap } = Cells.prototype;
+  // The scheduler is stored as 0.11.0 would have stored these times.
+  const storing = vi.spyOn(Cells.prototype, 'swap').mockImplementation(function (this: Cells, cell, value) {
+    return swap.call(this, cell, value && JSON.parse(JSON.stringify(value).replaceAll('Asia/Dhaka', 'BST')));
+  });
+  const { id } = await app.queue.upsertJobScheduler('tick', { ...times, tz: 'Asia/Dhaka' });
+  storing.mockRestore();
+  expect(await app.queue.upsertJobScheduler('tick', times)).toMatchObject({ id });
+  await expect(app.queue.upsertJobScheduler('tick', { ...times, pattern: '0 8 * * *' })).rejects.toMatchObject(refusal);
+});
+
 test('a fetched job gets its own result, between two other jobs with its id', async () => {
   const add = (): unknown => app.queue.add('a', {}, { jobId: 'one', removeOnComplete: true });
   await add();

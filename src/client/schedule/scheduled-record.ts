@@ -3,8 +3,8 @@
  * time as its epoch. The partition appends the first copy and acknowledges the others.
  */
 import { encodeRecordBatch, isBytes, LogError, routingKeyOf, type TopicInfo } from '../../protocol/index.ts';
-import { epochOf, newTarget, optionsOfRun, type Target } from '../../protocol/schedule/index.ts';
-import { jobOptionsOf, type NewJobOptions } from '../enqueue.ts';
+import { epochOf, newTarget, type Target } from '../../protocol/schedule/index.ts';
+import { jobOptionsOf, type NewJobOptions, withNameRule } from '../enqueue.ts';
 import { encodeJobList } from '../job-list.ts';
 import { PartitionSender, type SenderHost } from '../producer/partition-sender.ts';
 import { warnIfAstray } from '../records/astray.ts';
@@ -49,7 +49,7 @@ export interface EncodedRecord {
 const TEXT = new TextEncoder();
 
 /**
- * Returns the batch of a run. Only the limit of a batch applies, because version 0.3.0 appended all that fits one.
+ * Returns the batch of a run. Only the size limit of a batch applies, and not that of a record.
  * @throws LogError INVALID, TOO_LARGE
  */
 export async function encodeScheduled(host: SenderHost, given: AnyScheduledRecord): Promise<EncodedRecord> {
@@ -57,7 +57,7 @@ export async function encodeScheduled(host: SenderHost, given: AnyScheduledRecor
   const { topic, record } = contentOf(host, given);
   record.ownHeaders = record.headers.length;
   record.timestampMs = platform.clock.nowMs();
-  const options = optionsOfRun(jobOptionsOf(given, record.key, record.timestampMs));
+  const options = withNameRule(jobOptionsOf(given, record.key, record.timestampMs));
   const isJobList = Object.keys(options).length > 0;
   const batch = isJobList
     ? encodeJobList(host, [{ record, options }])

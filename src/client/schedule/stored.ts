@@ -2,7 +2,7 @@
 
 import { base64Of, headerListOf } from '../../base/record-json.ts';
 import { type FieldsOf, JOB_OPTION_NAMES, LogError, shown, TIME_MS_MAX } from '../../protocol/index.ts';
-import type { Times } from '../../protocol/schedule/index.ts';
+import { expectZoneName, type Times } from '../../protocol/schedule/index.ts';
 import { checkOptions, type OptionNames } from '../connection/options.ts';
 import { jobOptionsOf } from '../enqueue.ts';
 import type { WarningHost } from '../warn-once.ts';
@@ -26,6 +26,8 @@ export async function storeFieldsOf(
     ['topic', 'key', 'value', 'headers', ...JOB_OPTION_NAMES].map((name) => [name, true]),
   );
   checkOptions('The record of storeSchedule()', given, names as OptionNames<AnyScheduledRecord>);
+  // A node of 0.11.0 would accept an abbreviation.
+  expectZoneName(timeZone);
   const { topic, record } = contentOf(host, given);
   if (typeof topic !== 'string') throw new LogError('INVALID', `The topic of a record is ${shown(topic)}.`);
   const { key, value, headers } = record;

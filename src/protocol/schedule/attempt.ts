@@ -8,7 +8,7 @@ export const RETRY_MS_MIN = 1_000;
 export const RETRY_MS_MAX = 60_000;
 export const FAILURE_CHARS_MAX = 500;
 
-/** On a topic with streams, a name without `keepNameMs` would stay taken, and only the first run would add a job. */
+/** On a topic with streams, a node of 0.11.0 would keep a name without `keepNameMs` taken after the first run. */
 export function optionsOfRun(options: JobOptions): JobOptions {
   return options.name === undefined ? options : { keepNameMs: 0, ...options };
 }

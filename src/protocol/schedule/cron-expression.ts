@@ -5,9 +5,7 @@ export interface Cron {
   readonly seconds: readonly number[];
   readonly minutes: readonly number[];
   readonly hours: readonly number[];
-  /** Whether the expression uses syntax that version 0.3.0 refuses. */
-  readonly isExtended: boolean;
-  /** Why the expression is misleading. Version 0.3.0 accepted such expressions, so they still parse. */
+  /** Why the expression is misleading. It still parses, because a stored schedule may have it. */
   readonly flaw: string | undefined;
   isOn(day: Date): boolean;
 }
@@ -54,7 +52,6 @@ export function parseExpression(expression: string): Cron {
 
 class Parser {
   readonly #expression: string;
-  #isExtended = false;
   #flaw: string | undefined;
 
   constructor(expression: string) {
@@ -74,18 +71,16 @@ class Parser {
     const isOn = (date: Date): boolean =>
       months.includes(date.getUTCMonth() + 1) &&
       (needsBoth ? isDay(date) && isWeekday(date) : isDay(date) || isWeekday(date));
-    return { seconds, minutes, hours, isExtended: this.#isExtended, flaw: this.#flaw, isOn };
+    return { seconds, minutes, hours, flaw: this.#flaw, isOn };
   }
 
   #fields(): readonly [string, string, string, string, string, string] {
-    const given = this.#expression.trim();
-    const lower = given.toLowerCase();
+    const lower = this.#expression.trim().toLowerCase();
     const texts = (NICKNAMES.get(lower) ?? lower).split(/\s+/);
     if (texts.length !== 5 && texts.length !== 6) {
       const what = 'it needs five fields (minute, hour, day of the month, month, day of the week)';
       throw cronError(this.#expression, `${what}, or six that begin with the second, not ${texts.length}`);
     }
-    this.#isExtended = texts.length === 6 || (NICKNAMES.has(lower) && lower !== given);
     return ['0', ...texts].slice(-6) as [string, string, string, string, string, string];
   }
 
@@ -93,7 +88,6 @@ class Parser {
   #days(text: string): (date: Date) => boolean {
     const parts = text.split(',');
     const hasLast = parts.includes('l');
-    if (hasLast) this.#isExtended = true;
     const days = new Set(parts.flatMap((part) => (part === 'l' ? [] : this.#range(part, DAY))));
     return (date) => days.has(date.getUTCDate()) || (hasLast && isAmongLast(date, 1));
   }
@@ -103,7 +97,6 @@ class Parser {
     const keys = new Set<string>();
     for (const part of text.split(',')) {
       const [, word, week] = /^(\w+)(#[1-5]|l)$/.exec(part) ?? [];
-      if (word !== undefined) this.#isExtended = true;
       const weekdays = word === undefined ? this.#range(part, WEEKDAY) : [this.#number(word, part, WEEKDAY)];
       for (const weekday of weekdays) keys.add(`${weekday % 7}${week ?? ''}`);
     }
@@ -133,7 +126,6 @@ class Parser {
     if (ignored.length > 0) this.#flaw ??= `the range ${shown(part)} has more than two ends`;
     // A range such as `22-6` or `fri-mon` wraps around.
     const wraps = begin > end;
-    if (wraps || isOpenDay) this.#isExtended = true;
     const values: number[] = [];
     for (let value = begin; value <= (wraps ? end + size : end); value += step) {
       values.push(first + ((value - first) % size));
@@ -143,10 +135,7 @@ class Parser {
 
   #number(word: string, part: string, { name, first, last, names = [] }: Field): number {
     const named = names.findIndex((full) => word === full || word === full.slice(0, 3));
-    if (named >= 0) {
-      if (word.length > 3) this.#isExtended = true;
-      return first + named;
-    }
+    if (named >= 0) return first + named;
     const value = /^\d+$/.test(word) ? Number(word) : Number.NaN;
     if (value >= first && value <= last) return value;
     const allowed = `${first} to ${last}${names.length > 0 ? ', or a name' : ''}`;

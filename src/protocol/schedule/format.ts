@@ -1,14 +1,9 @@
-/**
- * The state of a schedule as the value of a record.
- *
- * A process or console of 0.3.0 fails on a cron expression that it cannot parse, even when it only lists schedules.
- * Such an expression is therefore stored as `extendedCron`, next to the longest interval, for which 0.3.0 then waits.
- */
-import { parseExpression } from './cron-expression.ts';
+/** The state of a schedule as the value of a record. */
 import { OWED_PERIODS_MAX, type ScheduleState } from './state.ts';
-import { EVERY_MS_MAX, type Series, timesOf } from './times.ts';
+import { type Series, timesOf } from './times.ts';
 
 interface StoredState extends ScheduleState {
+  /** Releases up to 0.11.0 store some expressions here instead of in `cron`, next to a meaningless `everyMs`. */
   readonly extendedCron?: string | undefined;
 }
 
@@ -17,10 +12,7 @@ const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
 export function encodeState(state: ScheduleState): Uint8Array {
-  const { cron } = state;
-  const isExtended = cron !== undefined && parseExpression(cron).isExtended;
-  const stored = isExtended ? { ...state, cron: undefined, everyMs: EVERY_MS_MAX, extendedCron: cron } : state;
-  return ENCODER.encode(JSON.stringify(stored satisfies StoredState));
+  return ENCODER.encode(JSON.stringify(state));
 }
 
 /**

@@ -6,5 +6,5 @@ export * from './format.ts';
 export * from './shared-id.ts';
 export * from './state.ts';
 export * from './status.ts';
-export { resolvedZone } from './time-zone.ts';
+export { expectZoneName, resolvedZone } from './time-zone.ts';
 export * from './times.ts';

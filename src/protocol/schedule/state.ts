@@ -10,8 +10,8 @@
  * only the first unsettled run can be begun. An extra run that an operator requests is an owed run: it precedes the
  * next scheduled one, and leaves the cursor where it is.
  *
- * Processes of 0.3.0 share this state. They keep fields that they do not know when they move the cursor, so each newer
- * field carries what is needed to tell that it is outdated.
+ * A stored state may come from a process of 0.3.0, which kept the fields that it did not know when it moved the cursor.
+ * So each of those fields carries what is needed to tell that it is outdated.
  */
 import { runAfter, runUntil, type Series, type Times } from './times.ts';
 
@@ -34,9 +34,9 @@ export interface ScheduleState extends Times {
   readonly request?: { readonly atMs: number; readonly runs: number } | undefined;
   /** When a process last worked on a run. */
   readonly activeMs?: number | undefined;
-  /** The due time of the begun run. Under this name, processes of 0.3.0 do not count that run as missed either. */
+  /** The due time of the begun run, despite the name. */
   readonly failedMs?: number | undefined;
-  /** When a run failed for the first time. A process of 0.3.0 may have settled that run since. */
+  /** When a run failed for the first time. It is outdated if that run is settled. */
   readonly firstFailure?: { readonly dueMs: number; readonly atMs: number } | undefined;
   readonly target?: Target | undefined;
   /** Runs of earlier times that were unsettled when the times changed, and a requested run, oldest first. */
@@ -212,7 +212,7 @@ function periodsOf(state: ScheduleState): readonly Period[] {
   return [...owedOf(state), { ...state, untilMs: Number.POSITIVE_INFINITY }];
 }
 
-/** A process of 0.3.0 does not see owed runs. Once it has done a later run, they count as skipped. */
+/** A stored state may list owed runs before its last done run. They count as skipped. */
 function owedOf({ owed = [], lastMs = 0 }: ScheduleState): readonly Period[] {
   return owed.filter(({ untilMs }) => untilMs > lastMs);
 }

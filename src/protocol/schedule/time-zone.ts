@@ -8,6 +8,10 @@ const FORMATS_MAX = 1_000;
 const OFFSETS = new Map<string, number>();
 const OFFSETS_MAX = 4_000;
 
+/** Runtimes guess what these names mean: they read BST as Asia/Dhaka, and EST as America/Panama. */
+const ABBREVIATION = /^(?!UTC|GMT)[A-Z]{3}$/i;
+const ZONE_ADVICE = 'Use an IANA name of the form Area/City, such as "Europe/Berlin".';
+
 /** @throws LogError INVALID for a time zone that the runtime does not know. */
 function formatOf(timeZone: string): Intl.DateTimeFormat {
   const known = FORMATS.get(timeZone);
@@ -21,16 +25,27 @@ function formatOf(timeZone: string): Intl.DateTimeFormat {
     FORMATS.set(timeZone, format);
     return format;
   } catch {
-    throw new LogError('INVALID', `timeZone ${shown(timeZone)} is not known here; an example is "Europe/Berlin".`);
+    throw new LogError('INVALID', `timeZone ${shown(timeZone)} is not known here. ${ZONE_ADVICE}`);
   }
 }
 
 /**
- * The zone that an abbreviation stands for, such as Asia/Dhaka for BST. Other names stay as they are, because some
- * runtimes would replace them with outdated spellings.
+ * Checks the zone of a new or changed schedule. Stored times are not checked, so that they keep their meaning.
+ * @param option The name under which the caller has given the zone.
+ * @throws LogError INVALID for an abbreviation.
+ */
+export function expectZoneName(timeZone: string | undefined, option = 'timeZone'): void {
+  if (timeZone === undefined || !ABBREVIATION.test(timeZone)) return;
+  const what = `${option} ${shown(timeZone)} is an abbreviation, which can stand for several time zones.`;
+  throw new LogError('INVALID', `${what} ${ZONE_ADVICE}`);
+}
+
+/**
+ * The zone that a stored abbreviation stands for, such as Asia/Dhaka for BST. Other names stay as they are, because
+ * some runtimes would replace them with outdated spellings.
  */
 export function resolvedZone(timeZone: string): string {
-  if (!/^(?!UTC|GMT)[A-Z]{3}$/i.test(timeZone)) return timeZone;
+  if (!ABBREVIATION.test(timeZone)) return timeZone;
   try {
     return formatOf(timeZone).resolvedOptions().timeZone;
   } catch {

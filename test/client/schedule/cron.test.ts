@@ -40,13 +40,12 @@ describe('an expression', () => {
     ['0 9 * April Monday-Friday', '0 9 * apr mon-fri'],
     ['0 0 9 1 * ?', '0 9 1 * *'],
     ['@DAILY', '@daily'],
-  ])('%s is %s, which version 0.3.0 can parse', (extended, plain) => {
+  ])('%s is %s', (extended, plain) => {
     const runsOf = (expression: string): string[] => runs(expression, 'UTC', '2026-01-29T12:00:00Z', 20);
     expect(runsOf(extended)).toEqual(runsOf(plain));
-    expect([parseCron(extended).isExtended, parseCron(plain).isExtended]).toEqual([true, false]);
   });
 
-  test('that version 0.3.0 misread keeps its times, and has a flaw', () => {
+  test('that is misleading keeps its times, and has a flaw', () => {
     const flawed = ['*/61 * * * *', '0 */25 * * *', '0 0 */32 * *', '0 0 1 */13 *', '0 0 * * */8', '1-2-3 * * * *'];
     const sound = ['*/60 */24 */31 */12 */7', '10-20/30 * * * *'];
     expect([...flawed, ...sound].filter((expression) => parseCron(expression).flaw !== undefined)).toEqual(flawed);

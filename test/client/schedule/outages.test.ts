@@ -59,7 +59,7 @@ test('handlers run under the longest names, each with a lock of its own', async 
   await advance(1, MINUTE_MS);
   expect(database.done).toHaveLength(names.length);
   expect(new Set(names.map(lockNameOf)).size).toBe(names.length);
-  // Processes of earlier releases take the same lock.
+  // Processes of the previous release take the same lock.
   expect(lockNameOf(names[0]!)).toBe(`${names[0]}.schedule`);
 });
 

@@ -239,23 +239,76 @@ test('idle schedules share one request per poll, and still notice new times', { 
   await advanceUntil('a run at the new times', () => runs > 0);
 });
 
+/** Stores the state of schedule `s` without the checks of schedule(). */
+async function storeState(times: object): Promise<void> {
+  const state = { ...times, missed: 'one', id: 'a'.repeat(32), runs: 3, afterMs: Date.now() };
+  await client.topic('.schedules', utf8).stream('s').append(JSON.stringify(state));
+}
+
+describe('a time zone', () => {
+  const cron = '0 9 * * *';
+  const REFUSAL = { code: 'INVALID', message: expect.stringContaining('Area/City') };
+
+  test.each(['BST', 'CST', 'ist', 'EST', 'CET', 'PDT', 'CEST'])('such as %s is refused', async (timeZone) => {
+    await client.admin.createTopic({ name: 't' });
+    await expect(client.schedule('s', { cron, timeZone }, () => undefined)).rejects.toMatchObject(REFUSAL);
+    const storing = client.admin.storeSchedule('s', { cron, timeZone }, { topic: 't', value: 'x' });
+    await expect(storing).rejects.toMatchObject(REFUSAL);
+    await expect(info()).rejects.toThrow('not listed');
+  });
+
+  test.each(['UTC', 'utc', 'GMT', 'Europe/London', 'Etc/GMT+5', 'EST5EDT', 'Japan'])(
+    'such as %s is accepted',
+    async (timeZone) => {
+      await client.schedule('s', { cron, timeZone }, () => undefined);
+      expect(await info()).toMatchObject({ timeZone });
+    },
+  );
+
+  test('that is stored as an abbreviation keeps its meaning and its runs, until the times change', async () => {
+    using warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    await storeState({ cron, timeZone: 'BST' });
+    const hours: number[] = [];
+    await client.schedule('s', { cron, timeZone: 'BST' }, ({ dueMs }) => hours.push(new Date(dueMs).getUTCHours()));
+    expect(warn.mock.calls).toEqual([[expect.stringContaining('BST as Asia/Dhaka')]]);
+    for (const times of [
+      { cron: '0 8 * * *', timeZone: 'BST' },
+      { cron, timeZone: 'CST' },
+    ]) {
+      await expect(client.schedule('s', times, () => undefined)).rejects.toMatchObject(REFUSAL);
+    }
+    await broker.advance(DAY_MS, { stepwise: true });
+    expect(hours).toEqual([3]);
+    expect(await info()).toMatchObject({ cron, timeZone: 'Asia/Dhaka', runs: 4 });
+  });
+});
+
 describe('a cron expression', () => {
   test('that would be misread is refused, unless the schedule has it already', async () => {
     const cron = '*/90 * * * *';
     await expect(client.schedule('s', { cron }, () => undefined)).rejects.toThrow('use everyMs');
-    const state = { cron, timeZone: 'UTC', missed: 'one', id: 'a'.repeat(32), runs: 3, afterMs: Date.now() };
-    await client.topic('.schedules', utf8).stream('s').append(JSON.stringify(state));
+    await storeState({ cron, timeZone: 'UTC' });
     await (await client.schedule('s', { cron }, () => undefined)).stop();
     await expect(client.schedule('s', { cron: '*/91 * * * *' }, () => undefined)).rejects.toThrow('use everyMs');
     expect((await info()).cron).toBe(cron);
   });
 
-  test.runIf(hasReleased)('that 0.3.0 cannot parse does not break its list', { tags: 'slow' }, async () => {
-    await using old = await (await (await Released.build('0.3.0')).client()).connect(broker.url!);
+  test('that is stored as extendedCron keeps its meaning', async () => {
+    const cron = '0 9 L * sat-sun';
+    await storeState({ everyMs: 366 * DAY_MS, extendedCron: cron, timeZone: 'UTC' });
+    const before = await info();
+    expect(before).toMatchObject({ cron, runs: 3 });
+    expect(before.nextMs - Date.now()).toBeLessThan(8 * DAY_MS);
+    await (await client.schedule('s', { cron }, () => undefined)).stop();
+    expect(await info()).toEqual(before);
+  });
+
+  test.runIf(hasReleased)('is read by the previous release, and the reverse', { tags: 'slow' }, async () => {
+    await using old = await (await (await Released.build()).client()).connect(broker.url!);
     await client.schedule('s', { cron: '0 9 L * sat-sun' }, () => undefined);
-    expect((await old.schedules()[Symbol.asyncIterator]().next()).value).toMatchObject({ name: 's', runs: 0 });
-    expect((await info()).cron).toBe('0 9 L * sat-sun');
-    await old.schedule('s', { cron: '@yearly' }, () => undefined);
-    expect((await info()).cron).toBe('@yearly');
+    const { value: listed } = await old.schedules()[Symbol.asyncIterator]().next();
+    expect(listed).toMatchObject({ cron: '0 9 L * sat-sun', nextMs: (await info()).nextMs });
+    await old.schedule('s', { cron: '0 0 9 L * *' }, () => undefined);
+    expect((await info()).cron).toBe('0 0 9 L * *');
   });
 });

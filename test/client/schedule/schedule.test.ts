@@ -227,7 +227,7 @@ describe('a record', () => {
   });
 });
 
-test('a record above limits.recordBytesMax is appended if it fits a batch, as in version 0.3.0', {
+test('a record above limits.recordBytesMax is appended if it fits a batch', {
   tags: 'slow',
 }, async () => {
   await client.schedule('s', HOURLY, { ...RECORD, value: new Uint8Array(1_100_000) });
@@ -283,31 +283,35 @@ test('a schedule whose stream was trimmed to nothing is created again', async ()
   expect(await listed()).toMatchObject([{ name: 's' }]);
 });
 
-test.runIf(hasReleased)('processes of 0.3.0 and of today share schedules', { tags: 'slow' }, async () => {
-  const released = await (await Released.build('0.3.0')).client();
-  const [old, today] = [await released.connect(broker.url!), await connect(broker.url!)];
-  remotes.push(old, today);
-  const runs: number[] = [];
-  const times = { everyMs: 1_000, missed: 'all' } as const;
-  const join = (one: Client) =>
-    Promise.all([one.schedule('record', times, RECORD), one.schedule('s', times, ({ dueMs }) => runs.push(dueMs))]);
-  const until = (count: number) =>
-    eventually(async () => (await listed()).every((one) => one.runs >= count), { what: `${count} runs` });
-  const stop = (schedules: Awaited<ReturnType<typeof join>>) => Promise.all(schedules.map((one) => one.stop()));
-  const first = await join(today);
-  await until(1);
-  const second = await join(old);
-  await until(3);
-  await stop(first);
-  await until(4);
-  await stop(second);
-  const last = await join(today);
-  await until(5);
-  await stop(last);
-  const counts = Object.fromEntries((await listed()).map(({ name, runs }) => [name, runs]));
-  expect(await tails()).toEqual([counts.record]);
-  expect(runs).toEqual(Array.from({ length: counts.s! }, (_, at) => runs[0]! + at * 1_000));
-});
+test.runIf(hasReleased)(
+  'processes of the previous release and of today share schedules',
+  { tags: 'slow' },
+  async () => {
+    const released = await (await Released.build()).client();
+    const [old, today] = [await released.connect(broker.url!), await connect(broker.url!)];
+    remotes.push(old, today);
+    const runs: number[] = [];
+    const times = { everyMs: 1_000, missed: 'all' } as const;
+    const join = (one: Client) =>
+      Promise.all([one.schedule('record', times, RECORD), one.schedule('s', times, ({ dueMs }) => runs.push(dueMs))]);
+    const until = (count: number) =>
+      eventually(async () => (await listed()).every((one) => one.runs >= count), { what: `${count} runs` });
+    const stop = (schedules: Awaited<ReturnType<typeof join>>) => Promise.all(schedules.map((one) => one.stop()));
+    const first = await join(today);
+    await until(1);
+    const second = await join(old);
+    await until(3);
+    await stop(first);
+    await until(4);
+    await stop(second);
+    const last = await join(today);
+    await until(5);
+    await stop(last);
+    const counts = Object.fromEntries((await listed()).map(({ name, runs }) => [name, runs]));
+    expect(await tails()).toEqual([counts.record]);
+    expect(runs).toEqual(Array.from({ length: counts.s! }, (_, at) => runs[0]! + at * 1_000));
+  },
+);
 
 test.runIf(hasReleased)(
   'a failure of a run that 0.3.0 has done since does not count against a later run',

@@ -89,7 +89,7 @@ describe('changed times', () => {
     expect(nextDueMs(redefined(hourly('one'), timesOf({ everyMs: HOUR_MS, missed: 'all' }), at(0.5)))).toBe(at(1));
   });
 
-  test('owe nothing once a process of 0.3.0 has done a later run', () => {
+  test('owe nothing in a state in which 0.3.0 has stored a later run', () => {
     const state = { ...change(hourly('all'), '0 6 * * *', 2.5), runs: 1, afterMs: at(6), lastMs: at(6) };
     expect(runsOf(state, at(7))).toEqual([]);
   });
@@ -115,7 +115,7 @@ describe('a request to run now', () => {
     expect(runsOf(requested(hourly('all'), at(2.5)), at(2.5))).toEqual([1, 2]);
   });
 
-  test('is fulfilled by a run of a process of 0.3.0, which keeps the field', () => {
+  test('is fulfilled by a later run, even if 0.3.0 has kept the field', () => {
     expect(requestedMsOf({ ...requested(hourly('one'), at(0.5)), runs: 1 })).toBeUndefined();
   });
 

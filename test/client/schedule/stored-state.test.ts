@@ -50,14 +50,14 @@ test('an error whose message alone exceeds limits.recordBytesMax does not hold u
   expect(await info()).toMatchObject({ abandoned: 1 });
 });
 
-test.runIf(hasReleased)('a process of 0.3.0 continues when the node trims its history', async () => {
+test.runIf(hasReleased)('a process of the previous release continues when the node trims its history', async () => {
   await using broker = await testBroker({ listen: true });
   const client = broker.client();
   await client.admin.setUser({ name: 'shop', names: ['s', 's.schedule'] });
   const { token } = await client.admin.createToken('shop');
-  await using old = await (await (await Released.build('0.3.0')).client()).connect(broker.url!, { auth: { token } });
+  await using old = await (await (await Released.build()).client()).connect(broker.url!, { auth: { token } });
   const stream = client.topic('.schedules', utf8).stream('s');
-  // 0.3.0 does not trim while runs fail, and stores each new message.
+  // 0.3.0 left such a history behind: it did not trim while runs failed, and stored each new message.
   const state = { everyMs: 1_000, timeZone: 'UTC', missed: 'one', id: 'a'.repeat(32), runs: 99, afterMs: 0 };
   await stream.appendBatch(Array(300).fill(JSON.stringify(state)));
   let runs = 0;
