@@ -95,28 +95,18 @@ describe('a breaker', () => {
 
   test('keeps jobs away for as long as the URL has failed, up to five minutes', async () => {
     await end(5);
-    expect(await breaker.sendAway('1', never)).toBe(2_000);
+    expect(breaker.awayMs()).toBe(2_000);
     await time.advance(60_000);
-    expect(await breaker.sendAway('1', never)).toBe(60_000);
+    expect(breaker.awayMs()).toBe(60_000);
     await time.advance(3_600_000);
-    expect(await breaker.sendAway('1', never)).toBe(300_000);
-  });
-
-  test('waits with jobs that come back at once, because the cluster is old', async () => {
-    await end(5);
-    for (const id of ['1', '2']) await breaker.sendAway(id, never);
-    const sinceMs = time.nowMs;
-    const again = breaker.sendAway('1', never).then(() => time.nowMs - sinceMs);
-    await time.advance(5_000);
-    expect(await again).toBe(1_000);
-    await breaker.sendAway('1', never);
+    expect(breaker.awayMs()).toBe(300_000);
   });
 
   test('rests for as long as the receiver wants', async () => {
     (await breaker.enter(never))!(false, 60_000);
     await time.advance(59_000);
     expect(await breaker.enter(never)).toBeUndefined();
-    expect(await breaker.sendAway('1', never)).toBeGreaterThanOrEqual(1_000);
+    expect(breaker.awayMs()).toBeGreaterThanOrEqual(1_000);
     await time.advance(1_000);
     expect(await breaker.enter(never)).toBeTypeOf('function');
   });

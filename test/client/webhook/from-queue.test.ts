@@ -71,26 +71,19 @@ test.each([
 test('events of two clusters have different ids, also if the client is older than its cluster', async () => {
   const ids: string[] = [];
   for (let at = 0; at < 2; at++) {
-    // Below level 12, two clusters use the same job ids.
-    const other = await createBroker({
-      storage: 'memory',
-      listen: false,
-      featureLevelMax: 11,
-      log: { level: 'silent' },
-    });
+    const other = await createBroker({ storage: 'memory', listen: false, log: { level: 'silent' } });
     const client = other.client();
     await client.admin.ensureTopic({ name: 'orders' });
     await client.admin.ensureQueue({ topic: 'orders', name: 'crm' });
     await client.topic('orders', json()).append({ value: 1 });
     for await (const job of client.topic('orders').queue('crm').jobs()) {
-      ids.push(job.id, job.eventId);
+      expect(job.eventId).toBe(`${client.cluster.id}-${job.id}`);
+      ids.push(job.eventId);
       await job.ack();
       break;
     }
     expect(client.cluster.id).toMatch(/^[0-9a-f]{32}$/);
     await other.stop();
   }
-  const [first, firstEvent, second, secondEvent] = ids;
-  expect(first).toBe(second);
-  expect(firstEvent).not.toBe(secondEvent);
+  expect(new Set(ids).size).toBe(2);
 });

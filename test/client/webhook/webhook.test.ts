@@ -222,20 +222,10 @@ describe('a webhook', () => {
     expect(await run(local(port))).toEqual(['done']);
   });
 
-  test("sends the job id with idFrom: 'id'", async () => {
-    const port = await receiver((_, response) => response.writeHead(204).end());
-    await run({ ...local(port), idFrom: 'id' });
-    expect(received[0]!.headers['webhook-id']).toBe('5-0-7');
-    expect(await run({ ...local(port), idFrom: 'key' as never })).toEqual([
-      'LogError',
-      expect.stringContaining('idFrom'),
-    ]);
-  });
-
   test.each([
     ['a large number', '{ "id": 1234567890123456789 }', JSON.parse('{"id":1234567890123456789}'), undefined],
     ['fields that a schema has reordered', '{"b":1.0,"a":2}', { a: 2, b: 1 }, undefined],
-    ['a string from json(), as 0.3.0 sends it', '"<a/>"', '<a/>', '<a/>'],
+    ['a string from json()', '"<a/>"', '<a/>', '<a/>'],
     ['text', '"hi"', '"hi"', undefined],
     ['a field that was removed', '{"id":1,"secret":2}', { id: 1 }, '{"id":1}'],
     [
