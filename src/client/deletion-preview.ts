@@ -3,7 +3,7 @@
  * cannot be read is reported as unknown, never as nothing.
  */
 import { countOf } from '../base/format.ts';
-import { jobCountsOf, LogError, sumOfCounts, type TopicInfo } from '../protocol/index.ts';
+import { LogError, sumOfCounts, type TopicInfo } from '../protocol/index.ts';
 import type { Admin } from './admin.ts';
 
 const GROUPS_AT_ONCE = 16;
@@ -63,7 +63,7 @@ async function queueLines(admin: Admin, topic: string, signal: AbortSignal): Pro
   try {
     for await (const { name } of admin.listQueues(topic, { signal })) {
       const { partitions, missing = [] } = await admin.describeQueue(topic, name, { partial: true, signal });
-      const { waiting, running, postponed, dead } = sumOfCounts(partitions.map((row) => row.jobs ?? jobCountsOf(row)));
+      const { waiting, running, postponed, dead } = sumOfCounts(partitions.map(({ jobs }) => jobs!));
       const unfinished = amount([waiting, running, postponed, ...missing.map(() => undefined)], 'unfinished job');
       lines.push(`Queue ${name}: ${unfinished}${dead > 0 ? `, ${countOf(dead, 'dead job')}` : ''}`);
     }

@@ -63,9 +63,6 @@ interface KeyFields {
   readonly keyBase64?: string;
 }
 
-/** The fields of a lookup that nodes before 0.6.0 refuse. */
-export const KEY_FIELDS: readonly (keyof KeyFields)[] = ['key', 'keyBase64'];
-
 /**
  * The checked options of a job, with those that its call gives to all jobs.
  * @param key The encoded key of the job.
@@ -91,9 +88,12 @@ export function jobOptionsOf(
   return checkedJobOptions({ key, name, keepNameMs, replace, afterMs, at, priority, maxDeliveries, backoffMs }, nowMs);
 }
 
-/** On a topic with streams, a name without `keepNameMs` would be a stream, and stay taken after its job has ended. */
-export function withNameRule<Job extends NewJobOptions>(job: Job): Job {
-  return job?.name === undefined || job.keepNameMs !== undefined ? job : { ...job, keepNameMs: 0 };
+/**
+ * Makes the default of `keepNameMs` explicit. Without the field, a node of 0.11.0 would turn the name into a stream on
+ * a topic with streams, and the name would stay taken after its job has ended.
+ */
+export function withNameRule(options: JobOptions): JobOptions {
+  return options.name === undefined ? options : { keepNameMs: 0, ...options };
 }
 
 /**

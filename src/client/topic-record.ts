@@ -24,8 +24,6 @@ export type KeyOf<T, Plain> = T extends { append(record: NewRecord<infer _In, in
 export interface TypedTopic {
   readonly name: string;
   readonly codec: Encoder<unknown, unknown>;
-  /** The handle is that of a queue, so withNameRule() applies. */
-  readonly isQueue: boolean;
   /** The cluster of the handle's client. Undefined until that client has connected. */
   readonly clusterId: string | undefined;
 }

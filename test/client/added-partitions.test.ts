@@ -7,7 +7,6 @@ import { Topics } from '../../src/broker/topics.ts';
 import { Requests } from '../../src/client/connection/requests.ts';
 import { LogError, type Subscription } from '../../src/client/index.ts';
 import { eventually } from '../support/eventually.ts';
-import { foundClustersAt } from '../support/initial-level.ts';
 import { type Entry, grownTopic, Projection, startTopic, waitsOf } from './support/grown-topic.ts';
 
 const WAYS = {
@@ -241,16 +240,6 @@ test('a topic that never grew costs a reader no further request', async () => {
   await sleep(5_000);
   const count = (name: string): number => run.mock.calls.filter(([called]) => called === name).length;
   expect([count('describeTopic'), count('syncConsumer')]).toEqual([2, 3]);
-});
-
-test('below feature level 16, no growth is listed and nobody waits', async () => {
-  foundClustersAt(15);
-  const { admin, open, write, grow, written } = await startTopic();
-  await write(2);
-  await grow(2);
-  expect(await admin.describeTopic('accounts')).not.toHaveProperty('growths');
-  expect(await new Projection().read(open().subscribe({ to: 'tail' }))).toMatchObject({ count: written.count });
-  expect(await admin.cluster()).toMatchObject({ featureLevel: 15 });
 });
 
 test('a tail above the end of its partition, as a loss without a timeline leaves it, is lowered', async () => {

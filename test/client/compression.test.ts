@@ -1,14 +1,11 @@
-/** The option `compression` is honored or refused, and older nodes get plain batches. */
+/** The option `compression` is honored or refused. */
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { nodeCompression } from '../../src/client/connection/compression-node.ts';
 import { producerSettings } from '../../src/client/producer/producer-options.ts';
-import { utf8 } from '../../src/client/records/codec.ts';
 import { withRecords } from '../../src/protocol/batch-codec.ts';
-import { COMPRESSION_LEVEL } from '../../src/protocol/feature-level.ts';
 import { BATCH_BYTES_MAX, crc32cPortable as crc32c, encodeRecordBatch } from '../../src/protocol/index.ts';
 import { bytesOf } from '../support/storage-fixture.ts';
-import { scene } from './support/setup.ts';
 
 const WITHOUT_ZSTD = nodeCompression(crc32c, { gzipSync, gunzipSync });
 const batchOf = (value: Uint8Array): Uint8Array => encodeRecordBatch([{ value }], { nowMs: 1, crc32c });
@@ -28,16 +25,4 @@ test('small batches, and batches that do not shrink, stay plain', () => {
 test('a received batch expands only up to the largest size of a batch', () => {
   const batch = withRecords(batchOf(new Uint8Array(1)), 1, gzipSync(Buffer.alloc(BATCH_BYTES_MAX + 1)), crc32c);
   expect(() => WITHOUT_ZSTD.expand(batch)).toThrow('cannot be expanded');
-});
-
-test('an older node gets plain batches', async () => {
-  const { world, client, partition } = await scene({
-    arrange: (cluster) => {
-      cluster.featureLevel = COMPRESSION_LEVEL - 1;
-    },
-    platform: { compression: WITHOUT_ZSTD },
-  });
-  const value = 'x'.repeat(5_000);
-  await world.run(client.topic('orders', utf8).producer({ compression: 'gzip' }).send({ value }));
-  expect(partition.values()).toEqual([value]);
 });

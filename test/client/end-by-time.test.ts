@@ -1,7 +1,7 @@
-/** Subscriptions that end at a time, with different clocks, old nodes and lost connections. */
+/** Subscriptions that end at a time, with different clocks and lost connections. */
 import { expect, test } from 'vitest';
 import { batches, cut, subscribe, take, values } from './support/reading.ts';
-import { fill, outcomeOf, type Scene, scene } from './support/setup.ts';
+import { fill, type Scene, scene } from './support/setup.ts';
 
 const HOUR_MS = 3_600_000;
 
@@ -16,25 +16,11 @@ async function hourly(): Promise<Scene & { readonly nowMs: number }> {
   return { ...it, nowMs };
 }
 
-test('a time in the past also works with nodes of version 0.1.0', async () => {
+test('a time in the past ends the subscription before the first record of that time', async () => {
   const it = await hourly();
-  it.cluster.sendsAppendTimes = false;
   const to = { timestamp: it.nowMs - HOUR_MS };
   expect(await it.world.run(take(subscribe(it, { to }), 100))).toEqual(values(1));
   expect(await it.world.run(take(subscribe(it, { to: { timestamp: it.nowMs + 1 } }), 100))).toEqual(values(3));
-});
-
-test('a time in the future needs append times: without them the error is UNSUPPORTED, after trying other nodes', async () => {
-  const it = await hourly();
-  it.cluster.sendsAppendTimes = false;
-  const asked = new Set<string>();
-  it.cluster.incoming = (session, { message }) => {
-    if (message.kind === 'subscribe') asked.add(session.node.id);
-    return false;
-  };
-  const reading = take(subscribe(it, { to: { timestamp: it.nowMs + HOUR_MS } }), 100);
-  expect(await it.world.run(outcomeOf(reading))).toBe('UNSUPPORTED none');
-  expect(asked.size).toBeGreaterThan(1);
 });
 
 test('without new records the subscription ends at that time, not before', { tags: 'slow' }, async () => {

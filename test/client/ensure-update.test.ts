@@ -3,7 +3,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { testBroker } from '../../src/testing/index.ts';
 import { eventually } from '../support/eventually.ts';
-import { foundClustersAt } from '../support/initial-level.ts';
 
 const UPDATE = { update: true };
 const QUEUE = { topic: 'orders', name: 'mails' };
@@ -95,27 +94,6 @@ test('only a difference needs the permission `manage`', async () => {
   await own.ensureQueue(QUEUE, UPDATE);
   await expect(own.ensureTopic({ name: 'orders', retention: { maxRecords: 6 } }, UPDATE)).rejects.toThrow('`manage`');
   await expect(own.ensureQueue({ ...QUEUE, maxDeliveries: 2 }, UPDATE)).rejects.toThrow('`manage`');
-});
-
-test('`update: true` needs feature level 11 only if it raises a limit', async () => {
-  foundClustersAt(10);
-  await using broker = await testBroker();
-  const { admin } = broker.client();
-  const levels: unknown[] = [];
-  for (const maxRecords of [5, 5, 4, 6]) {
-    await admin.ensureTopic({ name: 'orders', retention: { maxRecords } }, UPDATE);
-    levels.push((await admin.cluster()).featureLevel);
-  }
-  expect(levels).toEqual([10, 10, 10, 11]);
-});
-
-test('lowering a limit needs feature level 11, because an older node would remove the other limits', async () => {
-  foundClustersAt(10);
-  await using broker = await testBroker();
-  const { admin } = broker.client();
-  await admin.createTopic({ name: 'orders' });
-  await admin.ensureTopic({ name: 'orders', retention: { maxRecords: 4 } }, { update: { lowerRetention: true } });
-  expect((await admin.cluster()).featureLevel).toBe(11);
 });
 
 test.each([

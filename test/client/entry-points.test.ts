@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
+import { VERSION } from '../../src/base/version.ts';
 import * as browser from '../../src/client/browser.ts';
 import * as node from '../../src/client/index.ts';
 
@@ -13,7 +14,10 @@ test('the entry points for Node.js and for browsers export the same names, each 
   const { nodePlatform, ...inNode } = node;
   const { browserPlatform, ...inBrowser } = browser;
   expect(Object.keys(inNode)).toEqual(Object.keys(inBrowser));
-  expect([nodePlatform.agent, browserPlatform.agent]).toEqual(['logdrive-client node', 'logdrive-client browser']);
+  expect([nodePlatform.agent, browserPlatform.agent]).toEqual([
+    `logdrive-client/${VERSION} node`,
+    `logdrive-client/${VERSION} browser`,
+  ]);
 });
 
 test('the types of the client compile in a page for ES2022, without the types of Node.js', {

@@ -77,7 +77,7 @@ describe('heartbeats', () => {
 });
 
 describe('a reader in a page', () => {
-  async function page(isHidden: boolean, featureLevel = 13) {
+  async function page(isHidden: boolean) {
     const wakers = new Set<() => void>();
     const onWake = (fn: () => void) => {
       wakers.add(fn);
@@ -87,9 +87,9 @@ describe('a reader in a page', () => {
       nodes: ['n1'],
       arrange(cluster) {
         Object.assign(cluster.world.platform, { page: { isHidden: () => isHidden, onWake } });
-        cluster.outgoing = (session, _, message, payload) => {
+        cluster.outgoing = (session) => {
           session.socket.link.receivedBytes = undefined;
-          return message.kind === 'welcome' ? { message: { ...message, featureLevel }, payload } : undefined;
+          return undefined;
         };
       },
     });
@@ -98,11 +98,10 @@ describe('a reader in a page', () => {
   }
 
   test.each([
-    { name: 'visible', isHidden: false, level: 13, seconds: 10 },
-    { name: 'hidden', isHidden: true, level: 13, seconds: 31 },
-    { name: 'served by a node that sends no parts', isHidden: false, level: 12, seconds: 31 },
-  ])('that is $name leaves a hung node after $seconds s', async ({ isHidden, level, seconds }) => {
-    const { world, cluster, client } = await page(isHidden, level);
+    { name: 'visible', isHidden: false, seconds: 10 },
+    { name: 'hidden', isHidden: true, seconds: 31 },
+  ])('that is $name leaves a hung node after $seconds s', async ({ isHidden, seconds }) => {
+    const { world, cluster, client } = await page(isHidden);
     cluster.node('n1').hang();
     await world.advance(seconds * 1_000 - 500);
     expect(client.state).toBe('ready');

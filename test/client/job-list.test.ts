@@ -1,12 +1,11 @@
-/** What the client does with the options of jobs: lists, lookups with a key, outboxes, schedules and older nodes. */
+/** What the client does with the options of jobs: lists, lookups with a key, outboxes and schedules. */
 // @module-tag slow
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Connection } from '../../src/client/connection/connection.ts';
 import { type Codec, type Job, LogError, type NewJob, PartlyEnqueued, Reject, utf8 } from '../../src/client/index.ts';
-import { partitionOfKey } from '../../src/protocol/index.ts';
+import { partitionOfKey, RECORD_BYTES_MAX, RECORD_HEADERS_MAX } from '../../src/protocol/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import { listOf } from '../support/copies.ts';
-import { foundClustersAt } from '../support/initial-level.ts';
 import { outcomeOf, scene } from './support/setup.ts';
 
 const DAY_MS = 86_400_000;
@@ -151,14 +150,26 @@ test('a name is found with a key that the codec encodes, and handlers get both, 
   expect(await outcomeOf(queue.result({ name }))).toBe('NOT_FOUND none');
 });
 
-test('a handler gets the name of a job whose name is its key, and none for other jobs', async () => {
+test('on a topic with streams, a name is no key, and is free once its job has ended', async () => {
   const { broker, mails } = await setUp({ streams: true });
   await mails.enqueue({ name: 'n', value });
   await mails.enqueue({ key: 'k', value });
-  const names: unknown[] = [];
-  mails.queue('send').work(({ name }) => void names.push(name));
+  const jobs: unknown[] = [];
+  mails.queue('send').work(({ name, key }) => void jobs.push([name, key]));
   await broker.idle();
-  expect(names).toEqual(['n', undefined]);
+  expect(jobs).toEqual([
+    ['n', undefined],
+    [undefined, 'k'],
+  ]);
+  expect(await mails.enqueue({ name: 'n', value })).toMatchObject({ isNew: true });
+});
+
+test.each([undefined, DAY_MS])('a single job with afterMs %s may reach the limits of a record', async (afterMs) => {
+  const { mails, count } = await setUp();
+  const headers = Object.fromEntries(Array.from({ length: RECORD_HEADERS_MAX }, (_, at) => [`h${at}`, 'x']));
+  await mails.enqueue({ value, headers, afterMs });
+  await mails.enqueue({ value: 'x'.repeat(RECORD_BYTES_MAX), afterMs });
+  expect(await count()).toBe(2);
 });
 
 test('an outbox takes the options of a job', async () => {
@@ -193,30 +204,31 @@ describe('a schedule', () => {
   });
 
   test.each([
-    [12, -1, 'priority is a whole number from 0 to 31'],
-    [11, 1, 'They need feature level 12'],
-  ])('at level %i ignores the priority %i with a warning, as version 0.5.0 did', async (level, priority, cause) => {
-    foundClustersAt(level);
-    const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-    onTestFinished(() => warn.mockRestore());
-    const { broker, client, admin, count } = await setUp();
-    await client.schedule('nightly', { everyMs: DAY_MS }, { topic: 'mails', value, name: 'report', priority });
-    await broker.advance(2 * DAY_MS, { stepwise: true });
-    expect([await count(), (await admin.cluster()).featureLevel]).toEqual([2, level]);
-    expect(warn.mock.calls).toEqual([[expect.stringContaining(cause)]]);
+    [{ priority: -1 }, 'priority is a whole number from 0 to 31'],
+    [{ keepNameMs: 1 }, 'keepNameMs needs the name'],
+    [{ name: '' }, 'The name of a job'],
+  ])('with the invalid job options %j is refused, and nothing is stored', async (options, cause) => {
+    const { client, admin } = await setUp();
+    const record = { topic: 'mails', value, ...options };
+    const refusal = { code: 'INVALID', message: expect.stringContaining(cause) };
+    await expect(client.schedule('nightly', { everyMs: DAY_MS }, record)).rejects.toMatchObject(refusal);
+    await expect(admin.storeSchedule('nightly', { everyMs: DAY_MS }, record)).rejects.toMatchObject(refusal);
+    expect([await listOf(client.schedules()), await listOf(admin.listSchedules())]).toEqual([[], []]);
   });
 
-  test.each([true, false])('ignores job options on a compacted topic (created first: %s)', async (isFirst) => {
+  test('with job options is refused on a compacted topic, and fails if that topic is created later', async () => {
     const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
     onTestFinished(() => warn.mockRestore());
     const { broker, client, admin } = await setUp();
-    const create = () => admin.createTopic({ name: 'states', compaction: {} });
-    if (isFirst) await create();
-    await client.schedule('often', { everyMs: 60_000 }, { topic: 'states', key: 'k', value, name: 'report' });
-    if (!isFirst) await create();
-    await broker.advance(120_000, { stepwise: true });
-    expect(await client.topic('states').tail()).toMatchObject({ offset: 2 });
-    expect(warn.mock.calls).toEqual(isFirst ? [[expect.stringContaining('is compacted')]] : []);
+    const record = { topic: 'states', key: 'k', value, name: 'report' };
+    await client.schedule('early', { everyMs: 60_000 }, record);
+    await admin.createTopic({ name: 'states', compaction: {} });
+    const cause = expect.stringContaining('is compacted');
+    const late = client.schedule('late', { everyMs: 60_000 }, record);
+    await expect(late).rejects.toMatchObject({ code: 'INVALID', message: cause });
+    await broker.advance(70_000, { stepwise: true });
+    expect(await client.topic('states').tail()).toMatchObject({ offset: 0 });
+    expect(await listOf(client.schedules())).toMatchObject([{ name: 'early', runs: 0, failure: cause }]);
   });
 });
 

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { utf8 } from '../../src/client/records/codec.ts';
 import type { Ack } from '../../src/client/records/record.ts';
-import { outcomeOf, type Scene, type SceneOptions, scene } from './support/setup.ts';
+import { type Scene, scene } from './support/setup.ts';
 
 const values = (count: number): string[] => Array.from({ length: count }, (_, at) => `v${at}`);
 
@@ -12,21 +12,17 @@ function send({ client }: Scene, count: number, maxBatchRecords: number): Promis
 }
 
 /** The first run sent 12 records in batches of 4. */
-async function afterFirstRun(takesWhole: boolean, options: SceneOptions = {}): Promise<Scene> {
-  const it = await scene(options);
-  it.partition.takesWhole = takesWhole;
+async function afterFirstRun(): Promise<Scene> {
+  const it = await scene();
   await it.world.run(Promise.all(send(it, 12, 4)));
   return it;
 }
 
-describe.each([
-  ['that leaves out what it knows', false],
-  ['that takes a batch whole or not at all', true],
-] as const)('input that is repeated to a leader %s', (_, takesWhole) => {
+describe('input that is repeated', () => {
   test.each([20, 13])(
     'is in the log once, and the acks show which records were duplicates: %i records',
     async (count) => {
-      const it = await afterFirstRun(takesWhole);
+      const it = await afterFirstRun();
       const acks = await it.world.run(Promise.all(send(it, count, 5)));
       expect(it.partition.values()).toEqual(values(count));
       expect(acks.map(({ duplicate }) => duplicate)).toEqual(values(count).map((_value, at) => at < 12));
@@ -38,7 +34,7 @@ describe.each([
   );
 
   test('is sent again if the leader lost uncommitted records', async () => {
-    const it = await afterFirstRun(takesWhole);
+    const it = await afterFirstRun();
     const { cluster, partition } = it;
     let hasLost = false;
     cluster.outgoing = (_node, _session, message) => {
@@ -54,11 +50,4 @@ describe.each([
     await it.world.run(sent);
     expect(partition.values()).toEqual(values(15));
   });
-});
-
-test('has an unknown outcome without new records after it, because it may not be committed', async () => {
-  const it = await afterFirstRun(true, { requestTimeoutMs: 1_000 });
-  const outcomes = await it.world.run(Promise.all(send(it, 12, 5).map(outcomeOf)));
-  expect(new Set(outcomes)).toEqual(new Set(['TIMEOUT unknown']));
-  expect(it.partition.values()).toEqual(values(12));
 });

@@ -1,6 +1,5 @@
 /** A request that is sent again in another form does not forget that its first form may have had an effect. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { requiringNewFields, withNewFields } from '../../src/client/connection/new-fields.ts';
 import { Requests } from '../../src/client/connection/requests.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
@@ -19,25 +18,6 @@ test.each(OUTCOMES)('a prepare without its trace keeps the outcome %s of the fir
     .mockRejectedValueOnce(new LogError('NO_LEADER'));
   const prepared = inTrace({ traceparent: '00-a-b-01' }, () => outbox.prepare({ topic: 't', value: 'x' }));
   await expect(prepared).rejects.toMatchObject({ code: 'NO_LEADER', outcome });
-});
-
-test.each(OUTCOMES)('a cancel without its topic id keeps the outcome %s of the first send', async (outcome) => {
-  await using broker = await testBroker();
-  const client = broker.client();
-  await client.admin.createTopic({ name: 't' });
-  const later = await client.topic('t').appendLater({ value: new Uint8Array(1) }, { afterMs: 3_600_000 });
-  vi.spyOn(Requests.prototype, 'run')
-    .mockRejectedValueOnce(new LogError('INVALID', undefined, { outcome }))
-    .mockRejectedValueOnce(new LogError('NO_LEADER'));
-  await expect(later.cancel()).rejects.toMatchObject({ code: 'NO_LEADER', outcome });
-});
-
-test.each(OUTCOMES)('a refusal of a new field keeps its outcome %s', async (outcome) => {
-  const refusal = new LogError('INVALID', 'unknown member "partial"', { outcome });
-  const send = vi.fn().mockRejectedValueOnce(refusal).mockRejectedValueOnce(new LogError('NO_LEADER'));
-  await expect(withNewFields({ partial: true }, send)).rejects.toMatchObject({ code: 'NO_LEADER', outcome });
-  const required = requiringNewFields(['partial'], Promise.reject(refusal));
-  await expect(required).rejects.toMatchObject({ code: 'UNSUPPORTED', outcome });
 });
 
 test.each(OUTCOMES)('an ensureTopic() that cannot look up the topic keeps the outcome %s', async (outcome) => {

@@ -240,7 +240,7 @@ test.each([
   await expect(outbox.prepare({ topic: 'orders', ...record })).rejects.toMatchObject({ code: 'INVALID' });
 });
 
-test('commit() compiles as in 0.3.0, where it had no result, and as in 0.4.0', async () => {
+test('commit() compiles as a Promise<void>, and with its result', async () => {
   const { client } = await started();
   const prepared = await prepareBoth(client.outbox('shop', { check: () => 'rollback' }), 'a');
   const hook = (): Promise<void> => prepared.commit();

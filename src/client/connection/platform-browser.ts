@@ -4,6 +4,7 @@
  */
 
 import { longTimers } from '../../base/long-timers.ts';
+import { VERSION } from '../../base/version.ts';
 import { crc32cPortable } from '../../protocol/index.ts';
 import { HttpProbe } from './http-probe.ts';
 import type { Platform } from './platform.ts';
@@ -40,7 +41,7 @@ export const browserPlatform: Platform = {
   openSocket: (url) => openBrowserSocket(url, probeOf(url)),
   // A worker has no document.
   page: { isHidden: () => globalThis.document?.hidden === true, onWake },
-  agent: 'logdrive-client browser',
+  agent: `logdrive-client/${VERSION} browser`,
   processName: 'browser',
   warn: (line) => console.warn(line),
 };

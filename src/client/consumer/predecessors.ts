@@ -13,7 +13,7 @@ export async function warnOfPredecessor(host: ReaderHost, group: string, topic: 
   try {
     info = await host.requests.run('describeGroupDetails', { group }, { urgency: 'background' });
   } catch (error) {
-    // The node may be too old, or down. The consumer's own requests report an outage.
+    // The node may be down. The consumer's own requests report an outage.
     if (LogError.is(error)) return;
     throw error;
   }

@@ -1,8 +1,6 @@
 /**
  * The handle of queue.leases(). It has one request in flight, beside a long poll, and all calls that are made meanwhile
  * share the next one. It keeps its lease at the leader alive, and itself gives up a job that is not renewed in time.
- *
- * The first request takes and settles nothing, because a node before 0.7.0 would ignore the fields of a manual take.
  */
 import type { TimerHandle } from '../../base/env.ts';
 import {
@@ -73,8 +71,6 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
   /** The current worker. After a permanent failure, the next call opens another one. */
   #partition: PartitionJobs | undefined;
   #opening: Promise<PartitionJobs> | undefined;
-  /** Ends #opening. It is set from the creation of the worker until its first response. */
-  #onOpened: ((error?: LogError) => void) | undefined;
   /** The requests in flight that are not long polls, and the responses that the codec is converting. */
   #busy = 0;
   #settling = 0;
@@ -175,7 +171,7 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
     this.#partition?.hurry();
     try {
       await this.#changes.until(() => this.#settling === 0);
-      const partition = this.#onOpened === undefined ? this.#partition : undefined;
+      const partition = this.#partition;
       await (abandons && this.#leases.size > 0 ? partition?.abandon() : partition?.leave());
     } finally {
       this.#stop(closedError('handle of leases()'));
@@ -234,7 +230,7 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
     const partition: PartitionJobs = new PartitionJobs(this.#host, ref, this.#ref.queue, newWorkerId(platform.random), {
       isManual: true,
       isSerial: () => false,
-      onAnswer: () => this.#partition === partition && this.#onOpened?.(),
+      onAnswer: () => undefined,
       onJobs: (jobs) => void this.#receive(partition, jobs),
       onChange: () => this.#schedule(),
       onFailure: (error) => this.#fail(error),
@@ -242,20 +238,13 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
     this.#partition = partition;
     if (this.#closed !== undefined) partition.hurry();
     this.#schedule();
-    return await new Promise((resolve, reject) => {
-      this.#onOpened = (error) => {
-        this.#onOpened = undefined;
-        if (error === undefined) resolve(partition);
-        else reject(error);
-      };
-    });
+    return partition;
   }
 
   #fail(error: LogError): void {
     this.#partition?.stop(error);
     this.#partition = undefined;
     this.#opening = undefined;
-    this.#onOpened?.(error);
     this.#leases.clear();
     for (const taking of this.#takings) taking.end(error);
     this.#changes.notify();
@@ -273,8 +262,7 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
 
   async #ask(partition: PartitionJobs): Promise<void> {
     if (this.#busy > 0 && !partition.isRenewalDue) return;
-    const isOpen = this.#onOpened === undefined;
-    const takings = isOpen && this.#busy === 0 ? [...this.#takings] : [];
+    const takings = this.#busy === 0 ? [...this.#takings] : [];
     const due = takings.filter(({ mayWait }) => !mayWait);
     if (partition.isFull) for (const taking of due) taking.end([]);
     const slots = partition.isFull ? 0 : takings.reduce((sum, { max }) => sum + max, 0);
@@ -282,7 +270,7 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
     const waits = slots > 0 && due.length === 0 && !partition.hasSettlements && !confirms;
     // Any request ends a long poll, whose jobs nobody may want by now.
     const isNeeded = partition.isPolling ? !waits : slots > 0 || confirms;
-    if (isOpen && !isNeeded && !partition.mustSend) return;
+    if (!isNeeded && !partition.mustSend) return;
     if (!waits) this.#busy += 1;
     const isEmpty = await partition.ask({ slots, ahead: 0, waits });
     if (!waits) this.#busy -= 1;

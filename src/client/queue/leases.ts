@@ -71,7 +71,7 @@ interface JobFailure {
   readonly error?: unknown;
 }
 
-/** One worker with up to 1,000 jobs. Concurrent calls share a request. It needs feature level 13. */
+/** One worker with up to 1,000 jobs. Concurrent calls share a request. */
 export interface JobLeases<V, K = Uint8Array> {
   /** Leases jobs. It returns none if the queue has none after `waitMs`, or if the handle is closed meanwhile. */
   take(options?: TakeOptions): Promise<LeasedJob<V, K>[]>;

@@ -21,7 +21,6 @@ import { Publisher } from '../../../src/features/transactions/publisher.ts';
 import { crc32cPortable, encodeRecordBatch } from '../../../src/protocol/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { examplesOf, runExample } from '../support/document-examples.ts';
 
 let broker: TestBroker;
@@ -252,20 +251,15 @@ describe('a commit', () => {
     expect([await valuesOf(), failures()]).toEqual([upTo(300), []]);
   });
 
-  test('that raises the feature level waits for a node that is down', async () => {
-    foundClustersAt(13);
-    const { client, start, valuesOf, calls, events } = await setUp(2, 3, { requestTimeoutMs: 10_000 });
-    await client.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 0 }]);
-    await broker.kill('n3');
-    const { finish } = start(copy);
-    const refusal = () => events.find((event) => event.kind === 'unsaved' && /n3 cannot be/.test(event.error.message));
-    // Python and other HTTP clients repeat only what is retriable.
-    expect(await eventually(refusal, { what: 'the refusal', timeoutMs: 30_000 })).toMatchObject({
-      error: { code: 'NOT_YET', retriable: true },
+  test('ends the subscription if the cluster does not support commits, and blames no batch', async () => {
+    const { start, failures, calls } = await setUp(2);
+    const { run } = Requests.prototype;
+    using _ = vi.spyOn(Requests.prototype, 'run').mockImplementation(function (this: Requests, ...call) {
+      if (call[0] !== 'commitBatch') return run.apply(this, call);
+      return Promise.reject(new LogError('UNSUPPORTED', undefined, { details: { obstacle: 'held' } }));
     });
-    await broker.restart();
-    await finish();
-    expect([await valuesOf(), calls]).toEqual([upTo(2), ['0-2 #1']]);
+    await expect(start(copy).running).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+    expect([calls, failures()]).toEqual([['0-2 #1'], []]);
   });
 
   test.each([

@@ -2,9 +2,8 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, type MockInstance, test, vi } from 'vitest';
-import { Requests } from '../../../src/client/connection/requests.ts';
-import { type Admin, json, LogError, type RunOptions, utf8 } from '../../../src/client/index.ts';
-import { checkNames, GROUP_FAILURES_MAX } from '../../../src/protocol/index.ts';
+import { type Admin, json, type RunOptions, utf8 } from '../../../src/client/index.ts';
+import { GROUP_FAILURES_MAX } from '../../../src/protocol/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { stallCommits } from '../../features/transactions/support/stalls.ts';
 
@@ -135,20 +134,6 @@ test('a stalled commit is logged, and shows its target to those who may know it'
   expect(await failuresOf(admin)).toEqual([]);
 });
 
-test('a node of 0.9.0 refuses the reports, and the consumer keeps its session', async () => {
-  const { admin, fail } = await setUp();
-  const { run } = Requests.prototype;
-  vi.spyOn(Requests.prototype, 'run').mockImplementation(async function (this: Requests, name, fields, options) {
-    if ('failures' in fields) checkNames({ failures: [] }, [], 'member');
-    return await run.call(this, name, fields, options);
-  });
-  const { subscription } = fail(new LogError('INVALID'));
-  await sleep(1_000);
-  const signal = subscription.signalOf(0);
-  await sleep(3 * SESSION_MS);
-  expect([signal.aborted, await failuresOf(admin)]).toEqual([false, []]);
-});
-
 async function setUpBatch(values: readonly string[]) {
   broker = await testBroker();
   stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
@@ -181,17 +166,4 @@ test('the group keeps the offset of a record that the codec refuses, although it
     const records = { count: 1, lastOffset: 2, badOffset: 2 };
     expect(await failuresOf(admin)).toEqual([{ offset: 2, records, attempt, code: 'INVALID', isFatal: true }]);
   }
-});
-
-test('a node of 0.10.0 gets a failure without its records', async () => {
-  const { admin, fail } = await setUp();
-  const { run } = Requests.prototype;
-  vi.spyOn(Requests.prototype, 'run').mockImplementation(async function (this: Requests, ...call) {
-    const [, { failures = [] }] = call as unknown as [string, { failures?: { failure: Record<string, unknown> }[] }];
-    for (const { failure } of failures) checkNames(failure, ['offset', 'attempt', 'code'], 'member');
-    return await run.apply(this, call);
-  });
-  fail(new Error('a bug'));
-  await sleep(SESSION_MS);
-  expect(await failuresOf(admin)).toEqual([{ offset: 0, attempt: expect.any(Number), code: 'Error' }]);
 });

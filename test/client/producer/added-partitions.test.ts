@@ -5,10 +5,8 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { Connection } from '../../../src/client/connection/connection.ts';
 import { Requests } from '../../../src/client/connection/requests.ts';
 import { LogError, type ProducerOptions, utf8 } from '../../../src/client/index.ts';
-import { PLACING_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { partitionOfKey } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 
 type Append = Connection['append'];
 
@@ -156,14 +154,6 @@ test('merged calls and a list of jobs follow their keys, and a call with a parti
   const expected = placed(KEYS.flatMap((key) => [`${key} append`, `${key} job`, `${key} list`]));
   expected[0]!.push('explicit');
   expect((await stored()).map((values) => values.sort())).toEqual(expected.map((values) => values.sort()));
-});
-
-test('below feature level 15, the old count is accepted, and the level stays', async () => {
-  foundClustersAt(PLACING_LEVEL - 1);
-  const { orders, grow, stored } = await setUp();
-  await grow();
-  await orders.append(recordOf(MOVING));
-  expect(await stored()).toEqual([[MOVING], [], [], []]);
 });
 
 test.each(['append', 'appendLater', 'enqueue', 'send'] as const)('%s can name an added partition', async (call) => {

@@ -5,10 +5,8 @@ import { Topics } from '../../../src/broker/topics.ts';
 import { Connection } from '../../../src/client/connection/connection.ts';
 import { Requests } from '../../../src/client/connection/requests.ts';
 import { json, LogError, type NewRecord, type ProducerOptions } from '../../../src/client/index.ts';
-import { GROWTHS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { partitionOfKey } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { outcomeOf, scene } from '../support/setup.ts';
 
 type Input = readonly NewRecord<number, string>[];
@@ -277,17 +275,11 @@ test('a producer stops if an earlier partition cannot answer, and continues afte
   expect(await producer.send({ key, value: 0 })).toMatchObject({ partition: 1, offset: 0 });
 });
 
-test.each([
-  ['has never grown', GROWTHS_LEVEL, 2],
-  ['has grown below the feature level', GROWTHS_LEVEL - 1, 4],
-])('a producer asks nothing about a topic that %s', async (_, level, count) => {
-  foundClustersAt(level);
-  const { admin, load, grow } = await setUp(2);
-  await grow(count);
+test('a producer asks nothing about a topic that has never grown', async () => {
+  const { load } = await setUp(2);
   const run = vi.spyOn(Requests.prototype, 'run');
   expect(await load(KEYLESS)).toBe('ok');
   expect(run.mock.calls.map(([name]) => name)).not.toContain('checkReplay');
-  expect((await admin.run('cluster', {})).featureLevel).toBe(level);
 });
 
 test.each([

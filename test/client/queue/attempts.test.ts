@@ -302,7 +302,7 @@ describe('waitFor()', () => {
   });
 });
 
-test('a Map that cannot be stored whole is stored as 0.3.0 stored it, since the step has had its effect', async () => {
+test('a Map that cannot be stored whole is stored as a plain object, since the step has had its effect', async () => {
   const { work, isDone, failures } = await scene();
   const results: unknown[] = [];
   work(async (job) => {

@@ -11,7 +11,6 @@ import {
   utf8,
   type WorkQueue,
 } from '../../../src/client/index.ts';
-import { createBroker } from '../../../src/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 
 const DAY_MS = 86_400_000;
@@ -149,20 +148,6 @@ describe('creation', () => {
     await broker.idle();
     expect(steps.sort()).toEqual(['charge asleep', 'charge dead', 'send asleep', 'send dead']);
   });
-});
-
-test('below feature level 12, the defaults are refused, and a queue without them works', async () => {
-  await using broker = await createBroker({ storage: 'memory', featureLevelMax: 11 });
-  await broker.ready();
-  const client = broker.client();
-  await expect(client.queue('mails')).rejects.toMatchObject({ code: 'UNSUPPORTED' });
-  await client.queue('mails', { retries: 'job', maxCrashes: null });
-  const mails = await client.queue<number>('mails');
-  const { id } = await mails.enqueue({ value: 1 });
-  expect(await mails.counts()).toMatchObject({ waiting: 1, completed: undefined });
-  mails.work((job) => job.value + 1);
-  expect(await mails.result(id)).toBe(2);
-  expect((await stateOf(client)).topics).toMatchObject(DEFAULTS.topics);
 });
 
 describe('what exists', () => {

@@ -4,8 +4,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { LeaseSettlement, QueueOptions } from '../../../src/client/index.ts';
 import { Queues } from '../../../src/features/queues/index.ts';
-import { createBroker } from '../../../src/index.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { block } from '../../support/virtual/block.ts';
 import { connect, shareBroker } from '../support/shared-broker.ts';
 
@@ -225,26 +223,6 @@ test('invalid calls are refused, and leave the job leased', async () => {
   ];
   for (const call of calls) await expect(call()).rejects.toMatchObject({ code: 'INVALID' });
   expect(leases.renew(job)).toBe(true);
-});
-
-test.each([12, 13])('the calls need feature level 13, with a limit of %i', async (featureLevelMax) => {
-  foundClustersAt(12);
-  const broker = await createBroker({
-    storage: 'memory',
-    listen: '127.0.0.1:0',
-    featureLevelMax,
-    log: { level: 'silent' },
-  });
-  onTestFinished(() => broker.stop());
-  await broker.ready();
-  const queue = await broker.client().queue('mails');
-  const calls = await Promise.allSettled([
-    queue.leases().take(),
-    queue.dropJobs({ state: 'waiting', freeName: true }),
-    queue.removeCompletedJobs({ all: true, freeName: true }),
-  ]);
-  const outcome = featureLevelMax === 13 ? { status: 'fulfilled' } : { reason: { code: 'UNSUPPORTED' } };
-  expect(calls).toMatchObject([outcome, outcome, outcome]);
 });
 
 test('confirm() keeps a job through blocked event loops, but does not revive it', async () => {

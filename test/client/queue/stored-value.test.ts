@@ -30,7 +30,7 @@ test('a subclass of Map that iterates over its values keeps its entries', () => 
   expect(again(new Names([[1, 'ann']]))).toStrictEqual(new Map([[1, 'ann']]));
 });
 
-test('the exact types stand beside what 0.3.0 wrote and reads', () => {
+test('the exact types are optional, and stand beside the plain form that 0.3.0 stored', () => {
   const entry = { result: [Buffer.from('hi'), new Map([['a', 1]])] };
   expect(jsonOf(encodeStored(entry, false))).toEqual({ result: [{ $bytes: 'aGk=' }, {}] });
   expect(jsonOf(encodeStored(entry))).toEqual({

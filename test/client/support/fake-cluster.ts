@@ -6,7 +6,6 @@
 import {
   type ErrorCode,
   type ErrorDetails,
-  FEATURE_LEVEL,
   type FieldsOf,
   type Frame,
   failureOf,
@@ -50,10 +49,6 @@ export class FakeCluster {
   inflightBytesMax: number = 32 * 1024 * 1024;
   recordBytesMax: number = 1024 * 1024;
   batchBytesMax: number = 4 * 1024 * 1024;
-  /** False: its nodes send no append times, as those of version 0.1.0 do. */
-  sendsAppendTimes: boolean = true;
-  /** The highest feature level that the nodes support. */
-  featureLevel: number = FEATURE_LEVEL;
   id = 'c1';
   connections = 0;
   #nextTopicId = 1;
@@ -130,7 +125,7 @@ export class FakeCluster {
           heartbeatMs: this.heartbeatMs,
           inflightBytesMax: this.inflightBytesMax,
           nodes: this.#nodeInfos(),
-          featureLevel: this.featureLevel,
+          featureLevel: session.node.featureLevel,
         });
         break;
       case 'append':
@@ -402,7 +397,7 @@ export class FakeCluster {
         const fromOffset = subscription.position;
         subscription.position = batch.nextOffset;
         const { nextOffset } = batch;
-        const appendTimes = this.sendsAppendTimes ? [batch.appendTimeMs] : undefined;
+        const appendTimes = [batch.appendTimeMs];
         const range = { fromOffset, nextOffset, tail, compacted: false, filtered: false, appendTimes };
         session.send(channel, { kind: 'data', ...range }, [batch.bytes]);
       }

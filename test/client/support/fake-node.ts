@@ -4,6 +4,7 @@ import {
   type ErrorCode,
   type ErrorDetails,
   encodeFrame,
+  FEATURE_LEVEL,
   failureOf,
   LogError,
   type Message,
@@ -53,6 +54,8 @@ export class FakeSession {
 }
 
 export class FakeNode {
+  /** The highest feature level that the node supports. */
+  featureLevel: number = FEATURE_LEVEL;
   readonly id: string;
   readonly url: string;
   readonly sessions: Set<FakeSession> = new Set();

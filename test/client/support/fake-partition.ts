@@ -39,8 +39,6 @@ export class FakePartition {
   readonly batches: StoredBatch[] = [];
   readonly producers: Map<string, ProducerState> = new Map();
   readonly replicas: readonly string[];
-  /** True: its leader takes a batch whole or not at all, as those of version 0.1.0 do. */
-  takesWhole: boolean = false;
 
   constructor(leader: string, replicas: readonly string[]) {
     this.leader = leader;
@@ -75,9 +73,7 @@ export class FakePartition {
       if (producer.epoch < state.epoch)
         throw new LogError('PRODUCER_FENCED', undefined, { details: { epoch: state.epoch } });
       const known = state.window.find((one) => one.sequence === sequence && one.count === recordCount);
-      const isForgotten = sequence + recordCount <= (state.window[0]?.sequence ?? 0);
-      const isTaken = sequence === state.nextSequence || known !== undefined || isForgotten;
-      if (sequence > state.nextSequence || (this.takesWhole && !isTaken)) {
+      if (sequence > state.nextSequence) {
         const details = { expected: state.nextSequence, received: sequence };
         throw new LogError('SEQUENCE_GAP', undefined, { details });
       }
