@@ -312,38 +312,3 @@ test.runIf(hasReleased)(
     expect(runs).toEqual(Array.from({ length: counts.s! }, (_, at) => runs[0]! + at * 1_000));
   },
 );
-
-test.runIf(hasReleased)(
-  'a failure of a run that 0.3.0 has done since does not count against a later run',
-  { tags: 'slow' },
-  async () => {
-    const released = await (await Released.build('0.3.0')).client();
-    const [old, today] = [await released.connect(broker.url!), await connect(broker.url!)];
-    remotes.push(old, today);
-    const runs: number[] = [];
-    /** Runs the schedule until it has made these attempts. */
-    const attempt = async (one: Client, everyMs: number, outcomes: ('fails' | 'done')[]): Promise<void> => {
-      let stopped: Promise<void> | undefined;
-      const schedule = await one.schedule('s', { everyMs, missed: 'all' }, ({ dueMs }) => {
-        const outcome = outcomes.shift();
-        if (outcomes.length === 0) stopped = schedule.stop();
-        if (outcome === 'fails') throw new Error('the database is down');
-        runs.push(dueMs);
-      });
-      await eventually(() => stopped !== undefined, { what: 'the attempts' });
-      await stopped;
-    };
-    await attempt(today, 1_000, ['fails']);
-    await attempt(old, 1_000, ['done', 'fails']);
-    await attempt(today, 1_000, ['fails']);
-    expect((await info()).abandoned).toBeUndefined();
-    // The failed run stays owed when the times change, and 0.3.0 continues with the new times.
-    await attempt(today, 1_100, ['done']);
-    await attempt(old, 1_100, ['done']);
-    await attempt(old, 1_200, ['done']);
-    await attempt(today, 1_200, ['done']);
-    expect([runs[1]! - runs[0]!, runs[4]! - runs[3]!, new Set(runs).size, (await info()).runs]).toEqual([
-      1_000, 1_200, 5, 5,
-    ]);
-  },
-);

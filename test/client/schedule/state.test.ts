@@ -70,6 +70,14 @@ test("with missed: 'all', a run from a backlog is retried until the next schedul
   expect([abandoned.abandoned, runsOf(abandoned, at(6))]).toEqual([1, [2, 3, 4, 5, 6]]);
 });
 
+test('a failure of a run that 0.3.0 has stored as done since does not count against a later run', () => {
+  const failed = charged(begun(hourly('all'), at(1)), at(1), at(1), 0);
+  // That release kept `firstFailure` when it did the first run, and when it failed in the second one.
+  const stored = { ...failed, runs: 1, lastMs: at(1), afterMs: at(1), failedMs: at(2) };
+  const again = charged(stored, at(2), at(2.5), 0);
+  expect([again.abandoned, runsOf(again, at(2.5))]).toEqual([undefined, [2]]);
+});
+
 describe('changed times', () => {
   const change = (state: ScheduleState, cron: string, hours: number): ScheduleState =>
     redefined(state, timesOf({ cron, missed: state.missed }), at(hours));
