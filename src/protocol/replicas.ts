@@ -25,7 +25,7 @@ export interface ReplicaLagList {
   readonly nodes: readonly NodeLag[];
   /** The followers that lack committed entries, with the highest `lagMs` first; at most 1,024. */
   readonly followers: readonly ReplicaLag[];
-  /** The partitions whose lag is unknown, because no leader of 0.10.0 or later answered; at most 1,024. */
+  /** The partitions whose lag is unknown, because no leader answered; at most 1,024. */
   readonly unmeasured: readonly PartitionName[];
 }
 

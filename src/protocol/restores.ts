@@ -1,6 +1,6 @@
 /**
  * A restore fills its topics as copies. The `source` of their mark names the backup, which tells nodes and tools that
- * the topic is incomplete. Released nodes store that text too, so it needs no feature level.
+ * the topic is incomplete.
  */
 import { LogError } from './errors.ts';
 import type { MirrorMark } from './topics.ts';
@@ -21,7 +21,7 @@ export function backupSourceOf(topic: string, takenAtMs: number): string {
   return `${NAMED_BACKUP}${topic} from ${new Date(takenAtMs).toISOString()}`;
 }
 
-/** The source of a restore from the archive alone. Released nodes close the topic for it, as for any backup. */
+/** The source of a restore from the archive alone. Nodes close the topic for it, as for any backup. */
 export function archiveSourceOf(topic: string): string {
   return `${NAMED_BACKUP}${topic} in the archive`;
 }

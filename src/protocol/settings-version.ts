@@ -4,7 +4,6 @@ import { RETENTION_NAMES, type TopicInfo } from './topics.ts';
 
 type Versioned = Pick<TopicInfo, 'id' | 'retention' | 'compactionEpoch' | 'kafka' | 'archive'>;
 
-/** Without an archive, this is the version that nodes and tools of 0.9.0 compute. */
 export function settingsVersionOf({ id, retention, compactionEpoch = 0, kafka, archive }: Versioned): string {
   const limits = RETENTION_NAMES.map((name) => retention[name]);
   const settings = JSON.stringify(archive === undefined ? [limits, kafka] : [limits, kafka, archive]);

@@ -174,9 +174,9 @@ describe('decodeFrame', () => {
   });
 
   test('does not make a million objects of two bytes each', { tags: 'slow' }, () => {
-    // A response with as many empty topics as fit its cap.
+    // A response with as many empty ranges of jobs as fit its cap.
     const empties = 2 * (HEADER_FIELDS_MAX + 1);
-    const list = [0x22, 0x80 | (empties & 0x7f), 0x80 | ((empties >>> 7) & 0x7f), empties >>> 14];
+    const list = [0x5a, 0x80 | (empties & 0x7f), 0x80 | ((empties >>> 7) & 0x7f), empties >>> 14];
     const length = empties + list.length;
     const head = [17, 0, 0, 0, 0, 0x80 | (length & 0x7f), 0x80 | ((length >>> 7) & 0x7f), length >>> 14, ...list];
     const bytes = new Uint8Array(head.length + empties);
@@ -242,42 +242,37 @@ describe('encodeFrame', () => {
       kind: 'operation',
       name: 'savePositions',
       fields: { group: 'g', positions },
-      isLegacy: false,
     } as const;
     const request: Message = { kind: 'request', requestId: 1, body };
     expect(decodeFrame(encodeFrame(0, request)[0]!, 'client')!.message).toEqual(request);
   });
 
-  test.each([undefined, 'topics'] as const)(
-    'carries the description of a large cluster: %s',
-    { tags: 'slow' },
-    (legacy) => {
-      const topic = (id: number): TopicInfo => ({
-        name: `topic-with-a-name-of-some-length-${id}`,
-        id,
-        partitions: [
-          { partition: 0, leader: 'n1', term: 9, replicas: ['n1', 'n2', 'n3'], earliest: 1e9, tail: 2e9, state: 'ok' },
-        ],
-        retention: { maxBytes: 1e12, maxAgeMs: 6e8, maxRecords: undefined },
-      });
-      const topics = Array.from({ length: 10_000 }, (_, id) => topic(id + 1));
-      const response: ResponseMessage = {
-        kind: 'response',
-        requestId: 1,
-        body: { kind: 'result', result: { topics }, legacy },
-      };
-      const bytes = encodeFrame(0, response)[0]!;
-      expect(bytes.length).toBeGreaterThan(FRAME_HEADER_BYTES_MAX);
-      expect(decodeFrame(bytes, 'server')!.message).toEqual(response);
-    },
-  );
+  test('carries the description of a large cluster', { tags: 'slow' }, () => {
+    const topic = (id: number): TopicInfo => ({
+      name: `topic-with-a-name-of-some-length-${id}`,
+      id,
+      partitions: [
+        { partition: 0, leader: 'n1', term: 9, replicas: ['n1', 'n2', 'n3'], earliest: 1e9, tail: 2e9, state: 'ok' },
+      ],
+      retention: { maxBytes: 1e12, maxAgeMs: 6e8, maxRecords: undefined },
+    });
+    const topics = Array.from({ length: 10_000 }, (_, id) => topic(id + 1));
+    const response: ResponseMessage = {
+      kind: 'response',
+      requestId: 1,
+      body: { kind: 'result', result: { topics } },
+    };
+    const bytes = encodeFrame(0, response)[0]!;
+    expect(bytes.length).toBeGreaterThan(FRAME_HEADER_BYTES_MAX);
+    expect(decodeFrame(bytes, 'server')!.message).toEqual(response);
+  });
 });
 
 /** The shortest header a kind decodes: whatever it cannot do without. */
 function minimalHeader(kind: number): number[] {
   const topicId7 = { 3: [0x18, 7], 18: [0x18, 7], 6: [0x10, 7, 0x22, 2, 0x10, 1] }[kind];
   const emptyFailure = { 5: [0x12, 0], 15: [0x0a, 0] }[kind];
-  const body = { 16: [0x1a, 0], 17: [0x2a, 0] }[kind];
+  const body = { 16: [0xa2, 0x01, 0], 17: [0x62, 0] }[kind];
   return topicId7 ?? emptyFailure ?? body ?? [];
 }
 

@@ -2,7 +2,6 @@
 import { expect, test } from 'vitest';
 import {
   checkedJobOptions,
-  isReleasedForm,
   JOB_DELAY_MS_MAX,
   LATER_MS_MAX,
   OPTIONS_HEADER,
@@ -34,21 +33,6 @@ test.each([
   [{ backoffMs: [-1] }, 'backoffMs'],
 ])('%j is refused', (given, message) => {
   expect(() => checkedJobOptions(given, NOW_MS)).toThrow(message);
-});
-
-test('only what worked in 0.5.0 has the released form', () => {
-  const streams = { streams: true };
-  expect([isReleasedForm({}, { key }), isReleasedForm(streams, { name, afterMs: LATER_MS_MAX })]).toEqual([true, true]);
-  expect(isReleasedForm({}, { name })).toBe(false);
-  for (const job of [
-    { name, key },
-    { name, keepNameMs: 0 },
-    { afterMs: LATER_MS_MAX + 1 },
-    { at: 1 },
-    { priority: 1 },
-  ]) {
-    expect(isReleasedForm(streams, job)).toBe(false);
-  }
 });
 
 test('a header counts only in its topic, with its value, and if it is valid', () => {

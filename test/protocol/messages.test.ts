@@ -128,19 +128,6 @@ describe('messages', () => {
     ['a producer id in capitals', append({ producer: { id: 'A'.repeat(32), epoch: 0, sequence: 0 } })],
     ['a producer id that is too short', append({ producer: { id: '0'.repeat(31), epoch: 0, sequence: 0 } })],
     [
-      'a retention of 0 bytes, which the wire would call unlimited',
-      {
-        kind: 'request',
-        requestId: 1,
-        body: {
-          kind: 'operation',
-          name: 'setRetention',
-          fields: { topic: 'a', maxBytes: 0 },
-          isLegacy: true,
-        },
-      },
-    ],
-    [
       'a text with half a surrogate pair',
       { kind: 'goaway', reason: '\ud83d', reconnectAfterMs: 0, preferred: undefined },
     ],

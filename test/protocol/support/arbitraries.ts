@@ -12,7 +12,6 @@ import {
   type RequestBody,
   type ResponseBody,
   type StartAt,
-  type TopicInfo,
   type TopicRef,
 } from '../../../src/protocol/index.ts';
 
@@ -62,61 +61,14 @@ const node: fc.Arbitrary<NodeInfo> = fc.record({
     'unknown' as const,
   ),
 });
-const retention = fc.record({ maxBytes: maybe(positive), maxAgeMs: maybe(positive), maxRecords: maybe(positive) });
-const topic: fc.Arbitrary<TopicInfo> = fc.record({
-  name: text,
-  id: number,
-  partitions: fc.array(
-    fc.record({
-      partition: u32,
-      leader: maybe(someText),
-      term: number,
-      replicas: fc.array(text, { maxLength: 3 }),
-      earliest: number,
-      tail: number,
-      state: fc.constantFrom('ok' as const, 'damaged' as const, 'unknown' as const),
-    }),
-    { maxLength: 3 },
-  ),
-  retention,
-});
 const level = fc.constantFrom<ReadLevel>('any', 'atLeast', 'linearizable', 'lease');
 const token = maybe(fc.record({ topicId: number, partition: u32, offset: number, term: number }));
-const partitionOf = { topic: text, partition: u32 };
-
-/** In the messages that version 0.1.0 has for them. */
-const legacyFields: Readonly<Record<string, fc.Arbitrary<object>>> = {
-  createTopic: fc.record({
-    name: text,
-    partitions: u32,
-    replicas: maybe(fc.integer({ min: 1, max: 0xffff_ffff })),
-    retention,
-  }),
-  listTopics: fc.constant({}),
-  describeTopic: fc.record({ topic: text }),
-  deleteTopic: fc.record({ topic: text }),
-  setRetention: fc.record({ topic: text }).chain((fields) => retention.map((bounds) => ({ ...fields, ...bounds }))),
-  setReplicas: fc.record({ topic: text, replicas: u32 }),
-  trim: fc.record({ ...partitionOf, before: number }),
-  transferLeader: fc.record({ ...partitionOf, to: text }),
-  takeSnapshot: fc.record(partitionOf),
-  cluster: fc.constant({}),
-  addNode: fc.record({ id: text, peerAddress: text }),
-  removeNode: fc.record({ node: text }),
-  replaceNode: fc.record({ node: text, by: text, peerAddress: maybe(someText) }),
-  drainNode: fc.record({ node: text, drained: flag }),
-};
-const operation = (name: string, fields: object, isLegacy: boolean): RequestBody => ({
-  kind: 'operation',
-  name,
-  fields: fields as Readonly<Record<string, unknown>>,
-  isLegacy,
-});
-const json = fc.dictionary(fc.string(), fc.jsonValue()).map((value) => JSON.parse(JSON.stringify(value)) as object);
+const json = fc
+  .dictionary(fc.string(), fc.jsonValue())
+  .map((value) => JSON.parse(JSON.stringify(value)) as Record<string, unknown>);
 
 const requestBody: fc.Arbitrary<RequestBody> = fc.oneof(
-  ...Object.entries(legacyFields).map(([name, fields]) => fields.map((given) => operation(name, given, true))),
-  fc.tuple(text, json).map(([name, fields]) => operation(name, fields, false)),
+  fc.record({ kind: fc.constant('operation' as const), name: text, fields: json }),
   fc.record({
     kind: fc.constant('read' as const),
     topic: topicRef,
@@ -131,25 +83,9 @@ const requestBody: fc.Arbitrary<RequestBody> = fc.oneof(
   fc.record({ kind: fc.constant('authenticate' as const), token: text }),
 );
 
-const result = (legacy: Extract<ResponseBody, { kind: 'result' }>['legacy'], of: fc.Arbitrary<object>) =>
-  of.map((given): ResponseBody => ({ kind: 'result', result: given, legacy }));
-
 const responseBody: fc.Arbitrary<ResponseBody> = fc.oneof(
   fc.record({ kind: fc.constant('failure' as const), failure }),
-  result(undefined, json),
-  result('topic', topic),
-  result('topics', fc.record({ topics: fc.array(topic, { maxLength: 4 }) })),
-  result('done', fc.constant({})),
-  result(
-    'cluster',
-    fc.record({
-      clusterId: maybe(someText),
-      nodeId: text,
-      nodes: fc.array(node, { maxLength: 3 }),
-      catalogLeader: maybe(someText),
-    }),
-  ),
-  result('snapshot', fc.record({ index: number, nextOffset: number })),
+  fc.record({ kind: fc.constant('result' as const), result: json }),
   fc.record({
     kind: fc.constant('tail' as const),
     topicId: number,

@@ -4,7 +4,6 @@
  */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { LEGACY_CHOICES, LEGACY_PARTS } from '../../../src/protocol/legacy-requests.ts';
 import { CHOICES, MESSAGES, PARTS } from '../../../src/protocol/messages.ts';
 import { type SplitValue, VALUES, type Value } from '../../../src/protocol/values.ts';
 import type { Rows } from '../../../src/protocol/wire.ts';
@@ -50,7 +49,7 @@ function commentsIn(file: string): Comments {
   return comments;
 }
 
-const COMMENTS: Comments = new Map([...commentsIn('messages.ts'), ...commentsIn('legacy-requests.ts')]);
+const COMMENTS: Comments = commentsIn('messages.ts');
 
 const snake = (name: string): string => name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 const capital = (name: string): string => name[0]!.toUpperCase() + name.slice(1);
@@ -82,7 +81,7 @@ function field(type: string, name: string, number: number, comment: string | und
 }
 
 function oneof(name: string, choice: string): Field {
-  const rows = { ...(CHOICES as Record<string, Rows>)[choice], ...(LEGACY_CHOICES as Record<string, Rows>)[choice] };
+  const rows = (CHOICES as Record<string, Rows>)[choice]!;
   const fields = Object.entries(rows).map(([kind, row]) => {
     const [number, type, , name] = row as readonly [number, string, string?, string?];
     return field(typeOf(type), name ?? snake(kind), number, COMMENTS.get(`${choice}.${kind}`)?.[0]);
@@ -122,6 +121,4 @@ export const PROTO_TEXT: string = `${[
   ...Object.entries(MESSAGES).map(([kind, { fields }]) => messageText(kind, fields)),
   messageText('StartAt', { at: ['StartAt'] }),
   ...partTexts(PARTS),
-  '// The messages below belong to requests of version 0.1.0. They get no new fields.',
-  ...partTexts(LEGACY_PARTS),
 ].join('\n\n')}\n`;

@@ -1,12 +1,5 @@
 /** One or more of every kind of message, each field away from its default somewhere. Golden frames are made of them. */
-import type {
-  Failure,
-  Message,
-  NodeInfo,
-  OperationBody,
-  ResponseBody,
-  TopicInfo,
-} from '../../../src/protocol/index.ts';
+import type { Failure, Message, NodeInfo } from '../../../src/protocol/index.ts';
 
 export interface Sample {
   readonly name: string;
@@ -43,26 +36,6 @@ const strangerNode: NodeInfo = {
   partitionsLed: 0,
   state: 'unknown',
 };
-const topic: TopicInfo = {
-  name: 'packages',
-  id: 7,
-  partitions: [
-    { partition: 0, leader: 'n1', term: 3, replicas: ['n1', 'n2', 'n3'], earliest: 10, tail: 20, state: 'ok' },
-    { partition: 1, leader: undefined, term: 0, replicas: ['n2'], earliest: 0, tail: 0, state: 'damaged' },
-  ],
-  retention: { maxBytes: 1_073_741_824, maxAgeMs: undefined, maxRecords: undefined },
-};
-
-type Result = Extract<ResponseBody, { readonly kind: 'result' }>;
-
-/** In the message that version 0.1.0 has for it. */
-function legacy(name: string, fields: object): OperationBody {
-  return { kind: 'operation', name, fields: fields as OperationBody['fields'], isLegacy: true };
-}
-
-function legacyResult(kind: Result['legacy'], result: object): Result {
-  return { kind: 'result', result, legacy: kind };
-}
 
 const connection: readonly Omit<Sample, 'channel'>[] = [
   {
@@ -182,42 +155,6 @@ const connection: readonly Omit<Sample, 'channel'>[] = [
   },
   { name: 'error', message: { kind: 'error', failure: { ...failure, code: 'INVALID', details: {} } } },
   {
-    name: 'request describe-topic',
-    message: { kind: 'request', requestId: 3, body: legacy('describeTopic', { topic: 'packages' }) },
-  },
-  { name: 'request list-topics', message: { kind: 'request', requestId: 4, body: legacy('listTopics', {}) } },
-  {
-    name: 'request create-topic',
-    message: {
-      kind: 'request',
-      requestId: 5,
-      body: legacy('createTopic', {
-        name: 'packages',
-        partitions: 2,
-        replicas: 3,
-        retention: { maxBytes: undefined, maxAgeMs: 60_000, maxRecords: undefined },
-      }),
-    },
-  },
-  {
-    name: 'request create-topic, defaults',
-    message: {
-      kind: 'request',
-      requestId: 6,
-      body: legacy('createTopic', {
-        name: 'packages',
-        partitions: 1,
-        replicas: undefined,
-        retention: { maxBytes: undefined, maxAgeMs: undefined, maxRecords: undefined },
-      }),
-    },
-  },
-  {
-    name: 'request delete-topic',
-    message: { kind: 'request', requestId: 7, body: legacy('deleteTopic', { topic: 'packages' }) },
-  },
-  { name: 'request cluster', message: { kind: 'request', requestId: 8, body: legacy('cluster', {}) } },
-  {
     name: 'request read',
     message: {
       kind: 'request',
@@ -255,78 +192,7 @@ const connection: readonly Omit<Sample, 'channel'>[] = [
       },
     },
   },
-  {
-    name: 'request transfer-leader',
-    message: {
-      kind: 'request',
-      requestId: 11,
-      body: legacy('transferLeader', { topic: 'packages', partition: 1, to: 'n2' }),
-    },
-  },
-  {
-    name: 'request trim',
-    message: { kind: 'request', requestId: 12, body: legacy('trim', { topic: 'packages', partition: 1, before: 15 }) },
-  },
-  {
-    name: 'request take-snapshot',
-    message: { kind: 'request', requestId: 13, body: legacy('takeSnapshot', { topic: 'packages', partition: 1 }) },
-  },
-  {
-    name: 'request add-node',
-    message: { kind: 'request', requestId: 14, body: legacy('addNode', { id: 'n4', peerAddress: '127.0.0.1:4468' }) },
-  },
-  {
-    name: 'request remove-node',
-    message: { kind: 'request', requestId: 15, body: legacy('removeNode', { node: 'n4' }) },
-  },
-  {
-    name: 'request replace-node',
-    message: {
-      kind: 'request',
-      requestId: 16,
-      body: legacy('replaceNode', { node: 'n3', by: 'n4', peerAddress: '127.0.0.1:4468' }),
-    },
-  },
-  {
-    name: 'request drain-node',
-    message: { kind: 'request', requestId: 17, body: legacy('drainNode', { node: 'n3', drained: true }) },
-  },
-  {
-    name: 'request set-replicas',
-    message: { kind: 'request', requestId: 18, body: legacy('setReplicas', { topic: 'packages', replicas: 3 }) },
-  },
-  {
-    name: 'request set-retention',
-    message: {
-      kind: 'request',
-      requestId: 19,
-      body: legacy('setRetention', { topic: 'packages', maxAgeMs: 604_800_000 }),
-    },
-  },
   { name: 'response failure', message: { kind: 'response', requestId: 3, body: { kind: 'failure', failure } } },
-  { name: 'response topic', message: { kind: 'response', requestId: 3, body: legacyResult('topic', topic) } },
-  {
-    name: 'response topics',
-    message: { kind: 'response', requestId: 4, body: legacyResult('topics', { topics: [topic, { ...topic, id: 8 }] }) },
-  },
-  {
-    name: 'response no topics',
-    message: { kind: 'response', requestId: 4, body: legacyResult('topics', { topics: [] }) },
-  },
-  { name: 'response done', message: { kind: 'response', requestId: 7, body: legacyResult('done', {}) } },
-  {
-    name: 'response cluster',
-    message: {
-      kind: 'response',
-      requestId: 8,
-      body: legacyResult('cluster', {
-        clusterId: 'c-1',
-        nodeId: 'n1',
-        nodes: [node, strangerNode],
-        catalogLeader: 'n1',
-      }),
-    },
-  },
   {
     name: 'response read',
     hasBatch: true,
@@ -364,10 +230,6 @@ const connection: readonly Omit<Sample, 'channel'>[] = [
         level: 'linearizable',
       },
     },
-  },
-  {
-    name: 'response snapshot',
-    message: { kind: 'response', requestId: 13, body: legacyResult('snapshot', { index: 41, nextOffset: 20 }) },
   },
 ];
 
@@ -448,7 +310,6 @@ const subscription: readonly Omit<Sample, 'channel'>[] = [
   { name: 'error of a subscription', message: { kind: 'error', failure } },
 ];
 
-/** What version 0.1.0 does not have. */
 const later: readonly Omit<Sample, 'channel'>[] = [
   {
     name: 'welcome of a node that takes operations by name',
@@ -472,7 +333,7 @@ const later: readonly Omit<Sample, 'channel'>[] = [
     message: {
       kind: 'request',
       requestId: 20,
-      body: { kind: 'operation', name: 'setReplicas', fields: { topic: 'packages', replicas: 3 }, isLegacy: false },
+      body: { kind: 'operation', name: 'setReplicas', fields: { topic: 'packages', replicas: 3 } },
     },
   },
   {
@@ -480,7 +341,7 @@ const later: readonly Omit<Sample, 'channel'>[] = [
     message: {
       kind: 'response',
       requestId: 20,
-      body: { kind: 'result', result: { topic: 'packages', replicas: 3 }, legacy: undefined },
+      body: { kind: 'result', result: { topic: 'packages', replicas: 3 } },
     },
   },
   {
@@ -529,7 +390,7 @@ const later: readonly Omit<Sample, 'channel'>[] = [
     message: {
       kind: 'response',
       requestId: 22,
-      body: { kind: 'result', result: {}, legacy: undefined },
+      body: { kind: 'result', result: {} },
       throttleMs: 250,
     },
   },
