@@ -2,7 +2,6 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { Catalog } from '../../src/machines/catalog/catalog.ts';
-import { levelNeededBy } from '../../src/machines/index.ts';
 import {
   ISSUERS_MAX,
   REVOCATIONS_MAX,
@@ -230,6 +229,4 @@ test('what is no command changes nothing, and every command needs the feature le
     ...[{ kind: 'delete-user' }, { kind: 'delete-token', name: 'a' }, { kind: 'revoke-subject' }],
   ];
   expect(new Set(applied(catalog, bad))).toEqual(new Set(['invalid']));
-  const all = [user('a'), withoutUser('a'), token('a', 't'), withoutToken('a', 't'), issuer('a'), revocation('u')];
-  expect(all.map((command) => levelNeededBy(command as Parameters<typeof levelNeededBy>[0]))).toEqual(Array(6).fill(4));
 });

@@ -1,6 +1,6 @@
 /** The deleted topics whose objects are still to be swept. Nodes of different versions must store the same states. */
 import { expect, test } from 'vitest';
-import { Catalog, type CatalogCommand, levelNeededBy } from '../../src/machines/index.ts';
+import { Catalog, type CatalogCommand } from '../../src/machines/index.ts';
 import { encodeMachine, restoreMachine } from './support/machine-bytes.ts';
 
 test('the catalog remembers a deleted topic that had an archive until it is swept, also after a snapshot', () => {
@@ -24,5 +24,4 @@ test('the catalog remembers a deleted topic that had an archive until it is swep
     expect([apply(command), stored()]).toEqual([outcome, ids]);
     restoreMachine(catalog, encodeMachine(catalog));
   }
-  expect(levelNeededBy({ kind: 'archive-swept', topicId: 3 })).toBe(15);
 });

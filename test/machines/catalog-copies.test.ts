@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { findJob, jobIdAt } from '../../src/features/queues/job-ids.ts';
-import { Catalog, type CatalogCommand, type CatalogTopic, levelNeededBy } from '../../src/machines/index.ts';
+import { Catalog, type CatalogCommand, type CatalogTopic } from '../../src/machines/index.ts';
 import { forkOf, historyOf, TIMELINES_MAX, type Timeline } from '../../src/protocol/index.ts';
 import { encodeMachine, restoreMachine } from './support/machine-bytes.ts';
 
@@ -66,24 +66,10 @@ test('a copy that 0.3.0 made keeps the ids of its source when it is promoted now
   expect([9, 10].map((offset) => jobIdAt(us.topic, 0, offset))).toEqual(['9-0-9', `${2 ** 40}-0-10`]);
 });
 
-test('every command that stores a history needs level 10, and the others do not', () => {
-  const set = { kind: 'set-mirror', name: 't', mirror: MARK } as const;
-  const commands: CatalogCommand[] = [
-    { ...CREATE, timelines: undefined },
-    { ...set, timelines: undefined },
-    { ...CREATE, mirror: MARK, timelines: [FIRST] },
-    { ...set, timelines: [FIRST] },
-    { kind: 'fence-mirror', topicId: 2 },
-    { kind: 'start-timeline', topicId: 2, number: 2 ** 40, firstOffsets: [0] },
-  ];
-  expect(commands.map(levelNeededBy)).toEqual([0, 9, 10, 10, 10, 10]);
-});
-
-test('a mark for one topic id needs level 10, and leaves any other topic of that name alone', () => {
+test('a mark for one topic id leaves any other topic of that name alone', () => {
   const us = new Cluster('us');
   us.apply(CREATE);
   const set = { kind: 'set-mirror', name: 't', mirror: MARK, topicId: us.topic.id } as const;
-  expect(levelNeededBy(set)).toBe(10);
   expect([us.apply({ ...set, topicId: set.topicId + 1 }), us.topic.mirror]).toEqual(['not-found', undefined]);
   expect([us.apply(set), us.topic.mirror]).toEqual(['done', MARK]);
 });

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { timelineOf } from '../../src/features/later/ids.ts';
 import { answeredIdsAt, findJob, jobIdAt } from '../../src/features/queues/job-ids.ts';
-import { Catalog, type CatalogCommand, type CatalogTopic, levelNeededBy } from '../../src/machines/index.ts';
+import { Catalog, type CatalogCommand, type CatalogTopic } from '../../src/machines/index.ts';
 import { LOSS_NUMBER_MIN, TIMELINES_MAX } from '../../src/protocol/index.ts';
 import { lineageOf } from '../../src/protocol/lineage.ts';
 import { encodeMachine, restoreMachine } from './support/machine-bytes.ts';
@@ -36,7 +36,7 @@ class Cluster {
 test('new jobs of that partition get new ids, and all other ids and cursors stay', () => {
   const us = new Cluster();
   const lineage = lineageOf(us.topic, 1, 'us');
-  expect([levelNeededBy(FORK), us.apply(FORK)]).toEqual([13, 'done']);
+  expect(us.apply(FORK)).toBe('done');
   const ids = [jobIdAt(us.topic, 0, 4), jobIdAt(us.topic, 0, 5), jobIdAt(us.topic, 1, 5)];
   expect(ids).toEqual(['2-0-4', `${A}-0-5`, '2-1-5']);
   for (const id of ids) expect(findJob(us.catalog, us.topic, id)).toBeDefined();

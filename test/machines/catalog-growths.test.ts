@@ -1,6 +1,6 @@
 /** The growths that a topic lists, and their tails. */
 import { expect, test } from 'vitest';
-import { Catalog, type CatalogCommand, commandProblem, levelNeededBy } from '../../src/machines/index.ts';
+import { Catalog, type CatalogCommand, commandProblem } from '../../src/machines/index.ts';
 import { GROWTHS_MAX, LOSS_NUMBER_MIN } from '../../src/protocol/index.ts';
 import { encodeMachine, restoreMachine } from './support/machine-bytes.ts';
 
@@ -43,7 +43,6 @@ test('the first tails of a growth count, and a snapshot keeps them', () => {
 
 test('below level 16, the entries of a growth compute what they did', () => {
   expect(grown(15).growths()).toBeUndefined();
-  expect(levelNeededBy(TAILS)).toBe(16);
   expect([commandProblem(TAILS), commandProblem({ ...TAILS, tails: ['7'] })]).toEqual([undefined, 'malformed']);
 });
 

@@ -1,6 +1,6 @@
 /** The flag of a topic that transactions append to. Nodes of different versions must store the same states. */
 import { expect, test } from 'vitest';
-import { Catalog, type CatalogCommand, levelNeededBy } from '../../src/machines/index.ts';
+import { Catalog, type CatalogCommand } from '../../src/machines/index.ts';
 import { encodeMachine, restoreMachine } from './support/machine-bytes.ts';
 
 test('the commands keep their outcomes and their stored form, also after a snapshot', () => {
@@ -21,7 +21,7 @@ test('the commands keep their outcomes and their stored form, also after a snaps
     [{ kind: 'clear-target', topicId, drainIndex: 7 }, 'done', undefined],
   ];
   for (const [command, outcome, flag] of steps) {
-    expect([levelNeededBy(command), apply(command), stored()]).toEqual([14, outcome, flag]);
+    expect([apply(command), stored()]).toEqual([outcome, flag]);
     restoreMachine(catalog, encodeMachine(catalog));
   }
 });

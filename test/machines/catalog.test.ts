@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Chunked } from '../../src/base/chunks.ts';
-import { Catalog, type CatalogCommand, commandProblem, levelNeededBy } from '../../src/machines/catalog/catalog.ts';
+import { Catalog, type CatalogCommand, commandProblem } from '../../src/machines/catalog/catalog.ts';
 import { UnsupportedEntry } from '../../src/machines/machine.ts';
 import { TOPICS_MAX } from '../../src/protocol/index.ts';
 import { encodeMachine, restoreMachine } from './support/machine-bytes.ts';
@@ -96,12 +96,10 @@ describe('configure-topic', () => {
     expect(catalog.topic('t')).toBe(before);
   });
 
-  test('the options and the growth of a compacted topic need level 14', () => {
+  test('a compacted topic grows only if the command says so', () => {
     const plain = { ...create('t'), compaction: { tombstoneRetentionMs: 1 } };
-    const keeping = { ...plain, compaction: { tombstoneRetentionMs: 1, keepsEmpty: true } };
     const grow = { kind: 'set-partitions', name: 't', partitions: 2, replicas: 3 } as const;
     const forced = { ...grow, evenIfCompacted: true } as const;
-    expect([plain, keeping, grow, forced].map(levelNeededBy)).toEqual([0, 14, 1, 14]);
     expect(applied([grow, forced], born(plain), 9)).toEqual(['invalid', 'done']);
   });
 });

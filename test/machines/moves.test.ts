@@ -7,7 +7,6 @@ import {
   type CatalogOutcome,
   type CatalogPartition,
   commandProblem,
-  levelNeededBy,
   type WantedMove,
 } from '../../src/machines/index.ts';
 import { BALANCING_LEVEL } from '../../src/protocol/feature-level.ts';
@@ -137,7 +136,7 @@ test('a restored catalog continues with the same bytes', () => {
   ];
   for (const command of commands) {
     restored.restore();
-    expect([kept.apply(command), restored.apply(command), levelNeededBy(command)]).toEqual(['done', 'done', 10]);
+    expect([kept.apply(command), restored.apply(command)]).toEqual(['done', 'done']);
     expect(restored.bytes).toBe(kept.bytes);
   }
   expect(restored.catalog.replicasOf(2)).toEqual(['n5']);

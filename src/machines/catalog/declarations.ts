@@ -38,7 +38,7 @@ export function withoutContradicted(before: CatalogTopic, after: CatalogTopic): 
 
 /**
  * Returns the topic without the declarations that differ from its archive. Those of a topic without an archive are only
- * stored. This compares values, because tools of 0.9.0 replace the declarations without knowing of the archive.
+ * stored. This compares values, because stored entries can replace the declarations without regard to the archive.
  */
 export function agreeingWithArchive(topic: CatalogTopic): CatalogTopic {
   const { archive, kafka } = topic;

@@ -8,13 +8,13 @@
  * carries out the moves, and proposes 'moved' for each partition, then 'node-gone'. The id of a removed node is never
  * used again.
  *
- * Below BALANCING_LEVEL, replan() chooses the moves for leaving nodes and for partitions with too few replicas.
- * Released versions apply the same entries, so its results must never change. From that level on, the balancer chooses.
+ * The balancer chooses the moves. In logs below BALANCING_LEVEL, the catalog chose them (earlier-placement.ts).
  */
 
 import { BALANCING_LEVEL } from '../../protocol/feature-level.ts';
 import { withoutContradicted } from './declarations.ts';
-import { type Applying, replicasWanted, withoutTarget } from './moves.ts';
+import { earlierPlanner, withMove } from './earlier-placement.ts';
+import { type Applying, withoutTarget } from './moves.ts';
 import type {
   CatalogMember,
   CatalogMembers,
@@ -22,7 +22,6 @@ import type {
   CatalogNode,
   CatalogOutcome,
   CatalogPartition,
-  CatalogTopic,
 } from './types.ts';
 
 export type { CatalogMember, CatalogMove };
@@ -34,7 +33,7 @@ export type MemberCommand =
       readonly kind: 'remove-node';
       readonly id: string;
       readonly by?: string | undefined;
-      /** The node is down. If it is leaving already, moves that wait for it are redirected. Needs BALANCING_LEVEL. */
+      /** The node is down. If it is leaving already, moves that wait for it are redirected. */
       readonly isDown?: true | undefined;
     }
   | {
@@ -52,14 +51,14 @@ export type MemberCommand =
       readonly isDrained: boolean;
       /** The cluster drains the node itself, for a short time: see placement.ts. Changes nothing for the members. */
       readonly isPassing?: true;
-      /** The node's replicas move away too. Needs BALANCING_LEVEL. */
+      /** The node's replicas move away too. */
       readonly isEmptied?: true;
     }
   | {
       readonly kind: 'set-replicas';
       readonly name: string;
       readonly replicas: number;
-      /** The number may be below the present one. Needs BALANCING_LEVEL. */
+      /** The number may be below the present one. */
       readonly mayReduce?: true;
     };
 
@@ -75,13 +74,6 @@ export const MEMBERS_MAX = 64;
 
 export function foundingMember({ id, diskUuid }: CatalogNode): CatalogMember {
   return { id, diskUuid, peerAddress: undefined, state: 'member', isDrained: false, replacedBy: undefined };
-}
-
-/** The nodes for new replicas: those that are not drained, or all members when these are too few. */
-export function placeable(members: readonly CatalogMember[], count: number): readonly CatalogMember[] {
-  const staying = members.filter(({ state }) => state === 'member');
-  const willing = staying.filter(({ isDrained }) => !isDrained);
-  return willing.length >= count ? willing : staying;
 }
 
 /**
@@ -281,51 +273,11 @@ function nodeGone({ members, gone, topics }: CatalogMembers, id: string): Catalo
  * gets a move.
  */
 function replan(catalog: CatalogMembers, change = (placed: CatalogPartition): CatalogPartition => placed): void {
-  const load = new Map<string, number>();
-  for (const { partitions } of catalog.topics) {
-    for (const { replicas, move } of partitions) {
-      for (const node of [...replicas, ...(move?.to === undefined ? [] : [move.to])]) {
-        load.set(node, (load.get(node) ?? 0) + 1);
-      }
-    }
-  }
+  const plan = catalog.level < BALANCING_LEVEL ? earlierPlanner(catalog) : undefined;
   catalog.topics = catalog.topics.map((topic) => ({
     ...topic,
-    partitions: topic.partitions
-      .map(change)
-      .map((placed) => (catalog.level >= BALANCING_LEVEL ? placed : withMove(placed, topic, catalog, load))),
+    partitions: topic.partitions.map(change).map((placed) => plan?.(placed, topic) ?? placed),
   }));
-}
-
-function withMove(
-  placed: CatalogPartition,
-  topic: CatalogTopic,
-  { members }: CatalogMembers,
-  load: Map<string, number>,
-): CatalogPartition {
-  if (placed.move !== undefined) return placed;
-  const leaving = members.find(({ id, state }) => state === 'leaving' && placed.replicas.includes(id));
-  const isShort = leaving === undefined && placed.replicas.length < replicasWanted(placed, topic);
-  const to = leaving !== undefined || isShort ? targetFor(placed, leaving, members, load) : undefined;
-  // A former target may be a voter by now, so its group must remove it even when no other node replaces it. The move
-  // names it, so that a late report of another move does not match this one.
-  const from = leaving?.id ?? (to === undefined ? placed.formerTargets?.at(-1) : undefined);
-  if (from === undefined && to === undefined) return placed;
-  if (to !== undefined) load.set(to, (load.get(to) ?? 0) + 1);
-  return { ...placed, move: { from, to } };
-}
-
-/** The replacement of the leaving node, else the node with the fewest replicas; undefined when every node has one. */
-function targetFor(
-  { replicas }: CatalogPartition,
-  leaving: CatalogMember | undefined,
-  members: readonly CatalogMember[],
-  load: ReadonlyMap<string, number>,
-): string | undefined {
-  const free = members.filter(({ id, state }) => state === 'member' && !replicas.includes(id));
-  if (free.some(({ id }) => id === leaving?.replacedBy)) return leaving?.replacedBy;
-  const candidates = placeable(free, 1).map(({ id }) => id);
-  return candidates.sort((a, b) => (load.get(a) ?? 0) - (load.get(b) ?? 0) || (a < b ? -1 : 1))[0];
 }
 
 /** @see commandProblem in catalog.ts */
