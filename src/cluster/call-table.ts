@@ -4,7 +4,7 @@
  *
  * Peers are trusted: the handshake checks their cluster, node and disk, and their frames have a checksum. They may run
  * another version, so the types of the fields are checked here, and unknown fields are ignored. The handler checks
- * their meaning. A new field must be optional, because older nodes do not send it.
+ * their meaning. A new field must be optional, because nodes of the previous release do not send it.
  */
 import { MalformedBytes } from '../base/byte-fields.ts';
 import { LogError } from '../protocol/index.ts';

@@ -15,7 +15,6 @@
  *   list        u32 count, then each u32 group, u53 term
  *   report      u53 applied index   u53 changed index   u53 term   text leader (empty: none)
  *
- * Nodes of 0.4.0 and older ignore the report.
  *
  * Heartbeats travel with the control messages of Raft, under a group id that no group has. A lost one does no harm.
  */

@@ -36,7 +36,7 @@ export interface DiskHealthParts {
   };
   /** The open partitions of this node. */
   partitions(): Iterable<DiskHealthPartition>;
-  /** Whether a node has no space for appends. Undefined: it did not report that, as 0.2.0 does not. */
+  /** Whether a node has no space for appends. Undefined: it has not reported that. */
   isFullAt(node: string): boolean | undefined;
   /** Whether another node is up and takes leaderships. */
   canLead(node: string): boolean;

@@ -68,7 +68,7 @@ export class Packing {
   /** The last index of the oldest segment that is due. */
   #dueIndex(partition: Partition, afterMs: number): number | undefined {
     const { env, host, isCleaning } = this.#parts;
-    // The catalog is trimmed often, and stays readable for older releases.
+    // The catalog is trimmed often, so packing it would gain nothing.
     if (host.catalog.topicOfGroup(partition.groupId) === undefined) return undefined;
     // The next rewrite of the pass would cancel the packing, and wait until it has stopped.
     if (isCleaning(partition.groupId)) return undefined;

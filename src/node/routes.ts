@@ -14,6 +14,7 @@ import {
   isPlacedOn,
 } from '../machines/index.ts';
 import { describeLostEntry, isOutOfHandles } from '../partition/index.ts';
+import { LEVEL_MIN } from '../protocol/feature-level.ts';
 import { AUDIT_TOPIC, LogError, SCHEDULES_TOPIC, type TopicRef } from '../protocol/index.ts';
 import type { Host } from './host.ts';
 
@@ -64,6 +65,9 @@ export class Routes {
       throw this.noLeader('This node is still recovering, or belongs to no cluster yet: --bootstrap creates one.');
     }
     if (this.hasLeft) throw this.noLeader('This node was removed from the cluster: connect to another node.');
+    if (this.#host.catalog.level < LEVEL_MIN) {
+      throw this.noLeader(`This node serves once a majority of the nodes has reached feature level ${LEVEL_MIN}.`);
+    }
   }
 
   /**

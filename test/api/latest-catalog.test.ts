@@ -2,7 +2,6 @@
 /** A node whose catalog is behind gives no final answer from it. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { type BrokerApi, ReadScheduler } from '../../src/api/index.ts';
-import { Produce } from '../../src/broker/produce.ts';
 import { Partition } from '../../src/partition/index.ts';
 import { takeJobs } from '../../src/server/http/take.ts';
 import { TakeLatencies } from '../../src/server/http/take-latencies.ts';
@@ -11,7 +10,6 @@ import { append, failure, started, THREE } from '../broker/support/clients.ts';
 import { crashAll } from '../broker/support/endings.ts';
 import { batchOf, type SimCluster } from '../broker/support/sim-cluster.ts';
 import { simEnv } from '../broker/support/sim-env.ts';
-import { foundClustersAt } from '../support/initial-level.ts';
 
 afterEach(crashAll);
 
@@ -223,14 +221,8 @@ test('a node that is cut off does not call a new topic, partition or queue missi
   expect(await cluster.wait(requests[0]!())).toMatchObject({ taken: [] });
 });
 
-test.each(['current', '0.4.0'])('a stale leader accepts an append that a %s node forwards', async (version) => {
+test('a stale leader accepts an append that a current node forwards', async () => {
   withoutCatalogReports();
-  // A node of 0.4.0 sends no index of its catalog, so the leader must catch up before it refuses the append.
-  const { onForwarded } = Produce.prototype;
-  using _ = vi.spyOn(Produce.prototype, 'onForwarded').mockImplementation(function (this: Produce, head, bytes) {
-    const { catalogIndex: _index, ...earlier } = head;
-    return onForwarded.call(this, version === '0.4.0' ? earlier : head, bytes);
-  });
   const cluster = await started(THREE);
   const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
   const [entry, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];
@@ -322,41 +314,4 @@ test('a node that lacks a topic lets no unauthorized user delete the groups that
   await cluster.wait(Promise.allSettled(groups.map((group) => shop.run('deleteGroup', { group }))));
   const listed = await cluster.wait(cluster.broker(entry).run('listGroups', {}));
   expect(listed.groups.map(({ group }) => group)).toEqual([...groups, 'first']);
-});
-
-test('a node that has missed a rise of the feature level does not call the feature unsupported', async () => {
-  foundClustersAt(0);
-  const cluster = await started(THREE);
-  const leader = cluster.broker('n1').cluster().catalogLeader!;
-  const [lagging, other] = THREE.filter((id) => id !== leader) as [string, string];
-  await cluster.createTopic('orders');
-  const positions = [{ topic: 'orders', partition: 0, next: 0 }];
-  const save = (on: string): Promise<object> => cluster.broker(on).run('savePositions', { group: 'mail', positions });
-  cluster.cut.add(`${leader}>${lagging}`);
-  await cluster.wait(save(leader));
-  for (const id of [leader, other]) cluster.disconnect(lagging, id);
-  cluster.cut.clear();
-  expect(await cluster.wait(failure(save(lagging)))).toMatchObject({ code: 'NO_LEADER', outcome: 'none' });
-
-  await cluster.crash(other);
-  cluster.connect(lagging, leader);
-  expect(await cluster.wait(save(lagging))).toEqual({});
-});
-
-test('a node that has missed a rise of the feature level does not call balancing unsupported', async () => {
-  foundClustersAt(0);
-  const cluster = await started([...THREE, 'n4']);
-  const leader = cluster.broker('n1').cluster().catalogLeader!;
-  await cluster.createTopic('orders', { replicas: 3 });
-  const { partitions } = await cluster.wait(cluster.broker(leader).run('describeTopic', { topic: 'orders' }));
-  const { replicas } = partitions[0]!;
-  const ids = [...cluster.nodes.keys()];
-  const lagging = ids.find((id) => id !== leader)!;
-  for (const id of ids) cluster.cut.add(`${id}>${lagging}`);
-  await cluster.wait(cluster.broker(leader).run('startBalance', {}));
-  for (const id of ids) if (id !== lagging) cluster.disconnect(lagging, id);
-  const broker = cluster.broker(lagging);
-  const move = { topic: 'orders', partition: 0, from: replicas[0]!, to: ids.find((id) => !replicas.includes(id))! };
-  expect.soft(await cluster.wait(failure(broker.run('planBalance', {})))).toMatchObject({ code: 'NO_LEADER' });
-  expect(await cluster.wait(failure(broker.run('moveReplica', move)))).toMatchObject({ code: 'NO_LEADER' });
 });

@@ -3,7 +3,6 @@
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../src/broker/topics.ts';
 import { LogError } from '../../src/protocol/index.ts';
-import { foundClustersAt } from '../support/initial-level.ts';
 import { killAll } from './support/endings.ts';
 import { Growing, MIB } from './support/growth.ts';
 
@@ -52,7 +51,6 @@ test.each(['no', 'a completed', 'a canceled'])(
 
 describe('a run', () => {
   test('spreads three nodes over six as the dry run said, and a second one moves nothing', async () => {
-    foundClustersAt(0);
     const cluster = await Growing.of(3, { partitions: 12, replicas: 3 });
     for (let partition = 0; partition < 12; partition += 1) await cluster.append(partition, 1_000);
     for (const id of ['n4', 'n5', 'n6']) await cluster.add(id);
@@ -62,7 +60,6 @@ describe('a run', () => {
     expect(plan.nodes.map(({ before, after }) => `${before.replicas}>${after.replicas}`).join()).toBe(
       '12>6,12>6,12>6,0>6,0>6,0>6',
     );
-    expect(cluster.broker('n1').cluster().featureLevel).toBe(0);
     await cluster.run('startBalance', {});
     const { nodes } = await cluster.done();
     expect(nodes.map(({ replicas, leaders }) => [replicas, leaders])).toEqual(Array(6).fill([6, 2]));
@@ -175,19 +172,10 @@ describe('zones', () => {
     await cluster.createTopic('u', { replicas: 3 });
     expect(await cluster.missing()).toEqual([]);
   });
-
-  test('a machine alone does not raise the feature level', async () => {
-    foundClustersAt(0);
-    const cluster = await Growing.of(3, {}, (id) => ({ machine: id }));
-    expect(await cluster.run('stopBalance', {})).toEqual({ isRunning: false, canceled: 0 });
-    await cluster.time.advance(1_000);
-    expect(cluster.broker('n1').cluster().featureLevel).toBe(0);
-  });
 });
 
 describe('one replica', () => {
   test('is copied at the rate limit, and replaces the old one only when it has the records', async () => {
-    foundClustersAt(0);
     const cluster = await large();
     const beganMs = cluster.time.nowMs;
     await cluster.run('replaceNode', { node: 'n3', by: 'n4' });
@@ -474,10 +462,8 @@ describe('fewer replicas', () => {
   });
 });
 
-test('a transfer changes the preferred leader, once the cluster can store that', async () => {
-  foundClustersAt(0);
+test('a transfer changes the preferred leader', async () => {
   const cluster = await Growing.of(3, {}, () => ({ zone: 'z' }));
-  await cluster.until(() => cluster.broker('n1').cluster().featureLevel === 10, 'the level is raised');
   await cluster.run('transferLeader', { topic: 't', partition: 0, to: 'n3' });
   expect((await cluster.replicas())[0]![0]).toBe('n3');
 });

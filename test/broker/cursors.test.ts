@@ -21,7 +21,7 @@ function isolate(cluster: SimCluster, node: string): void {
   for (const id of THREE) cluster.cut.add(`${id}>${node}`).add(`${node}>${id}`);
 }
 
-test('a lagging replica does not take the unapplied records of a 0.5.0 leader for lost', async () => {
+test('a lagging replica does not take the unapplied records of its leader for lost', async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('t');
   const on = (await leaderOf(cluster, 't'))!;

@@ -1,6 +1,8 @@
-/** The feature level of new and upgraded clusters, on simulated nodes. */
-// @module-tag slow
+/** The feature level of new clusters, and the rules for a rise. test/releases/floor.test.ts has the rise of old data. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
+import { availableUpgrade, mustRaise } from '../../src/broker/feature-level.ts';
+import { Catalog } from '../../src/machines/index.ts';
+import { LEVEL_MIN } from '../../src/protocol/feature-level.ts';
 import { FEATURE_LEVEL } from '../../src/protocol/index.ts';
 import { failure, started, THREE } from './support/clients.ts';
 import { crashAll, endLater } from './support/endings.ts';
@@ -12,29 +14,7 @@ function expectLevel(cluster: SimCluster, level: number): void {
   expect(new Set(cluster.running().map((broker) => broker.cluster().featureLevel))).toEqual(new Set([level]));
 }
 
-function savePosition(cluster: SimCluster, on = 'n1'): Promise<object> {
-  const positions = [{ topic: 't', partition: 0, next: 0 }];
-  return cluster.wait(cluster.broker(on).run('savePositions', { group: 'mail', positions }));
-}
-
-function upgrade(cluster: SimCluster, on = 'n1'): Promise<object> {
-  return cluster.wait(cluster.broker(on).run('upgradeCluster', {}));
-}
-
-async function restart(cluster: SimCluster, id: string, options = {}): Promise<void> {
-  await cluster.stop(id);
-  await cluster.start(id, options);
-  await cluster.time.advance(1_000);
-}
-
-/** From its next handshake on, the node claims to be of 0.4.0. */
-function poseAsOld(cluster: SimCluster, id: string): void {
-  const { handler } = cluster.network.node(id)!;
-  const { identity } = handler;
-  vi.spyOn(handler, 'identity').mockImplementation(() => ({ ...identity(), featureLevel: 10, version: '0.4.0' }));
-}
-
-describe('a new cluster', () => {
+describe('a new cluster', { tags: 'slow' }, () => {
   test('has the newest level as soon as it is ready, even on full disks', async () => {
     const space = {
       warnBelowBytes: 2 ** 53,
@@ -63,61 +43,58 @@ describe('a new cluster', () => {
     await cluster.ready();
     expectLevel(cluster, FEATURE_LEVEL);
     await cluster.createTopic('t', {}, 'n2');
-    expect(await savePosition(cluster, 'n2')).toEqual({});
+    const positions = [{ topic: 't', partition: 0, next: 0 }];
+    expect(await cluster.wait(cluster.broker('n2').run('savePositions', { group: 'mail', positions }))).toEqual({});
   });
 
-  test('starts at the level of its oldest founder, and stays there when that one is upgraded', async () => {
-    const cluster = new SimCluster(THREE);
-    endLater(cluster);
-    await cluster.start('n3');
-    poseAsOld(cluster, 'n3');
-    for (const id of ['n1', 'n2']) await cluster.start(id);
-    await cluster.time.advance(1_000);
-    expect(cluster.broker('n1').cluster().upgrade).toBeUndefined();
-    expect((await failure(upgrade(cluster))).message).toContain('missing on n3 (version 0.4.0)');
-    await restart(cluster, 'n3');
-    expectLevel(cluster, 10);
+  test('starts at the lowest level that serves if featureLevelMax is below it, and restarts there', async () => {
+    const cluster = await started(THREE, { featureLevelMax: 0 });
+    expectLevel(cluster, LEVEL_MIN);
+    for (const id of THREE) await cluster.crash(id);
+    await cluster.startAll();
+    await cluster.ready();
+    expectLevel(cluster, LEVEL_MIN);
   });
 
-  test('refuses to add a node that is too old', async () => {
+  test('refuses to add a node of a release before the previous one', async () => {
     const cluster = await started(THREE);
     cluster.addMachine('n4');
     await cluster.start('n4', { bootstrap: false });
-    poseAsOld(cluster, 'n4');
+    const { handler } = cluster.network.node('n4')!;
+    const { identity } = handler;
+    vi.spyOn(handler, 'identity').mockImplementation(() => ({ ...identity(), featureLevel: LEVEL_MIN - 1 }));
     const adding = cluster.broker('n1').run('addNode', { id: 'n4', peerAddress: 'n4:1' });
-    expect((await cluster.wait(failure(adding))).message).toContain('n4 supports feature level 10');
+    expect((await cluster.wait(failure(adding))).message).toContain('n4 runs a release before 0.11.0');
     expect(cluster.broker('n1').cluster().nodes).toHaveLength(3);
   });
 });
 
-describe('an upgraded cluster', () => {
-  test('keeps its level, even while it is empty, until an operator upgrades it with every node up', async () => {
-    const cluster = await started(THREE, { initialLevel: 0 });
-    for (const id of THREE) await restart(cluster, id, { initialLevel: FEATURE_LEVEL });
-    expect(cluster.broker('n2').cluster().upgrade).toEqual({ level: FEATURE_LEVEL, heldBy: [] });
-    await cluster.stop('n3');
-    await cluster.time.advance(1_000);
-    expect((await failure(upgrade(cluster))).message).toContain('n3 cannot be reached');
-    expectLevel(cluster, 0);
-    await cluster.start('n3');
-    await cluster.ready();
-    for (const id of THREE) expect(await upgrade(cluster, id)).toEqual({ featureLevel: FEATURE_LEVEL });
-    expectLevel(cluster, FEATURE_LEVEL);
+describe('a level above the lowest', () => {
+  const NEXT = LEVEL_MIN + 1;
+
+  function clusterWith(n2: object, n3: object, level = LEVEL_MIN) {
+    const catalog = new Catalog();
+    const nodes = THREE.map((id) => ({ id, diskUuid: `${id}-disk` }));
+    catalog.apply({ kind: 'birth', clusterId: 'c', nodes }, { index: 1, appendTimeMs: 1 });
+    catalog.apply({ kind: 'raise-level', level }, { index: 2, appendTimeMs: 2 });
+    const peer = { peerAddress: '', diskUuid: '', clusterId: '', clientUrl: '', isUp: true, version: '1.2.3' };
+    const list = [
+      { ...peer, id: 'n2', featureLevel: NEXT, ...n2 },
+      { ...peer, id: 'n3', featureLevel: NEXT, ...n3 },
+    ];
+    return { nodeId: 'n1', options: {}, directory: { initialLevel: 0 }, peers: { list }, host: { catalog } };
+  }
+
+  test('is not reached while a member lacks it, holds it or is unreachable, and the refusal names the member', () => {
+    expect(() => mustRaise(clusterWith({ featureLevel: LEVEL_MIN }, { isUp: false }), NEXT)).toThrow(
+      /missing on n2 \(version 1\.2\.3\): upgrade first\. n3 cannot be reached/,
+    );
+    expect(() => mustRaise(clusterWith({}, { featureLevelMax: 0 }), NEXT)).toThrow('holds the level on n3');
   });
 
-  test('rises only as far as the featureLevelMax of any member allows', async () => {
-    const cluster = await started(THREE, { initialLevel: 1 });
-    await cluster.createTopic('t');
-    await restart(cluster, 'n3', { featureLevelMax: 0 });
-    const refusal = { code: 'UNSUPPORTED', message: expect.stringContaining('featureLevelMax holds the level on n3') };
-    for (const id of THREE) {
-      expect(await failure(savePosition(cluster, id))).toMatchObject(refusal);
-      expect(await failure(upgrade(cluster, id))).toMatchObject(refusal);
-      expect(cluster.broker(id).cluster()).toMatchObject({ featureLevel: 1, upgrade: { heldBy: ['n3'] } });
-    }
-    // Without the limit, a zone would raise the level to 10, and the first queue to 7.
-    await restart(cluster, 'n3', { featureLevelMax: 5, zone: 'z' });
-    await cluster.wait(cluster.broker('n1').run('createQueue', { topic: 't', queue: 'q' }));
-    expectLevel(cluster, 3);
+  test('is reached once, when every member supports it', () => {
+    expect(mustRaise(clusterWith({}, {}), NEXT)).toBe(true);
+    const upgraded = clusterWith({ isUp: false }, {}, FEATURE_LEVEL);
+    expect([mustRaise(upgraded, FEATURE_LEVEL), availableUpgrade(upgraded)]).toEqual([false, undefined]);
   });
 });

@@ -11,7 +11,6 @@ test('an isolated node answers NO_LEADER until it is reconnected', async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('orders');
   const [n1, n3] = [cluster.broker('n1'), cluster.broker('n3')];
-  // Raising the feature level needs every node.
   await cluster.wait(n1.run('describeTopic', { topic: '.schedules' }));
   await cluster.time.advance(500);
   for (const id of ['n1', 'n2']) cluster.disconnect('n3', id);

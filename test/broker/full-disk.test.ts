@@ -4,7 +4,6 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { BrokerOptions } from '../../src/api/index.ts';
 import { crc32cPortable, encodeRecordBatch, type JobSettlement, LogError } from '../../src/protocol/index.ts';
 import { diskError } from '../../storage/disk/errors.ts';
-import { foundClustersAt } from '../support/initial-level.ts';
 import { endLater, killAll } from './support/endings.ts';
 import { FaultyDisk, type SpaceCall } from './support/faulty-disk.ts';
 import { readToTail } from './support/records.ts';
@@ -471,16 +470,6 @@ describe('a file system that becomes read-only', () => {
     expect(await acksAgainWithin(filling, 'n1', RESUME_MS)).toBeLessThan(RESUME_MS);
     await expectWhole(filling);
   });
-});
-
-test('a change that frees space is accepted on full disks, even if it raises the feature level', async () => {
-  foundClustersAt(10);
-  const { cluster, disks } = await start();
-  for (const disk of disks.values()) disk.freeBytes = MiB;
-  await cluster.time.advance(3_000);
-  const broker = cluster.broker('n1');
-  await cluster.wait(broker.run('setRetention', { topic: 't', maxRecords: 1, keepOmitted: true }));
-  expect((await broker.run('listTopics', {})).topics[0]!.retention).toEqual({ maxRecords: 1 });
 });
 
 test('a leader that cannot open files says so, reports no full disk, and resumes', async () => {

@@ -1,9 +1,7 @@
 /** Internal topics: a state machine on every replica, and a leader object on the leader. */
 // @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
-import { mustRaise } from '../../src/broker/feature-level.ts';
 import { encodeCall } from '../../src/cluster/index.ts';
-import { Catalog } from '../../src/machines/index.ts';
 import type { InternalTopic, StreamLog } from '../../src/node/index.ts';
 import { Sum } from '../machines/support/sum.ts';
 import { failure, started, THREE } from './support/clients.ts';
@@ -22,7 +20,6 @@ function sumsOn(node: string, leaders = new Map<number, Leader>()): InternalTopi
   return {
     name: '.sums',
     partitions: 2,
-    level: 1,
     createMachine: () => new Sum(),
     lead(partition, machine, log) {
       const leader = { ...log, node, machine: machine as Sum };
@@ -117,34 +114,5 @@ describe('an internal topic', () => {
     expect(await cluster.wait(broker.run('listTopics', {}))).toEqual({ topics: [] });
     const found = broker.run('describeTopic', { topic: '.sums' });
     expect((await cluster.wait(failure(found))).code).toBe('TOPIC_NOT_FOUND');
-  });
-});
-
-describe('the feature level', () => {
-  const nodes = THREE.map((id) => ({ id, diskUuid: `${id}-disk` }));
-  const catalog = new Catalog();
-  catalog.apply({ kind: 'birth', clusterId: 'c', nodes }, { index: 1, appendTimeMs: 1 });
-  const raise = (n2: object, n3: object) => {
-    const unknown = { peerAddress: '', diskUuid: '', clusterId: '', clientUrl: '', isUp: true, version: '1.2.3' };
-    const list = [
-      { ...unknown, id: 'n2', featureLevel: 1, ...n2 },
-      { ...unknown, id: 'n3', featureLevel: 1, ...n3 },
-    ];
-    return mustRaise(
-      { nodeId: 'n1', options: {}, directory: { initialLevel: 0 }, peers: { list }, host: { catalog } },
-      1,
-    );
-  };
-
-  test('does not rise while a member is too old or out of reach, and names it', () => {
-    expect(() => raise({ featureLevel: 0, version: '0.1.0' }, { isUp: false })).toThrow(
-      /missing on n2 \(version 0\.1\.0\): upgrade first\. n3 cannot be reached/,
-    );
-  });
-
-  test('rises once, when every member supports it', () => {
-    expect(raise({}, {})).toBe(true);
-    catalog.apply({ kind: 'raise-level', level: 1 }, { index: 2, appendTimeMs: 2 });
-    expect(raise({ isUp: false }, {})).toBe(false);
   });
 });

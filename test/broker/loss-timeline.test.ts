@@ -90,31 +90,6 @@ test('the log stays closed until the catalog has a leader, also across a restart
   expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:new']);
 });
 
-test('below level 13, the log opens without a timeline, and the level stays', async () => {
-  const cluster = await damaged(['n1'], { initialLevel: 12 });
-  await acceptEnd(cluster.node('n1').disk, '/data', 1);
-  await start(cluster, 'n1');
-  await append(cluster, 'n1', 'new');
-  expect(await forksOf(cluster)).toEqual([]);
-});
-
-test('a node that was killed before it stored the commit of level 13 starts a timeline', async () => {
-  const cluster = await withRecords({ initialLevel: 12 });
-  await cluster.stop('n1');
-  await start(cluster, 'n1');
-  const upgrade = cluster.broker('n2').run('upgradeCluster', { level: 13 });
-  const catalog = (await segmentsOf(cluster, 'n1', '/data/logs/0000000000')).at(-1)!;
-  // n1 gets the entry, but never learns that it is committed.
-  const hasEntry = async (): Promise<boolean> =>
-    Buffer.from(await fileBytes(cluster, 'n1', catalog)).includes('"level":13');
-  for (let ms = 0; ms < 1_000 && !(await hasEntry()); ms += 1) await cluster.time.advance(1);
-  await cluster.crash('n1');
-  await cluster.wait(upgrade);
-  await lose(cluster, 'n1', 'paid');
-  await start(cluster, 'n1');
-  expect(await forksOf(cluster)).toEqual([1]);
-});
-
 test('the target of an unfinished move starts a timeline', async () => {
   const cluster = await withRecords();
   using _ = await unfinishedMove(cluster);

@@ -1,9 +1,9 @@
-/** Where new replicas go while nodes are down, and what becomes of the drains that keep them off these nodes. */
+/** Where new replicas go while nodes are down, and what becomes of the temporary drains of old logs. */
 
 import { afterEach, describe, expect, test } from 'vitest';
 import { Placement } from '../../src/broker/placement.ts';
 import { Catalog, type CatalogCommand } from '../../src/machines/catalog/catalog.ts';
-import { BALANCING_LEVEL } from '../../src/protocol/feature-level.ts';
+import { LEVEL_MIN } from '../../src/protocol/feature-level.ts';
 import { encodeMachine } from '../machines/support/machine-bytes.ts';
 import { started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
@@ -49,11 +49,10 @@ describe('with one of three nodes down', () => {
   });
 });
 
-/** The log of a catalog whose leader loses its leadership after `left` more entries. */
-class FailingLog {
+/** The log of a catalog that applies each command at once. */
+class PromptLog {
   readonly catalog = new Catalog();
   isReadyLeader = true;
-  left = Number.POSITIVE_INFINITY;
   #index = 0;
 
   constructor() {
@@ -62,9 +61,7 @@ class FailingLog {
   }
 
   // Commands appended in one event-loop tick are committed after it, as in a real log.
-  async proposeCommand(command: unknown): Promise<{ kind: 'unknown' } | ReturnType<typeof appended>> {
-    this.left -= 1;
-    if (this.left < 0) return { kind: 'unknown' };
+  async proposeCommand(command: unknown): Promise<ReturnType<typeof appended>> {
     const index = ++this.#index;
     const result = this.catalog.apply(JSON.parse(JSON.stringify(command)), { index, appendTimeMs: 1 });
     await Promise.resolve();
@@ -77,19 +74,15 @@ function appended(index: number, result: unknown) {
   return { kind: 'appended', ...entry, result } as const;
 }
 
-describe('a leader that fails while it creates a topic', () => {
-  const create: CatalogCommand = { kind: 'create-topic', name: 't', partitions: 3, replicas: 1, retention: KEEP_ALL };
+describe('an old log that ends within a temporary drain', () => {
+  const drainTemporarily = (log: PromptLog) =>
+    log.proposeCommand({ kind: 'drain-node', id: 'n3', isDrained: true, isPassing: true });
 
-  test.each([0, 1, 2, 3])('after %i entries leaves no node drained but those an operator drained', async (left) => {
-    const log = new FailingLog();
-    const parts = { host: log, isUp: (node: string) => node !== 'n3', isWilling: () => true };
-    await new Placement(parts).propose(log, { kind: 'drain-node', id: 'n2', isDrained: true });
-    log.left = left;
-    await new Placement(parts).propose(log, create);
-    expect(log.catalog.node('n3')?.isDrained).toBe(left === 1 || left === 2);
-
-    log.left = Number.POSITIVE_INFINITY;
-    const next = new Placement(parts);
+  test('leaves no node drained but those an operator drained', async () => {
+    const log = new PromptLog();
+    await log.proposeCommand({ kind: 'drain-node', id: 'n2', isDrained: true });
+    await drainTemporarily(log);
+    const next = new Placement({ host: log, isUp: () => true, isWilling: () => true });
     log.isReadyLeader = false;
     next.tick(log);
     log.isReadyLeader = true;
@@ -100,12 +93,9 @@ describe('a leader that fails while it creates a topic', () => {
   });
 
   test("does not undo an operator's concurrent drain of that node", async () => {
-    const log = new FailingLog();
-    const parts = { host: log, isUp: (node: string) => node !== 'n3', isWilling: () => true };
-    log.left = 1;
-    await new Placement(parts).propose(log, create);
-    log.left = Number.POSITIVE_INFINITY;
-    const next = new Placement(parts);
+    const log = new PromptLog();
+    await drainTemporarily(log);
+    const next = new Placement({ host: log, isUp: () => true, isWilling: () => true });
     const drained = next.propose(log, { kind: 'drain-node', id: 'n3', isDrained: true });
     next.tick(log);
     await drained;
@@ -114,7 +104,7 @@ describe('a leader that fails while it creates a topic', () => {
   });
 
   test('the mark does not affect the replicated state', () => {
-    const [marked, plain] = [new FailingLog(), new FailingLog()];
+    const [marked, plain] = [new PromptLog(), new PromptLog()];
     void marked.proposeCommand({ kind: 'drain-node', id: 'n3', isDrained: true, isPassing: true });
     void plain.proposeCommand({ kind: 'drain-node', id: 'n3', isDrained: true });
     expect(encodeMachine(marked.catalog)).toEqual(encodeMachine(plain.catalog));
@@ -128,9 +118,9 @@ class HeldLog {
   #index = 0;
   #proposed: (() => void)[] = [];
 
-  constructor(level: number) {
+  constructor() {
     this.#apply({ kind: 'birth', clusterId: 'c', nodes: THREE.map((id) => ({ id, diskUuid: `disk of ${id}` })) });
-    this.#apply({ kind: 'raise-level', level });
+    this.#apply({ kind: 'raise-level', level: LEVEL_MIN });
   }
 
   proposeCommand(command: unknown): Promise<ReturnType<typeof appended>> {
@@ -152,12 +142,12 @@ class HeldLog {
   }
 }
 
-describe.each([0, BALANCING_LEVEL])('topics that are requested together at feature level %i', (level) => {
+describe('topics that are requested together', () => {
   const create = (name: string, replicas = 1): CatalogCommand => {
     return { kind: 'create-topic', name, partitions: 1, replicas, retention: KEEP_ALL };
   };
   const open = (down?: string): { log: HeldLog; placement: Placement } => {
-    const log = new HeldLog(level);
+    const log = new HeldLog();
     return { log, placement: new Placement({ host: log, isUp: (node) => node !== down, isWilling: () => true }) };
   };
 

@@ -91,13 +91,6 @@ test('concurrent and repeated calls start one timeline', async () => {
   for (const { timelines } of results) expect(timelines).toEqual(results[0]!.timelines);
 });
 
-test('the promotion of 0.3.0 starts a timeline too if the copy has a history', async () => {
-  const cluster = await withCopy();
-  await cluster.wait(append(cluster, 'n1', 0));
-  await cluster.wait(cluster.broker('n1').run('setMirror', { ...TOPIC, mirror: { ...MARK, isPromoted: true } }));
-  expect((await describeOn(cluster, 'n1')).timelines![1]).toMatchObject({ firstOffsets: [1] });
-});
-
 test('a promotion for the id of another topic changes neither topic', async () => {
   const cluster = await withCopy();
   const broker = cluster.broker('n1');

@@ -3,7 +3,6 @@
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Catalog } from '../../src/machines/index.ts';
 import { MIRROR_STATE_TOPIC, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
-import { foundClustersAt } from '../support/initial-level.ts';
 import { killAll } from './support/endings.ts';
 import { Growing } from './support/growth.ts';
 
@@ -96,20 +95,6 @@ describe('an internal topic', () => {
     const entries = countEntries();
     await cluster.time.advance(QUIET_MS);
     expect(entries()).toBe(0);
-  });
-
-  test('never raises the feature level, and does not block a removal at the lowest level', async () => {
-    foundClustersAt(0);
-    const cluster = await start(5, {});
-    await internal(cluster);
-    const { featureLevel } = cluster.broker('n1').cluster();
-    await cluster.run('setReplicas', { topic: 't', replicas: 5 });
-    expect(await factors(cluster, SCHEDULES_TOPIC)).toEqual([5]);
-    await cluster.run('deleteTopic', { topic: 't' });
-    await cluster.time.advance(QUIET_MS);
-    await cluster.run('removeNode', { node: 'n5' });
-    await cluster.until(() => cluster.stateOf('n5') === undefined, 'n5 has left');
-    expect(cluster.broker('n1').cluster().featureLevel).toBe(featureLevel);
   });
 
   test('lets one of five nodes be emptied while another is down', async () => {

@@ -3,7 +3,6 @@
 import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
-import { foundClustersAt } from '../support/initial-level.ts';
 import { compactFor, HOUR_MS, put, rowsOf } from '../support/tables.ts';
 
 test('stored empty values and records without a key stay, and old tombstones get their whole retention', async () => {
@@ -87,8 +86,7 @@ test('a tombstone stays for its whole retention after a longer minimum lag, also
   expect(await rowsOf(client)).toEqual([]);
 });
 
-test('a topic without keepsEmpty works as before, and refusals do not raise the level', async () => {
-  foundClustersAt(13);
+test('a topic without keepsEmpty refuses an empty value that is no deletion', async () => {
   await using broker = await testBroker();
   const client = broker.client();
   await client.admin.createTopic({ name: 'table', compaction: {} });
@@ -97,7 +95,6 @@ test('a topic without keepsEmpty works as before, and refusals do not raise the 
   expect(await rowsOf(client)).toEqual(['k=']);
   await client.admin.createTopic({ name: 'chats', streams: true });
   await expect(client.admin.setCompaction('chats', {})).rejects.toThrow('it has streams');
-  expect(await client.admin.cluster()).toMatchObject({ featureLevel: 13 });
 });
 
 test.for([

@@ -6,7 +6,7 @@
  * The user and its token are one command of the catalog, on the condition that the user is new. After a crash or an
  * unknown outcome the check is repeated, and of several nodes that try at once, one succeeds.
  */
-import { Background, onLogError } from '../../base/background.ts';
+import { Background } from '../../base/background.ts';
 import type { Context } from '../../broker/feature.ts';
 import { ALL_RIGHTS } from '../../protocol/index.ts';
 import { hasHadUsers } from './audit.ts';
@@ -21,7 +21,6 @@ export class FirstUser {
   /** Undefined: none was given, or there is nothing left to do. */
   #token: string | undefined;
   #dueMs = 0;
-  #hasWarned = false;
 
   constructor(context: Pick<Context, 'env' | 'host' | 'routes' | 'levels' | 'topics'>, token: string | undefined) {
     this.#context = context;
@@ -34,15 +33,7 @@ export class FirstUser {
     const token = this.#token;
     if (token === undefined || !routes.hasCaughtUp || env.clock.monotonicMs() < this.#dueMs) return;
     this.#dueMs = env.clock.monotonicMs() + RETRY_MS;
-    const onFailure = onLogError((error) => {
-      // Other failures are temporary, but a feature level that is held too low stays until the operator acts.
-      if (error.code === 'UNSUPPORTED' && !this.#hasWarned) {
-        this.#hasWarned = true;
-        env.logger.warn({ err: error }, 'the first user cannot be created; retrying');
-      }
-      throw error;
-    });
-    this.#attempts.run(() => this.#create(token).catch(onFailure));
+    this.#attempts.run(() => this.#create(token));
   }
 
   async #create(token: string): Promise<void> {

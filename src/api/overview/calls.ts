@@ -1,4 +1,4 @@
-/** The calls between nodes for GET /v1/overview. Nodes below feature level 8 do not know them. */
+/** The calls between nodes for GET /v1/overview. */
 import { type CallTable, defineCalls, isObject } from '../../cluster/index.ts';
 import type { TopicOverview } from '../../protocol/index.ts';
 import type { NodeReport } from './node-report.ts';
@@ -25,7 +25,7 @@ const ROWS = {
     answer: { report: 'topicOverview[]' },
     isRepeatable: true,
   },
-  // A node of 0.9.0 would show the failures to any caller, because it passes on the unknown fields of a report.
+  // A node of 0.11.0 reports the failures of groups only if `withFailures` asks for them.
   overview: {
     fields: { points: 'count', withFailures: 'flag?' },
     answer: { report: 'nodeReport' },

@@ -10,25 +10,25 @@ export interface NodeReport extends NodeOverview {
   readonly isDiskLow: boolean;
   /** The check `partitions` reports damaged, waiting or stopped replicas. */
   readonly hasDamage?: boolean;
-  /** The setting `topics.protected`. Nodes up to 0.7.0 protect nothing. */
+  /** The setting `topics.protected`. */
   readonly protectedTopics?: readonly string[] | undefined;
   /** The busiest topics. */
   readonly topics: readonly TopicOverview[];
   /** The consumer groups with the highest lag, and those that are late. */
   readonly lags: readonly GroupLag[];
-  /** The lasting failures of groups, one for each topic. Present if the call asks for them. */
+  /** The lasting failures of groups, one for each topic. */
   readonly groupFailures?: readonly GroupFailure[] | undefined;
   readonly queues: readonly QueueUse[];
-  /** The oldest stalled commit of each home that the node leads. Nodes up to 0.8.0 have no transactions. */
+  /** The oldest stalled commit of each home that the node leads. */
   readonly stalledCommits?: readonly TransactionInfo[] | undefined;
-  /** Only the leaders of `.schedules` and of the stored schedules report them, from version 0.4.0 on. */
+  /** Only the leaders of `.schedules` and of the stored schedules report them. */
   readonly schedules?: ScheduleReport | undefined;
-  /** Present if the archive is in use. No node of 0.9.0 is a member then, which would pass it on to callers. */
+  /** Present if the archive is in use. */
   readonly archive?: ArchiveReport | undefined;
 }
 
 interface ArchiveReport extends ArchiveHealth {
   readonly hasStore: boolean;
-  /** Nodes of 0.10.0 do not report them. */
+  /** Absent on a node without a store. */
   readonly stalls?: readonly ArchiveStall[] | undefined;
 }

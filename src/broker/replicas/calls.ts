@@ -1,4 +1,4 @@
-/** The calls between nodes about the state of replicas. Nodes before 0.10.0 refuse them with UNSUPPORTED. */
+/** The calls between nodes about the state of replicas. */
 import {
   type AnswerOf,
   type CallTable,
@@ -45,7 +45,7 @@ const ROWS = {
   },
   // The leader of a group does not wait for the nodes in `without`. `linked` lists the peers that the node reaches.
   // `lost` lists the groups with an entry that is damaged on every replica, and `broken` those that the node has
-  // stopped for another fault. Nodes of 0.10.0 send neither.
+  // stopped for another fault.
   replicas: {
     fields: { without: 'text[]' },
     answer: { states: 'replicaState[]', linked: 'text[]', lost: 'count[]?', broken: 'count[]?' },

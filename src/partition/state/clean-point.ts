@@ -1,13 +1,13 @@
 /**
  * The progress of key compaction, in the file `compacted` of a log's directory. The file is optional: without an intact
- * one, the next pass reads the whole log. Releases before 0.6.0 ignore it.
+ * one, the next pass reads the whole log.
  *
  *   envelope body   u53 index   u53 next offset   u53 last offset + 1   u53 term   u53 newest segment id
  *                   u8 has a tombstone   [u53 its offset   u53 its append time]
  *                   u53 offset and u53 time of the latest removal (removals.ts)
  *                   up to the end, for each milestone: u53 offset   u53 time
  *
- * Releases before 0.10.0 ignore the removal and the milestones, and write neither.
+ * A file of a release before 0.10.0 has neither the removal nor the milestones.
  *
  * The file must never claim more than is true, or a pass would remove a tombstone and keep an older record of its key:
  *   - It is replaced atomically, after the rewrites of its pass are durable. A crash before that leaves the older one.

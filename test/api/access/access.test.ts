@@ -163,14 +163,6 @@ describe('a change that names a version', () => {
   });
 });
 
-test('a right on streams waits for the feature level that knows it', async () => {
-  cluster = await started(THREE, { initialLevel: 0 });
-  await run('setUser', { user: 'a', admin: true, read: ['chats'] });
-  expect((await run('cluster', {})).featureLevel).toBeLessThan(6);
-  await run('setUser', { user: 'page', read: ['chats/u42~*'] });
-  expect((await run('cluster', {})).featureLevel).toBe(6);
-});
-
 describe('an exported user', () => {
   test('is restored, and its tokens work again', async () => {
     await run('setUser', { user: 'shop', read: ['a'], quota: { requestsPerSecond: 5 } });

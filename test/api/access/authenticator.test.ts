@@ -171,7 +171,6 @@ describe('without a token', () => {
 
 test('a node that has just started refuses nobody permanently before it knows the latest users', async () => {
   const cluster = await started(['n1', 'n2', 'n3'], { anonymous: 'local' });
-  // Raises the feature level, which needs every node.
   await addUser(cluster, 'early', {});
   await cluster.wait(cluster.broker('n1').run('deleteUser', { user: 'early' }));
   await cluster.time.advance(1_000);

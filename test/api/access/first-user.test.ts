@@ -69,13 +69,6 @@ test('a restart accepts no other token, and does not revive a deleted user', asy
   expect(await answerTo(TOKEN, third)).toMatch(/^401/);
 });
 
-test('a feature level that is held too low for users is reported once', async () => {
-  const logger = new MemoryLogger();
-  await start(TOKEN, { storage: 'memory', featureLevelMax: 3 }, logger);
-  await sleep(3_000);
-  expect(JSON.stringify(logger.lines).match(/the first user cannot be created/g)).toHaveLength(1);
-});
-
 test('a node without `bootstrap` tells a caller why it knows no token', async () => {
   const node = await start(TOKEN, { storage: 'memory', bootstrap: false });
   expect(await answerTo(TOKEN, node)).toMatch(/^503 .*belongs to no cluster yet.*--bootstrap/);

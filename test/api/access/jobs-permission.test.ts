@@ -4,7 +4,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { commonPermissions } from '../../../src/api/access/grants.ts';
 import { json } from '../../../src/client/index.ts';
-import { levelNeededBy } from '../../../src/machines/catalog/catalog.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 
@@ -127,12 +126,4 @@ test('a token can claim it of an issuer that grants `work`, and gains no `work` 
   expect(commonPermissions({ work: ['mails*'] }, { jobs: ['mails', 'others'] })).toEqual({ jobs: ['mails'] });
   expect(commonPermissions({ jobs: ['mails'] }, { work: ['mails'] })).toEqual({ jobs: ['mails'] });
   expect(commonPermissions({ work: ['mails'] }, { work: ['mails'] })).toEqual({ work: ['mails'] });
-});
-
-test('granting it needs feature level 12', () => {
-  const user = { kind: 'set-user', name: 'web', quota: {} } as const;
-  const issuer = { name: 'web', iss: 'web', keys: [], grants: [{ jobs: ['mails'] }] };
-  expect(levelNeededBy({ ...user, rights: { jobs: ['mails'] } })).toBe(12);
-  expect(levelNeededBy({ kind: 'set-issuer', issuer })).toBe(12);
-  expect(levelNeededBy({ ...user, rights: { work: ['mails'] } })).toBe(4);
 });

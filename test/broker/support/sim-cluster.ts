@@ -33,6 +33,8 @@ export interface SimClusterOptions {
   readonly onTickDelay?: (delayMs: number) => void;
   /** The archive of a node's next process. */
   readonly archive?: (id: string) => BrokerDependencies['archive'];
+  /** Called while `featureLevelMax` keeps a node from serving. */
+  readonly onLevelHeld?: (id: string, reason: string) => void;
   /** The latency of one message. Order within a lane is always preserved. */
   latencyMs?(): number;
   /** Called when a disk failure ends a process. By default, the test fails. */
@@ -48,6 +50,7 @@ export class SimCluster {
   readonly #flushesInFlightMax: number | undefined;
   readonly #onTickDelay: SimClusterOptions['onTickDelay'];
   readonly #archive: SimClusterOptions['archive'];
+  readonly #onLevelHeld: SimClusterOptions['onLevelHeld'];
   #seed: number;
 
   constructor(ids: readonly string[], overrides: Partial<BrokerOptions> = {}, options: SimClusterOptions = {}) {
@@ -55,6 +58,7 @@ export class SimCluster {
     this.#flushesInFlightMax = options.flushesInFlightMax;
     this.#onTickDelay = options.onTickDelay;
     this.#archive = options.archive;
+    this.#onLevelHeld = options.onLevelHeld;
     this.#seed = options.seed ?? 1;
     this.#onFatal =
       options.onFatal?.bind(options) ??
@@ -119,6 +123,7 @@ export class SimCluster {
       peers,
       fetchKeySet: noKeySets,
       archive: this.#archive?.(id),
+      onLevelHeld: (reason) => this.#onLevelHeld?.(id, reason),
       ...(this.#onTickDelay !== undefined && { onTickDelay: this.#onTickDelay }),
     });
     for (const other of this.nodes.keys()) {

@@ -126,7 +126,6 @@ export class Replica {
         env,
         metrics: { add: () => undefined, set: () => undefined, observe: () => undefined },
         nextTick: options.nextTick ?? onePerTick(env.timers),
-        featureLevelOf: () => 11,
         transport: {
           send: (to, _lane, _groupId, chunks) => {
             if (this.isLinkUp) this.sent.push({ to, message: decodePeerMessage(Buffer.concat(chunks), 'n1', to) });
