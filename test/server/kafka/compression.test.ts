@@ -15,8 +15,7 @@ import type { TestBroker } from '../../../src/testing/index.ts';
 import { logdriveOk } from '../../support/command.ts';
 import { CODEC_NAMES, compressedBatch, FRAMES, RECORDS, VALUES } from '../../support/compressed-batches.ts';
 import { eventually } from '../../support/eventually.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
-import { hasReleased, Released, VERSIONS } from '../../support/released.ts';
+import { hasReleased, Released } from '../../support/released.ts';
 import { listOf } from '../../tools/backup/support/scene.ts';
 import { Mirror, Region } from '../../tools/mirror/support.ts';
 import { startNode } from './support/connect.ts';
@@ -91,14 +90,6 @@ describe('a batch is stored plain', () => {
     await produce(wire, 'orders', batch);
     expect((await fetched(wire)).map(codecIn)).toEqual([0]);
   });
-
-  test('below feature level 14', async () => {
-    foundClustersAt(13);
-    const { wire, client } = await filledNode(ALL_CODECS);
-    await client.admin.upgradeCluster();
-    await produce(wire, 'orders', compressedBatch('gzip'));
-    expect((await fetched(wire)).map(codecIn)).toEqual([0, 0, 0, 0, 1]);
-  });
 });
 
 describe('the records of compressed batches reach', () => {
@@ -117,9 +108,9 @@ describe('the records of compressed batches reach', () => {
     expect(await response.json()).toMatchObject({ records: ALL_VALUES.slice(5, 40).map((value) => ({ value })) });
   });
 
-  test.runIf(hasReleased).each(VERSIONS)('a client of %s', async (version) => {
+  test.runIf(hasReleased)('a client of the previous release', async () => {
     const { url } = await filledNode();
-    const released = await (await Released.build(version)).client();
+    const released = await (await Released.build()).client();
     const [client, values] = [await released.connect(url), [] as string[]];
     for await (const { value } of client.topic('orders', released.utf8).subscribe({ from: { offset: 5 } })) {
       if (values.push(value) === ALL_VALUES.length - 5) break;

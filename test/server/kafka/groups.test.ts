@@ -10,7 +10,6 @@ import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { Command, logdriveOk } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { connectTo, coordinates, joinAlone, scram, startNode } from './support/connect.ts';
 import { batchOf, commit, committed, joinRequest, produce, subscriptionOf } from './support/requests.ts';
 import type { Message, Wire } from './support/wire.ts';
@@ -130,24 +129,13 @@ test('OffsetDelete waits until the removal of a subscriber is stored', async () 
   expect(await deleteOffset(wire)).toBe(0);
 });
 
-test('OffsetDelete is refused while a node holds feature level 13', async () => {
-  const { wire, log } = await begin({ featureLevelMax: 13 });
-  await commit(wire, OUTSIDE, 'orders', 1);
-  expect(await deleteOffset(wire)).toBe(CODES.INVALID_REQUEST);
-  expect(log()).toContain('needs feature level 14');
-  expect(await committed(wire, 'g', 'orders')).toMatchObject({ committedOffset: 1 });
-});
-
-test('OffsetDelete raises the feature level only for a user who may read the topic', async () => {
-  foundClustersAt(13);
-  const { client, connectAs } = await startNode({ auth: { anonymous: 'no' } });
+test('OffsetDelete needs the permission to read the topic', async () => {
+  const { connectAs } = await startNode({ auth: { anonymous: 'no' } });
   const reader = await connectAs('reader', { names: ['g'], read: ['orders'] });
   await coordinates(reader, 'g');
   await commit(reader, OUTSIDE, 'orders', 0);
   expect(await deleteOffset(await connectAs('other', { names: ['g'] }))).toBe(CODES.TOPIC_AUTHORIZATION_FAILED);
-  expect((await client.admin.cluster()).featureLevel).toBe(13);
   expect(await deleteOffset(reader)).toBe(0);
-  expect((await client.admin.cluster()).featureLevel).toBe(14);
 });
 
 test('a lag monitor does not create __consumer_offsets', async () => {
@@ -170,12 +158,6 @@ test.each([
   await commit(wire, { groupId: 'outside' }, 'orders', 1);
   await sleep(20_000);
   expect((await admin.run('listGroups', {})).groups.map(({ group }: Message) => group)).toEqual(names);
-});
-
-test('below feature level 8, a group works without an expiry', async () => {
-  const { wire, admin } = await begin({ featureLevelMax: 7 });
-  expect(await commit(wire, await joinAlone(wire, 'g', 'orders'), 'orders', 1)).toBe(0);
-  expect((await admin.describeGroup('g')).expiresAfterMs).toBeUndefined();
 });
 
 test.each([

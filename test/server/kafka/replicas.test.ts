@@ -123,17 +123,3 @@ test('on the shared port, an assignment repeats the only broker', async () => {
   expect(await topic.reassign([[0, 0]])).toBe(0);
   expect(await factors()).toEqual([2, 3]);
 });
-
-test('at level 13, a factor can grow, but cannot be declared', async () => {
-  const { topic, factors, reassigned, warnings } = await withTopic(
-    4,
-    { replicationFactor: 2 },
-    { featureLevelMax: 13 },
-  );
-  expect(warnings).toEqual([expect.stringContaining('cluster upgrade')]);
-  expect(await topic.reassign([[1, 2]])).toBe(CODES.INVALID_REPLICATION_FACTOR);
-  expect(await factors()).toEqual([3, 3]);
-  await topic.reassign([[1, 2, 3, 4]]);
-  await reassigned();
-  expect(await factors()).toEqual([4, 4]);
-});

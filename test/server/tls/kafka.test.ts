@@ -86,7 +86,6 @@ test('doctor names each node that Kafka clients cannot use', async () => {
   expect(await found([nodes[0]!, { ...nodes[0]!, id: 'n5' }])).toContain(`n1 advertises ${addresses[0]}, as n5 does`);
   expect(await found(nodes.slice(3))).toEqual([]);
   const shared = nodes.map(({ kafkaAddress, ...node }) => ({ ...node, kafkaSharedAddress: kafkaAddress }));
-  expect((await checkSharedPort(shared, 14)).map((finding) => finding.found)).toEqual(await found(nodes));
-  expect(JSON.stringify(await checkSharedPort(shared, 13))).toContain('cluster upgrade');
-  expect(await checkSharedPort(nodes, 14)).toEqual([]);
+  expect((await checkSharedPort(shared)).map((finding) => finding.found)).toEqual(await found(nodes));
+  expect(await checkSharedPort(nodes)).toEqual([]);
 });

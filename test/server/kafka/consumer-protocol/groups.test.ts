@@ -12,13 +12,12 @@ import type { BeatRequest } from '../../../../src/features/groups/kafka-requests
 import type { KnownTopics } from '../../../../src/features/groups/known-topics.ts';
 import { TOPICS_MAX } from '../../../../src/protocol/index.ts';
 import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
-import { foundClustersAt } from '../../../support/initial-level.ts';
-import { SharedCluster, sleep } from '../shared-port/cluster.ts';
+import { sleep } from '../shared-port/cluster.ts';
 import { coordinates, joinAlone, startNode } from '../support/connect.ts';
 import { firstHeartbeat, Member } from '../support/member.ts';
 import { committed, joinRequest } from '../support/requests.ts';
 import type { Message } from '../support/wire.ts';
-import { begin, described, PORTS, pair } from './scene.ts';
+import { begin, described, PORTS } from './scene.ts';
 
 const OTHER_KIND = CODES.INCONSISTENT_GROUP_PROTOCOL;
 const NATIVE = { group: 'billing', consumer: 'own' };
@@ -134,24 +133,4 @@ test('one member can read as many topics as a cluster has', () => {
   const reports = new Reports();
   reports.set('billing', 'a', withOffer(withHeartbeat(emptyReport(request, 'tag'), request, 1), owned, topics));
   expect(reports.get('billing', 'a')!.topicNames.size).toBe(TOPICS_MAX);
-});
-
-test('an upgraded cluster refuses members until its operator raises the feature level', async () => {
-  foundClustersAt(14);
-  const scene = await begin();
-  expect(await scene.member('a').confirm()).toBe(CODES.UNSUPPORTED_VERSION);
-  expect(scene.log()).toContain('needs feature level 15');
-  expect(await scene.member('a', { serverAssignor: 'range' }).confirm()).toBe(CODES.UNSUPPORTED_VERSION);
-  expect(await scene.admin.run('cluster', {})).toMatchObject({ featureLevel: 14 });
-  await scene.admin.upgradeCluster();
-  await pair(scene);
-});
-
-test('an upgraded cluster refuses members in the same way while its catalog has no leader', async () => {
-  foundClustersAt(14);
-  const cluster = await SharedCluster.start(3);
-  const member = new Member(cluster.connect('n1'), 'a');
-  await coordinates(member.wire, 'billing');
-  await cluster.cut('n1', ['n2', 'n3']);
-  expect(await member.confirm()).toBe(CODES.UNSUPPORTED_VERSION);
 });

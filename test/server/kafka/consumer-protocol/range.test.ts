@@ -2,8 +2,6 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import type { Client } from '../../../../src/index.ts';
-import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
-import { foundClustersAt } from '../../../support/initial-level.ts';
 import { SharedCluster, sleep } from '../shared-port/cluster.ts';
 import { coordinates } from '../support/connect.ts';
 import type { Member } from '../support/member.ts';
@@ -59,29 +57,4 @@ test('neither a new coordinator nor the restart of a static member moves a parti
   await coordinates(second.wire, 'billing');
   await sleep(3_000);
   expect([...(await settled(successor, second)), second.epoch]).toEqual(['0011', '22', epoch]);
-});
-
-test('an upgraded cluster refuses range until its operator raises the feature level', async () => {
-  foundClustersAt(15);
-  const { member, admin, log } = await begin();
-  const first = member('a', { serverAssignor: 'range' });
-  expect(await first.confirm()).toBe(CODES.UNSUPPORTED_ASSIGNOR);
-  expect(log()).toContain('needs feature level 16');
-  await member('b', { serverAssignor: 'uniform' }).settle();
-  expect(await admin.run('cluster', {})).toMatchObject({ featureLevel: 15 });
-  await admin.upgradeCluster();
-  expect(await first.confirm()).toBe(0);
-});
-
-test('a node that has not heard of the raised level does not refuse range', async () => {
-  foundClustersAt(15);
-  const cluster = await SharedCluster.start(3);
-  const { catalogLeader } = await cluster.client.admin.run('cluster', {});
-  const lagging = cluster.othersOf(catalogLeader!).at(-1)!;
-  const { member } = await sceneOf(cluster.client.admin, cluster.connect(lagging), () => '');
-  for (const other of cluster.ids) cluster.network.stalledUntilMs.set(`${other}>${lagging}`, Date.now() + 500);
-  const upgraded = cluster.client.admin.upgradeCluster();
-  await sleep(200);
-  expect(await member('a', { serverAssignor: 'range' }).confirm()).toBe(0);
-  await upgraded;
 });

@@ -5,7 +5,6 @@
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
-import { foundClustersAt } from '../../../support/initial-level.ts';
 import { joinAlone, scram } from '../support/connect.ts';
 import { batchOf, commitRequest, consumed } from '../support/requests.ts';
 import { type ApiName, Disconnected, type Message, type Wire } from '../support/wire.ts';
@@ -165,13 +164,10 @@ describe.each([
   ['three nodes', 3],
   ['five nodes', 5],
   ['secured', 3],
-  ['upgraded', 3],
 ])('%s', (kind, nodes) => {
   test.each(Object.keys(FAULTS).filter((fault) => nodes > 1 || !fault.includes('peer')))('%s', async (fault) => {
-    if (kind === 'upgraded') foundClustersAt(13);
     const cluster = await SharedCluster.start(nodes, kind === 'secured' ? { auth: { anonymous: 'no' } } : {});
     const { admin } = cluster.client;
-    if (kind === 'upgraded') await admin.run('upgradeCluster', { level: 14 }).then(() => sleep(500));
     if (kind === 'secured') await admin.setUser({ name: 'app', read: ['orders'], append: ['orders'], names: ['*'] });
     const app = new Application(cluster, kind === 'secured' ? (await admin.createToken('app')).token : undefined);
     const member = await joinAlone(await app.connections[2].open(), 'billing', 'orders');

@@ -130,20 +130,6 @@ test('without the setting, the warning names the client and both remedies', asyn
   expect(warningsIn(log())).toEqual([expect.stringMatching(/aiokafka 0.15.*new producer.*kafka.afterAbort=continue/)]);
 });
 
-test('if the feature level cannot rise, an abort ends its epoch, and the node says why', async () => {
-  const { connect, log } = await startNode({ ...CONTINUE, featureLevelMax: 15 });
-  const producer = await Transactional.start(await connect());
-  expect(warningsIn(log())).toEqual([
-    expect.stringMatching(/featureLevelMax.*afterAbort has no effect|afterAbort has no effect.*featureLevelMax/),
-  ]);
-  expect([await producer.open(), await producer.end(false), await producer.open()]).toEqual([
-    0,
-    0,
-    CODES.UNKNOWN_PRODUCER_ID,
-  ]);
-  expect(log().match(/afterAbort has no effect/g)).toHaveLength(1);
-});
-
 test('a kept epoch outlasts the loss of its coordinator', async () => {
   const cluster = await SharedCluster.start(3, CONTINUE);
   await cluster.client.admin.run('drainNode', { node: 'n1' });
