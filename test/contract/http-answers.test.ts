@@ -9,7 +9,6 @@ import { type Broker, createBroker } from '../../src/index.ts';
 import { LiveCluster } from '../e2e/support/live-cluster.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
-import { foundClustersAt } from '../support/initial-level.ts';
 
 const GOLDEN = new URL('../golden/protocol/http-answers.txt', import.meta.url);
 
@@ -122,8 +121,6 @@ let fourth: Broker;
 let fourthAddress: string;
 
 async function start(): Promise<void> {
-  // From level 10 on, replicas are placed differently, and nodes have more fields.
-  foundClustersAt(0);
   cluster = await LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'memory' });
   const ports = await freePorts(2);
   fourthAddress = `127.0.0.1:${ports[0]}`;

@@ -195,7 +195,7 @@ export const APPEND_CASES: readonly VerbCase[] = [
   },
   {
     title: 'a number that does not follow is a gap, told by both numbers, and so is a new epoch that begins above 0',
-    skip: { WebSocket: NUMBERS_BY_ITSELF, embedded: NUMBERS_BY_ITSELF, 'client of 0.1.0': NUMBERS_BY_ITSELF },
+    skip: { WebSocket: NUMBERS_BY_ITSELF, embedded: NUMBERS_BY_ITSELF, 'previous client': NUMBERS_BY_ITSELF },
     run: async (verbs, topic) => {
       await verbs.create({ name: topic });
       const append = (epoch: number, sequence: number): Promise<unknown> =>

@@ -30,7 +30,7 @@ async function open(cluster: LiveCluster, face: Face, node: string): Promise<Ver
   const broker = cluster.node(node);
   if (face === 'HTTP') return httpVerbs(node, cluster.httpUrl(node));
   const alone = { discover: false };
-  if (face === 'client of 0.1.0') {
+  if (face === 'previous client') {
     released ??= await Released.build();
     return sdkVerbs(face, node, await (await released.client()).connect(broker.url!, alone));
   }
@@ -63,7 +63,7 @@ const PLACES: readonly Place[] = [
       ['WebSocket', 'n3'],
       ['embedded', 'n2'],
       ['HTTP', 'n3'],
-      ...(hasReleased ? ([['client of 0.1.0', 'n2']] as const) : []),
+      ...(hasReleased ? ([['previous client', 'n2']] as const) : []),
     ],
   },
 ];

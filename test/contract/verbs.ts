@@ -6,8 +6,8 @@
 
 import type { ReadLevel, RetentionSpec } from '../../src/client/index.ts';
 
-/** 'client of 0.1.0': the released client library over a WebSocket. */
-export type Face = 'WebSocket' | 'embedded' | 'HTTP' | 'client of 0.1.0';
+/** 'previous client': the client library of the previous release over a WebSocket. */
+export type Face = 'WebSocket' | 'embedded' | 'HTTP' | 'previous client';
 
 export type Start =
   | 'earliest'

@@ -62,9 +62,8 @@ const retention = () => ({
   maxRecords: maybe(1 + below(9)),
 });
 
-/** By its name, or in the message that version 0.1.0 has for it. */
 function operation(name: string, fields: object): RequestBody {
-  return { kind: 'operation', name, fields: fields as Readonly<Record<string, unknown>>, isLegacy: below(2) > 0 };
+  return { kind: 'operation', name, fields: fields as Readonly<Record<string, unknown>> };
 }
 
 function request(): RequestBody {
@@ -89,12 +88,11 @@ function request(): RequestBody {
     () => operation('removeNode', { node: name() }),
     () => operation('replaceNode', { node: name(), by: name(), peerAddress: maybe(name()) }),
     // Input from a later version, or from none.
-    () => ({ kind: 'operation', name: pick('setQuota', '__proto__', ''), fields: {}, isLegacy: false }),
+    () => ({ kind: 'operation', name: pick('setQuota', '__proto__', ''), fields: {} }),
     () => ({
       kind: 'operation',
       name: 'trim',
       fields: { [name()]: pick<unknown>(null, '1', [], {}, -1) },
-      isLegacy: false,
     }),
   );
   return made();

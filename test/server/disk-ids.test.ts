@@ -27,7 +27,7 @@ test('only callers with the monitor permission get disk ids, on every route', as
     client.send({
       kind: 'request',
       requestId: 1,
-      body: { kind: 'operation', name: 'cluster', fields: {}, isLegacy: false },
+      body: { kind: 'operation', name: 'cluster', fields: {} },
     });
     return [http, JSON.stringify(welcome), JSON.stringify(await client.got('response'))];
   };

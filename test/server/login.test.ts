@@ -103,7 +103,7 @@ test('a client without a token on the same machine may do everything, as before 
   client.send({
     kind: 'request',
     requestId: 1,
-    body: { kind: 'operation', name: 'createTopic', fields: { name: 'orders' }, isLegacy: false },
+    body: { kind: 'operation', name: 'createTopic', fields: { name: 'orders' } },
   });
   expect((await client.got('response')).body).toMatchObject({ kind: 'result', result: { name: 'orders' } });
 });

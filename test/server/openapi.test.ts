@@ -12,9 +12,8 @@ import { LiveCluster } from '../e2e/support/live-cluster.ts';
 import { nodeWithTransactions } from '../features/transactions/support/unfinished.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
-import { hasReleased } from '../support/released.ts';
 import { closeAll, closeLater } from './support/closing.ts';
-import { CheckedClient, DOCUMENT_TEXT, ENDPOINTS, firstDocument } from './support/openapi.ts';
+import { CheckedClient, DOCUMENT_TEXT, ENDPOINTS } from './support/openapi.ts';
 import { openNode } from './support/real-node.ts';
 import type { Answer } from './support/test-http.ts';
 
@@ -75,6 +74,23 @@ test('the document has exactly the query parameters that a node lists when it re
   }
 });
 
+test('a response has all its fields, whatever the ignored parameters say', async () => {
+  const { httpUrl } = await openNode();
+  const client = new CheckedClient(httpUrl!);
+  const queue = { topic, queue: 'send' };
+  await client.send('createTopic', { name: topic });
+  expect((await client.send('createQueue', { ...queue, maxCrashes: 2 })).json).toMatchObject({ maxCrashes: 2 });
+  for (const [name, ignored] of Object.entries({ plain: {}, off: { names: false, lastAttempt: false } })) {
+    await client.send('enqueueJob', { topic, name, records: ONE });
+    const { json } = await client.send('takeJobs', { ...queue, worker: name, waitMs: 5_000, ...ignored });
+    expect(json.jobs).toMatchObject([{ name, isLastAttempt: false }]);
+  }
+  expect((await client.send('readRecords', { topic })).json).toHaveProperty('cursor');
+  // A parameter is ignored only on its own routes.
+  const refusal = await (await fetch(`${httpUrl}/v1/topics/${topic}?blockers=true`)).json();
+  expect(refusal).toMatchObject({ code: 'INVALID', unknownField: 'blockers' });
+});
+
 test('a node reads null as an unset list', async () => {
   const { httpUrl } = await openNode();
   const client = new CheckedClient(httpUrl!);
@@ -102,7 +118,7 @@ test('a node reads null as an unset list', async () => {
 test('every operation responds as documented', async () => {
   const cluster = await LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'memory' });
   closeLater(() => cluster.stop());
-  const client = new CheckedClient(cluster.httpUrl('n1'), hasReleased ? firstDocument() : undefined);
+  const client = new CheckedClient(cluster.httpUrl('n1'));
   const call: Call = async (...request) => {
     const unlessBusy = () => client.send(...request).then((answer) => answer.status !== 503 && answer);
     const { status, json } = await eventually(unlessBusy, { what: request[0], timeoutMs: 60_000 });
@@ -155,10 +171,10 @@ async function useTopics(call: Call): Promise<void> {
   const trimmed = { topic: 'trimmed' };
   await call('createTopic', { name: trimmed.topic, streams: true });
   await call('setRetention', { ...trimmed, trimDeleted: true });
-  expect((await call('describeTopic', trimmed)).retention).not.toHaveProperty('trimDeleted');
-  expect((await call('describeTopic', { ...trimmed, trimDeleted: true })).retention.trimDeleted).toBe(true);
-  expect(JSON.stringify(await call('listTopics', {}))).not.toContain('trimDeleted');
-  expect(JSON.stringify(await call('listTopics', { trimDeleted: true }))).toContain('trimDeleted');
+  for (const ignored of [{}, { trimDeleted: true }, { trimDeleted: false }]) {
+    expect((await call('describeTopic', { ...trimmed, ...ignored })).retention.trimDeleted).toBe(true);
+    expect(JSON.stringify(await call('listTopics', ignored))).toContain('trimDeleted');
+  }
   await call('setPartitions', { topic, partitions: 3 });
   const { token } = await call('appendRecords', { topic, records: RECORDS, ...PRODUCER });
   expect(await call('appendRecords', { topic, records: RECORDS, ...PRODUCER })).toMatchObject({ duplicate: true });
@@ -208,14 +224,11 @@ async function useQueues(call: Call): Promise<void> {
     expect((await call('listJobs', { ...queue, state })).jobs, state).not.toEqual([]);
   }
   for (const job of [...jobs, { id }]) await call('getJob', { ...queue, job: job.id });
-  await call('overview', { jobs: true });
-  await call('listJobs', { ...queue, state: 'waiting', blockers: true });
-  for (const job of [...jobs, { id }]) await call('getJob', { ...queue, job: job.id, blockers: true });
   await call('jobResult', { ...queue, job: jobs[0].id });
   await call('findJobs', { ...queue, key: 'b' });
   for (const partition of [0, 1, 2]) await call('exportJobs', { ...queue, partition });
   await call('describeQueue', { ...queue, partial: true });
-  await call('jobResult', { ...queue, job: jobs[2].id, errors: true });
+  await call('jobResult', { ...queue, job: jobs[2].id });
   expect((await call('describeQueue', { ...queue, completed: true })).completed).toBe(1);
   for (const state of ['waiting', 'running', 'postponed', 'dead', 'completed']) {
     const page = await call('listJobs', { ...queue, state, values: true, newest: true, skip: 0 });

@@ -21,7 +21,7 @@ test('every method of every table of calls has a number on the wire, and no numb
   expect([...methods].sort()).toEqual([...METHODS].sort());
 });
 
-test('the methods of 0.3.0 keep their numbers', () => {
+test('the first methods keep their numbers', () => {
   const released = `append read read-index catalog status transfer trim snapshot fetch-entry birth rejoin lost-acks
     coordinator take relay streams overview later outbox`.split(/\s+/);
   expect(METHODS.slice(0, released.length)).toEqual(released);

@@ -269,8 +269,7 @@ function expectAnswer(permission: Permission, user: string, code: string, fields
 
 test('a worker finds its queue without the right to create it', async () => {
   const fields = { topic: 'orders', queue: 'jobs' };
-  const find = (user: string): Promise<string> =>
-    request(user, { kind: 'operation', name: 'createQueue', fields, isLegacy: false });
+  const find = (user: string): Promise<string> => request(user, { kind: 'operation', name: 'createQueue', fields });
   expect([await find('work'), await find('own'), await find('stranger')]).toEqual([
     'done',
     'FORBIDDEN',
@@ -282,14 +281,14 @@ describe.each(Object.entries(OPERATIONS) as [OperationName, OperationRow][])('%s
   // These name no stream, and reach only the streams on which the caller has the permission.
   const named = name === 'listStreams' || name === 'cancelLater' ? { ...fields, stream: 'text' as const } : fields;
   test.each(Object.keys(USERS))('by a user with the right: %s', async (user) => {
-    const body = { kind: 'operation', name, fields: fieldsOf(name), isLegacy: false } as const;
+    const body = { kind: 'operation', name, fields: fieldsOf(name) } as const;
     expectAnswer(permission, user, await overHttp(name, user), named);
     expectAnswer(permission, user, await request(user, body), named);
   });
   if (fields.stream === undefined) return;
   test('of a stream of others', async () => {
     const of = { ...fieldsOf(name), stream: 'others~1' };
-    expect(await request('own', { kind: 'operation', name, fields: of, isLegacy: false })).toBe('FORBIDDEN');
+    expect(await request('own', { kind: 'operation', name, fields: of })).toBe('FORBIDDEN');
   });
 });
 
@@ -348,7 +347,7 @@ test('importing the records of carried jobs needs `append`', async () => {
   await api.run('createTopic', { name: 'orders.copy', mirror: FIELDS.mirror, timelines });
   const parcel = encodeRecordBatch([{ value: Buffer.from('v') }], { nowMs: 1, crc32c: crc32cPortable });
   const fields = { topic: 'orders.copy', partition: 0, batches: Buffer.from(parcel).toString('base64') };
-  const body = { kind: 'operation', name: 'importParcel', fields, isLegacy: false } as const;
+  const body = { kind: 'operation', name: 'importParcel', fields } as const;
   await api.run('setUser', { user: 'copier', append: ['orders*'], manage: ['orders*'] });
   tokens.set('copier', (await api.run('createToken', { user: 'copier' })).token);
   expect([await request('manage', body), await request('copier', body)]).toEqual(['FORBIDDEN', 'done']);
@@ -402,7 +401,7 @@ test("group data needs `read` on the group's topics, even if the request names n
   };
   await api.run('savePositions', { group: 'billing.eu', positions: FIELDS.positions });
   const group = { group: 'billing.eu' };
-  const operation = { kind: 'operation', isLegacy: false } as const;
+  const operation = { kind: 'operation' } as const;
   expect(await request('names', { ...operation, name: 'deleteGroup', fields: group })).toBe('FORBIDDEN');
   await api.run('syncConsumer', { ...group, consumer: 'reader', topics: ['orders'] });
   const [removed, released] = [
@@ -424,7 +423,6 @@ test('nobody takes a consumer off topics that it may not read itself', async () 
   const join = (user: string, fields: object): Promise<string> =>
     request(user, {
       kind: 'operation',
-      isLegacy: false,
       name: 'syncConsumer',
       fields: { group, topics: ['orders2'], ...fields },
     });

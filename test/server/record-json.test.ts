@@ -13,6 +13,7 @@ import {
   readBatchHeader,
 } from '../../src/protocol/index.ts';
 import { thinBatch } from '../../src/protocol/thin-batch.ts';
+import { cursorAfter } from '../../src/server/http/cursors.ts';
 import { answerOf, recordsOrFault, shownRecord } from '../../src/server/http/read.ts';
 
 const PARTITION = 2;
@@ -32,7 +33,8 @@ function expected(result: ReadResult, limit: number, isNdjson: boolean) {
     }
     const [beyond] = found.splice(limit - records.length);
     for (const record of found) {
-      records.push(JSON.stringify(shownRecord(record, result.appendTimes?.[at])));
+      const isNull = isNdjson ? undefined : record.isNull;
+      records.push(JSON.stringify(shownRecord(record, result.appendTimes?.[at], false, isNull)));
       token = formatReadToken({ topicId: result.topicId, partition: PARTITION, offset: record.offset, term });
     }
     if (beyond === undefined) continue;
@@ -40,7 +42,9 @@ function expected(result: ReadResult, limit: number, isNdjson: boolean) {
     break;
   }
   const { compacted, earliest, tail, level, node, appliedOffset, term } = result;
-  const facts = JSON.stringify({ nextOffset, compacted, earliest, tail, level, node, appliedOffset, term, token });
+  const cursor = cursorAfter(undefined, [{ partition: PARTITION, offset: nextOffset, stamp: result }]);
+  const stamp = { level, node, appliedOffset, term };
+  const facts = JSON.stringify({ nextOffset, compacted, earliest, tail, ...stamp, token, cursor });
   const body = isNdjson ? records.map((text) => `${text}\n`).join('') : `{"records":[${records}],${facts.slice(1)}`;
   return { body: Buffer.from(body).toString('latin1'), ...(isNdjson && { nextOffset: String(nextOffset), token }) };
 }

@@ -18,7 +18,7 @@ function fill(admit: () => Admitted): { readonly releases: readonly (() => void)
 }
 
 describe('on a connection', () => {
-  const operation = (name: string, fields = {}): RequestBody => ({ kind: 'operation', name, fields, isLegacy: false });
+  const operation = (name: string, fields = {}): RequestBody => ({ kind: 'operation', name, fields });
   const take = (waitMs: number, held: object[] = [], settle: object[] = []): RequestBody =>
     ({ kind: 'take', waitMs, held, settle }) as unknown as RequestBody;
   const read = (waitMs: number): RequestBody => ({ kind: 'read', waitMs, bytesMax: 1 }) as RequestBody;

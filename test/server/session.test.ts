@@ -117,17 +117,14 @@ describe('appends', () => {
 });
 
 describe('requests', () => {
-  test.each([
-    ['by name', false],
-    ['in the messages of version 0.1.0', true],
-  ])('run the operations of the broker: %s', async (_, isLegacy) => {
+  test('run the operations of the broker', async () => {
     const { listener } = await room();
     const client = await welcomed(listener);
     client.send(append(1), 0, [batchOf('a', 'b')]);
     await client.got('ack');
     const at = { topic: { name: 'orders' }, partition: 0 };
     const run = (name: string, fields: Readonly<Record<string, unknown>>) =>
-      ({ kind: 'operation', name, fields, isLegacy }) as const;
+      ({ kind: 'operation', name, fields }) as const;
     const topic = { name: 'new', partitions: 2, retention: { maxBytes: 5 } };
     const bodies: Extract<Message, { kind: 'request' }>['body'][] = [
       run('describeTopic', { topic: 'orders' }),
@@ -152,11 +149,9 @@ describe('requests', () => {
       client.send({ kind: 'request', requestId: i, body });
       await client.got('response', i + 1);
     }
-    const kinds = client.of('response').map(({ body }) => (body.kind === 'result' ? body.legacy : body.kind));
-    const legacy = ['topic', 'topics', 'cluster', 'tail', 'read', 'snapshot', 'done', 'done', 'topic', 'failure'];
-    const expected = [...legacy, ...Array.from({ length: 7 }, () => 'done')];
-    const byName = expected.map((kind) => (['tail', 'read', 'failure'].includes(kind) ? kind : undefined));
-    expect(kinds).toEqual(isLegacy ? expected : byName);
+    const results = (count: number): string[] => Array.from({ length: count }, () => 'result');
+    const kinds = client.of('response').map(({ body }) => body.kind);
+    expect(kinds).toEqual([...results(3), 'tail', 'read', ...results(4), 'failure', ...results(7)]);
     expect(listener.broker.calls.slice(-6)).toEqual([
       'add n4 127.0.0.1:4468',
       'remove n4',
@@ -195,9 +190,9 @@ describe('requests', () => {
     const client = await welcomed(listener);
     Object.assign(listener.broker, { acquireLock: () => new Promise(() => undefined) });
     const fields = { lock: 'device', owner: 'me', waitMs: 1_000 };
-    const lock = { kind: 'operation', name: 'acquireLock', fields, isLegacy: false } as const;
+    const lock = { kind: 'operation', name: 'acquireLock', fields } as const;
     for (let i = 0; i < 16_384; i++) client.send({ kind: 'request', requestId: i, body: lock });
-    const cluster = { kind: 'operation', name: 'cluster', fields: {}, isLegacy: false } as const;
+    const cluster = { kind: 'operation', name: 'cluster', fields: {} } as const;
     client.send({ kind: 'request', requestId: 20_000, body: cluster });
     expect(await client.got('response')).toMatchObject({ requestId: 20_000, body: { kind: 'result' } });
     client.send({ kind: 'request', requestId: 20_001, body: lock });
@@ -213,7 +208,7 @@ describe('requests', () => {
       listed++;
       return new Promise(() => undefined);
     };
-    const body = { kind: 'operation', name: 'listTopics', fields: {}, isLegacy: false } as const;
+    const body = { kind: 'operation', name: 'listTopics', fields: {} } as const;
     for (let i = 0; i < 17; i++) client.send({ kind: 'request', requestId: i, body });
     const refused = await client.got('response');
     expect(refused).toMatchObject({ requestId: 16, body: { kind: 'failure', failure: { code: 'OVERLOADED' } } });

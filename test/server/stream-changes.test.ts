@@ -69,7 +69,7 @@ test.each([
   ['application/json', '{"type":"note"}'],
   ['application/json', ''],
   ['text/plain', '{"type":"webhook"}'],
-])('another request under that path creates a stream, as in 0.3.0: %s %s', async (type, body) => {
+])('another request under that path creates a stream: %s %s', async (type, body) => {
   const url = `${node.httpUrl}/v1/stream/__ds/subscriptions/mails`;
   expect((await fetch(url, { method: 'PUT', headers: { 'content-type': type }, body })).status).toBe(201);
 });

@@ -25,7 +25,7 @@ const TOKEN = /^(\d{2})(\d{16})_(\d{16})$/;
 const ZERO = /^0{16}_0{16}$/;
 
 /**
- * Topics from before feature level 12 have no salt, so that the tokens of earlier releases stay valid.
+ * A topic that was created below feature level 12 has no salt, so that the tokens which its readers saved stay valid.
  * @param originalId The id with which the topic was created. Copies and restores keep it.
  */
 export function saltOf(originalId = 0): number {

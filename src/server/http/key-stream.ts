@@ -29,11 +29,10 @@ import {
 import { untilFirst } from '../durable-streams/stream.ts';
 import { appendBatch, type BatchDependencies, checkRecord, encode, recordsOfJson } from './append.ts';
 import { cursorAfter, cursorOf } from './cursors.ts';
-import { isOptedIn } from './opt-ins.ts';
 import { type Preconditions, unquoted } from './preconditions.ts';
 import { type ReadDependencies, recordsOrFault, type ShownRecord, shownRecord } from './read.ts';
 import { type EventsOptions, eventsMemory, type Followed, RecordEvents } from './record-events.ts';
-import { numberOf } from './values.ts';
+import { flagOf, numberOf } from './values.ts';
 
 export interface StreamNames {
   readonly topic: string;
@@ -119,7 +118,7 @@ export async function appendToStream(
   { ifVersion, producer }: AppendGuards,
 ): Promise<StreamAppended> {
   checkNames(query, ['close', 'idempotent'], 'parameter');
-  // The parameter exists to be refused by nodes of 0.3.0, which ignore the producer headers and would store a copy.
+  // A caller that will repeat the request sets `idempotent`, so that it fails if its producer headers are missing.
   if (query.idempotent !== undefined && (query.idempotent !== 'true' || producer === undefined)) {
     throw new LogError('INVALID', 'idempotent is true, or left out, and requires the producer headers');
   }
@@ -155,10 +154,8 @@ export async function readOneStream(
   signal: AbortSignal,
 ): Promise<{ readonly body: string; readonly cursor: string }> {
   checkNames(query, ['after', 'from', 'limit', 'waitMs', 'nulls'], 'parameter');
-  const wantsNulls = isOptedIn({ query }, 'nulls');
-  // As in the pages of a topic, `from` also asks for the `isNull` of values.
-  const show: typeof shownRecord = (record, appendTime) =>
-    shownRecord(record, appendTime, wantsNulls, wantsNulls || query.from !== undefined ? record.isNull : undefined);
+  const wantsNulls = flagOf(query.nulls, 'nulls');
+  const show: typeof shownRecord = (record, appendTime) => shownRecord(record, appendTime, wantsNulls, record.isNull);
   const limit = Math.min(numberOf(query.limit, 'limit', READ_RECORDS_DEFAULT), READ_RECORDS_MAX);
   if (limit === 0) throw new LogError('INVALID', 'limit must be at least 1');
   const saved = cursorOf(query, ['after']);
@@ -190,7 +187,8 @@ export async function readOneStream(
     const cursor = cursorAfter(undefined, [
       { partition, offset: page.after === null ? unmoved : page.after + 1, stamp: result },
     ]);
-    return { body: JSON.stringify(query.from === undefined ? page : { ...page, isDeleted, cursor }), cursor };
+    // Only a cursor names one stream. An offset could belong to any stream that has had this name.
+    return { body: JSON.stringify({ ...page, ...(query.from !== undefined && { isDeleted }), cursor }), cursor };
   });
 }
 

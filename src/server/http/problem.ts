@@ -30,13 +30,7 @@ export interface Problem {
 export function problemOf(error: LogError, status?: number, extra: Readonly<Record<string, unknown>> = {}): Problem {
   const row = ERROR_TABLE[error.code];
   const shown = status ?? row.httpStatus;
-  // Clients that were generated from the OpenAPI document of 0.5.0 fail on fields that it lacks.
-  const {
-    unknownField: _unknownField,
-    obstacle: _obstacle,
-    archive: _archive,
-    ...details
-  } = shownDetails(error.details);
+  const details = shownDetails(error.details);
   const { retryAfterMs } = details;
   const retry = retryAfterMs === undefined ? {} : { 'retry-after': String(Math.ceil(retryAfterMs / 1_000)) };
   const body = JSON.stringify({

@@ -101,7 +101,6 @@ interface TakeFields {
   readonly partial: boolean;
   /** The worker lists or settles every job that it has started, so any other may be sent again. */
   readonly mayResend: boolean;
-  readonly showsLast: boolean;
   /** Increases with each request of the worker, so that the leader recognizes one that was overtaken. */
   readonly sequence: number | undefined;
 }
@@ -109,7 +108,7 @@ interface TakeFields {
 interface TakenJob extends JobRef {
   readonly deliveries: number;
   readonly stalled?: true;
-  readonly isLastAttempt?: boolean;
+  readonly isLastAttempt: boolean;
 }
 
 type ShownJob = TakenJob & ShownRecord & { readonly id: string; readonly eventId: string; readonly name?: string };
@@ -117,19 +116,13 @@ type ShownJob = TakenJob & ShownRecord & { readonly id: string; readonly eventId
 /** @returns JSON. */
 export async function takeJobs(
   dependencies: TakeDependencies,
-  {
-    topic,
-    queue,
-    showsNames = false,
-    showsNulls = false,
-    showsStalled = false,
-  }: Pick<QueueNames, 'topic' | 'queue'> & Partial<Pick<QueueNames, 'showsNames' | 'showsNulls' | 'showsStalled'>>,
+  { topic, queue, showsNulls = false }: Pick<QueueNames, 'topic' | 'queue'> & Partial<Pick<QueueNames, 'showsNulls'>>,
   body: unknown,
   signal: AbortSignal,
 ): Promise<string> {
   const { broker, env, turns, onRead } = dependencies;
   const fields = await fieldsOf(body, env.timers);
-  const { partition, waitMs, showsLast } = fields;
+  const { partition, waitMs } = fields;
   const { clusterId, id: topicId, partitions: count, queues } = await broker.findTopic(topic, fields.topicId);
   const all = partition === undefined ? Array.from({ length: count }, (_, at) => at) : [partition];
   if (all.length > PARTITIONS_MAX) {
@@ -140,7 +133,7 @@ export async function takeJobs(
   }
   // Each request starts at a random partition, so that all are served while there is work everywhere.
   const first = Math.floor(env.random.next() * all.length);
-  const names = { clusterId, topic, topicId, queue, showsNames, showsNulls, showsStalled, showsLast };
+  const names = { clusterId, topic, topicId, queue, showsNulls };
   const holdMs = queues?.find(({ name }) => name === queue)?.holdMs ?? Number.POSITIVE_INFINITY;
   const taking = new Taking(dependencies, names, fields, [...all.slice(first), ...all.slice(0, first)], holdMs);
   await taking.settle();
@@ -156,13 +149,7 @@ export async function takeJobs(
 
 interface QueueNames {
   readonly topic: string;
-  /** Whether the answer has the names of the jobs. */
-  readonly showsNames: boolean;
   readonly showsNulls: boolean;
-  /** Whether the answer marks the jobs that have come back after a lost lease. */
-  readonly showsStalled: boolean;
-  /** Whether the answer tells of each job if this is its last attempt. */
-  readonly showsLast: boolean;
   readonly clusterId: string;
   readonly topicId: number;
   readonly queue: string;
@@ -321,7 +308,7 @@ class Taking {
 
   async answer(): Promise<string> {
     if (this.#holdMs === undefined) throw this.#failure ?? new LogError('NO_LEADER');
-    const { clusterId, topic, topicId, showsNames, showsNulls } = this.#names;
+    const { clusterId, topic, topicId, showsNulls } = this.#names;
     const jobs: ShownJob[] = [];
     for (const { source, batch } of this.#batches) {
       const { partition } = source;
@@ -334,7 +321,7 @@ class Taking {
         if (problem === undefined && isForQueue(record, this.#names.queue)) {
           const ids = { id: jobIdOf(record, source), eventId: eventIdOf(record, source, clusterId) };
           const shown = shownRecord({ ...record, headers: producerHeaders(record.headers) }, undefined, showsNulls);
-          const name = showsNames ? (optionsIn(record, topic) ?? releasedOptionsIn(record))?.name : undefined;
+          const name = (optionsIn(record, topic) ?? releasedOptionsIn(record))?.name;
           jobs.push({ ...ids, ...job, ...shown, ...(name !== undefined && { name }) });
           continue;
         }
@@ -397,7 +384,7 @@ class Taking {
     const withholdsResults = this.#unsettled.some((job) => isHere(job) && job.isResultWithheld === true);
     this.#unsettled = this.#unsettled.filter((job) => !isHere(job));
     const stuck = this.#stuck.filter(isHere).map(rangeOf);
-    const { topicId, queue, showsStalled, showsLast } = this.#names;
+    const { topicId, queue } = this.#names;
     const startMs = this.#env.clock.monotonicMs();
     const { taken, notHeld, holdMs, batches, timelines, hasHistory, stalled, ...marks } = await this.#broker.take({
       topic: { id: topicId },
@@ -421,11 +408,10 @@ class Taking {
     if (hasHistory === true) this.#hasHistory = true;
     this.#holdMs = Math.min(holdMs, this.#holdMs ?? holdMs);
     for (const job of jobsIn(partition, notHeld)) this.#notHeld.set(deliveryOf(job), job);
-    const marked = new Set(showsStalled && stalled ? jobsIn(partition, stalled).map(deliveryOf) : []);
+    const marked = new Set(jobsIn(partition, stalled ?? []).map(deliveryOf));
     // An HTTP worker stores no steps, so none restarts its count of attempts.
-    const { marksLast, lastAttempts = [], lastAttemptsOfStep = [] } = marks;
-    const lastRanges = [...lastAttempts, ...lastAttemptsOfStep];
-    const last = showsLast && marksLast && new Set(jobsIn(partition, lastRanges).map(deliveryOf));
+    const { lastAttempts = [], lastAttemptsOfStep = [] } = marks;
+    const last = new Set(jobsIn(partition, [...lastAttempts, ...lastAttemptsOfStep]).map(deliveryOf));
     for (const { deliveries, ...range } of taken) {
       for (const job of jobsIn(partition, [range])) {
         if (this.#returned.has(deliveryOf(job))) continue;
@@ -434,7 +420,7 @@ class Taking {
           ...job,
           deliveries,
           ...(marked.has(deliveryOf(job)) && { stalled: true }),
-          ...(last && { isLastAttempt: last.has(deliveryOf(job)) }),
+          isLastAttempt: last.has(deliveryOf(job)),
         });
       }
     }
@@ -486,10 +472,11 @@ async function fieldsOf(body: unknown, timers: Timers): Promise<TakeFields> {
     'resend',
     'sequence',
     'stuck',
+    // It has no effect, like the parameters in ignored-parameters.ts.
     'lastAttempt',
   ];
   const given = objectOf(parseJson(bytes), allowed, 'the body');
-  const { worker, topicId, partition, held, settle, max, waitMs, partial, resend, sequence, lastAttempt } = given;
+  const { worker, topicId, partition, held, settle, max, waitMs, partial, resend, sequence } = given;
   const workerName = FIELD_CHECKS.text(worker, 'worker');
   const settled = listOf(settle, 'settle').map((job) => withoutUnset(objectOf(job, SETTLEMENT, 'each of settle')));
   return {
@@ -505,7 +492,6 @@ async function fieldsOf(body: unknown, timers: Timers): Promise<TakeFields> {
     partial: partial !== undefined && FIELD_CHECKS.flag(partial, 'partial'),
     mayResend: resend !== undefined && FIELD_CHECKS.flag(resend, 'resend'),
     sequence: sequence === undefined ? undefined : integerOf(sequence, 'sequence', 1),
-    showsLast: lastAttempt !== undefined && FIELD_CHECKS.flag(lastAttempt, 'lastAttempt'),
   };
 }
 

@@ -1,4 +1,4 @@
-/** Warnings about input that a route cannot honor, but must accept because released versions did. */
+/** Warnings about input that a route accepts, but cannot honor. */
 import type { Logger } from '../../base/env.ts';
 import { INEXACT_NUMBER_WARNING, quoteInexactNumbers } from '../../base/json-text.ts';
 import type { HttpReply, HttpRequest } from './exchange.ts';

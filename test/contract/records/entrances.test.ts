@@ -1,4 +1,4 @@
-/** Each record through each entrance: it is stored unchanged, or refused with the cause, as it was in 0.9.0. */
+/** Each record through each entrance: it is stored unchanged, or refused with the cause, as in the previous release. */
 import { describe, expect, test } from 'vitest';
 import { hasReleased, Released } from '../../support/released.ts';
 import { ENTRANCES, enter, limitOn, topicsFor } from './entrances.ts';
@@ -29,8 +29,8 @@ describe.each(Object.entries(ENTRANCES))('%s', (_, entrance) => {
   });
 
   if (refused.length > 0) {
-    test.runIf(hasReleased)('had these limits in 0.9.0', async () => {
-      await expectOutcomes(await Site.start({ release: await Released.build('0.9.0') }), refused);
+    test.runIf(hasReleased)('had these limits in the previous release', async () => {
+      await expectOutcomes(await Site.start({ release: await Released.build() }), refused);
     });
   }
 });

@@ -8,7 +8,7 @@ import { GAPS, type Gap, leftOf } from './gaps.ts';
 import { type Content, contentOf, type Kind, sizeOf, type TopicKind } from './records.ts';
 import type { KafkaPort, Site } from './site.ts';
 
-/** A limit that the entrance already had in 0.9.0. */
+/** A limit that the entrance already had in the previous release. */
 export interface Limit {
   readonly isExceeded: (record: Content) => boolean;
   /** What the refusal must say. */

@@ -1,8 +1,8 @@
 /** The endpoints of the HTTP API: the rows of the table of operations, and the routes that have forms of their own. */
 import { DESCRIPTIONS } from '../../../src/protocol/descriptions.ts';
 import * as protocol from '../../../src/protocol/index.ts';
+import { IGNORED_PARAMETERS } from '../../../src/server/http/ignored-parameters.ts';
 import { isBodyOptional } from '../../../src/server/http/operations.ts';
-import { OPT_INS } from '../../../src/server/http/opt-ins.ts';
 import { INTEGER, nullable, optional, type Schema, type Schemas } from './schemas.ts';
 
 /** Schemas by media type. */
@@ -12,6 +12,7 @@ export interface Parameter {
   readonly name: string;
   readonly in: 'path' | 'query' | 'header';
   readonly required?: boolean;
+  readonly deprecated?: boolean;
   readonly description?: string;
   readonly schema: Schema;
 }
@@ -96,6 +97,7 @@ const PAGING = [
   header('Last-Event-ID', TEXT, 'Resumes server-sent events after this event.'),
 ];
 const IF_MATCH = header('If-Match', TEXT, 'The version that the stream must have, in double quotes.');
+const IGNORED = 'Has no effect. A node of 0.11.0 omits some fields of the response unless it is true.';
 const TIME = 'ms or seconds since 1970, or a date such as 2026-12-01T08:00Z';
 /** Responses list only JSON, because a generated client may accept every listed type and then decode it as JSON. */
 const FOLLOWING =
@@ -140,9 +142,7 @@ function operationOf(name: protocol.OperationName, tag: string, { requests, resu
       parameters.push({ name: field, in: 'query', required: !type.endsWith('?'), schema });
     else properties[field] = type.endsWith('?') ? optional(schema) : schema;
   }
-  // Generated Java clients take parameters by position, so released operations cannot list a later one.
-  const optIns = (OPT_INS[name] ?? []).filter(({ parameter }) => !['settings', 'archive'].includes(parameter));
-  for (const optIn of optIns) parameters.push(query(optIn.parameter, FLAG, optIn.description));
+  parameters.push(...ignoredParametersOf(name));
   const required = Object.keys(properties).filter((field) => !fields[field]!.endsWith('?'));
   const body = { type: 'object', ...(required.length > 0 && { required }), properties, additionalProperties: false };
   return {
@@ -157,6 +157,13 @@ function operationOf(name: protocol.OperationName, tag: string, { requests, resu
     isBodyOptional: isBodyOptional(name),
     responses: { [status]: status === 204 ? {} : json(results[name]) },
   };
+}
+
+/** Generated Java clients take parameters by position, so an operation can neither drop one nor list a later one. */
+function ignoredParametersOf(name: keyof typeof IGNORED_PARAMETERS): Parameter[] {
+  return (IGNORED_PARAMETERS[name] ?? [])
+    .filter((parameter) => !['settings', 'archive'].includes(parameter))
+    .map((parameter) => ({ ...query(parameter, FLAG, IGNORED), deprecated: true }));
 }
 
 function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] {
@@ -237,12 +244,7 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
       summary: 'Take jobs, renew their leases, and settle them.',
       remark: EFFECTS.idempotent,
       permission: 'work',
-      parameters: [
-        path('topic'),
-        path('queue'),
-        query('names', FLAG, 'Adds `name` to each job that has one.'),
-        query('stalled', FLAG, 'Adds `stalled` to each job that has come back after a lost lease.'),
-      ],
+      parameters: [path('topic'), path('queue'), ...ignoredParametersOf('takeJobs')],
       body: json(requests.take),
       responses: { 200: json(responses.taken) },
     },
@@ -256,7 +258,7 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
         path('topic'),
         path('stream'),
         query('close', ONLY_TRUE, 'Closes the stream after these records.'),
-        query('idempotent', ONLY_TRUE, 'Fails unless the node honors the producer headers.'),
+        query('idempotent', ONLY_TRUE, 'Refuses the request if it lacks the producer headers.'),
         IF_MATCH,
         header('If-None-Match', TEXT, '`*` appends only to a new stream.'),
         ...PRODUCER,

@@ -152,9 +152,9 @@ interface RecordPage {
   term: number;
   /** The read token of the last record. */
   token?: string;
-  /** The `from` of the next request. Only a request with `from` returns it. */
+  /** The `from` of the next request. A node of 0.11.0 returns it only to a request with `from`. */
   cursor?: string;
-  /** Tombstones below this offset may be gone. Only a request with `from` or `nulls` below it returns it. */
+  /** Tombstones below this offset may be gone. Only a page that begins below it returns it. */
   removedBefore?: number;
   /** With `removedBefore`: a reader that began at the start less than this long ago has missed no deletion. */
   removedAgoMs?: number;
@@ -167,7 +167,7 @@ interface StreamPage {
   isClosed: boolean;
   /** Set if the stream that was being read is deleted. Only a request with `from` returns it. */
   isDeleted?: boolean;
-  /** The `from` of the next request. Only a request with `from` returns it. */
+  /** The `from` of the next request. A node of 0.11.0 returns it only to a request with `from`. */
   cursor?: string;
 }
 
@@ -223,7 +223,7 @@ interface TakeRequest {
   sequence?: number;
   /** Jobs, even lost ones, whose handler still runs a minute after it was told to stop. Operators see them. */
   stuck?: JobLease[];
-  /** Adds `isLastAttempt` to each job. */
+  /** Has no effect. A node of 0.11.0 omits `isLastAttempt` unless it is true. */
   lastAttempt?: boolean;
 }
 
@@ -231,11 +231,11 @@ interface TakenJob extends JobLease, Content {
   id: string;
   /** An id that is also unique across clusters. */
   eventId: string;
-  /** Present with `?names=true`, if the job has a name. */
+  /** Present if the job has a name. */
   name?: string;
-  /** Present with `?stalled=true`, if the previous delivery ended with a lost lease. */
+  /** Present if the previous delivery ended with a lost lease. */
   stalled?: boolean;
-  /** Present with `lastAttempt`: whether the job becomes dead if this delivery fails. */
+  /** Whether the job becomes dead if this delivery fails. */
   isLastAttempt?: boolean;
   deliveries: number;
   timestamp: number;
@@ -261,8 +261,7 @@ interface Version {
   node_js: string;
 }
 
-interface ErrorResponse
-  extends Omit<ErrorDetails, 'unknownField' | 'obstacle' | 'archive' | 'refusedRecords' | 'partitions'> {
+interface ErrorResponse extends Omit<ErrorDetails, 'refusedRecords' | 'partitions'> {
   type: string;
   title: string;
   status: number;

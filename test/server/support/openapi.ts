@@ -1,5 +1,4 @@
 /** An HTTP client that knows only docs/openapi.json, and checks each request and response against it. */
-import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { expect } from 'vitest';
@@ -50,14 +49,6 @@ class ClosedDocument {
     return this.endpoints.find(({ operationId }) => operationId === name);
   }
 
-  /** Whether a client of this document can send these parameters and body fields. */
-  canSend(name: string, fields: readonly string[]): boolean {
-    const endpoint = this.endpoint(name);
-    if (endpoint === undefined) return false;
-    const { properties = {} } = endpoint.requestBody?.content?.['application/json']?.schema ?? {};
-    return fields.every((field) => field in properties || endpoint.parameters?.some((one) => one.name === field));
-  }
-
   expectValid(schema: object | undefined, value: unknown, what: string): void {
     if (schema === undefined) throw new Error(`${what} is not documented`);
     this.#ajv.validate(schema, value);
@@ -71,22 +62,13 @@ class ClosedDocument {
 const DOCUMENT = new ClosedDocument(DOCUMENT_TEXT);
 export const ENDPOINTS: readonly Endpoint[] = DOCUMENT.endpoints;
 
-/** The document of 0.5.0. Its Go and Java clients fail on a field or enum value that it lacks. */
-export function firstDocument(): ClosedDocument {
-  const file = 'f2d455de441e7444d862cd05b70ea27ec4457bbc:docs/openapi.json';
-  return new ClosedDocument(execFileSync('git', ['show', file], { encoding: 'utf8' }));
-}
-
 export class CheckedClient {
   /** The operations that have had a response with a documented status of success. */
   readonly succeeded: Set<string> = new Set();
   readonly #url: string;
-  readonly #released: ClosedDocument | undefined;
 
-  /** @param released An earlier document, which must also describe the success of each request that it knows. */
-  constructor(url: string, released?: ClosedDocument) {
+  constructor(url: string) {
     this.#url = url;
-    this.#released = released;
   }
 
   /** @param fields The parameters, and the fields of the body. */
@@ -121,12 +103,6 @@ export class CheckedClient {
     const documented = ok ? responses[status] : DOCUMENT.error;
     if (status === 204) expect(documented, name).toEqual({ description: 'No Content' });
     else DOCUMENT.expectValid(documented?.content?.[type]?.schema, json, `the response ${status} (${type}) of ${name}`);
-    // Released clients have integers for the rates, so they cannot send this request.
-    const hasFraction = [fields.ratePerSecond, fields.ratePerKey].some((rate) => Number(rate) % 1 > 0);
-    if (ok && status !== 204 && !hasFraction && this.#released?.canSend(name, Object.keys(fields))) {
-      const { content } = this.#released.endpoint(name)!.responses[status] ?? {};
-      this.#released.expectValid(content?.[type]?.schema, json, `for released clients, the response of ${name}`);
-    }
     if (ok) this.succeeded.add(name);
     return { status, json };
   }
