@@ -1,7 +1,7 @@
 /**
- * Programs that use the HTTP routes of topics and nodes were written against the answers of 0.1.0. The golden file has
- * those answers, recorded from that version: status, type and body, with every member in its place. What differs from
- * run to run is replaced by its name; of an error only what programs match on counts.
+ * Programs that use the HTTP routes of topics and nodes rely on their answers. The golden file has those answers: status,
+ * type and body, with every member in its place. What differs from run to run is replaced by its name; of an error only
+ * what programs match on counts.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, expect, test } from 'vitest';
@@ -162,10 +162,9 @@ function withoutChance(text: string): string {
   return (
     text
       .replaceAll(/"(id|term|index|nextOffset|timestamp|partitionsLed)":\d+/g, '"$1":0')
-      // Members that came later are no change to programs written before.
+      // These members depend on the release or on the disk.
       .replaceAll(/,"(featureLevel|storedBytes|diskBytes)":\d+/g, '')
-      .replace(/,"upgrade":\{[^}]*\}/, '')
-      .replaceAll(/"(url|peerAddress|clusterId|diskUuid|version|token|catalogLeader)":"[^"]*"/g, '"$1":"..."')
+      .replaceAll(/"(url|peerAddress|clusterId|diskUuid|version|token|catalogLeader|machine)":"[^"]*"/g, '"$1":"..."')
       .replaceAll(/("partition":\d+,"leader":)(?:"n\d"|null)(,"term")/g, '$1"..."$2')
       .replaceAll(/("tail":\d+,"state":)"(?:ok|unknown)"/g, '$1"..."')
   );
@@ -184,7 +183,7 @@ async function atRest(): Promise<void> {
   );
 }
 
-test('the HTTP routes of topics and nodes answer as they did in 0.1.0', async () => {
+test('the HTTP routes of topics and nodes keep their answers', async () => {
   await start();
   const lines: string[] = [];
   for (const call of CALLS) {

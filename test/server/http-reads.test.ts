@@ -54,6 +54,7 @@ describe('reading', () => {
       level: 'any',
       node: 'n1',
       appliedOffset: 3,
+      cursor: answer.headers.get('logdrive-cursor'),
       term: 3,
       token: '1.0.2.3',
     });

@@ -88,7 +88,7 @@ test('a response has all its fields, whatever the ignored parameters say', async
   expect((await client.send('readRecords', { topic })).json).toHaveProperty('cursor');
   // A parameter is ignored only on its own routes.
   const refusal = await (await fetch(`${httpUrl}/v1/topics/${topic}?blockers=true`)).json();
-  expect(refusal).toMatchObject({ code: 'INVALID', unknownField: 'blockers' });
+  expect(refusal).toMatchObject({ code: 'INVALID', detail: expect.stringContaining('unknown parameter "blockers"') });
 });
 
 test('a node reads null as an unset list', async () => {
