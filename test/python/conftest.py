@@ -41,31 +41,18 @@ def node(tmp_path_factory):
         yield cluster
 
 
-def run_release(version, directory):
+@pytest.fixture(scope="session")
+def previous_node(tmp_path_factory):
+    """A node of the previous release."""
     source = """
         import { hasReleased, Released } from './test/support/released.ts';
-        if (hasReleased) console.log((await Released.build(process.argv[2])).executable);
+        if (hasReleased) console.log((await Released.build()).executable);
     """
-    executable = run_typescript(source, version)
+    executable = run_typescript(source)
     if not executable:
         pytest.skip("this clone has no history to build the release from")
-    with Cluster(directory, executable=executable) as cluster:
+    with Cluster(tmp_path_factory.mktemp("previous"), executable=executable) as cluster:
         yield cluster
-
-
-@pytest.fixture(scope="session")
-def released_node(tmp_path_factory):
-    yield from run_release("0.3.0", tmp_path_factory.mktemp("released"))
-
-
-@pytest.fixture
-def previous_node(tmp_path):
-    yield from run_release("0.4.0", tmp_path)
-
-
-@pytest.fixture
-def last_node(tmp_path):
-    yield from run_release("0.5.0", tmp_path)
 
 
 @pytest.fixture

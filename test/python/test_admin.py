@@ -75,19 +75,16 @@ def test_ensure_topic_makes_irreversible_changes_only_if_told_to(client):
         ensure(lower_retention=True)
 
 
-def test_ensure_topic_warns_of_a_growth_that_can_reorder_keys(client, last_node, caplog):
-    def warnings_of(client, topic, partitions):
+def test_ensure_topic_warns_of_a_growth_that_can_reorder_keys(client, caplog):
+    def warnings_of(topic, partitions):
         client.append(topic, 1)
         caplog.clear()
         client.ensure_topic(topic, partitions=partitions, update=True, add_partitions=True)
         return [message.partition(",")[0] for message in caplog.messages]
 
     client.ensure_topic("grown", partitions=2)
-    assert warnings_of(client, "grown", 4) == []
-    assert warnings_of(client, "grown", 6) == ["6 is not a multiple of the 4 partitions of topic grown"]
-    with last_node.client() as old:
-        old.ensure_topic("grown")
-        assert warnings_of(old, "grown", 2) == ["The cluster is below feature level 16"]
+    assert warnings_of("grown", 4) == []
+    assert warnings_of("grown", 6) == ["6 is not a multiple of the 4 partitions of topic grown"]
 
 
 def test_delete_topic_takes_the_related_topics_only_if_told_to(client):

@@ -287,7 +287,7 @@ def test_a_delayed_record_arrives_once_although_its_response_was_lost(client, pr
     assert later.cancel() is False
 
 
-@pytest.mark.parametrize("cluster", ["node", "released_node"])
+@pytest.mark.parametrize("cluster", ["node", "previous_node"])
 def test_a_delayed_record_can_be_canceled(request, cluster):
     with request.getfixturevalue(cluster).client() as client:
         topic = create_topic(client)

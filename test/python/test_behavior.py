@@ -227,8 +227,7 @@ def test_every_spelling_of_an_address_works(node, client, start):
 CA_FORMS = {
     "DER": ssl.PEM_cert_to_DER_cert,
     "UTF-16 with CRLF": lambda pem: pem.replace("\n", "\r\n").encode("utf-16"),
-    "one line after other text": lambda pem: ("\ufeffZoë's CA " + pem.replace("\n", " ")).encode(),
-    "escaped line ends": lambda pem: pem.replace("\n", "\\n").encode(),
+    "after other text": lambda pem: f"\ufeffZoë's CA\n{pem}".encode(),
 }
 
 

@@ -3,6 +3,7 @@
 import asyncio
 import pickle
 import socket
+import ssl
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -149,6 +150,21 @@ async def replace_the_ca(cluster, ca, other):
         ca.write_bytes(other)
         with giving_up_after(3), fails_with("CONNECTION"):
             await client.request("GET", "/v1/topics")
+
+
+def test_a_ca_file_is_der_or_pem_in_any_encoding_unless_it_is_cut(tmp_path):
+    with Cluster(tmp_path, secure=True) as cluster:
+        pem, ca = cluster.ca.read_text(), tmp_path / "copy"
+        text = f"Zürich CA\n{pem}".replace("\n", "\r\n")
+        encoded = [text.encode(), pem.encode("utf-8-sig"), text.encode("utf-16"), pem.encode("utf-16")]
+        for content in [*encoded, ssl.PEM_cert_to_DER_cert(pem)]:
+            ca.write_bytes(content)
+            with cluster.client(ca=ca) as client:
+                assert client.request("GET", "/v1/topics")["topics"] == []
+        for cut in (pem + pem[:12], pem + pem[:100], pem[100:] + pem):
+            ca.write_text(cut)
+            with fails_with("INVALID"):
+                cluster.client(ca=ca)
 
 
 @pytest.mark.parametrize("content", ["", "text", "0", "-----BEGIN CERTIFICATE-----\n-----END CERTIFICATE-----"])

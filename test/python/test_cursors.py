@@ -48,15 +48,6 @@ def test_a_cursor_implies_its_partition_also_in_asyncio(node, client):
         client.read(topic, offset=0, from_=cursor)
 
 
-def test_an_old_node_refuses_a_saved_cursor(released_node):
-    with released_node.client() as client:
-        topic = create_topic(client)
-        client.append(topic, "a")
-        assert next(client.read(topic)).cursor is None
-        with fails_with("INVALID"):
-            next(client.read(topic, from_="0.0.1.9f2c41d0-7"))
-
-
 def test_a_group_saves_the_term_of_its_position_and_checks_it(client):
     topic = create_topic(client)
     client.append(topic, "a")

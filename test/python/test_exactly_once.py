@@ -269,14 +269,6 @@ def test_append_needs_the_option_and_a_running_handler(client, caplog):
     assert pipeline.state() == ([], 2)
 
 
-@pytest.mark.extra
-def test_an_older_node_is_named_as_the_cause(released_node):
-    with released_node.client() as client:
-        pipeline = Pipeline(client, 1)
-        with fails_with("UNSUPPORTED"):
-            pipeline.run(pipeline.copy)
-
-
 @on_loop
 async def test_an_asyncio_commit_waits_for_the_tasks_that_its_handler_returns(node, client):
     pipeline = Pipeline(client, 2)

@@ -13,12 +13,13 @@ from unittest.mock import ANY
 
 import pytest
 
-from logdrive import Job, Reject, Retry
+from logdrive import Reject, Retry
 from logdrive._runners import run_handler
+from support.calls import first_job
 
 
 def settle(handler):
-    return run_handler(handler, Job("t", {"partition": 0, "offset": 0, "id": "1-0-0", "deliveries": 1, "grant": 1}))
+    return run_handler(handler, first_job())
 
 
 def throw(error):

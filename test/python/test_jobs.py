@@ -13,7 +13,7 @@ import logdrive
 from logdrive import Enqueued, NewJob, _takes, aio
 from logdrive._partitioning import partition_of_key
 from logdrive._transport import Transport
-from support.calls import create_topic, fails_with, is_settled, jobs_in, values, working
+from support.calls import create_topic, fails_with, first_job, jobs_in, values, working
 from support.cluster import Cluster
 from support.processes import DEADLINE, PROGRAMS, eventually, output_of, running, save_examples
 
@@ -71,7 +71,7 @@ def test_a_name_gives_one_job_in_any_partition(either):
     ids = [either.enqueue(topic, name, name=name).id for name in names]
     assert [either.enqueue(topic, 0, name=name) for name in names] == [Enqueued(job, False) for job in ids]
     assert [either.get_job(topic, "jobs", name=name)["job"] for name in names] == ids
-    with working(either, topic, lambda job: [job.id, job.key, job.value]):
+    with working(either, topic, lambda job: [job.id, job.name, job.value]):
         for job, name in zip(ids, names, strict=True):
             assert either.result(topic, "jobs", name=name) == either.result(topic, "jobs", job) == [job, name, name]
     assert either.get_job(topic, "jobs", ids[0])["outcome"] == "completed"
@@ -149,48 +149,9 @@ def test_a_retry_sets_the_priority(client):
     assert ran == ["demoted", "a", "b", "demoted"]
 
 
-def test_a_node_of_the_last_release_runs_released_calls_and_refuses_new_options(last_node):
-    with last_node.client() as client:
-        topic = create_queue(client)
-        client.enqueue(topic, 1, name="a")
-        calls = [
-            lambda: client.enqueue(topic, 1, priority=1),
-            lambda: client.enqueue(topic, 1, name="a", key="k"),
-            lambda: client.enqueue_batch(topic, [1]),
-            lambda: client.result(topic, "jobs", name="a", key="k"),
-            lambda: client.get_job(topic, "jobs", name="a", key="k"),
-            lambda: client.drop_job(topic, "jobs", name="a", key="k"),
-        ]
-        for call in calls:
-            with fails_with("UNSUPPORTED"):
-                call()
-
-        def handler(job):
-            if job.deliveries == 1:
-                raise logdrive.Retry(after_ms=0, priority=7)
-            return job.deliveries
-
-        with working(client, topic, handler):
-            assert client.result(topic, "jobs", name="a", timeout_ms=DEADLINE * 1_000) == 2
-
-
 def test_a_held_job_names_its_blocker(either):
     topic = create_queue(either, paused=True)
     assert either.get_job(topic, "jobs", either.enqueue(topic, 1).id)["waitsFor"]["blockedBy"] == "paused"
-
-
-def test_a_node_that_refuses_the_parameter_for_blockers_still_describes_jobs(client, monkeypatch):
-    topic = create_queue(client, paused=True)
-    job = client.enqueue(topic, 1).id
-    send = Transport.send
-
-    async def send_unknown_parameter(transport, request):
-        request.path = request.path.replace("blockers=", "unknown=")
-        return await send(transport, request)
-
-    monkeypatch.setattr(Transport, "send", send_unknown_parameter)
-    wait = client.get_job(topic, "jobs", job)["waitsFor"]
-    assert wait == {"kind": "worker", "workers": 0, "ahead": 0, "isPaused": True}
 
 
 def test_lost_responses_and_taken_names_neither_duplicate_nor_lose_a_job(client, either, proxy):
@@ -273,7 +234,7 @@ def test_a_result_that_cannot_be_stored_completes_its_job_and_says_so(either):
     results = {"too large": "x" * 2**22, "not JSON": b"", "nothing": None}
     for name in [*results, "rejected"]:
         either.enqueue(topic, 0, name=name)
-    with working(either, topic, lambda job: results[job.key] if job.key in results else job.reject("no")):
+    with working(either, topic, lambda job: results[job.name] if job.name in results else job.reject("no")):
         for name in ("too large", "not JSON"):
             with fails_with("RESULT_UNAVAILABLE") as raised:
                 either.result(topic, "jobs", name=name)
@@ -383,7 +344,7 @@ def test_all_results_and_progress_arrive_at_a_node_with_lowered_limits(tmp_path)
 
 @pytest.mark.parametrize(("number", "most"), [(1e-6, 113), (1e20, 46), (1e21, 170)])
 def test_progress_is_measured_as_the_node_writes_it(number, most):
-    job = logdrive.Job("t", {"partition": 0, "offset": 0, "id": "1", "deliveries": 1, "grant": 1})
+    job = first_job()
     job.progress([number] * most)
     with fails_with("TOO_LARGE"):
         job.progress([number] * (most + 1))
@@ -424,15 +385,3 @@ def test_a_process_pool_reports_its_result_and_last_progress(node, client, metho
     with running(sys.executable, PROGRAMS / "worker.py", topic, method, env=node.env):
         assert client.result(topic, "jobs", job.id, on_progress=seen.append, timeout_ms=DEADLINE * 1_000) == "echo"
     assert seen == [1]
-
-
-def test_a_handler_with_progress_and_a_result_works_at_a_node_of_0_4_0(previous_node):
-    with previous_node.client() as client:
-        topic = create_queue(client, history=None)
-        client.append_batch(topic, [1, 2])
-        seen = []
-        with working(client, topic, lambda job: job.progress(1) or seen.append(job.value) or "done", concurrency=1):
-            eventually(lambda: is_settled(client, topic))
-        assert seen == [1, 2]
-        with fails_with("NOT_FOUND"):
-            client.enqueue(topic, 3)

@@ -193,24 +193,6 @@ def test_a_dead_letter_topic_that_set_adds_has_bounded_retention(client, either,
     assert retention_of(client, name)[2] == {"maxAgeMs": 30 * DAY}
 
 
-def test_an_old_node_refuses_the_defaults_but_serves_an_existing_queue(last_node):
-    with last_node.client() as client:
-        with fails_with("UNSUPPORTED"):
-            client.queue("mails")
-        client.ensure_queue("mails", "mails", history=True)
-        mails = client.queue("mails")
-        job = mails.enqueue(1).id
-        assert mails.counts() == {"waiting": 1, "running": 0, "postponed": 0, "dead": 0}
-        with fails_with("UNSUPPORTED"):
-            mails.throughput()
-        with fails_with("UNSUPPORTED"):
-            mails.remove_completed_jobs(job)
-        results = []
-        with working(mails, lambda job: job.value + 1, on_completed=lambda _, result: results.append(result)):
-            assert mails.result(job) == 2
-        assert results == [2]
-
-
 @pytest.mark.parametrize("retries", ["job", "step"])
 def test_a_handler_can_tell_its_last_attempt(either, name, retries):
     queue = either.queue(name, max_deliveries=2, backoff_ms=[1], hold_ms=600_000, retries=retries)
@@ -224,19 +206,6 @@ def test_a_handler_can_tell_its_last_attempt(either, name, retries):
     with working(queue, fail):
         eventually(lambda: queue.counts()["dead"] == 2)
     assert seen == {"queue's limit": [False, True], "own limit": [False, False, True]}
-
-
-def test_a_node_that_refuses_to_mark_last_attempts_still_names_its_jobs(client, name, monkeypatch):
-    queue, send = client.queue(name), client._transport.send
-
-    async def send_to_old_node(request):
-        if "/take" in request.path and "lastAttempt" in request.body:
-            raise logdrive.LogError("INVALID", 'unknown member "lastAttempt"; known are worker, topicId')
-        return await send(request)
-
-    monkeypatch.setattr(client._transport, "send", send_to_old_node)
-    with working(queue, lambda job: [job.name, job.is_last_attempt]):
-        assert queue.result(queue.enqueue(1, name="sync").id) == ["sync", None]
 
 
 def test_a_name_is_free_after_its_job_also_with_streams(client, either, name):

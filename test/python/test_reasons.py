@@ -6,14 +6,14 @@ import threading
 
 import pytest
 
-from logdrive import Job, Reject, Retry
+from logdrive import Reject, Retry
 from logdrive._runners import run_handler
-from support.calls import create_queue, is_settled, working
+from support.calls import create_queue, first_job, is_settled, working
 from support.processes import DEADLINE, eventually
 
 
 def reason_of(handler):
-    job = Job("topic", {"partition": 0, "offset": 0, "id": "1-0-0", "deliveries": 1, "grant": 1})
+    job = first_job()
     return run_handler(handler, job)["reason"]
 
 
@@ -122,10 +122,3 @@ def test_more_errors_than_one_request_carries_are_all_stored_with_a_marked_cut(c
     assert [error["message"].split()[0] for error in errors] == [str(value) for value in range(20)]
     assert all(error["truncated"] and "characters cut" in error["stack"] for error in errors)
     assert all(error["stack"].endswith(" end\n") for error in errors)
-
-
-def test_a_node_of_0_3_0_gets_only_the_reason(released_node):
-    with released_node.client() as client:
-        topic = fail_all(client, 1, lambda job: job.reject("no image"))
-        [letter] = client.read(f"{topic}.dead")
-    assert json.loads(letter.headers["logdrive-dead"])["reason"] == "no image"

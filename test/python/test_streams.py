@@ -1,14 +1,11 @@
 """Streams and their versions."""
 
-import contextlib
 import itertools
 
 import pytest
 
-import logdrive
 from support.calls import create_topic, fails_with, values
 from support.processes import DEADLINE
-from support.proxy import Proxy
 
 
 @pytest.fixture
@@ -80,39 +77,6 @@ def test_a_conflict_after_a_lost_response_has_an_unknown_outcome(client, topic, 
     with fails_with("CONNECTION", "unknown") as raised:
         proxied.stream(topic, "cart").append(2, if_version="new")
     assert raised.value.__cause__.code == "VERSION_CONFLICT"
-
-
-@pytest.mark.parametrize("if_version", [None, "new"])
-def test_an_append_is_not_repeated_on_a_node_that_ignores_producers(released_node, if_version):
-    with Proxy(released_node.ports["n1"]) as proxy, logdrive.Client(proxy.address) as client:
-        stream = client.stream(create_topic(client, streams=True), "cart")
-        proxy.responses_to_lose, proxy.passes_refusals = 1, True
-        with fails_with("CONNECTION", "unknown"):
-            stream.append(1, if_version=if_version)
-        stream.append(2)
-        assert values(stream.read(follow=False)) == [1, 2]
-
-
-def test_a_retry_passes_over_a_node_that_ignores_producers(client, topic, proxy, released_node):
-    with Proxy(released_node.ports["n1"]) as old, logdrive.Client([proxy.address, old.address]) as mixed:
-        proxy.responses_to_lose = 1
-        mixed.stream(topic, "cart").append(1)
-        assert (len(proxy.posts), len(old.posts)) == (2, 1)
-    assert values(client.stream(topic, "cart").read(follow=False)) == [1]
-
-
-@pytest.mark.parametrize("nodes", ["new old", "old new", "old old"])
-def test_a_load_balancer_that_mixes_versions_stores_no_copy(client, topic, proxy, proxied, released_node, nodes):
-    # The two nodes are separate clusters, so the records of both are counted.
-    with released_node.client() as old:
-        create_topic(old, name=topic, streams=True)
-        ports = {"new": proxy.node_port, "old": released_node.ports["n1"]}
-        proxy.next_ports = [ports[name] for name in nodes.split()]
-        proxy.responses_to_lose, proxy.passes_refusals = 1, True
-        with contextlib.nullcontext() if nodes.startswith("new") else fails_with("CONNECTION", "unknown"):
-            proxied.stream(topic, "cart").append(1)
-        stored = [values(each.stream(topic, "cart").read(follow=False)) for each in (client, old)]
-    assert stored == ([[], [1]] if nodes == "old old" else [[1], []])
 
 
 def test_a_node_refuses_the_parameter_idempotent_without_a_producer(client, topic):

@@ -230,21 +230,6 @@ def test_a_job_of_a_deleted_topic_does_not_settle_one_of_the_recreated_topic(cli
     assert len(jobs_in(client, topic, "running")) == 1
 
 
-def test_a_worker_goes_on_at_a_node_that_refuses_the_topic_id(client, proxy, proxied, released_node):
-    topic = create_queue(client)
-    client.append(topic, "here")
-    seen = []
-    with released_node.client() as old:
-        create_topic(old, name=topic)
-        old.request("POST", f"/v1/topics/{topic}/queues", {"queue": "jobs"})
-        old.append(topic, "there")
-        with working(proxied, topic, lambda job: seen.append(job.value)) as worker:
-            eventually(lambda: is_settled(client, topic))
-            proxy.node_port = released_node.ports["n1"]
-            eventually(lambda: worker.done() or is_settled(old, topic))
-    assert seen == ["here", "there"]
-
-
 def test_a_worker_that_cannot_work_says_so(client):
     topic = create_queue(client, maxDeliveries=1)
     with fails_with("QUEUE_NOT_FOUND"):

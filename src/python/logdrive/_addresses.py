@@ -5,7 +5,6 @@ import re
 import socket
 import ssl
 import time
-from base64 import b64decode
 from collections.abc import Sequence
 from ipaddress import ip_address
 from pathlib import Path
@@ -17,7 +16,6 @@ from ._errors import LogError
 _DEFAULT_PORTS = {"": 4437, "ws": 4437, "http": 80, "wss": 443, "https": 443}
 #: Behind a proxy's path prefix, the command line takes the whole URL of the WebSocket.
 _PATH = re.compile(r"/?|/v1/?|([!-~]*)/v1/ws")
-_CERTIFICATE = re.compile(rb"-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----([^-]*)(-----END)?")
 
 
 class Address(NamedTuple):
@@ -120,24 +118,14 @@ class Trust:
         """Return a TLS context, or raise OSError. The file is read again, so that the CA can be rotated."""
         if isinstance(self._source, ssl.SSLContext):
             return self._source
+        content = self._source.read_bytes()
+        # PEM is ASCII. Dropping all other bytes removes a byte order mark, and decodes UTF-16.
+        text = content.replace(b"\0", b"").decode("ascii", "ignore")
+        parts = text.count("-----BEGIN")
         try:
-            return ssl.create_default_context(cadata=_certificates_in(self._source.read_bytes()))
-        except (ValueError, IndexError) as error:
+            # With an empty file, `ssl` would trust the CAs of the system.
+            if not content or parts != text.count("-----END"):
+                raise ValueError("the file is empty or cut off")
+            return ssl.create_default_context(cadata=text if parts else content)
+        except (ValueError, ssl.SSLError) as error:
             raise OSError(f"{self._source} has no certificate, or a damaged one") from error
-
-
-def _certificates_in(content: bytes) -> bytes:
-    """Return the certificates of a file in DER, at least one: without any, `ssl` would trust the system's."""
-    # Removing zero bytes turns UTF-16 into ASCII. Escaped line ends come from JSON or an environment variable.
-    parts = _CERTIFICATE.findall(re.sub(rb"\\[rn]", b"", content.replace(b"\0", b"")))
-    if not parts and content.startswith(b"\x30"):
-        return content
-    if not parts or not all(end for _, end in parts):
-        raise ValueError("a BEGIN or END line is missing")
-    return b"".join(_first_element(b64decode(body)) for body, _ in parts)
-
-
-def _first_element(der: bytes) -> bytes:
-    """Cut off the trust settings that follow a TRUSTED CERTIFICATE."""
-    start = 2 + (der[1] & 0x7F)
-    return der[: start + int.from_bytes(der[2:start], "big")]

@@ -102,10 +102,10 @@ class Job(Record):
     Attributes:
         id: The same in every delivery of the record, also after a restore or a promotion. Store it with the result to
             handle a record once.
-        event_id: As `id`, and no other job of any cluster has it. None if the node is older than 0.4.0.
+        event_id: As `id`, and no other job of any cluster has it.
         name: The name that the job was enqueued with, or None.
         deliveries: The number of this delivery, from 1.
-        is_last_attempt: Whether the job becomes dead if this attempt fails. None if a node is older than 0.7.0.
+        is_last_attempt: Whether the job becomes dead if this attempt fails.
         grant: A fencing token that grows with each delivery.
         lost: Set when the job timed out, was canceled, or may have gone to another worker. A handler that notices it
             should return, and its result is ignored. It is never set in another process.
@@ -128,10 +128,10 @@ class Job(Record):
     def __init__(self, topic: str, fields: Json, reporting: Reporting | None = None) -> None:
         super().__init__(topic, fields["partition"], fields)
         self.id: str = fields["id"]
-        self.event_id: str | None = fields.get("eventId")
+        self.event_id: str = fields["eventId"]
         self.name: str | None = fields.get("name")
         self.deliveries: int = fields["deliveries"]
-        self.is_last_attempt: bool | None = fields.get("isLastAttempt")
+        self.is_last_attempt: bool = fields["isLastAttempt"]
         self.grant: int = fields["grant"]
         self.lost = Lost()
         # In another process, the queue's setting is unknown. The worker discards a result that is not needed.

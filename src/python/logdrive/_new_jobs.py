@@ -14,8 +14,7 @@ from ._records import Headers, Json, Key, NewRecord, check_batch, encode_record,
 PRIORITY_MAX = 31
 _DAY_MS = 86_400_000
 _DELAY_MS_MAX = 3_653 * _DAY_MS
-#: The limit of a backoff, and of a delay on nodes of 0.5.0.
-_SHORT_DELAY_MS_MAX = 90 * _DAY_MS
+_BACKOFF_MS_MAX = 90 * _DAY_MS
 #: A node would read an earlier time, which is before March 1973, as seconds.
 _AT_MS_MIN = 10**11
 _DELIVERIES_MAX = 1_000_000
@@ -49,13 +48,6 @@ class EncodedJob(NamedTuple):
     #: The options that have an effect, under their names in the HTTP API.
     options: Json
 
-    @property
-    def fits_released_request(self) -> bool:
-        """Whether the request of version 0.5.0 can express the job."""
-        has_key = "key" in self.record or "keyBase64" in self.record
-        is_short = self.options.get("afterMs", 0) <= _SHORT_DELAY_MS_MAX
-        return not self.options or (self.options.keys() <= {"name", "afterMs", "replace"} and is_short and not has_key)
-
 
 def encode_job(job: NewJob) -> EncodedJob:
     record = encode_record(job.value, job.key, job.headers)
@@ -84,11 +76,6 @@ def encode_jobs(jobs: Iterable[Any]) -> list[EncodedJob]:
     return encoded
 
 
-def with_name_rule(job: EncodedJob) -> EncodedJob:
-    """On a topic with streams, a name without `keepNameMs` would be a stream, and stay taken after its job's end."""
-    return job._replace(options={"keepNameMs": 0} | job.options) if "name" in job.options else job
-
-
 def about_job(index: int, error: LogError) -> LogError:
     """Return the error with the index of the job that has caused it."""
     message, details = f"Job {index} of the list: {error.message}", error.details | {"records": str(index)}
@@ -109,7 +96,8 @@ def _naming(job: NewJob) -> Json:
     _check_size("The name of a job", check_text("name", job.name))
     if job.key is not None:
         _check_size("The key of a named job", job.key)
-    options: Json = {"name": job.name}
+    # Without `keepNameMs`, a node of 0.11.0 would keep the name taken forever on a topic with streams.
+    options: Json = {"name": job.name, "keepNameMs": 0}
     if job.keep_name_ms is not None:
         options["keepNameMs"] = milliseconds("keep_name_ms", job.keep_name_ms, 0, _DELAY_MS_MAX)
     if job.replace:
@@ -150,5 +138,5 @@ def _retries(job: NewJob) -> Json:
     if (delays := job.backoff_ms) is not None:
         if not isinstance(delays, (list, tuple, range)) or not 1 <= len(delays) <= _BACKOFFS_MAX:
             raise LogError("INVALID", f"backoff_ms is a list of 1 to {_BACKOFFS_MAX} delays.")
-        options["backoffMs"] = [milliseconds("Each delay of backoff_ms", ms, 0, _SHORT_DELAY_MS_MAX) for ms in delays]
+        options["backoffMs"] = [milliseconds("Each delay of backoff_ms", ms, 0, _BACKOFF_MS_MAX) for ms in delays]
     return options

@@ -104,12 +104,8 @@ class Producers:
         if producer.sequence and await self._is_foreign(request, result):
             message = "A clone of this process has used its producer, so records may be missing. Append them again."
             raise LogError("PRODUCER_FENCED", message, outcome="unknown")
-        if result.get("isNew", True):
-            producer.sequence += count
-            self._release(scope, producer)
-        elif request.attempts == 1:
-            # The job's name was taken, so the number is unused, and no earlier attempt can still use it.
-            self._release(scope, producer)
+        producer.sequence += count
+        self._release(scope, producer)
         return result
 
     async def _is_foreign(self, request: Request, result: Json) -> bool:

@@ -10,7 +10,7 @@ import traceback
 from pathlib import PurePath
 from types import TracebackType
 
-#: Nodes keep no more of a reason, and those of 0.3.0 refuse a longer one.
+#: Nodes keep no more of a reason.
 _REASON_MAX = 1_000
 #: Lists of jobs show 200 units of a reason. That includes the line break after the headline.
 _HEADLINE_MAX = 199

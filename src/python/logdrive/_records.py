@@ -72,7 +72,7 @@ class Record:
 
     def __init__(self, topic: str, partition: int | None, fields: Json, page_cursor: str | None = None) -> None:
         self.topic = topic
-        #: None for a record that was read through its stream from a node before 0.6.0.
+        #: None for a record that was read through its stream and has no cursor.
         self.partition = partition
         self.offset: int = fields["offset"]
         self._fields = fields
@@ -84,7 +84,7 @@ class Record:
 
     @property
     def cursor(self) -> str | None:
-        """The position after this record, to save and pass as `from_`. Jobs and nodes before 0.6.0 have none."""
+        """The position after this record, to save and pass as `from_`. A job has none."""
         return self._page_cursor and moved_back(self._page_cursor, self.partition, self.offset + 1)
 
     @property

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from ._blocking import run
 from ._control import OnCompleted, OnJob, WorkerControl
 from ._jobs import Handler
-from ._new_jobs import NewJob, encode_job, encode_jobs, with_name_rule
+from ._new_jobs import NewJob, encode_job, encode_jobs
 from ._queue_calls import QueueCalls
 from ._queue_setup import QueueSetup
 from ._queues import OnProgress
@@ -60,11 +60,11 @@ class Queue:
             max_deliveries=max_deliveries,
             backoff_ms=backoff_ms,
         )
-        return self._client._enqueue(self.name, with_name_rule(encode_job(job)), partition)
+        return self._client._enqueue(self.name, encode_job(job), partition)
 
     def enqueue_batch(self, jobs: Iterable[Any], *, partition: int | None = None) -> list[Enqueued]:
         """Enqueue up to 1,000 jobs, each a `NewJob` or a plain value, and return one result for each."""
-        return self._client._enqueue_batch(self.name, [*map(with_name_rule, encode_jobs(jobs))], partition)
+        return self._client._enqueue_batch(self.name, encode_jobs(jobs), partition)
 
     def work(
         self,

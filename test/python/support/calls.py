@@ -72,3 +72,9 @@ def working(client, topic, handler, **options):
         finally:
             stop.set()
             worker.result(DEADLINE)
+
+
+def first_job():
+    """Return the first delivery of a job, without a node."""
+    lease = {"partition": 0, "offset": 0, "grant": 1}
+    return logdrive.Job("topic", lease | {"id": "1-0-0", "eventId": "c-1-0-0", "deliveries": 1, "isLastAttempt": False})

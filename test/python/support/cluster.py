@@ -41,7 +41,7 @@ class Cluster:
         self.token = None
         self._peers = {node: f"127.0.0.1:{next(ports)}" for node in self.ports}
         self._directory = directory
-        self._command = ["node", executable]
+        self.executable = executable
         self._flags = flags
         self._processes = {}
 
@@ -75,7 +75,7 @@ class Cluster:
         flags += ["--listen", f"127.0.0.1:{self.ports[node]}", "--peer-listen", self._peers[node]]
         flags += ["--tls-dir", self._directory / "tls" / node] if self.ca else []
         self._processes[node] = subprocess.Popen(
-            [*self._command, "serve", "--log-level", "error", *flags, *self._flags]
+            ["node", self.executable, "serve", "--log-level", "error", *flags, *self._flags]
         )
 
     def kill(self, node):
@@ -94,7 +94,7 @@ class Cluster:
             self._exits.enter_context(relay).target = int(self._peers[node].rpartition(":")[2])
         if self.ca:
             hosts = [f"{node}=127.0.0.1" for node in self.ports]
-            output_of(*self._command, "cert", "create", *hosts, "--out", self._directory / "tls")
+            output_of("node", self.executable, "cert", "create", *hosts, "--out", self._directory / "tls")
         for node in self.ports:
             self.start(node)
         for server in self.servers:
@@ -102,7 +102,7 @@ class Cluster:
                 eventually(lambda: _is_ready(client))
         if self.ca:
             add_user = ["user", "add", "admin", "--admin", "--data-dir", self._directory / "n1"]
-            self.token = output_of(*self._command, *add_user).strip()
+            self.token = output_of("node", self.executable, *add_user).strip()
 
 
 def _is_ready(client):

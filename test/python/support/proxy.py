@@ -11,12 +11,8 @@ class Proxy(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), _Forwarder)
         self.node_port = node_port
         self.address = f"127.0.0.1:{self.server_port}"
-        #: The ports of the nodes that get the next POST requests instead, as behind a load balancer.
-        self.next_ports = []
         #: The next so many POST or DELETE requests reach the node, but their responses are lost.
         self.responses_to_lose = 0
-        #: Whether the response to a refused request is passed on, and does not count as lost.
-        self.passes_refusals = False
         #: A status to send in place of a lost response. None closes the connection.
         self.gateway_status = None
         #: A larger request is refused with status 413.
@@ -45,8 +41,7 @@ class _Forwarder(BaseHTTPRequestHandler):
         if len(body) > proxy.body_bytes_max:
             self.send_error(413)
             return
-        port = proxy.next_ports.pop(0) if self.command == "POST" and proxy.next_ports else proxy.node_port
-        with contextlib.closing(HTTPConnection("127.0.0.1", port)) as node:
+        with contextlib.closing(HTTPConnection("127.0.0.1", proxy.node_port)) as node:
             node.request(self.command, self.path.removeprefix("/prefix"), body or None, dict(self.headers))
             response = node.getresponse()
             content = response.read()
@@ -54,7 +49,7 @@ class _Forwarder(BaseHTTPRequestHandler):
             proxy.gets.append(self.path)
         if self.command in ("POST", "DELETE"):
             proxy.posts.append((self.path, self.headers))
-            if proxy.responses_to_lose > 0 and not (proxy.passes_refusals and response.status >= 400):
+            if proxy.responses_to_lose > 0:
                 proxy.responses_to_lose -= 1
                 self.close_connection = True
                 if proxy.gateway_status:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from .._control import OnCompleted, OnJob, WorkerControl
 from .._jobs import Job
-from .._new_jobs import NewJob, encode_job, encode_jobs, with_name_rule
+from .._new_jobs import NewJob, encode_job, encode_jobs
 from .._queue_calls import QueueCalls
 from .._queue_setup import QueueSetup
 from .._queues import OnProgress
@@ -58,11 +58,11 @@ class Queue:
             max_deliveries=max_deliveries,
             backoff_ms=backoff_ms,
         )
-        return await self._client._enqueue(self.name, with_name_rule(encode_job(job)), partition)
+        return await self._client._enqueue(self.name, encode_job(job), partition)
 
     async def enqueue_batch(self, jobs: Iterable[Any], *, partition: int | None = None) -> list[Enqueued]:
         """Enqueue up to 1,000 jobs, each a `NewJob` or a plain value, and return one result for each."""
-        return await self._client._enqueue_batch(self.name, [*map(with_name_rule, encode_jobs(jobs))], partition)
+        return await self._client._enqueue_batch(self.name, encode_jobs(jobs), partition)
 
     async def work(
         self,
