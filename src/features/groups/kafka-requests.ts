@@ -23,8 +23,7 @@ export class KafkaGroupRefusal extends Error {
     | 'fenced'
     | 'instance-in-use'
     | 'incomplete'
-    | 'invalid-pattern'
-    | 'unavailable-assignor';
+    | 'invalid-pattern';
   /** The text for the client, or empty. */
   readonly advice: string;
 
