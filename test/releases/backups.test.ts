@@ -1,5 +1,6 @@
 /** Backups and copies of what 0.2.0 and 0.3.0 have left: a queue that lists no dead jobs, and a partial file. */
 // @module-tag slow
+
 import { rename, truncate } from 'node:fs/promises';
 import { describe, expect, test } from 'vitest';
 import { type Client, utf8 } from '../../src/client/index.ts';
@@ -10,6 +11,7 @@ import { withoutJobs, withoutLeaders } from '../tools/backup/support/outages.ts'
 import { createJobs, DAY_MS, jobsIn, listOf, Scene, work } from '../tools/backup/support/scene.ts';
 import { copy, Region } from '../tools/mirror/support.ts';
 import { newFolder, type StoredNode, startNode, withNode } from './support/stored-node.ts';
+import { createUnscannedJobs } from './support/unscanned.ts';
 
 /** Starts today's node on the data of 0.2.0, whose queue has the jobs `dead` and `done`. */
 async function startUpgraded(beforeUpgrade?: (client: Client) => Promise<void>): Promise<StoredNode> {
@@ -58,14 +60,15 @@ describe.runIf(hasReleased).each(['before', 'after'])('a job of a queue of 0.2.0
   });
 });
 
-test.runIf(hasReleased)('--resume needs the new dead letters of an upgraded queue of 0.2.0', async () => {
+test('--resume needs the new dead letters of a queue that has not scanned its earlier ones', async () => {
   await using scene = await Scene.start();
-  await using upgraded = await startUpgraded();
-  await expect(scene.save('backup', { client: withoutJobs(upgraded.client) })).rejects.toThrow('not complete');
-  await settleJobs(upgraded.client);
-  const client = withoutLeaders(upgraded.client, 'orders.dead');
+  const { source } = scene;
+  await createUnscannedJobs(source, ['dead', 'done']);
+  await expect(scene.save('backup', { client: withoutJobs(source) })).rejects.toThrow('not complete');
+  await settleJobs(source);
+  const client = withoutLeaders(source, 'orders.dead');
   await expect(scene.save('backup', { client, resume: true })).rejects.toThrow('first orders.dead/0');
-  await scene.save('backup', { client: upgraded.client, resume: true });
+  await scene.save('backup', { resume: true });
   await scene.restore();
   await expectRedrive(scene.target);
 });

@@ -45,7 +45,7 @@ test.runIf(hasReleased)('records, names, delays and results of 0.5.0 survive a k
   const read = () => client.topic('orders', utf8).read({ from: 'earliest', level: 'linearizable' });
   expect((await eventually(read, { what: 'a read' })).records.map(({ value }) => value)).toEqual(values);
   const mails = client.topic('mails', utf8);
-  for (const [name, { id }] of Object.entries({ reminder, receipt, welcome: waiting })) {
+  for (const [name, { id }] of Object.entries({ reminder, welcome: waiting })) {
     expect(await mails.enqueue({ name, value: 'again' })).toMatchObject({ id, isNew: false });
   }
   const queue = mails.queue('send');
@@ -54,4 +54,6 @@ test.runIf(hasReleased)('records, names, delays and results of 0.5.0 survive a k
   expect(await client.admin.getJob('mails', 'send', reminder.id)).toMatchObject({ state: 'postponed' });
   await client.admin.runJob('mails', 'send', reminder.id);
   expect(await queue.result(reminder.id)).toBe('new pay');
+  // The name of a finished job is free.
+  expect(await mails.enqueue({ name: 'receipt', value: 'again' })).toMatchObject({ isNew: true });
 });

@@ -1,5 +1,6 @@
 /** A promotion keeps a job that died, even if its source cannot list dead jobs and its dead letter is not copied. */
 // @module-tag slow
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,6 +21,7 @@ import {
   withLaggingCatalog,
   withoutRecords,
 } from '../tools/mirror/support.ts';
+import { createUnscannedJobs } from './support/unscanned.ts';
 
 const TOPICS = ['orders', 'orders.dead'];
 
@@ -35,10 +37,10 @@ afterEach(async () => {
   rmSync(dataDir, { recursive: true });
 });
 
-/** Starts a source with the jobs `a` and `b`. The leader must convert a queue that 0.2.0 has created. */
-async function startSource(isOld = false): Promise<Region> {
+/** Starts a source with the jobs `a` and `b`. The kind `converted` has a queue that 0.2.0 has created. */
+async function startSource(kind = 'exact'): Promise<Region> {
   const config = { dataDir, listen: '127.0.0.1:0', log: { level: 'silent' } } as const;
-  if (isOld) {
+  if (kind === 'converted') {
     const released = await (await (await Released.build('0.2.0')).module('logdrive')).createBroker(config);
     await released.ready();
     await createJobs(released.client(), ['a', 'b']);
@@ -47,7 +49,8 @@ async function startSource(isOld = false): Promise<Region> {
   const broker = await createBroker(config);
   await broker.ready();
   const eu = new Region(broker as unknown as TestBroker);
-  if (!isOld) await createJobs(eu.client, ['a', 'b']);
+  if (kind === 'unscanned') await createUnscannedJobs(eu.client, ['a', 'b']);
+  else if (kind !== 'converted') await createJobs(eu.client, ['a', 'b']);
   await eu.admin.createTopic({ name: 'other' });
   return eu;
 }
@@ -80,11 +83,11 @@ async function statusOfOrders() {
   return (await us.status()).find(({ topic }) => topic === 'orders')!;
 }
 
-describe.each(['exact', 'summary', ...(hasReleased ? ['converted'] : [])])('with %s state', (kind) => {
+describe.each(['exact', 'summary', 'unscanned', ...(hasReleased ? ['converted'] : [])])('with %s state', (kind) => {
   const base = kind === 'summary' ? summarized : (client: Client) => client;
 
   test('keeps jobs whose dead letters are not copied', async () => {
-    await using eu = await startSource(kind === 'converted');
+    await using eu = await startSource(kind);
     // The stored state lists both jobs as open, so neither their span nor its deletion may be stored early.
     let copied: Promise<void> | undefined;
     await work(eu.client, 2, async (job) => {
@@ -96,7 +99,7 @@ describe.each(['exact', 'summary', ...(hasReleased ? ['converted'] : [])])('with
     {
       await using mirror = new Mirror(eu, us, { source: (c) => withoutRecords('orders.dead', () => true)(base(c)) });
       await rounds(mirror, 2);
-      if (kind === 'summary') {
+      if (kind === 'summary' || kind === 'unscanned') {
         expect(await statusOfOrders()).toMatchObject({ stateAtMs, problem: expect.stringContaining('queues waits') });
       }
     }
@@ -104,7 +107,7 @@ describe.each(['exact', 'summary', ...(hasReleased ? ['converted'] : [])])('with
   });
 
   test('stores the state once they are copied', async () => {
-    await using eu = await startSource(kind === 'converted');
+    await using eu = await startSource(kind);
     await work(eu.client, 2, (job) => (job.value === 'a' ? job.reject('down') : undefined));
     let isBlocked = true;
     const source = (client: Client): Client => withoutRecords('orders.dead', () => isBlocked)(base(client));

@@ -103,7 +103,9 @@ describe.runIf(hasReleased)('of the previous release', () => {
 
   test('a configuration file with all defaults loads', () => {
     const defaults = Object.fromEntries(tables.CONFIG_KEYS.map((row) => [row.key, row.default]));
-    expect(loadConfig({ file: { path: 'logdrive.json', text: JSON.stringify(defaults) } }).warnings).toEqual([]);
+    expect(
+      loadConfig({ file: { path: 'logdrive.json', value: JSON.parse(JSON.stringify(defaults)) } }).warnings,
+    ).toEqual([]);
   });
 
   test('every route exists, every operation has its status and fields, and none requires another field', () => {
