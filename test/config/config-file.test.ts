@@ -69,3 +69,8 @@ test('other edited files are refused too, with all repeated keys', () => {
     'access.json repeats the key users.0.a on line 2 (first on line 1), and users on line 3 (first on line 1);',
   );
 });
+
+test('spaces around a choice or a switch are ignored, as they are around a number', () => {
+  const { log, bootstrap } = load('{ "log": { "level": " warn " }, "bootstrap": "yes " }');
+  expect([log.level, bootstrap]).toEqual(['warn', true]);
+});
