@@ -181,7 +181,7 @@ describe('decodeFrame', () => {
     const head = [17, 0, 0, 0, 0, 0x80 | (length & 0x7f), 0x80 | ((length >>> 7) & 0x7f), length >>> 14, ...list];
     const bytes = new Uint8Array(head.length + empties);
     bytes.set(head);
-    for (let at = head.length; at < bytes.length; at += 2) bytes[at] = 0x0a;
+    for (let at = head.length; at < bytes.length; at += 2) bytes[at] = 0x12;
     expect(codeOf(() => decodeFrame(bytes, 'server'))).toBe('TOO_LARGE');
     expect(codeOf(() => decodeFrame(bytes, 'client'))).toBe('INVALID');
   });
