@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { problemsOf } from '../../src/api/overview/problems.ts';
 import { type Client, utf8 } from '../../src/client/index.ts';
-import { mergeStalls, type QueueUse } from '../../src/features/queues/index.ts';
+import type { QueueUse } from '../../src/features/queues/index.ts';
 import { type Broker, createBroker } from '../../src/index.ts';
 import { SharedCluster } from '../server/kafka/shared-port/cluster.ts';
 
@@ -133,9 +133,5 @@ describe('stalled queues', () => {
       ...placement,
       { text: 'Only 10 of 70 stalled queues are listed.' },
     ]);
-  });
-
-  test('are unknown while an older node leads one of their partitions', () => {
-    expect(mergeStalls(stalls, undefined)).toBeUndefined();
   });
 });

@@ -179,6 +179,7 @@ describe('one replica', () => {
     const cluster = await large();
     const beganMs = cluster.time.nowMs;
     await cluster.run('replaceNode', { node: 'n3', by: 'n4' });
+    await cluster.status(({ moves }) => moves.length > 0);
     expect((await cluster.run('describeTopic', { topic: 't' })).partitions[0]!.move).toEqual({ from: 'n3', to: 'n4' });
     const { nodes } = await cluster.status(({ moves }) => moves.length === 0);
     expect(nodes.find(({ node }) => node === 'n4')!.bytes).toBeGreaterThan(6 * MIB);

@@ -4,6 +4,7 @@ import type { Peers } from '../../src/cluster/peers.ts';
 import { Catalog } from '../../src/machines/catalog/catalog.ts';
 import type { Host } from '../../src/node/host.ts';
 import { Routes } from '../../src/node/routes.ts';
+import { LEVEL_MIN } from '../../src/protocol/feature-level.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { SimTime } from '../broker/support/sim-env.ts';
 
@@ -23,6 +24,7 @@ function bench(): Bench {
   catalog.apply({ kind: 'birth', clusterId: 'c', nodes }, { index: 1, appendTimeMs: 1 });
   const create = { kind: 'create-topic', name: 't', partitions: 2, replicas: 2, retention: {} };
   catalog.apply(create, { index: 2, appendTimeMs: 1 });
+  catalog.apply({ kind: 'raise-level', level: LEVEL_MIN }, { index: 3, appendTimeMs: 1 });
   const leaders = new Leaders();
   const time = new SimTime();
   const made: Bench = {

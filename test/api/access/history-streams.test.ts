@@ -41,7 +41,7 @@ const WRITES: Readonly<Record<string, (client: Client, key: string) => Promise<u
   'a batch that also has a record without a key': (client, key) =>
     stepsOf(client).appendBatch([{ value: 'other' }, { key, value: FORGED }].map((one) => ({ ...one, partition: 0 }))),
   'stream.append': (client, key) => stepsOf(client).stream(key).append(FORGED),
-  enqueue: (client, name) => stepsOf(client).enqueue({ name, value: FORGED }, { replace: true }),
+  enqueue: (client, key) => stepsOf(client).enqueue({ key, name: key, value: FORGED }, { replace: true }),
   appendLater: (client, key) => stepsOf(client).appendLater({ key, value: FORGED }, { afterMs: 10 }),
   'an outbox': async (client, key) => {
     const outbox = client.outbox('shop', { check: () => 'commit' });
