@@ -98,7 +98,7 @@ def retention_of(client, name):
 
 
 def settings_of(client, name):
-    return client.request("GET", f"/v1/topics/{name}/queues/{name}?retrySettings=true&stuck=true")
+    return client.request("GET", f"/v1/topics/{name}/queues/{name}")
 
 
 def test_both_queues_have_the_same_calls():

@@ -35,12 +35,11 @@ describe('a consumer group', () => {
     expect(await gauges()).toEqual([`logdrive_group_lag_records${labels} 3`]);
   });
 
-  test('names the partitions that a consumer waits for, on request', async () => {
+  test('names the partitions that a consumer waits for', async () => {
     const body = { topics: ['orders'], waitMs: 3_000 };
     await call('POST /v1/groups/billing/consumers/c1', body);
     const member = 'POST /v1/groups/billing/consumers/c2';
-    expect((await call(member, body)).json).not.toHaveProperty('awaited');
-    const { json } = await call(`${member}?awaited=true`, { topics: ['orders'] });
+    const { json } = await call(member, body);
     expect(json).toMatchObject({ partitions: [], awaited: [{ topic: 'orders', partition: 1 }] });
   });
 

@@ -49,6 +49,7 @@ describe('a worker', () => {
       offset: expect.any(Number),
       grant: expect.any(Number),
       deliveries: 1,
+      isLastAttempt: false,
       timestamp: expect.any(Number),
       key: null,
       value: expect.any(String),

@@ -66,7 +66,7 @@ test("that are idle stay readable after retention has passed the reader's positi
   const { version } = (await post(`${at}/rests`, 'a')).json;
   for (let count = 0; count < 3; count += 1) await post(`${at}/other`, 'b');
   const page = (await call(`GET ${at}/rests?after=${version}`)).json as { after: number };
-  expect(page).toEqual({ records: [], after: 3, isClosed: false });
+  expect(page).toEqual({ records: [], after: 3, isClosed: false, cursor: expect.any(String) });
   await post(`${at}/other`, 'b');
   await call('POST /v1/topics/short/trim', { before: 4 });
   expect((await call(`GET ${at}/rests?after=${version}`)).json).toMatchObject({ code: 'TRIMMED' });

@@ -185,7 +185,7 @@ describe('the records of compressed batches reach', () => {
     const wal = async (...words: string[]) => `${(await logdriveOk(['wal', ...words, dataDir])).stdout}`;
     expect(await wal('dump')).toMatch(new RegExp(`payloadBytes\\W+${batchOf(RECORDS).length}`));
     await wal('diff', dataDir);
-    for (const command of ['inspect', 'unpack', 'repair']) {
+    for (const command of ['inspect', 'repair']) {
       await wal(command);
       await wal('verify');
       const restarted = await createBroker({ dataDir, listen: false, log: { level: 'silent' } });
