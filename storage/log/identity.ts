@@ -4,9 +4,7 @@
  *
  *   text node id, 16B disk UUID, u8 1 when a cluster id follows, text cluster id, optional u8 initial level
  *
- * Releases before 0.5.0 ignore the initial level.
- *
- * Version 2 is written only while the journal has files, so that releases that would ignore them refuse the directory.
+ * Version 2 is written only while the journal has files, so that a reader that would ignore them refuses the directory.
  * It always has the initial level, or 0, and then for each file:
  *
  *   u64 generation, u32 checksum seed, u8 1 when the intact bytes follow, u32 intact bytes

@@ -13,8 +13,7 @@
  *     u32   sealed segments, then per segment a summary (footer.ts), oldest first
  *     u64   active segment id
  *     40B   log point before the active segment's first entry
- *     u64   per sealed segment: bytes saved by compression (plain-size.ts). Left out if all are 0. Releases before
- *           0.9.0 ignore this list
+ *     u64   per sealed segment: bytes saved by compression (plain-size.ts). Left out if all are 0.
  *
  * Invariants: each segment's `before` is the `last` of the previous one. Segment ids are distinct and below the next
  * id.

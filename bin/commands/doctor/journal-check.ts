@@ -19,6 +19,6 @@ export function checkJournal(readings: JournalReadings): Finding {
   const sum = (key: 'entries' | 'bytes'): number => files.reduce((total, file) => total + file[key], 0);
   const found = `${groupDigits(sum('entries'))} entries, ${formatBytes(sum('bytes'))}`;
   if (isRunning) return ok(check, found);
-  const advice = 'keep its files, which the next start replays; before a downgrade, run logdrive wal repair';
+  const advice = 'keep its files, which the next start replays';
   return warning(check, `${found}, left by a node that did not finish its shutdown`, advice);
 }

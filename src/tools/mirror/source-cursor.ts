@@ -65,7 +65,7 @@ export class SourceCursor {
     return this.#offset;
   }
 
-  /** The stored term. A new copy, or one of version 0.6.0, has none before the first check. */
+  /** The stored term. A new copy, or one whose report lacks `hasTerm`, has none before the first check. */
   get term(): number | undefined {
     return this.#term;
   }

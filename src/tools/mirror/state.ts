@@ -47,7 +47,7 @@ export interface Progress {
   readonly lagBytes: number;
   /** Every record that the source had acknowledged by this time is copied. */
   readonly syncedAtMs: number | undefined;
-  /** The row `term` is current. A mirror of 0.6.0 copies without updating it, and omits this field. */
+  /** The row `term` is current. A mirror of 0.6.0 copied without updating it, and omitted this field. */
   readonly hasTerm?: boolean;
   /** Why the last repetition of a deferred check has failed, apart from an unreadable archive. */
   readonly checkError?: string | undefined;
@@ -62,7 +62,7 @@ export interface Report {
   readonly stateAtMs?: number | undefined;
   /** The last request that had been made before that round began. */
   readonly answered?: number | undefined;
-  /** The topics of the source that have its steps and dead letters. A mirror of 0.4.0 does not report them. */
+  /** The topics of the source that have its steps and dead letters. Older reports lack this field. */
   readonly related?: readonly string[] | undefined;
   readonly problem?: string | undefined;
   /** The topic should be copied, but cannot be adopted, or waits for an operator's decision. */
@@ -141,7 +141,7 @@ export class MirrorState {
     this.clusterId = clusterId;
   }
 
-  /** Returns the last report, or undefined if there is none or version 0.3.0 wrote it. */
+  /** Returns the last report, or undefined if there is none or the row holds a summary (legacy-state.ts). */
   reportOf(topic: string): Report | undefined {
     const row = this.rows.get([this.clusterId, 'topic', topic]);
     const report = row && (JSON.parse(row.value.toString()) as Report & { readonly version?: number });
@@ -352,7 +352,7 @@ export class MirrorState {
     const isRefusal = report?.isRefused === true && report.copyId === undefined && report.progress.length === 0;
     const refusal = isRefusal ? this.rows.get([this.clusterId, 'topic', topic]) : undefined;
     const keys = this.rows.listAll(topic).flatMap((row) => (row === refusal ? [] : [row.key]));
-    // In a row of kind `schedule`, which 0.3.0 wrote, the third word is the name of a schedule.
+    // In a row of kind `schedule` (legacy-state.ts), the third word is the name of a schedule.
     const own = keys.filter(([, kind]) => kind !== 'schedule').sort((a, b) => a.length - b.length);
     if (own.length === 0) return;
     await this.rows.write(own.map((key) => [key, undefined]));
