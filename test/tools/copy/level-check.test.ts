@@ -59,6 +59,7 @@ describe.runIf(hasReleased)('a cluster of 0.11.0', () => {
       ['cluster', `snapshot save - -s ${held}`],
       ['cluster', `snapshot save ${scene.pathOf('repository')}/ -s ${held}`],
       ['cluster', `snapshot restore ${scene.pathOf('backup')} -s ${held}`],
+      ['cluster', `topic set own --partitions 2 -s ${held}`],
       ['source', `mirror --from ${held} --to ${today.url}`],
       ['target', `mirror --from ${today.url} --to ${held}`],
       ['target', `mirror status --to ${held}`],
@@ -74,7 +75,7 @@ describe.runIf(hasReleased)('a cluster of 0.11.0', () => {
         expect([code === 0, stdout.length], words).toEqual([false, 0]);
       }),
     );
-    expect(await listOf(client.admin.listTopics())).toMatchObject([{ name: 'own' }]);
+    expect(await listOf(client.admin.listTopics())).toMatchObject([{ name: 'own', partitions: [{}] }]);
     expect(await listOf(today.admin.listTopics())).toMatchObject([{ name: 'orders' }]);
     expect(existsSync(scene.pathOf('refused.partial'))).toBe(false);
   });
