@@ -57,7 +57,7 @@ function leaderless(client: Client, descriptions: number): Client {
 }
 
 describe('a plain backup', () => {
-  test('waits out an outage of the store, and has the whole history and the limits in a released format', async () => {
+  test('waits out an outage of the store, and has the whole history and the limits', async () => {
     const archives = new Archives();
     await using scene = await Scene.start();
     await create(scene.source, 8);
@@ -69,7 +69,7 @@ describe('a plain backup', () => {
     archives.away.clear();
     expect(firstIn(await saving)).not.toHaveProperty('archivedTo');
     expect(scene.lines.filter((line) => line.includes('t/0 is read again'))).toHaveLength(1);
-    expect(versionOf(scene)).toBe(1);
+    expect(versionOf(scene)).toBe(6);
     await scene.restore();
     expect(await recordsIn(scene.target)).toEqual(await recordsIn(scene.source));
     expect((await scene.target.admin.describeTopic('t')).archive).toEqual({ localMs: 1 });
@@ -222,6 +222,8 @@ describe('a backup that skips the archived records', () => {
     await using scene = await Scene.start();
     await create(scene.source, 3);
     await scene.save('backup', SKIP);
+    // Terms follow the clock in whole seconds.
+    await sleep(nodePlatform.timers, 1_000);
     await using rolledBack = await testBroker();
     await create(rolledBack.client(), 5);
     const { id } = await scene.source.admin.describeTopic('t');

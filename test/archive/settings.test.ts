@@ -41,15 +41,16 @@ test("every node describes the leader's archived part", { tags: 'slow' }, async 
   }
 });
 
-test('HTTP shows the archive only to a request that asks for it', async () => {
+test('HTTP shows the archive, with or without the parameter that clients of 0.11.0 send', async () => {
   giveStores();
   const { httpUrl, admin } = await startNode();
   await admin.createTopic({ name: 't', archive });
   const get = async (path: string) => await (await fetch(`${httpUrl}/v1/topics${path}`)).text();
-  for (const path of ['', '/t', '/t?settings=true']) expect(await get(path)).not.toContain('archive');
   const archived = { nextOffset: 0, bytes: 0, objects: 0, firstLocalOffset: 0 };
-  expect(JSON.parse(await get('/t?archive=true'))).toMatchObject({ archive, partitions: [{ archived }] });
-  expect(JSON.parse(await get('?archive=true')).topics[0].archive).toEqual(archive);
+  for (const query of ['', '?archive=true']) {
+    expect(JSON.parse(await get(`/t${query}`))).toMatchObject({ archive, partitions: [{ archived }] });
+    expect(JSON.parse(await get(query)).topics[0].archive).toEqual(archive);
+  }
 });
 
 test('ensureTopic() reports the archive, and applies it with update, but keeps a pause', async () => {
@@ -170,17 +171,16 @@ test('a refused or validated request changes nothing, and an accepted one sets t
   expect(await archiveOf('t')).toEqual(archive);
 });
 
-test('the version of the settings covers the archive, except for tools that never change it', async () => {
+test('the version of the settings covers the archive', async () => {
   giveStores();
   const { admin } = await startNode();
   const created = await admin.createTopic({ name: 't', archive });
   await admin.setArchive('t', { isPaused: true });
   const configure = (fields: object, ifVersion: string) =>
     admin.run('configureTopic', { topic: 't', ...fields, ifVersion });
-  const [stale, ofOldTool] = [settingsVersionOf(created), settingsVersionOf({ ...created, archive: undefined })];
+  const [stale, withoutArchive] = [settingsVersionOf(created), settingsVersionOf({ ...created, archive: undefined })];
   await expect(configure({ retention: {} }, stale)).rejects.toMatchObject({ code: 'VERSION_CONFLICT' });
-  await expect(configure({ archive }, ofOldTool)).rejects.toMatchObject({ code: 'VERSION_CONFLICT' });
-  await configure({ kafka: { settings: { 'segment.ms': '1' } } }, ofOldTool);
+  await expect(configure({ archive }, withoutArchive)).rejects.toMatchObject({ code: 'VERSION_CONFLICT' });
   await configure({ archive }, settingsVersionOf(await admin.describeTopic('t')));
 });
 

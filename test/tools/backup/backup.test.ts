@@ -98,13 +98,11 @@ async function errorOf(path: string): Promise<string> {
   return 'valid';
 }
 
-test('the format does not change', async () => {
+test('the blocks of version 1 do not change, and its files are read', async () => {
   const bytes = readFileSync(await written(WHOLE));
-  if (!existsSync(GOLDEN) && process.env.LOGDRIVE_UPDATE_GOLDEN !== undefined) {
-    writeFileSync(GOLDEN, `${bytes.toString('hex').replace(/.{1,64}/g, '$&\n')}`);
-  }
   const golden = Buffer.from(readFileSync(GOLDEN, 'utf8').replace(/\s/g, ''), 'hex');
-  expect(bytes.toString('hex')).toBe(golden.toString('hex'));
+  expect([golden.readUInt32LE(8), bytes.readUInt32LE(8)]).toEqual([1, 6]);
+  expect(bytes.toString('hex', FILE_HEADER_BYTES)).toBe(golden.toString('hex', FILE_HEADER_BYTES));
   const path = newPath();
   writeFileSync(path, golden);
   const { plan, end, check } = await verifyBackup(path);
@@ -241,6 +239,16 @@ describe('an interrupted backup', () => {
     await writer.write({ kind: 'plan', plan: { ...PLAN, revision: 1 } });
     await writer.abandon();
     expect(readFileSync(partialOf(path)).readUInt32LE(8)).toBe(6);
+  });
+
+  test('of version 1 gets the current version when it is resumed', async () => {
+    const path = newPath();
+    const golden = Buffer.from(readFileSync(GOLDEN, 'utf8').replace(/\s/g, ''), 'hex');
+    writeFileSync(partialOf(path), golden.subarray(0, -1));
+    const resumed = await BackupWriter.resume(path);
+    await resumed.write(END);
+    await resumed.finish();
+    expect(readFileSync(path).equals(readFileSync(await written(WHOLE)))).toBe(true);
   });
 
   test('cannot be resumed if its plan is damaged', async () => {

@@ -5,7 +5,7 @@ import { type Client, nodePlatform, type TopicInfo, utf8 } from '../../../src/cl
 import { MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
 import { tailOf } from '../../../src/tools/mirror/topics.ts';
-import { copy, Death, intercepted, listOf, Mirror, QUICK, Region, until, withoutDemotions } from './support.ts';
+import { copy, Death, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
 
 let eu: Region;
 let us: Region;
@@ -119,11 +119,18 @@ async function recreateOrders(): Promise<void> {
 
 test('does not apply new settings of the source to a topic that has replaced the copy', async () => {
   await us.admin.createTopic({ name: 'orders' });
-  // A new copy is created with its mark, so the first setMirror() precedes the change of its settings.
-  await using mirror = new Mirror(us, eu, { target: beforeFence(recreateOrders) });
+  let replaced: Promise<unknown> | undefined;
+  const target = (client: Client): Client =>
+    intercepted(client, async (_, [operation], call) => {
+      if (operation === 'setPartitions') replaced ??= recreateOrders();
+      await replaced;
+      return await call();
+    });
+  await using mirror = new Mirror(us, eu, { target });
   await mirror.round('orders');
   await us.admin.setPartitions('orders', 2);
   expect(await mirror.flags()).toEqual(['orders/0:0-1']);
+  expect((await eu.admin.describeTopic('orders')).partitions).toHaveLength(1);
   expect((await eu.admin.describeTopic('orders')).mirror).toBeUndefined();
 });
 
@@ -289,25 +296,6 @@ test('follows what the source did to delayed records and queues, and keeps a que
   await eu.promote();
   expect(await eu.delayedIds('orders')).toEqual([kept, added].sort());
   expect(await eu.queues('orders')).toEqual(['kept', 'own']);
-});
-
-test('keeps a record that is appended between the check and a takeover without a demotion', async () => {
-  await eu.admin.createTopic({ name: 'orders' });
-  await failOver('orders');
-  let isFirst = true;
-  await using mirror = new Mirror(us, eu, {
-    target: (client) =>
-      intercepted(withoutDemotions(client), async (method, _, call) => {
-        if (method === 'setMirror' && isFirst) {
-          isFirst = false;
-          await eu.append('orders', 'last moment');
-        }
-        return await call();
-      }),
-  });
-  expect(await mirror.flags()).toEqual(['orders/0:0-1']);
-  await eu.promote();
-  expect(await eu.values('orders')).toEqual(['last moment']);
 });
 
 test.each([

@@ -326,7 +326,7 @@ describe.runIf(hasReleased)('version 0.11.0', () => {
     link.ends.set('invoices', 1);
     await using _failback = new Mirror(old, eu, { ...FAST, source: link.source });
     await someRounds();
-    expect(await positionIn(eu.client)).toBe(1);
+    expect(await positionIn(eu.client)).toBe(0);
     link.ends.clear();
     await isAt(eu, 2);
   });

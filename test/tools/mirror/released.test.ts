@@ -104,7 +104,8 @@ describe.runIf(hasReleased)('earlier releases', () => {
     await using eu = await Region.start();
     await using us = await Region.start();
     await fill(eu);
-    await copy(eu, us, ['orders']);
+    await using mirror = new Mirror(eu, us);
+    await mirror.round('orders');
     const rows: unknown = JSON.parse(
       await runReleased(PREVIOUS, 'mirror', 'status', '--to', us.url, '--output', 'json'),
     );
