@@ -22,7 +22,7 @@ import { KAFKA_MUTANTS } from './list/kafka.ts';
 import { KAFKA_TRANSACTION_MUTANTS, TESTED_KAFKA_TRANSACTION_MUTANTS } from './list/kafka-transactions.ts';
 import { LAG_MUTANTS } from './list/lag.ts';
 import { TESTED_LATER_MUTANTS } from './list/later.ts';
-import { LEVEL_MUTANTS } from './list/levels.ts';
+import { LEVEL_MUTANTS, TESTED_LEVEL_MUTANTS } from './list/levels.ts';
 import { LOG_END_MUTANTS, TESTED_LOG_END_MUTANTS } from './list/log-end.ts';
 import { MEMBERSHIP_MUTANTS, TESTED_MEMBERSHIP_MUTANTS } from './list/membership.ts';
 import { NAME_MUTANTS, TESTED_NAME_MUTANTS } from './list/names.ts';
@@ -57,6 +57,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_JOURNAL_MUTANTS,
   ...TESTED_LATER_MUTANTS,
   ...TESTED_NAME_MUTANTS,
+  ...TESTED_LEVEL_MUTANTS,
   ...TESTED_QUEUE_MUTANTS,
   ...TESTED_RECLAIMING_MUTANTS,
   ...TESTED_REGION_MUTANTS,

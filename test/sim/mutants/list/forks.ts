@@ -24,7 +24,7 @@ export const FORK_MUTANTS: readonly Mutant[] = [
     id: 'increment-ignores-cursor',
     mistake: 'An increment compares only the last batch of its parent.',
     edits: [{ file: 'src/tools/backup/increment.ts', from: 'before?.term !== undefined', to: 'false' }],
-    losses: ['backups', 'earlier-level'],
+    losses: ['backups', 'rollback'],
   },
   {
     id: 'mirror-forgets-its-term',
@@ -36,7 +36,7 @@ export const FORK_MUTANTS: readonly Mutant[] = [
     id: 'idle-mirror-ignores-terms',
     mistake: 'A mirror with nothing to copy reports health after a fork.',
     edits: [{ file: ROUND, from: 'await cursor.advance(tail);', to: '' }],
-    losses: ['mirror', 'earlier-level'],
+    losses: ['mirror', 'rollback'],
   },
   {
     id: 'state-crosses-a-fork',
@@ -114,15 +114,6 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
     test: CATALOG_TEST,
   },
   {
-    id: 'fork-raises-the-level',
-    mistake: 'Accepting a loss raises the feature level.',
-    edits: [
-      { file: TIMELINE, from: '!mayHaveLevel(parts)', to: 'false' },
-      { file: TIMELINE, from: 'catalog.level < LOSS_TIMELINES_LEVEL', to: 'false' },
-    ],
-    test: LOSS_TEST,
-  },
-  {
     id: 'fork-gives-up',
     mistake: 'A log opens without a timeline while the catalog has no leader.',
     edits: [{ file: TIMELINE, from: 'hasWarned = true;', to: 'return;' }],
@@ -138,12 +129,6 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
     id: 'trim-hides-a-fork',
     mistake: 'A cursor at the earliest offset is not compared with the timelines.',
     edits: [{ file: 'src/broker/reads/start-offsets.ts', from: 'earliest > fork', to: 'false' }],
-    test: LOSS_TEST,
-  },
-  {
-    id: 'fork-trusts-stale-level',
-    mistake: 'A restarted node takes the level of its stored commit for that of the cluster.',
-    edits: [{ file: TIMELINE, from: '?.hasPendingCommand(raisesLevel) === true', to: ' === null' }],
     test: LOSS_TEST,
   },
   {

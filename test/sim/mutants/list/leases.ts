@@ -43,7 +43,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     id: 'unlisted-job-always-resent',
     mistake: 'A worker that restarts under its name gets its jobs again, and no delivery is counted.',
-    edits: [{ file: LEASES, from: 'mayResend === true || !this.#hasLevel', to: 'true' }],
+    edits: [{ file: LEASES, from: 'if (mayResend === true) return', to: 'if (true) return' }],
     alone: ['worker-leases'],
   },
 ];

@@ -1,22 +1,10 @@
 /** Mistakes in named and delayed jobs, and in the concurrency of a queue. */
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
-const MARKED = 'src/features/queues/leader/stream-names/marked-jobs.ts';
-const OCCUPIED = 'src/features/queues/leader/stream-names/occupied-stream.ts';
+const MARKED = 'src/features/queues/earlier/stream-names/marked-jobs.ts';
 const DISPATCHER = 'src/features/queues/leader/dispatch/dispatcher.ts';
 
 export const NAME_MUTANTS: readonly Mutant[] = [
-  {
-    id: 'name-not-unique',
-    mistake: 'A named job is appended although its name is taken.',
-    edits: [{ file: 'src/features/queues/enqueue.ts', from: "undefined : 'new'", to: 'undefined : undefined' }],
-    alone: ['named-jobs'],
-  },
-  {
-    id: 'name-taken-after-search',
-    mistake: 'A job follows the ordinary records of its name, although another job has done so since the search.',
-    edits: [{ file: OCCUPIED, from: "ifVersion: actual ?? 'new'", to: 'ifVersion: undefined' }],
-  },
   {
     id: 'job-not-deferred',
     mistake: 'The leader ignores the due time of a job.',

@@ -39,18 +39,6 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
     alone: ['redrives'],
   },
   {
-    id: 'order-barrier-inferred',
-    mistake: 'The order barrier of an added partition is not stored, and blocks all keys.',
-    edits: [
-      {
-        file: `${QUEUES}/leader/keys/order-barrier.ts`,
-        from: 'this.#context.host.catalog.level >= BARRIER_LEVEL',
-        to: 'false',
-      },
-    ],
-    alone: ['growing-order'],
-  },
-  {
     id: 'order-barrier-holds-no-key',
     mistake: 'A job in an added partition overtakes an older job of its key.',
     edits: [{ file: KEYED, from: 'barrier?.holds(keyHash) === true', to: 'false' }],

@@ -68,7 +68,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     id: 'failback-keeps-due',
     mistake: 'A failback cannot cancel delayed records that are due, and ignores that.',
     edits: [
-      { file: ADOPTION, from: 'if (canDemote) await discardDelayed(', to: 'if (false) await discardDelayed(' },
+      { file: ADOPTION, from: 'await discardDelayed(', to: 'if (false) await discardDelayed(' },
       { file: 'src/features/later/leader.ts', from: 'if (this.#isDemoted(target)) await', to: 'if (false) await' },
     ],
     regions: ['switch', 'steady'],
@@ -77,7 +77,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
   {
     id: 'failback-drops-prepared',
     mistake: 'A failback deletes a topic that has prepared records, without a flag.',
-    edits: [{ file: ADOPTION, from: 'isReplaced && seesPrepared', to: 'false' }],
+    edits: [{ file: ADOPTION, from: 'const prepared = isReplaced ?', to: 'const prepared = false ?' }],
     regions: ['promote'],
     alone: ['delayed'],
   },
@@ -123,7 +123,13 @@ export const REGION_MUTANTS: readonly Mutant[] = [
   {
     id: 'compaction-change-not-copied',
     mistake: 'A mirror does not follow a change of compaction.',
-    edits: [{ file: 'src/tools/mirror/topics.ts', from: 'copy.compactionRetryAtMs !== undefined', to: 'true' }],
+    edits: [
+      {
+        file: 'src/tools/mirror/topics.ts',
+        from: 'if (source.compaction === undefined) return true;',
+        to: 'return true;',
+      },
+    ],
     regions: ['promote', 'changed-compaction'],
     alone: ['changed-compaction'],
   },

@@ -13,7 +13,7 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
     id: 'restore-opens-jobs-first',
     mistake: 'A restore opens a topic before its steps and dead letters.',
     edits: [
-      { file: 'src/tools/backup/restore.ts', from: 'relatedFirst(copies)', to: 'relatedFirst(copies).reverse()' },
+      { file: 'src/tools/backup/restore.ts', from: 'relatedFirst(claimed)', to: 'relatedFirst(claimed).reverse()' },
     ],
     regions: ['restore', 'live-restore'],
     alone: ['queues'],
