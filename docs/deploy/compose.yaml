@@ -13,7 +13,7 @@ x-settings: &settings
   LOGDRIVE_PEERS: n1=n1:4438,n2=n2:4438,n3=n3:4438
   LOGDRIVE_BOOTSTRAP: 'true'
   LOGDRIVE_INSECURE: 'true'
-  # LOGDRIVE_WAL__PACK_AFTER_MS: 10m # compresses old segments; a downgrade to 0.3.0 then needs `wal unpack`
+  # LOGDRIVE_WAL__PACK_AFTER_MS: 10m # compresses old segments
 name: logdrive
 services:
   n1:

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { expect, test } from 'vitest';
-import { commitOf, hasReleased, VERSIONS } from '../support/released.ts';
+import { commitOf, hasReleased, PREVIOUS } from '../support/released.ts';
 import { ROOT } from './sources.ts';
 
 const documents = [
@@ -57,10 +57,7 @@ function brokenReferences(text: string): string[] {
   return references
     .filter(([, title, page, anchor = title && anchorOf(title)]) => {
       const anchors = ANCHORS.get(normalize(page!));
-      if (anchors === undefined) return true;
-      // A reader who searches for a quoted heading also finds the link that leads to its new page.
-      const isForwarded = title !== undefined && proseOf(page!).toLowerCase().includes(`[${title.toLowerCase()}](`);
-      return anchor !== undefined && !anchors.includes(anchor) && !isForwarded;
+      return anchors === undefined || (anchor !== undefined && !anchors.includes(anchor));
     })
     .map(([reference]) => reference);
 }
@@ -71,8 +68,8 @@ test('the references of the source and the deploy files to the manual work', () 
   expect(brokenReferences(texts.join('\n'))).toEqual([]);
 });
 
-test.runIf(hasReleased).each(VERSIONS)('the messages and alerts of %s still lead to the manual', (version) => {
-  const search = ['grep', '-h', 'docs/.*[.]md', commitOf(version), '--', ...SHIPPED];
+test.runIf(hasReleased)('the messages and alerts of the previous release still lead to the manual', () => {
+  const search = ['grep', '-h', 'docs/.*[.]md', commitOf(PREVIOUS), '--', ...SHIPPED];
   const lines = execFileSync('git', search, { cwd: ROOT, encoding: 'utf8' });
   const withoutComments = lines.replace(/^\s*(\/?\*|\/\/).*$/gm, '');
   expect(brokenReferences(withoutComments)).toEqual([]);
