@@ -8,7 +8,7 @@ import { tokenMinter } from 'logdrive/tokens';
 // logdrive issuer add export --read exports --key-out export.json
 const mint = tokenMinter(JSON.parse(process.env.WEB_KEY));
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-// With streams, a job's name is also its stream, so a token can be limited to the jobs of one visitor.
+// With streams, a token can be limited to the jobs of one visitor: it may wait for the names that its pattern covers.
 await client.admin.ensureTopic({ name: 'exports', streams: true, retention: { maxAgeMs: 86_400_000 } });
 await client.admin.ensureTopic({ name: 'exports.dead', retention: { maxAgeMs: 30 * 86_400_000 } });
 await client.admin.ensureQueue({ topic: 'exports', name: 'run', history: true, concurrency: 2 });
