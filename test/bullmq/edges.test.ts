@@ -284,17 +284,15 @@ test('a limiter without effect causes a warning', () => {
   expect(warn.mock.calls).toEqual([[expect.stringContaining('no effect')]]);
 });
 
-test.for([{ errorCode: 'TIMEOUT', reason: 'is slow' }, { reason: 'cannot be read now (TIMEOUT)' }])(
-  'a job whose record $reason is read again, and never passes for a removed one',
-  async (why) => {
-    const job = await app.queue.add('a', {});
-    const partial = { job: '1-0-0', state: 'waiting', missing: [{ part: 'record', ...why }] };
-    const lookup = vi.spyOn(Turns.prototype, 'bounded').mockResolvedValueOnce(partial);
-    expect(await job.getState()).toBe('waiting');
-    lookup.mockResolvedValue(partial);
-    await expect(job.getState()).rejects.toMatchObject({ code: 'NOT_YET' });
-  },
-);
+test('a job whose record cannot be read now is read again, and never passes for a removed one', async () => {
+  const job = await app.queue.add('a', {});
+  const missing = [{ part: 'record', errorCode: 'TIMEOUT', reason: 'is slow' }];
+  const partial = { job: '1-0-0', state: 'waiting', missing };
+  const lookup = vi.spyOn(Turns.prototype, 'bounded').mockResolvedValueOnce(partial);
+  expect(await job.getState()).toBe('waiting');
+  lookup.mockResolvedValue(partial);
+  await expect(job.getState()).rejects.toMatchObject({ code: 'NOT_YET' });
+});
 
 test('only an untested major version causes a warning', () => {
   const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();

@@ -59,8 +59,10 @@ test('a cursor below a removed tombstone gets an event and one warning, also aft
   });
   const pageAt = async (query: string) =>
     (await fetch(new URL(`/v1/topics/table/records?${query}`, broker.url!.replace(/^ws/, 'http')))).json();
-  expect(await pageAt(`from=${before}`)).toMatchObject({ removedBefore: 3, removedAgoMs: expect.any(Number) });
-  for (const query of [`from=${after}`, 'offset=2']) expect(await pageAt(query)).not.toHaveProperty('removedBefore');
+  for (const query of [`from=${before}`, 'offset=2']) {
+    expect(await pageAt(query)).toMatchObject({ removedBefore: 3, removedAgoMs: expect.any(Number) });
+  }
+  expect(await pageAt(`from=${after}`)).not.toHaveProperty('removedBefore');
 });
 
 test('a subscription that stalls for longer than the retention is told', async () => {

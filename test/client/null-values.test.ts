@@ -68,10 +68,15 @@ test('isNull needs no value that the codec accepts, at any entrance', async () =
   await Promise.all([1, 2, 3].map(() => client.topic('jobs', STRICT).enqueue(job)));
   expect(await rowsOf(client, 'jobs', 3)).toEqual(['k=null', 'k=null', 'k=null']);
   await Promise.all(
-    ['a', 'b', 'c'].map((name) => client.topic('chats', STRICT).enqueue({ value: null, isNull: true, name })),
+    ['a', 'b', 'c'].map((name) =>
+      client.topic('chats', STRICT).enqueue({ value: null, isNull: true, name, key: name }),
+    ),
   );
+  await client.topic('chats', STRICT).enqueue({ value: null, isNull: true, name: 'e' });
   await client.topic('chats', STRICT).stream('d').append(undefined, { isNull: true });
-  expect((await rowsOf(client, 'chats', 4)).toSorted()).toEqual(['a=null', 'b=null', 'c=null', 'd=null']);
+  expect((await rowsOf(client, 'chats', 5)).toSorted()).toEqual(
+    ['a', 'b', 'c', 'd', undefined].map((key) => `${key}=null`),
+  );
 });
 
 test('a value beside isNull is stored, and an undefined value without isNull is refused', async () => {
