@@ -43,7 +43,8 @@ async function handle(request) {
     case 'GET /log-token':
       return ['text/plain', mint({ sub: visitor, read: [`exports/${visitor}~*`], expiresIn: '15m' })];
     case 'POST /export':
-      await exports.enqueue({ name, value: { id, rows: 2_000 } }); // a repeated request finds the same job
+      // A repeated request finds the same job, also for a day after the job has ended.
+      await exports.enqueue({ name, keepNameMs: 86_400_000, value: { id, rows: 2_000 } });
       return ['text/plain', name];
     case 'GET /export.csv':
       return files.has(name) ? ['text/csv', files.get(name)] : undefined;
