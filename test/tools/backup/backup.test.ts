@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { encodeRecordBatch, LogError, patchBatch } from '../../../src/protocol/index.ts';
-import type { BackupPlan, Block } from '../../../src/tools/backup/format.ts';
+import { type BackupPlan, type Block, FILE_HEADER_BYTES } from '../../../src/tools/backup/format.ts';
 import { BackupError, readBlocks } from '../../../src/tools/backup/reader.ts';
 import { savePartition } from '../../../src/tools/backup/save-partition.ts';
 import { BackupWriter, partialOf } from '../../../src/tools/backup/writer.ts';
