@@ -1,0 +1,31 @@
+/** The stored steps of a job that waits for an answer. */
+import { expect } from 'vitest';
+import { finishJobs, type Handler, QUEUE, queueOf, workOn } from '../jobs.ts';
+import type { Kind } from '../kind.ts';
+import { write } from '../records.ts';
+
+export const steps: Kind = {
+  title: 'steps',
+  since: '0.3.0',
+  copiedSince: '0.4.0',
+  async store({ client: old, name }) {
+    const topic = name('refunds');
+    const refund =
+      (by: string, results: unknown[]): Handler =>
+      async (job) => {
+        const charge = await job.step('charge', () => ({ by, at: new Date(7) }));
+        results.push([charge, await job.waitFor('approval')]);
+      };
+    await old.admin.createTopic({ name: topic });
+    await old.admin.ensureQueue({ topic, name: QUEUE, steps: true, deadLetters: false });
+    await write(old, topic, ['refund']);
+    const [waiting] = await workOn(old, topic, 1, refund('the release', []));
+
+    return async ({ client }) => {
+      const results: unknown[] = [];
+      await queueOf(client, topic).answer(waiting!.id, 'approval', 'approved');
+      await finishJobs(client, topic, refund('today', results));
+      expect(results).toEqual([[{ by: 'the release', at: new Date(7) }, 'approved']]);
+    };
+  },
+};
