@@ -1,10 +1,10 @@
 /** What stored schedules append, and when. */
 // @module-tag slow
-import { afterEach, expect, test, vi } from 'vitest';
+
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { json, utf8 } from '../../../src/client/index.ts';
 import { ScheduleTable } from '../../../src/features/stored-schedules/machine/index.ts';
 import { Runs } from '../../../src/features/stored-schedules/runs.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { HOUR_MS, HOURLY, listOf, MAIL, MINUTE_MS, startScene } from './support.ts';
 
 const DAY_MS = 24 * HOUR_MS;
@@ -99,18 +99,28 @@ test.each([
   expect(await values()).toHaveLength(1);
 });
 
-test.each([
-  ['BST', 'Asia/Dhaka'],
-  ['Asia/Kolkata', 'Asia/Kolkata'],
-  ['GMT', 'GMT'],
-])('both kinds of schedules show the time zone %s as %s', async (timeZone, shown) => {
+test.each(['Asia/Kolkata', 'GMT'])('both kinds of schedules show the time zone %s as it is', async (timeZone) => {
   const { admin, root } = await startScene();
-  const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   const times = { cron: '@daily', timeZone };
-  expect(await admin.storeSchedule('stored', times, MAIL)).toMatchObject({ timeZone: shown });
+  expect(await admin.storeSchedule('stored', times, MAIL)).toMatchObject({ timeZone });
   await root.schedule('own', times, MAIL);
-  expect(await listOf(root.schedules())).toMatchObject([{ timeZone: shown }]);
-  expect(warn.mock.calls).toEqual(timeZone === shown ? [] : [[expect.stringContaining(`${timeZone} as ${shown}`)]]);
+  expect(await listOf(root.schedules())).toMatchObject([{ timeZone }]);
+});
+
+test('an abbreviation of a time zone is refused, and one that an earlier release has stored shows its zone', async () => {
+  const { admin } = await startScene();
+  const fields = { schedule: 'stored', topic: MAIL.topic, record: { value: 'a' }, cron: '@daily' };
+  await expect(admin.run('storeSchedule', { ...fields, timeZone: 'BST' })).rejects.toThrow('is an abbreviation');
+  const { apply } = ScheduleTable.prototype;
+  const spy = vi.spyOn(ScheduleTable.prototype, 'apply').mockImplementation(function (this: ScheduleTable, command) {
+    const earlier = Buffer.from(command as Uint8Array)
+      .toString('latin1')
+      .replace('GMT', 'BST');
+    return apply.call(this, Buffer.from(earlier, 'latin1'));
+  });
+  onTestFinished(() => spy.mockRestore());
+  await admin.run('storeSchedule', { ...fields, timeZone: 'GMT' });
+  expect(await listOf(admin.listSchedules())).toMatchObject([{ timeZone: 'Asia/Dhaka' }]);
 });
 
 test('a pause outlasts a replacement, and its runs are skipped', async () => {
@@ -218,8 +228,7 @@ test('the two kinds of schedules refuse the names of each other', async () => {
   expect(await listOf(root.schedules())).toEqual([]);
 });
 
-test('what could never run is refused when it is stored, and raises no feature level', async () => {
-  foundClustersAt(11);
+test('what could never run is refused when it is stored', async () => {
   const { admin } = await startScene();
   await admin.createTopic({ name: 'prices', compaction: {} });
   const refusals = [
@@ -241,9 +250,7 @@ test('what could never run is refused when it is stored, and raises no feature l
   for (const [options, record, message] of refusals) {
     await expect(admin.storeSchedule('digest', options, record), message).rejects.toThrow(message);
   }
-  expect([await listOf(admin.listSchedules()), (await admin.cluster()).featureLevel]).toEqual([[], 11]);
-  await admin.storeSchedule('digest', HOURLY, MAIL);
-  expect((await admin.cluster()).featureLevel).toBe(12);
+  expect(await listOf(admin.listSchedules())).toEqual([]);
 });
 
 test('many schedules are listed by name, cost nothing while they wait, and each runs once', async () => {
