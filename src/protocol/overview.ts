@@ -80,7 +80,7 @@ export interface QueueOverview {
   readonly topic: string;
   readonly queue: string;
   /** The number of jobs in each state, as listJobs() lists them. */
-  readonly jobs?: JobCounts | undefined;
+  readonly jobs: JobCounts;
   /** Jobs that no worker has had yet. */
   readonly waiting: number;
   /** Jobs that workers have. */

@@ -53,7 +53,7 @@ export type QueueSettingName = Exclude<keyof QueueSettings, 'name'>;
 export type ChangeableQueueSetting = Exclude<QueueSettingName, 'from'>;
 
 interface QueueSettingRow {
-  /** The feature level that a queue with this setting needs. An older node would drop it from its catalog. */
+  /** The feature level that a queue with this setting needs. */
   readonly level: number;
   /** The value that turns the setting off. The catalog stores it as undefined. */
   readonly off?: 0 | 'none' | 'job' | false;
@@ -80,9 +80,9 @@ export const QUEUE_SETTINGS: Readonly<Record<QueueSettingName, QueueSettingRow>>
   history: { level: 11, off: false },
 };
 
-/** The names of all settings, or of those that need at least this feature level. */
-export function queueSettingNames(levelMin = 0): readonly QueueSettingName[] {
-  return (Object.keys(QUEUE_SETTINGS) as QueueSettingName[]).filter((name) => QUEUE_SETTINGS[name].level >= levelMin);
+/** The names of all settings. */
+export function queueSettingNames(): readonly QueueSettingName[] {
+  return Object.keys(QUEUE_SETTINGS) as QueueSettingName[];
 }
 
 /** The feature level that a queue with these settings needs. */
@@ -141,7 +141,7 @@ export function readDeadLetter({ headers }: DecodedRecord): DeadLetter | undefin
 export interface QueuePartitionInfo {
   readonly partition: number;
   /** The number of jobs in each state, as listJobs() lists them. */
-  readonly jobs?: JobCounts | undefined;
+  readonly jobs: JobCounts;
   /** The number of running jobs. */
   readonly held: number;
   /** The number of postponed jobs, despite the name. */
@@ -151,13 +151,13 @@ export interface QueuePartitionInfo {
   /** Why dead letters cannot reach their topic, if they are stalled. */
   readonly stopped?: string | undefined;
   /** The number of dead jobs that were neither redriven nor dropped. */
-  readonly dead?: number | undefined;
+  readonly dead: number;
   /** The number of jobs that were never delivered. */
   readonly lag: number;
   /** The age of the oldest unsettled job, counted from its due time, or 0 if none is due. */
-  readonly oldestSeconds?: number | undefined;
+  readonly oldestSeconds: number;
   /** Jobs completed per second. */
-  readonly donePerSecond?: number | undefined;
+  readonly donePerSecond: number;
   /** All records before this offset are settled. */
   readonly firstOpen: number;
   /** Why no new jobs are delivered, if the partition is blocked. */
@@ -176,10 +176,10 @@ export type JobState = (typeof JOB_STATES)[number];
 
 export type JobCounts = Readonly<Record<JobState, number>>;
 
-/** @param due How many of the jobs in the field `waiting` are due. A leader of 0.3.0 does not tell. */
+/** @param due How many of the jobs in the field `waiting` are due. */
 export function jobCountsOf(
-  { lag, held, waiting, leaving, dead = 0 }: Omit<QueuePartitionInfo, 'partition' | 'firstOpen'>,
-  due = 0,
+  { lag, held, waiting, leaving, dead }: Pick<QueuePartitionInfo, 'lag' | 'held' | 'waiting' | 'leaving' | 'dead'>,
+  due: number,
 ): JobCounts {
   return { waiting: lag + due, running: held, postponed: waiting - due, dead: dead + leaving };
 }
@@ -223,7 +223,7 @@ export interface JobInfo {
   readonly createdMs?: number | undefined;
   /** The name that the job was enqueued with. It is set like `createdMs`. */
   readonly name?: string | undefined;
-  /** When the latest attempt was leased to a worker, in ms since the epoch. Needs feature level 12. */
+  /** When the latest attempt was leased to a worker, in ms since the epoch. */
   readonly startedMs?: number | undefined;
   /** The rule that holds back a waiting job. Only listJobs() sets it: getJob() has it in `waitsFor`. */
   readonly blockedBy?: JobBlocker | undefined;
@@ -345,7 +345,7 @@ export interface JobExport {
   readonly finished?: readonly FinishedJobs[] | undefined;
   /** The unsettled jobs of this page that a later job of their name has replaced. */
   readonly replaced?: readonly number[] | undefined;
-  /** The feature level that an import of this page needs, if that is 12 or more. */
+  /** Is 12 if the page has the state of job options. Only the tools of 0.11.0 read it. */
   readonly level?: number | undefined;
   /**
    * Names the moment that the first of several pages of an ordered queue shows. Needs `level` 12. Later requests with

@@ -203,7 +203,7 @@ function stallProblems({ queues }: Facts): readonly Problem[] {
       return [{ severity: 'warning', kind: 'queue-stuck', text, topic, queue }];
     }
     const stalledFor = (seconds: number): string | undefined =>
-      stalls && STALL_REASONS.find((one) => Math.min(stalls[one].seconds, stalls[one].healthyAgeSeconds) >= seconds);
+      STALL_REASONS.find((one) => Math.min(stalls[one].seconds, stalls[one].healthyAgeSeconds) >= seconds);
     const lasting = stalledFor(STALL_SECONDS);
     const reason = lasting ?? stalledFor(LATE_JOBS_SECONDS);
     if (reason === undefined) return [];

@@ -4,7 +4,7 @@
  * leader counts from zero.
  */
 import type { Clock } from '../../base/env.ts';
-import type { JobCounts, QueueOverview } from '../../protocol/index.ts';
+import type { QueueOverview } from '../../protocol/index.ts';
 
 /** `no-worker`: jobs wait, and there is no worker. `failing`: every attempt fails. */
 export const STALL_REASONS = ['no-worker', 'failing'] as const;
@@ -25,7 +25,6 @@ export interface Stall {
 export type Stalls = Readonly<Record<StallReason, Stall>>;
 
 export interface QueueUse extends QueueOverview {
-  readonly jobs: JobCounts;
   readonly stalls: Stalls;
   /** See QueuePartitionInfo. */
   readonly stuck?: string | undefined;

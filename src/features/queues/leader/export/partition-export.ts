@@ -1,4 +1,5 @@
 /** The leader's side of partition-transfer.ts. */
+import { base64Of } from '../../../../base/record-json.ts';
 import { expectLeading } from '../../../../broker/leader-requests.ts';
 import { type AnswerOf, type CallOf, WithBytes } from '../../../../cluster/index.ts';
 import { mirrorOf } from '../../../../machines/index.ts';
@@ -72,8 +73,4 @@ function expectImporting({ host }: QueueContext, { groupId }: PartitionLeader): 
   const topic = host.catalog.topicOfGroup(groupId);
   if (topic !== undefined && mirrorOf(topic) !== undefined) return;
   throw new LogError('NOT_YET', 'The leader of the partition does not know its topic as a copy.');
-}
-
-function base64Of(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64');
 }

@@ -23,8 +23,7 @@ export interface QueueMoment {
 }
 
 /** The counts in the form that nodes exchange. jobCountsOf() turns them into counts by state. */
-export interface JobTally extends Pick<QueuePartitionInfo, 'lag' | 'held' | 'waiting' | 'leaving'> {
-  readonly dead: number;
+export interface JobTally extends Pick<QueuePartitionInfo, 'lag' | 'held' | 'waiting' | 'leaving' | 'dead'> {
   /** How many of `waiting` are due. */
   readonly due: number;
 }
