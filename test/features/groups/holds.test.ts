@@ -14,7 +14,7 @@ const ROW = { topicId: TOPIC, partition: 0, next: 5, term: 0, note: '', grant: 0
 const CLAIM: Claim = { group: 'g', consumer: 'a', rows: [ROW] };
 /** Commands have the field `slot`, and requests have `lane`. */
 const ID = { group: 'g', slot: 3, lane: 3, serial: 10 };
-const hold = (led: Led, more = {}) => led.wait(led.ask({ kind: 'hold', ...ID, claim: CLAIM, ...more }));
+const hold = (led: Led, more = {}) => led.wait(led.ask({ kind: 'hold', targets: [], ...ID, claim: CLAIM, ...more }));
 const settle = (led: Led, more = {}) => led.wait(led.ask({ kind: 'settle', ...ID, ...more }));
 const positionIn = (machine: Coordinator) => rowOf(machine.group('g')!, ROW)?.position?.next;
 
@@ -50,9 +50,7 @@ test('nothing else changes a held position or its group, also after a snapshot',
 test('the owner cannot save a held position, and its successor waits for it', async () => {
   const led = new Led({ partitions: 1 });
   const row = { ...ROW, grant: (await led.joined('a')).rows[0]!.grant, ifWas: undefined };
-  expect(encodeMachine(led.machine)[0]).toBe(1);
   await hold(led, { claim: { ...CLAIM, rows: [row] } });
-  expect(encodeMachine(led.machine)[0]).toBe(3);
   expect(await led.wait(led.ask({ kind: 'list-holds' }))).toEqual([{ group: 'g', lane: 3, serial: 10 }]);
   await expect(led.wait(led.ask({ kind: 'save', group: 'g', consumer: 'a', rows: [row] }))).rejects.toMatchObject({
     code: 'NOT_YET',
@@ -93,7 +91,7 @@ test.each([0, 2_000])('deleting an input %i ms after its hold was proposed leave
   const led = new Led({ partitions: 1 });
   const claim = await claimIn(led);
   led.commitMs = 1_000;
-  const held = led.ask({ kind: 'hold', ...ID, claim });
+  const held = led.ask({ kind: 'hold', targets: [], ...ID, claim });
   await led.time.advance(afterMs);
   led.topics.delete(TOPIC);
   await led.time.advance(3_000);

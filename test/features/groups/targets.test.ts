@@ -3,8 +3,7 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { DELETED_TARGETS_MAX } from '../../../src/features/groups/targets.ts';
 import { Publisher } from '../../../src/features/transactions/publisher.ts';
 import { testBroker } from '../../../src/testing/index.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
-import { commit, createPipeline, positionIn, targetsIn } from '../../tools/pipelines.ts';
+import { commit, createPipeline, targetsIn } from '../../tools/pipelines.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -41,16 +40,4 @@ test('a group forgets its oldest deleted targets, and no target that exists', as
   const targets = Array.from({ length: DELETED_TARGETS_MAX }, (_, at) => `gone-${at}`);
   await client.admin.run('importGroupTargets', { group: 'billing', targets });
   expect(await targetsIn(client)).toEqual(['invoices', ...targets]);
-});
-
-test('below feature level 15, a commit stores no target, and nothing raises the level', async () => {
-  foundClustersAt(14);
-  await using broker = await testBroker();
-  const client = broker.client();
-  await createPipeline(client);
-  await commit(client);
-  const imported = client.admin.run('importGroupTargets', { group: 'billing', targets: ['invoices'] });
-  await expect(imported).rejects.toMatchObject({ code: 'UNSUPPORTED' });
-  const { featureLevel } = await client.admin.cluster();
-  expect([await positionIn(client), await targetsIn(client), featureLevel]).toEqual([1, [], 14]);
 });

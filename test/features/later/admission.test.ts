@@ -1,14 +1,15 @@
 /** What was accepted for later arrives, whatever changes meanwhile and whoever else appends. */
 // @module-tag slow
-import { afterEach, expect, test } from 'vitest';
+
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import type { AppendResult, BrokerApi } from '../../../src/api/index.ts';
 import { clusterProducerId } from '../../../src/broker/cluster-producers.ts';
+import { Catalog } from '../../../src/machines/index.ts';
 import { crc32c } from '../../../src/partition/index.ts';
 import { encodeRecordBatch, laterId, partitionOfKey } from '../../../src/protocol/index.ts';
 import { append, PRODUCER, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { cancel, later, valuesIn } from './support/later.ts';
 
 afterEach(crashAll);
@@ -184,8 +185,10 @@ test('the gauge of limits.delayedBytesMax survives a restart, and falls after a 
   expect(used()).toBe(0);
 });
 
-test('below level 12, where ids recur, `topicId` protects the next topic with the same name', async () => {
-  foundClustersAt(11);
+test('`topicId` protects the next topic with the same name from an id that recurs', async () => {
+  // Below level 12, the deletion of a topic did not give later ids a base of their own.
+  const deleted = vi.spyOn(Catalog.prototype, 'deletedGroups', 'get').mockReturnValue(0);
+  onTestFinished(() => deleted.mockRestore());
   const cluster = await started(['n1']);
   const api = cluster.broker('n1');
   const atMs = cluster.time.nowMs + 120_000;

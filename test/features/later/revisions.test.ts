@@ -1,6 +1,6 @@
 /** Due batches that are moved, refused or dead, while leaders fail at each step. */
 // @module-tag slow
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { Accepted } from '../../../src/features/later/leader.ts';
 import { bucketAt } from '../../../src/features/later/machine/index.ts';
 import { crc32c } from '../../../src/partition/index.ts';
@@ -241,21 +241,6 @@ describe('while the request of an earlier leader is still on its way', () => {
     await logs.arriveLate();
     await logs.time.advance(2_000);
     expect([logs.valuesOf(1), logs.dropped, logs.leader.stalled]).toEqual([['bob'], 1, 0]);
-  });
-
-  test('records that a leader of 0.3.0 has sent are not moved', async () => {
-    const away = KEYS.filter((key) => partitionOfKey(Buffer.from(key), 4) !== 0);
-    const logs = await withLateAppend(away);
-    vi.spyOn(logs.catalog, 'level', 'get').mockReturnValue(9);
-    const targets = logs.grow(4);
-    const misplaced = new LogError('INVALID', undefined, { details: { records: '0' } });
-    logs.targets.get(1)!.refusalOf = ({ isAnywhere }) => (isAnywhere === true ? undefined : misplaced);
-    logs.elect();
-    await logs.time.advance(3_000);
-    // Version 0.3.0 always sends `isAnywhere`.
-    logs.targets.get(1)!.refusalOf = undefined;
-    await logs.arriveLate();
-    expect(targets.flatMap((target) => logs.valuesOf(target)).sort()).toEqual(away);
   });
 });
 

@@ -9,8 +9,10 @@ test('a batch is refused, not retried forever, if its scoped id was used for ano
   const logs = new LaterLogs();
   await logs.time.advance(100);
   const producer = { id: 'ab'.repeat(16), epoch: 0, sequence: 0 };
-  // Below level 10 a client's id enters the log as it is.
-  vi.spyOn(logs.catalog, 'level', 'get').mockReturnValue(9);
+  // Below level 10, a client's id entered the log as it is. So does that of a fenced producer.
+  vi.spyOn(logs.log, 'checkProducer')
+    .mockReturnValueOnce({ kind: 'new' })
+    .mockReturnValueOnce({ kind: 'fenced', epoch: 1 });
   await Promise.all([logs.accept(2, 'other', 1_000, scopedProducer(producer, 'later 1')), logs.time.advance(50)]);
   const batch = encodeRecordBatch([{ value: Buffer.from('mine') }], { nowMs: 1, crc32c });
   const onError = vi.fn();

@@ -1,6 +1,6 @@
 /** Records that are refused for lack of memory for their stream block only their own keys. */
 // @module-tag slow
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { bucketAt } from '../../../src/features/later/machine/index.ts';
 import { crc32c } from '../../../src/partition/index.ts';
 import { decodeRecords, encodeRecordBatch, LogError } from '../../../src/protocol/index.ts';
@@ -121,14 +121,6 @@ test('a refused batch is delivered once its stream exists, although others are s
   expect([logs.valuesOf(1), logs.leader.stalled]).toEqual([['new-b 1', 'ann 1', 'ann 2', 'new-b 2'], 1]);
 });
 
-test('nothing overtakes while a node of 0.3.0 could become the leader', async () => {
-  const logs = await full();
-  vi.spyOn(logs.catalog, 'level', 'get').mockReturnValue(9);
-  for (const list of [['new 1'], ['bob 1']]) await settled(logs, logs.acceptKeyed(list, 10));
-  await logs.time.advance(3_000);
-  expect([logs.valuesOf(1), logs.leader.stalled]).toEqual([[], 1]);
-});
-
 test('a refused batch of a later bucket is delivered once its stream exists', async () => {
   const created: string[] = [];
   const logs = await full(created);
@@ -143,9 +135,8 @@ test('a refused batch of a later bucket is delivered once its stream exists', as
   expect([logs.valuesOf(1), logs.leader.stalled]).toEqual([['new-b 1', 'ann 1', 'ann 2', 'new-b 2'], 1]);
 });
 
-test('below level 10 a refused move holds up the partition, and others overtake it once the level has risen', async () => {
+test('other records overtake a refused move', async () => {
   const logs = await full();
-  const level = vi.spyOn(logs.catalog, 'level', 'get').mockReturnValue(9);
   logs.targets.get(1)!.isFull = true;
   // The key d will belong to the added partition.
   for (const value of ['d 1', 'b 1', 'd 2']) {
@@ -161,18 +152,14 @@ test('below level 10 a refused move holds up the partition, and others overtake 
   await logs.time.advance(3_000);
   logs.targets.get(1)!.isFull = false;
   await logs.time.advance(12_000);
-  expect([arrived(), logs.leader.stalled]).toEqual([[[], []], 1]);
-  level.mockRestore();
-  await logs.time.advance(12_000);
   expect(arrived()).toEqual([['b 1'], []]);
   logs.refusesMoves = false;
   await logs.time.advance(7_000);
   expect([arrived(), logs.leader.stalled]).toEqual([[['b 1'], ['d 1', 'd 2']], 0]);
 });
 
-test.each([9, 10])('at level %i an operator drops the committed records that cannot be moved', async (level) => {
+test('an operator drops the committed records that cannot be moved', async () => {
   const logs = await full();
-  vi.spyOn(logs.catalog, 'level', 'get').mockReturnValue(level);
   logs.targets.get(1)!.isFull = true;
   const records = ['b 1', 'd 1'].map((value) => ({ key: Buffer.from(value[0]!), value: Buffer.from(value) }));
   const parts = [{ target: 1, batch: encodeRecordBatch(records, { nowMs: 1, crc32c }) }];

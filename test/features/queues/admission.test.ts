@@ -10,7 +10,6 @@ import { encodeRecordBatch, optionsHeaderOf, type StoredOptions } from '../../..
 import { append, THREE } from '../../broker/support/clients.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { simEnv } from '../../broker/support/sim-env.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { enqueue } from './enqueued-jobs.ts';
 import { A, acked, changeLeader, leaderOf, take, withQueue } from './workers.ts';
 
@@ -19,8 +18,7 @@ type Wanted = Partial<StoredOptions>;
 const HOUR_MS = 3_600_000;
 const RULES = [[{}], [{ perKey: 1_000 }]] as const;
 
-async function setUp(settings = {}, limits = {}, level = 12) {
-  foundClustersAt(level);
+async function setUp(settings = {}, limits = {}) {
   const ticks = vi.spyOn(PartitionLeader.prototype, 'tick');
   onTestFinished(() => void vi.restoreAllMocks());
   const queueLimits = new Map([['mails', limits]]);
@@ -154,7 +152,6 @@ test('a new leader does not read a long backlog without options again', async ()
 });
 
 test('the first job with options does not wait for a scan of the records behind a sleeping job', async () => {
-  foundClustersAt(12);
   const cluster = await withQueue(100, { holdMs: 600_000 });
   const { taken } = await cluster.wait(take(cluster, A, { max: 1, waitMs: 1_000 }));
   await cluster.wait(take(cluster, A, { settle: [{ ...taken[0]!, how: 'return', delayMs: HOUR_MS }], max: 0 }));
@@ -225,8 +222,8 @@ describe('the table of names', () => {
     expect(rowsOf(await leader()).map(({ offset }) => offset)).toEqual([0, 1, 2, 4]);
   });
 
-  test('gives up the names of completed jobs before those of dead ones, from feature level 13', async () => {
-    const { cluster, leader } = await setUp({}, { names: 3 }, 13);
+  test('gives up the names of completed jobs before those of dead ones', async () => {
+    const { cluster, leader } = await setUp({}, { names: 3 });
     const finish = async (name: string, how: 'ack' | 'reject'): Promise<readonly number[]> => {
       await add(cluster, [{ name }]);
       const { taken } = await cluster.wait(take(cluster, A, { waitMs: 1_000 }));

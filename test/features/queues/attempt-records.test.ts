@@ -1,8 +1,8 @@
 /** The stored form of failed attempts. */
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { ERROR_BYTES_MAX } from '../../../src/base/error-info.ts';
 import { bounded, type PackedError } from '../../../src/features/queues/attempts/packed-error.ts';
-import { attemptIn, countAttempts, recordsOf } from '../../../src/features/queues/attempts/records.ts';
+import { attemptIn, countAttempts, recordOf, recordsOf } from '../../../src/features/queues/attempts/records.ts';
 import { crc32c } from '../../../src/partition/index.ts';
 import { decodeRecords, encodeRecordBatch } from '../../../src/protocol/index.ts';
 
@@ -16,16 +16,16 @@ function sentError(offset: number): PackedError {
   return { head, base: JSON.stringify(errorOf(0)), tailChars: TAIL.length };
 }
 
-function stored(offsets: readonly number[], level: number, sent = sentError) {
+function stored(offsets: readonly number[], sent = sentError) {
   const attempts = offsets.map((offset) => ({ ...COMMON, offset, error: bounded(sent(offset)) }));
-  const records = [...recordsOf(attempts, (offset) => ({ stream: `${offset >> 3}`, job: `${offset}` }), level)];
+  const records = [...recordsOf(attempts, (offset) => ({ stream: `${offset >> 3}`, job: `${offset}` }))];
   expect(countAttempts(records)).toBe(offsets.length);
   return decodeRecords(encodeRecordBatch(records, { nowMs: 0, crc32c }));
 }
 
 test('the jobs of a stream store their common stack once, and each reads its own error', () => {
   const offsets = [3, 4, 7, 8, 9];
-  const records = stored(offsets, 11);
+  const records = stored(offsets);
   expect(records.map(({ value }) => Math.round(value.length / TAIL.length))).toEqual([1, 1]);
   for (const offset of offsets) {
     const found = records.flatMap((record) => attemptIn(record, `${offset}`) ?? []);
@@ -34,19 +34,12 @@ test('the jobs of a stream store their common stack once, and each reads its own
   expect(attemptIn(records[0]!, '5')).toBeUndefined();
 });
 
-test('below feature level 11, each attempt is a JSON record of its own', () => {
-  const records = stored([0, 1], 10);
+test('an attempt that is a JSON record of its own is read, as imports and releases before level 11 store it', () => {
   const attempts = [0, 1].map((offset) => ({ ...COMMON, error: errorOf(offset) }));
+  const written = attempts.map((attempt, offset) => recordOf({ stream: '0', job: `${offset}` }, attempt));
+  const records = decodeRecords(encodeRecordBatch(written, { nowMs: 0, crc32c }));
   expect(records.map(({ value }) => JSON.parse(Buffer.from(value).toString()))).toEqual(attempts);
   expect(attemptIn(records[1]!, '1')).toEqual(attempts[1]);
-});
-
-test('below feature level 11, the error of a range of jobs is parsed once', () => {
-  const error = sentError(0);
-  const parse = vi.spyOn(JSON, 'parse');
-  onTestFinished(() => parse.mockRestore());
-  stored([0, 1, 2], 10, () => error);
-  expect(parse).toHaveBeenCalledTimes(1);
 });
 
 test.each([
@@ -54,7 +47,7 @@ test.each([
   '{"message":"refused","stack":"at send","cause":{"message":"","stack":"at post","request":"hunter2"}}',
 ])('the secret in %s is not stored, wherever the shared end begins', (base) => {
   for (let at = 0; at < base.length; at += 1) {
-    const [record] = stored([0], 11, () => ({ head: base.slice(0, at), base, tailChars: base.length - at }));
+    const [record] = stored([0], () => ({ head: base.slice(0, at), base, tailChars: base.length - at }));
     expect(Buffer.from(record!.value).toString()).not.toContain('hunter2');
     expect(attemptIn(record!, '0')?.error.message).toContain('refused');
   }
@@ -66,12 +59,12 @@ test('an error whose message quotes JSON still shares its stack', () => {
 });
 
 test('a repeated job, or an error with another base, begins a new record', () => {
-  expect(stored([1, 1], 11)).toHaveLength(2);
-  expect(stored([1, 2], 11, (offset) => ({ head: '', base: `${offset}`, tailChars: 1 }))).toHaveLength(2);
+  expect(stored([1, 1])).toHaveLength(2);
+  expect(stored([1, 2], (offset) => ({ head: '', base: `${offset}`, tailChars: 1 }))).toHaveLength(2);
 });
 
 test('a malformed error becomes the message', () => {
-  const [record] = stored([0], 11, () => ({ head: '{not\n', base: 'JSON\n', tailChars: 99 }));
+  const [record] = stored([0], () => ({ head: '{not\n', base: 'JSON\n', tailChars: 99 }));
   expect(attemptIn(record!, '0')?.error).toEqual({ name: 'Error', message: '{not\nJSON\n' });
 });
 
@@ -79,7 +72,7 @@ test.each([
   [50_000, 1],
   [1, 50_000],
 ])('an error with %i characters of its own and %i shared ones is cut before it is stored', (own, tailChars) => {
-  const [record] = stored([0], 11, () => ({ head: 'a'.repeat(own), base: 'b'.repeat(50_000), tailChars }));
+  const [record] = stored([0], () => ({ head: 'a'.repeat(own), base: 'b'.repeat(50_000), tailChars }));
   expect(record!.value.length).toBeLessThan(ERROR_BYTES_MAX + 200);
   expect(attemptIn(record!, '0')?.error.truncated).toBe(true);
 });

@@ -6,7 +6,6 @@ import type { FailedAttempt, JobExport, JobSettlement, TakenRange } from '../../
 import { append, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { holdersOf } from './stored-text.ts';
 import { A, B, leaderOf, take, withQueue } from './workers.ts';
 
@@ -156,26 +155,6 @@ test('while reads of attempts hang, jobs are exported without them before a clie
   vi.spyOn(Reads.prototype, 'streamRecord').mockReturnValue(new Promise(() => undefined));
   const page = await cluster.wait(cluster.broker('n1').run('exportJobs', { ...QUEUE, partition: 0 }), 5_000);
   expect((page as JobExport).jobs.map(({ error, attempts }) => [error, attempts])).toEqual([['first', undefined]]);
-});
-
-test('workers of 0.3.0, and jobs that succeed, do not raise the feature level', async () => {
-  foundClustersAt(0);
-  const cluster = await withQueue(1, { backoffMs: [1] });
-  await settle(cluster, [{ ...(await takeOne(cluster))[0]!, how: 'retry', reason: 'down' }]);
-  await settle(cluster, [{ ...(await takeOne(cluster))[0]!, how: 'ack' }]);
-  await cluster.time.advance(1_000);
-  expect(cluster.broker('n1').cluster().featureLevel).toBe(7);
-});
-
-test('while a node is down below feature level 10, a failure is settled as before', async () => {
-  foundClustersAt(0);
-  const cluster = await withQueue(1, { backoffMs: [60_000] });
-  cluster.kill('n3');
-  await cluster.time.advance(5_000);
-  await settle(cluster, failing(await takeOne(cluster), 'down'));
-  const listed = await cluster.wait(cluster.broker('n1').run('listJobs', { ...QUEUE, state: 'postponed' }));
-  expect(listed).toMatchObject({ jobs: [{ error: 'down' }] });
-  expect(await attemptsOf(cluster)).toEqual([]);
 });
 
 // One of these nodes leads the topic of the attempts.

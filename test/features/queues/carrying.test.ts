@@ -1,5 +1,6 @@
 /** A waiting job pins nothing: retention passes it, and it stays the same job. */
 // @module-tag slow
+
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Job, type RetentionSpec, utf8 } from '../../../src/client/index.ts';
 import { Reads } from '../../../src/partition/reads.ts';
@@ -7,10 +8,10 @@ import type { QueueSettings } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
+import { markedJobsOf } from './earlier/stream-names.ts';
 
 const DAY = 86_400_000;
-/** A name with more than 90 days of delay has options. */
+/** The mark of a job has a delay of at most 90 days. */
 const RELEASED_DELAY = 80 * DAY;
 const SCAN_BYTES = 256 * 1024;
 const WEEK: RetentionSpec = { maxAgeMs: 7 * DAY };
@@ -243,8 +244,9 @@ test('a stream does not expire while it has a carried job', async () => {
 
 test('a carried job keeps its name, whatever else its stream gets, until the stream is deleted', async () => {
   const it = await mailer({ streams: true });
+  const marked = await markedJobsOf(it.broker);
   const enqueue = (name: string, value: string, replace = false) =>
-    it.mails.enqueue({ name, value }, { afterMs: RELEASED_DELAY, replace });
+    marked({ name, value, afterMs: RELEASED_DELAY, replace });
   const { id } = await enqueue('kept', 'first');
   await enqueue('replaced', 'old');
   await enqueue('deleted', 'old');
@@ -274,8 +276,9 @@ function stallScan(isStalled: (offset: number) => boolean) {
 
 test('the scan before the first carried name holds back no job and no call', async () => {
   const it = await mailer({ streams: true });
+  const marked = await markedJobsOf(it.broker);
   const enqueue = (name: string, value: string, replace = false) =>
-    it.mails.enqueue({ name, value }, { afterMs: RELEASED_DELAY, replace });
+    marked({ name, value, afterMs: RELEASED_DELAY, replace });
   const kept = await enqueue('kept', 'first');
   await enqueue('replaced', 'old');
   await it.add('plain');
@@ -300,7 +303,8 @@ test('the scan before the first carried name holds back no job and no call', asy
 
 test('a size limit carries a named job without waiting for the end of that scan', async () => {
   const it = await mailer({ streams: true });
-  const enqueue = (value: string) => it.mails.enqueue({ name: 'kept', value }, { afterMs: RELEASED_DELAY });
+  const marked = await markedJobsOf(it.broker);
+  const enqueue = (value: string) => marked({ name: 'kept', value, afterMs: RELEASED_DELAY });
   const { id } = await enqueue('first');
   for (let at = 0; at < 2; at += 1) await it.add('plain'.padEnd(SCAN_BYTES));
   const scan = stallScan((offset) => offset > 0 && offset <= 2);
@@ -317,7 +321,8 @@ test('a size limit carries a named job without waiting for the end of that scan'
 
 test('a job whose stream was deleted is canceled instead of carried, and frees its name', async () => {
   const it = await mailer({ streams: true });
-  const enqueue = (name: string, value: string) => it.mails.enqueue({ name, value }, { afterMs: RELEASED_DELAY });
+  const marked = await markedJobsOf(it.broker);
+  const enqueue = (name: string, value: string) => marked({ name, value, afterMs: RELEASED_DELAY });
   await enqueue('kept', 'first');
   await enqueue('deleted', 'old');
   await it.broker.idle();
@@ -359,14 +364,4 @@ test('thousands of carried jobs come due at once, and each runs once', async () 
   isDue = true;
   await it.wake();
   expect(ran.toSorted()).toEqual(values.toSorted());
-});
-
-test('below feature level 12, a sleeping job keeps its segment', async () => {
-  foundClustersAt(11);
-  const it = await mailer();
-  await it.add('sleep');
-  await it.pass(16);
-  await it.pass(16);
-  expect((await it.mails.tail(0)).earliest).toBe(0);
-  expect(await it.wake()).toEqual(['sleep']);
 });

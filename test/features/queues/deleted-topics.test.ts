@@ -1,10 +1,6 @@
-/** The topics that are deleted together with a topic that has queues. */
-// @module-tag slow
-import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 
 const RELATED = { withRelated: true };
 const MAILS = ['mails', 'mails.dead', 'mails.steps'];
@@ -64,19 +60,6 @@ describe('deleteTopic() with related topics', () => {
       await expect(deleteWith(MAILS.filter((name) => name !== lacking))).rejects.toMatchObject({ code: 'FORBIDDEN' });
     expect(await names()).toEqual(MAILS);
     await deleteWith(MAILS);
-    expect(await names()).toEqual([]);
-  });
-
-  test('deletes nothing while a node may be too old', async () => {
-    foundClustersAt(11);
-    const { broker, admin, create, names } = await setUp({ nodes: 3 });
-    await create('mails');
-    await broker.kill('n3');
-    await expect(admin.deleteTopic('mails', RELATED)).rejects.toMatchObject({ outcome: 'none' });
-    expect(await names()).toEqual(MAILS);
-    await broker.restart();
-    await sleep(2_000);
-    await admin.deleteTopic('mails', RELATED);
     expect(await names()).toEqual([]);
   });
 });

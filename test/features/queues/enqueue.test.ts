@@ -19,7 +19,6 @@ import {
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 
 const DAY_MS = 86_400_000;
 const [name, value, replace] = ['order-7', 'a', true];
@@ -234,29 +233,40 @@ describe('a name', () => {
 });
 
 describe('a topic with streams', () => {
-  test('keeps the released window of a name, in every call, unless the job has keepNameMs', async () => {
+  test('frees a name once its job has ended, in every call', async () => {
     const { broker, mails, work, ran, outbox } = await setUp({ streams: true });
+    const { id } = await mails.enqueue({ name, value: 'a' });
+    expect(await mails.enqueue({ name, value: 'duplicate' })).toEqual({ id, isNew: false });
     work();
-    const { id } = await mails.enqueue({ name, value });
-    const urgent = await mails.enqueue({ name: 'urgent', value: 'b', priority: 5 });
     await broker.idle();
-    const again = [
-      { name, value },
-      { name: 'urgent', value, priority: 1 },
-    ];
-    const taken = [id, urgent.id].map((id) => ({ id, isNew: false }));
-    expect(await mails.enqueue(again)).toEqual(taken);
-    expect(await mails.enqueue({ name: 'urgent', value })).toEqual(taken[1]);
-    await (await outbox.prepare({ topic: mails, name, value, replace: false })).commit();
-    expect(await mails.enqueue({ name, value: 'c', keepNameMs: 0 })).toMatchObject({ isNew: true });
+    expect(await mails.enqueue({ name, value: 'b' })).toMatchObject({ isNew: true });
     await broker.idle();
-    expect(ran.toSorted()).toEqual(['a', 'b', 'c']);
+    expect(await mails.enqueue([{ name, value: 'c' }])).toMatchObject([{ isNew: true }]);
+    await broker.idle();
+    await (await outbox.prepare({ topic: mails, name, value: 'd' })).commit();
+    await broker.idle();
+    expect(ran).toEqual(['a', 'b', 'c', 'd']);
   });
 
-  test('lets a stream name collide with the same name in the new form', async () => {
+  test('keeps a name for keepNameMs after its job has ended', async () => {
+    const { broker, mails, work, ran } = await setUp({ streams: true });
+    work();
+    const { id } = await mails.enqueue({ name, value: 'a', keepNameMs: DAY_MS });
+    await broker.idle();
+    expect(await mails.enqueue({ name, value: 'duplicate' })).toEqual({ id, isNew: false });
+    await broker.advance(2 * DAY_MS);
+    expect(await mails.enqueue({ name, value: 'b' })).toMatchObject({ isNew: true });
+    await broker.idle();
+    expect(ran).toEqual(['a', 'b']);
+  });
+
+  test('does not make a name the key of its record', async () => {
     const { mails } = await setUp({ streams: true });
-    const { id } = await mails.enqueue({ name, value, keepNameMs: 0 });
+    const { id } = await mails.enqueue({ name, value });
+    await mails.append({ key: name, value });
+    await mails.stream(name).delete();
     expect(await mails.enqueue({ name, value })).toEqual({ id, isNew: false });
+    expect((await mails.read()).records[0]!.key).toBeUndefined();
   });
 
   test('limits a user with one stream to the names of that key', async () => {
@@ -264,13 +274,8 @@ describe('a topic with streams', () => {
     await admin.setUser({ name: 'web', append: ['mails/ann'] });
     const { token } = await admin.createToken('web');
     const mails = broker.client({ auth: { token } }).topic('mails', utf8);
-    expect(
-      await mails.enqueue([
-        { key: 'ann', name, value },
-        { name: 'ann', value },
-      ]),
-    ).toHaveLength(2);
-    for (const job of [{ key: 'bob', name: 'ann' }, { name: 'bob' }, { name: 'ann', keepNameMs: 0 }, {}]) {
+    expect(await mails.enqueue({ key: 'ann', name, value })).toMatchObject({ isNew: true });
+    for (const job of [{ key: 'bob', name: 'ann' }, { name: 'bob' }, { name: 'ann' }, {}]) {
       await expect(mails.enqueue({ ...job, value })).rejects.toMatchObject({ code: 'FORBIDDEN' });
       await expect(
         mails.enqueue([
@@ -282,16 +287,16 @@ describe('a topic with streams', () => {
   });
 });
 
-test('a list cannot write the history of a job through a name', async () => {
+test('a list cannot write the history of a job behind a job without a key', async () => {
   const { broker, admin } = await setUp({ queue: { history: true } });
   await admin.setUser({ name: 'worker', append: ['mails.steps'] });
   const { token } = await admin.createToken('worker');
   const steps = broker.client({ auth: { token } }).topic('mails.steps', utf8);
-  const jobs = [{ value }, { name: 'send/~1-0-0', value }];
+  const jobs = [{ value }, { key: 'send/~1-0-0', value }];
   await expect(steps.enqueue(jobs)).rejects.toThrow('history stream');
 });
 
-test('a full table refuses only new names of the new form', async () => {
+test('a full table refuses only new names', async () => {
   const { mails, post } = await setUp({ streams: true, listen: true });
   const spy = vi.spyOn(JobAdmission.prototype, 'namesMax', 'get').mockReturnValue(2);
   onTestFinished(() => spy.mockRestore());
@@ -300,7 +305,8 @@ test('a full table refuses only new names of the new form', async () => {
   expect((await send('a', 'b', 'a')).jobs).toHaveLength(3);
   expect(await send('c')).toMatchObject({ code: 'OVERLOADED' });
   expect(await mails.enqueue({ name: 'a', key: 'ann', value, replace })).toMatchObject({ isNew: true });
-  expect(await mails.enqueue([{ name, value }, { value }])).toHaveLength(2);
+  expect(await post('/jobs', { jobs: [{ name, value }] })).toMatchObject({ code: 'OVERLOADED' });
+  expect(await mails.enqueue([{ value }, { value }])).toHaveLength(2);
 });
 
 test('a stream name finds the result of a job that has outlived its record', async () => {
@@ -510,20 +516,6 @@ describe('setPartitions()', () => {
   });
 });
 
-test('only a call with new options raises the feature level to 12', async () => {
-  foundClustersAt(11);
-  const { admin, mails, outbox } = await setUp({ streams: true });
-  await mails.enqueue({ name, value, afterMs: DAY_MS });
-  await mails.enqueue({ name, value });
-  await mails.enqueue([{ value }, { key: 'ann', value }]);
-  await (await outbox.prepare({ topic: mails, name, value })).commit();
-  await expect(admin.getJob('mails', 'send', { name, key: 'ann' })).rejects.toMatchObject({ code: 'NOT_FOUND' });
-  expect(await admin.dropJobs('mails', 'send', { name })).toBe(1);
-  expect((await admin.cluster()).featureLevel).toBe(11);
-  await mails.enqueue({ value, priority: 1 });
-  expect((await admin.cluster()).featureLevel).toBe(12);
-});
-
 test('a compacted topic refuses options, also at prepare()', async () => {
   const { client, admin, outbox } = await setUp();
   await admin.createTopic({ name: 'latest', compaction: {} });
@@ -532,7 +524,7 @@ test('a compacted topic refuses options, also at prepare()', async () => {
   await expect(outbox.prepare({ topic, ...job })).rejects.toThrow('is compacted');
 });
 
-test('HTTP takes every option, shows them on request, and refuses a list with an invalid job', async () => {
+test('HTTP takes every option, shows them, and refuses a list with an invalid job', async () => {
   const { http, post, stored } = await setUp({ partitions: 3, listen: true });
   const invalid = await post('/jobs', { jobs: [{ value }, { name, value, priority: 32 }] });
   expect([invalid, await stored()]).toMatchObject([{ code: 'INVALID', records: '1' }, 0]);
@@ -545,10 +537,9 @@ test('HTTP takes every option, shows them on request, and refuses a list with an
   ];
   expect((await post('/jobs', { jobs })).jobs).toMatchObject([{ isNew: true }, { id, isNew: false }]);
   const path = `/queues/send/jobs/${name}?byName=true&key=ann`;
-  expect(await http(path)).not.toHaveProperty('name');
   const options = { name, priority: 2, maxDeliveries: 3, backoffMs: [10, 20] };
-  expect(await http(`${path}&options=true`)).toMatchObject({ job: id, ...options });
-  const taken = await post('/queues/send/take?names=true', { worker: 'w', max: 5 });
+  expect(await http(path)).toMatchObject({ job: id, ...options });
+  const taken = await post('/queues/send/take', { worker: 'w', max: 5 });
   expect(taken).toMatchObject({ jobs: [{ id, name, key: 'ann', headers: {} }] });
   expect(await post('/queues/send/drop', { name, keyBase64: 'Ym9i' })).toMatchObject({ records: 1 });
 });

@@ -5,7 +5,6 @@ import { Connection } from '../../../src/client/connection/connection.ts';
 import { utf8 } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 
 test('a busy queue writes its history in few batches, and serves results meanwhile', async () => {
   await using broker = await testBroker();
@@ -85,14 +84,6 @@ test('the result of a job that has just ended is back when history is turned off
     await sleep(500);
   }
   expect(await queue.result(id)).toBe('hello');
-});
-
-test('history is written soon below feature level 13, where a node may delete a queue without a flush', async () => {
-  foundClustersAt(12);
-  const { run, written } = await mailer();
-  await run();
-  await sleep(70);
-  expect(await written()).toBe(1);
 });
 
 test('result() asks the leader of the job, by id and by name', async () => {

@@ -8,7 +8,6 @@ import type { Rights } from '../../../src/protocol/index.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 
 const DAY_MS = 24 * 3_600_000;
 const RECORDED_MS = 1_000;
@@ -377,27 +376,16 @@ describe('the history', () => {
     expect(await queue.result(await append())).toBe('sent');
   });
 
-  test('raises the feature level, which drops and progress do not', async () => {
-    foundClustersAt(10);
+  test('records drops, also in a queue that has dropped jobs and reported progress before', async () => {
     const { admin, append, get, work } = await setUp({});
     await admin.dropJobs('mails', 'send', { job: await append() });
     const worker = work((job) => job.progress(1));
     await append();
     await sleep(RECORDED_MS);
     await worker.drain();
-    expect((await admin.cluster()).featureLevel).toBe(10);
     await admin.setQueue('mails', 'send', { history: true });
-    expect((await admin.cluster()).featureLevel).toBe(11);
     const job = await append();
     await admin.dropJobs('mails', 'send', { job });
     expect(await get(job)).toMatchObject({ state: 'dropped', outcome: 'dropped' });
-  });
-
-  test('is refused while a node holds an earlier level', async () => {
-    startNodesWith({ initialLevel: 10, featureLevelMax: 10 });
-    const { admin, queue, append } = await setUp({});
-    expect(await codeOf(admin.setQueue('mails', 'send', { history: true }))).toBe('UNSUPPORTED');
-    expect(await codeOf(queue.result(await append()))).toBe('UNSUPPORTED');
-    expect(await codeOf(admin.describeTopic('mails.steps'))).toBe('TOPIC_NOT_FOUND');
   });
 });

@@ -1,5 +1,5 @@
 // @module-tag slow
-/** Every option of a job in every setting: it works, keeps a released meaning, or is refused with its cause. */
+/** Every option of a job in every setting: it works, or is refused with its cause. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { utf8, type WorkQueue } from '../../../src/client/index.ts';
@@ -29,8 +29,6 @@ interface Row {
   add?(scene: Scene, job: Fields): Promise<unknown>;
   /** Happens to the added jobs before a worker sees them. */
   meanwhile?(scene: Scene): Promise<unknown>;
-  /** The cells that keep the meaning of version 0.5.0. */
-  readonly released?: Partial<typeof COLUMNS>;
 }
 
 async function sceneOf(row: Row) {
@@ -180,18 +178,7 @@ async function throughSchedule({ broker, client, mails, added }: Scene, job: Fie
 
 const ROWS: Record<string, Row> = {
   'a topic without streams': {},
-  'a topic with streams': {
-    topic: { streams: true },
-    released: {
-      async name({ add, work, pass, ran }) {
-        await add({ name, value: 'first' });
-        await work();
-        await add({ name, value: 'taken while its record is retained' });
-        await pass(0);
-        expect(ran).toEqual(['first']);
-      },
-    },
-  },
+  'a topic with streams': { topic: { streams: true } },
   'a key on a topic with streams': { topic: { streams: true }, job: { key } },
   'added partitions': { job: { key }, prepare: ({ admin }) => admin.setPartitions('mails', 3) },
   'a key': { job: { key } },
@@ -222,19 +209,7 @@ const ROWS: Record<string, Row> = {
   },
   'a list': { add: ({ mails }, job) => mails.enqueue([job as never]) },
   'an outbox': { add: throughOutbox },
-  'an outbox on a topic with streams': {
-    topic: { streams: true },
-    add: throughOutbox,
-    released: {
-      async name({ add, work, ran }) {
-        await add({ name, value: 'first' });
-        await add({ name, value: 'replaces it' });
-        await add({ name, value: 'duplicate', replace: false });
-        await work();
-        expect(ran).toEqual(['replaces it']);
-      },
-    },
-  },
+  'an outbox on a topic with streams': { topic: { streams: true }, add: throughOutbox },
   'a schedule': { add: throughSchedule },
   maxAgeMs: retained({ maxAgeMs: HOUR_MS }),
   settled: retained({ settled: true }),
@@ -245,7 +220,7 @@ const ROWS: Record<string, Row> = {
 
 describe.each(Object.entries(ROWS))('%s', (_, row) => {
   test.each(Object.keys(COLUMNS) as (keyof typeof COLUMNS)[])('%s', async (column) => {
-    await (row.released?.[column] ?? COLUMNS[column])(await sceneOf(row));
+    await COLUMNS[column](await sceneOf(row));
   });
 });
 

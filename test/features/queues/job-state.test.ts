@@ -6,7 +6,6 @@ import { type Job, type QueueSpec, Reject, utf8 } from '../../../src/client/inde
 import type { JobState } from '../../../src/protocol/index.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -62,7 +61,7 @@ describe('a delayed job is postponed from its acknowledgment on', () => {
   test('in a search', async () => {
     const { admin, mails } = await scene();
     await mails.append({ key: 'cart', value: 'plain' });
-    await mails.enqueue({ name: 'cart', value: 'renew' }, { afterMs: DAY_MS, replace: true });
+    await mails.enqueue({ key: 'cart', name: 'cart', value: 'renew' }, { afterMs: DAY_MS, replace: true });
     const found = await listOf(admin.findJobs('mails', 'send', 'cart'));
     expect(found.map(({ state }) => state)).toEqual(['postponed', 'waiting']);
   });
@@ -113,8 +112,7 @@ describe('the age of a job counts from its due time', () => {
     expect(await hours()).toBe(2);
   });
 
-  test.each([11, 12])('and grows while it keeps failing, at feature level %i', async (level) => {
-    foundClustersAt(level);
+  test('and grows while it keeps failing', async () => {
     const { broker, remind, once, hours } = await scene({ backoffMs: [HOUR_MS], maxDeliveries: 100 });
     await remind(DAY_MS);
     await broker.advance(DAY_MS);
@@ -141,8 +139,7 @@ describe('the age of a job counts from its due time', () => {
     expect(await hours()).toBe(3);
   });
 
-  test.each([11, 12])('after a delay, at feature level %i', async (level) => {
-    foundClustersAt(level);
+  test('after a delay', async () => {
     const { broker, remind, once, hours } = await scene();
     await remind(30 * DAY_MS);
     await remind(DAY_MS);
@@ -173,7 +170,7 @@ describe('the age of a job counts from its due time', () => {
   });
 });
 
-test('new metrics and fields count due jobs as waiting, and released ones keep their meaning', async () => {
+test('the counts by state have due jobs as waiting, and the other metrics and fields do not', async () => {
   const { broker, admin, remind, info, metric, get } = await scene({}, { listen: true });
   for (const afterMs of [0, HOUR_MS, HOUR_MS, DAY_MS]) await remind(afterMs);
   expect((await info()).jobs).toMatchObject({ waiting: 1, postponed: 3 });
@@ -181,6 +178,5 @@ test('new metrics and fields count due jobs as waiting, and released ones keep t
   expect([await metric('waiting'), await metric('lag_records'), await metric('open')]).toEqual([3, 1, 3]);
   const jobs = { waiting: 3, running: 0, postponed: 1, dead: 0 };
   expect((await admin.run('overview', {})).queues).toMatchObject([{ waiting: 1, postponed: 3, jobs }]);
-  expect(await (await get('/v1/overview?jobs=true')).json()).toMatchObject({ queues: [{ jobs }] });
-  expect(await (await get('/v1/overview')).json()).not.toHaveProperty('queues.0.jobs');
+  expect(await (await get('/v1/overview')).json()).toMatchObject({ queues: [{ jobs }] });
 });

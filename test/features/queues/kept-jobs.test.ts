@@ -1,14 +1,15 @@
 /** The name, record and attempts of a job last as long as the job, and no longer. */
 // @module-tag slow
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type QueueOptions, utf8 } from '../../../src/client/index.ts';
 import { PartitionLeader } from '../../../src/features/queues/leader/partition-leader.ts';
 import type { Queues } from '../../../src/features/queues/machine/index.ts';
-import { Partition } from '../../../src/partition/index.ts';
+import { encodeQueueCommand } from '../../../src/features/queues/machine/index.ts';
+import { Partition } from '../../../src/partition/partition.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 
 const DAY = 86_400_000;
 const NOT_FOUND = { code: 'NOT_FOUND' };
@@ -169,17 +170,21 @@ test('retention goes on without the copies if the disk is full', async () => {
   expect(await queue.getJob(id)).toMatchObject({ state: 'dead', value: 'fail' });
 });
 
-test('below feature level 13, a name lasts a day, and an upgrade keeps those that are left', async () => {
-  foundClustersAt(12);
-  const { client, queue, pass, machine } = await mailer();
-  const { id } = await queue.enqueue({ name: 'early', value: 'fail' });
-  await pass(20);
-  await expect(queue.getJob({ name: 'early' })).rejects.toMatchObject(NOT_FOUND);
-  expect(await queue.getJob(id)).toMatchObject({ state: 'dead', attempts: [] });
-  expect([(await client.admin.cluster()).featureLevel, machine().carried.parcels]).toEqual([12, []]);
+test('a leader keeps the names that are left in a table from before feature level 13', async () => {
+  const [tag] = encodeQueueCommand({ kind: 'keep-names' });
+  const { proposeCommand } = Partition.prototype;
+  const earlier = vi.spyOn(Partition.prototype, 'proposeCommand');
+  earlier.mockImplementation(function (this: Partition, command, isFreeing) {
+    const isNew = command instanceof Uint8Array && command[0] === tag;
+    return isNew ? Promise.resolve({ kind: 'overloaded' }) : proposeCommand.call(this, command, isFreeing);
+  });
+  onTestFinished(() => earlier.mockRestore());
+  const { queue, pass, machine } = await mailer();
   await queue.enqueue({ name: 'late', value: 'fail' });
   await pass(0.5);
-  await client.admin.upgradeCluster();
+  expect(machine().admitted.keepsNames).toBe(false);
+  earlier.mockRestore();
+  await pass(0.1);
   await pass(20);
   expect(await queue.getJob({ name: 'late' })).toMatchObject({ state: 'dead', attempts: [{}] });
 });

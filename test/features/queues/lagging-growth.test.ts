@@ -3,7 +3,6 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { Topics } from '../../../src/broker/topics.ts';
 import { THREE } from '../../broker/support/clients.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { withQueue } from './workers.ts';
 
 afterEach(() => vi.restoreAllMocks());
@@ -63,13 +62,6 @@ test('a growth stores a cut for a first queue that its node did not know', async
   expect(await cuts()).toEqual([[1, 0]]);
 });
 
-test('a growth stores a cut although its node did not know of feature level 11', async () => {
-  foundClustersAt(10);
-  const { run, cuts, growAround } = await scene();
-  await growAround(3, () => run('upgradeCluster', {}));
-  expect(await cuts()).toEqual([[1, 0]]);
-});
-
 test('a growth starts over if the topic is recreated after its cuts were stored', async () => {
   const { run, cuts, growAround } = await scene();
   await growAround(3, async () => {
@@ -78,13 +70,4 @@ test('a growth starts over if the topic is recreated after its cuts were stored'
     await run('createQueue', { ...QUEUE, order: 'key' });
   });
   expect(await cuts()).toEqual([[0, 0]]);
-});
-
-test('below feature level 11, a growth has the version that a leader of 0.4.0 expects', async () => {
-  foundClustersAt(10);
-  const { cluster, run } = await scene();
-  const { id } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic }));
-  const change = vi.spyOn(Topics.prototype, 'change');
-  await run('setPartitions', { topic, partitions: 3 });
-  expect(change).toHaveBeenCalledWith(expect.objectContaining({ partitions: 3 }), expect.any(Number), `${id}/2`);
 });

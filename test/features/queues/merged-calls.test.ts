@@ -3,12 +3,9 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Connection } from '../../../src/client/connection/connection.ts';
 import { connect, LogError, type NewJob, utf8 } from '../../../src/client/index.ts';
-import { OPTIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
-import { JOB_HEADER } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { outcomeOf } from '../../client/support/setup.ts';
 import { listOf } from '../../support/copies.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 
 type Mail = Omit<NewJob<string, string>, 'value'>;
 type Append = Connection['append'];
@@ -55,7 +52,6 @@ async function observe(streams: boolean, jobs: readonly Mail[], isConcurrent: bo
     records: (await mails.read()).records.map((one) => [one.key, one.value, one.headers.map(({ key }) => key)]),
     states: (await listOf(admin.listJobs('mails', 'send'))).map(({ state }) => state),
     hasJobOptions: (await admin.describeTopic('mails')).hasJobOptions,
-    level: (await admin.cluster()).featureLevel,
   };
 }
 
@@ -75,7 +71,6 @@ describe.each([false, true])('concurrent jobs on a topic with streams: %s', (str
       [...named('ab', { key: 'k' }), { key: 'k', name: 'b', replace: true }, ...named('b', { key: 'k' })],
     ],
   ])('%s end as they would one by one', async (_, jobs) => {
-    foundClustersAt(OPTIONS_LEVEL - 1);
     const lists = watchLists();
     const expected = await observe(streams, jobs, false);
     expect(lists()).toBe(0);
@@ -93,48 +88,6 @@ describe.each([false, true])('concurrent jobs on a topic with streams: %s', (str
     expect([results.map(({ isNew }) => isNew), lists()]).toEqual([[true, true, true, true], 2]);
     expect(new Set(results.map(({ id }) => id)).size).toBe(4);
     expect((await mails.tail()).offset).toBe(5);
-  });
-
-  test('are sent singly for a while after a node was too old for their list', async () => {
-    const { mails } = await setUp(streams);
-    const lists = watchLists((_send, _message, _batch, handler) => {
-      setTimeout(() => handler.onNack(new LogError('UNSUPPORTED')));
-    });
-    for (const _ of [1, 2]) await Promise.all([...'abc'].map((each) => mails.enqueue({ value: each })));
-    expect((await mails.read({ from: { offset: 1 } })).records.map((record) => record.value).join('')).toBe('abcabc');
-    expect(lists()).toBe(1);
-  });
-});
-
-describe('names that are streams', () => {
-  test('are found taken although the first refusal of their list was lost', async () => {
-    const { mails } = await setUp(true);
-    const taken = await mails.enqueue({ name: 'c', value });
-    const lists = watchLists((send, message, batch, handler) => {
-      const lose = (): void => handler.onNack(new LogError('CONNECTION', undefined, { outcome: 'unknown' }));
-      send(message, batch, lists() === 1 ? { ...handler, onNack: lose } : handler);
-    });
-    const results = await Promise.all([...'abcd'].map((name) => mails.enqueue({ name, value })));
-    expect([results.map(({ isNew }) => isNew), results[2]!.id]).toEqual([[true, true, false, true], taken.id]);
-  });
-
-  test('collide with the same names in the table', async () => {
-    const { mails } = await setUp(true);
-    const taken = await mails.enqueue({ name: 'c', keepNameMs: 0, value });
-    const results = await Promise.all([...'abcd'].map((name) => mails.enqueue({ name, value })));
-    expect([results.map(({ isNew }) => isNew), results[2]!.id]).toEqual([[true, true, false, true], taken.id]);
-    expect((await mails.tail()).offset).toBe(5);
-  });
-
-  test('keep their form if the client does not know of the streams yet', async () => {
-    const { broker, admin, mails } = await setUp(false);
-    await broker.client().admin.enableStreams('mails');
-    const jobs = [...named('ab'), { name: 'b', replace: true }, ...named('c')];
-    const results = await Promise.all(jobs.map((job) => mails.enqueue({ ...job, value })));
-    expect(results.map(({ isNew }) => isNew)).toEqual([true, true, true, true]);
-    const { records } = await mails.read({ from: { offset: 1 } });
-    expect(records.flatMap(({ headers }) => headers.map(({ key }) => key))).toEqual(jobs.map(() => JOB_HEADER));
-    expect((await admin.describeTopic('mails')).hasJobOptions).toBeUndefined();
   });
 });
 
@@ -157,7 +110,7 @@ describe('concurrent appends to streams', () => {
     ['stream.append()', (mails, key) => mails.stream(key).append(value)],
     ['append()', (mails, key) => mails.append({ key, value })],
     ['enqueue() with a key', (mails, key) => mails.enqueue({ key, value })],
-    ['enqueue() with a name and options', (mails, name) => mails.enqueue({ name, priority: 1, value })],
+    ['enqueue() with a key and options', (mails, key) => mails.enqueue({ key, name: 'n', priority: 1, value })],
   ])('with %s succeed beside a closed stream although their responses are lost', async (_, call) => {
     const { mails } = await setUp(true);
     await mails.stream('closed').append(value, { close: true });
@@ -184,7 +137,7 @@ describe('concurrent appends to streams', () => {
     const keys = ['ann-1', 'ann-2', 'bob-1', undefined, 'ann-3'];
     const expected = ['ok', 'ok', 'FORBIDDEN none', 'FORBIDDEN none', 'ok'];
     expect(await Promise.all(keys.map((key) => outcomeOf(mails.append({ key, value }))))).toEqual(expected);
-    const jobs = keys.map((key) => outcomeOf(mails.enqueue({ name: `${key ?? 'bob'}-job`, value })));
+    const jobs = keys.map((key) => outcomeOf(mails.enqueue({ key, name: 'job', value })));
     expect(await Promise.all(jobs)).toEqual(expected);
   });
 });

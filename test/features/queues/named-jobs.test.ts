@@ -4,12 +4,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Job, Reject, utf8 } from '../../../src/client/index.ts';
 import { JobOperations } from '../../../src/features/queues/job-operations.ts';
-import { JOB_HEADER, LogError, type QueueSettings } from '../../../src/protocol/index.ts';
+import { LogError, type QueueSettings } from '../../../src/protocol/index.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { examplesOf, runExample } from '../../client/support/document-examples.ts';
 import { listOf } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 
 const DAY_MS = 86_400_000;
 const name = 'order-7';
@@ -42,35 +41,17 @@ async function setUp(settings: Partial<QueueSettings> = {}, options: TestBrokerO
 }
 
 describe('a name', () => {
-  test('that decodeKey() refuses arrives as text, also after a redrive, but such a key is still an error', async () => {
-    const { broker, client, admin, mails } = await setUp();
-    const topic = client.topic('mails', { ...utf8, decodeKey: (key) => JSON.parse(Buffer.from(key).toString()) });
-    const keys: unknown[] = [];
-    const handler = ({ key }: Job<string, string>): void => {
-      if (keys.push(key) === 1) throw new Reject('not yet');
-    };
-    topic.queue('send').work(handler, { onFailed: () => {} });
-    await topic.enqueue({ name, value: 'a' });
-    await broker.idle();
-    await admin.redriveQueue('mails', 'send');
-    await broker.idle();
-    expect(keys).toEqual([name, name]);
-    expect((await topic.read()).records[0]!.key).toBe(name);
-    await mails.append({ key: 'no JSON', value: 'b' });
-    await expect(topic.read()).rejects.toMatchObject({ code: 'INVALID' });
-  });
-
-  test('gives one job to concurrent calls, and stays taken after the job has finished', async () => {
+  test('gives one job to concurrent calls, and is free after the job has finished', async () => {
     const { mails, work, drained } = await setUp();
     const seen: unknown[] = [];
-    work(({ id, key, headers }) => void seen.push({ id, key, headers }));
     const all = await Promise.all(Array.from({ length: 10 }, () => mails.enqueue({ name, value: 'a' })));
     const { id } = all[0]!;
     expect(all.map((one) => one.id)).toEqual(Array(10).fill(id));
     expect(all.filter(({ isNew }) => isNew)).toHaveLength(1);
+    work(({ id, name, key, headers }) => void seen.push({ id, name, key, headers }));
     await drained();
-    expect(await mails.enqueue({ name, value: 'b' })).toEqual({ id, isNew: false });
-    expect(seen).toEqual([{ id, key: name, headers: [] }]);
+    expect(seen).toEqual([{ id, name, key: undefined, headers: [] }]);
+    expect(await mails.enqueue({ name, value: 'b' })).toMatchObject({ isNew: true });
   });
 
   test('outlasts retention and the idle limit while its job waits, and is free afterward', async () => {
@@ -91,7 +72,7 @@ describe('a name', () => {
     const { mails, queue, work, get, drained } = await setUp();
     await expect(get()).rejects.toMatchObject({ code: 'NOT_FOUND' });
     const { id } = await mails.enqueue({ name, value: 'a' });
-    expect(await get()).toMatchObject({ job: id, key: name, state: 'waiting' });
+    expect(await get()).toMatchObject({ job: id, name, state: 'waiting' });
     const answers: unknown[] = [];
     work(async (job) => void answers.push(await job.waitFor('approval')));
     await queue.answer({ name }, 'approval', 5);
@@ -127,45 +108,6 @@ describe('a name', () => {
     expect(await unfinished()).toEqual([]);
   });
 
-  test('ignores the plain records and markers of its stream, which are delivered as always', async () => {
-    const { mails, work, get, drained, ran } = await setUp({ order: 'key' });
-    await mails.append({ key: name, value: 'before' });
-    const { id } = await mails.enqueue({ name, value: 'a' });
-    await mails.append({ key: name, value: 'after', headers: { [JOB_HEADER]: 'of the application' } });
-    expect(await mails.enqueue({ name, value: 'b' })).toEqual({ id, isNew: false });
-    await mails.stream(name).close();
-    expect((await get()).job).toBe(id);
-    work();
-    await drained();
-    expect(ran).toEqual(['before', 'a', 'after']);
-  });
-
-  test('is freed by deleting its stream, and the delayed job does not run', async () => {
-    const { admin, mails, work, get, drained, ran } = await setUp();
-    await mails.enqueue({ name, value: 'a' }, { afterMs: 500 });
-    expect((await get()).state).toBe('postponed');
-    await admin.run('deleteStream', { topic: 'mails', stream: name });
-    await expect(get()).rejects.toMatchObject({ code: 'NOT_FOUND' });
-    await mails.enqueue({ name, value: 'b' });
-    work();
-    await drained();
-    expect(ran).toEqual(['b']);
-  });
-
-  test('may expire while its job is dead, and a redrive still runs the job', async () => {
-    const { admin, mails, work, get, drained, ran } = await setUp();
-    work(() => {
-      if (ran.length === 1) throw new Reject('no address');
-    });
-    await mails.enqueue({ name, value: 'a' });
-    await eventually(async () => (await get()).deadLetter !== undefined, { what: 'the dead letter' });
-    // The idle limit appends the same marker.
-    await admin.run('deleteStream', { topic: 'mails', stream: name });
-    expect(await admin.redriveQueue('mails', 'send')).toBe(1);
-    await drained();
-    expect(ran).toEqual(['a', 'a']);
-  });
-
   test('stays with a job that is redriven from its dead letter, however often it dies', async () => {
     const { broker, admin, mails, work } = await setUp();
     const seen: unknown[] = [];
@@ -182,16 +124,18 @@ describe('a name', () => {
     expect(seen).toEqual(Array(3).fill({ name, headers: [] }));
   });
 
-  test('needs append on its stream to enqueue, and work to cancel', async () => {
+  test('needs append on the stream of its key to enqueue, and work to cancel', async () => {
     const { broker, admin } = await setUp();
     await admin.setUser({ name: 'web', append: ['mails/u42~*'] });
     const { token } = await admin.createToken('web');
     const web = broker.client({ auth: { token } });
-    const enqueue = (name: string) => web.topic('mails', utf8).enqueue({ name, value: 'a' });
+    const enqueue = (key: string) => web.topic('mails', utf8).enqueue({ key, name, value: 'a' });
     const { id } = await enqueue('u42~a');
     expect(await enqueue('u42~a')).toEqual({ id, isNew: false });
     await expect(enqueue('u43~a')).rejects.toMatchObject({ code: 'FORBIDDEN' });
-    await expect(web.admin.dropJobs('mails', 'send', { name: 'u42~a' })).rejects.toMatchObject({ code: 'FORBIDDEN' });
+    await expect(web.admin.dropJobs('mails', 'send', { key: 'u42~a', name })).rejects.toMatchObject({
+      code: 'FORBIDDEN',
+    });
   });
 });
 
@@ -248,7 +192,8 @@ describe('replace', () => {
   });
 
   test('lets a running job continue across a failover, and does not retry it', async () => {
-    const { broker, mails, work, ran, get, drained } = await setUp({ order: 'key' }, { nodes: 3 });
+    const { broker, admin, mails, work, ran, drained } = await setUp({ order: 'key' }, { nodes: 3 });
+    const key = 'ann';
     let running: { readonly signal: AbortSignal; fail(error: Error): void } | undefined;
     work(
       ({ value, signal }) =>
@@ -257,27 +202,14 @@ describe('replace', () => {
           running = { signal, fail };
         }),
     );
-    await mails.enqueue({ name, value: 'a' });
+    await mails.enqueue({ key, name, value: 'a' });
     await eventually(() => running !== undefined, { what: 'the first job' });
-    await mails.enqueue({ name, value: 'b' }, { afterMs: 200, replace });
-    expect((await get()).state).toBe('postponed');
+    await mails.enqueue({ key, name, value: 'b' }, { afterMs: 200, replace });
+    expect((await admin.getJob('mails', 'send', { key, name })).state).toBe('postponed');
     await broker.kill('leader', 'mails');
     await sleep(1_000);
     expect([ran, running!.signal.aborted]).toEqual([['a'], false]);
     running!.fail(new Error('no connection'));
-    await drained();
-    expect(ran).toEqual(['a', 'b']);
-  });
-
-  test('keeps a redrive from running the replaced job', async () => {
-    const { admin, mails, work, ran, get, drained } = await setUp();
-    work(({ value }) => {
-      if (value === 'a') throw new Reject('no address');
-    });
-    await mails.enqueue({ name, value: 'a' });
-    await eventually(async () => (await get()).deadLetter !== undefined, { what: 'the dead letter' });
-    await mails.enqueue({ name, value: 'b' }, { replace });
-    await admin.redriveQueue('mails', 'send');
     await drained();
     expect(ran).toEqual(['a', 'b']);
   });
@@ -287,7 +219,7 @@ test('a named record of an outbox replaces at the commit, and its delay counts f
   const { client, admin, mails, get, unfinished } = await setUp();
   const { id } = await mails.enqueue({ name, value: 'a' });
   const outbox = client.outbox('orders', { check: () => 'rollback' });
-  const prepared = await outbox.prepare({ topic: mails, name, value: 'b', afterMs: DAY_MS });
+  const prepared = await outbox.prepare({ topic: mails, name, value: 'b', afterMs: DAY_MS, replace });
   const dueMs = Date.now() + DAY_MS;
   await sleep(5_000);
   expect((await get()).job).toBe(id);
@@ -312,16 +244,6 @@ test('enqueue() refuses what it cannot honor', async () => {
     await expect(call()).rejects.toMatchObject({ code: 'INVALID', message: expect.stringContaining(message) });
   }
   expect(await plain.enqueue({ key: 'k', value })).toEqual({ id: `${id}-0-0`, isNew: true });
-});
-
-test('a name raises the feature level, but a lookup or a plain job does not', async () => {
-  foundClustersAt(10);
-  const { admin, mails, get } = await setUp();
-  await mails.enqueue({ value: 'a' });
-  await expect(get()).rejects.toMatchObject({ code: 'NOT_FOUND' });
-  expect((await admin.cluster()).featureLevel).toBe(10);
-  await mails.enqueue({ name, value: 'a' });
-  expect((await admin.cluster()).featureLevel).toBe(11);
 });
 
 test('HTTP enqueues, replaces once for a repeated request, finds and cancels', async () => {

@@ -5,7 +5,6 @@ import { expect, onTestFinished, test } from 'vitest';
 import { utf8 } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { exportState, importState, type StateItem } from '../../../src/tools/state/index.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 
 /** Appends jobs to partition 0, and adds partition 1. The first word of a value is its key. */
 async function scene(older: readonly string[]) {
@@ -88,15 +87,6 @@ test.each(['ann 1', 'ann sleeps'])('a restart does not extend the barrier behind
   expect(await work()).toEqual(['bob 2']);
 });
 
-test('below feature level 11 all keys wait, until the cluster is upgraded', async () => {
-  foundClustersAt(10);
-  const { admin, append, work } = await scene(['ann sleeps']);
-  await append(1, ['ann 2', 'bob 1']);
-  expect(await work()).toEqual([]);
-  await admin.upgradeCluster();
-  expect(await work()).toEqual(['bob 1']);
-});
-
 test('a queue that is exported and imported keeps its barrier', async () => {
   const { client, admin, append, work } = await scene(['ann sleeps']);
   await append(1, ['bob 1']);
@@ -111,8 +101,7 @@ test('a queue that is exported and imported keeps its barrier', async () => {
   expect(await work()).toEqual(['bob 2']);
 });
 
-test('below feature level 11, an imported job does not count as proof that the barrier was passed', async () => {
-  foundClustersAt(10);
+test('an imported job does not count as proof that the barrier was passed', async () => {
   const { admin, append, work } = await scene(['ann sleeps']);
   await append(1, ['bob 1', 'ann 2', 'bob 2']);
   const queue = { topic: 'orders', queue: 'ship' };

@@ -12,7 +12,6 @@ import { encodeRecordBatch, type LogError, type Rights } from '../../../src/prot
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { Scene } from '../../tools/backup/support/scene.ts';
 
 const DAY_MS = 86_400_000;
@@ -414,7 +413,7 @@ test('JOB_FAILED has the reason for callers who may see errors', async () => {
   expect([code, JSON.stringify([message, details])]).toEqual(['JOB_FAILED', expect.not.stringContaining('card')]);
 });
 
-test('HTTP has the new fields only on request', async () => {
+test('HTTP has all fields, and counts and values on request', async () => {
   const it = await setUp({ listen: true });
   const { id } = await it.mails.enqueue({ value: 'a', name: 'ada' });
   await it.run((job) => job.reject('no address'));
@@ -427,14 +426,18 @@ test('HTTP has the new fields only on request', async () => {
   };
   for (const [path, parameter, field] of [
     ['?', 'completed', 'completed'],
-    ['/jobs?state=dead&', 'details', 'startedMs'],
-    ['/jobs?state=dead&', 'newest', 'name'],
     ['/jobs?state=dead&', 'values', 'record'],
-    [`/jobs/${id}?`, 'options', 'startedMs'],
-    [`/result?job=${id}&`, 'errors', 'error'],
   ]) {
     expect(await get(path!)).not.toContain(`"${field}":`);
     expect(await get(`${path}${parameter}=true`)).toContain(`"${field}":`);
+  }
+  for (const [path, field] of [
+    ['/jobs?state=dead', 'startedMs'],
+    ['/jobs?state=dead&newest=true', 'name'],
+    [`/jobs/${id}`, 'startedMs'],
+    [`/result?job=${id}`, 'error'],
+  ]) {
+    expect(await get(path!)).toContain(`"${field}":`);
   }
 });
 
@@ -456,15 +459,4 @@ test('a restore keeps the count, the list and a fractional rate', async () => {
     listOf(admin.listJobs('mails', 'send', { state: 'completed', values: true })),
   );
   expect(await after).toEqual(await before);
-});
-
-test('an upgraded cluster serves lists and counts without raising its level', async () => {
-  foundClustersAt(11);
-  const it = await setUp();
-  await it.fill(texts(3));
-  await it.run();
-  expect([await it.completed(), await it.values({ state: 'completed', count: 1 })]).toEqual([3, ['2']]);
-  expect((await it.queue.throughput()).completed).toHaveLength(60);
-  expect(await it.remove({ all: true })).toBe(3);
-  expect((await it.admin.run('cluster', {})).featureLevel).toBe(11);
 });

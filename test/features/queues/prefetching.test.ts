@@ -1,11 +1,9 @@
 /** Which jobs a leader sends to a worker without a free handler, and what it advises that worker. */
 // @module-tag slow
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { JobsLevel } from '../../../src/features/queues/jobs-level.ts';
+import { describe, expect, test } from 'vitest';
 import type { TakenRange } from '../../../src/protocol/index.ts';
 import { append } from '../../broker/support/clients.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { A, B, take, withQueue } from './workers.ts';
 
 describe.each([{}, { share: 'key' as const }])('with the settings %j', (settings) => {
@@ -46,18 +44,6 @@ test.each(['n1', 'n2'])('a response from %s counts its prefetched jobs, without 
   await cluster.wait(take(cluster, A, { max: 1 }));
   const { taken, prefetched } = await prefetch(cluster, on);
   expect([taken.map(({ last }) => last), prefetched]).toEqual([[0, 3], 3]);
-});
-
-test('below level 7, where every loss counts, workers get no lead time and prefetch no retry', async () => {
-  foundClustersAt(0);
-  // The queue dates from 0.2.0.
-  const raise = vi.spyOn(JobsLevel.prototype, 'raiseForFirstQueue').mockResolvedValue();
-  onTestFinished(() => raise.mockRestore());
-  const cluster = await withQueue(3, { maxDeliveries: 5 });
-  const { taken } = await cluster.wait(take(cluster, A, { max: 1 }));
-  await cluster.wait(take(cluster, A, { max: 0, settle: [{ ...taken[0]!, how: 'retry', delayMs: 0 }] }));
-  const answer = await prefetch(cluster, 'n1');
-  expect([answer.taken, answer.mayLead]).toMatchObject([[{ first: 1, last: 2 }], undefined]);
 });
 
 test('a resent job waits for the next request if it does not fit into a response with a new job', async () => {

@@ -1,5 +1,6 @@
 /** Redriven jobs of an ordered queue whose key has moved to another partition, on a real broker in memory. */
 // @module-tag slow
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../../src/broker/topics.ts';
@@ -10,7 +11,7 @@ import { QueueLog } from '../../../src/features/queues/leader/queue-log.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
+import { rewriteCommands } from './earlier/commands.ts';
 
 /**
  * The first word of a value is its key. A job dies at its first delivery if its value says so. After that, one that
@@ -144,7 +145,7 @@ describe.each([
     const queue = { topic: 'orders', queue: 'ship' };
     const pages = [];
     for (let partition = 0; partition < after; partition += 1)
-      pages.push(await admin.run('exportJobs', { ...queue, partition, level: 12 }));
+      pages.push(await admin.run('exportJobs', { ...queue, partition }));
     await admin.run('deleteQueue', queue);
     await admin.run('createQueue', { ...queue, order: 'key', paused: true, originalPartitions: before });
     for (const [partition, { dispatched, jobs, orderBarrier, orderCuts }] of pages.entries()) {
@@ -298,14 +299,14 @@ test('a job that is redriven between two pages of a search keeps its key', async
 });
 
 test('a barrier that was passed before its tails could be stored is raised too', async () => {
-  foundClustersAt(10);
+  const upgrade = rewriteCommands((command) => (command.kind === 'barrier' ? { ...command, tails: [] } : command));
   const { admin, append, redrive, endNaps, restart, work } = await scene(1);
   await append(0, 'ann dies, naps');
   await admin.setPartitions('orders', 2);
   await append(1, 'ann 2');
   expect(await work()).toEqual(['ann 2']);
+  upgrade();
   await restart();
-  await admin.upgradeCluster();
   await work();
   await redrive();
   expect(await work()).toEqual(['ann dies, naps']);
@@ -314,16 +315,4 @@ test('a barrier that was passed before its tails could be stored is raised too',
   expect(await work()).toEqual(['bob 1']);
   await endNaps();
   expect(await work()).toEqual(['ann 3']);
-});
-
-test('below feature level 12, a redriven job starts without a claim, and the level stays', async () => {
-  foundClustersAt(11);
-  const { admin, append, redrive, work } = await scene(1);
-  await append(0, 'ann dies');
-  await admin.setPartitions('orders', 2);
-  await append(1, 'ann naps');
-  await work();
-  await redrive();
-  expect(await work()).toEqual(['ann dies']);
-  expect((await admin.cluster()).featureLevel).toBe(11);
 });

@@ -1,12 +1,11 @@
 /** Retries per job and per step, and the budget for crashes. */
 // @module-tag slow
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { type Job, nodePlatform, utf8 } from '../../../src/client/index.ts';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { type Job, utf8 } from '../../../src/client/index.ts';
 import { LEASE_EXPIRED_REASON, type QueueSettings } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { listOf } from '../../support/copies.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { enqueue, jobsIn, PLACE, poll, settle, type TestJob } from './enqueued-jobs.ts';
 import { B, changeLeader, withQueue } from './workers.ts';
 
@@ -169,9 +168,8 @@ describe('with a client', () => {
     expect(await dead()).toEqual([4]);
   });
 
-  test.each(['retry', 'postpone'] as const)('%s() sets a priority, and raises the feature level', async (method) => {
-    foundClustersAt(11);
-    const { admin, mails, work } = await setUp({});
+  test.each(['retry', 'postpone'] as const)('%s() sets a priority', async (method) => {
+    const { mails, work } = await setUp({});
     await mails.append({ value: 'b' });
     const [seen, refusals]: [string[], unknown[]] = [[], []];
     await work(async (job) => {
@@ -181,33 +179,6 @@ describe('with a client', () => {
     });
     expect(refusals).toMatchObject([{ code: 'INVALID' }]);
     expect(seen.toSorted()).toEqual(['a', 'a', 'b']);
-    expect((await admin.run('cluster', {})).featureLevel).toBe(12);
-  });
-
-  test('a priority fails its call, and not the worker, while the feature level cannot be raised', async () => {
-    foundClustersAt(11);
-    const { broker, work } = await setUp({}, { nodes: 3 });
-    await broker.kill('n3');
-    const refusals: unknown[] = [];
-    await work((job) => job.retry({ priority: 1 }).catch((error: unknown) => void refusals.push(error)));
-    expect(refusals).toMatchObject([{ code: 'UNSUPPORTED' }]);
-  });
-
-  test('a priority is left out, and ends no worker, if a node has failed since the job was delivered', async () => {
-    foundClustersAt(11);
-    const warn = vi.spyOn(nodePlatform, 'warn').mockImplementation(() => {});
-    onTestFinished(() => warn.mockRestore());
-    const { broker, admin, mails } = await setUp({}, { nodes: 3 });
-    const { partitions } = await admin.describeTopic('mails');
-    const jobs = mails.queue('send').jobs()[Symbol.asyncIterator]();
-    const first = (await jobs.next()).value!;
-    await broker.kill(partitions[0]!.leader === 'n3' ? 'n2' : 'n3');
-    await first.retry({ priority: 1 });
-    const second = (await jobs.next()).value!;
-    await second.ack();
-    await jobs.return?.();
-    expect([second.deliveries, (await admin.run('cluster', {})).featureLevel]).toEqual([2, 11]);
-    expect(warn).toHaveBeenCalledWith(expect.stringContaining('without its new priority'));
   });
 
   test('the settings are checked, and can be removed', async () => {

@@ -49,13 +49,6 @@ describe('in an ordered queue', () => {
     await enqueue(cluster, [URGENT]);
     expect((await runAll(cluster)).flat()).toEqual(['a first', 'a urgent']);
   });
-
-  test('a returned job keeps its key below feature level 13', async () => {
-    const { cluster, taken } = await withLeased({ order: 'key' }, ['a first'], 1, { featureLevelMax: 12 });
-    await settle(cluster, taken, SURPLUS);
-    await enqueue(cluster, [URGENT]);
-    expect((await runAll(cluster)).flat()).toEqual(['a first', 'a urgent']);
-  });
 });
 
 describe.each([

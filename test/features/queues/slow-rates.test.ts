@@ -5,7 +5,6 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { type QueueSpec, utf8 } from '../../../src/client/index.ts';
 import { SlowSlots } from '../../../src/features/queues/slow-slots.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { COARSE_TICKS, startNodesWith } from '../support/node-options.ts';
 
 const INTERVAL_MS = 20_000;
@@ -157,15 +156,11 @@ test.each([{}, { order: 'key' as const }])('a slow rate per key outlasts electio
   }
 });
 
-test('only a fraction raises the feature level, and a rate must be positive', async () => {
-  foundClustersAt(11);
+test('a rate may be a fraction, and must be positive', async () => {
   const { admin } = await setUp({ ratePerSecond: 2, ratePerKey: 1 }, 1);
-  const level = async () => (await admin.run('cluster', {})).featureLevel;
   for (const ratePerKey of [0, -1, 1e-9, Number.NaN])
     await expect(admin.setQueue('calls', 'run', { ratePerKey })).rejects.toThrow('must be a number from 0.000001');
-  expect(await level()).toBe(11);
   expect(await admin.setQueue('calls', 'run', { ratePerKey: 1 / 3_600 })).toMatchObject({ ratePerKey: 1 / 3_600 });
-  expect(await level()).toBe(12);
 });
 
 test.each([

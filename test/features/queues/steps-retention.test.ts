@@ -8,7 +8,6 @@ import { wholeOf } from '../../../src/protocol/hollow-batch.ts';
 import { MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { COARSE_TICKS, startNodesWith } from '../support/node-options.ts';
 
 const DAY = 86_400_000;
@@ -98,25 +97,6 @@ test.each([
   await it.broker.idle();
   expect(it.done.toSorted()).toEqual([['dead'], ['sleeper'], ['waiter', 'yes', 'first']]);
   expect(it.special()).toEqual(['sleeper', 'dead', 'waiter']);
-});
-
-test('below feature level 12, a sleeping job keeps its steps in place, and the upgrade frees the log', async () => {
-  foundClustersAt(11);
-  const it = await shop({ retention: { maxAgeMs: DAY } });
-  await it.pass(1);
-  await it.broker.advance(DAY);
-  const { offset } = await it.steps();
-  await it.add('sleeper');
-  await it.pass(6);
-  const { earliest } = await it.steps();
-  expect(earliest).toBeGreaterThan(0);
-  expect(earliest).toBeLessThanOrEqual(offset);
-
-  await it.admin.upgradeCluster();
-  await untilTrimmed(it);
-  await it.broker.advance(200 * DAY);
-  await it.broker.idle();
-  expect([it.done, it.special()]).toEqual([[['sleeper']], ['sleeper']]);
 });
 
 test('the steps of a canceled job do not pin the log, and end when they have been idle for long enough', async () => {

@@ -15,7 +15,7 @@ async function redrivenAfterTrimOf(topics: readonly string[]): Promise<SimCluste
   return cluster;
 }
 
-test('a job that runs from its dead letter has no header that an older worker could forward', async () => {
+test('a job that runs from its dead letter has no header that a handler could forward', async () => {
   const cluster = await redrivenAfterTrimOf(['mails']);
   const request = { topic: { name: 'mails' }, partition: 0, queue: 'send', worker: A, held: [], settle: [] };
   const limits = { recordsMax: 1, bytesMax: 1e6, waitMs: 500, isLeaving: false };

@@ -8,7 +8,6 @@ import { listeningBroker } from '../../client/support/distant.ts';
 import { listOf } from '../../support/copies.ts';
 
 const errorCode = 'STORAGE_CORRUPT';
-/** The BullMQ back end of 0.7.0 matches this text. */
 const reason = 'cannot be read now (STORAGE_CORRUPT)';
 afterEach(() => void vi.restoreAllMocks());
 
@@ -25,17 +24,16 @@ async function withCompletedJob() {
   return { admin: client.admin, queue, id, get, list };
 }
 
-test('getJob() has the code of a failed read, and over HTTP only on request', async () => {
+test('getJob() has the code of a failed read, also over HTTP', async () => {
   const { queue, id, get } = await withCompletedJob();
   vi.spyOn(Attempts.prototype, 'read').mockRejectedValue(new LogError(errorCode));
   const part = { part: 'attempts', reason };
-  for (const job of [await queue.getJob(id), await get(`/${id}?causes=true`)]) {
+  for (const job of [await queue.getJob(id), await get(`/${id}`)]) {
     expect(job).toHaveProperty('missing', [{ ...part, errorCode }]);
   }
-  expect(await get(`/${id}`)).toHaveProperty('missing', [part]);
 });
 
-test('a list has the codes of failed reads, and over HTTP only on request', async () => {
+test('a list has the codes of failed reads, also over HTTP', async () => {
   const { get, list } = await withCompletedJob();
   vi.spyOn(RecordReader.prototype, 'take').mockRejectedValue(new LogError(errorCode));
   const part = { part: 'history', reason };
@@ -43,8 +41,7 @@ test('a list has the codes of failed reads, and over HTTP only on request', asyn
     { ...part, errorCode },
     { part: 'record', reason, errorCode },
   ]);
-  expect(await get('?state=completed&details=true')).toHaveProperty('jobs.0.missing', [{ ...part, errorCode }]);
-  expect(await get('?state=completed')).toHaveProperty('jobs.0.missing', [part]);
+  expect(await get('?state=completed')).toHaveProperty('jobs.0.missing', [{ ...part, errorCode }]);
 });
 
 test('a part that is gone has no code', async () => {

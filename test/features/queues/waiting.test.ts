@@ -1,8 +1,8 @@
 /** Jobs that wait for an answer, on simulated nodes. */
+
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { REQUEST_MS } from '../../../src/broker/leader-requests.ts';
 import { awaitedIn } from '../../../src/features/queues/intents.ts';
-import { JobsLevel } from '../../../src/features/queues/jobs-level.ts';
 import { AnswerWatcher } from '../../../src/features/queues/leader/workers/answer-watcher.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import {
@@ -14,7 +14,7 @@ import {
 } from '../../../src/protocol/index.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
+import { rewriteCommands } from './earlier/commands.ts';
 import { A, B, leaderOf, take, withQueue } from './workers.ts';
 
 afterEach(crashAll);
@@ -22,7 +22,7 @@ afterEach(crashAll);
 type How = Omit<JobSettlement, 'first' | 'last' | 'grant'>;
 
 const DELAY_MS = 10_000;
-/** The settlement with which a worker of 0.3.0 waits. */
+/** The settlement of a wait that also ends after its delay. */
 const pollingFor = (...names: string[]): How => ({ how: 'return', delayMs: DELAY_MS, reason: waitingReasonOf(names) });
 const waitingFor = (...names: string[]): How => ({ ...pollingFor(...names), isUntilAnswered: true });
 
@@ -118,7 +118,7 @@ describe('a waiting job', () => {
     expect(await scene.stateAfter(2_000)).toBe('waiting');
   });
 
-  test('of a worker of 0.3.0 keeps its delay, and is woken by its answer', async () => {
+  test('without isUntilAnswered keeps its delay, and is woken by its answer', async () => {
     const scene = await Scene.create();
     await scene.attempt(waitingFor('first'));
     await scene.answer('first');
@@ -129,12 +129,15 @@ describe('a waiting job', () => {
     expect(await scene.stateAfter(0)).toBe('waiting');
   });
 
-  test('keeps its delay while a node is down, and is woken by its answer alone', { tags: 'slow' }, async () => {
-    foundClustersAt(0);
+  test('that was stored below level 10 keeps its delay, and is woken by its answer alone', {
+    tags: 'slow',
+  }, async () => {
+    rewriteCommands((command) => {
+      if (command.kind !== 'settle' || command.settlement.kind !== 'await') return command;
+      const { error, worker } = command.settlement;
+      return { ...command, settlement: { kind: 'wait', dueMs: scene.cluster.time.nowMs + DELAY_MS, error, worker } };
+    });
     const scene = await Scene.create();
-    scene.on = await leaderOf(scene.cluster);
-    await scene.cluster.crash(scene.on === 'n3' ? 'n2' : 'n3');
-    await scene.cluster.time.advance(3_000);
     await scene.attempt(waitingFor('approved'));
     expect(await scene.stateAfter(DELAY_MS)).toBe('waiting');
     // The note of the wait must not outlive it.
@@ -148,29 +151,6 @@ describe('a waiting job', () => {
     await scene.answer('approved');
     expect(await scene.stateAfter(0)).toBe('waiting');
   });
-});
-
-test('a wait that began below level 7 ends at that level, and a postponement does not', { tags: 'slow' }, async () => {
-  foundClustersAt(0);
-  // The queue dates from 0.2.0, and a node that is down keeps the level low.
-  const raise = vi.spyOn(JobsLevel.prototype, 'raiseForFirstQueue').mockResolvedValue();
-  onTestFinished(() => raise.mockRestore());
-  const cluster = await withQueue(2);
-  const on = await leaderOf(cluster);
-  const down = on === 'n3' ? 'n2' : 'n3';
-  await cluster.crash(down);
-  await cluster.time.advance(3_000);
-  for (const how of [waitingFor('approved'), { how: 'return' } as const]) {
-    const { taken } = await cluster.wait(take(cluster, A, { on, max: 1 }));
-    const settle = taken.map(({ first, last, grant }) => ({ first, last, grant, ...how, delayMs: 3_600_000 }));
-    await cluster.wait(take(cluster, A, { on, settle, max: 0 }));
-  }
-  await cluster.start(down);
-  await cluster.time.advance(3_000);
-  expect((await cluster.wait(take(cluster, A, { on, max: 2 }))).values).toEqual([]);
-  await cluster.wait(cluster.broker(on).run('upgradeCluster', {}));
-  await cluster.time.advance(500);
-  expect((await cluster.wait(take(cluster, A, { on, max: 2 }))).values).toEqual(['m0']);
 });
 
 test.each([waitingReasonOf(['approved']), 'sleeps in "pause"'])(

@@ -12,7 +12,6 @@ import {
 import { failure, PRODUCER, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { COARSE_TICKS } from '../support/node-options.ts';
 
 afterEach(crashAll);
@@ -405,20 +404,14 @@ describe('the streams of a topic', () => {
     expect(await listPages(10)).toEqual(NAMES.toReversed());
   });
 
-  test('are listed with cursors that a node of 0.2.0 takes, while there is one', { tags: 'slow' }, async () => {
-    foundClustersAt(0);
-    const { cluster, listPages } = await madeRooms(3, NAMES);
-    const lengths = new Set<number>();
-    const count = (next = '') => next !== '' && lengths.add(next.split('-').length);
-    await listPages(10, count);
-    expect(lengths).toEqual(new Set([6]));
-    lengths.clear();
-    const { handler } = cluster.network.node('n1')!;
-    vi.spyOn(handler, 'identity').mockReturnValue({ ...handler.identity(), featureLevel: 5 });
-    cluster.network.disconnect('n1', 'n3');
-    cluster.network.connect('n1', 'n3');
-    expect(await listPages(10, count)).toEqual(NAMES.toReversed());
-    expect(lengths).toEqual(new Set([3]));
+  test('are listed from a cursor of 0.2.0, which has no tails', { tags: 'slow' }, async () => {
+    const { cluster, broker } = await madeRooms(3, NAMES);
+    const list = (max: number, after?: string) =>
+      cluster.wait(broker.run('listStreams', { topic: 'rooms', max, after }));
+    const cursor = (await list(10)).next!.split('-');
+    expect(cursor).toHaveLength(6);
+    const { streams } = await list(100, cursor.slice(0, 3).join('-'));
+    expect(streams.map(({ stream }) => stream)).toEqual(NAMES.toReversed().slice(10));
   });
 
   test('can be described, closed, deleted and recreated', async () => {

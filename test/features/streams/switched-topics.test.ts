@@ -1,8 +1,10 @@
 /** Topics that get streams when they have records already. */
 // @module-tag slow
-import { afterEach, describe, expect, test } from 'vitest';
+
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { encodeCall, readAnswer } from '../../../src/cluster/index.ts';
 import { STREAM_CALLS } from '../../../src/features/streams/calls.ts';
+import { Partition } from '../../../src/partition/partition.ts';
 import {
   crc32cPortable,
   decodeRecords,
@@ -16,7 +18,6 @@ import { failure, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import { damageFile, segmentsOf } from '../../broker/support/files.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 
 afterEach(crashAll);
 
@@ -275,14 +276,23 @@ describe('while the keys of a topic are checked', () => {
     expect(await append(cluster, [{ stream: misplaced }])).toMatchObject({ baseOffset: 0 });
   });
 
-  test('a node that is down keeps the feature level where it is, and the topic is switched', async () => {
-    foundClustersAt(0);
+  test('a topic is switched while a node is down', async () => {
     const { cluster } = await madeTopic();
-    await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'other', streams: true }));
     await cluster.crash('n3');
     await cluster.time.advance(5_000);
     await enable(cluster);
-    expect(cluster.broker('n1').cluster().featureLevel).toBe(5);
+  });
+
+  test('a topic is switched although a node has not opened its replica', async () => {
+    const { cluster } = await madeTopic();
+    const { expectStreams } = Partition.prototype;
+    const spy = vi.spyOn(Partition.prototype, 'expectStreams').mockImplementation(function (this: Partition) {
+      if (!this.isReadyLeader) throw new LogError('NOT_LEADER');
+      expectStreams.call(this);
+    });
+    onTestFinished(() => spy.mockRestore());
+    await enable(cluster);
+    expect(spy.mock.results.map(({ type }) => type)).toContain('throw');
   });
 
   test('a record counts that was taken before, and is not committed yet', async () => {

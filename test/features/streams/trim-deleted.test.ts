@@ -6,7 +6,6 @@ import { Eraser } from '../../../src/partition/streams/eraser.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { setDemotion } from '../../../src/tools/copy/demotion.ts';
 import { eventually } from '../../support/eventually.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { COARSE_TICKS, startNodesWith } from '../support/node-options.ts';
 
 const DAY = 86_400_000;
@@ -177,18 +176,6 @@ test('the setting needs streams', async () => {
   await expect(admin.createTopic({ name: 'plain', retention })).rejects.toMatchObject(refusal);
   await admin.createTopic({ name: 'plain', retention: { trimDeleted: false } });
   await expect(admin.setRetention('plain', retention)).rejects.toMatchObject(refusal);
-});
-
-test('only turning the setting on needs feature level 12', async () => {
-  foundClustersAt(11);
-  const { admin, broker } = await start({ trimDeleted: false }, { nodes: 3 });
-  await admin.run('setRetention', { topic: TOPIC, trimDeleted: false, keepOmitted: true });
-  await broker.kill('n3');
-  await expect(admin.setRetention(TOPIC, { trimDeleted: true })).rejects.toMatchObject({ code: 'UNSUPPORTED' });
-  expect((await admin.cluster()).featureLevel).toBe(11);
-  await broker.restart();
-  await admin.setRetention(TOPIC, { trimDeleted: true });
-  expect((await admin.cluster()).featureLevel).toBe(12);
 });
 
 test('ensureTopic() turns the setting on only if it may lower the retention, and keeps it otherwise', async () => {

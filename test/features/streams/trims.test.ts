@@ -117,7 +117,7 @@ test("a trim completes if a producer's clear marker left records after the strea
   expect(await stream.trim({ before: 3 })).toMatchObject({ earliest: 3, records: 1 });
 });
 
-test('a trim completes if a leader of 0.3.0 does not know where the stream began', async () => {
+test('a trim completes if the leader does not know where the stream began', async () => {
   const stream = await streamOf(marker('create'), PLAIN, PLAIN);
   const { mark } = Streams.prototype;
   const old = vi.spyOn(Streams.prototype, 'mark').mockImplementation(async function (this: Streams, ...args) {

@@ -13,9 +13,10 @@ export const COARSE_TICKS: Pick<BrokerOptions, 'tickMs' | 'timing'> = {
   timing: { heartbeatTicks: 2, electionTicksMin: 10, electionTicksMax: 20, quiesceTicks: 20 },
 };
 
-/** Changes the options of the nodes that the current test starts from now on. */
+/** Changes the options of the nodes that the current test starts from now on. The changes of several calls add up. */
 export function startNodesWith(changes: Partial<BrokerOptions>): void {
   const spy = vi.spyOn(Broker, 'start');
-  spy.mockImplementation((options, ...rest) => start({ ...options, ...changes }, ...rest));
+  const inner = spy.getMockImplementation() ?? start;
+  spy.mockImplementation((options, ...rest) => inner({ ...options, ...changes }, ...rest));
   onTestFinished(() => spy.mockRestore());
 }

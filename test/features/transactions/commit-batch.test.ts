@@ -210,17 +210,3 @@ test('a stalled commit takes one slot, blocks no other target, and survives a re
   expect(await valuesOn(cluster, down, 'lone')).toEqual(['0:v', '1:v']);
   expect(await valuesOn(cluster, down, 'out')).toEqual(['0:v', '1:other']);
 });
-
-test('raises the feature level at its first use, and names a node that prevents that', async () => {
-  const cluster = await withTopics(['n1'], { initialLevel: 13, featureLevelMax: 13 });
-  const refusal = await failure((await joined(cluster)).commit(0, { out: [{ value }] }));
-  expect(refusal).toMatchObject({ code: 'UNSUPPORTED', outcome: 'none', message: expect.stringMatching(/14.*n1/) });
-  await cluster.stop('n1');
-  await cluster.start('n1', { featureLevelMax: 14 });
-  await cluster.ready();
-  const { commit } = await joined(cluster);
-  await failure(commit(0, { absent: [{ value }] }));
-  expect(cluster.broker('n1').cluster().featureLevel).toBe(13);
-  await commit(0, { out: [{ value }] });
-  expect(cluster.broker('n1').cluster().featureLevel).toBe(14);
-});

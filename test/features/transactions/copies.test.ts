@@ -1,14 +1,15 @@
 /** A pipeline that is switched to another cluster, promoted there, or restored from a backup. */
 // @module-tag slow
+
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { type Client, nodePlatform, utf8 } from '../../../src/client/index.ts';
+import { Groups } from '../../../src/features/groups/index.ts';
 import { Publisher } from '../../../src/features/transactions/publisher.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
 import { logdriveOk } from '../../support/command.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { Scene } from '../../tools/backup/support/scene.ts';
 import { copy, intercepted, Mirror, QUICK, Region, until, withoutRecords } from '../../tools/mirror/support.ts';
 
@@ -100,8 +101,16 @@ test('a switch and a failback tear no transaction, whether the input or a target
   expect([await eu.values('invoices'), await eu.values('mails')]).toEqual([ORDERS, ORDERS]);
 });
 
-test('below feature level 15, a rewind to the recovery point of the targets replaces lost output', async () => {
-  foundClustersAt(14);
+test('a rewind to the recovery point replaces the lost output of a group that has stored no targets', async () => {
+  // Commits stored no targets below feature level 15.
+  const { hold } = Groups.prototype;
+  // This is no spy, because finishIn() restores those.
+  Groups.prototype.hold = function (this: Groups, id, claim) {
+    return hold.call(this, id, claim, []);
+  };
+  onTestFinished(() => {
+    Groups.prototype.hold = hold;
+  });
   await using eu = await Region.start();
   await using us = await Region.start();
   await createOrders(eu);

@@ -1,5 +1,5 @@
 /** The limits and the formats of a home, with a log in memory. */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+
 import { expect, test, vi } from 'vitest';
 import type { AppendResult } from '../../../src/broker/api.ts';
 import type { Context } from '../../../src/broker/feature.ts';
@@ -20,6 +20,7 @@ import { encode } from '../../../src/machines/index.ts';
 import type { ParcelLog } from '../../../src/node/index.ts';
 import { SimTime, simEnv } from '../../broker/support/sim-env.ts';
 import { encodeMachine, restoreMachine } from '../../machines/support/machine-bytes.ts';
+import { expectGolden } from './support/golden.ts';
 
 const MIB = 1024 * 1024;
 const DELETED = 4;
@@ -150,15 +151,13 @@ test('commands and states keep their bytes, also on a replica that starts from a
     { kind: 'drop', slot: 1, serial: 1_000, targets: [HEAD.target] },
   ];
   const { machine, apply } = led();
-  const lines = commands.map((command, at) => {
+  const steps = commands.map((command, at) => {
     const replica = new TransactionMachine();
     restoreMachine(replica, encodeMachine(machine));
     const bytes = encode(COMMAND, command);
     expect(replica.apply(bytes, { index: at + 1, appendTimeMs: 1_000 })).toEqual(apply(command));
     expect([encodeMachine(replica), replica.keepIndex]).toEqual([encodeMachine(machine), machine.keepIndex]);
-    return `${command.kind} ${[bytes, encodeMachine(machine)].map((each) => Buffer.from(each).toString('hex')).join(' ')}\n`;
+    return { kind: command.kind, command: bytes, state: encodeMachine(machine) };
   });
-  const path = new URL('../../golden/machines/transactions.v1.txt', import.meta.url);
-  if (process.env.LOGDRIVE_UPDATE_GOLDEN === '1' && !existsSync(path)) writeFileSync(path, lines.join(''));
-  expect(lines.join('')).toBe(readFileSync(path, 'utf8'));
+  expectGolden(1, steps);
 });

@@ -1,6 +1,6 @@
 /** The formats, epochs and limits of Kafka's producers in a home, with a log in memory. */
 // @module-tag slow
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+
 import { expect, test } from 'vitest';
 import type { RemovalClock } from '../../../src/broker/removal-clock.ts';
 import { Home } from '../../../src/features/transactions/home.ts';
@@ -16,6 +16,7 @@ import { forgettable, MEMORY_BYTES_MAX, refusalByLimits } from '../../../src/fea
 import { encode, NO_CLAIM } from '../../../src/machines/index.ts';
 import type { ParcelLog } from '../../../src/node/index.ts';
 import { encodeMachine, restoreMachine } from '../../machines/support/machine-bytes.ts';
+import { expectGolden } from './support/golden.ts';
 
 const WRITER = { id: 'shop', producerId: 7, epoch: 0 };
 const INIT = { kind: 'init', ...WRITER, producerId: 0, timeoutMs: 60_000, freshId: 7 } as const;
@@ -66,23 +67,19 @@ const OF_VERSION_3: readonly Command[] = [
 test.each([
   [2, OF_VERSION_2],
   [3, OF_VERSION_3],
-])('the commands and states of version %i keep their bytes, also after a snapshot', (version, commands) => {
+])('the commands and states of version %i keep their meaning, also after a snapshot', (version, commands) => {
   const { machine, apply } = led();
   const factsOf = (of: TransactionMachine) => [encodeMachine(of), of.keepIndex, of.producers.memoryBytes];
-  const lines = commands.map((command, at) => {
+  const steps = commands.map((command, at) => {
     const replica = new TransactionMachine();
     restoreMachine(replica, encodeMachine(machine));
     const bytes = encode(COMMAND, command);
     expect(replica.apply(bytes, { index: at + 1, appendTimeMs: 1_000 })).toEqual(apply(command));
     expect(factsOf(replica)).toEqual(factsOf(machine));
-    const [hex, state] = [bytes, encodeMachine(machine)].map((each) => Buffer.from(each).toString('hex'));
-    return `${command.kind} ${hex} ${state}\n`;
+    return { kind: command.kind, command: bytes, state: encodeMachine(machine) };
   });
-  // Without producers, the state has the released version again.
-  expect([encodeMachine(machine)[0], machine.producers.memoryBytes]).toEqual([1, 0]);
-  const path = new URL(`../../golden/machines/transactions.v${version}.txt`, import.meta.url);
-  if (process.env.LOGDRIVE_UPDATE_GOLDEN === '1' && !existsSync(path)) writeFileSync(path, lines.join(''));
-  expect(lines.join('')).toBe(readFileSync(path, 'utf8'));
+  expect(machine.producers.memoryBytes).toBe(0);
+  expectGolden(version, steps);
 });
 
 test('a snapshot has the producers of its moment, and the parcels of an open transaction stay', () => {

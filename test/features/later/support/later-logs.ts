@@ -93,6 +93,8 @@ export class LaterLogs {
   #appends = 0;
   #earliest = 0;
   #appendTimeMs = 0;
+  /** The log of the current leader. */
+  log!: StreamLog;
   #tail = 0;
   #index = 0;
   #term = 0;
@@ -230,6 +232,7 @@ export class LaterLogs {
           return appended(this.#tail, this.#index, result);
         }),
     };
+    this.log = log;
     const env = simEnv(this.time, this.#term, this.lines, this.life);
     const leader: LaterLeader = new LaterLeader({
       isCatalogStale: () => false,

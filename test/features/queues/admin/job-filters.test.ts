@@ -34,7 +34,7 @@ test('an age filter is refused for jobs that are not dead, and drops none', asyn
   }
 });
 
-test('the leader refuses an age filter that a node of 0.3.0 has forwarded', async () => {
+test('the leader refuses an age filter for jobs that are not dead', async () => {
   const parts = {
     view: () => ({ queue: new Queue('send', 1, 0), tail: 5, nowMs: 0, nameOf: () => undefined }),
     monotonicMs: () => 0,

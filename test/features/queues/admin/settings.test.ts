@@ -157,7 +157,7 @@ describe('expiry spares a queue that is recreated with equal settings', { tags: 
 
   test('while the deletion is on its way to the catalog', async () => {
     const cluster = await withQueue(0, { holdMs: 2_000 });
-    // This raises the feature level. The queue that expires first is a new one too.
+    // The queue that expires first is a new one too.
     await set(cluster, SETTINGS);
     await cluster.wait(call(cluster, 'n1', 'deleteQueue'));
     await cluster.wait(call(cluster, 'n1', 'createQueue', SETTINGS));

@@ -164,14 +164,13 @@ function spyOnMachine(): () => Queues {
   return () => (all.mock.contexts as Queues[]).findLast(hasArchive)!;
 }
 
-test('to a leader of 0.3.0, an archive has not settled what the deleted queue had not', async () => {
+test('an archive has not settled what the deleted queue had not', async () => {
   const cluster = await withQueue(3, { holdMs: 60_000 });
   const machine = spyOnMachine();
   await cluster.wait(take(cluster, B, { max: 1 }));
   await rejectNext(cluster);
   await run(cluster, 'deleteQueue');
   await cluster.time.advance(1_000);
-  // That leader takes the archive for a queue, and `retention.settled` trims up to this offset.
   expect(machine().get(`${ARCHIVE_PREFIX}send`)?.firstUnsettled).toBe(0);
   await run(cluster, 'createQueue', { from: 'latest' });
   expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 1 });

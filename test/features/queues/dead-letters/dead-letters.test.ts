@@ -6,7 +6,6 @@ import { testBroker } from '../../../../src/testing/index.ts';
 import { failure, started, THREE } from '../../../broker/support/clients.ts';
 import { crashAll } from '../../../broker/support/endings.ts';
 import type { SimCluster } from '../../../broker/support/sim-cluster.ts';
-import { foundClustersAt } from '../../../support/initial-level.ts';
 import {
   aboutOf,
   allMoved,
@@ -57,8 +56,7 @@ describe('a rejected record', () => {
     expect(await rejectAll(cluster)).toBe(3);
   });
 
-  test('gets a letter from each queue of an added partition, also below feature level 12', async () => {
-    foundClustersAt(11);
+  test('gets a letter from each queue of an added partition', async () => {
     await using broker = await testBroker();
     const client = broker.client();
     const { admin } = client;

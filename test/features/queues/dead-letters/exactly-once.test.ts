@@ -1,7 +1,7 @@
 /** Dead letters when processes end, answers are lost and records are trimmed, at each step of a batch. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { RejectedRecords } from '../../../../src/features/queues/dead-letters/rejected-records.ts';
 import { ProducerTable } from '../../../../src/partition/state/producer-table.ts';
-import { OPTIONS_LEVEL } from '../../../../src/protocol/feature-level.ts';
 import { LogError } from '../../../../src/protocol/index.ts';
 import { Prng } from '../../../raft/support/prng.ts';
 import { amount, firstSeed } from '../../../support/amount.ts';
@@ -22,6 +22,13 @@ function values(first: number, count: number, bytes = 0): Uint8Array[] {
 }
 
 const numbersIn = (logs: TwoLogs): number[] => logs.letters.map((letter) => Number(textOf(letter)));
+
+/** Sends letters as releases up to 0.5.0 did, whose producer was the queue's id. @returns the function that ends this. */
+function withUnnamedProducers(): () => void {
+  const spy = vi.spyOn(RejectedRecords.prototype, 'firstEpoch').mockReturnValue(0);
+  onTestFinished(() => spy.mockRestore());
+  return () => spy.mockRestore();
+}
 
 describe('every rejected record is a dead letter once', () => {
   const cases = STEPS.flatMap((step) => FATES.flatMap((fate) => [1, 2].map((nth) => [step, fate, nth] as const)));
@@ -46,12 +53,14 @@ describe('every rejected record is a dead letter once', () => {
   });
 
   test('in two queues that have one id, also for the batch in flight at the upgrade', async () => {
+    const upgrade = withUnnamedProducers();
     const logs = new TwoLogs();
     logs.reject(values(0, 2));
     logs.fateOf = (step) => (step === 'append' ? 'killed after' : 'done');
     await logs.run(2);
     logs.fateOf = () => 'done';
-    logs.openTwin('audit', OPTIONS_LEVEL);
+    upgrade();
+    logs.openTwin('audit');
     for (const [at, queue] of ['audit', 'send', 'audit'].entries()) {
       await logs.run();
       logs.reject(values(2 + at, 1), queue);
@@ -61,10 +70,12 @@ describe('every rejected record is a dead letter once', () => {
   });
 
   test('in a queue that had the id of a deleted one', async () => {
+    const upgrade = withUnnamedProducers();
     const logs = new TwoLogs();
     logs.reject(values(0, 2));
     await logs.run();
-    logs.openTwin('audit', OPTIONS_LEVEL);
+    upgrade();
+    logs.openTwin('audit');
     logs.apply({ kind: 'close', queue: 'send' });
     logs.reject(values(2, 1), 'audit');
     await logs.run();
@@ -73,7 +84,7 @@ describe('every rejected record is a dead letter once', () => {
 
   test('after losses of entries on both sides of the year 2038, each of which starts a higher epoch', async () => {
     const logs = new TwoLogs();
-    logs.openTwin('audit', OPTIONS_LEVEL);
+    logs.openTwin('audit');
     const epochs: number[] = [];
     for (const [at, seconds] of [2 ** 31 - 100, 2 ** 31 + 100].entries()) {
       await logs.time.advance(seconds * 1_000 - logs.time.nowMs);
@@ -88,7 +99,7 @@ describe('every rejected record is a dead letter once', () => {
 
   test.each([0, 1])('after several losses within a second, with %i batches that were not lost', async (kept) => {
     const logs = new TwoLogs();
-    logs.openTwin('audit', OPTIONS_LEVEL);
+    logs.openTwin('audit');
     for (let at = 0; at < 4; at += 1) {
       const lose = await logs.mark();
       logs.reject(values(at, 1));

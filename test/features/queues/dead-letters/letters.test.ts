@@ -3,7 +3,6 @@ import { describe, expect, test } from 'vitest';
 import { deadLetter, readRecords, recordIn, redriven } from '../../../../src/features/queues/dead-letters/letters.ts';
 import { crc32c } from '../../../../src/partition/index.ts';
 import {
-  BATCH_BYTES_MAX,
   type DecodedRecord,
   decodeRecords,
   encodeRecordBatch,
@@ -52,16 +51,12 @@ describe('a dead letter', () => {
     expect(readDeadLetter(stored({ value: Buffer.from('v'), headers }))).toBeUndefined();
   });
 
-  test.each([
-    [14, BATCH_BYTES_MAX],
-    [15, STORED_BATCH_BYTES_MAX],
-  ])('at feature level %i has no value when it would exceed %i bytes', async (level, bytesMax) => {
+  test('has no value when it would exceed the largest stored batch', async () => {
     const logs = new TwoLogs();
-    logs.catalog.apply({ kind: 'raise-level', level }, { index: 10, appendTimeMs: 0 });
     logs.reject([Buffer.from('a')]);
-    logs.reject([Buffer.alloc(bytesMax - 150)]);
+    logs.reject([Buffer.alloc(STORED_BATCH_BYTES_MAX - 150)]);
     logs.reject([Buffer.from('c')]);
-    logs.reject([Buffer.alloc(bytesMax - 1_000, 'd')]);
+    logs.reject([Buffer.alloc(STORED_BATCH_BYTES_MAX - 1_000, 'd')]);
     await logs.run();
     expect(logs.letters.map((letter) => textOf(letter).slice(0, 1))).toEqual(['a', '', 'c', 'd']);
     expect(aboutOf(logs.letters[1]!).missing).toBe('too large');

@@ -1,11 +1,12 @@
 // @module-tag slow
-/** A name that is a stream is free while that stream has only ordinary records. */
+/** A stream name that a node of 0.11.0 forwards is free while that stream has only ordinary records. */
+
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Produce } from '../../../src/broker/produce.ts';
-import { utf8 } from '../../../src/client/index.ts';
-import { Partition } from '../../../src/partition/partition.ts';
-import { testBroker } from '../../../src/testing/index.ts';
-import { foundClustersAt } from '../../support/initial-level.ts';
+import { Produce } from '../../../../src/broker/produce.ts';
+import { utf8 } from '../../../../src/client/index.ts';
+import { Partition } from '../../../../src/partition/partition.ts';
+import { testBroker } from '../../../../src/testing/index.ts';
+import { markedJobsOf } from './stream-names.ts';
 
 const name = 'order-7';
 
@@ -30,9 +31,9 @@ async function setUp({ hasOptions = false, isList = false } = {}) {
     await run();
   }
   await mails.append({ key: name, value: 'ordinary' });
-  const enqueue = async (value: string) =>
-    isList ? (await mails.enqueue([{ name, value }]))[0]! : await mails.enqueue({ name, value });
-  return { broker, admin, mails, run, enqueue };
+  const marked = await markedJobsOf(broker);
+  const enqueue = (value: string) => marked({ name, value }, isList ? 'list' : 'job');
+  return { admin, mails, marked, run, enqueue };
 }
 
 /** Runs `interfere` before each of the first appends that expect a version of their stream. */
@@ -109,17 +110,22 @@ test('such a job does not switch its topic to options', async () => {
   expect((await admin.describeTopic('mails')).hasJobOptions).not.toBe(true);
 });
 
-test.each([1, 20])('a job is added although %i ordinary records overtake it', async (count) => {
+test.each([1, 4])('a job is added although %i ordinary records overtake it', async (count) => {
   const { mails, run, enqueue } = await setUp();
   beforeVersionedAppends(count, () => mails.append({ key: name, value: 'ordinary' }));
   expect(await enqueue('job')).toMatchObject({ isNew: true });
   expect(await run()).toEqual(['job', ...Array(count + 1).fill('ordinary')]);
 });
 
+test('a job that ordinary records keep overtaking is refused with an error that its sender retries', async () => {
+  const { mails, enqueue } = await setUp();
+  beforeVersionedAppends(20, () => mails.append({ key: name, value: 'ordinary' }));
+  await expect(enqueue('job')).rejects.toMatchObject({ code: 'NOT_YET', retriable: true });
+});
+
 test('a job that overtakes it keeps the name', async () => {
-  const { broker, run, enqueue } = await setUp();
-  const other = broker.client().topic('mails', utf8);
-  beforeVersionedAppends(1, () => other.enqueue({ name, value: 'faster' }));
+  const { marked, run, enqueue } = await setUp();
+  beforeVersionedAppends(1, () => marked({ name, value: 'faster' }));
   expect(await enqueue('job')).toMatchObject({ isNew: false });
   expect(await run()).toEqual(['faster', 'ordinary']);
 });
@@ -139,10 +145,4 @@ test('a repeated request does not take its own job for the holder of the name', 
   expect(await enqueue('job')).toMatchObject({ isNew: true });
   await mails.enqueue({ name: 'other', value: 'next' });
   expect(await run()).toEqual(['job', 'next', 'ordinary']);
-});
-
-test('below feature level 12, ordinary records still block the name', async () => {
-  foundClustersAt(11);
-  const { enqueue } = await setUp();
-  await expect(enqueue('job')).rejects.toThrow('has no named job');
 });

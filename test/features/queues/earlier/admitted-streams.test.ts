@@ -1,12 +1,13 @@
 // @module-tag slow
 /** Names of the released form, and jobs whose keys are streams, in a partition that admits options. */
+
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { utf8 } from '../../../src/client/index.ts';
-import { encodeQueueCommand } from '../../../src/features/queues/machine/index.ts';
-import { Routes } from '../../../src/node/routes.ts';
-import { Partition } from '../../../src/partition/partition.ts';
-import { testBroker } from '../../../src/testing/index.ts';
-import { eventually } from '../../support/eventually.ts';
+import { utf8 } from '../../../../src/client/index.ts';
+import { encodeQueueCommand } from '../../../../src/features/queues/machine/index.ts';
+import { Partition } from '../../../../src/partition/partition.ts';
+import { testBroker } from '../../../../src/testing/index.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { markedJobsOf, markedRecord } from './stream-names.ts';
 
 const DAY_MS = 86_400_000;
 const name = 'order-7';
@@ -25,7 +26,7 @@ async function setUp() {
     await broker.idle();
     return ran;
   };
-  return { broker, client, admin: client.admin, mails, ran, runAll };
+  return { broker, client, admin: client.admin, mails, marked: await markedJobsOf(broker), ran, runAll };
 }
 
 /** Keeps the scanner from admitting jobs. @returns the function that ends this. */
@@ -42,20 +43,20 @@ function stallAdmission(): () => void {
 }
 
 test('a stream name that waits since before the first option collides with the new form', async () => {
-  const { mails, runAll } = await setUp();
-  const { id } = await mails.enqueue({ name, value: 'old' }, { afterMs: DAY_MS });
+  const { mails, marked, runAll } = await setUp();
+  const { id } = await marked({ name, value: 'old', afterMs: DAY_MS });
   expect(await mails.enqueue({ name, value: 'duplicate', keepNameMs: 1 })).toEqual({ id, isNew: false });
   await mails.enqueue({ name, value: 'new', keepNameMs: 1, replace: true });
   expect(await runAll()).toEqual(['new']);
 });
 
 test('deleting a stream frees the stream name at once, and no name of the new form', async () => {
-  const { mails, runAll } = await setUp();
+  const { mails, marked, runAll } = await setUp();
   await mails.enqueue({ name: 'other', value: 'kept', keepNameMs: 1, afterMs: DAY_MS });
   await mails.append({ key: 'other', value: 'deleted' });
-  await mails.enqueue({ name, value: 'deleted' }, { afterMs: DAY_MS });
+  await marked({ name, value: 'deleted', afterMs: DAY_MS });
   for (const stream of [name, 'other']) await mails.stream(stream).delete();
-  expect(await mails.enqueue({ name, value: 'new' })).toMatchObject({ isNew: true });
+  expect(await marked({ name, value: 'new' })).toMatchObject({ isNew: true });
   expect(await mails.enqueue({ name: 'other', value: 'duplicate', keepNameMs: 1 })).toMatchObject({ isNew: false });
   expect(await runAll()).toEqual(['new', 'kept']);
 });
@@ -87,7 +88,7 @@ test.each([
 });
 
 test('a redrive drops a dead job with a stream name after its replacement has completed', async () => {
-  const { broker, admin, mails } = await setUp();
+  const { broker, admin, mails, marked } = await setUp();
   const ran: string[] = [];
   mails.queue('send').work(
     ({ value }) => {
@@ -95,22 +96,25 @@ test('a redrive drops a dead job with a stream name after its replacement has co
     },
     { onFailed: () => undefined },
   );
-  await mails.enqueue({ name, value: 'old', maxDeliveries: 1 });
+  await marked({ name, value: 'old', maxDeliveries: 1 });
   await broker.idle();
-  const { id } = await mails.enqueue({ name, value: 'new', replace: true });
+  const { id } = await marked({ name, value: 'new', replace: true });
   await broker.idle();
   await admin.redriveQueue('mails', 'send');
   await broker.idle();
   expect(ran).toEqual(['old', 'new']);
   expect(await admin.getJob('mails', 'send', { name })).toMatchObject({ job: id });
-  expect(await mails.enqueue({ name, value: 'duplicate' })).toEqual({ id, isNew: false });
+  expect(await marked({ name, value: 'duplicate' })).toEqual({ id, isNew: false });
 });
 
 test('a duplicate from an outbox replaces no job while it waits for its admission', async () => {
-  const { broker, client, admin, mails, runAll } = await setUp();
-  await mails.enqueue({ name, value: 'first', afterMs: DAY_MS, priority: 1 });
+  const { broker, client, admin, mails, marked, runAll } = await setUp();
+  await marked({ name, value: 'first', afterMs: DAY_MS, priority: 1 });
   const outbox = client.outbox('orders', { check: () => 'rollback' });
-  const prepared = await outbox.prepare({ topic: mails, name, value: 'duplicate', replace: false });
+  const prepared = await outbox.prepare({
+    topic: mails,
+    ...markedRecord({ name, value: 'duplicate', replace: false }, 'outbox'),
+  });
   const resume = stallAdmission();
   await prepared.commit();
   expect((await mails.tail(0)).offset).toBe(2);
@@ -123,8 +127,8 @@ test.each([
   ['in the log', false],
   ['carried', true],
 ])('a job that is %s does not start after a released replacement is acknowledged', async (_, isCarried) => {
-  const { broker, admin, mails, ran, runAll } = await setUp();
-  await mails.enqueue({ name, value: 'old', afterMs: 30 * DAY_MS, priority: 1 });
+  const { broker, admin, mails, marked, ran, runAll } = await setUp();
+  await marked({ name, value: 'old', afterMs: 30 * DAY_MS, priority: 1 });
   if (isCarried) {
     await admin.setRetention('mails', { maxAgeMs: 7 * DAY_MS });
     for (let left = 2; left > 0; left -= 1) await broker.advance(8 * DAY_MS);
@@ -132,7 +136,7 @@ test.each([
   }
   await runAll();
   const resume = stallAdmission();
-  await mails.enqueue({ name, value: 'new', replace: true });
+  await marked({ name, value: 'new', replace: true });
   await broker.advance(30 * DAY_MS);
   await broker.advance(1_000);
   resume();
@@ -142,35 +146,37 @@ test.each([
 });
 
 test('a released call does not replace a job of the new form after a stream of that name is deleted', async () => {
-  const { mails, runAll } = await setUp();
+  const { broker, mails, marked, runAll } = await setUp();
   await mails.append({ key: name, value: 'deleted' });
   const { id } = await mails.enqueue({ name, value: 'first', keepNameMs: 0, afterMs: DAY_MS });
   await mails.stream(name).delete();
-  expect(await mails.enqueue({ name, value: 'duplicate' })).toEqual({ id, isNew: false });
+  expect(await marked({ name, value: 'duplicate' })).toEqual({ id, isNew: false });
+  // The queue reads the deletion before a worker asks for the ordinary record.
+  await broker.advance(1_000);
   expect(await runAll()).toEqual(['first']);
 });
 
 test('a released call does not replace a job that was redriven after its stream was deleted', async () => {
-  const { broker, admin, mails, runAll } = await setUp();
+  const { broker, admin, mails, marked, runAll } = await setUp();
   const worker = mails.queue('send').work(() => Promise.reject(new Error('no such mailbox')), {
     onFailed: () => undefined,
   });
-  const { id } = await mails.enqueue({ name, value: 'old', maxDeliveries: 1 });
+  const { id } = await marked({ name, value: 'old', maxDeliveries: 1 });
   await broker.idle();
   await worker.drain();
   await mails.stream(name).delete();
   await broker.advance(1_000);
   await admin.redriveQueue('mails', 'send');
-  const answer = await mails.enqueue({ name, value: 'new' });
+  const answer = await marked({ name, value: 'new' });
   expect([answer, await runAll()]).toEqual([{ id, isNew: false }, ['old']]);
 });
 
 test('a released replacement of a job with keepNameMs is acknowledged only after its admission', async () => {
-  const { broker, mails, runAll } = await setUp();
+  const { broker, mails, marked, runAll } = await setUp();
   await mails.enqueue({ name, value: 'old', keepNameMs: 0, afterMs: DAY_MS });
   const resume = stallAdmission();
   const onAcknowledged = vi.fn();
-  const replacing = mails.enqueue({ name, value: 'new', replace: true }).then(onAcknowledged);
+  const replacing = marked({ name, value: 'new', replace: true }).then(onAcknowledged);
   await eventually(async () => (await mails.tail(0)).offset === 2, { what: 'the append' });
   await broker.advance(1_000);
   expect(onAcknowledged).not.toHaveBeenCalled();
@@ -180,13 +186,13 @@ test('a released replacement of a job with keepNameMs is acknowledged only after
 });
 
 test.each([
-  ['the new form', { keepNameMs: 0 }],
-  ['the released form', {}],
-])('a replacement from an outbox in %s is delivered only after its admission', async (_, options) => {
+  ['the new form', { name, value: 'new', replace: true }],
+  ['the released form', markedRecord({ name, value: 'new' }, 'outbox')],
+])('a replacement from an outbox in %s is delivered only after its admission', async (_, record) => {
   const { broker, client, mails, runAll } = await setUp();
   await mails.enqueue({ name, value: 'old', keepNameMs: 0, afterMs: DAY_MS });
   const outbox = client.outbox('orders', { check: () => 'rollback' });
-  const prepared = await outbox.prepare({ topic: mails, name, value: 'new', replace: true, ...options });
+  const prepared = await outbox.prepare({ topic: mails, ...record });
   const resume = stallAdmission();
   const committing = prepared.commit();
   await eventually(async () => (await mails.tail(0)).offset === 2, { what: 'the append' });
@@ -200,7 +206,7 @@ test.each([
 });
 
 test('a job that died before the first option keeps its name when it is redriven and carried', async () => {
-  const { broker, admin, mails } = await setUp();
+  const { broker, admin, mails, marked } = await setUp();
   await admin.setQueue('mails', 'send', { maxDeliveries: 1 });
   let attempts = 0;
   mails.queue('send').work(
@@ -211,7 +217,7 @@ test('a job that died before the first option keeps its name when it is redriven
     },
     { onFailed: () => undefined },
   );
-  const { id } = await mails.enqueue({ name, value: 'old' });
+  const { id } = await marked({ name, value: 'old' });
   await broker.idle();
   await mails.enqueue({ value: 'other', priority: 1, afterMs: 300 * DAY_MS });
   await admin.redriveQueue('mails', 'send');
@@ -219,21 +225,21 @@ test('a job that died before the first option keeps its name when it is redriven
   await admin.setRetention('mails', { maxAgeMs: 7 * DAY_MS });
   for (let left = 2; left > 0; left -= 1) await broker.advance(8 * DAY_MS);
   await eventually(async () => (await mails.tail(0)).earliest > 0, { what: 'the trim' });
-  expect(await mails.enqueue({ name, value: 'duplicate' })).toEqual({ id, isNew: false });
+  expect(await marked({ name, value: 'duplicate' })).toEqual({ id, isNew: false });
   expect(await admin.getJob('mails', 'send', { name })).toMatchObject({ job: id, state: 'postponed' });
-  await mails.enqueue({ name, value: 'new', replace: true, afterMs: DAY_MS, priority: 1 });
+  await marked({ name, value: 'new', replace: true, afterMs: DAY_MS, priority: 1 });
   expect(await admin.getJob('mails', 'send', id).catch(() => undefined)).not.toMatchObject({ state: 'postponed' });
 });
 
 test('a released replacement waits for an earlier job with keepNameMs that is not admitted yet', async () => {
-  const { broker, client, mails, runAll } = await setUp();
+  const { broker, client, mails, marked, runAll } = await setUp();
   await mails.enqueue({ value: 'other', priority: 1 });
   const outbox = client.outbox('orders', { check: () => 'rollback' });
   const prepared = await outbox.prepare({ topic: mails, name, value: 'old', keepNameMs: 0 });
   const resume = stallAdmission();
   expect(await prepared.commit()).toBe('delivered');
   const onAcknowledged = vi.fn();
-  const replacing = mails.enqueue({ name, value: 'new', replace: true }).then(onAcknowledged);
+  const replacing = marked({ name, value: 'new', replace: true }).then(onAcknowledged);
   await eventually(async () => (await mails.tail(0)).offset === 3, { what: 'the append' });
   await broker.advance(1_000);
   expect(onAcknowledged).not.toHaveBeenCalled();
@@ -246,12 +252,12 @@ test.each([
   ['turns away', false, 'old'],
   ['is replaced by', true, 'new'],
 ])('a redriven job that died before the first option %s a job with keepNameMs', async (_, replace, expected) => {
-  const { broker, admin, mails, runAll } = await setUp();
+  const { broker, admin, mails, marked, runAll } = await setUp();
   await admin.setQueue('mails', 'send', { maxDeliveries: 1 });
   const worker = mails.queue('send').work(() => Promise.reject(new Error('no such mailbox')), {
     onFailed: () => undefined,
   });
-  await mails.enqueue({ name, value: 'old' });
+  await marked({ name, value: 'old' });
   await broker.idle();
   await worker.drain();
   await mails.enqueue({ value: 'other', priority: 1, afterMs: 300 * DAY_MS });
@@ -263,14 +269,14 @@ test.each([
 /** A job with a stream name dies, by default before the first option. */
 async function withDeadJob(isAdmitted = false) {
   const made = await setUp();
-  const { broker, admin, mails } = made;
+  const { broker, admin, mails, marked } = made;
   await admin.setQueue('mails', 'send', { maxDeliveries: 1 });
   const worker = mails.queue('send').work(() => Promise.reject(new Error('no such mailbox')), {
     onFailed: () => undefined,
   });
   const useOption = () => mails.enqueue({ value: 'other', priority: 1, afterMs: 300 * DAY_MS });
   if (isAdmitted) await useOption();
-  await mails.enqueue({ name, value: 'old' });
+  await marked({ name, value: 'old' });
   await broker.idle();
   await worker.drain();
   return { ...made, useOption, redrive: () => admin.redriveQueue('mails', 'send') };
@@ -303,8 +309,8 @@ test.each([
   ['before', false],
   ['after', true],
 ])('a redriven job that its stream has replaced %s the first option turns away no job', async (_, isAdmitted) => {
-  const { broker, mails, useOption, redrive, runAll } = await withDeadJob(isAdmitted);
-  await mails.enqueue({ name, value: 'second', replace: true });
+  const { broker, mails, marked, useOption, redrive, runAll } = await withDeadJob(isAdmitted);
+  await marked({ name, value: 'second', replace: true });
   const worker = mails.queue('send').work(() => undefined);
   await broker.idle();
   await worker.drain();
@@ -315,8 +321,8 @@ test.each([
 });
 
 test('the redrive of a replaced job turns away no job that waits for its admission', async () => {
-  const { broker, mails, redrive, runAll } = await withDeadJob(true);
-  await mails.enqueue({ name, value: 'second', replace: true });
+  const { broker, mails, marked, redrive, runAll } = await withDeadJob(true);
+  await marked({ name, value: 'second', replace: true });
   const worker = mails.queue('send').work(() => undefined);
   await broker.idle();
   await worker.drain();
@@ -331,38 +337,17 @@ test('the redrive of a replaced job turns away no job that waits for its admissi
 });
 
 test('a released replacement of a redriven job without a stream is acknowledged only after its admission', async () => {
-  const { broker, mails, useOption, redrive, runAll } = await withDeadJob();
+  const { broker, mails, marked, useOption, redrive, runAll } = await withDeadJob();
   await mails.stream(name).delete();
   await useOption();
   await redrive();
   const { offset } = await mails.tail(0);
   const resume = stallAdmission();
   const onAcknowledged = vi.fn();
-  const replacing = mails.enqueue({ name, value: 'new', replace: true }).then(onAcknowledged);
+  const replacing = marked({ name, value: 'new', replace: true }).then(onAcknowledged);
   await eventually(async () => (await mails.tail(0)).offset > offset, { what: 'the append' });
   await broker.advance(1_000);
   expect(onAcknowledged).not.toHaveBeenCalled();
-  resume();
-  await Promise.all([replacing, broker.advance(1_000)]);
-  expect(await runAll()).toEqual(['new']);
-});
-
-test('a released replacement waits for its admission even if the catalog does not show the options yet', async () => {
-  const { broker, mails, runAll } = await setUp();
-  await mails.enqueue({ name, value: 'old', keepNameMs: 0, afterMs: DAY_MS });
-  const { topic } = Routes.prototype;
-  const lagging = vi.spyOn(Routes.prototype, 'topic').mockImplementation(function (this: Routes, ...ref) {
-    const { hasJobOptions: _, ...older } = topic.apply(this, ref);
-    return older;
-  });
-  onTestFinished(() => lagging.mockRestore());
-  const resume = stallAdmission();
-  const onAcknowledged = vi.fn();
-  const replacing = mails.enqueue({ name, value: 'new', replace: true }).then(onAcknowledged);
-  await eventually(async () => (await mails.tail(0)).offset === 2, { what: 'the append' });
-  await broker.advance(1_000);
-  expect(onAcknowledged).not.toHaveBeenCalled();
-  lagging.mockRestore();
   resume();
   await Promise.all([replacing, broker.advance(1_000)]);
   expect(await runAll()).toEqual(['new']);
