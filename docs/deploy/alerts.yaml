@@ -114,7 +114,7 @@ groups:
           runbook: docs/troubleshooting.md#damaged-files
 
       - alert: LogdriveScrubLate
-        expr: time() - (logdrive_scrub_last_round_time_seconds != 0 or logdrive_start_time_seconds) > 14 * 86400
+        expr: time() - (logdrive_scrub_last_round_time_seconds or logdrive_start_time_seconds) > 14 * 86400
         for: 1h
         labels: { severity: warning }
         annotations:

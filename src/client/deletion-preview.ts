@@ -63,7 +63,7 @@ async function queueLines(admin: Admin, topic: string, signal: AbortSignal): Pro
   try {
     for await (const { name } of admin.listQueues(topic, { signal })) {
       const { partitions, missing = [] } = await admin.describeQueue(topic, name, { partial: true, signal });
-      const { waiting, running, postponed, dead } = sumOfCounts(partitions.map(({ jobs }) => jobs!));
+      const { waiting, running, postponed, dead } = sumOfCounts(partitions.map(({ jobs }) => jobs));
       const unfinished = amount([waiting, running, postponed, ...missing.map(() => undefined)], 'unfinished job');
       lines.push(`Queue ${name}: ${unfinished}${dead > 0 ? `, ${countOf(dead, 'dead job')}` : ''}`);
     }

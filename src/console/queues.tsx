@@ -53,10 +53,10 @@ function List(now: Session): JSX.Element {
           columns={[
             { title: 'Queue', cell: ({ topic, queue }) => <a href={linkTo(['queues', topic, queue])}>{queue}</a> },
             { title: 'Topic', cell: ({ topic }) => <a href={linkTo(['topics', topic])}>{topic}</a> },
-            { title: 'Waiting', cell: ({ jobs }) => count(jobs!.waiting), isNumber: true },
-            { title: 'Running', cell: ({ jobs }) => count(jobs!.running), isNumber: true },
-            { title: 'Postponed', cell: ({ jobs }) => count(jobs!.postponed), isNumber: true },
-            { title: 'Dead', cell: ({ jobs }) => count(jobs!.dead), isNumber: true },
+            { title: 'Waiting', cell: ({ jobs }) => count(jobs.waiting), isNumber: true },
+            { title: 'Running', cell: ({ jobs }) => count(jobs.running), isNumber: true },
+            { title: 'Postponed', cell: ({ jobs }) => count(jobs.postponed), isNumber: true },
+            { title: 'Dead', cell: ({ jobs }) => count(jobs.dead), isNumber: true },
             { title: 'Completed/s', cell: ({ donePerSecond }) => short(donePerSecond), isNumber: true },
             { title: 'Oldest active job', cell: ({ oldestSeconds }) => age(oldestSeconds), isNumber: true },
           ]}
@@ -165,7 +165,7 @@ function age(seconds: number): string {
 
 /** Counts the jobs in a state, in the partitions that responded. */
 function jobsIn({ partitions }: QueueInfo, state: JobState): number {
-  return partitions.reduce((sum, { jobs }) => sum + jobs![state], 0);
+  return partitions.reduce((sum, { jobs }) => sum + jobs[state], 0);
 }
 
 /** Shows why partitions deliver nothing, cannot write dead letters, have stuck handlers, or did not respond. */
@@ -200,8 +200,8 @@ function Numbers({ queue }: { queue: QueueInfo }): JSX.Element {
           rows={[
             ['Workers', count(workers)],
             ['Completed, in history', queue.history === true ? completedIn(queue) : 'no history'],
-            ['Completed per second', short(partitions.reduce((total, row) => total + (row.donePerSecond ?? 0), 0))],
-            ['Oldest active job', age(Math.max(0, ...partitions.map((row) => row.oldestSeconds ?? 0)))],
+            ['Completed per second', short(partitions.reduce((total, row) => total + row.donePerSecond, 0))],
+            ['Oldest active job', age(Math.max(0, ...partitions.map((row) => row.oldestSeconds)))],
           ]}
         />
       </section>

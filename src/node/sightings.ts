@@ -1,4 +1,5 @@
 /** When each offset was first seen in a range, which gains offsets at its end and loses them at its start. */
+import { firstWhere } from '../base/binary-search.ts';
 export class Sightings {
   /** The ends that the range has had, ascending. */
   readonly #ends: { end: number; readonly atMs: number }[] = [];
@@ -20,12 +21,6 @@ export class Sightings {
   }
 
   #positionOf(offset: number): number {
-    let [low, high] = [0, this.#ends.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#ends[middle]!.end > offset) high = middle;
-      else low = middle + 1;
-    }
-    return low;
+    return firstWhere(0, this.#ends.length, (at) => this.#ends[at]!.end > offset);
   }
 }

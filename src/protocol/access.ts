@@ -178,11 +178,6 @@ function partsOf(pattern: string): readonly [topic: string, stream?: string] {
   return at < 0 ? [pattern] : [pattern.slice(0, at), pattern.slice(at + 1)];
 }
 
-/** Whether any of the permissions is limited to streams. */
-export function hasStreamRights(rights: Rights): boolean {
-  return TOPIC_RIGHTS.some((right) => rights[right]?.some((pattern) => pattern.includes('/')));
-}
-
 /** Whether a caller may know that there is such a topic. */
 export function mayKnowTopic(rights: Rights, name: string): boolean {
   return mayDescribeTopic(rights, name) || TOPIC_RIGHTS.some((right) => streamPatterns(rights[right], name).length > 0);

@@ -193,11 +193,9 @@ export interface ErrorDetails {
   readonly resumeFrom?: string;
   /** The last error of a job that has failed. */
   readonly reason?: string;
-  /** The field of the request that the node does not know. Not sent over HTTP. */
-  readonly unknownField?: string;
-  /** What prevents a feature level: a node that is `old` or `unreachable`, or has it `held`. Not sent over HTTP. */
+  /** What prevents a feature level: a node that is `old` or `unreachable`, or has it `held`. */
   readonly obstacle?: string;
-  /** What an unreadable archive was needed for: `records`, or only the check of a `cursor`. Not sent over HTTP. */
+  /** What an unreadable archive was needed for: `records`, or only the check of a `cursor`. */
   readonly archive?: string;
   /** The topic for which a stalled commit waits. */
   readonly target?: string;

@@ -43,7 +43,6 @@ export const DETAIL_TYPES: { readonly [Name in keyof Required<ErrorDetails>]: 's
   resumeOffset: 'number',
   resumeFrom: 'string',
   reason: 'string',
-  unknownField: 'string',
   obstacle: 'string',
   archive: 'string',
   target: 'string',

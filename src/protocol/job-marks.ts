@@ -1,4 +1,4 @@
-/** The header that marks a record as a named or delayed job. The name of a job is the key of its record. */
+/** The header with which releases up to 0.11.0 marked a named or delayed job. Its name is the key of its record. */
 import type { RecordHeader } from './records.ts';
 
 /** Its value is `named`, `due=TIME` or `named,due=TIME`. With any other value, it is an ordinary header. */
@@ -12,12 +12,6 @@ export interface JobMark {
 
 const MARK = /^(?:named|(?:named,)?due=(\d{1,15}))$/;
 const DECODER = new TextDecoder();
-const ENCODER = new TextEncoder();
-
-export function jobHeaderOf({ isNamed, dueMs }: JobMark): RecordHeader {
-  const parts = [...(isNamed ? ['named'] : []), ...(dueMs > 0 ? [`due=${dueMs}`] : [])];
-  return { key: JOB_HEADER, value: ENCODER.encode(parts.join()) };
-}
 
 export function jobMarkOf({ key, value }: RecordHeader): JobMark | undefined {
   const match = key === JOB_HEADER ? MARK.exec(DECODER.decode(value)) : null;

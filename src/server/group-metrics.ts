@@ -60,7 +60,7 @@ export function reportQueues(metrics: Rows, uses: readonly QueueUse[], rowsMax: 
       return {
         topic: OTHERS,
         queue: OTHERS,
-        jobs: sumOfCounts(others.map((other) => other.jobs ?? other)),
+        jobs: sumOfCounts(others.map((other) => other.jobs)),
         waiting: sum('waiting'),
         running: sum('running'),
         postponed: sum('postponed'),
@@ -76,7 +76,7 @@ export function reportQueues(metrics: Rows, uses: readonly QueueUse[], rowsMax: 
       name,
       rows.map((use) => ({ labels: { topic: use.topic, queue: use.queue }, value: value(use) })),
     );
-  set('logdrive_queue_waiting', (use) => (use.jobs ?? use).waiting);
+  set('logdrive_queue_waiting', (use) => use.jobs.waiting);
   set('logdrive_queue_dead', ({ dead }) => dead);
   set('logdrive_queue_open', openIn);
   set('logdrive_queue_lag_records', ({ waiting }) => waiting);

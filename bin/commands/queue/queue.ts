@@ -53,7 +53,7 @@ const PARTITION_COLUMNS: readonly Column<QueuePartitionInfo>[] = [
   ...JOB_STATES.map(
     (state): Column<QueuePartitionInfo> => ({
       title: state.toUpperCase(),
-      text: (row) => (state === 'dead' && row.dead === undefined ? '-' : groupDigits(row.jobs![state])),
+      text: (row) => groupDigits(row.jobs[state]),
       align: 'right',
     }),
   ),

@@ -2,6 +2,7 @@
  * Sorts the batches of a bucket in bounded memory. Each target has a window: all its batches within a range of the due
  * order. Normally that is the whole minute. When the index is full, the longest windows lose their latest batches.
  */
+import { firstWhere } from '../../base/binary-search.ts';
 import { type Chunked, sortedInChunks } from '../../base/chunks.ts';
 import { BucketRows, NO_BATCHES } from './bucket-rows.ts';
 import { type Due, isAfter } from './machine/index.ts';
@@ -29,13 +30,7 @@ export function continues({ after, last }: Window, position: Due): boolean {
 
 /** The index in `order` of the first batch after a position. */
 export function indexAfter({ rows, order }: Window, position: Due): number {
-  let [low, high] = [0, order.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (isAfter(rows.entry(order[middle]!), position)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
+  return firstWhere(0, order.length, (at) => isAfter(rows.entry(order[at]!), position));
 }
 
 export class WindowBuilder {

@@ -2,7 +2,9 @@
  * Since when the objects in one listing of the store have been obsolete. Adjacent names with the same time share one
  * entry, so a trim of 100,000 objects needs no more memory than a trim of one.
  */
+
 import assert from 'node:assert';
+import { firstWhere } from '../../base/binary-search.ts';
 
 interface NameRange {
   readonly first: string;
@@ -24,13 +26,8 @@ export class ObsoleteSpans {
 
   /** Returns undefined unless the name lies within a span. */
   sinceMs(name: string): number | undefined {
-    let [low, high] = [0, this.#spans.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#spans[middle]!.last < name) low = middle + 1;
-      else high = middle;
-    }
-    const span = this.#spans[low];
+    const first = firstWhere(0, this.#spans.length, (at) => this.#spans[at]!.last >= name);
+    const span = this.#spans[first];
     return span !== undefined && span.first <= name ? span.sinceMs : undefined;
   }
 

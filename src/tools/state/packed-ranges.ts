@@ -1,5 +1,7 @@
 /** A compact text for sorted ranges of offsets: about a byte for each, where JSON takes 35. */
+
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import { firstWhere } from '../../base/binary-search.ts';
 import { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
 import type { OffsetSpan } from '../../protocol/index.ts';
 
@@ -29,11 +31,6 @@ export function unpackRanges(text: string): readonly OffsetSpan[] {
 
 /** @param spans In ascending order. */
 export function covers(spans: readonly OffsetSpan[], offset: number): boolean {
-  let [low, high] = [0, spans.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (spans[middle]!.last < offset) low = middle + 1;
-    else high = middle;
-  }
-  return low < spans.length && spans[low]!.first <= offset;
+  const span = spans[firstWhere(0, spans.length, (at) => spans[at]!.last >= offset)];
+  return span !== undefined && span.first <= offset;
 }

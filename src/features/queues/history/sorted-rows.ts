@@ -1,4 +1,5 @@
 /** Rows of numbers, sorted by their first two columns. There may be millions, so they are kept in typed arrays. */
+import { firstWhere } from '../../../base/binary-search.ts';
 
 interface Chunk {
   readonly values: Float64Array;
@@ -119,24 +120,14 @@ export class SortedRows {
 
   /** The first chunk that ends at or after a position. */
   #chunkOf(first: number, second: number): number {
-    let [low, high] = [0, this.#chunks.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const chunk = this.#chunks[middle]!;
-      if (this.#isBelow(chunk, chunk.rows - 1, first, second)) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return firstWhere(0, this.#chunks.length, (at) => {
+      const chunk = this.#chunks[at]!;
+      return !this.#isBelow(chunk, chunk.rows - 1, first, second);
+    });
   }
 
   #positionIn(chunk: Chunk, first: number, second: number): number {
-    let [low, high] = [0, chunk.rows];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#isBelow(chunk, middle, first, second)) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return firstWhere(0, chunk.rows, (row) => !this.#isBelow(chunk, row, first, second));
   }
 
   #isBelow({ values }: Chunk, row: number, first: number, second: number): boolean {

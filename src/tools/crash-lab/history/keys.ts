@@ -3,6 +3,7 @@
  * tombstone that may be removed. An append with an unknown outcome may have replaced others and been replaced before it
  * was read. It explains a missing record, but never a key without its latest record.
  */
+import { firstWhere } from '../../../base/binary-search.ts';
 import type { Batch } from './calls.ts';
 
 interface KeyedRecord {
@@ -98,13 +99,7 @@ export class Keys {
   }
 }
 
-/** Binary search in ascending numbers. */
+/** @param offsets In ascending order. */
 function firstAfter(offsets: readonly number[], offset: number): number | undefined {
-  let [low, high] = [0, offsets.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (offsets[middle]! <= offset) low = middle + 1;
-    else high = middle;
-  }
-  return offsets[low];
+  return offsets[firstWhere(0, offsets.length, (at) => offsets[at]! > offset)];
 }

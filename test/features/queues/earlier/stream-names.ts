@@ -7,7 +7,7 @@ import { crc32c } from '../../../../src/partition/index.ts';
 import {
   encodeRecordBatch,
   type JobOptions,
-  jobHeaderOf,
+  JOB_HEADER,
   LogError,
   optionsHeaderOf,
   type RecordHeader,
@@ -79,4 +79,9 @@ export async function markedJobsOf(broker: TestBroker): Promise<EnqueueMarked> {
       return { id: (await admin.getJob(TOPIC, 'send', { name: key! })).job, isNew: false };
     }
   };
+}
+
+function jobHeaderOf({ isNamed, dueMs }: { isNamed: boolean; dueMs: number }) {
+  const parts = [...(isNamed ? ['named'] : []), ...(dueMs > 0 ? [`due=${dueMs}`] : [])];
+  return { key: JOB_HEADER, value: Buffer.from(parts.join()) };
 }

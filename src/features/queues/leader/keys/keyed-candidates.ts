@@ -13,6 +13,7 @@
  * A record that waits behind a postponed job may be *parked*, so that retention passes it. It keeps its place in the
  * index, and the next leader indexes the parked jobs before it reads the log.
  */
+import { firstWhere } from '../../../../base/binary-search.ts';
 import { Fifo } from '../../../../base/fifo.ts';
 import type { JobBlocker } from '../../../../protocol/index.ts';
 import {
@@ -1030,13 +1031,7 @@ export class KeyedCandidates extends Candidates {
 }
 
 function firstThrottledAfter(keys: readonly KeyState[], timeMs: number): number {
-  let [low, high] = [0, keys.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (keys[middle]!.throttledUntilMs <= timeMs) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return firstWhere(0, keys.length, (at) => keys[at]!.throttledUntilMs > timeMs);
 }
 
 function hasRetries({ retries }: KeyState): boolean {
