@@ -109,7 +109,7 @@ describe('stalled queues', () => {
   test('are listed once each and at most ten, and displace no other problem', () => {
     const queues = Array.from(
       { length: 70 },
-      (_, at): QueueUse => ({ topic: 't', queue: `q${at}`, stalls, ...counts }),
+      (_, at): QueueUse => ({ topic: 't', queue: `q${at}`, stalls, jobs: counts, ...counts }),
     );
     const placement = Array.from(
       { length: 50 },

@@ -164,7 +164,7 @@ test('the second node of a machine in the manual has its own ports and data unde
     const { nodeId, dataDir, listen, peerListen, bootstrap } = loadConfig({
       flags: { 'node-id': all(/--node-id (\S+)/g)[0] },
       env: Object.fromEntries(all(/\tEnvironment: (.*)/g).map((each) => each.split('='))),
-      file: { path: 'logdrive.json', text: JSON.stringify(shared) },
+      file: { path: 'logdrive.json', value: shared },
     }).config;
     // The state directories are all that the unit may write.
     expect(all(/\tStateDirectory: (.*)/g).map((name) => `/var/lib/${name}`)).toEqual([dataDir]);

@@ -6,8 +6,8 @@ import { utf8 } from '../../../../src/client/index.ts';
 import { crc32c } from '../../../../src/partition/index.ts';
 import {
   encodeRecordBatch,
-  type JobOptions,
   JOB_HEADER,
+  type JobOptions,
   LogError,
   optionsHeaderOf,
   type RecordHeader,
