@@ -1,4 +1,6 @@
-/** The feature level of new clusters, and the rules for a rise. test/releases/floor.test.ts has the rise of old data. */
+/**
+ * The feature level of new clusters, and the rules for a rise. test/releases/floor.test.ts has the rise of old data.
+ */
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { availableUpgrade, mustRaise } from '../../src/broker/feature-level.ts';
 import { Catalog } from '../../src/machines/index.ts';

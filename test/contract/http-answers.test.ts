@@ -1,7 +1,7 @@
 /**
- * Programs that use the HTTP routes of topics and nodes rely on their answers. The golden file has those answers: status,
- * type and body, with every member in its place. What differs from run to run is replaced by its name; of an error only
- * what programs match on counts.
+ * Programs that use the HTTP routes of topics and nodes rely on their answers. The golden file has those answers:
+ * status, type and body, with every member in its place. What differs from run to run is replaced by its name; of an
+ * error only what programs match on counts.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, expect, test } from 'vitest';

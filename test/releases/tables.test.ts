@@ -1,4 +1,6 @@
-/** Every export, command, flag, configuration key, route, metric and error code of the previous release still exists. */
+/**
+ * Every export, command, flag, configuration key, route, metric and error code of the previous release still exists.
+ */
 import { beforeAll, describe, expect, test } from 'vitest';
 import { type Flags, GLOBAL_FLAGS } from '../../bin/cli/command.ts';
 import { COMMANDS, type LazyCommand } from '../../bin/command-list.ts';

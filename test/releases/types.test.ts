@@ -1,4 +1,6 @@
-/** Every type that the previous release exports is still exported by the build, with its methods, options and fields. */
+/**
+ * Every type that the previous release exports is still exported by the build, with its methods, options and fields.
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';

@@ -1,6 +1,6 @@
 /**
- * The nodes and moves that the catalog chose by itself below BALANCING_LEVEL. An old log must replay to the same state, so these
- * results must never change.
+ * The nodes and moves that the catalog chose by itself below BALANCING_LEVEL. An old log must replay to the same state,
+ * so these results must never change.
  */
 import { replicasWanted } from './moves.ts';
 import type { CatalogMember, CatalogMembers, CatalogPartition, CatalogTopic } from './types.ts';

@@ -4,7 +4,8 @@ import type { StateMachine } from '../../../src/machines/machine.ts';
 import { encodeMachine, restoreMachine } from '../../machines/support/machine-bytes.ts';
 
 /**
- * Expects that the snapshot means the state of `machine`. A snapshot of the version that is written must have its bytes.
+ * Expects that the snapshot means the state of `machine`. A snapshot of the version that is written must have its
+ * bytes.
  * @param copy An empty machine, which gets the stored state.
  */
 export function expectStoredState(machine: StateMachine, stored: Uint8Array, copy: StateMachine): void {

@@ -1,4 +1,6 @@
-/** The records in which old data has its named and delayed jobs, on a topic with streams. No client writes them today. */
+/**
+ * The records in which old data has its named and delayed jobs, on a topic with streams. No client writes them today.
+ */
 import { JOB_HEADER } from '../../../src/protocol/index.ts';
 
 export interface MarkedJob {

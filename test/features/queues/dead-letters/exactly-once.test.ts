@@ -23,7 +23,9 @@ function values(first: number, count: number, bytes = 0): Uint8Array[] {
 
 const numbersIn = (logs: TwoLogs): number[] => logs.letters.map((letter) => Number(textOf(letter)));
 
-/** Sends letters as releases up to 0.5.0 did, whose producer was the queue's id. @returns the function that ends this. */
+/**
+ * Sends letters as releases up to 0.5.0 did, whose producer was the queue's id. @returns the function that ends this.
+ */
 function withUnnamedProducers(): () => void {
   const spy = vi.spyOn(RejectedRecords.prototype, 'firstEpoch').mockReturnValue(0);
   onTestFinished(() => spy.mockRestore());
