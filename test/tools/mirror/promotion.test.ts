@@ -345,3 +345,22 @@ test('warns if the copy ends before the offset at which its streams begin', asyn
     expect.stringContaining('chats/0: its streams begin at offset 2, after its tail 0'),
   );
 });
+
+test('keeps the jobs of a queue whose saved concurrency does not fit the partitions that were added since', async () => {
+  await eu.admin.createTopic({ name: 'mails' });
+  await eu.admin.ensureQueue({ topic: 'mails', name: 'send', concurrency: 2 });
+  await eu.append('mails', 'done', 'done too', 'a', 'b');
+  await eu.work('mails', 'send', 2);
+  {
+    await using mirror = new Mirror(eu, us, { stateMs: HOUR_MS, pollMs: 100 });
+    await mirror.round('mails');
+    await eu.admin.setQueue('mails', 'send', { concurrency: null });
+    await eu.admin.setPartitions('mails', 2);
+    await until('the growth', async () => (await us.admin.describeTopic('mails')).partitions.length === 2);
+  }
+  await us.promote();
+  expect(us.warnings).toContainEqual(expect.stringContaining('queue send is paused, and lacks its concurrency of 2'));
+  expect(await us.admin.describeQueue('mails', 'send')).toMatchObject({ paused: true });
+  await us.admin.setQueue('mails', 'send', { paused: false });
+  expect(await us.work('mails', 'send', 2)).toEqual(['a', 'b']);
+});
