@@ -65,7 +65,7 @@ class BrowserSocket implements SocketLike {
   send(chunks: readonly Uint8Array[]): void {
     if (this.#socket?.readyState !== WebSocket.OPEN) return;
     // A browser takes one buffer for each message, and copies it.
-    this.#socket.send(chunks.length === 1 ? (chunks[0] as Uint8Array<ArrayBuffer>) : joined(chunks));
+    this.#socket.send((chunks.length === 1 ? chunks[0] : joined(chunks)) as Uint8Array<ArrayBuffer>);
   }
 
   close(code: number, reason: string): void {

@@ -1,2 +1,3 @@
 /** Webhooks for Node.js: `logdrive/webhook`. */
-export { type WebhookOptions, webhook } from './webhook.ts';
+export type { WebhookOptions } from './options.ts';
+export { webhook } from './webhook.ts';

@@ -3,7 +3,8 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { json, nodePlatform, Reject, type Topic, utf8 } from '../../../src/client/index.ts';
 import { Breakers } from '../../../src/client/webhook/breaker.ts';
-import { type WebhookOptions, webhookIn } from '../../../src/client/webhook/webhook.ts';
+import { webhookIn } from '../../../src/client/webhook/handler.ts';
+import type { WebhookOptions } from '../../../src/client/webhook/options.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { examplesOf, runExample } from '../support/document-examples.ts';

@@ -4,9 +4,10 @@ import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Job, nodePlatform } from '../../../src/client/index.ts';
 import { Breakers } from '../../../src/client/webhook/breaker.ts';
+import { type WebhookWorld, webhookIn } from '../../../src/client/webhook/handler.ts';
 import { type Network, systemNetwork, type Target } from '../../../src/client/webhook/network.ts';
+import type { WebhookOptions } from '../../../src/client/webhook/options.ts';
 import { secretOf, signatureOf } from '../../../src/client/webhook/signature.ts';
-import { type WebhookOptions, type WebhookWorld, webhookIn } from '../../../src/client/webhook/webhook.ts';
 import { eventually } from '../../support/eventually.ts';
 
 const SECRETS = [1, 2].map((fill) => `whsec_${Buffer.alloc(32, fill).toString('base64')}`);
