@@ -28,7 +28,8 @@ export function pemParts(text: string): readonly PemPart[] {
   }
   return [...text.matchAll(PART)].map(([whole, label = '']) => ({
     label,
-    text: `${whole.replaceAll(/\r\n?/g, '\n')}\n`,
+    // OpenSSL refuses indented lines, as they occur in a template literal or in YAML.
+    text: `${whole.replaceAll(/[ \t]*(\r\n?|\n)[ \t]*/g, '\n')}\n`,
   }));
 }
 

@@ -27,6 +27,7 @@ test.each<[string, () => string | Buffer]>([
   ['line ends of Windows and a byte order mark', () => `\ufeff${made.ca}${next.ca}`.replaceAll('\n', '\r\n')],
   ['UTF-16', () => Buffer.from(`\ufeff${bundle()}`, 'utf16le')],
   ['CR as the line ending', () => bundle().replaceAll('\n', '\r')],
+  ['indented lines, as in a template literal', () => `${made.ca}${next.ca}`.replaceAll('\n', '\n    ')],
   ['the name of each before it, as openssl prints it', () => ` 0 s:CN=BACKEND CA-1\n${made.ca} 1 s:CN=B\n${next.ca}`],
 ])('a file with two certificates has both, with %s', (_, encoded) => {
   expect(fingerprintsOf(Buffer.from(encoded() as string))).toEqual(both);
