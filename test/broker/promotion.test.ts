@@ -134,3 +134,10 @@ test.each([
   const created = cluster.broker('n1').run('createTopic' as string, { name: 'orders', ...fields });
   expect((await cluster.wait(failure(created))).code).toBe('INVALID');
 });
+
+test('a promotion through setMirror starts a timeline too if the copy has a history', async () => {
+  const cluster = await withCopy();
+  await cluster.wait(append(cluster, 'n1', 0));
+  await cluster.wait(cluster.broker('n1').run('setMirror', { ...TOPIC, mirror: { ...MARK, isPromoted: true } }));
+  expect((await describeOn(cluster, 'n1')).timelines![1]).toMatchObject({ firstOffsets: [1] });
+});
