@@ -60,8 +60,8 @@ export function recordOfJson(json: unknown): NewRecord {
 /**
  * Adds what the record holds to `json`, which has its position and times. Spreading objects would take twice as long,
  * and a response has thousands of records.
- * @param isNull The caller decides whether to show it, because nodes and commands before 0.9.0 refuse that field.
- * @param marksHeaders Whether null headers get `isNull`, which nodes and commands before 0.10.0 refuse.
+ * @param isNull Shown only if it is given, and the value is empty.
+ * @param marksHeaders Whether null headers get `isNull`.
  */
 export function withContent<T extends object>(
   json: T,

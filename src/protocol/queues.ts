@@ -91,7 +91,7 @@ export function levelOfQueue(settings: QueueSettings): number {
 }
 
 /** The feature level that one of these settings needs, or 0 if it is not set. */
-export function levelOfSetting(settings: QueueSettings, name: QueueSettingName): number {
+function levelOfSetting(settings: QueueSettings, name: QueueSettingName): number {
   const value = settings[name];
   if (value === undefined) return 0;
   return typeof value === 'number' && !Number.isInteger(value) ? FRACTIONS_LEVEL : QUEUE_SETTINGS[name].level;
