@@ -78,7 +78,8 @@ export class Site implements AsyncDisposable {
   #flagsByRelease(node: number): (readonly [since: Version, flags: readonly string[]])[] {
     return [
       ['0.2.0', ['--auth-anonymous', 'yes']],
-      ['0.4.0', ['--wal-pack-after-ms', '0']],
+      // Packing waits for the compaction, because an interrupted pass is retried only after a minute.
+      ['0.4.0', ['--wal-pack-after-ms', '4000']],
       ['0.8.0', ['--kafka-listen', this.kafkaBrokers[node]!]],
       ['0.10.0', ['--kafka-transactions', '--archive-url', join(this.cluster.dir, 'archive')]],
     ];
