@@ -7,8 +7,7 @@
  * | Round | In the data directories | Backup | Mirror |
  * | --- | --- | --- | --- |
  * | `early` | in snapshots | a file | promoted from the state of the release |
- * | `late` | only in log entries | a repository, which today's command continues | continued by today's mirror, and
- * promoted |
+ * | `late` | only in log entries | a repository, continued today | continued by today's mirror, and promoted |
  */
 import { expect } from 'vitest';
 import type { Client } from '../../../src/client/index.ts';

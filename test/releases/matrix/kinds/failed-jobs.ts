@@ -8,7 +8,7 @@ export const failedJobs: Kind = {
   title: 'postponed and dead jobs',
   since: '0.2.0',
   copiedSince: '0.4.0',
-  async store({ client: old, name }) {
+  async store({ client: old, name, version }) {
     const topic = name('failed');
     await old.admin.createTopic({ name: topic });
     await old.admin.ensureQueue({ topic, name: QUEUE, backoffMs: [WEEK_MS] });
@@ -22,8 +22,11 @@ export const failedJobs: Kind = {
 
     return async ({ client }) => {
       expect(await idsIn(client, topic, 'postponed')).toEqual([idOf('postponed')]);
-      expect(await client.admin.runJob(topic, QUEUE, idOf('postponed')), 'runJob()').toBe(true);
-      expect(await finishJobs(client, topic)).toMatchObject([{ id: idOf('postponed'), deliveries: 2 }]);
+      // See "What old data lacks" in docs/upgrading.md.
+      const mustWait = version === '0.2.0';
+      expect(await client.admin.runJob(topic, QUEUE, idOf('postponed')), 'runJob()').toBe(!mustWait);
+      if (mustWait) expect(await idsIn(client, topic, 'postponed')).toEqual([idOf('postponed')]);
+      else expect(await finishJobs(client, topic)).toMatchObject([{ id: idOf('postponed'), deliveries: 2 }]);
       expect(await client.admin.redriveQueue(topic, QUEUE)).toBe(1);
       expect(await finishJobs(client, topic)).toMatchObject([{ id: idOf('dead'), value: 'dead' }]);
       expect(await client.admin.redriveQueue(topic, QUEUE)).toBe(0);
