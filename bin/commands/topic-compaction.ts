@@ -94,7 +94,14 @@ export async function changeCompaction(
 ): Promise<void> {
   const { name } = before;
   await admin.setCompaction(name, change);
-  reportChanges(terminal, `topic ${name}`, settingsOf(before), settingsOf(await admin.describeTopic(name)));
+  const after = await admin.describeTopic(name);
+  reportChanges(terminal, `topic ${name}`, settingsOf(before), settingsOf(after));
+  const keepsTombstonesLess =
+    (after.compaction?.tombstoneRetentionMs ?? 0) < (before.compaction?.tombstoneRetentionMs ?? 0);
+  const lagsLess = (after.compactionOptions?.minLagMs ?? 0) < (before.compactionOptions?.minLagMs ?? 0);
+  if (keepsTombstonesLess || lagsLess) {
+    terminal.info('If your code passes a longer period to ensureTopic(), lower it there too, or its next call fails.');
+  }
 }
 
 function settingsOf({ compaction, compactionOptions }: TopicInfo): Settings {

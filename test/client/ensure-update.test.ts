@@ -20,6 +20,54 @@ test('processes that start at once leave the highest retention and number of par
   expect([retention.maxRecords, partitions.length]).toEqual([9, 9]);
 });
 
+test('without update, applications that start at once each get the limits that they name', async () => {
+  await using broker = await testBroker({ nodes: 3 });
+  const { admin } = broker.client();
+  await admin.createTopic({ name: 'orders', retention: { maxRecords: 1, maxAgeMs: 100, maxBytes: 1e9 } });
+  const all = [{ maxRecords: 9 }, { maxRecords: 5, maxAgeMs: 50 }, { maxAgeMs: 200 }];
+  await Promise.all(all.map((retention) => broker.client().admin.ensureTopic({ name: 'orders', retention })));
+  const { retention } = await admin.ensureTopic({ name: 'orders', retention: { maxRecords: 2 } });
+  expect(retention).toEqual({ maxRecords: 9, maxAgeMs: 200, maxBytes: 1e9 });
+});
+
+test('only a literal {} lifts all limits, and no later call brings one back', async () => {
+  await using broker = await testBroker();
+  const { admin } = broker.client();
+  const limits = { maxAgeMs: 100, settled: true };
+  await admin.createTopic({ name: 'orders', retention: limits });
+  expect((await admin.ensureTopic({ name: 'orders' })).retention).toEqual(limits);
+  expect((await admin.ensureTopic({ name: 'orders', retention: { maxAgeMs: undefined } })).retention).toEqual(limits);
+  expect((await admin.ensureTopic({ name: 'orders', retention: {} })).retention).toEqual({});
+  expect((await admin.ensureTopic({ name: 'orders', retention: limits })).retention).toEqual({});
+});
+
+test.each(['tombstoneRetentionMs', 'minLagMs'])('a longer %s is refused before any change', async (period) => {
+  await using broker = await testBroker();
+  const { admin } = broker.client();
+  await admin.createTopic({ name: 'prices', compaction: { [period]: 5_000 }, retention: { maxRecords: 1 } });
+  await admin.ensureTopic({ name: 'prices', compaction: { [period]: 4_000 } });
+  const spec = { name: 'prices', compaction: { [period]: 6_000 }, retention: {} };
+  for (const update of [false, true]) {
+    await expect(admin.ensureTopic(spec, { update })).rejects.toThrow(`setCompaction('prices', { ${period}: 6000 })`);
+  }
+  expect((await admin.ensureTopic({ name: 'prices', compaction: {} })).retention).toEqual({ maxRecords: 1 });
+});
+
+test('the defaults of a queue raise no retention, but a given keepDeadMs does', async () => {
+  await using broker = await testBroker();
+  const client = broker.client();
+  const { admin } = client;
+  const names = ['mails', 'mails.dead', 'first', 'second'];
+  for (const name of names) await admin.createTopic({ name, retention: { maxAgeMs: 5_000 } });
+  await admin.createTopic({ name: 'mails.steps', streams: true, retention: { streamIdleMs: 5_000 } });
+  await admin.ensureQueue({ topic: 'mails', name: 'other', steps: true });
+  await (await client.queue('mails')).set({ deadLetters: 'first' });
+  await (await client.queue('bills', { keepDeadMs: 9_000 })).set({ deadLetters: 'second' });
+  const topics = await Promise.all([...names, 'mails.steps'].map((name) => admin.describeTopic(name)));
+  const kept = topics.map(({ retention }) => retention.maxAgeMs ?? retention.streamIdleMs);
+  expect(kept).toEqual([5_000, 5_000, 5_000, 9_000, 5_000]);
+});
+
 test('a raise that arrives after a higher one lowers nothing', async () => {
   await using broker = await testBroker();
   const { admin } = broker.client();
@@ -45,7 +93,7 @@ test('irreversible changes are reported until they are allowed, and omitted limi
   await admin.createTopic({ name: 'orders', retention: { maxAgeMs: 100, maxRecords: 10 } });
   const retention = { maxAgeMs: 50, maxRecords: 20, maxBytes: 1e9, settled: true };
   const spec = { name: 'orders', partitions: 2, retention };
-  expect((await admin.ensureTopic(spec)).retention).toEqual({ maxAgeMs: 100, maxRecords: 10 });
+  expect((await admin.ensureTopic(spec)).retention).toEqual({ maxAgeMs: 100, maxRecords: 20 });
   const raised = await admin.ensureTopic(spec, UPDATE);
   expect([raised.retention, raised.differences.length]).toEqual([{ maxAgeMs: 100, maxRecords: 20 }, 4]);
   const update = { lowerRetention: true, addPartitions: true };
@@ -93,6 +141,13 @@ test('only a difference needs the permission `manage`', async () => {
   await own.ensureTopic({ name: 'orders', retention: { maxRecords: 5 } }, UPDATE);
   await own.ensureQueue(QUEUE, UPDATE);
   await expect(own.ensureTopic({ name: 'orders', retention: { maxRecords: 6 } }, UPDATE)).rejects.toThrow('`manage`');
+  await own.ensureTopic({ name: 'orders', retention: { maxRecords: 4 } });
+  for (const retention of [{ maxRecords: 6 }, {}]) {
+    await expect(own.ensureTopic({ name: 'orders', retention })).rejects.toMatchObject({
+      code: 'FORBIDDEN',
+      message: expect.stringMatching(/maxRecords is 5.*logdrive topic set orders.*or pass the stored retention/),
+    });
+  }
   await expect(own.ensureQueue({ ...QUEUE, maxDeliveries: 2 }, UPDATE)).rejects.toThrow('`manage`');
 });
 

@@ -32,6 +32,29 @@ def test_ensure_topic_compares_and_updates_trim_deleted(client, caplog):
     assert caplog.messages == []
 
 
+def test_ensure_topic_lifts_all_limits_only_for_an_empty_retention(client):
+    def age_after(**settings):
+        return client.ensure_topic("lifted", **settings)["retention"].get("maxAgeMs")
+
+    assert age_after(retention={"max_age_ms": 100}) == 100
+    assert [age_after(), age_after(retention={"max_age_ms": None}), age_after(retention={})] == [100, 100, None]
+    assert age_after(retention={"max_age_ms": 100}) is None
+
+
+def test_ensure_topic_refuses_longer_periods_of_compaction(client):
+    for period in ("tombstone_retention_ms", "min_lag_ms"):
+        for duration in (5_000, 5_000, 4_000):
+            client.ensure_topic(period, compaction={period: duration})
+        with fails_with("TOPIC_EXISTS"):
+            client.ensure_topic(period, compaction={period: 6_000})
+
+
+def test_the_defaults_of_a_queue_raise_no_retention(client):
+    client.ensure_topic("brief", retention={"max_age_ms": 5_000})
+    client.queue("brief")
+    assert client.ensure_topic("brief")["retention"]["maxAgeMs"] == 5_000
+
+
 def test_ensure_topic_compares_and_updates_the_archive(tmp_path, caplog):
     (tmp_path / "store").mkdir()
     with Cluster(tmp_path, flags=("--archive-url", str(tmp_path / "store"))) as node, node.client() as client:
@@ -68,7 +91,7 @@ def test_ensure_topic_makes_irreversible_changes_only_if_told_to(client):
         return len(topic["partitions"]), topic["retention"]["maxRecords"], topic["retention"]["maxAgeMs"]
 
     client.ensure_topic("updated", retention={"max_records": 10, "max_age_ms": 100})
-    assert ensure() == (1, 10, 100)
+    assert ensure() == (1, 20, 100)
     assert ensure(update=True) == (1, 20, 100)
     assert ensure(update=True, lower_retention=True, add_partitions=True) == (2, 20, 50)
     with fails_with("INVALID"):

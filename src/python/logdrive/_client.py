@@ -179,9 +179,10 @@ class Client(ScheduleCalls):
         """Create a topic unless it exists, and return its description.
 
         The settings are those of the HTTP API in snake case, such as `retention={"max_age_ms": 60_000}`.
-        `streams=True` also enables streams in an existing topic. `update=True` raises its retention limits and
-        replicas, applies `archive`, and may be combined with `lower_retention` and `add_partitions`. Other differences
-        are logged as warnings.
+        An existing topic gets each given retention limit that keeps more. `retention={}` removes all limits, and
+        `streams=True` enables streams. `update=True` also adds replicas, applies `archive`, and may be combined with
+        `lower_retention` and `add_partitions`. A longer `tombstone_retention_ms` or `min_lag_ms` fails with
+        TOPIC_EXISTS. Other differences are logged as warnings.
         """
         return run(_admin.ensure_topic(self._transport, name, settings, update, lower_retention, add_partitions))
 

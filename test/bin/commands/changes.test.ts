@@ -245,3 +245,13 @@ test('topic set --streams warns of commits, and asks only on a terminal', async 
   expect(await ok('topic set outputs --streams')).toContain('another output topic');
   expect(await ok('topic set outputs --streams')).not.toContain('another output topic');
 });
+
+test('topic set says that the code must follow, but only when the topic keeps less', async () => {
+  await ok('topic create followed --compact --retention-age 7d');
+  for (const flags of ['--retention-age 1d', '--retention-age 1d --retention-records 5', '--tombstone-retention 1h']) {
+    expect(await ok(`topic set followed ${flags}`), flags).toContain('ensureTopic()');
+  }
+  for (const flags of ['--retention-age 2d', '--forever', '--tombstone-retention 2h']) {
+    expect(await ok(`topic set followed ${flags}`), flags).not.toContain('ensureTopic()');
+  }
+});
