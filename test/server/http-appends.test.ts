@@ -38,13 +38,41 @@ describe('appending', () => {
   test.each([
     ['text/plain', 'plain'],
     ['application/octet-stream', '\u0000\n\u0001'],
-    ['application/jsonl', '{'],
+    ['application/octet-stream', '{"records":[{"value":"a"}]}'],
+    ['application/x-www-form-urlencoded', 'hello'],
+    ['application/x-www-form-urlencoded', '{"records":7}'],
+    ['text/plain', '{"id":7,"records":[]}'],
     ['text/plain; charset=latin1', 'x'],
   ])('a body of type %s is one record, byte for byte', async (type, body) => {
     const answer = await call('POST', '/v1/topics/orders/records', { body, headers: { 'content-type': type } });
     expect(answer.json).toMatchObject({ offset: 0, lastOffset: 0, count: 1 });
     const [record] = decodeRecords(listener.broker.appends[0]?.batch as Uint8Array);
     expect(Buffer.from(record?.value as Uint8Array).toString()).toBe(body);
+  });
+
+  test.each(['application/jsonl', 'application/ndjson', 'application/x-jsonlines', 'Application/JSONL; charset=utf-8'])(
+    'a body of type %s is NDJSON',
+    async (type) => {
+      const body = '{"value":"a"}\n{"value":"b"}\n';
+      const answer = await call('POST', '/v1/topics/orders/records', { body, headers: { 'content-type': type } });
+      expect(answer.json).toMatchObject({ count: 2 });
+    },
+  );
+
+  test.each([
+    ['records', 'application/x-www-form-urlencoded', '{"records":[{"value":"a"}]}'],
+    ['records', 'text/plain;charset=UTF-8', '\ufeff{\r\n  "records" : [{"value":"a"}]}'],
+    ['records', undefined, '{"records":[{"value":"a"}]}'],
+    ['records?deliverAfterMs=5', 'text/plain', '{"records":[{"value":"a"}]}'],
+    ['jobs', 'application/x-www-form-urlencoded', '{"jobs":[{"value":"a"}]}'],
+    ['streams/ann', 'text/plain', '{"records":[{"value":"a"}]}'],
+    ['streams/ann', 'application/jsonl', '{"value":"a"}\n{"value":"b"}\n'],
+  ])('a list that is sent to %s as %s is refused, and not stored as one value', async (route, type, text) => {
+    const headers = type === undefined ? {} : { 'content-type': type };
+    const answer = await call('POST', `/v1/topics/orders/${route}`, { body: Buffer.from(text), headers });
+    expectProblem(answer, 400, 'INVALID');
+    expect(JSON.stringify(answer.json)).toMatch(/application\/json.*application\/octet-stream/);
+    expect(listener.broker.appends).toEqual([]);
   });
 
   test.each(['foo', 'a/b/c', '/'])('an invalid Content-Type of %s gets 415', async (type) => {

@@ -33,6 +33,7 @@ import {
   partitionParameter,
   recordsIn,
 } from './append.ts';
+import { expectRawValue } from './body-types.ts';
 import { expectUtf8Names, type HttpRequest } from './exchange.ts';
 import { type AppendTarget, Placement } from './placement.ts';
 import { expectNoVersion } from './preconditions.ts';
@@ -69,6 +70,7 @@ export async function enqueueJobs(
     redirect: false,
   };
   const bytes = (request.body as Buffer | undefined) ?? Buffer.alloc(0);
+  expectRawValue(mediaType, bytes);
   const json = mediaType === 'application/json' ? parseJson(bytes) : undefined;
   if (typeof json === 'object' && json !== null && 'jobs' in json) {
     const misplaced = JOB_OPTION_NAMES.find((name) => query[name] !== undefined);
