@@ -18,12 +18,12 @@ export interface CommonParts {
 export interface TextOptions extends CommonParts {
   /** Separates key and value at its first occurrence. A line without it is a value without a key. */
   readonly keySeparator: Uint8Array | undefined;
-  /** Lines end with \r\n, and the \r is not part of the record. */
+  /** A \r at the end of a line is not part of the record. */
   readonly isCrlf: boolean;
   readonly isWhole: boolean;
   readonly recordBytesMax: number;
-  /** Called when the first line has a \r that is kept, which is rarely intended. */
-  readonly onCarriageReturn: (isAtEnd: boolean) => void;
+  /** Called when the first line has a \r inside, because the lines of the input may end with \r alone. */
+  readonly onCarriageReturn: () => void;
   /** Called if the input begins like a compressed file, which has no lines. */
   readonly onCompressed: (advice: string) => void;
   /** Called for the first line without the separator, because the input may use a different one. */
@@ -50,7 +50,7 @@ export function textFormat(options: TextOptions): LineFormat {
     const hasReturn = bytes.at(-1) === CARRIAGE_RETURN;
     const advice = isFirst ? compressionAdvice(bytes) : undefined;
     if (advice !== undefined) options.onCompressed(advice);
-    else if (isFirst && !(hasReturn && isCrlf) && bytes.includes(CARRIAGE_RETURN)) options.onCarriageReturn(hasReturn);
+    else if (isFirst && isCrlf && bytes.subarray(0, -1).includes(CARRIAGE_RETURN)) options.onCarriageReturn();
     isFirst = false;
     const line = hasReturn && isCrlf ? bytes.subarray(0, -1) : bytes;
     const at = keySeparator === undefined ? -1 : line.indexOf(keySeparator);

@@ -50,7 +50,10 @@ export const produce: Command = {
       description: 'Append to this partition. Default: chosen by key; records without a key are distributed.',
       placeholder: 'N',
     },
-    crlf: { kind: 'switch', description: 'Lines end with CR LF, as on Windows; the CR is removed.' },
+    crlf: {
+      kind: 'switch',
+      description: 'Remove the CR of lines that end with CR LF. Default: on; --no-crlf keeps it.',
+    },
     json: { kind: 'switch', description: 'Each line is a JSON record as printed by consume --json.' },
     whole: { kind: 'switch', description: 'Append all of stdin as one record.' },
     create: { kind: 'switch', description: 'Create the topic if it does not exist.' },
@@ -112,8 +115,10 @@ function compressionOf(invocation: Invocation): Codec {
 
 function planOf(invocation: Invocation): Plan {
   const [separator, partitionText] = [invocation.text('key-separator'), invocation.text('partition')];
-  const [isJson, isCrlf, isWhole] = ['json', 'crlf', 'whole'].map((flag) => invocation.isOn(flag));
-  if (isWhole && (isCrlf || isJson)) throw new UsageError('--whole cannot be combined with --json or --crlf');
+  const isJson = invocation.isOn('json');
+  const isWhole = invocation.isOn('whole');
+  if (isWhole && (invocation.isOn('crlf') || isJson))
+    throw new UsageError('--whole cannot be combined with --json or --crlf');
   if (isJson && separator !== undefined) throw new UsageError('--json cannot be combined with --key-separator');
   const partition = partitionText === undefined ? undefined : parseCount('--partition', partitionText);
   const headers = invocation.list('header').map((text) => {
@@ -130,14 +135,11 @@ function planOf(invocation: Invocation): Plan {
     keySeparator: separator === undefined ? undefined : unescapeBytes(separator),
     headers,
     partition,
-    isCrlf: isCrlf === true,
-    isWhole: isWhole === true,
+    isCrlf: !isWhole && invocation.given().crlf !== false,
+    isWhole,
     recordBytesMax: RECORD_BYTES_MAX,
-    onCarriageReturn: (isAtEnd) => {
-      const inside = "the first line has a CR inside, which is kept; if lines end with it, use tr '\\r' '\\n'";
-      const what = isAtEnd ? 'the first line ends with a CR, which is kept; use --crlf to remove it' : inside;
-      report(what);
-    },
+    onCarriageReturn: () =>
+      report("the first line has a CR inside, which is kept; if lines end with it, use tr '\\r' '\\n'"),
     onCompressed: (advice) =>
       invocation.terminal.caution(`logdrive: the records will be meaningless, because ${advice}`),
     onNoKey: (lineNumber) =>

@@ -28,12 +28,12 @@ const consume = async (topic: string, ...words: readonly string[]): Promise<stri
   (await logdriveOk(['consume', topic, ...server, '-e', '-o', 'earliest', ...words])).stdout.toString('latin1');
 
 describe('produce', () => {
-  test('appends each line unchanged: empty ones, any bytes, a last one without a line break', {
+  test('with --no-crlf, appends each line unchanged: empty ones, any bytes, a last one without a line break', {
     tags: 'slow',
   }, async () => {
     const topic = newTopic();
     const input = Buffer.from('one\n\n\r\n\0\xff\xc3\n\u0085 two \ntail', 'latin1');
-    await produce(topic, input);
+    await produce(topic, input, '--no-crlf');
     expect(await consume(topic)).toBe(`${input.toString('latin1')}\n`);
     const lengths = await consume(topic, '-f', '%o:%S:%K ');
     expect(lengths).toBe('0:3:-1 1:0:-1 2:1:-1 3:3:-1 4:6:-1 5:4:-1 ');

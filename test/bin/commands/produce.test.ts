@@ -86,11 +86,14 @@ test('ends as soon as records can no longer be appended', async () => {
 test('removes Windows line ends, but not with the whole input as one record', async () => {
   const stdin = '\ufeffa\r\nb\r\n';
   const lines = await newTopic();
-  await logdriveOk(['produce', lines, '--crlf', ...server], { stdin });
-  expect(await recordsOf(lines)).toBe('a\nb\n');
+  for (const flags of [[], ['--crlf'], ['--no-crlf']])
+    await logdriveOk(['produce', lines, ...flags, ...server], { stdin });
+  expect(await recordsOf(lines)).toBe('a\nb\na\nb\na\r\nb\r\n');
   const whole = await newTopic();
   await logdriveOk(['produce', whole, '--whole', ...server], { stdin });
   expect(await recordsOf(whole)).toBe(`${stdin}\n`);
+  await logdriveOk(['produce', whole, '--whole', ...server], { stdin: 'c\r' });
+  expect(await recordsOf(whole)).toBe(`${stdin}\nc\r\n`);
   const refused = await logdrive(['produce', whole, ...server], { stdin: Buffer.from(stdin, 'utf16le') });
   expect([refused.code, refused.stderr]).toEqual([2, expect.stringContaining('UTF-16')]);
 });

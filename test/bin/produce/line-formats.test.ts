@@ -4,12 +4,12 @@ import { jsonFormat, textFormat } from '../../../bin/commands/produce/line-forma
 const COMMON = { headers: [], partition: undefined, recordBytesMax: 1_000 };
 
 test.each([
-  ['a\r', false, [true]],
-  ['a\rb\rc', false, [false]],
-  ['a\r', true, []],
-  ['a', false, []],
-])('of the first line %j, with --crlf: %s, a CR that is kept is reported', (line, isCrlf, reported) => {
-  const found: boolean[] = [];
+  ['a\rb\rc', true, 1],
+  ['a\rb\r', true, 1],
+  ['a\rb\rc', false, 0],
+  ['a\r', true, 0],
+])('of the first line %j, with --crlf: %s, a CR inside is reported %i times', (line, isCrlf, reported) => {
+  let found = 0;
   const { recordOf } = textFormat({
     ...COMMON,
     isCrlf,
@@ -17,7 +17,7 @@ test.each([
     keySeparator: undefined,
     onCompressed: () => undefined,
     onNoKey: () => undefined,
-    onCarriageReturn: (isAtEnd) => found.push(isAtEnd),
+    onCarriageReturn: () => void found++,
   });
   for (const at of [1, 2]) recordOf(Buffer.from(line), at);
   expect(found).toEqual(reported);

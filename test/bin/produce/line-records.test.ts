@@ -81,16 +81,12 @@ describe('LineRecords', () => {
     expect(wide.records).toEqual([{ key: 'a', value: 'b' }]);
   });
 
-  test('keeps the CR of CR LF and reports it once, unless isCrlf is set', async () => {
-    let reports = 0;
-    const onCarriageReturn = (): void => void reports++;
-    const kept = await lines('a\r\nb\r\n', { onCarriageReturn });
+  test('removes the CR of CR LF only if isCrlf is set', async () => {
+    const kept = await lines('a\r\nb\r\n');
     expect(kept.sink.records).toEqual([{ value: 'a\r' }, { value: 'b\r' }]);
-    expect(reports).toBe(1);
     const { sink } = await lines(`k:v\r\r\n\r\nplain\n${'x'.repeat(10)}\r\n`, {
       isCrlf: true,
       keySeparator: Buffer.from(':'),
-      onCarriageReturn,
     });
     expect(sink.records).toEqual([
       { key: 'k', value: 'v\r' },
@@ -98,7 +94,6 @@ describe('LineRecords', () => {
       { value: 'plain' },
       { value: 'x'.repeat(10) },
     ]);
-    expect(reports).toBe(1);
   });
 
   test('creates one record from the whole input, even if it is empty', async () => {
