@@ -1,10 +1,10 @@
 /**
  * Output of a command: data goes to stdout with backpressure, messages go to stderr. Colour and progress appear only on
  * a terminal; NO_COLOR (https://no-color.org) and --no-color switch colour off. Messages may contain strings from nodes
- * and records, so a terminal gets no control characters but those of this file.
+ * and records, so stderr gets no control characters but those of this file, even if it is a file or a pipe.
  */
 import type { Writable } from 'node:stream';
-import { escapeControls, escapeForTerminal } from '../../src/base/control-characters.ts';
+import { escapeControls, escapeMessage } from '../../src/base/control-characters.ts';
 import type { ByteSink } from './byte-sink.ts';
 
 export interface MessageStream extends Writable {
@@ -60,7 +60,7 @@ export class Terminal {
   /** Writes a line to stderr, also with --quiet. */
   warn(line: string): void {
     this.clearProgress();
-    this.#messages.write(`${this.#messages.isTTY === true ? escapeForTerminal(line) : line}\n`);
+    this.#messages.write(`${escapeMessage(line)}\n`);
   }
 
   /** Like warn(), but with JSON errors the line is held, because scripts parse all of stderr as one document. */
@@ -88,8 +88,7 @@ export class Terminal {
 
   /** Formats bold text for a prompt. info() and the other message methods would escape the color codes. */
   bold(text: string): string {
-    if (this.#messages.isTTY !== true) return text;
     const shown = escapeControls(text);
-    return this.#options.isColoured ? `\u001b[1m${shown}\u001b[22m` : shown;
+    return this.#messages.isTTY === true && this.#options.isColoured ? `\u001b[1m${shown}\u001b[22m` : shown;
   }
 }

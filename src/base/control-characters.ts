@@ -13,6 +13,11 @@ export function escapeForTerminal(text: string): string {
   return text.replace(CONTROLS, (found) => (found === '\n' || found === '\t' ? found : escaped(found)));
 }
 
+/** Like escapeForTerminal(), and indents every further line, so that none can pass for a message of its own. */
+export function escapeMessage(text: string): string {
+  return escapeForTerminal(text).replace(/\n(?! {2}|\n|$)/g, '\n  ');
+}
+
 function escaped(character: string): string {
   return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
 }

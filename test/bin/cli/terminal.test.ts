@@ -48,14 +48,14 @@ describe('Terminal', () => {
     expect(terminal().terminal.bold('x')).toBe('x');
   });
 
-  test('escapes control characters of messages on a terminal, and of nothing else', () => {
+  test('escapes control characters of messages and indents their further lines, also in a pipe', () => {
     const { terminal: shown, output } = terminal({ isTTY: true });
     shown.warn('a\u001b[2J\n\tb');
     shown.progress('\u001b[2J');
-    expect(output()).toBe('a\\u001b[2J\n\tb\n\r\u001b[2K\\u001b[2J');
+    expect(output()).toBe('a\\u001b[2J\n  \tb\n\r\u001b[2K\\u001b[2J');
     const piped = terminal();
-    piped.terminal.warn('a\u001b[2J');
-    expect(piped.output()).toBe('a\u001b[2J\n');
+    piped.terminal.warn('a\u001b[2J\r\nlogdrive: forged\n\n  indented');
+    expect(piped.output()).toBe('a\\u001b[2J\\u000d\n  logdrive: forged\n\n  indented\n');
   });
 
   test('ignores a closed stderr', () => {
