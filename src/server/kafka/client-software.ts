@@ -12,6 +12,11 @@ export interface ClientSoftware {
 export const UNKNOWN_SOFTWARE: ClientSoftware = { title: '', family: 'other', renewsEpoch: false };
 
 const TITLE_CHARS_MAX = 200;
+/**
+ * Confluent's bindings for Go and .NET send the bare version of librdkafka. The others send their own version first,
+ * and version 1 of the JavaScript binding has librdkafka 2.
+ */
+const LIBRDKAFKA_1 = /(rdkafka[- ]|^confluent-kafka-(go|dotnet) )v?1\./;
 
 /** Returns undefined if the request names no software. */
 export function softwareIn(request: Requests['ApiVersions']): ClientSoftware | undefined {
@@ -19,6 +24,6 @@ export function softwareIn(request: Requests['ApiVersions']): ClientSoftware | u
   if (!name) return undefined;
   const title = `${name} ${version}`.slice(0, TITLE_CHARS_MAX);
   if (/rdkafka|^confluent-kafka/.test(title))
-    return { title, family: 'librdkafka', renewsEpoch: !/rdkafka[- ]v?1\./.test(title) };
+    return { title, family: 'librdkafka', renewsEpoch: !LIBRDKAFKA_1.test(title) };
   return { title, family: name === 'apache-kafka-java' ? 'java' : 'other', renewsEpoch: false };
 }

@@ -100,6 +100,10 @@ test('a topic that is recreated after an abort takes no batch of that epoch', as
 test.each([
   ['librdkafka', '2.14.1', CODES.UNKNOWN_PRODUCER_ID, CODES.UNKNOWN_PRODUCER_ID],
   ['confluent-kafka-javascript', '1.9.0-librdkafka-2.14.0', CODES.UNKNOWN_PRODUCER_ID, CODES.UNKNOWN_PRODUCER_ID],
+  ['confluent-kafka-javascript', '1.9.0', CODES.UNKNOWN_PRODUCER_ID, CODES.UNKNOWN_PRODUCER_ID],
+  ['confluent-kafka-go', '2.1.1', CODES.UNKNOWN_PRODUCER_ID, CODES.UNKNOWN_PRODUCER_ID],
+  ['confluent-kafka-go', '1.9.2', 0, 0],
+  ['confluent-kafka-dotnet', '1.9.2', 0, 0],
   ['librdkafka', '1.9.2', 0, 0],
   ['confluent-kafka-python', '1.9.2-rdkafka-1.9.2', 0, 0],
   ['apache-kafka-java', '3.9.0', 0, 0],
