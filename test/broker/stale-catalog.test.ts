@@ -148,13 +148,13 @@ describe("a node without a link to the catalog's leader", () => {
   });
 
   test.each([false, true])('decides on callers without a token after a restart (users: %s)', async (hasUsers) => {
-    const { cluster, head, stale, run, cut } = await scene({ anonymous: 'until-users' });
+    const { cluster, head, stale, run, cut } = await scene({ anonymous: 'local' });
     await cluster.crash(stale);
     cut(head);
     if (hasUsers) await run('setUser', { user: 'root', admin: true });
     await cluster.start(stale);
     await cluster.time.advance(2_000);
-    const credential = { address: '10.0.0.1', protocol: 'http', isForwarded: true, token: undefined } as const;
+    const credential = { address: '127.0.0.1', protocol: 'http', isForwarded: false, token: undefined } as const;
     const login = Promise.resolve(cluster.broker(stale).login(credential));
     if (hasUsers) await expect(login).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
     else expect((await login).caller.name).toBe('anonymous');

@@ -27,7 +27,11 @@ describe.skipIf(executablePath === undefined)('the console', () => {
 
   beforeAll(async () => {
     [cluster, browser] = await Promise.all([
-      LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'memory', config: { machine: 'laptop' } }),
+      LiveCluster.start({
+        nodes: ['n1', 'n2', 'n3'],
+        storage: 'memory',
+        config: { machine: 'laptop', auth: { anonymous: 'yes' } },
+      }),
       launchChromium(executablePath!),
     ]);
     closers.push(

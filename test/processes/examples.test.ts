@@ -47,7 +47,9 @@ beforeAll(async () => {
   origin = `http://127.0.0.1:${(site.address() as AddressInfo).port}`;
   port = (await freePorts(1))[0]!;
   const origins = `${origin},http://localhost:${port}`;
-  cluster = await TestCluster.create({ isNear: true, nodes: 1, flags: ['--http-origins', origins] });
+  // Two examples add an issuer, which would close the node to the others.
+  const flags = ['--http-origins', origins, '--auth-anonymous', 'yes'];
+  cluster = await TestCluster.create({ isNear: true, nodes: 1, flags });
   const { address } = cluster.nodes[0]!;
   client = await connect(address);
   // Test runners mark the processes of their tests and refuse to run within one.

@@ -82,9 +82,10 @@ test.for(Object.keys(PROXIES))('%s passes tokens and long cursors, although a no
   context.skip(program === undefined, `${name} is not installed`);
   await using cluster = await TestCluster.create({ nodes: 1 });
   const { address } = cluster.node('n1');
-  await using local = await connect(address, { requestTimeoutMs: HANG_MS });
-  await local.admin.setUser({ name: 'root', admin: true });
-  const { token } = await local.admin.createToken('root');
+  await using founder = await connect(address, { requestTimeoutMs: HANG_MS });
+  await founder.admin.setUser({ name: 'root', admin: true });
+  const { token } = await founder.admin.createToken('root');
+  await using local = await connect(address, { requestTimeoutMs: HANG_MS, auth: { token } });
   await local.admin.createTopic({ name: 'orders' });
 
   const [listen, down] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`) as [string, string];

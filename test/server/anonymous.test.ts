@@ -7,7 +7,7 @@ const REACHABLE = { listen: '0.0.0.0:4437', insecure: true } as const;
 test.each<[string, ConfigInput, string]>([
   ['by default', {}, 'local'],
   ['with an advertised address of this machine', { advertise: 'localhost:80' }, 'local'],
-  ['with an advertised address of another one', { advertise: 'log.example:80' }, 'until-users'],
+  ['with an advertised address of another one', { advertise: 'log.example:80' }, 'no'],
   ['with TLS', { tls: { dir: '/tls' } }, 'no'],
   ['behind a proxy that ends TLS', { tls: { plaintext: 'yes' } }, 'no'],
   ['where other machines reach the node', { listen: '0.0.0.0:4437', tls: { dir: '/tls' } }, 'no'],

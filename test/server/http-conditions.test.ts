@@ -2,12 +2,12 @@
 // @module-tag slow
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { closeAll } from './support/closing.ts';
-import { call, node, startNode } from './support/real-node.ts';
+import { call, node, OPEN, startNode } from './support/real-node.ts';
 
 type Headers = Record<string, string>;
 
 beforeAll(async () => {
-  await startNode();
+  await startNode(OPEN);
   await call('POST /v1/topics', { name: 'chats', streams: true });
 });
 afterAll(closeAll);

@@ -2,11 +2,12 @@
 import { Agent, request } from 'node:http';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { BrokerApi } from '../../src/api/index.ts';
+import { connect } from '../../src/client/index.ts';
 import { configOf } from '../../src/config/config.ts';
 import { CLOSE_CODES, type Rights } from '../../src/protocol/index.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
 import { closeAll, closeLater } from './support/closing.ts';
-import { Client, HELLO, room, welcomed } from './support/session-client.ts';
+import { Client, HELLO, room } from './support/session-client.ts';
 import { MemoryLogger } from './support/world.ts';
 
 let node: NodeServer;
@@ -98,12 +99,7 @@ test('a page may send the token from another origin', async () => {
   expect(response.headers.get('access-control-allow-headers')).toMatch(/\bauthorization\b/);
 });
 
-test('a client without a token on the same machine may do everything, as before there were users', async () => {
-  const client = await welcomed({ port });
-  client.send({
-    kind: 'request',
-    requestId: 1,
-    body: { kind: 'operation', name: 'createTopic', fields: { name: 'orders' } },
-  });
-  expect((await client.got('response')).body).toMatchObject({ kind: 'result', result: { name: 'orders' } });
+test('a client without a token on the same machine is refused once there are users', async () => {
+  await node.broker!.run('setUser', { user: 'first' });
+  await expect(connect(`127.0.0.1:${port}`)).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
 });

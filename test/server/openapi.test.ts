@@ -14,7 +14,7 @@ import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
 import { closeAll, closeLater } from './support/closing.ts';
 import { CheckedClient, DOCUMENT_TEXT, ENDPOINTS } from './support/openapi.ts';
-import { openNode } from './support/real-node.ts';
+import { OPEN, openNode } from './support/real-node.ts';
 import type { Answer } from './support/test-http.ts';
 
 /** Sends a request that must succeed. */
@@ -40,7 +40,7 @@ test('the document has every route, except those of WebSockets and Durable Strea
 });
 
 test('a node serves the document without checking a token', async () => {
-  const { httpUrl } = await openNode();
+  const { httpUrl } = await openNode(OPEN);
   const headers = { authorization: 'Bearer wrong' };
   const client = new CheckedClient(httpUrl!);
   await client.send('setUser', { user: 'shop' });
@@ -62,7 +62,7 @@ const UNLISTED: Record<string, string[]> = {
 };
 
 test('the document has exactly the query parameters that a node lists when it refuses an unknown one', async () => {
-  const { httpUrl } = await openNode();
+  const { httpUrl } = await openNode(OPEN);
   for (const { operationId, method, path, parameters = [] } of ENDPOINTS.filter(({ path }) =>
     path.startsWith('/v1/'),
   )) {
@@ -75,7 +75,7 @@ test('the document has exactly the query parameters that a node lists when it re
 });
 
 test('a response has all its fields, whatever the ignored parameters say', async () => {
-  const { httpUrl } = await openNode();
+  const { httpUrl } = await openNode(OPEN);
   const client = new CheckedClient(httpUrl!);
   const queue = { topic, queue: 'send' };
   await client.send('createTopic', { name: topic });
@@ -92,7 +92,7 @@ test('a response has all its fields, whatever the ignored parameters say', async
 });
 
 test('a node reads null as an unset list', async () => {
-  const { httpUrl } = await openNode();
+  const { httpUrl } = await openNode(OPEN);
   const client = new CheckedClient(httpUrl!);
   const queue = { topic, queue: 'send' };
   const keys = [generateKeyPairSync('ed25519').publicKey.export({ format: 'jwk' })];
@@ -116,7 +116,7 @@ test('a node reads null as an unset list', async () => {
 });
 
 test('every operation responds as documented', async () => {
-  const cluster = await LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'memory' });
+  const cluster = await LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'memory', config: OPEN });
   closeLater(() => cluster.stop());
   const client = new CheckedClient(cluster.httpUrl('n1'));
   const call: Call = async (...request) => {

@@ -7,6 +7,7 @@ import type { Rights } from '../../src/protocol/index.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { closeAll, closeLater } from './support/closing.ts';
+import { openNode } from './support/real-node.ts';
 import { MemoryLogger } from './support/world.ts';
 
 let node: NodeServer;
@@ -35,14 +36,12 @@ async function get(path: string, headers: Record<string, string> = {}): Promise<
 
 test('the probes answer every client, and give reasons to those with the right `monitor`', async () => {
   const [shop, prometheus] = [await addUser('shop', { append: ['*'] }), await addUser('prometheus', { monitor: true })];
-  for (const headers of [STRANGER, { authorization: shop }, { authorization: 'Bearer wrong' }]) {
+  for (const headers of [{}, STRANGER, { authorization: shop }, { authorization: 'Bearer wrong' }]) {
     for (const path of ['/livez', '/readyz', '/startupz', '/readyz/catalog', '/readyz?verbose']) {
       expect(await get(path, headers), path).toEqual([200, 'ok']);
     }
   }
-  for (const headers of [{}, { authorization: prometheus }]) {
-    expect((await get('/readyz?verbose', headers))[1]).toContain('[+] catalog: is led by n1');
-  }
+  expect((await get('/readyz?verbose', { authorization: prometheus }))[1]).toContain('[+] catalog: is led by n1');
   await node.drain();
   const [status, body] = await get('/readyz', STRANGER);
   expect([status, JSON.parse(body)]).toEqual([503, expect.objectContaining({ code: 'DRAINING' })]);
@@ -53,18 +52,18 @@ test('the probes answer every client, and give reasons to those with the right `
 test('/metrics needs the right `monitor`', async () => {
   expect((await get('/metrics', STRANGER))[0]).toBe(401);
   expect((await get('/metrics', { authorization: await addUser('shop', { read: ['*'] }) }))[0]).toBe(403);
-  for (const headers of [{}, { authorization: await addUser('prometheus', { monitor: true }) }]) {
-    expect((await get('/metrics', headers))[1]).toContain('logdrive_ready');
-  }
+  expect((await get('/metrics'))[0]).toBe(401);
+  const authorization = await addUser('prometheus', { monitor: true });
+  expect((await get('/metrics', { authorization }))[1]).toContain('logdrive_ready');
 });
 
 test('a public name in Host needs a token, also on a connection that served a local request', async () => {
-  await addUser('shop', { read: ['*'] });
+  const { httpUrl } = await openNode();
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   const statuses: (number | undefined)[] = [];
   for (const host of ['LOCALHOST:1', '203.0.113.5', '[::1]:4437', '[2001:db8::1]:443', '127.0.0.1']) {
     const answered = new Promise<number | undefined>((resolve, reject) => {
-      const sent = request(`${node.httpUrl}/metrics`, { agent, headers: { host } }, (response) =>
+      const sent = request(`${httpUrl}/metrics`, { agent, headers: { host } }, (response) =>
         resolve(response.resume().statusCode),
       );
       sent.on('error', reject).end();
@@ -81,4 +80,14 @@ test('a secured node without a cluster says so, although it can trust no caller'
   closeLater(() => waiting.stop());
   await eventually(async () => (await fetch(`${waiting.httpUrl}/startupz`)).ok, { what: 'the start' });
   expect(await (await fetch(`${waiting.httpUrl}/readyz?verbose`)).text()).toContain('belongs to no cluster');
+});
+
+test('a node without a cluster shows its metrics and reasons to a local program, and not to a proxy', async () => {
+  const config = configOf({ listen: '127.0.0.1:0', dataDir: 'memory', storage: 'memory' });
+  const waiting = await startServer(config, { logger: new MemoryLogger() });
+  closeLater(() => waiting.stop());
+  await eventually(async () => (await fetch(`${waiting.httpUrl}/startupz`)).ok, { what: 'the start' });
+  expect(await (await fetch(`${waiting.httpUrl}/readyz`)).json()).toHaveProperty('checks');
+  expect((await fetch(`${waiting.httpUrl}/metrics`)).status).toBe(200);
+  expect((await fetch(`${waiting.httpUrl}/metrics`, { headers: STRANGER })).status).toBe(503);
 });

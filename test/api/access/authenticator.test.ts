@@ -121,8 +121,7 @@ test('wrong tokens are refused after a second from the tenth of an address on; a
 describe('without a token', () => {
   test.each([
     ['yes', 'all', 'all'],
-    ['local', 'all', 'some'],
-    ['until-users', 'some', 'some'],
+    ['local', 'some', 'none'],
     ['no', 'none', 'none'],
     [undefined, 'none', 'none'],
   ] as const)('anonymous: %s serves clients on this machine %s of the time, through a proxy %s', async (...row) => {
@@ -131,35 +130,73 @@ describe('without a token', () => {
     const isServed = async (isForwarded: boolean): Promise<boolean> => {
       const outcome = await login(cluster, undefined, { isForwarded }).catch((error: Error) => error.message);
       if (typeof outcome !== 'string') return true;
-      expect(outcome).toBe('This node needs a token, and the caller shows none.');
+      expect(outcome).toMatch(/^This node needs a token, and the caller shows none\. .*user add .* --data-dir/);
       return false;
     };
     const before = [await isServed(false), await isServed(true)];
     expect(before).toEqual([direct !== 'none', proxied !== 'none']);
-    const earlier = before[1] ? await login(cluster, undefined, { isForwarded: true }) : undefined;
+    const earlier = before[0] ? await login(cluster) : undefined;
     await addUser(cluster, 'shop', {});
     expect([await isServed(false), await isServed(true)]).toEqual([direct === 'all', proxied === 'all']);
     // A connection from before is no way around it.
-    if (proxied === 'some') expect((await failure(earlier!.run('whoami', {}))).code).toBe('UNAUTHENTICATED');
+    if (direct === 'some') expect((await failure(earlier!.run('whoami', {}))).code).toBe('UNAUTHENTICATED');
   });
 
-  test('a proxy is not served again when the last user is deleted', async () => {
+  test('a node does not open again when the last user is deleted', async () => {
     const cluster = await started(['n1'], { anonymous: 'local' });
     await addUser(cluster, 'shop', {});
     await cluster.until(() => cluster.broker('n1').cluster().nodes[0]!.partitionsLed > 1, 'the audit log is there');
     await cluster.wait(cluster.broker('n1').run('deleteUser', { user: 'shop' }));
-    expect(await refusal(cluster, undefined, { isForwarded: true })).toMatch(/^UNAUTHENTICATED/);
-    await login(cluster);
+    expect(await refusal(cluster)).toMatch(/^UNAUTHENTICATED/);
   });
 
-  test('a proxy before the first user causes one warning', async () => {
+  test('the first user ends open connections, and that of its creator once the setup has paused', async () => {
     const cluster = await started(['n1'], { anonymous: 'local' });
-    await login(cluster);
-    const warnings = (): number =>
-      cluster.node('n1').lines.filter(({ message }) => /may do everything/.test(message)).length;
-    expect(warnings()).toBe(0);
-    for (let count = 0; count < 3; count++) await login(cluster, undefined, { isForwarded: true });
-    expect(warnings()).toBe(1);
+    const creator = await login(cluster);
+    const ended = new Set<string>();
+    creator.connected(({ code }) => ended.add(`creator ${code}`));
+    (await login(cluster)).connected(({ code }) => ended.add(`other ${code}`));
+    await cluster.wait(creator.run('setUser', { user: 'root', admin: true }));
+    await cluster.time.advance(8_000);
+    expect([...ended]).toEqual(['other UNAUTHENTICATED']);
+    const { token } = await cluster.wait(creator.run('createToken', { user: 'root' }));
+    await cluster.time.advance(8_000);
+    await cluster.wait(creator.run('listUsers', {}));
+    await cluster.time.advance(3_000);
+    expect([...ended]).toEqual(['other UNAUTHENTICATED', 'creator UNAUTHENTICATED']);
+    expect((await failure(creator.run('createToken', { user: 'root' }))).code).toBe('UNAUTHENTICATED');
+    expect((await login(cluster, token)).caller.name).toBe('root');
+  });
+
+  test('an HTTP connection, which a proxy may share, loses its permissions with the user that it creates', async () => {
+    const cluster = await started(['n1'], { anonymous: 'local' });
+    const creator = await login(cluster, undefined, { protocol: 'http' });
+    await cluster.wait(creator.run('setUser', { user: 'root', admin: true }));
+    expect((await failure(creator.run('listUsers', {}))).code).toBe('UNAUTHENTICATED');
+  });
+
+  test('a node without a majority serves local clients if it has caught up since its start, and shows its state always', async () => {
+    const cluster = await started(['n1', 'n2', 'n3'], { anonymous: 'local' });
+    await cluster.time.advance(1_000);
+    for (const id of ['n2', 'n3']) await cluster.crash(id);
+    await cluster.time.advance(5_000);
+    expect((await login(cluster)).rights).toMatchObject({ admin: true });
+    await cluster.crash('n1');
+    await cluster.start('n1');
+    await cluster.time.advance(5_000);
+    const early = await login(cluster);
+    expect(early.readiness().length).toBeGreaterThan(0);
+    await cluster.wait(early.run('cluster', {}));
+    const tail = async () => await early.tail({ name: 'orders' }, 0);
+    for (const request of [() => early.run('listTopics', {}), () => early.run('whoami', {}), tail]) {
+      expect(await cluster.wait(failure(request()))).toMatchObject({ code: 'NO_LEADER', retriable: true });
+    }
+    for (const more of [{ isForwarded: true }, { protocol: 'kafka' }] as const) {
+      expect(await refusal(cluster, undefined, more)).toMatch(/^NO_LEADER/);
+    }
+    await cluster.start('n2');
+    await cluster.time.advance(5_000);
+    expect(early.rights).toMatchObject({ admin: true });
   });
 
   test('the process that owns the data is an administrator', async () => {
@@ -185,6 +222,8 @@ test('a node that has just started refuses nobody permanently before it knows th
     const error = await failure((async () => await cluster.broker('n3').login(credential))());
     expect(error).toMatchObject({ code: 'NO_LEADER', details: { retryAfterMs: 200 } });
   }
+  const createTopic = async () => await (await cluster.broker('n3').login(REMOTE)).run('createTopic', { name: 't' });
+  expect((await cluster.wait(failure(createTopic()))).code).toBe('NO_LEADER');
   await cluster.start('n1');
   await cluster.ready();
   expect((await cluster.broker('n3').login({ ...REMOTE, token })).caller.name).toBe('shop');

@@ -8,11 +8,11 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { ClientAdmin } from '../../../src/client/admin.ts';
 import { connect, LogError, utf8 } from '../../../src/client/index.ts';
 import { closeAll } from '../../server/support/closing.ts';
-import { call, metricOf, node, openCluster, openNode, startNode } from '../../server/support/real-node.ts';
+import { call, metricOf, node, OPEN, openCluster, openNode, startNode } from '../../server/support/real-node.ts';
 import { Command, type Finished, logdrive } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
 
-beforeAll(() => startNode({ topics: { protected: ['kept*', 'jobs.dead'] } }));
+beforeAll(() => startNode({ ...OPEN, topics: { protected: ['kept*', 'jobs.dead'] } }));
 afterAll(closeAll);
 
 const run = (line: string, stdin: string | Buffer = '', url = node.httpUrl!): Promise<Finished> =>
@@ -167,7 +167,7 @@ test('restore names the newest point that has a topic, and replaces an empty pro
   const { stderr } = await run(`snapshot restore ${folder} -t gone`);
   expect(stderr).toContain(`The newest recovery point that has it is ${number}:`);
 
-  const { httpUrl } = await openNode({ topics: { protected: ['*'] } });
+  const { httpUrl } = await openNode({ ...OPEN, topics: { protected: ['*'] } });
   await ok('topic create gone', '', httpUrl);
   await ok(`snapshot restore ${folder} -t gone ${/pass (--at \S+)/.exec(stderr)![1]}`, '', httpUrl);
   expect(await ok('consume gone -e -q', '', httpUrl)).toBe('x\n');

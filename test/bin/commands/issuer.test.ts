@@ -6,13 +6,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { closeAll } from '../../server/support/closing.ts';
-import { node, startNode } from '../../server/support/real-node.ts';
+import { node, OPEN, startNode } from '../../server/support/real-node.ts';
 import { type Finished, logdrive } from '../../support/command.ts';
 import { TestSigner } from '../../support/test-signer.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'logdrive-issuers-'));
 
-beforeAll(() => startNode());
+beforeAll(() => startNode(OPEN));
 afterAll(async () => {
   await closeAll();
   rmSync(dir, { recursive: true });

@@ -4,7 +4,7 @@ import { type Client, connect, utf8 } from '../../../src/client/index.ts';
 import { OutboxLeader } from '../../../src/features/later/outbox/leader.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { closeAll } from '../../server/support/closing.ts';
-import { call, node, openNode, startNode } from '../../server/support/real-node.ts';
+import { call, node, OPEN, openNode, startNode } from '../../server/support/real-node.ts';
 import { logdrive, logdriveOk } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
 
@@ -106,7 +106,7 @@ test('HTTP prepares, checks and decides, and repeats are safe', async () => {
 });
 
 test('a user needs names on the outbox, and append on the topics', async () => {
-  const guarded = await openNode();
+  const guarded = await openNode(OPEN);
   const owner = await connect(guarded.httpUrl!);
   for (const name of ['orders', 'others']) await owner.admin.createTopic({ name });
   await guarded.broker!.run('setUser', { user: 'shop', append: ['orders'], names: ['shop*'] });

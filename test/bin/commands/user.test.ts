@@ -6,14 +6,14 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { NewToken, UserInfo } from '../../../src/client/index.ts';
 import { closeAll } from '../../server/support/closing.ts';
-import { node, openNode, startNode } from '../../server/support/real-node.ts';
+import { node, OPEN, openNode, startNode } from '../../server/support/real-node.ts';
 import { type Finished, logdrive } from '../../support/command.ts';
 
 let dir: string;
 
 beforeAll(async () => {
   dir = await mkdtemp(join(tmpdir(), 'logdrive-users-'));
-  await startNode();
+  await startNode(OPEN);
 });
 afterAll(async () => {
   await closeAll();
@@ -109,7 +109,7 @@ test('a token may be valid for longer than there are dates', async () => {
 });
 
 test('export and import copy users with their tokens, and leave those that exist', async () => {
-  const other = await openNode();
+  const other = await openNode(OPEN);
   const file = join(dir, 'access.json');
   await run(['user', 'add', 'eve', '--admin']);
   const issuer = { iss: 'https://web', keys: [{ kty: 'OKP', crv: 'Ed25519', x: 'AA' }], grants: [{ read: ['a'] }] };
@@ -135,7 +135,7 @@ test('export and import copy users with their tokens, and leave those that exist
 });
 
 test('a dash is stdout for export, stdin for import, and a plain word elsewhere', async () => {
-  const other = await openNode();
+  const other = await openNode(OPEN);
   await run(['user', 'add', 'piped', '--admin']);
   const { stdout } = await run(['access', 'export', '-']);
   const imported = await logdrive(['access', 'import', '-', '-s', other.httpUrl!], { stdin: stdout });

@@ -95,9 +95,16 @@ test('an expired token ends its connections, except those that have logged in ag
   expect(await scram(renewed, 'root', rootToken)).toMatchObject(FAILED);
 });
 
-test('a node that advertises another host serves anonymous clients only until it has a user', async () => {
-  const { connect, addUser } = await startNode({ kafka: { advertise: 'kafka.invalid:0' } });
-  await (await connect()).ask('Metadata');
+test('a node that advertises another host serves no anonymous client', async () => {
+  const { connect } = await startNode({ kafka: { advertise: 'kafka.invalid:0' } });
+  await expect((await connect()).ask('Metadata')).rejects.toThrow(Disconnected);
+});
+
+test('a node serves anonymous clients on its machine until it has a user', async () => {
+  const { connect, addUser } = await startNode();
+  const earlier = await connect();
+  await earlier.ask('Metadata');
   await addUser('root', { admin: true });
+  await expect(earlier.ask('Metadata')).rejects.toThrow(Disconnected);
   await expect((await connect()).ask('Metadata')).rejects.toThrow(Disconnected);
 });

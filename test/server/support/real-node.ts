@@ -5,6 +5,9 @@ import { closeLater } from './closing.ts';
 import type { Answer } from './test-http.ts';
 import { MemoryLogger } from './world.ts';
 
+/** For a test that creates users and goes on without a token. */
+export const OPEN: ConfigInput = { auth: { anonymous: 'yes' } };
+
 /** The one that call() speaks to. */
 export let node: NodeServer;
 

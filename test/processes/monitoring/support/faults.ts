@@ -354,8 +354,11 @@ export const FAULTS: readonly Fault[] = [
     name: 'a program has a wrong token',
     nodes: 1,
     raises: ['LogdriveLoginsFail'],
-    // A cluster without users ignores tokens.
-    cause: ({ client }) => client.admin.setUser({ name: 'shop', read: ['orders'] }),
+    async cause({ cluster, client }) {
+      // A cluster without users ignores tokens, and Prometheus has none.
+      await restartWith(cluster, '--auth-anonymous', 'yes');
+      await client.admin.setUser({ name: 'shop', read: ['orders'] });
+    },
     async repeat({ cluster }) {
       const headers = { authorization: `Bearer ld_${'0'.repeat(16)}_wrong` };
       const attempt = async () => (await fetch(`http://${cluster.node('n1').address}/v1/topics`, { headers })).text();

@@ -78,7 +78,9 @@ export class SharedCluster {
     const peers = Object.fromEntries(this.ids.map((each) => [each, `${each}.invalid:4438`]));
     const kafka = { sharedListen: `127.0.0.1:${kafkaPortOf(id)}`, sharedAdvertise: '127.0.0.1:9100' };
     const own = { nodeId: id, listen: addressOf(id), kafka: { ...this.#config.kafka, ...kafka } };
-    const config = configOf({ storage: 'memory', bootstrap: true, ...this.#config, ...own });
+    // Tests also call a node that has restarted without a majority, and cannot know whether there are users.
+    const auth = { anonymous: 'yes' } as const;
+    const config = configOf({ storage: 'memory', bootstrap: true, auth, ...this.#config, ...own });
     const stream = { write: (line: string) => this.lines.push(line) };
     const env = nodeEnv(createLogger({ level: 'info', isPretty: false, stream }));
     const timers: Timers = {
