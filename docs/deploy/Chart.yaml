@@ -1,4 +1,4 @@
-# This folder is a Helm chart: helm install logdrive ./docs/deploy
+# This folder is a Helm chart. docs/kubernetes.md shows how to install it.
 # It is the root of the chart so that the templates can include alerts.yaml and dashboard.json.
 apiVersion: v2
 name: logdrive

@@ -50,7 +50,8 @@ extraVolumeMounts: []
 # Variables of docs/configuration.md, such as `LOGDRIVE_WAL__PACK_AFTER_MS: 10m`.
 settings: {}
 
-# TLS on both ports, and tokens for all clients. Without it, anyone who reaches a pod can read and write.
+# TLS on both ports, and tokens for all clients. Without it, the chart needs `settings.LOGDRIVE_INSECURE: true`,
+# which lets anyone who reaches a pod read and write.
 tls:
   enabled: false
   # A Secret with tls.crt, tls.key and ca.crt. Empty: RELEASE-tls.

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { commitOf, hasReleased } from '../support/released.ts';
-import { CHART, Kube, type KubeObject, objectsIn } from './support/kube.ts';
+import { CHART, INSECURE, Kube, type KubeObject, objectsIn } from './support/kube.ts';
 import { blocksOf, valuesOfManual, wordsOf } from './support/manual.ts';
 
 const KUSTOMIZE = 'docs/deploy/kubernetes';
@@ -56,12 +56,12 @@ async function acceptsEveryOption(kube: Kube): Promise<void> {
   };
   const { backup } = valuesOfManual();
   for (const values of [{}, { replicas: 1, backup }, valuesOfManual(), { ...valuesOfManual(), ...others }]) {
-    await kube.ok('kubectl', DRY_RUN, listOf(await kube.render([], values)));
+    await kube.ok('kubectl', DRY_RUN, listOf(await kube.render('tls' in values ? [] : INSECURE, values)));
   }
 }
 
 async function refusesMistakes(kube: Kube): Promise<void> {
-  const list = listOf(await kube.render());
+  const list = listOf(await kube.render(INSECURE));
   for (const [right, wrong, reason] of [
     [
       '"allowPrivilegeEscalation":false',
@@ -130,7 +130,9 @@ async function upgradesRelease(kube: Kube, program: 'helm' | 'helm3'): Promise<v
       '-o',
       'jsonpath={..strategy.type}{..maxSurge} {..updateStrategy.type}',
     ]);
-  expect(await upgrade()).toContain('image.tag names no version');
+  const unchosen = await kube.run(program, ['upgrade', 'logdrive', CHART, '--reuse-values', ...scope]);
+  expect([unchosen.code, unchosen.all]).toEqual([1, expect.stringContaining('settings.LOGDRIVE_INSECURE=true')]);
+  expect(await upgrade(...INSECURE)).toContain('image.tag names no version');
   expect(await strategies()).toBe('RollingUpdate0 RollingUpdate');
   await upgrade();
   expect(await strategies()).toBe('Recreate RollingUpdate');
@@ -163,7 +165,7 @@ async function appliesOverRelease(kube: Kube, name: string): Promise<void> {
   const kubectl = (...args: string[]): Promise<string> => kube.ok('kubectl', ['--namespace', name, ...args]);
   const objects = (): Promise<string> =>
     kubectl('get', 'statefulsets,services,pdb', '-o', 'jsonpath={.items[*].metadata.uid}');
-  await kubectl(...APPLY, '-k', join(kube.dir, KUSTOMIZE, name));
+  await kubectl(...APPLY, '-k', join(kube.dir, KUSTOMIZE, name === 'insecure' ? 'base' : name));
   const before = await objects();
   await kubectl(...APPLY, '-k', join(KUSTOMIZE, name));
   expect([await objects(), before.split(' ').length]).toEqual([before, 4]);
@@ -182,5 +184,5 @@ test('accepts the chart with every option, installs and upgrades it, and applies
   await refusesMistakes(kube);
   await installsAndUpgrades(kube);
   for (const program of ['helm3', 'helm'] as const) await upgradesRelease(kube, program);
-  for (const name of ['base', 'secure']) await appliesOverRelease(kube, name);
+  for (const name of ['insecure', 'secure']) await appliesOverRelease(kube, name);
 });

@@ -10,7 +10,7 @@ import { VERSION } from '../../src/base/version.ts';
 import { loadConfig } from '../../src/config/config.ts';
 import { CONFIG_KEYS } from '../../src/config/keys.ts';
 import { expectAccepted } from '../support/tools.ts';
-import { CHART, Kube, type KubeObject, objectsIn } from './support/kube.ts';
+import { CHART, INSECURE, Kube, type KubeObject, objectsIn } from './support/kube.ts';
 import { blocksOf, valuesOfManual } from './support/manual.ts';
 
 /** Keys that follow from other values, or would make the pods contradict their manifest. */
@@ -39,7 +39,7 @@ describe('Helm', { tags: 'slow' }, () => {
     const values = JSON.stringify({ ...valuesOfManual(), tls: { enabled: true, certManager: true } });
     const rendered: KubeObject[][] = [];
     for (const program of ['helm', 'helm3'] as const) {
-      await kube.ok(program, ['lint', '--strict', CHART]);
+      await kube.ok(program, ['lint', '--strict', CHART, ...INSECURE]);
       await kube.ok(program, ['lint', '--strict', CHART, '--values', '-'], values);
       rendered.push(objectsIn(await kube.ok(program, ['template', 'logdrive', CHART, '--values', '-'], values)));
     }
@@ -49,6 +49,8 @@ describe('Helm', { tags: 'slow' }, () => {
   const TLS = 'tls.enabled=true';
   const BACKUP = 'backup.enabled=true,backup.repository=s3://b/p/,backup.credentialsSecret=keys';
   test.for([
+    ['replicas=3', 'set tls.enabled=true to require tokens'],
+    ['settings.LOGDRIVE_INSECURE=false', 'set settings.LOGDRIVE_INSECURE=true'],
     ['replicas=2', 'replicas'],
     ['replicaCount=3', 'replicaCount'],
     ['tls.enable=true', 'enable'],
@@ -168,7 +170,8 @@ describe('Helm', { tags: 'slow' }, () => {
     const released = kube.releasedChart();
     const monitoring = { ...valuesOfManual().monitoring, alerts: false, dashboard: false };
     const all = { ...valuesOfManual(), monitoring, tls: { enabled: true, certManager: true } };
-    for (const values of [{}, { backup: valuesOfManual().backup }, all]) {
+    const open = { settings: { LOGDRIVE_INSECURE: true } };
+    for (const values of [open, { ...open, backup: valuesOfManual().backup }, all]) {
       const render = async (chart: string): Promise<KubeObject[]> =>
         objectsIn(await kube.ok('helm', ['template', 'jobs', chart, '--values', '-'], JSON.stringify(values)));
       const expected = (await render(released)).map((object) =>
@@ -206,7 +209,7 @@ describe('Helm', { tags: 'slow' }, () => {
       ...own('logdrive'),
       backup: { enabled: true, repository: 's3://b/', ...own('logdrive-backup') },
     };
-    const manifests = await (await Kube.offline(context)).render([], values);
+    const manifests = await (await Kube.offline(context)).render(INSECURE, values);
     for (const [of, app] of Object.entries({ StatefulSet: 'logdrive', Deployment: 'logdrive-backup' })) {
       const { spec } = objectsIn(manifests).find(({ kind }) => kind === of)!;
       const { extraVolumes: volumes, extraVolumeMounts } = own(app);
@@ -225,7 +228,7 @@ describe('Helm', { tags: 'slow' }, () => {
   test('gives the nodes the archive, with a secret or with their service account', async (context) => {
     const kube = await Kube.offline(context);
     const podOf = async (values: object): Promise<unknown> =>
-      objectsIn(await kube.render([], values)).find(({ kind }) => kind === 'StatefulSet')!.spec;
+      objectsIn(await kube.render(INSECURE, values)).find(({ kind }) => kind === 'StatefulSet')!.spec;
     const values = parse(blocksOf('kubernetes', 'Archive', 'yaml')[0]!);
     const { url } = values.archive;
     const env = expect.arrayContaining([{ name: 'LOGDRIVE_ARCHIVE__URL', value: url }]);
@@ -264,7 +267,7 @@ describe('Helm', { tags: 'slow' }, () => {
     const kube = await Kube.offline(context);
     const { query } = parse(readFileSync(`${CHART}/kubernetes/workers.yaml`, 'utf8')).spec.triggers[0].metadata;
     expect(blocksOf('kubernetes', 'Workers', 'promql')).toEqual([query]);
-    const monitor = await kube.render(['--set', 'monitoring.enabled=true']);
+    const monitor = await kube.render([...INSECURE, '--set', 'monitoring.enabled=true']);
     const [, job] = /targetLabel: job, replacement: (\S+)/.exec(monitor)!;
     const series = (labels: string, values: string, of = job): object => ({
       series: `logdrive_queue_waiting{job="${of}", topic="mails", ${labels}}`,

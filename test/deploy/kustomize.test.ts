@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { expect, test } from 'vitest';
 import { stringify } from 'yaml';
-import { Kube, type KubeObject, objectsIn } from './support/kube.ts';
+import { INSECURE, Kube, type KubeObject, objectsIn } from './support/kube.ts';
 
 const FOLDER = 'docs/deploy/kubernetes';
 const HEAD = '# Generated from the chart in docs/deploy. To change it, patch it in a kustomization of your own.\n';
@@ -12,15 +12,13 @@ const TLS = ['--set', 'tls.enabled=true'];
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** A strategic merge patch. Lists whose items differ must be merged by `name`, or only gain items. */
+/** A strategic merge patch. Lists whose items differ must be merged by `name`, and lose no item. */
 function patchOf(before: unknown, after: unknown): unknown {
   if (Array.isArray(before) && Array.isArray(after)) {
-    const changed = after.flatMap((item: Fields) => {
+    return after.flatMap((item: Fields) => {
       const old = before.find(({ name }) => name === item.name);
       return isDeepStrictEqual(old, item) ? [] : { name: item.name, ...(patchOf(old, item) as Fields) };
     });
-    const removed = before.filter(({ name }) => !after.some((item) => item.name === name));
-    return [...changed, ...removed.map(({ name }) => ({ name, $patch: 'delete' }))];
   }
   if (typeof before !== 'object') return after;
   const changed = Object.entries(after as Fields).filter(
@@ -47,14 +45,19 @@ test('the files for Kustomize are not stale', async (context) => {
       .replace(/\n+(?=---\n|$)/g, '\n')
       .trimEnd()}\n`;
   };
-  const plain = await template('statefulset');
+  // The chart renders no nodes that have neither TLS nor `insecure`.
+  const plain = (await template('statefulset', INSECURE)).replace(/^.*LOGDRIVE_INSECURE.*\n/m, '');
   const [before] = objectsIn(plain);
-  const [after] = objectsIn(await template('statefulset', TLS));
+  const patchFor = async (flags: readonly string[]): Promise<string> => {
+    const [after] = objectsIn(await template('statefulset', flags));
+    return stringify({ ...after, spec: patchOf(before!.spec, after!.spec) });
+  };
   const certificates = await template('certificates', [...TLS, '--set', 'tls.certManager=true']);
   const files = {
-    'base/services.yaml': await template('services'),
+    'base/services.yaml': await template('services', INSECURE),
     'base/statefulset.yaml': plain,
-    'secure/tls.yaml': stringify({ ...after, spec: patchOf(before!.spec, after!.spec) }),
+    'secure/tls.yaml': await patchFor(TLS),
+    'insecure/insecure.yaml': await patchFor(INSECURE),
     'secure/certificates.yaml': `# For cert-manager. Write the namespace of the nodes in place of \`default\`.\n${certificates}`,
   };
   for (const [name, text] of Object.entries(files)) {
@@ -65,7 +68,7 @@ test('the files for Kustomize are not stale', async (context) => {
 });
 
 test.for([
-  ['base', []],
+  ['insecure', INSECURE],
   ['secure', TLS],
 ] as const)('Kustomize builds the same objects from %s as Helm', async ([name, flags], context) => {
   const kube = await Kube.offline(context);

@@ -177,7 +177,7 @@ test('the second node of a machine in the manual has its own ports and data unde
   expect(shared.peers.n4).toBe('10.0.0.1:4448');
 });
 
-describe.each(['base', 'secure'])('the objects for Kubernetes: %s', (name) => {
+describe.each(['insecure', 'secure'])('the objects for Kubernetes: %s', (name) => {
   test('have the fields of their types', { tags: 'slow' }, async (context) => {
     const types = resolve('node_modules/kubernetes-types');
     if (!existsSync(types)) context.skip('kubernetes-types is not installed');
@@ -211,4 +211,18 @@ test('one node in Compose advertises an address to containers, and one to their 
   expect(ports).toContain(kafka.sharedListen!.replace('0.0.0.0', kafka.sharedAdvertise!));
   expectAccepted(context, join(BIN, 'dclint'), ['--max-warnings', '0', file]);
   expectAccepted(context, 'docker-compose', ['-f', file, 'config', '--quiet']);
+});
+
+test('only the overlay `insecure`, and trials that publish their ports on loopback, let nodes accept everyone', () => {
+  const opening = readdirSync(DEPLOY, { recursive: true, encoding: 'utf8' })
+    .filter((name) => /^(Dockerfile|compose.*|.*\.service|kubernetes.*\.yaml)$/.test(name))
+    .filter((name) =>
+      /LOGDRIVE_INSECURE(?!: 'false')|--insecure|anonymous/i.test(readFileSync(join(DEPLOY, name), 'utf8')),
+    );
+  const trials = ['compose.kafka-single.yaml', 'compose.yaml'];
+  expect(opening.sort()).toEqual([...trials, join('kubernetes', 'insecure', 'insecure.yaml')]);
+  for (const name of [...trials, 'compose.kafka.yaml']) {
+    const services = Object.values<{ ports: string[] }>(parse(readFileSync(join(DEPLOY, name), 'utf8')).services);
+    expect(services.flatMap(({ ports }) => ports).filter((port) => !port.startsWith('127.0.0.1:'))).toEqual([]);
+  }
 });

@@ -53,9 +53,6 @@ securityContext:
 {{/* The variables that `settings` can replace, together with `settings`. */}}
 {{- define "logdrive.settings" -}}
 {{- $all := dict "LOGDRIVE_BOOTSTRAP" "true" "LOGDRIVE_SHUTDOWN__LINGER_MS" "10s" }}
-{{- if not .Values.tls.enabled }}
-  {{- $_ := set $all "LOGDRIVE_INSECURE" "true" }}
-{{- end }}
 {{- range $name, $value := .Values.settings }}
   {{- /* toString would write a large number with an exponent. */}}
   {{- $_ := set $all $name (kindIs "string" $value | ternary $value (toJson $value)) }}

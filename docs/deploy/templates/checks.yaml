@@ -70,4 +70,7 @@
   {{- else if .backup.repository }}
     {{- fail "backup.repository is set, but no backup would run: set backup.enabled=true, or remove the repository." }}
   {{- end }}
+  {{- if not (or .tls.enabled (eq (toString .settings.LOGDRIVE_INSECURE) "true")) }}
+    {{- fail "Choose who may use the nodes: set tls.enabled=true to require tokens (see docs/kubernetes.md), or set settings.LOGDRIVE_INSECURE=true to let every pod read, write and delete." }}
+  {{- end }}
 {{- end }}

@@ -18,6 +18,8 @@ import { commitOf, hasReleased } from '../../support/released.ts';
 import { skipWithout } from '../../support/tools.ts';
 
 export const CHART = './docs/deploy';
+/** The flags for nodes without TLS. */
+export const INSECURE: readonly string[] = ['--set', 'settings.LOGDRIVE_INSECURE=true'];
 
 export interface KubeObject {
   readonly apiVersion: string;

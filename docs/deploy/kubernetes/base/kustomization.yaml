@@ -1,4 +1,4 @@
-# Three nodes for clients in the same cluster, without TLS and tokens: kubectl apply -k docs/deploy/kubernetes/base
+# What ../secure and ../insecure have in common. Apply one of those: with neither TLS nor `insecure`, the nodes refuse to start.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -49,7 +49,6 @@ spec:
                 logdrive-1=logdrive-1.logdrive.$(POD_NAMESPACE).svc:4438,
                 logdrive-2=logdrive-2.logdrive.$(POD_NAMESPACE).svc:4438
             - { name: LOGDRIVE_BOOTSTRAP, value: "true" }
-            - { name: LOGDRIVE_INSECURE, value: "true" }
             - { name: LOGDRIVE_SHUTDOWN__LINGER_MS, value: "10s" }
           ports:
             - { name: clients, containerPort: 4437 }

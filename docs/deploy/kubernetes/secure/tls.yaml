@@ -11,8 +11,6 @@ spec:
           env:
             - name: LOGDRIVE_TLS__DIR
               value: /tls
-            - name: LOGDRIVE_INSECURE
-              $patch: delete
           startupProbe:
             httpGet:
               scheme: HTTPS
