@@ -168,6 +168,14 @@ describe('without a token', () => {
     expect((await login(cluster, token)).caller.name).toBe('root');
   });
 
+  test('a failed step of a setup keeps no permissions', async () => {
+    const cluster = await started(['n1'], { anonymous: 'local' });
+    const visitor = await login(cluster);
+    await cluster.wait(failure(visitor.run('createToken', { user: 'nobody' })));
+    await addUser(cluster, 'shop', {});
+    expect((await failure(visitor.run('listUsers', {}))).code).toBe('UNAUTHENTICATED');
+  });
+
   test('an HTTP connection, which a proxy may share, loses its permissions with the user that it creates', async () => {
     const cluster = await started(['n1'], { anonymous: 'local' });
     const creator = await login(cluster, undefined, { protocol: 'http' });
