@@ -364,3 +364,15 @@ test('keeps the jobs of a queue whose saved concurrency does not fit the partiti
   await us.admin.setQueue('mails', 'send', { paused: false });
   expect(await us.work('mails', 'send', 2)).toEqual(['a', 'b']);
 });
+
+test('keeps the jobs of a queue whose history the target cannot store', async () => {
+  await eu.admin.createTopic({ name: 'mails' });
+  await eu.admin.ensureQueue({ topic: 'mails', name: 'send', history: true });
+  await eu.append('mails', 'done', 'a');
+  await eu.work('mails', 'send', 1);
+  await us.admin.createTopic({ name: 'mails.steps' });
+  await copy(eu, us, ['mails'], { topics: ['mails'] });
+  await us.promote(['mails']);
+  expect(us.warnings).toContainEqual(expect.stringContaining('queue send lacks its history'));
+  expect(await us.work('mails', 'send', 1)).toEqual(['a']);
+});
