@@ -168,6 +168,16 @@ describe('without a token', () => {
     expect((await login(cluster, token)).caller.name).toBe('root');
   });
 
+  test('a setup ends after a minute, however often it continues', async () => {
+    const cluster = await started(['n1'], { anonymous: 'local' });
+    const creator = await login(cluster);
+    for (let step = 0; step < 7; step += 1) {
+      await cluster.wait(creator.run('setUser', { user: `user-${step}`, admin: true }));
+      await cluster.time.advance(9_000);
+    }
+    expect((await failure(creator.run('listUsers', {}))).code).toBe('UNAUTHENTICATED');
+  });
+
   test('a failed step of a setup keeps no permissions', async () => {
     const cluster = await started(['n1'], { anonymous: 'local' });
     const visitor = await login(cluster);
