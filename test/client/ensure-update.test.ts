@@ -162,3 +162,26 @@ test.each([
   for (const partitions of [1, 2]) await admin.ensureTopic({ name: 'prices', partitions, ...spec });
   expect(write.mock.calls.join()).toContain(`1, not 2. None can be added, because ${why}.`);
 });
+
+test('a user with a permission on some streams learns that the topic keeps less', async () => {
+  await using broker = await testBroker();
+  const { admin } = broker.client();
+  await admin.createTopic({ name: 'chats', streams: true, retention: { maxAgeMs: 1_000 } });
+  await admin.setUser({ name: 'acme', read: ['chats/acme*'], append: ['chats/acme*'] });
+  const user = broker.client({ auth: { token: (await admin.createToken('acme')).token } });
+  await user.admin.ensureTopic({ name: 'chats', retention: { maxAgeMs: 1_000 } });
+  const raising = user.admin.ensureTopic({ name: 'chats', retention: { maxAgeMs: 2_000 } });
+  await expect(raising).rejects.toMatchObject({ code: 'FORBIDDEN' });
+});
+
+test('the retention of a copy is not raised, because its mirror would lower it again', async () => {
+  await using broker = await testBroker();
+  const { admin } = broker.client();
+  const mirror = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
+  const timelines = [{ clusterId: 'eu', number: 900, firstOffsets: [] }];
+  await admin.run('createTopic', { name: 'orders', retention: { maxAgeMs: 1_000 }, mirror, timelines });
+  const spec = { name: 'orders', retention: { maxAgeMs: 2_000 } };
+  await expect(admin.ensureTopic(spec)).rejects.toThrow('is a copy of eu:4437');
+  await admin.promoteTopic('orders');
+  expect((await admin.ensureTopic(spec)).retention.maxAgeMs).toBe(2_000);
+});
