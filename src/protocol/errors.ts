@@ -193,6 +193,8 @@ export interface ErrorDetails {
   readonly resumeFrom?: string;
   /** The last error of a job that has failed. */
   readonly reason?: string;
+  /** The field of the request that the node does not know. */
+  readonly unknownField?: string;
   /** What prevents a feature level: a node that is `old` or `unreachable`, or has it `held`. */
   readonly obstacle?: string;
   /** What an unreadable archive was needed for: `records`, or only the check of a `cursor`. */

@@ -43,6 +43,7 @@ export const DETAIL_TYPES: { readonly [Name in keyof Required<ErrorDetails>]: 's
   resumeOffset: 'number',
   resumeFrom: 'string',
   reason: 'string',
+  unknownField: 'string',
   obstacle: 'string',
   archive: 'string',
   target: 'string',

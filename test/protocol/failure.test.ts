@@ -70,6 +70,7 @@ describe('an error between processes', () => {
       resumeFrom: '0.5.2.9f2c41d0-7',
       job: '7-0-1042',
       reason: 'card declined',
+      unknownField: 'partial',
       obstacle: 'old',
       archive: 'records',
       target: 'mails',
