@@ -133,10 +133,12 @@ test('the log start stays through eviction, elections, restarts and the offline 
 });
 
 test('a gap before the first segment of every replica prevents no election, and the log names its remedy', async () => {
-  const scene = await new WatchedCluster().start();
+  const scene = await new WatchedCluster().start({ isPaused: true });
   const { cluster } = scene;
+  // The objects are listed after all these segments, so the snapshot at the start of the log lists none.
   await scene.fill(4);
-  await scene.evicted(8);
+  await scene.run('configureTopic', { archive: { isPaused: false, localBytes: 2 * SEGMENT_BYTES } });
+  await scene.evicted(4);
   await scene.run('configureTopic', { archive: { isPaused: true } });
   await scene.fill(1);
   for (const id of NODES) await cluster.stop(id);
