@@ -122,6 +122,7 @@ export class FrontedCluster {
       ...(node.isMovable ? { dataDir: withSparseReserve(join(this.#directory, node.id)) } : { storage: 'memory' }),
       listen: `127.0.0.1:${node.port}`,
       advertise: this.address(node.id),
+      auth: { anonymous: 'yes' },
       peerListen: `127.0.0.1:${node.peerPort}`,
       peers,
       http: { origins: ['http://cluster.test'] },
