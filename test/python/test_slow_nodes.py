@@ -35,7 +35,8 @@ class SlowNode(BlockingRuntime):
         self.now += min(duration, attempt.read_timeout)
         if duration > attempt.read_timeout:
             raise no_response("node", TimeoutError(), is_timeout=True, was_sent=True)
-        body = {"holdMs": 1_000, "unavailable": []} if "/take" in attempt.path else {"partitions": [], "seen": 1}
+        taken = {"topicId": 1, "holdMs": 1_000, "unavailable": []}
+        body = taken if "/take" in attempt.path else {"partitions": [], "seen": 1}
         return Response(200, "application/json", json.dumps(body).encode())
 
 
