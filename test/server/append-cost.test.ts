@@ -28,7 +28,7 @@ async function promisesPerAppend(append: (lane: number) => Promise<unknown>): Pr
 const TRACED = { 'content-type': 'application/json', traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01` };
 
 test.each([
-  { what: 'raw bytes', headers: {}, most: 13 },
+  { what: 'raw bytes', headers: { 'content-type': 'application/octet-stream' }, most: 13 },
   { what: 'JSON with a key and a trace', headers: TRACED, most: 20 },
 ])('a POST of $what makes at most $most promises', async ({ headers, most }) => {
   const agent = new Agent({ keepAlive: true });

@@ -71,19 +71,15 @@ test('a queue without workers names the job in front', async () => {
   expect(await waitOf(second)).toMatchObject({ workers: 0, blockedBy: 'order', behind: first });
 });
 
-test('HTTP responses name blockers only on request, because generated clients refuse new fields', async () => {
+test('HTTP responses name blockers, with or without the parameter of 0.11.0', async () => {
   const { broker, append } = await scene({ paused: true }, { listen: true });
   const job = await append('k');
   const jobs = new URL('/v1/topics/orders/queues/ship/jobs', broker.url!.replace(/^ws/, 'http'));
   const get = async (rest: string): Promise<unknown> => (await fetch(`${jobs}${rest}`)).json();
-  expect(await get(`/${job}`)).toHaveProperty('waitsFor', { kind: 'worker', workers: 0, ahead: 0, isPaused: true });
+  expect(await get(`/${job}`)).toHaveProperty('waitsFor.blockedBy', 'paused');
   const list = await get('?state=waiting');
-  expect(list).toMatchObject({ jobs: [{ job }] });
-  expect(list).not.toHaveProperty('jobs.0.blockedBy');
-  expect(await get(`/${job}?blockers=true`)).toHaveProperty('waitsFor.blockedBy', 'paused');
-  expect(await get('?state=waiting&blockers=true')).toHaveProperty('jobs.0.blockedBy', 'paused');
-  expect(await get('?state=waiting&blockers=false')).toEqual(list);
-  expect(JSON.stringify(await get('?state=waiting&blockers=1'))).toContain('blockers must be true or false');
+  expect(list).toMatchObject({ jobs: [{ job, blockedBy: 'paused' }] });
+  expect(await get('?state=waiting&blockers=true')).toEqual(list);
 });
 
 test('asking requests no time slot', async () => {

@@ -72,9 +72,11 @@ describe('the name of a job', () => {
     return { key: job.key && Buffer.from(job.key).toString(), value: 'a', headers };
   }
 
-  test.each(['invoices', 'chats'])('is refused in headers that were copied from %s', async (source) => {
-    await billing.run('createTopic', { name: 'chats', streams: true });
-    const copy = { topic: 'invoices', ...(await namedJobIn(source)) };
+  /** A named job as releases up to 0.11.0 stored it on a topic with streams. */
+  const marked = { key: 'welcome', value: 'a', headers: { 'logdrive-job': 'named' } };
+
+  test.each(['a job', 'a marked job'])('is refused in headers that were copied from %s', async (source) => {
+    const copy = { topic: 'invoices', ...(source === 'a job' ? await namedJobIn('invoices') : marked) };
     await expect(billing.commit([...BOTH, copy])).rejects.toThrow('named job "welcome"');
     expect(await billing.values('mails')).toEqual([]);
   });
