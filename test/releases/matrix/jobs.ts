@@ -1,6 +1,6 @@
 /** Runs the jobs of a topic's queue. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Client, type Job, utf8 } from '../../../src/client/index.ts';
+import { type Client, type Job, type JobDetails, utf8, type WorkQueue } from '../../../src/client/index.ts';
 import { listOf } from '../../support/copies.ts';
 import { answered, until } from './records.ts';
 
@@ -17,7 +17,7 @@ interface WorkerOptions {
 /** For a handler that throws on purpose. */
 export const QUIET: WorkerOptions = { onFailed: () => undefined };
 
-export function queueOf(client: Client, topic: string) {
+export function queueOf(client: Client, topic: string): WorkQueue<string, string> {
   return client.topic(topic, utf8).queue(QUEUE);
 }
 
@@ -44,15 +44,25 @@ export async function workUntil(
 }
 
 /** Runs `count` jobs, with calls that every release has. */
-export function workOn(client: Client, topic: string, count: number, handler?: Handler) {
+export function workOn(
+  client: Client,
+  topic: string,
+  count: number,
+  handler?: Handler,
+): Promise<Job<string, string>[]> {
   return workUntil(client, topic, (jobs) => jobs.length >= count, handler);
 }
 
 /** Runs a worker of today until the queue has no unfinished job, so the result shows every lost or repeated job. */
-export function finishJobs(client: Client, topic: string, handler?: Handler, options?: WorkerOptions) {
+export function finishJobs(
+  client: Client,
+  topic: string,
+  handler?: Handler,
+  options?: WorkerOptions,
+): Promise<Job<string, string>[]> {
   const isEmpty = async (): Promise<boolean> => {
     const { partitions } = await client.admin.describeQueue(topic, QUEUE);
-    return partitions.every(({ jobs }) => jobs !== undefined && jobs.waiting + jobs.running + jobs.postponed === 0);
+    return partitions.every(({ jobs }) => jobs.waiting + jobs.running + jobs.postponed === 0);
   };
   return workUntil(client, topic, isEmpty, handler, options);
 }
@@ -63,7 +73,7 @@ export async function idsIn(client: Client, topic: string, state: 'waiting' | 'p
 }
 
 /** Describes the job with a key. A busy node omits the parts that it would have to read, so it is asked again. */
-export async function jobWithKey(client: Client, topic: string, key: string) {
+export async function jobWithKey(client: Client, topic: string, key: string): Promise<JobDetails> {
   for (;;) {
     const job = await client.admin.getJob(topic, QUEUE, { key });
     if (!job.missing?.some(({ errorCode }) => errorCode === 'OVERLOADED')) return job;

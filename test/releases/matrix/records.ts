@@ -11,6 +11,15 @@ interface NewRecord {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
+export interface StoredRecord {
+  readonly partition: number;
+  readonly offset: number;
+  readonly key: string | undefined;
+  readonly value: string;
+  readonly timestamp: number;
+  readonly headers: readonly string[];
+}
+
 export function numbered(count: number, text: string): string[] {
   return Array.from({ length: count }, (_, at) => `${at} ${text}`);
 }
@@ -22,7 +31,7 @@ export async function write(client: Client, topic: string, records: readonly (Ne
 }
 
 /** Returns the records in the order in which a subscription delivers them. */
-export async function deliveredRecords(client: Client, topic: string) {
+export async function deliveredRecords(client: Client, topic: string): Promise<StoredRecord[]> {
   const records = await listOf(client.topic(topic, utf8).subscribe(ALL));
   return records.map(({ partition, offset, key, value, timestamp, headers }) => ({
     partition,
@@ -35,7 +44,7 @@ export async function deliveredRecords(client: Client, topic: string) {
 }
 
 /** Returns the records by partition and offset. */
-export async function recordsOf(client: Client, topic: string) {
+export async function recordsOf(client: Client, topic: string): Promise<StoredRecord[]> {
   return (await deliveredRecords(client, topic)).sort((a, b) => a.partition - b.partition || a.offset - b.offset);
 }
 

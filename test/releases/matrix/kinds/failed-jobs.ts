@@ -28,7 +28,8 @@ export const failedJobs: Kind = {
       if (mustWait) expect(await idsIn(client, topic, 'postponed')).toEqual([idOf('postponed')]);
       else expect(await finishJobs(client, topic)).toMatchObject([{ id: idOf('postponed'), deliveries: 2 }]);
       expect(await client.admin.redriveQueue(topic, QUEUE)).toBe(1);
-      expect(await finishJobs(client, topic)).toMatchObject([{ id: idOf('dead'), value: 'dead' }]);
+      const redriven = await (mustWait ? workOn(client, topic, 1) : finishJobs(client, topic));
+      expect(redriven).toMatchObject([{ id: idOf('dead'), value: 'dead' }]);
       expect(await client.admin.redriveQueue(topic, QUEUE)).toBe(0);
       expect(await valuesOf(client, `${topic}.dead`)).toEqual(['dead']);
     };
