@@ -1,6 +1,5 @@
 /** A partition that a consumer in a group owns, and the position that the consumer may save for it. */
 import { type AssignedPartition, type GroupPosition, LogError, type PartitionFailure } from '../../protocol/index.ts';
-import type { LoopSite } from '../awaiters.ts';
 import type { PartitionReader, ReaderStart } from './partition-reader.ts';
 import type { Savable } from './position-saver.ts';
 
@@ -11,8 +10,8 @@ export interface InFlight {
   offset: number;
   /** False if the application has left the loop, so that this consumer never handles the record. */
   isBusy: boolean;
-  /** Identifies a loop. A handler of run() has none. */
-  readonly site?: LoopSite;
+  /** False for a handler of run(). */
+  readonly isLoop?: boolean;
 }
 
 type Progress = Pick<Savable, 'handled' | 'term'>;
@@ -94,8 +93,8 @@ export class OwnedPartition implements Savable {
   choose(offset: number): void {
     const { topic, partition } = this.row;
     // A handler from before the partition was lost would undo the progress of other consumers.
-    const isStale = ({ reader, site }: InFlight): boolean =>
-      site === undefined && reader?.partition === partition && reader !== this.reader;
+    const isStale = ({ reader, isLoop }: InFlight): boolean =>
+      isLoop !== true && reader?.partition === partition && reader !== this.reader;
     if (offset < (this.saved ?? 0) && [...this.#loops].some(isStale)) {
       const what = `Partition ${partition} of topic "${topic}" has moved on since this consumer lost it.`;
       throw new LogError('CONSUMER_FENCED', what, { details: { topic, partition } });

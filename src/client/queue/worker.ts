@@ -7,15 +7,14 @@
 import type { TimerHandle } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
 import { inCurrentContext } from '../async-context.ts';
-import type { LoopSite, RunningHandler } from '../awaiters.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { closedError } from '../connection/operation.ts';
 import { integer } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { OpenSubscription } from '../consumer/topic-subscription.ts';
-import { type DrainOptions, type Ending, isEnding, LAST_WORK_MS } from '../ending.ts';
+import { type DrainOptions, type Ending, isEnding } from '../ending.ts';
 import type { Failure } from '../failures.ts';
-import type { Shutdown, Work } from '../shutdown-waits.ts';
+import type { Shutdown } from '../shutdown-waits.ts';
 import { warnIfSlow } from '../slow-callback.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { continueTrace } from '../trace.ts';
@@ -52,7 +51,6 @@ export interface Worker extends AsyncDisposable {
 
 export interface LoopOptions {
   readonly inHand: number;
-  readonly site: LoopSite;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -90,7 +88,6 @@ const IDLE_CHECK_MS = 100;
 /** A loop over jobs that the application settles itself. */
 export class JobLoop<V, K> implements OpenSubscription {
   readonly #host: StreamHost;
-  readonly #site: LoopSite;
   readonly #jobs: TakenJobs<V, K>;
   readonly #offSignal: (() => void) | undefined;
   readonly #pace = new Pace();
@@ -113,9 +110,8 @@ export class JobLoop<V, K> implements OpenSubscription {
   /** Set while the client drains. */
   #ending: Ending | undefined;
 
-  constructor(host: StreamHost, ref: QueueRef<V, K>, { inHand, signal, site }: LoopOptions) {
+  constructor(host: StreamHost, ref: QueueRef<V, K>, { inHand, signal }: LoopOptions) {
     this.#host = host;
-    this.#site = site;
     // This runs for each job, so the jobs in flight are recounted only when no slot seems to be free.
     const hasFreeSlot = (): boolean => this.#inFlight.size < inHand || this.#countInFlight() < inHand;
     const freeSlots = (): number => (this.#isWaiting && hasFreeSlot() ? 1 : 0);
@@ -134,8 +130,6 @@ export class JobLoop<V, K> implements OpenSubscription {
   async next(): Promise<ClientJob<V, K> | undefined> {
     const { clock } = this.#host.platform;
     if (this.#givenMs !== undefined) this.#pace.ended(clock.monotonicMs() - this.#givenMs);
-    // A loop that has awaited the client's drain() gets no further job, and has dropped one that is still unsettled.
-    if (this.#site.awaitsShutdown) return undefined;
     if (this.#current?.isSettled === false && !this.#current.isLost) this.#settlesLater = true;
     this.#current = undefined;
     this.#isWaiting = true;
@@ -156,7 +150,6 @@ export class JobLoop<V, K> implements OpenSubscription {
   /** Ends the loop. The jobs that the application has in flight stay leased for a grace period. */
   async leave(): Promise<void> {
     this.#isLeft = true;
-    this.#site.end();
     this.#busyMs = undefined;
     const ended = this.drain();
     if (this.#countInFlight() === 0) return await ended;
@@ -186,12 +179,6 @@ export class JobLoop<V, K> implements OpenSubscription {
     return describeJobs(this.#countInFlight(), 'unsettled', [this.#jobs.ref]);
   }
 
-  workInFlight(): readonly Work[] {
-    // A loop that was left hands its job back by itself.
-    if (this.#isLeft) return ['other'];
-    return this.#isCurrentIdle() ? [this.#site] : [this.#site, 'other'];
-  }
-
   endWithClient(cause?: unknown): void {
     const why = closedError('client', cause);
     this.#jobs.fail(why);
@@ -206,7 +193,6 @@ export class JobLoop<V, K> implements OpenSubscription {
     } finally {
       this.#grace?.cancel();
       this.#idleChecks?.cancel();
-      this.#site.detach();
       this.#offSignal?.();
       this.#host.onSubscriptionClosed(this);
     }
@@ -224,8 +210,6 @@ export class JobLoop<V, K> implements OpenSubscription {
     if (!isIdle || this.#busyMs === undefined) this.#busyMs = nowMs;
     if (!isIdle) return false;
     const idleMs = nowMs - this.#busyMs;
-    // A loop that was left after it awaited the drain has already had the longer wait.
-    if (this.#isLeft && this.#site.awaitsShutdown) return idleMs >= LAST_WORK_MS;
     return idleMs >= Math.max(BACKGROUND_MS, this.#settlesLater ? HOLDS_AFTER_LOOP * this.#jobs.holdMs : 0);
   }
 
@@ -252,10 +236,6 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   readonly #call: (callback: () => unknown) => unknown;
   #concurrency: number;
   #running = 0;
-  /** The running handlers that have returned a promise. */
-  readonly #handlers = new Set<RunningHandler>();
-  /** The settlements of ended handlers that the cluster has not confirmed. */
-  #settling = 0;
   #isPaused = false;
   /** Shared by the calls of pause() until the worker is resumed. */
   #paused: Promise<void> | undefined;
@@ -299,13 +279,8 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     return describeJobs(this.#running, 'running', this.#refs);
   }
 
-  workInFlight(): readonly Work[] {
-    const hasOthers = this.#settling > 0 || this.#running > this.#handlers.size;
-    return hasOthers ? [...this.#handlers, 'other'] : [...this.#handlers];
-  }
-
   #shutdownUntil(ended: Promise<void>): Omit<Shutdown, 'name'> {
-    return { ended, work: () => this.workInFlight(), waitsFor: () => this.waitsFor() };
+    return { ended, waitsFor: () => this.waitsFor() };
   }
 
   get isPaused(): boolean {
@@ -417,13 +392,10 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
         // A job does not wait for an answer while the step that asks for it may be unfinished.
         late = known === undefined || known.kind === 'waiting' ? { kind: 'failed', error } : known;
         job.timeOut(error, waitForHandler);
-        if (waitForHandler) return;
-        this.#handlers.delete(handler);
-        resolve(late);
+        if (!waitForHandler) resolve(late);
       };
       const timer = Number.isFinite(timeoutMs) ? this.#host.platform.timers.after(timeoutMs, onTimeout) : undefined;
       const onEnd = (end: HandlerEnd): void => {
-        this.#handlers.delete(handler);
         const { attempt } = job;
         if (attempt === undefined) {
           finish(end);
@@ -433,11 +405,10 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
         outcome = afterSteps;
         void attempt.close().then(() => finish(afterSteps()));
       };
-      const handler = Promise.resolve(result).then(
+      void Promise.resolve(result).then(
         (value) => onEnd({ kind: 'done', result: value }),
         (error: unknown) => onEnd({ kind: 'failed', error }),
       );
-      this.#handlers.add(handler);
     });
   }
 
@@ -460,8 +431,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     this.#pace.ended(this.#host.platform.clock.monotonicMs() - begunMs);
     job.freeSlot();
     const settled = isInterrupted ? job.interrupt() : job.end(outcome);
-    if (settled !== undefined) this.#settling += 1;
-    settled?.then(this.#onSettled, this.#onUnsettled);
+    settled?.catch(this.#onUnsettled);
     if (onLost) job.ifLost(() => void this.#notify(job, 'onLost', () => onLost(job)));
     this.#jobs.changed();
   }
@@ -480,12 +450,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     }
   }
 
-  readonly #onSettled = (): void => {
-    this.#settling -= 1;
-  };
-
   readonly #onUnsettled = (thrown: unknown): void => {
-    this.#settling -= 1;
     const error = asLogError(thrown);
     // The job is redelivered if it was lost, or if the application has closed the client.
     if (this.#isDraining && error.code !== 'NOT_HELD' && error.code !== 'CLOSED') this.#failure ??= error;
