@@ -87,13 +87,14 @@ export async function confirmCompaction(
 }
 
 export async function changeCompaction(
-  { terminal }: Invocation,
+  invocation: Invocation,
   { admin }: Client,
   before: TopicInfo,
   change: CompactionChange,
 ): Promise<void> {
   const { name } = before;
-  await admin.setCompaction(name, change);
+  const { terminal } = invocation;
+  await admin.setCompaction(name, change, { evenIfGrown: invocation.isOn('even-if-grown') });
   const after = await admin.describeTopic(name);
   reportChanges(terminal, `topic ${name}`, settingsOf(before), settingsOf(after));
   const keepsTombstonesLess =

@@ -213,8 +213,6 @@ interface ActionProps {
   /** The text of the confirmation dialog. */
   readonly question?: ComponentChildren;
   readonly fields?: readonly Field[];
-  /** Returns the warnings that the dialog shows for the current input. */
-  readonly warningsOf?: (entered: Entered) => readonly string[];
   /** A name that the user must type to confirm a destructive action. */
   readonly typed?: string;
   readonly isDisabled?: boolean;
@@ -289,7 +287,6 @@ interface QuestionProps extends ActionProps {
 function Question(props: QuestionProps): JSX.Element {
   const { typed, label, question, fields = [], isDestructive = typed !== undefined, isBusy, onYes, onNo } = props;
   const [text, setText] = useState('');
-  const [warnings, setWarnings] = useState<readonly string[]>([]);
   const enteredIn = (form: HTMLFormElement): Entered => {
     const entered = [...new FormData(form)].map(([name, value]) => {
       const isVerbatim = fields.some((field) => field.name === name && (field.type === 'long text' || field.choices));
@@ -299,7 +296,6 @@ function Question(props: QuestionProps): JSX.Element {
   };
   return (
     <form
-      onInput={({ currentTarget }) => props.warningsOf && setWarnings(props.warningsOf(enteredIn(currentTarget)))}
       onSubmit={(event) => {
         event.preventDefault();
         void onYes(enteredIn(event.currentTarget));
@@ -311,9 +307,6 @@ function Question(props: QuestionProps): JSX.Element {
           {title}
           <Input {...field} name={name} type={type} />
         </label>
-      ))}
-      {warnings.map((warning) => (
-        <Alert key={warning} text={warning} />
       ))}
       {typed !== undefined && (
         <label>
