@@ -22,6 +22,7 @@ export * from './job-history.ts';
 export * from './job-marks.ts';
 export * from './job-options.ts';
 export * from './joined.ts';
+export * from './json-loss.ts';
 export * from './key-partition.ts';
 export * from './later.ts';
 export * from './leases.ts';

@@ -1,6 +1,6 @@
 /** Steps of a job that are remembered, on a real broker in memory. */
 // @module-tag slow
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { type Job, type JobInfo, json, LogError, Reject, utf8 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { connect, shareBroker } from '../support/shared-broker.ts';
@@ -203,36 +203,22 @@ test('an answer is found at whatever moment it comes', async () => {
   expect(results.sort()).toEqual(values.sort());
 });
 
-test('a Map or Set that cannot be stored costs the result nothing else, and causes a warning', async () => {
-  using write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  const kept = { names: new Set(['ann']), bytes: Buffer.from('hi') };
-  const results = await work(await queueWith(['book']), 1, async (job) => [
-    await job.step('mixed', () => ({ hooks: new Set([() => 1]), ids: new Map([['a', 1n]]), ...kept })),
-    await job.step('large', () => new Set(['x'.repeat(2_000_000)])),
-  ]);
-  expect(results).toStrictEqual([[{ hooks: {}, ids: {}, ...kept }, {}]]);
-  expect(write.mock.calls.map(([line]) => line)).toEqual([
-    expect.stringMatching(/step "mixed" .* without a Map or Set: .*no JSON for a function/),
-    expect.stringMatching(/step "large" .* without its Maps, Sets and array types/),
-  ]);
+test('a step that returns an error gives the handler an error', async () => {
+  const declined = Object.assign(new Error('card declined'), { status: 402 });
+  const [payment] = await work(await queueWith(['book']), 1, (job) => job.step('charge', () => declined));
+  expect(payment).toBeInstanceOf(Error);
+  expect(payment).toMatchObject({ message: 'card declined', status: 402 });
 });
 
-test('a result with many circular Sets is not traversed once for each', async () => {
-  using _ = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  let visits = 0;
-  class Neighbors extends Set<unknown> {
-    override [Symbol.iterator](): SetIterator<unknown> {
-      visits += 1;
-      return this.values();
-    }
-  }
-  const visitsFor = async (length: number): Promise<number> => {
-    const nodes = Array.from({ length }, () => new Neighbors());
-    for (const node of nodes) node.add(node);
-    visits = 0;
-    const results = await work(await queueWith(['book']), 1, (job) => job.step('graph', () => nodes));
-    expect(results).toEqual([nodes.map(() => ({}))]);
-    return visits;
-  };
-  expect(await visitsFor(300)).toBeLessThan(100 * (await visitsFor(1)));
+test('a Set that cannot be stored is refused, and never becomes an empty object', async () => {
+  const circle = new Set<unknown>();
+  const sets = [new Set([() => 1]), new Set(['x'.repeat(2_000_000)]), circle.add(circle)];
+  const failures: unknown[] = [];
+  const topic = connect().topic(await queueWith(['0', '1', '2']), utf8);
+  const worker = topic.queue('ship').work((job) => job.step('collect', () => sets[Number(job.value)]), {
+    onFailed: (_, error) => failures.push(error),
+  });
+  await eventually(() => failures.length === sets.length, { what: 'each result is refused' });
+  await worker.drain();
+  expect(failures).toEqual(sets.map(() => expect.any(Reject)));
 });
