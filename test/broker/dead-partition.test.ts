@@ -51,7 +51,7 @@ test('operations on several partitions answer soon, and name the one that is mis
   ).toHaveLength(3);
   expect((await soon('listGroups', (api) => api.run('listGroups', {}))).groups).toHaveLength(1);
   await soon('setRetention', (api) => api.run('setRetention', { topic: 'jobs', maxRecords: 1_000 }));
-  await soon('setPartitions', (api) => api.run('setPartitions', { topic: 'plain', partitions: 5 }));
+  await soon('setPartitions', (api) => api.run('setPartitions', { topic: 'plain', partitions: 5, anyOrder: true }));
   await soon('cluster', (api) => api.run('cluster', {}));
 });
 

@@ -305,7 +305,7 @@ describe('a node that cannot store the catalog', () => {
       return (to === stale && group === CATALOG_GROUP && lane === 'bulk') || send(to, lane, group, chunks);
     });
     vi.spyOn(CommittedEntries.prototype, 'take').mockReturnValue();
-    await run('setPartitions', { topic: 'orders', partitions: 3 });
+    await run('setPartitions', { topic: 'orders', partitions: 3, anyOrder: true });
     await cluster.time.advance(3_000);
     await run('enableStreams', { topic: 'orders' });
     await cluster.time.advance(KEY_CHECK_MS);

@@ -253,16 +253,16 @@ describe.skipIf(executablePath === undefined)('the console for the users of a lo
     await look(page, 'settings');
   });
 
-  test('warns of a partition count that is not a multiple, before the change', async () => {
+  test('refuses a partition count that is not a multiple', async () => {
     await client.admin.createTopic({ name: 'growing', partitions: 2 });
     await client.topic('growing').append({ value: new Uint8Array(1) });
     const page = await open('topics/growing/settings');
     const dialog = page.getByRole('dialog');
     await page.getByRole('button', { name: 'Add partitions' }).click();
     await dialog.getByLabel('Total partitions').fill('3');
+    await dialog.getByRole('button', { name: 'Add partitions' }).click();
     await dialog.getByText('3 is not a multiple of the 2 partitions').waitFor();
     await dialog.getByLabel('Total partitions').fill('4');
-    await dialog.getByRole('alert').waitFor({ state: 'detached' });
     await dialog.getByRole('button', { name: 'Add partitions' }).click();
     await dialog.waitFor({ state: 'detached' });
     expect((await client.admin.describeTopic('growing')).partitions).toHaveLength(4);

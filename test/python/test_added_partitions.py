@@ -20,7 +20,7 @@ def grown_topic(client, counts):
     topic = create_topic(client)
     values = iter(range(1_000))
     for count, rounds in [(1, 6), *((count, 2) for count in counts)]:
-        client.request("POST", f"/v1/topics/{topic}/partitions", {"partitions": count})
+        client.request("POST", f"/v1/topics/{topic}/partitions", {"partitions": count, "anyOrder": True})
         for at in range(rounds * KEYS):
             client.append(topic, next(values), key=f"account {at % KEYS}")
     return topic, next(values)

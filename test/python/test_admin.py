@@ -98,16 +98,15 @@ def test_ensure_topic_makes_irreversible_changes_only_if_told_to(client):
         ensure(lower_retention=True)
 
 
-def test_ensure_topic_warns_of_a_growth_that_can_reorder_keys(client, caplog):
-    def warnings_of(topic, partitions):
-        client.append(topic, 1)
-        caplog.clear()
-        client.ensure_topic(topic, partitions=partitions, update=True, add_partitions=True)
-        return [message.partition(",")[0] for message in caplog.messages]
+def test_ensure_topic_is_refused_a_growth_that_can_reorder_keys(client):
+    def grow(partitions):
+        client.append("grown", 1)
+        return len(client.ensure_topic("grown", partitions=partitions, update=True, add_partitions=True)["partitions"])
 
     client.ensure_topic("grown", partitions=2)
-    assert warnings_of("grown", 4) == []
-    assert warnings_of("grown", 6) == ["6 is not a multiple of the 4 partitions of topic grown"]
+    assert grow(4) == 4
+    with pytest.raises(LogError, match="6 is not a multiple of the 4 partitions"):
+        grow(6)
 
 
 def test_delete_topic_takes_the_related_topics_only_if_told_to(client):

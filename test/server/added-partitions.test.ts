@@ -27,7 +27,7 @@ async function grown(settings: object = {}) {
     [2, 1, VALUE_BYTES],
     [4, 1, 0],
   ] as const) {
-    await admin.run('setPartitions', { topic: 'accounts', partitions, evenIfCompacted: true });
+    await admin.run('setPartitions', { topic: 'accounts', partitions, evenIfCompacted: true, anyOrder: true });
     for (let at = 0; at < rounds * KEYS; at++) {
       latest.set(`k${at % KEYS}`, ++count);
       await accounts.append({ key: `k${at % KEYS}`, value: `${count} `.padEnd(bytes, '.') });

@@ -175,7 +175,7 @@ async function useTopics(call: Call): Promise<void> {
     expect((await call('describeTopic', { ...trimmed, ...ignored })).retention.trimDeleted).toBe(true);
     expect(JSON.stringify(await call('listTopics', ignored))).toContain('trimDeleted');
   }
-  await call('setPartitions', { topic, partitions: 3 });
+  await call('setPartitions', { topic, partitions: 3, anyOrder: true });
   const { token } = await call('appendRecords', { topic, records: RECORDS, ...PRODUCER });
   expect(await call('appendRecords', { topic, records: RECORDS, ...PRODUCER })).toMatchObject({ duplicate: true });
   const spread = [...'abcdefgh'].map((key) => ({ key, value: key }));

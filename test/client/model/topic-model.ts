@@ -212,7 +212,7 @@ export class TopicModel {
 
   async addPartition(): Promise<void> {
     this.#grow(this.partitions.length + 1);
-    await this.#client.admin.setPartitions(TOPIC, this.partitions.length);
+    await this.#client.admin.setPartitions(TOPIC, this.partitions.length, { anyOrder: true });
   }
 
   /** The origins of the parked records, as `partition/offset`. */

@@ -43,7 +43,7 @@ async function setUp(partitions: number, nodes: 1 | 3 = 1) {
       for (const record of input) producer.enqueue(record);
       return outcomeOf(producer.close());
     },
-    grow: (count: number) => operator.admin.setPartitions('orders', count),
+    grow: (count: number) => operator.admin.setPartitions('orders', count, { anyOrder: true }),
     stored: async (): Promise<number[]> => {
       const values: number[] = [];
       const topic = operator.topic('orders', json<number>());

@@ -149,7 +149,7 @@ describe('a record', () => {
     const record = { ...RECORD, key: 'invoices', headers: { tenant: '7' } };
     await newProcess().schedule('s', HOURLY, record);
     await broker.advance(HOUR_MS);
-    await client.admin.setPartitions('jobs', 7);
+    await client.admin.setPartitions('jobs', 7, { anyOrder: true });
     await newProcess().schedule('s', HOURLY, record);
     await broker.advance(HOUR_MS);
     const partition = partitionOfKey(Buffer.from('invoices'), 7);
@@ -168,7 +168,7 @@ describe('a record', () => {
 
   test('is not appended again when its process died and partitions were added', async () => {
     await interruptRun();
-    await client.admin.setPartitions('jobs', 7);
+    await client.admin.setPartitions('jobs', 7, { anyOrder: true });
     await newProcess().schedule('s', HOURLY, { ...RECORD, key: 'invoices' });
     await advanceUntil(async () => (await info()).runs === 1);
     expect(await tails()).toEqual([1, 0, 0, 0, 0, 0, 0]);
@@ -176,7 +176,7 @@ describe('a record', () => {
 
   test('goes to its stream if the stored partition refuses it', { tags: 'slow' }, async () => {
     await (await client.schedule('s', HOURLY, RECORD)).stop();
-    await client.admin.setPartitions('jobs', 7);
+    await client.admin.setPartitions('jobs', 7, { anyOrder: true });
     await client.admin.enableStreams('jobs');
     const [{ id: topicId }, { nextMs: dueMs }] = [await client.admin.describeTopic('jobs'), await info()];
     await states().append({

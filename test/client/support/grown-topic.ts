@@ -69,7 +69,12 @@ export async function startTopic(partitions = 1, nodes: 1 | 3 = 1): Promise<Acco
     }
   }
   async function grow(count: number, rounds = 2): Promise<void> {
-    await client.admin.run('setPartitions', { topic: 'accounts', partitions: count, evenIfCompacted: true });
+    await client.admin.run('setPartitions', {
+      topic: 'accounts',
+      partitions: count,
+      evenIfCompacted: true,
+      anyOrder: true,
+    });
     await write(rounds);
   }
   const warnings = (): string[] => stderr.mock.calls.map(([text]) => String(text).trim());

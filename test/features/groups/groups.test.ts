@@ -211,7 +211,7 @@ describe('a consumer group', () => {
     const cluster = await withTopic(2);
     const consumer = new Consumer(cluster, 'c1');
     await cluster.until(() => isDivided([consumer], 2), 'it has all');
-    await cluster.wait(cluster.broker('n2').run('setPartitions', { topic: 'orders', partitions: 5 }));
+    await cluster.wait(cluster.broker('n2').run('setPartitions', { topic: 'orders', partitions: 5, anyOrder: true }));
     await cluster.until(() => isDivided([consumer], 5), 'it has the new ones too');
     // They are read from their beginning, wherever the consumer would start otherwise.
     const starts = consumer.assignment!.partitions.map(({ position }) => position?.next);

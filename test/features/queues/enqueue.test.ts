@@ -472,7 +472,7 @@ describe('an outbox', () => {
     const { admin, mails, outbox, unfinished } = await setUp();
     const names = ['a', 'b', 'c', 'd', 'e', 'f'];
     const prepared = await outbox.prepare(names.map((name) => ({ topic: mails, name, value, afterMs: DAY_MS })));
-    await admin.setPartitions('mails', 3);
+    await admin.setPartitions('mails', 3, { anyOrder: true });
     await prepared.commit();
     await eventually(async () => (await unfinished()).length === names.length, { what: 'the jobs' });
     for (const name of names)

@@ -105,7 +105,7 @@ class Model {
   async #grow(): Promise<void> {
     const count = this.#partitions + (this.#below(2) === 0 ? 1 : this.#partitions);
     if (count > PARTITIONS_MAX) return;
-    await this.#admin.setPartitions('orders', count);
+    await this.#admin.setPartitions('orders', count, { anyOrder: true });
     this.#partitions = count;
     await this.#producer.close();
     this.#producer = this.#broker.client();

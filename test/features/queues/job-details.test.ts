@@ -227,7 +227,7 @@ describe('findJobs()', () => {
     const first = await append('order-7');
     const fields = { topic: 'orders', queue: 'ship', key: 'order-7' };
     const { next: after } = await admin.run('findJobs', { ...fields, max: 1 });
-    await admin.setPartitions('orders', 3);
+    await admin.setPartitions('orders', 3, { anyOrder: true });
     await expect(admin.run('findJobs', { ...fields, after })).rejects.toMatchObject({ code: 'INVALID' });
     const ids = [first, await append('order-7', 'a pen', 1), await append('order-7', 'a pen', 2)];
     expect([...(await find('order-7'))].sort()).toEqual(ids.map((id) => `${id} waiting`));

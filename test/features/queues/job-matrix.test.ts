@@ -180,7 +180,7 @@ const ROWS: Record<string, Row> = {
   'a topic without streams': {},
   'a topic with streams': { topic: { streams: true } },
   'a key on a topic with streams': { topic: { streams: true }, job: { key } },
-  'added partitions': { job: { key }, prepare: ({ admin }) => admin.setPartitions('mails', 3) },
+  'added partitions': { job: { key }, prepare: ({ admin }) => admin.setPartitions('mails', 3, { anyOrder: true }) },
   'a key': { job: { key } },
   perKey: { queue: { perKey: 1 }, job: { key } },
   ratePerKey: { queue: { ratePerKey: 1_000 }, job: { key } },

@@ -814,7 +814,7 @@ test('an order applies to the jobs that are appended right after it was set', as
 test('setQueue reports a partition whose leader has not seen the change', async () => {
   withoutCatalogReports();
   const cluster = await withQueue(0);
-  await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: 'mails', partitions: 3 }));
+  await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: 'mails', partitions: 3, anyOrder: true }));
   await cluster.ready();
   const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
   const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 'mails' }));

@@ -31,7 +31,7 @@ async function scene() {
         if (request[0].kind === 'set-partitions' && held.length === 0) await new Promise<void>((go) => held.push(go));
         return await change.apply(this, request);
       });
-      const grown = cluster.broker(follower).run('setPartitions', { topic, partitions });
+      const grown = cluster.broker(follower).run('setPartitions', { topic, partitions, anyOrder: true });
       await cluster.time.advance(500);
       await meanwhile();
       held[0]!();
@@ -45,7 +45,7 @@ test('a node that has missed a growth stores the cut for the current partition c
   for (const id of THREE) cluster.cut.add(`${id}>${follower}`).add(`${follower}>${id}`);
   await run('setPartitions', { topic, partitions: 4 });
   cluster.cut.clear();
-  await cluster.wait(cluster.broker(follower).run('setPartitions', { topic, partitions: 6 }));
+  await cluster.wait(cluster.broker(follower).run('setPartitions', { topic, partitions: 6, anyOrder: true }));
   expect(await cuts()).toEqual([[1, 0, 0, 0]]);
 });
 

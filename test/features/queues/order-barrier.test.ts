@@ -52,7 +52,7 @@ test('an added partition holds back only the keys that have older jobs, also aft
 test.each([[[4]], [[4, 8]]])('a queue that is created after a growth to %j keeps the order too', async (counts) => {
   const { admin, append, restart, work } = await scene(['ann sleeps', 'bob 1']);
   await admin.deleteQueue('orders', 'ship');
-  for (const count of counts) await admin.setPartitions('orders', count);
+  for (const count of counts) await admin.setPartitions('orders', count, { anyOrder: true });
   await append(1, ['ann 2', 'bob 2']);
   await append(3, ['ann 3', 'bob 3']);
   await restart();
@@ -64,7 +64,7 @@ test('after a growth to a non-multiple, a new queue orders each partition separa
   const { admin, append, work } = await scene([]);
   await admin.deleteQueue('orders', 'ship');
   await append(1, ['ann 1']);
-  await admin.setPartitions('orders', 3);
+  await admin.setPartitions('orders', 3, { anyOrder: true });
   await append(0, ['ann sleeps']);
   await admin.ensureQueue({ topic: 'orders', name: 'ship', order: 'key' });
   expect(await work()).toEqual(['ann 1']);
@@ -115,7 +115,7 @@ test('an imported job does not count as proof that the barrier was passed', asyn
 test('keys that swap partitions in a growth to a non-multiple keep their order, also after a restart', async () => {
   const { admin, append, restart, work } = await scene(['ann sleeps']);
   await append(1, ['bob sleeps']);
-  await admin.setPartitions('orders', 3);
+  await admin.setPartitions('orders', 3, { anyOrder: true });
   await append(0, ['bob 2', 'cyd 1']);
   await append(1, ['ann 2']);
   expect(await work()).toEqual(['cyd 1']);
@@ -132,7 +132,7 @@ test('a barrier that is stored late does not wait for the jobs behind a later cu
   const { admin, append, work } = await scene(['ann 1']);
   await admin.setQueue('orders', 'ship', { paused: true });
   await append(1, ['ann 2']);
-  await admin.setPartitions('orders', 3);
+  await admin.setPartitions('orders', 3, { anyOrder: true });
   await append(0, ['ann 3']);
   await admin.setQueue('orders', 'ship', { paused: false });
   expect(await work()).toEqual(['ann 1', 'ann 2', 'ann 3']);
@@ -141,7 +141,7 @@ test('a barrier that is stored late does not wait for the jobs behind a later cu
 test('a queue that is exported and imported keeps its cuts', async () => {
   const { client, admin, append, work } = await scene(['ann 1']);
   await append(1, ['bob sleeps']);
-  await admin.setPartitions('orders', 3);
+  await admin.setPartitions('orders', 3, { anyOrder: true });
   await append(0, ['bob 2']);
   const items: StateItem[] = [];
   await exportState({ client, topics: ['orders'] }, async (some) => void items.push(...some));
@@ -157,7 +157,7 @@ test('a queue whose export precedes a growth to a non-multiple gets a cut at its
   const items: StateItem[] = [];
   await exportState({ client, topics: ['orders'] }, async (some) => void items.push(...some));
   await admin.deleteQueue('orders', 'ship');
-  await admin.setPartitions('orders', 3);
+  await admin.setPartitions('orders', 3, { anyOrder: true });
   const target = { client, tails: new Map([['orders', [1, 1, 0]]]), warn: expect.unreachable };
   for (const stage of ['prepare', 'activate'] as const) await importState({ ...target, stage }, items);
   await append(0, ['bob 2', 'cyd 1']);

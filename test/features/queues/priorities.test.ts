@@ -221,7 +221,7 @@ describe("with order: 'key'", () => {
     test('the other jobs of a key do not overtake an urgent one while it claims the key', async () => {
       const cluster = await withQueue(0, { order: 'key' });
       for (const partitions of from > 1 ? [from, to] : [to])
-        await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: 'mails', partitions }));
+        await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: 'mails', partitions, anyOrder: true }));
       await cluster.time.advance(2_000);
       const stays = [...'abcdefghijklmnopqrstuvwxyz'].find((each) => partitionOfKey(Buffer.from(each), to) === 0)!;
       await enqueue(cluster, [`${stays} 1`, urgent(`${stays} urgent`)]);
@@ -237,12 +237,12 @@ describe("with order: 'key'", () => {
         for (const { partition, leader } of isNew ? partitions : [])
           await cluster.wait(run('transferLeader', { topic: 'mails', partition, to: leader === 'n1' ? 'n2' : 'n1' }));
       };
-      if (from > 1) await cluster.wait(run('setPartitions', { topic: 'mails', partitions: from }));
+      if (from > 1) await cluster.wait(run('setPartitions', { topic: 'mails', partitions: from, anyOrder: true }));
       await enqueue(cluster, [
         [`${key} reminder`, { afterMs: 60_000 }],
         [`${key} later`, { afterMs: DAY_MS }],
       ]);
-      await cluster.wait(run('setPartitions', { topic: 'mails', partitions: to }));
+      await cluster.wait(run('setPartitions', { topic: 'mails', partitions: to, anyOrder: true }));
       await cluster.time.advance(2_000);
       await enqueue(cluster, [`${key} 1`, `${key} 2`], target);
       const first = await poll(cluster, { ...there, waitMs: 5_000 });

@@ -63,7 +63,7 @@ describe.each([
     await it.append(0, dead);
     await it.work();
     if (queue !== undefined) await it.work(queue);
-    await it.admin.setPartitions('orders', after);
+    await it.admin.setPartitions('orders', after, { anyOrder: true });
     await it.append(1, 'ann 2');
     expect(await it.work()).toEqual(['ann 2']);
     return it;
@@ -101,7 +101,7 @@ describe.each([
     const { admin, append, endNaps, restart, work } = await scene(before);
     await append(0, 'ann dies', 'bob dies, naps');
     await work();
-    await admin.setPartitions('orders', after);
+    await admin.setPartitions('orders', after, { anyOrder: true });
     await append(1, 'ann 2');
     await work();
     for (const { job } of await listOf(admin.listJobs('orders', 'ship', { state: 'dead' }))) {
@@ -174,7 +174,7 @@ describe.each([
 test('the redriven jobs of a key that has left a partition and returned run one after the other', async () => {
   const { admin, append, redrive, endNaps, work } = await scene(2);
   await append(0, 'ann dies');
-  await admin.setPartitions('orders', 3);
+  await admin.setPartitions('orders', 3, { anyOrder: true });
   await append(1, 'ann dies too, naps');
   await admin.setPartitions('orders', 4);
   await append(0, 'ann dies last, naps');
@@ -200,11 +200,11 @@ test('a job that is redriven between the cut and the growth keeps its key', asyn
   await append(0, 'ann dies, naps');
   await work();
   const change = vi.spyOn(Topics.prototype, 'change').mockRejectedValue(new LogError('INVALID', 'on purpose'));
-  await expect(admin.setPartitions('orders', 3)).rejects.toThrow('on purpose');
+  await expect(admin.setPartitions('orders', 3, { anyOrder: true })).rejects.toThrow('on purpose');
   change.mockRestore();
   await work();
   await redrive();
-  await admin.setPartitions('orders', 3);
+  await admin.setPartitions('orders', 3, { anyOrder: true });
   await append(1, 'ann 2');
   expect(await work()).toEqual(['ann dies, naps']);
   await endNaps();
@@ -222,12 +222,12 @@ test('a job that is redriven while only another partition has the cut keeps its 
     if (this.log.reads.tail > 0) throw new LogError('INVALID', 'on purpose');
     return await storeCut.call(this, queue, tails);
   });
-  await expect(admin.setPartitions('orders', 3)).rejects.toThrow('on purpose');
+  await expect(admin.setPartitions('orders', 3, { anyOrder: true })).rejects.toThrow('on purpose');
   failing.mockRestore();
   await work();
   await redrive();
   expect(await work()).toEqual(['ann dies, naps']);
-  await admin.setPartitions('orders', 3);
+  await admin.setPartitions('orders', 3, { anyOrder: true });
   await append(1, 'ann 2');
   expect(await work()).toEqual([]);
   await endNaps();
@@ -240,7 +240,7 @@ test('the cut of a failed growth is not stored again while the older keys stay u
   const change = vi.spyOn(Topics.prototype, 'change').mockRejectedValue(new LogError('INVALID', 'on purpose'));
   const stores = vi.spyOn(PartitionLeader.prototype, 'storeCut');
   for (const spy of [pages, change, stores]) onTestFinished(() => spy.mockRestore());
-  await expect(admin.setPartitions('orders', 3)).rejects.toThrow('on purpose');
+  await expect(admin.setPartitions('orders', 3, { anyOrder: true })).rejects.toThrow('on purpose');
   change.mockRestore();
   await append(1, 'ann 1');
   await work();

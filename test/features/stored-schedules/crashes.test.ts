@@ -74,7 +74,7 @@ test.each([
     ({ admin }: Scene) => admin.pauseSchedule('digest').then(() => admin.resumeSchedule('digest')),
   ],
   ['moved to another topic', ({ admin }: Scene) => admin.storeSchedule('digest', HOURLY, { ...MAIL, topic: 'other' })],
-  ['left with more partitions', ({ admin }: Scene) => admin.setPartitions('mails', 7)],
+  ['left with more partitions', ({ admin }: Scene) => admin.setPartitions('mails', 7, { anyOrder: true })],
 ])('a run whose answer was lost is counted once if its schedule is %s meanwhile', async (_, change) => {
   const scene = await startScene();
   const { admin, broker, pass, values } = scene;

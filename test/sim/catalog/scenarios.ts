@@ -100,7 +100,9 @@ const switchToStreams: Scenario = async (admin, { random, anomalies, view }) => 
   };
   return {
     async run(it, calls) {
-      await calls.change('added a partition', (api) => api.run('setPartitions', { topic, partitions: 3 }));
+      await calls.change('added a partition', (api) =>
+        api.run('setPartitions', { topic, partitions: 3, anyOrder: true }),
+      );
       // A misplaced record that comes first makes the switch fail.
       const switching = calls.change('switched', (api) => api.run('enableStreams', { topic }), 'INVALID');
       await (random.chance(0.5) ? switching : it.sleep(random.below(100)));

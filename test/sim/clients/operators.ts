@@ -80,7 +80,7 @@ export async function addPartitions(it: SimClient): Promise<void> {
   await retry(it, ['TOPIC_EXISTS'], () => admin.createTopic({ name }));
   for (let partitions = 2; partitions <= most; partitions += 1) {
     await it.sleep(random.below(1_500));
-    await retry(it, [], () => admin.setPartitions(name, partitions));
+    await retry(it, [], () => admin.setPartitions(name, partitions, { anyOrder: true }));
     world.done['partition added'] = (world.done['partition added'] ?? 0) + 1;
   }
   // Any node answers, from a catalog that may be behind; in the end all of them know every partition.

@@ -87,7 +87,7 @@ export class Targets {
     while (this.partitions < PARTITIONS_MAX) {
       await it.sleep(random.below(1_500));
       if (world.isHealed) return;
-      await retry(it, [], () => sdk.admin.setPartitions(this.growing, this.partitions + 1));
+      await retry(it, [], () => sdk.admin.setPartitions(this.growing, this.partitions + 1, { anyOrder: true }));
       this.partitions += 1;
       it.count('target grown');
       if (random.chance(0.4)) break;

@@ -65,7 +65,7 @@ export class Operator {
     for (await it.sleep(it.random.below(CHANGE_MS)); this.isGrowing && !isEnding(); await it.sleep(100)) {
       oracle.growing(true);
       try {
-        await it.sdk.admin.setPartitions(TOPIC, scenario.topic.partitions + 1);
+        await it.sdk.admin.setPartitions(TOPIC, scenario.topic.partitions + 1, { anyOrder: true });
         this.isGrowing = false;
         it.count('partition added beside job options');
       } catch (error) {

@@ -62,7 +62,7 @@ class Accounts {
     const queue = sdk.topic(TOPIC, json<Booking>()).queue(QUEUE);
     const workers = [];
     for (const partitions of [1, 2, 3, 4]) {
-      if (partitions > 1) await retry(it, [], () => sdk.admin.setPartitions(TOPIC, partitions));
+      if (partitions > 1) await retry(it, [], () => sdk.admin.setPartitions(TOPIC, partitions, { anyOrder: true }));
       // A running worker takes up to a minute to notice new partitions.
       workers.push(queue.work((job) => this.#handle(job)));
       const sleepers = Array.from({ length: random.pick([0, 1, 15]) }, (_, at) => `${partitions}/${at}`);

@@ -38,7 +38,7 @@ async function grow(it: SimClient): Promise<void> {
   const last = it.random.pick([2, 4, STOCK_PARTITIONS_MAX]);
   for (let partitions = 2; partitions <= last; partitions *= 2) {
     await it.sleep(it.random.below(1_500));
-    await retry(it, [], () => it.sdk.admin.setPartitions(STOCK_TOPIC, partitions));
+    await retry(it, [], () => it.sdk.admin.setPartitions(STOCK_TOPIC, partitions, { anyOrder: true }));
   }
 }
 

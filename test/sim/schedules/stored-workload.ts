@@ -134,7 +134,7 @@ function store({ sdk, random }: SimClient, { oracle, maxRuns }: Digest): Promise
 
 async function addPartitions(it: SimClient): Promise<void> {
   for (let partitions = 2; partitions <= PARTITIONS_MAX && !it.world.isHealed; partitions += 1) {
-    await it.sdk.admin.setPartitions(TOPIC, partitions).catch(none);
+    await it.sdk.admin.setPartitions(TOPIC, partitions, { anyOrder: true }).catch(none);
     await it.sleep(it.random.below(2_500));
   }
 }

@@ -172,6 +172,8 @@ async function addPartitions(it: SimClient): Promise<void> {
   for (let partitions = 2; partitions <= PARTITIONS_MAX; partitions += 1) {
     await it.sleep(it.random.below(1_500));
     if (it.world.isHealed) return;
-    await it.sdk.admin.setPartitions(RECORD.topic, partitions).then(() => it.count('schedule repartitioned'), none);
+    await it.sdk.admin
+      .setPartitions(RECORD.topic, partitions, { anyOrder: true })
+      .then(() => it.count('schedule repartitioned'), none);
   }
 }

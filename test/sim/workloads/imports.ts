@@ -93,7 +93,7 @@ class Imports {
   async #grow(it: SimClient): Promise<void> {
     this.#requestedGrowths++;
     this.#count += it.random.pick([1, 2]);
-    await retry(it, [], () => it.sdk.admin.setPartitions(TOPIC, this.#count));
+    await retry(it, [], () => it.sdk.admin.setPartitions(TOPIC, this.#count, { anyOrder: true }));
   }
 
   #begin({ random }: SimClient, kind: Import['kind']): Import {

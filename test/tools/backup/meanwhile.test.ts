@@ -875,7 +875,7 @@ test('revisions for added partitions do not keep a backup from saving new dead l
   await createJobs(source, ['a']);
   const orders = source.topic('orders', utf8);
   const grow = async (partitions: number, partition: number): Promise<void> => {
-    await source.admin.setPartitions('orders', partitions);
+    await source.admin.setPartitions('orders', partitions, { anyOrder: true });
     await orders.append({ value: 'done', partition });
   };
   const lose = async (): Promise<void> => {
@@ -949,7 +949,7 @@ test('a backup ends although partitions are added while dead letters are trimmed
       await source.admin.redriveQueue('orders', 'mails');
       await work(source, 1, (job) => job.reject('still down'));
       await source.admin.trim('orders.dead', letters++);
-      if (letters <= 5) await source.admin.setPartitions('orders', letters);
+      if (letters <= 5) await source.admin.setPartitions('orders', letters, { anyOrder: true });
     }
     return await call();
   });

@@ -20,7 +20,7 @@ async function write(client: Client, value: string): Promise<void> {
 
 /** Adds partitions, appends to every key, and waits for the tails of that growth. */
 async function grow(client: Client, partitions: number): Promise<void> {
-  await client.admin.setPartitions('orders', partitions);
+  await client.admin.setPartitions('orders', partitions, { anyOrder: true });
   await write(client, `${partitions}`);
   await until('the tails', async () => (await growthsIn(client))?.at(-1)?.tails);
 }

@@ -188,7 +188,7 @@ test('follows settings, new partitions, trims, and what retention deleted while 
     await using _mirror = new Mirror('followed');
     await copied('followed');
     await source!.admin.trim('followed', 4);
-    await source!.admin.setPartitions('followed', 3);
+    await source!.admin.setPartitions('followed', 3, { anyOrder: true });
     await source!.topic('followed', utf8).append({ value: 'x', partition: 2 });
     await source!.admin.setRetention('followed', { maxAgeMs: HOUR_MS });
     await copied('followed');

@@ -64,7 +64,7 @@ export class Billing implements Application {
     const { random, sdk } = it;
     const partitions = this.#context.lineage.partitionsOf(TOPIC).length;
     if (partitions < PARTITIONS_MAX && random.chance(0.02))
-      await retry(it, [], () => sdk.admin.setPartitions(TOPIC, partitions + 1));
+      await retry(it, [], () => sdk.admin.setPartitions(TOPIC, partitions + 1, { anyOrder: true }));
     const partition = random.below(partitions);
     const records = Array.from({ length: random.pick([1, 1, 4]) }, () => ({
       value: `payment ${this.#made++}`,
