@@ -54,7 +54,7 @@ export interface TestBroker extends AsyncDisposable {
   readonly url: string | undefined;
   /** The bootstrap servers for Kafka clients, separated by commas. Undefined without `kafka`. */
   readonly kafkaAddress: string | undefined;
-  /** The bootstrap servers of the shared port, where the cluster is one broker. KafkaJS should use these. */
+  /** The bootstrap servers of the shared port, where the cluster is one broker. */
   readonly kafkaSharedAddress: string | undefined;
   /**
    * Creates a client, which stop() closes. It has all permissions, or with `auth` those of its token.

@@ -120,7 +120,7 @@ for (const target of TARGETS) {
       await runUntil('worker.mjs', /^(?!.*charged).*delivery 2/s);
     });
 
-    test('KafkaJS produces and consumes', () => project.app('kafka', /should use: (\S+)/.exec(dev!.text())![1]!));
+    test('KafkaJS produces and consumes', () => project.app('kafka', /one broker: (\S+)/.exec(dev!.text())![1]!));
 
     test('topics may differ only in case, or have the names of devices', () => project.app('names', servers));
 

@@ -11,17 +11,10 @@ const REASONS_PER_WINDOW = 100;
 export class Warnings {
   readonly #env: Pick<Env, 'clock' | 'logger'>;
   readonly #logged = new Set<string>();
-  readonly #loggedOnce = new Set<string>();
   #windowEndMs = Number.NEGATIVE_INFINITY;
 
   constructor(env: Pick<Env, 'clock' | 'logger'>) {
     this.#env = env;
-  }
-
-  /** Logs a constant message once in the life of the node. */
-  warnOnce(caller: Identity, message: string): void {
-    if (!this.#loggedOnce.has(message)) this.#env.logger.warn(callerFields(caller), message);
-    this.#loggedOnce.add(message);
   }
 
   warn(caller: Identity, reason: string, message: string): void {

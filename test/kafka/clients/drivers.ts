@@ -12,7 +12,7 @@
  * - `create` creates the topic with three partitions and a retention of an hour, and `delete` deletes it.
  * - `describe` prints `partitions COUNT`.
  *
- * KafkaJS with idempotence and @platformatic/kafka send to partition 0, unless `partitioner` is set.
+ * @platformatic/kafka sends to partition 0, unless `partitioner` is set. Sarama uses Kafka's `version`, if that is set.
  * kcat reports no acknowledgments, and cannot create or delete topics. kafka-go has no idempotent producer.
  */
 import { spawnSync } from 'node:child_process';

@@ -1,10 +1,12 @@
-/** Idempotent producers and a group of librdkafka and Java keep running while each of three nodes stops and returns. */
+/** Every client's producer, and a group of librdkafka and Java, keep running while each of three nodes stops and returns. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
+import type { Properties } from '../../../bench/kafka/apache-kafka.ts';
 import { eventually } from '../../support/eventually.ts';
 import { ListenerCluster } from '../support/listener-cluster.ts';
 import { WAIT_MS } from '../support/program.ts';
 import {
+  CLIENTS,
   type ClientName,
   driverOf,
   HAS_CLIENTS,
@@ -17,9 +19,14 @@ import {
 
 const PARTITIONS = 6;
 const RECORDS_PER_PHASE = 100;
-const EXACT_PRODUCERS: readonly ClientName[] = [...MAIN_CLIENTS, 'franz-go'];
-/** The JavaScript clients reuse sequence numbers after a failure, so they may store a record twice. */
-const PRODUCERS: readonly ClientName[] = [...EXACT_PRODUCERS, 'KafkaJS', '@platformatic/kafka'];
+const RETRYING = { acks: -1, retries: 1_000 };
+/** The other clients are not idempotent, or reuse sequence numbers after a failure, and may store a record twice. */
+const EXACT_PRODUCERS: readonly string[] = [...MAIN_CLIENTS, '@confluentinc/kafka-javascript', 'kcat', 'franz-go'];
+const PRODUCERS: readonly (readonly [label: string, client: ClientName, settings: Properties])[] = [
+  ...CLIENTS.map((name) => [name, name, name === 'Sarama' || name === 'kafka-go' ? RETRYING : IDEMPOTENT] as const),
+  // This version asks for metadata as KafkaJS does.
+  ['Sarama-2.0', 'Sarama', { ...RETRYING, version: '2.0.0' }],
+];
 
 test.skipIf(!HAS_CLIENTS).for(['SIGKILL', 'SIGTERM'] as const)(
   '%s of each node loses and doubles nothing, and causes no rebalance',
@@ -29,7 +36,8 @@ test.skipIf(!HAS_CLIENTS).for(['SIGKILL', 'SIGTERM'] as const)(
     await admin.ensureTopic({ name: 'orders', partitions: PARTITIONS });
     const settings = { 'group.id': 'billing', ...LASTING_MEMBER };
     const members = MAIN_CLIENTS.map((client) => driverOf(client, cluster)('consume', 'orders', settings));
-    const producers = PRODUCERS.map((client) => driverOf(client, cluster)('produce', 'orders', IDEMPOTENT));
+    const producers = PRODUCERS.map(([, client, own]) => driverOf(client, cluster)('produce', 'orders', own));
+    const acknowledging = producers.filter((_, at) => PRODUCERS[at]![1] !== 'kcat');
     await untilShared(members, PARTITIONS);
     const revocations = (): string[][] => members.map((member) => member.events('revoked'));
     const revokedBefore = revocations();
@@ -39,12 +47,12 @@ test.skipIf(!HAS_CLIENTS).for(['SIGKILL', 'SIGTERM'] as const)(
       for (let count = 0; count < RECORDS_PER_PHASE; count++) {
         await sleep(5);
         keys.push(String(keys.length));
-        for (const [at, producer] of producers.entries()) producer.write([`${keys.at(-1)} ${PRODUCERS[at]}`]);
+        for (const [at, producer] of producers.entries()) producer.write([`${keys.at(-1)} ${PRODUCERS[at]![0]}`]);
       }
     };
     const sendAndWait = async (): Promise<void> => {
       await send();
-      for (const producer of producers) {
+      for (const producer of acknowledging) {
         await producer.until(`${keys.length} acknowledgments`, () => producer.events('acked').length === keys.length);
       }
     };
@@ -62,7 +70,7 @@ test.skipIf(!HAS_CLIENTS).for(['SIGKILL', 'SIGTERM'] as const)(
     for (const producer of producers) await producer.finish();
 
     const stored = await cluster.read('orders');
-    for (const client of PRODUCERS) {
+    for (const [client] of PRODUCERS) {
       const own = stored.filter(({ value }) => value === client);
       expect(new Set(own.map(({ key }) => key)), client).toEqual(new Set(keys));
       if (!EXACT_PRODUCERS.includes(client)) continue;

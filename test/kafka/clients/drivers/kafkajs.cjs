@@ -17,8 +17,7 @@ const kafka = new Kafka({ brokers, logLevel: logLevel.WARN, connectionTimeout: 6
 
 async function produce() {
   const transactionalId = settings['transactional.id'];
-  // If a send() spans partitions, its retry omits those that have moved to a broker that has already responded.
-  const createPartitioner = settings.partitioner ? Partitioners.DefaultPartitioner : () => () => 0;
+  const createPartitioner = Partitioners.DefaultPartitioner;
   const idempotence = settings['enable.idempotence'] === 'true' && { idempotent: true, createPartitioner, retry };
   const producer = kafka.producer({ transactionalId, ...idempotence });
   await producer.connect();

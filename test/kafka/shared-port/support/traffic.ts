@@ -14,7 +14,6 @@ const RECORDS_PER_SEND = 6;
 const SEND_EVERY_MS = 200;
 const SENDS_PER_PHASE = 5;
 const SETTINGS: ClientSettings = {
-  KafkaJS: { partitioner: 'murmur2' },
   // By default, this client gives up after three retries.
   '@platformatic/kafka': { partitioner: 'murmur2', retries: 1_000 },
 };

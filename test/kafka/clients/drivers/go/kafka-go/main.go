@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"strconv"
 	"time"
 
 	. "drivers/driver"
@@ -28,6 +29,9 @@ func produce() {
 	}
 	if acks, isSet := Settings["acks"]; isSet {
 		Check(writer.RequiredAcks.UnmarshalText([]byte(acks)))
+	}
+	if retries, isSet := Settings["retries"]; isSet {
+		writer.MaxAttempts = Must(strconv.Atoi(retries))
 	}
 	EachInput(func(key, value string) {
 		Check(writer.WriteMessages(background, kafka.Message{Key: []byte(key), Value: []byte(value)}))

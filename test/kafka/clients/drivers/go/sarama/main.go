@@ -4,6 +4,7 @@ package main
 import (
 	"fmt"
 	"log"
+	"strconv"
 
 	. "drivers/driver"
 
@@ -23,6 +24,12 @@ func produce() {
 		config.Producer.Idempotent = true
 		config.Producer.RequiredAcks = sarama.WaitForAll
 		config.Net.MaxOpenRequests = 1
+	}
+	if Settings["acks"] == "-1" {
+		config.Producer.RequiredAcks = sarama.WaitForAll
+	}
+	if retries, isSet := Settings["retries"]; isSet {
+		config.Producer.Retry.Max = Must(strconv.Atoi(retries))
 	}
 	config.Producer.Transaction.ID = Settings["transactional.id"]
 	config.Producer.Return.Successes = true
@@ -72,6 +79,9 @@ func admin() sarama.ClusterAdmin {
 
 func main() {
 	sarama.Logger = log.Default()
+	if version, isSet := Settings["version"]; isSet {
+		config.Version = Must(sarama.ParseKafkaVersion(version))
+	}
 	switch Command {
 	case "produce":
 		produce()
