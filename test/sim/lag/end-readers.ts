@@ -130,7 +130,7 @@ export class EndReaders {
     await this.#it.sleep(WATERMARK_AGE_MS);
     const request = { ...fetchRequest(name, 0), maxBytes: 1 };
     const found = (await kafka.ask(node, 'Fetch', request))?.responses[0]?.partitions[0];
-    if (found?.errorCode !== 0 || !this.#hasReachedLeader(call)) return;
+    if (found?.errorCode !== 0 || found.highWatermark === -1 || !this.#hasReachedLeader(call)) return;
     this.#it.count('high watermark checked');
     if (found.highWatermark >= ackedEnd) return;
     const what = `${node} reported the high watermark ${found.highWatermark}`;

@@ -129,6 +129,17 @@ test('a follower with a full disk reads elsewhere, until it has space again', as
   expect(forwarded.mock.calls.filter(([call]) => !call.isPoll)).toEqual([]);
 });
 
+test('a follower without a leader serves its records, but reports no high watermark', async () => {
+  const { cluster, node, wire, append } = await reading(3);
+  await append('b', 1_000, node);
+  await sleep(1_000);
+  for (const other of cluster.othersOf(node)) await cluster.kill(other);
+  await sleep(200);
+  expect(await fetchFrom(wire, 'orders', 2)).toMatchObject({ errorCode: 0, highWatermark: -1 });
+  const { highWatermark, records } = await fetchFrom(wire, 'orders', 0);
+  expect([highWatermark, records.length > 0]).toEqual([-1, true]);
+});
+
 test('a partition without a reachable replica gets a retriable error, and causes no busy loop', async () => {
   const cluster = await SharedCluster.start(3);
   await cluster.client.admin.createTopic({ name: 'single', replicas: 1 });
