@@ -46,15 +46,16 @@ test('logdrive shows the members, their partitions and the lag, and can remove a
 });
 
 test('the two kinds of consumers exclude each other, and hand over their positions', async () => {
-  const { wire, admin, joinNatively, described, log } = await begin();
+  const { wire, admin, joinNatively, described } = await begin();
   const member = await joinAlone(wire, 'g', 'orders');
   await commit(wire, member, 'orders', 2);
   const save = () => admin.savePositions('g', [{ topic: 'orders', partition: 0, next: 0 }]);
   for (const call of [joinNatively, save, () => admin.deleteGroup('g')])
     await expect(call()).rejects.toMatchObject({ code: 'GROUP_IN_USE' });
   await wire.ask('LeaveGroup', member, 2);
+  expect((await admin.describeGroup('g')).expiresAfterMs).toBe(7 * 86_400_000);
   expect(await joinNatively()).toMatchObject({ partitions: [{ position: { next: 2 } }] });
-  expect(log()).toContain('takes over a Kafka group');
+  expect((await admin.describeGroup('g')).expiresAfterMs).toBeNull();
   expect(await wire.ask('JoinGroup', joinRequest('g', ['orders']))).toMatchObject({
     errorCode: CODES.INCONSISTENT_GROUP_PROTOCOL,
   });
@@ -78,28 +79,30 @@ test.each([0, 80, 160])(
   },
 );
 
-test('the offsets -2 and -1 mean the start and the end', async () => {
+test('the offsets -2 and -1 of a member mean the start and the end', async () => {
   const { wire, admin } = await begin();
+  const member = await joinAlone(wire, 'g', 'orders');
   await admin.trim('orders', 1);
   for (const [offset, committedOffset] of [
     [-2, 1],
     [-1, 3],
   ] as const) {
-    await commit(wire, OUTSIDE, 'orders', offset);
+    await commit(wire, member, 'orders', offset);
     expect(await committed(wire, 'g', 'orders')).toMatchObject({ committedOffset });
   }
-  expect(await commit(wire, OUTSIDE, 'orders', -1_001)).toBe(CODES.INVALID_REQUEST);
+  expect(await commit(wire, member, 'orders', -1_001)).toBe(CODES.INVALID_REQUEST);
 });
 
-test('the offset -1 leaves a partition without a position if it has none', async () => {
+test('the offset -1 of a tool leaves a partition without a position, and keeps the others', async () => {
   const { wire, admin } = await begin();
   await admin.createTopic({ name: 'other' });
-  await commit(wire, OUTSIDE, 'other', 0);
-  for (const groupId of ['g', 'new']) {
+  for (const topic of ['orders', 'other']) await commit(wire, OUTSIDE, topic, 0);
+  for (const groupId of ['g', 'g', 'new']) {
     await coordinates(wire, groupId);
     expect(await commit(wire, { groupId }, 'orders', -1)).toBe(0);
     expect(await committed(wire, groupId, 'orders')).toMatchObject({ errorCode: 0, committedOffset: -1 });
   }
+  expect(await committed(wire, 'g', 'other')).toMatchObject({ committedOffset: 0 });
 });
 
 async function deleteOffset(wire: Wire, name = 'orders'): Promise<number> {
