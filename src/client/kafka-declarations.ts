@@ -2,8 +2,6 @@
 import type { TopicInfo } from '../protocol/index.ts';
 import { hasEffect } from '../protocol/kafka-settings.ts';
 
-export { hasKafkaSizeLimit } from '../protocol/kafka-settings.ts';
-
 export interface Declaration {
   readonly name: string;
   readonly text: string;

@@ -12,7 +12,7 @@ const VALUES: Readonly<Record<string, readonly string[]>> = {
   'max.compaction.lag.ms': ['1000', '9223372036854775807'],
   'max.message.bytes': ['0', '2000000', '50000000'],
   'message.timestamp.type': ['CreateTime'],
-  'min.insync.replicas': ['1', '2'],
+  'min.insync.replicas': ['1'],
   'min.cleanable.dirty.ratio': ['0.01', '0.5'],
   'compression.type': ['producer', 'zstd'],
   'segment.bytes': ['1048576', '1073741824'],

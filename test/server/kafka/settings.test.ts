@@ -139,15 +139,38 @@ test("logdrive's own API removes only the declarations that it contradicts", asy
 });
 
 test('a creation stores mistakes with a warning, and a change refuses new ones', async () => {
-  const odd = { 'segment.ms': 'soon', 'min.foo': '1', 'min.insync.replicas': '2', 'max.message.bytes': '9000000' };
+  const odd = { 'segment.ms': 'soon', 'min.foo': '1', 'max.message.bytes': '9000000' };
   const { topic, log } = await withTopic(odd);
   expect(await topic.own()).toEqual(odd);
-  expect(log()).toMatch(/segment\.ms.*min\.foo.*replicas counts as 1, max.message.bytes counts as 4194304/);
+  expect(log()).toMatch(/segment\.ms.*min\.foo.*max.message.bytes counts as 4194304/);
   expect(await topic.replace(await topic.all())).toBe(0);
   for (const wrong of [{ 'segment.ms': 'later' }, { 'min.bar': '1' }, { 'compression.type': 'x'.repeat(4_096) }]) {
     expect(await topic.alter(wrong)).toBe(CODES.INVALID_CONFIG);
   }
   expect(await topic.alter({ 'min.foo': null })).toBe(0);
+});
+
+test('min.insync.replicas above the majority is refused, unless it is already stored', async () => {
+  const above = { 'min.insync.replicas': '2' };
+  const { admin, topic, created } = await withTopic(above);
+  expect(created).toMatchObject({ errorCode: CODES.INVALID_CONFIG, errorMessage: expect.stringContaining('1 of 1') });
+  expect(await topic.create({ 'min.insync.replicas': '1' })).toMatchObject({ errorCode: 0 });
+  expect(await topic.alter(above)).toBe(CODES.INVALID_CONFIG);
+  await admin.run('configureTopic', { topic: 't', kafka: { settings: above } });
+  expect(await topic.replace({ ...above, 'segment.ms': '1' })).toBe(0);
+});
+
+test("a size limit keeps its way of counting while logdrive's API changes only its number", async () => {
+  const { admin, topic } = await withTopic({ 'retention.bytes': '1000', 'retention.ms': '9', 'segment.ms': '1' });
+  const declared = async () => (await admin.describeTopic('t')).kafka?.settings;
+  await admin.setRetention('t', { maxBytes: 2_000 });
+  expect(await declared()).toEqual({ 'retention.bytes': '2000', 'segment.ms': '1' });
+  await Promise.all([3_000, 5_000, 4_000].map((maxBytes) => admin.ensureTopic({ name: 't', retention: { maxBytes } })));
+  expect(await declared()).toMatchObject({ 'retention.bytes': '5000' });
+  await admin.run('configureTopic', { topic: 't', retention: { maxBytes: 600 } });
+  expect(await declared()).toMatchObject({ 'retention.bytes': '600' });
+  await admin.setRetention('t', {});
+  expect(await topic.own()).toEqual({ 'segment.ms': '1' });
 });
 
 test('a creation with over 4 KiB of settings keeps its retention', async () => {

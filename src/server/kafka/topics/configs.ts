@@ -5,7 +5,7 @@ import { type Call, checked, distinct, type Handlers } from '../call.ts';
 import { attempt, type ErrorMapping, Refusal, TOPIC_ERRORS } from '../wire/errors.ts';
 import { type ChangeMode, changeSettings, isRemoval, type SettingChange } from './change-settings.ts';
 import { expectTopic, validName } from './find-topic.ts';
-import { isMember } from './replication-factor.ts';
+import { defaultFactor } from './replication-factor.ts';
 import { type DescribedSetting, describeSettings, invalidConfig, SOURCES } from './settings.ts';
 
 const RESOURCES = { topic: 2, broker: 4 } as const;
@@ -61,7 +61,7 @@ async function describe({ resourceType, resourceName }: Resource, call: Call): P
     'message.max.bytes': options.recordBytesMax,
     'num.partitions': options.partitions,
     'log.retention.ms': options.retentionMs ?? -1,
-    'default.replication.factor': Math.min(3, api.cluster().nodes.filter(isMember).length),
+    'default.replication.factor': defaultFactor(api),
   };
   return Object.entries(settings).map(([name, value]): DescribedSetting => {
     return { name, value: String(value), configSource: SOURCES.node, readOnly: true };

@@ -11,6 +11,10 @@ export function isMember({ state }: MemberInfo): boolean {
   return state === 'member' || state === 'drained';
 }
 
+export function defaultFactor(api: BrokerApi): number {
+  return Math.min(3, api.cluster().nodes.filter(isMember).length);
+}
+
 export function replicasFor(api: BrokerApi, factor: number): number {
   const nodes = api.cluster().nodes.filter(isMember).length;
   if (factor < 1 || factor > nodes) {
