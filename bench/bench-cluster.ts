@@ -158,7 +158,9 @@ export class BenchCluster {
   /** Waits until `node` serves the topic up to `tail`. */
   async caughtUp(node: BenchNode, topic: string, tail: number, timeoutMs = 30_000): Promise<void> {
     await this.#until(`${node.id} to hold ${tail} records of ${topic}`, timeoutMs, async () => {
-      const answer = await fetch(`http://${node.address}/v1/topics/${topic}/records?offset=${tail - 1}&limit=1`);
+      const answer = await fetch(
+        `http://${node.address}/v1/topics/${topic}/records?offset=${tail - 1}&limit=1&level=any`,
+      );
       if (!answer.ok) return undefined;
       return ((await answer.json()) as { appliedOffset: number }).appliedOffset >= tail || undefined;
     });

@@ -58,7 +58,7 @@ export function compact(context: BenchContext, keys: number): Promise<StepResult
     const [longestMs] = await appendDuring(client, [TOPIC], async () => {
       await client.admin.snapshot(TOPIC, 0);
       await until('the removal of the old records', async () => {
-        const page = await node.get(`/v1/topics/${TOPIC}/records?offset=${keys - 1}&limit=1`);
+        const page = await node.get(`/v1/topics/${TOPIC}/records?offset=${keys - 1}&limit=1&level=any`);
         return (page as { records: { offset: number }[] }).records[0]?.offset === keys;
       });
     });

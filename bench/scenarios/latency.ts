@@ -1,10 +1,11 @@
-/** Measures the duration of one append while there is no other load. */
+/** Measures the duration of one append, or of one small read, while there is no other load. */
 import { BenchCluster, durabilityOf, type Look } from '../bench-cluster.ts';
 import { connectTo, VALUES } from '../load.ts';
 import { makeValues } from '../payload.ts';
-import { figureOf } from '../result.ts';
-import { defineScenario, nameOfRepeat, type Scenario } from '../scenario.ts';
+import { type Figure, figureOf } from '../result.ts';
+import { type BenchContext, defineScenario, nameOfRepeat, type Scenario } from '../scenario.ts';
 import { distributionOf } from '../statistics.ts';
+import { turns } from '../turns.ts';
 import { WARM_UP_OPERATIONS, warmUp } from '../warm-up.ts';
 
 const TARGET_P50_MS = 1.5;
@@ -18,8 +19,9 @@ export const latency: Scenario = defineScenario({
     seconds: { default: 3, least: 0.1, description: 'seconds of a repeat' },
     nodes: { default: 3, least: 1, description: 'nodes of the cluster' },
     repeats: { default: 5, least: 1, description: 'repeats, after one that is not counted' },
+    reads: { default: 0, least: 0, description: '1 also times the read of one record, at two read levels' },
   },
-  async run(context, { size, seconds, nodes, repeats }) {
+  async run(context, { size, seconds, nodes, repeats, reads }) {
     const values = makeValues(VALUES, size);
     const cluster = await BenchCluster.start(context, { nodes });
     const client = await connectTo(context, cluster);
@@ -57,6 +59,7 @@ export const latency: Scenario = defineScenario({
           figureOf({ name: `${name} p99`, unit: 'ms', better: 'lower' }, p99s),
         ]),
         figureOf({ name: 'append() p50, cold', unit: 'ms', better: 'lower' }, [cold.p50Ms]),
+        ...(reads > 0 ? await timeReads(context, cluster, seconds, repeats) : []),
       ],
       distributions: ways.map(({ name, all }) => ({ name, unit: 'ms', ...distributionOf(all) })),
       processes: cluster.useBetween(before!, after),
@@ -64,6 +67,40 @@ export const latency: Scenario = defineScenario({
     };
   },
 });
+
+/** Reads one record through the leader and through a follower, at the default level and at `any`. */
+async function timeReads(
+  context: BenchContext,
+  cluster: BenchCluster,
+  seconds: number,
+  repeats: number,
+): Promise<Figure[]> {
+  const leader = await cluster.leaderOf(TOPIC);
+  const follower = cluster.nodes.find((node) => node !== leader);
+  const ways = [];
+  for (const [role, node] of Object.entries({ leader, ...(follower && { follower }) })) {
+    const topic = (await connectTo(context, { servers: [`ws://${node.address}`] }, { discover: false })).topic(TOPIC);
+    const { offset: tail } = await topic.tail();
+    for (const level of [undefined, 'any'] as const) {
+      const read = (): Promise<unknown> => topic.read({ from: { offset: tail - 1 }, ...(level && { level }) });
+      const name = `read() on a ${role}, ${level ?? 'default'}`;
+      ways.push({ name, read, p50s: [] as number[], cpuMicros: [] as number[] });
+    }
+  }
+  const cpuSeconds = async (): Promise<number> =>
+    (await cluster.look()).nodes.reduce((sum, { sample }) => sum + sample.cpuSeconds, 0);
+  for (const { side, isCounted } of turns(ways, repeats)) {
+    const before = await cpuSeconds();
+    const samples = await oneAfterTheOther(side.read, seconds);
+    if (!isCounted) continue;
+    side.cpuMicros.push((1e6 * ((await cpuSeconds()) - before)) / samples.length);
+    side.p50s.push(distributionOf(samples).p50);
+  }
+  return ways.flatMap(({ name, p50s, cpuMicros }) => [
+    figureOf({ name: `${name}, p50`, unit: 'ms', better: 'lower' }, p50s),
+    figureOf({ name: `${name}, CPU time of all nodes`, unit: 'µs', better: 'lower' }, cpuMicros),
+  ]);
+}
 
 function inlineNote(before: Look, after: Look): string {
   const total = ({ nodes }: Look, name: string): number =>

@@ -6,8 +6,9 @@ import type { BalancePlan, BalanceStatus, Client } from '../../src/client/index.
 import { CLIENT_FLAGS, type Command, type Invocation } from '../cli/command.ts';
 import { WAIT_FLAG, waitForMoves } from '../cli/moves.ts';
 import { withClient } from '../cli/open-client.ts';
+import { namedPartition, onlyPartition, PARTITION_FLAG } from '../cli/partition-flag.ts';
 import { type Column, renderDocument, renderTable } from '../cli/render.ts';
-import { parseBytes, parseCount } from '../cli/values.ts';
+import { parseBytes } from '../cli/values.ts';
 
 type PlannedNode = BalancePlan['nodes'][number];
 
@@ -90,7 +91,7 @@ async function expectBalanced({ admin }: Client): Promise<void> {
 export const topicMove: Command = {
   flags: {
     ...CLIENT_FLAGS,
-    partition: { kind: 'text', short: 'p', description: 'Partition number.', placeholder: 'N', defaultText: '0' },
+    ...PARTITION_FLAG,
     from: { kind: 'text', description: 'Node that holds the replica.', placeholder: 'NODE' },
     to: { kind: 'text', description: 'Node that receives the replica.', placeholder: 'NODE' },
     ...WAIT_FLAG,
@@ -99,10 +100,11 @@ export const topicMove: Command = {
   run: async (invocation) => {
     const { terminal } = invocation;
     const topic = invocation.argument('topic');
-    const partition = parseCount('--partition', invocation.text('partition')!, 0);
+    const named = namedPartition(invocation);
     const [from, to] = [nodeOf(invocation, 'from'), nodeOf(invocation, 'to')];
-    const which = `partition ${partition} of ${topic}`;
     await withClient(invocation, async (client) => {
+      const partition = named ?? (await onlyPartition(client, topic));
+      const which = `partition ${partition} of ${topic}`;
       await client.admin.moveReplica(topic, partition, { from, to });
       if (!invocation.isOn('wait')) {
         terminal.info(`A replica of ${which} is moving to ${to}. To watch the progress: logdrive topic info ${topic}`);

@@ -105,7 +105,7 @@ class Scan {
     const offset = Math.max(earliest, before - this.#window);
     try {
       const range = { partition, from: { offset }, to: { offset: before } };
-      const page = await topic.readBatches({ ...range, maxBytes: READ_BYTES, signal });
+      const page = await topic.readBatches({ ...range, maxBytes: READ_BYTES, level: 'any', signal });
       const { batches, nextOffset } = page;
       if (nextOffset === offset) throw new LogError('NOT_YET', 'Its replica is behind.');
       const records = await recordsOfPage(page);

@@ -38,6 +38,12 @@ interface RoutedReplica {
   readonly partition: Replica;
 }
 
+interface ReachedLevel {
+  readonly level: ReadLevel;
+  /** The leader's tail when the request reached it, if the level has needed its confirmation. */
+  readonly confirmedTail?: number;
+}
+
 /** Delay after a leader that could not answer. */
 const RETRY_MS = 20;
 /** The longest wait for the catalog's leader, and for this node to catch up with it. */
@@ -88,18 +94,18 @@ export class ReadLevels {
     wanted: WantedLevel,
     waitMs: number,
     signal?: AbortSignal,
-  ): Promise<ReadLevel> {
+  ): Promise<ReachedLevel> {
     this.check(route, wanted);
-    if (wanted.level === 'any') return 'any';
+    if (wanted.level === 'any') return { level: 'any' };
     const deadlineMs = this.#nowMs() + Math.max(waitMs, READ_LEVEL_MS);
     if (wanted.token !== undefined) {
       await this.#reachToken(route, partition, wanted.token, deadlineMs);
-      return 'atLeast';
+      return { level: 'atLeast' };
     }
-    const { index, level } = await this.confirmedIndex(route, wanted.level === 'lease', deadlineMs, signal);
+    const { index, level, tail } = await this.confirmedIndex(route, wanted.level === 'lease', deadlineMs, signal);
     await waitApplied(this.#parts.env.timers, partition, index, deadlineMs - this.#nowMs());
     if (partition.reads.appliedIndex < index) throw notYet(partition, undefined);
-    return level;
+    return { level, confirmedTail: tail };
   }
 
   /** Requests the read index from the known leader, by a round that begins now. It does not retry. @throws LogError */
@@ -206,7 +212,7 @@ export class ReadLevels {
       } catch (error) {
         if (!LogError.is(error) || !error.retriable) throw error;
         if ((signal?.aborted ? soonestMs : deadlineMs) - this.#nowMs() <= RETRY_MS) {
-          const what = `No leader was confirmed by a majority (${error.message})`;
+          const what = `No leader was confirmed by a majority (${error.message.replace(/\.$/, '')}).`;
           throw routes.noLeader(what);
         }
       }

@@ -12,6 +12,7 @@ import { fetchFrom, searchRequest } from './kafka/support/requests.ts';
 afterEach(() => void vi.restoreAllMocks());
 
 const ALL = ['a', 'b', 'c', 'd'];
+const ANY = { level: 'any' } as const;
 const RECORDS = '/v1/topics/events/records';
 
 /** The topic `events` has the records `a` and `b` of the stream `room`. n1 leads it, and the readers use n3. */
@@ -79,6 +80,11 @@ class Scene {
     return { ...facts, values: records.map(({ value }: { value: string }) => value) };
   }
 
+  async expectNoLeader(path: string, headers: Record<string, string> = {}): Promise<void> {
+    const response = await this.request(path, { headers });
+    expect([response.status, (await response.json()).code]).toEqual([503, 'NO_LEADER']);
+  }
+
   /** Opens an event stream. @returns a function that waits for the value of its first record. */
   async events(path: string, headers: Record<string, string> = {}): Promise<() => Promise<string>> {
     const response = await this.request(path, { headers: { accept: 'text/event-stream', ...headers } });
@@ -141,9 +147,12 @@ describe.each(Object.entries(LAGS))('a follower that lags %s', (_, lag) => {
   test('reports the end of the log to the client and the command line', async () => {
     const scene = await lagging(lag);
     const topic = (await scene.client()).topic('events', utf8);
-    expect(await topic.read({ from: 'latest' })).toMatchObject({ records: [], nextOffset: 4 });
-    expect(await topic.read({ from: { last: 1 } })).toMatchObject({ records: [{ value: 'd' }] });
-    expect(await topic.read()).toMatchObject({ node: 'n3', nextOffset: 2, appliedOffset: 2, tail: 4 });
+    for (const level of [{}, ANY]) {
+      expect(await topic.read({ from: 'latest', ...level })).toMatchObject({ records: [], nextOffset: 4 });
+      expect(await topic.read({ from: { last: 1 }, ...level })).toMatchObject({ records: [{ value: 'd' }] });
+    }
+    expect(await topic.read()).toMatchObject({ level: 'linearizable', nextOffset: 4, tail: 4 });
+    expect(await topic.read(ANY)).toMatchObject({ node: 'n3', nextOffset: 2, appliedOffset: 2, tail: 4 });
     expect([(await topic.tail()).offset, (await topic.tail(0, { level: 'any' })).offset]).toEqual([4, 4]);
     expect(await valuesOf(topic.subscribe({ from: { last: 1 }, to: 'tail' }))).toEqual(['d']);
     expect(await scene.consume('-o', '-1', '--count', '1')).toEqual(['d']);
@@ -186,13 +195,14 @@ describe.each(Object.entries(LAGS))('a follower that lags %s', (_, lag) => {
 
   test('serves pages over HTTP that it does not have yet', async () => {
     const scene = await lagging(lag);
-    expect(await scene.page(`${RECORDS}?offset=latest`)).toMatchObject({ values: [], nextOffset: 4 });
-    expect(await scene.page(`${RECORDS}?last=1`)).toMatchObject({ values: ['d'] });
-    expect(await scene.page(`${RECORDS}?offset=2`)).toMatchObject({ values: ['c', 'd'] });
-    expect(await scene.page(`${RECORDS}?offset=3`)).toMatchObject({ values: ['d'] });
-    expect(await scene.page(`${RECORDS}?timestamp=${Date.now()}`)).toMatchObject({ nextOffset: 4 });
-    // The Python client reads up to the tail with this request.
-    expect(await scene.page(`${RECORDS}?level=linearizable`)).toMatchObject({ values: ALL, tail: 4 });
+    for (const path of [`${RECORDS}?`, `${RECORDS}?level=any&`]) {
+      expect(await scene.page(`${path}offset=latest`)).toMatchObject({ values: [], nextOffset: 4 });
+      expect(await scene.page(`${path}last=1`)).toMatchObject({ values: ['d'] });
+      expect(await scene.page(`${path}offset=2`)).toMatchObject({ values: ['c', 'd'] });
+      expect(await scene.page(`${path}offset=3`)).toMatchObject({ values: ['d'] });
+      expect(await scene.page(`${path}timestamp=${Date.now()}`)).toMatchObject({ nextOffset: 4 });
+    }
+    expect(await scene.page(RECORDS)).toMatchObject({ values: ALL, tail: 4 });
     expect(await scene.page('/v1/topics/events/streams/room')).toMatchObject({ values: ALL });
     const lines = await scene.request(`${RECORDS}?offset=latest`, { headers: { accept: 'application/x-ndjson' } });
     expect([await lines.text(), lines.headers.get('logdrive-next-offset')]).toEqual(['', '4']);
@@ -238,20 +248,21 @@ describe.each(Object.entries(LAGS))('a follower that lags %s', (_, lag) => {
     expect(await reading).toEqual([large]);
   });
 
-  test('serves what it has when the majority is lost, and waits for a leader at most once', async () => {
+  test('serves what it has at the level any when the majority is lost, but never guesses the end', async () => {
     const scene = await lagging(lag);
     const topic = (await scene.client()).topic('events', utf8);
-    await topic.read();
+    await topic.read(ANY);
     const cutting = scene.cluster.cut('n3', ['n1', 'n2']);
-    const readLast = async () => expect(await scene.page(`${RECORDS}?last=1`)).toMatchObject({ values: ['b'] });
+    const readLast = () => scene.expectNoLeader(`${RECORDS}?last=1&level=any`);
     expect(await timed(readLast)).toBeLessThan(3_500);
     await cutting;
     const othersMs = await timed(async () => {
       await readLast();
-      expect(await topic.read({ from: 'latest' })).toMatchObject({ nextOffset: 2, tail: 2 });
-      expect(await valuesOf(topic.subscribe({ from: { last: 2 } }), 2)).toEqual(['a', 'b']);
+      await scene.expectNoLeader(`${RECORDS}?offset=latest`, { accept: 'text/event-stream' });
+      expect(await topic.read(ANY)).toMatchObject({ nextOffset: 2, tail: 2 });
+      expect(await valuesOf(topic.subscribe(), 2)).toEqual(['a', 'b']);
       expect((await topic.tail(0, { level: 'any' })).offset).toBe(2);
-      expect(await (await scene.events(`${RECORDS}?last=1`))()).toBe('b');
+      expect(await (await scene.events(`${RECORDS}?offset=1`))()).toBe('b');
     });
     expect(othersMs).toBeLessThan(500);
   });
@@ -263,9 +274,9 @@ test('a follower whose lag is not reported yet resolves starts at the leader, an
   scene.holdEntries();
   await scene.append('c', 'd');
   const [latest, last, later, subscribed] = await Promise.all([
-    scene.page(`${RECORDS}?offset=latest`),
-    scene.page(`${RECORDS}?last=1`),
-    scene.page(`${RECORDS}?offset=3`),
+    scene.page(`${RECORDS}?offset=latest&level=any`),
+    scene.page(`${RECORDS}?last=1&level=any`),
+    scene.page(`${RECORDS}?offset=3&level=any`),
     valuesOf(topic.subscribe({ from: { offset: 3 } }), 1),
   ]);
   expect([latest.nextOffset, last.values, later.values, subscribed]).toEqual([4, ['d'], ['d'], ['d']]);
@@ -288,7 +299,7 @@ test('a follower that is far behind fetches small pages for a few subscriptions,
 
 test('a read at the tail of a follower that is far behind gets the next records from the replica', async () => {
   const scene = await lagging(LAGS['behind a slow link']);
-  const reading = scene.page(`${RECORDS}?offset=2&limit=1`);
+  const reading = scene.page(`${RECORDS}?offset=2&limit=1&level=any`);
   await sleep(500);
   scene.releaseEntries();
   expect(await reading).toMatchObject({ node: 'n3', values: ['c'], tail: 4 });
@@ -317,7 +328,7 @@ test('a burst of readers shares its queries, and other reads of a follower in st
   const topic = (await scene.client()).topic('events', utf8);
   const queries = vi.spyOn(ReadLevels.prototype, 'confirmedIndex');
   const forwarded = vi.spyOn(Fetch.prototype, 'onForwarded');
-  await Promise.all([topic.read(), topic.read({ from: { offset: 2 } }), valuesOf(topic.subscribe(), 2)]);
+  await Promise.all([topic.read(ANY), topic.read({ from: { offset: 2 }, ...ANY }), valuesOf(topic.subscribe(), 2)]);
   expect(queries).not.toHaveBeenCalled();
   const readers = Array.from({ length: 200 }, () => topic.subscribe({ from: 'latest' }));
   await Promise.all(readers.map((reader) => reader.started()));
@@ -332,10 +343,10 @@ test('a node that restarts without a majority waits for a leader only once', asy
   await cluster.launchNode('n3');
   // During its first seconds, a node holds all requests until its catalog is current.
   await sleep(3_000);
-  expect(await timed(() => scene.page(`${RECORDS}?last=1`))).toBeLessThan(2_100);
+  expect(await timed(() => scene.expectNoLeader(`${RECORDS}?last=1&level=any`))).toBeLessThan(2_100);
   const laterMs = await timed(async () => {
-    expect(await scene.page(RECORDS)).toMatchObject({ values: ['a', 'b'] });
-    await scene.page('/v1/topics/orders/records?offset=latest');
+    expect(await scene.page(`${RECORDS}?level=any`)).toMatchObject({ values: ['a', 'b'] });
+    await scene.expectNoLeader('/v1/topics/orders/records?partition=0&offset=latest&level=any');
   });
   expect(laterMs).toBeLessThan(50);
 });
@@ -348,7 +359,7 @@ test('a node that has just started waits for its links to the leader', async () 
   await cluster.cut('n3', ['n1', 'n2']);
   await cluster.launchNode('n3');
   await sleep(3_000);
-  const reading = scene.page(`${RECORDS}?offset=latest`);
+  const reading = scene.page(`${RECORDS}?offset=latest&level=any`);
   await sleep(300);
   cluster.network.cut.clear();
   expect(await reading).toMatchObject({ nextOffset: 4 });
@@ -358,17 +369,65 @@ test('a follower that reaches a majority, but not the leader, waits for the lead
   const scene = await Scene.start();
   await scene.cluster.cut('n3', ['n1']);
   await sleep(3_000);
-  const readLast = async () => expect(await scene.page(`${RECORDS}?last=1`)).toMatchObject({ values: ['b'] });
+  const readLast = () => scene.expectNoLeader(`${RECORDS}?last=1&level=any`);
   expect(await timed(readLast)).toBeLessThan(2_100);
   expect(await timed(readLast)).toBeLessThan(50);
 });
 
-test('a read at the latest record outlasts an election', async () => {
+test('a page includes every acknowledged record, although the lag of its follower is not reported yet', async () => {
+  const scene = await Scene.start();
+  const topic = (await scene.client()).topic('events', utf8);
+  scene.holdEntries();
+  await scene.append('c');
+  const from = { offset: 2 };
+  expect(await topic.read({ from, ...ANY })).toMatchObject({ records: [], tail: 2 });
+  const pages = await Promise.all([
+    topic.read({ from }),
+    topic.readBatches({ from }),
+    scene.page(`${RECORDS}?offset=2`),
+  ]);
+  expect(pages).toMatchObject([{ records: [{ value: 'c' }] }, { nextOffset: 3 }, { values: ['c'] }]);
+});
+
+test('a page fails without a leader, and names the level that needs none', async () => {
+  const scene = await lagging(LAGS['behind a slow link']);
+  const topic = (await scene.client()).topic('events', utf8);
+  await topic.tail();
+  await scene.cluster.cut('n3', ['n1', 'n2']);
+  const hinted = {
+    code: 'NO_LEADER',
+    message: expect.stringContaining("With { level: 'any' }, a read needs no leader"),
+  };
+  await expect(topic.read()).rejects.toMatchObject(hinted);
+  await expect(topic.tail()).rejects.toMatchObject(hinted);
+  const unhinted = { code: 'NO_LEADER', message: expect.not.stringContaining('any') };
+  await expect(topic.read({ from: 'latest' })).rejects.toMatchObject(unhinted);
+  const problem = await (await scene.request(RECORDS)).json();
+  expect(problem).toMatchObject({ code: 'NO_LEADER', detail: expect.stringContaining('With level=any') });
+});
+
+test('subscriptions that start at the end wait for a leader, and get no old record', async () => {
+  const scene = await lagging(LAGS['behind a slow link']);
+  await using client = await connect(addressOf('n3'), { discover: false });
+  const topic = client.topic('events', utf8);
+  await topic.tail();
+  await scene.cluster.cut('n3', ['n1', 'n2']);
+  const [latest, last] = [topic.subscribe({ from: 'latest' }), topic.subscribe({ from: { last: 1 } })];
+  const reading = Promise.all([valuesOf(latest, 1), valuesOf(last, 1)]);
+  await sleep(20_000);
+  scene.cluster.network.cut.clear();
+  scene.releaseEntries();
+  await Promise.all([latest.started(), last.started()]);
+  await scene.append('e');
+  expect(await reading).toEqual([['e'], ['d']]);
+});
+
+test.each(['', '&level=any'])('a read at the latest record%s outlasts an election', async (level) => {
   const scene = await Scene.start();
   scene.holdEntries();
   await scene.append('c', 'd');
   const killing = scene.cluster.kill('n1');
-  expect(await scene.page(`${RECORDS}?offset=latest`)).toMatchObject({ nextOffset: 4 });
+  expect(await scene.page(`${RECORDS}?offset=latest${level}`)).toMatchObject({ nextOffset: 4 });
   await killing;
 });
 
@@ -390,9 +449,9 @@ test.each(['n1', 'n3'])('readers at the latest record get an append that follows
   const topic = client.topic('events', utf8);
   await topic.stream('room').append('warm');
   const subscribed = [1, 2, 3].map(() => valuesOf(topic.subscribe({ from: 'latest' }), 1));
-  const pages = [1, 2].map(() => topic.read({ from: 'latest', waitMs: 1_000 }));
+  const pages = [{}, {}, ANY, ANY].map((level) => topic.read({ from: 'latest', waitMs: 1_000, ...level }));
   await topic.stream('room').append('x');
-  expect((await Promise.all(pages)).map(({ records }) => records.length)).toEqual([1, 1]);
+  expect((await Promise.all(pages)).map(({ records }) => records.length)).toEqual([1, 1, 1, 1]);
   expect(await Promise.all(subscribed)).toEqual([['x'], ['x'], ['x']]);
 });
 
@@ -433,11 +492,11 @@ test('readers at the latest record get a following append on a follower whose la
   scene.holdEntries();
   await scene.append('c');
   const subscribed = valuesOf(topic.subscribe({ from: 'latest' }), 1);
-  const page = topic.read({ from: 'latest', waitMs: 3_000 });
+  const pages = [{}, ANY].map((level) => topic.read({ from: 'latest', waitMs: 3_000, ...level }));
   await topic.stream('room').append('x');
   await sleep(300);
   scene.releaseEntries();
-  expect(await page).toMatchObject({ records: [{ value: 'x' }] });
+  for (const page of pages) expect(await page).toMatchObject({ records: [{ value: 'x' }] });
   expect(await subscribed).toEqual(['x']);
 });
 

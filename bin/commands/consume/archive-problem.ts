@@ -27,7 +27,7 @@ export async function findArchiveProblem(
   const read = async (partition: number): Promise<void> => {
     await client
       .topic(topic)
-      .readBatches({ partition, from, maxBytes: 1 })
+      .readBatches({ partition, from, maxBytes: 1, level: 'any' })
       .catch((error: unknown) => {
         if (!isArchiveUnavailable(error)) return;
         const details = { archive: 'records', ...error.details };

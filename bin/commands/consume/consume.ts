@@ -91,9 +91,8 @@ export const consume: Command = {
     },
   },
   examples: [
-    ['$0 consume orders -o earliest -e', 'all existing records'],
+    ['$0 consume orders -o earliest -e', 'all records acknowledged so far'],
     ['$0 consume orders -o @2026-12-01 --until 2026-12-02', 'all records appended on that day'],
-    ['$0 consume orders -o earliest -e --level linearizable', 'all records acknowledged so far'],
     ["$0 consume orders -f '%o %k: %s\\n'", 'new records, with offset and key'],
     ['$0 consume orders --group billing', 'run on several machines to divide the records among them'],
   ],

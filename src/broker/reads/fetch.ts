@@ -9,6 +9,7 @@ import { NO_LEADER_RETRY_MS, notYet, type ReadLevels, type Route, waitForStream,
 import { PLAIN_LIMIT, type Replica } from '../../partition/index.ts';
 import {
   LogError,
+  otherLog,
   READ_BYTES_MAX,
   READ_LEVEL_MS,
   type ReadLevel,
@@ -16,9 +17,9 @@ import {
   seenIn,
   type TopicRef,
   WAIT_MS_MAX,
-  type WantedLevel,
 } from '../../protocol/index.ts';
-import type { Caller, Reader, ReadRequest, ReadResult, SubscribeRequest, TailResult } from '../api.ts';
+import { expectOnePartition } from '../../protocol/read-defaults.ts';
+import type { Caller, Reader, ReadRequest, ReadResult, SubscribeRequest, TailRequest, TailResult } from '../api.ts';
 import { CatchUpReader, type CatchUpReaders, REMOTE_POLLS_MAX } from './catch-up-reader.ts';
 import { Forwarding } from './forwarding.ts';
 import { KafkaReads } from './kafka-reads.ts';
@@ -85,7 +86,7 @@ export class Fetch {
 
   async #read(given: ReadRequest, caller: Caller): Promise<ReadResult> {
     const { clock, timers } = this.#parts.env;
-    const route = this.#parts.routes.partition(given.topic, given.partition);
+    const route = this.#route(given.topic, given.partition, given);
     const waitMs = Math.min(Math.max(0, given.waitMs), WAIT_MS_MAX);
     const request = { ...given, waitMs, bytesMax: Math.min(given.bytesMax, READ_BYTES_MAX) };
     if (!this.#isReadHere(route, request)) return this.#forwarding.read(route, request, caller);
@@ -163,7 +164,8 @@ export class Fetch {
       this.#replicas.refuseIfStranded(later.partition);
     if (later.partition !== source.partition) await this.#replicas.checkReopened(source, later, from);
     // A replica that was reopened may have fewer records than the one that had reached the level.
-    const laterLevel = later.partition === source.partition ? level : await this.#parts.levels.reach(later, request, 0);
+    const laterLevel =
+      later.partition === source.partition ? level : (await this.#parts.levels.reach(later, request, 0)).level;
     const page = await this.scheduler.run(caller, () =>
       this.#replicas.readHere(caller, later, from, bytesMax, laterLevel, stream, request),
     );
@@ -215,13 +217,15 @@ export class Fetch {
     ref: TopicRef,
     partition: number,
     caller: Caller,
-    wanted: WantedLevel & Pick<ReadRequest, 'isRemote'> = { level: 'linearizable' },
+    wanted: TailRequest = { level: 'linearizable' },
   ): Promise<TailResult> {
-    const route = this.#parts.routes.partition(ref, partition);
+    const route = this.#route(ref, partition, wanted);
     const topicId = route.topic.id;
     const there = async (leader?: string): Promise<TailResult> => {
-      const where = { topic: { id: topicId }, partition, start: { kind: 'latest' }, leader } as const;
-      const found = await this.#forwarding.read(route, { ...where, ...wanted, bytesMax: 1, waitMs: 0 }, caller);
+      const where = { topic: { id: topicId }, partition, start: { kind: 'last', count: 0 }, leader } as const;
+      // Unlike a read from the tail, a poll needs no leader.
+      const how = { ...wanted, bytesMax: 1, waitMs: 0, isPoll: wanted.level === 'any' || undefined };
+      const found = await this.#forwarding.read(route, { ...where, ...how }, caller);
       const { earliest, tail, level, node, appliedOffset, term } = found;
       return { topicId, earliest, tail, level, node, appliedOffset, term };
     };
@@ -263,6 +267,18 @@ export class Fetch {
     }
     const later = this.#replicas.refresh(source);
     return await this.#replicas.peekHere(later, later.partition.reads.tail, 1, 'any', undefined);
+  }
+
+  /** @throws LogError INVALID if the caller has to name a partition, STALE_TOKEN, or an error of Routes.partition(). */
+  #route(ref: TopicRef, partition: number, { isUnnamed, token }: TailRequest): Route {
+    const { routes } = this.#parts;
+    if (isUnnamed) expectOnePartition(routes.topic(ref));
+    if (token?.partition === partition) {
+      const { id, name, partitions } = routes.topic(ref);
+      // The token of another topic may have named a partition that this topic lacks.
+      if (token.topicId !== id && partition >= partitions.length) throw otherLog(name, partition);
+    }
+    return routes.partition(ref, partition);
   }
 
   /** A stopped replica leaves its readers to another one if any is reachable. */

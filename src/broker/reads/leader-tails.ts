@@ -1,12 +1,12 @@
 /**
- * Keeps a replica's tail from being taken for the end of the log. While a leader is reachable:
+ * Keeps a replica's tail from being taken for the end of the log. At every read level, 'latest' and 'last' count from a
+ * tail that the leader has confirmed after the call, and fail without a leader. While a leader is reachable:
  *
- *   - 'latest' and 'last' count from a tail that the leader has confirmed after the call;
  *   - a replica that is far behind reports such a tail with every read;
  *   - the leader serves a read whose start the replica does not reach within a moment.
  *
  * Other reads ask no leader, except for a commit notice that it has held back. Without a reachable leader, the replica
- * serves what it has. One query waits for a leader, and later ones do not wait again until the replica has had a
+ * serves them what it has. One query waits for a leader, and later ones do not wait again until the replica has had a
  * leader.
  */
 import { onLogError } from '../../base/background.ts';
@@ -14,6 +14,7 @@ import { endOfTick } from '../../base/waits.ts';
 import { type NodeContext, notYet, type ReadLevels, type Route, waitPast } from '../../node/index.ts';
 import { ArchiveAway, type Replica } from '../../partition/index.ts';
 import { LogError, READ_LEVEL_MS, type ReadLevel } from '../../protocol/index.ts';
+import { isFromTail } from '../../protocol/read-defaults.ts';
 import type { ReadRequest } from '../api.ts';
 import type { ReadSource } from './readers.ts';
 
@@ -23,7 +24,7 @@ interface LeaderTailsParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host' |
 
 export interface Reached {
   readonly level: ReadLevel;
-  /** Undefined if the read needs no leader, or if none is reachable. */
+  /** Undefined if the read can do without the leader's tail. */
   readonly leaderTail: number | undefined;
 }
 
@@ -45,7 +46,7 @@ export class LeaderTails {
   /**
    * Waits until the replica can serve the start of a read at the wanted level. The start 'latest' may remain beyond the
    * replica's tail, and the caller then continues at `leaderTail`.
-   * @throws LogError NOT_YET if the replica lags, or another error of ReadLevels.reach().
+   * @throws LogError NOT_YET if the replica lags, NO_LEADER, or another error of ReadLevels.reach().
    */
   async reach(
     source: ReadSource,
@@ -56,22 +57,24 @@ export class LeaderTails {
     const { route, partition } = source;
     const { start, token } = request;
     const isConfirmed = request.level === 'linearizable' || request.level === 'lease';
-    const isFromTail = start.kind === 'latest' || start.kind === 'last';
+    const needsEnd = isFromTail(start);
     levels.check(route, request);
     if (partition.isFarBehind && this.leaderOf(route) !== undefined) {
       const lacksToken = token !== undefined && token.offset >= partition.reads.tail;
       // The stream may have been deleted or trimmed in the records that the replica lacks.
       const beginsStream = start.kind === 'earliest' && request.stream !== undefined;
-      if (isConfirmed || isFromTail || lacksToken || beginsStream) throw notYet(partition, token?.offset);
+      if (isConfirmed || needsEnd || lacksToken || beginsStream) throw notYet(partition, token?.offset);
     }
     const lateCommit = partition.beginRead?.();
-    const level = await levels.reach(source, request, waitMs, request.signal);
-    if (isConfirmed) return { level, leaderTail: undefined };
-    const leaderTail = isFromTail || partition.isFarBehind ? await this.#leaderTail(source) : undefined;
+    const { level, confirmedTail } = await levels.reach(source, request, waitMs, request.signal);
+    // By now, the replica's own tail may cover a record that the caller has appended right after the call.
+    if (isConfirmed) return { level, leaderTail: start.kind === 'latest' ? confirmedTail : undefined };
+    const leaderTail = needsEnd || partition.isFarBehind ? await this.#leaderTail(source) : undefined;
+    if (needsEnd && leaderTail === undefined) this.#refuseWithoutLeader(route);
     // This wait follows the query, whose tail must not cover records that are appended after the call.
     if (lateCommit !== undefined) await lateCommit;
-    const needed = (isFromTail ? leaderTail : undefined) ?? (start.kind === 'offset' ? start.offset : 0);
-    if (needed > partition.reads.tail && (isFromTail || this.leaderOf(route) !== undefined)) {
+    const needed = (needsEnd ? leaderTail : undefined) ?? (start.kind === 'offset' ? start.offset : 0);
+    if (needed > partition.reads.tail && (needsEnd || this.leaderOf(route) !== undefined)) {
       const lagMs = partition.isFarBehind ? 0 : USUAL_LAG_MS;
       await waitPast(this.#parts.env.timers, partition, needed - 1, lagMs, undefined);
       if (needed > partition.reads.tail && start.kind !== 'latest') throw notYet(partition, needed - 1);
@@ -138,6 +141,16 @@ export class LeaderTails {
     if (answer === undefined) this.#failedTerms.set(partition, partition.term);
     else this.#failedTerms.delete(partition);
     return answer?.tail;
+  }
+
+  #refuseWithoutLeader(route: Route): never {
+    const { routes } = this.#parts;
+    routes.expectNotStopped(route);
+    const details = { topic: route.topic.name, partition: route.partition.partition };
+    const what =
+      `Partition ${details.partition} of topic "${details.topic}" has no confirmed leader, so its end is unknown. ` +
+      'A read at the level "any" needs no leader if it starts at "earliest" or at an offset.';
+    throw routes.noLeader(what, details);
   }
 
   /** Whether waiting for a leader is known to be useless. */

@@ -281,8 +281,8 @@ class Client(ScheduleCalls):
     ) -> Iterator[Record]:
         """Yield the records of a partition from an offset on, through the last one acknowledged when the loop begins.
 
-        `from_` continues at the saved `cursor` of a record, and raises STALE_TOKEN in another log. The partition
-        defaults to that of the cursor, or to 0.
+        `from_` continues at the saved `cursor` of a record, and raises STALE_TOKEN in another log. A topic with
+        several partitions needs `partition`, and raises INVALID without it. `subscribe` reads all partitions.
 
         With `follow=True`, go on with new records indefinitely, and wait out outages. Setting `stop` ends the loop.
         It raises TIMEOUT when it has waited `timeout_ms` for the next record. For the `on_` options, see `subscribe`.

@@ -47,8 +47,8 @@ export const LAG_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: LEADER_TAILS,
-        from: "const isFromTail = start.kind === 'latest' || start.kind === 'last';",
-        to: "const isFromTail = start.kind === 'last';",
+        from: 'const needsEnd = isFromTail(start);',
+        to: "const needsEnd = start.kind === 'last';",
       },
     ],
   },
