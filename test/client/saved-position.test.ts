@@ -82,7 +82,7 @@ describe("from 'latest'", () => {
 
   test('refuses a seek() in a partition that is not read', async () => {
     const it = await scene({ partitions: 2 });
-    await it.world.run(it.client.topic('orders').tail());
+    await it.world.run(it.client.topic('orders').tail(0));
     const subscription = subscribe(it, { from: 'latest', partitions: [1] });
     subscription.seek('earliest', 0);
     const refusal = expect.objectContaining({ code: 'PARTITION_NOT_FOUND' });

@@ -154,7 +154,7 @@ export const READ_CASES: readonly VerbCase[] = [
     run: async (verbs, topic) => {
       await sixRecords(verbs, topic);
       const page = await verbs.read(topic, { from: { offset: 4 } });
-      expect(page).toMatchObject({ level: 'any', node: verbs.node, appliedOffset: 6, tail: 6 });
+      expect(page).toMatchObject({ level: 'linearizable', node: verbs.node, appliedOffset: 6, tail: 6 });
       expect(page.term).toBeGreaterThan(0);
     },
   },

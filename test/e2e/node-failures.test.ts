@@ -248,7 +248,8 @@ describe('a node that is cut off', () => {
     await sleep(2_000);
     const healthy = await open(cluster.address('n2'), { discover: false });
     const poll = async () => {
-      while ((await client.topic('mails').read({ from: { offset: 1 }, waitMs: 30_000 })).records.length === 0);
+      const page = { partition: 0, from: { offset: 1 }, waitMs: 30_000, level: 'any' } as const;
+      while ((await client.topic('mails').read(page)).records.length === 0);
     };
     const waits = [poll(), ...jobs.map(({ id }) => queue.result(id))];
     const worked = await healthy.queue('mails');
@@ -285,11 +286,11 @@ describe('a node that is cut off', () => {
     const leader = partitions[0]!.leader!;
     const follower = IDS.find((id) => id !== leader)!;
     const client = await open([cluster.address(follower), cluster.address(leader)], { discover: false });
-    await client.topic('orders').read();
+    await client.topic('orders').read({ level: 'any' });
     cluster.set(follower, 'cut off');
     await (await open(cluster.address(leader))).topic('orders', json()).append({ value: 1 });
     await sleep(PROMISED_MS);
-    expect((await client.topic('orders').read()).records).toHaveLength(1);
+    expect((await client.topic('orders').read({ level: 'any' })).records).toHaveLength(1);
   });
 
   test('still serves a topic that only it stores', async () => {

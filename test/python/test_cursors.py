@@ -34,6 +34,19 @@ def test_a_cursor_continues_within_a_page_and_fails_in_a_recreated_topic(client,
             next(running)
 
 
+@pytest.mark.parametrize("kind", ["bounded", "following"])
+def test_a_read_must_name_one_of_several_partitions(client, kind):
+    topic = create_topic(client)
+    client.append(topic, "a")
+    cursor = next(READS[kind](client, topic)).cursor
+    client.request("POST", f"/v1/topics/{topic}/partitions", {"partitions": 2})
+    client.append_batch(topic, ["b"], partition=0)
+    for options in ({}, {"from_": cursor}):
+        with fails_with("INVALID"):
+            next(READS[kind](client, topic, **options))
+    assert next(READS[kind](client, topic, partition=0, from_=cursor)).value == "b"
+
+
 def test_a_cursor_implies_its_partition_also_in_asyncio(node, client):
     topic = create_topic(client, partitions=2)
     client.append_batch(topic, ["a", "b"], partition=1)

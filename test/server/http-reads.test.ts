@@ -51,7 +51,7 @@ describe('reading', () => {
       compacted: false,
       earliest: 0,
       tail: 3,
-      level: 'any',
+      level: 'linearizable',
       node: 'n1',
       appliedOffset: 3,
       cursor: answer.headers.get('logdrive-cursor'),
@@ -105,7 +105,15 @@ describe('reading', () => {
         .map((line) => JSON.parse(line).value),
     ).toEqual(['a', 'b']);
     const facts = ['next-offset', 'earliest', 'tail', 'level', 'node', 'applied-offset', 'term'];
-    expect(facts.map((name) => answer.headers.get(`logdrive-${name}`))).toEqual(['2', '0', '2', 'any', 'n1', '2', '3']);
+    expect(facts.map((name) => answer.headers.get(`logdrive-${name}`))).toEqual([
+      '2',
+      '0',
+      '2',
+      'linearizable',
+      'n1',
+      '2',
+      '3',
+    ]);
   });
 
   test('larger limits than allowed are clamped, not refused', async () => {

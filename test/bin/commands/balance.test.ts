@@ -55,7 +55,7 @@ test('a client reads from the replica in its zone, and without one from any', as
     ['elsewhere', 'n1'],
   ]) {
     await using near = await connect(cluster.urls[0]!, { zone });
-    const page = await near.topic('orders', utf8).read({ from: 'earliest', level: 'linearizable' });
+    const page = await near.topic('orders', utf8).read({ partition: 0 });
     expect([page.node, page.records[0]?.value]).toEqual([node, 'first']);
   }
   await expect(connect(cluster.urls, { zone: 1 as never })).rejects.toThrow('zone is a string, not 1.');
@@ -89,7 +89,9 @@ test('an emptied node is filled again by a run, which the dry run foretells', as
 
 test('a replica moves on request', async () => {
   const [from, to] = await inZoneC('orders');
-  expect(await run(`topic move orders --from ${from} --to ${to} --wait`)).toContain(`has moved from ${from} to ${to}.`);
+  expect(await run(`topic move orders -p 0 --from ${from} --to ${to} --wait`)).toContain(
+    `has moved from ${from} to ${to}.`,
+  );
   expect(await inZoneC('orders')).toEqual([to, from]);
 });
 
@@ -140,7 +142,7 @@ test.each([
   ['cluster drain n4 --wait', '--wait requires --replicas'],
   ['cluster drain n4 --replicas --off', 'omit --replicas'],
   ['topic move orders --from n1', '--to is required'],
-  ['topic move orders --from n1 --to n2', 'has a replica of partition 0'],
+  ['topic move orders -p 0 --from n1 --to n2', 'has a replica of partition 0'],
   ['topic set orders --partitions 4 --force', '--force requires --replicas'],
 ])('`%s` is refused', async (line, message) => {
   const { code, stderr } = await logdrive([...line.split(' '), ...server()]);

@@ -154,7 +154,9 @@ describe('a record', () => {
     await broker.advance(HOUR_MS);
     const partition = partitionOfKey(Buffer.from('invoices'), 7);
     expect(await tails()).toEqual(Array.from({ length: 7 }, (_, at) => Number(at === 0) + Number(at === partition)));
-    expect((await client.topic('jobs', utf8).read()).records[0]!.headers).toMatchObject([{ key: 'tenant' }]);
+    expect((await client.topic('jobs', utf8).read({ partition: 0 })).records[0]!.headers).toMatchObject([
+      { key: 'tenant' },
+    ]);
   });
 
   /** Leaves the state as a process would that died before it recorded the outcome of the first run. */

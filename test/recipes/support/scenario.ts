@@ -73,7 +73,7 @@ class Scenario {
     }
     // These clients have cached the partitions from before the growth.
     const clients = Array.from({ length: processes }, () => this.#broker.client());
-    for (const client of clients) for (const name of ['orders', 'invoices']) await client.topic(name).read();
+    for (const client of clients) for (const name of ['orders', 'invoices']) await client.topic(name).tail(0);
     await this.#append(this.#input.slice(0, OLDER - KEYS));
     await this.#growIf('before');
     await this.#append(this.#input.slice(OLDER - KEYS, OLDER));

@@ -11,7 +11,7 @@ export function overSlowLink(world: World, it: SimClient, client: Client): Clien
   return replaced(client, 'topic', (...words: Parameters<Client['topic']>) => {
     const topic = client.topic(...words);
     const readBatches: typeof topic.readBatches = async (options) => {
-      if (!world.hasFaults || options?.level !== undefined) return await topic.readBatches(options);
+      if (!world.hasFaults || options?.level !== 'any') return await topic.readBatches(options);
       await it.sleep(it.random.below(READ_MS_MAX));
       return await topic.readBatches({ ...options, maxBytes: 1 });
     };

@@ -41,7 +41,9 @@ export const CROWDED_NODES: Workload = {
     async conclude(it) {
       const clients = new Map([...it.world.cluster.nodes.keys()].map((id) => [id, clientOf(it, [id])]));
       // A connection and the lookup of the topic must not count as the time of a read.
-      await Promise.all([...clients.values()].map((client) => orUndefined(client.topic(TOPIC).read({ partition: 0 }))));
+      await Promise.all(
+        [...clients.values()].map((client) => orUndefined(client.topic(TOPIC).read({ partition: 0, level: 'any' }))),
+      );
       for (let check = 0; check < CHECKS; check += 1) {
         for (let count = it.random.below(3); count > 0; count -= 1) await appendToAll(it);
         await checkFreshness(it, context, clients, it.random.below(3));
@@ -78,7 +80,7 @@ async function checkFreshness(
   const read = async (id: string): Promise<void> => {
     const isLate = (replicaOn(id)?.reads.tail ?? 0) <= offset;
     const askedMs = it.process.scheduler.nowMs;
-    const page = await orUndefined(clients.get(id)!.topic(TOPIC).read({ partition, from: { offset } }));
+    const page = await orUndefined(clients.get(id)!.topic(TOPIC).read({ partition, from: { offset }, level: 'any' }));
     if (page === undefined || leader.term !== term || !leader.isReadyLeader) return;
     if (isLate) it.count('read checked on a follower without a notice');
     const where = `in ${TOPIC}/${partition}: a read on ${id}`;
