@@ -55,13 +55,6 @@ async function warningsOf(way: Way, name: string, record: NewRecord<number, stri
   return warn.mock.calls.map(([line]) => String(line));
 }
 
-test.each(Object.entries(WITH_PARTITION))('%s warns once of the partition of another topic', async (_, way) => {
-  const read = { topic: 'plain', partition: 0, offset: 7, key: 'book', value: 1 };
-  expect(await warningsOf(way, 'stock', read)).toEqual([expect.stringMatching(/"stock" keeps the partition/)]);
-  expect(await warningsOf(way, 'plain', read)).toEqual([]);
-  expect(await warningsOf(way, 'stock', { partition: 0, key: 'book', value: 1 })).toEqual([]);
-});
-
 test.each(Object.entries(ALL))('%s warns once of a message that becomes a tombstone', async (_, way) => {
   const record = { key: 'book', value: 0 };
   expect(await warningsOf(way, 'stock', record)).toEqual([expect.stringMatching(/"stock" deletes its key/)]);

@@ -83,12 +83,25 @@ test('a partition that is named takes every record, whatever its key', async () 
   expect(listener.broker.appends).toHaveLength(1);
 });
 
-test('a sequence counts in one partition: with Producer headers all records go to the one named, or to 0', async () => {
+test('a sequence counts in one partition: with Producer headers, records with a key must name it', async () => {
   const records = keys.map((key) => ({ key, value: 'v' }));
   const producer = { 'producer-id': 'p', 'producer-epoch': '0', 'producer-seq': '0' };
-  expect((await json(records, '', producer)).json).toMatchObject({ partition: 0 });
+  const refused = { code: 'INVALID', outcome: 'none', detail: expect.stringContaining('?partition=N') };
+  expect((await json(records, '', producer)).json).toMatchObject(refused);
+  expect((await json(records.slice(0, 1), '?deliverAfterMs=1000', producer)).json).toMatchObject(refused);
+  expect((await ndjson(records, producer)).json).toMatchObject(refused);
+  expect(listener.broker.appends).toEqual([]);
   expect((await json(records, '?partition=4', producer)).json).toMatchObject({ partition: 4 });
-  expect((await ndjson(records, producer)).json).toMatchObject({ partition: 0 });
+  expect((await json([{ value: 'v' }], '', producer)).json).toMatchObject({ partition: 0 });
+  // A leader that knows of added partitions refuses this count.
+  expect(listener.broker.appends.at(-1)!.placedBy).toBeGreaterThan(1);
+});
+
+test('Logdrive-Routing lets a delayed record follow its key, although its request names a partition', async () => {
+  const query = `?partition=${home(first)}&deliverAfterMs=1000`;
+  await json([{ key: first, value: 'v' }], query);
+  await json([{ key: first, value: 'v' }], query, { 'logdrive-routing': 'key' });
+  expect(listener.broker.appends.map(({ later }) => later?.routing)).toEqual(['explicit', 'key']);
 });
 
 test('records for several partitions are never redirected, since no node leads them all', async () => {

@@ -14,9 +14,6 @@ export function warnIfAstray(
   encoded: Uint8Array,
 ): void {
   const warn = (what: string): void => warnOnce(host, `logdrive: A record for topic "${topic}" ${what}`);
-  if (typeof given.partition === 'number' && typeof given.topic === 'string' && given.topic !== topic) {
-    warn('keeps the partition that it had in another topic. Pass only its key, value and headers.');
-  }
   if (given.isNull === true && encoded.length > 0) {
     warn('has isNull: true, but also a value, which is stored. To store null, omit the value.');
   }

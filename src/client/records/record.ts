@@ -32,7 +32,10 @@ export interface NewRecord<V, K = Uint8Array> {
   readonly headers?: Readonly<Record<string, string | Uint8Array>> | readonly NewHeader[] | undefined;
   /** The timestamp in ms since the epoch. It does not affect the order. Default: now. */
   readonly timestamp?: number | undefined;
-  /** The partition to append to. Default: by key hash, or round robin without a key. */
+  /**
+   * The partition to append to. It is ignored in a record that was read, which has `topic` and `offset`. Default: by
+   * key hash, or round robin without a key.
+   */
   readonly partition?: number | undefined;
   /** For an empty or undefined value, with any codec: true stores null, and false keeps it from deleting its key. */
   readonly isNull?: boolean | undefined;
@@ -164,6 +167,12 @@ export function encodeContent<V, K>(scratch: RecordScratch, record: NewRecord<V,
   if (!(scratch.key === undefined || isBytes(scratch.key))) {
     throw notBytes('key', scratch.key, codec.contentType);
   }
+}
+
+/** Returns the partition that the caller has chosen. The position of a record that was read is no such choice. */
+export function chosenPartition(record: Pick<NewRecord<unknown>, 'partition'>): number | undefined {
+  const { partition } = record;
+  return partition !== undefined && 'topic' in record && 'offset' in record ? undefined : partition;
 }
 
 /** Marks a record whose empty value json() has read as undefined. Several copies of this package share the symbol. */

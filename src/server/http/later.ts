@@ -1,4 +1,5 @@
 /** POST /v1/topics/{t}/records?deliverAfterMs= or ?deliverAtMs=: a record, or a batch, that waits until it is due. */
+import type { IncomingHttpHeaders } from 'node:http';
 import type { Delay } from '../../api/index.ts';
 import { type Fields, LATER_MS_MAX, LogError, laterId, type NewRecord } from '../../protocol/index.ts';
 import { type AppendDependencies, appendBatch, checkRecord, encode, recordsOfJson } from './append.ts';
@@ -32,11 +33,16 @@ export function whenOf({ deliverAfterMs, deliverAtMs }: Fields): Delay | undefin
   return { delayMs, atMs: timeParameter(deliverAtMs, 'deliverAtMs') };
 }
 
+/** With `Logdrive-Routing: key`, the records follow their key to an added partition, even with `partition`. */
+export function routingOf(headers: IncomingHttpHeaders, { partition }: AppendTarget): string {
+  return String(headers['logdrive-routing'] ?? (typeof partition === 'number' ? 'explicit' : 'key'));
+}
+
 /** @param isJson The body is one record otherwise. */
 export async function appendLater(
   world: AppendDependencies,
   target: AppendTarget,
-  when: Delay,
+  later: Delay,
   { body, isJson }: { readonly body: Uint8Array; readonly isJson: boolean },
 ): Promise<AcceptedLater> {
   if (target.placedBy !== undefined) {
@@ -51,7 +57,6 @@ export async function appendLater(
   if (others.length > 0) throw new LogError('INVALID', 'delayed records of a request must share one partition');
   const { topic: name, producer } = target;
   const batch = encode(world, records);
-  const later = { ...when, routing: typeof target.partition === 'number' ? 'explicit' : 'key' };
   const request = { topic: { name }, partition: partition!, batch, producer, redirect: false, later };
   const { topic, baseOffset, dueMs } = await appendBatch(world, request);
   const id = laterId(partition!, baseOffset!, dueMs!);

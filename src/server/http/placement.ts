@@ -15,8 +15,10 @@ export interface AppendTarget {
    * without a key go to one random partition.
    */
   readonly partition: number | 'any' | undefined;
-  /** Its sequence counts the records of one partition, so that `partition` is given with it. */
+  /** Its sequence counts the records of one partition. */
   readonly producer: ProducerTuple | undefined;
+  /** Without `partition`, a record with a key is refused if the topic has several partitions. */
+  readonly needsOnePartition?: boolean;
   /** The partition count by which the client has chosen `partition`. Such a client places refused records itself. */
   readonly placedBy?: number | undefined;
   readonly redirect: boolean;
@@ -52,13 +54,22 @@ export class Placement {
 
   /** The count that the appends name. */
   get placedBy(): number | undefined {
-    return this.#mayMove ? this.#count : this.#target.placedBy;
+    if (this.#mayMove) return this.#count;
+    return this.#target.placedBy ?? (this.#count > 0 ? this.#count : undefined);
   }
 
+  /** @throws LogError INVALID */
   partitionOf({ key }: Pick<NewRecord, 'key'>): number {
     const { partition } = this.#target;
     if (typeof partition === 'number') return partition;
-    return key === undefined ? this.#keyless : partitionOfKey(key, this.#count);
+    if (key === undefined) return this.#keyless;
+    if (this.#target.needsOnePartition === true && this.#count > 1) {
+      const { topic } = this.#target;
+      const what = `topic "${topic}" has ${this.#count} partitions, and Producer-Seq counts the records of one`;
+      const remedy = 'add ?partition=N with the partition of the key, or omit the Producer headers';
+      throw new LogError('INVALID', `${what}: ${remedy}`, { details: { topic } });
+    }
+    return partitionOfKey(key, this.#count);
   }
 
   /** Whether the records of a failed append are to be placed again, after update(). */
