@@ -444,7 +444,7 @@ describe('producer ids', () => {
     const topic = client.topic('orders', utf8);
     const first = topic.producer({ id: 'loader', epoch: 1 });
     await world.run(first.send({ value: 'a' }));
-    const second = topic.producer({ id: 'loader', epoch: 1 });
+    const second = topic.producer({ id: 'loader', epoch: 1, replay: true });
     expect(await world.run(second.send({ value: 'a' }))).toMatchObject({ duplicate: true, offset: 0 });
     expect(partition.values()).toEqual(['a']);
   });

@@ -7,7 +7,7 @@ import { type Scene, scene } from './support/setup.ts';
 const values = (count: number): string[] => Array.from({ length: count }, (_, at) => `v${at}`);
 
 function send({ client }: Scene, count: number, maxBatchRecords: number): Promise<Ack>[] {
-  const producer = client.topic('orders', utf8).producer({ id: 'job', epoch: 3, maxBatchRecords });
+  const producer = client.topic('orders', utf8).producer({ id: 'job', epoch: 3, replay: true, maxBatchRecords });
   return values(count).map((value) => producer.send({ value }));
 }
 

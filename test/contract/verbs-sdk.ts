@@ -29,7 +29,8 @@ export function sdkVerbs(face: Face, node: string, client: Client): Verbs {
     },
     tail: async (name, partition) => (await topic(name).tail(partition)).offset,
     producer(name, identity): NumberedProducer {
-      const producer = topic(name).producer(identity);
+      // The previous client has no such option, and always replays.
+      const producer = topic(name).producer(face === 'previous client' ? identity : { ...identity, replay: true });
       return { send: (value) => producer.send({ value, partition: 0 }), close: () => producer.close() };
     },
     close: () => client.close(),

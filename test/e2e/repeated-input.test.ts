@@ -27,7 +27,7 @@ describe('input that is repeated', () => {
     await client.admin.createTopic({ name: 'jobs' });
     const input = Array.from({ length: 1_000 }, (_, at) => `v${at}`);
     const run = async (count: number, maxBatchRecords: number) => {
-      const producer = client.topic('jobs', utf8).producer({ id: 'job', epoch: 3, maxBatchRecords });
+      const producer = client.topic('jobs', utf8).producer({ id: 'job', epoch: 3, replay: true, maxBatchRecords });
       const acks = await Promise.all(input.slice(0, count).map((value) => producer.send({ value })));
       await producer.close();
       return acks;

@@ -9,7 +9,7 @@ test('a refusal of the new part of a batch does not make the producer append the
   await client.admin.createTopic({ name: 'chats', streams: true });
   const chats = client.topic('chats', utf8);
   const run = async (keys: readonly string[]) => {
-    const producer = chats.producer({ id: 'import', epoch: 0, lingerMs: 20 });
+    const producer = chats.producer({ id: 'import', epoch: 0, replay: true, lingerMs: 20 });
     return await Promise.allSettled(keys.map((key) => producer.send({ key, value: key })));
   };
   await chats.stream('closed').append('first');

@@ -17,9 +17,14 @@ export interface ProducerOptions {
   readonly id?: string;
   /**
    * The fencing epoch, 0 to 4,000,000,000; needs `id`. A higher epoch fences all lower ones of the same id. The
-   * producer increments it when it continues after a failure, so leave gaps between your epochs.
+   * producer can increment it when it continues after a failure, so leave gaps between your epochs.
    */
   readonly epoch?: number;
+  /**
+   * Declares that the producer sends the input of an earlier run with this `id` and `epoch` again, from the beginning.
+   * The records that are already stored are skipped. Without it, a used epoch is refused. Default: false.
+   */
+  readonly replay?: boolean;
   /** How long a batch waits for more records. With 0, it waits only while batches are in flight. Default: 0. */
   readonly lingerMs?: number;
   /** The maximum number of records per batch. Default: 10000. */
@@ -42,6 +47,7 @@ export interface ProducerOptions {
 }
 
 export const PRODUCER_DEFAULTS: Required<Omit<ProducerOptions, 'id' | 'epoch'>> = {
+  replay: false,
   lingerMs: 0,
   // Large batches need less processor time for each record. maxBatchBytes is usually reached first.
   maxBatchRecords: 10_000,
@@ -56,6 +62,7 @@ export const PRODUCER_DEFAULTS: Required<Omit<ProducerOptions, 'id' | 'epoch'>> 
 const PRODUCER_OPTIONS: OptionNames<ProducerOptions> = {
   id: true,
   epoch: true,
+  replay: true,
   lingerMs: true,
   maxBatchRecords: true,
   maxBatchBytes: true,
@@ -69,6 +76,7 @@ const PRODUCER_OPTIONS: OptionNames<ProducerOptions> = {
 export interface ProducerSettings {
   readonly id: string | undefined;
   readonly epoch: number;
+  readonly replay: boolean;
   readonly lingerMs: number;
   readonly maxBatchRecords: number;
   readonly maxBatchBytes: number;
@@ -91,7 +99,7 @@ export function producerSettings(options: ProducerOptions, codecs?: Compression)
   checkOptions('producer()', options, PRODUCER_OPTIONS);
   const { id, epoch } = options;
   if ((id === undefined) !== (epoch === undefined)) {
-    // An id alone would start at epoch 0 again after a restart, and new records would be taken for copies of old ones.
+    // An id alone would start at epoch 0 again after a restart, which the earlier run has already used.
     throw new LogError('INVALID', 'A producer takes id and epoch together, or neither.');
   }
   if (id !== undefined && (typeof id !== 'string' || id === '' || id.length > ID_CHARS_MAX)) {
@@ -100,6 +108,9 @@ export function producerSettings(options: ProducerOptions, codecs?: Compression)
   // Two names that differ only in lone surrogates would have the same id.
   const problem = textProblem(id ?? '');
   if (problem !== undefined) throw new LogError('INVALID', `The id of a producer ${problem}.`);
+  const replay = options.replay ?? PRODUCER_DEFAULTS.replay;
+  if (typeof replay !== 'boolean') throw new LogError('INVALID', 'replay is true or false.');
+  if (replay && id === undefined) throw new LogError('INVALID', 'A producer with replay: true needs id and epoch.');
   const onFull = options.onFull ?? PRODUCER_DEFAULTS.onFull;
   if (onFull !== 'wait' && onFull !== 'reject') throw new LogError('INVALID', "onFull is 'wait' or 'reject'.");
   const autoResume = options.autoResume ?? PRODUCER_DEFAULTS.autoResume;
@@ -111,6 +122,7 @@ export function producerSettings(options: ProducerOptions, codecs?: Compression)
   return {
     id,
     epoch: integer('epoch', epoch ?? 0, 0, EPOCH_MAX),
+    replay,
     lingerMs: number('lingerMs', options.lingerMs ?? PRODUCER_DEFAULTS.lingerMs, 0, LINGER_MS_MAX),
     maxBatchRecords: integer('maxBatchRecords', options.maxBatchRecords ?? maxBatchRecords, 1, BATCH_RECORDS_MAX),
     maxBatchBytes: integer('maxBatchBytes', options.maxBatchBytes ?? maxBatchBytes, BATCH_BYTES_MIN, BATCH_BYTES_MAX),

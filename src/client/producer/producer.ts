@@ -28,8 +28,9 @@ export interface Producer<V, K = Uint8Array> extends AsyncDisposable {
    */
   flush(): Promise<void>;
   /**
-   * Continues after an unknown outcome, in the next epoch. After TOPIC_NOT_FOUND, a producer without `id` continues in
-   * the topic that has the name now. Otherwise it does nothing.
+   * Continues after an unknown outcome, in the next epoch. A producer with an `id` needs it after any failure. After
+   * TOPIC_NOT_FOUND, a producer without `id` continues in the topic that has the name now. Otherwise it does nothing.
+   * @throws the failure, if a producer with an `id` was fenced or has `replay`.
    */
   resume(): void;
   /** Records written to it are enqueued, with back-pressure. Closing it flushes. */

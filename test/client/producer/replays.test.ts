@@ -1,5 +1,6 @@
 /** A producer with an id dies, and another process sends the same input in the same epoch. */
 // @module-tag slow
+import { Readable } from 'node:stream';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../../src/broker/topics.ts';
 import { Connection } from '../../../src/client/connection/connection.ts';
@@ -11,7 +12,8 @@ import { outcomeOf, scene } from '../support/setup.ts';
 
 type Input = readonly NewRecord<number, string>[];
 
-const NAMED = { id: 'import', epoch: 7 };
+const NAMED = { id: 'import', epoch: 7, replay: true };
+const NEW = { replay: false };
 const NUMBERS = Array.from({ length: 60 }, (_, at) => at);
 const KEYLESS: Input = NUMBERS.map((value) => ({ value }));
 const KEYED: Input = NUMBERS.map((value) => ({ key: `customer ${value}`, value }));
@@ -21,7 +23,6 @@ const REFUSED = 'PRODUCER_FENCED none';
 
 async function setUp(partitions: number, nodes: 1 | 3 = 1) {
   const broker = await testBroker({ nodes });
-  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(async () => {
     await broker.stop();
     vi.restoreAllMocks();
@@ -52,7 +53,6 @@ async function setUp(partitions: number, nodes: 1 | 3 = 1) {
       }
       return values.filter((value) => value >= 0).sort((a, b) => a - b);
     },
-    warnings: (): string[] => stderr.mock.calls.map(([line]) => String(line)).filter((line) => line.includes('epoch')),
   };
 }
 
@@ -66,31 +66,69 @@ function beforeNextAppend(before: () => Promise<unknown>): void {
   });
 }
 
-test.each(KINDS)('a replay of %s records in other batches stores each once, and warns once', async (kind) => {
-  const { load, stored, warnings } = await setUp(4);
-  await load(INPUTS[kind].slice(0, 37), { maxBatchRecords: 5 });
-  expect(warnings()).toEqual([]);
+test.each(KINDS)('a replay of %s records in other batches stores each once', async (kind) => {
+  const { load, stored } = await setUp(4);
+  await load(INPUTS[kind].slice(0, 37), { ...NEW, maxBatchRecords: 5 });
   expect(await load(INPUTS[kind], { maxBatchRecords: 3 })).toBe('ok');
   expect(await stored()).toEqual(NUMBERS);
-  expect(warnings()).toEqual([expect.stringMatching(/producer "import" with epoch 7.*use a higher epoch/)]);
 });
 
-test('a record that is refused before or after the lookup does not move the later ones', async () => {
-  const { start, stored } = await setUp(4);
-  for (const isLookedUp of [false, true]) {
-    const producer = start();
-    const first = producer.send(KEYLESS[0]!);
-    if (isLookedUp) await first;
-    const refused = outcomeOf(producer.send({ value: -1, partition: 0.5 }));
-    for (const record of KEYLESS.slice(1, isLookedUp ? undefined : 22)) producer.enqueue(record);
-    await producer.close();
-    expect(await refused).toBe('PARTITION_NOT_FOUND none');
-  }
+test.each([undefined, 1])('new input in a used epoch stores nothing, with the partition %s', async (partition) => {
+  const { load, start, stored } = await setUp(4);
+  await load([{ value: 0, partition: 3 }], NEW);
+  const producer = start(NEW);
+  await expect(producer.send({ value: 1, partition })).rejects.toMatchObject({
+    code: 'PRODUCER_FENCED',
+    outcome: 'none',
+    message: expect.stringMatching(/producer "import" with epoch 7.*higher epoch.*replay: true/),
+  });
+  expect(() => producer.resume()).toThrow('replay: true');
+  expect(await load(KEYLESS, { ...NEW, epoch: 6 })).toBe(REFUSED);
+  expect(await stored()).toEqual([0]);
+  expect(await load(KEYLESS.slice(1), { ...NEW, epoch: 8 })).toBe('ok');
   expect(await stored()).toEqual(NUMBERS);
 });
 
-test('a first batch that is acknowledged as the duplicate of its own attempt causes no warning', async () => {
-  const { start, warnings } = await setUp(1);
+test.each([false, true])('a producer stops at a refused record; after the lookup: %s', async (isLookedUp) => {
+  const { load, start, stored } = await setUp(4);
+  const producer = start(NEW);
+  const first = producer.send(KEYLESS[0]!);
+  if (isLookedUp) await first;
+  const sends = [{ value: 1, partition: 0.5 }, ...KEYLESS.slice(2)].map((record) => outcomeOf(producer.send(record)));
+  expect(new Set(await Promise.all(sends))).toEqual(new Set(['PARTITION_NOT_FOUND none']));
+  expect(await outcomeOf(producer.close())).toBe('PARTITION_NOT_FOUND none');
+  expect(await stored()).toEqual([0]);
+  expect(await load(KEYLESS)).toBe('ok');
+  expect(await stored()).toEqual(NUMBERS);
+});
+
+test('an import through writable ends at a record that is too large, and its corrected replay is whole', async () => {
+  const { load, start, stored } = await setUp(2);
+  const producer = start(NEW);
+  const input = KEYED.with(30, { ...KEYED[30]!, headers: { note: 'x'.repeat(2 ** 21) } });
+  expect(await outcomeOf((Readable.toWeb(Readable.from(input)) as ReadableStream).pipeTo(producer.writable))).toBe('TOO_LARGE none');
+  await outcomeOf(producer.close());
+  expect(await stored()).toEqual(NUMBERS.slice(0, 30));
+  expect(await load(KEYED)).toBe('ok');
+  expect(await stored()).toEqual(NUMBERS);
+});
+
+test('a batch that fails during a replay ends it, and the next replay stores each record once', async () => {
+  const { load, start, stored } = await setUp(1);
+  await load(KEYLESS.slice(0, 30), NEW);
+  vi.spyOn(Connection.prototype, 'append').mockImplementationOnce((_message, _batch, { onNack }) => {
+    queueMicrotask(() => onNack(new LogError('FORBIDDEN', 'The permission is missing.', { outcome: 'none' })));
+  });
+  const producer = start({ maxBatchRecords: 5, maxInFlight: 1 });
+  for (const record of KEYLESS) producer.enqueue(record);
+  expect(await outcomeOf(producer.flush())).toBe('FORBIDDEN none');
+  expect(() => producer.resume()).toThrow('replay the input with a new producer');
+  expect(await load(KEYLESS)).toBe('ok');
+  expect(await stored()).toEqual(NUMBERS);
+});
+
+test('a first batch that is acknowledged as the duplicate of its own attempt is no replay', async () => {
+  const { start } = await setUp(1);
   const { append } = Connection.prototype;
   vi.spyOn(Connection.prototype, 'append').mockImplementationOnce(function (
     this: Connection,
@@ -100,8 +138,7 @@ test('a first batch that is acknowledged as the duplicate of its own attempt cau
   ) {
     append.call(this, message, batch, { onAck: () => onNack(new LogError('TIMEOUT')), onNack });
   });
-  expect(await start().send({ value: 0 })).toMatchObject({ duplicate: true });
-  expect(warnings()).toEqual([]);
+  expect(await start(NEW).send({ value: 0 })).toMatchObject({ duplicate: true });
 });
 
 test('keyless records wait for their partition while it has no leader, and those of the others do not', async () => {
@@ -123,13 +160,14 @@ test('keyless records wait for their partition while it has no leader, and those
 test('a replay is refused if records were stored after one that failed unsent', async () => {
   const { world, cluster, client } = await scene({ requestTimeoutMs: 2_000 });
   const topic = client.topic('orders', json<number>());
-  const producer = topic.producer(NAMED);
+  const producer = topic.producer({ ...NAMED, ...NEW });
   await world.run(producer.send({ value: 0 }));
   for (const node of cluster.nodes) node.kill();
   await world.advance(100);
   expect(await world.run(outcomeOf(producer.send({ value: 1 })))).toMatch(/ none$/);
   for (const node of cluster.nodes) node.state = 'up';
   await world.advance(10_000);
+  producer.resume();
   await world.run(producer.send({ value: 2 }));
   expect(await world.run(outcomeOf(topic.producer(NAMED).send({ value: 0 })))).toMatch(/^PRODUCER_FENCED/);
 });
@@ -157,19 +195,20 @@ test.each([0, 1])('a replay is refused if all its records belong to partition %i
 
 test('a replay across a growth stores nothing, although a failed batch has raised the epoch', async () => {
   const { load, start, grow, stored } = await setUp(1);
-  const first = start();
+  const first = start(NEW);
   await Promise.all(KEYLESS.slice(0, 29).map((record) => first.send(record)));
   vi.spyOn(Connection.prototype, 'append').mockImplementationOnce((_message, _batch, { onNack }) => {
     queueMicrotask(() => onNack(new LogError('FORBIDDEN', 'The permission is missing.', { outcome: 'none' })));
   });
   expect(await outcomeOf(first.send(KEYLESS[29]!))).toBe('FORBIDDEN none');
+  first.resume();
   await first.send(KEYLESS[29]!);
   await grow(2);
   expect(await load(KEYLESS)).toBe(REFUSED);
   expect(await stored()).toEqual(NUMBERS.slice(0, 30));
 });
 
-test('a replay is right if it resumes with the records that a failed check has dropped', async () => {
+test('a replay whose check has failed cannot be resumed, and the next one is right', async () => {
   const { load, start, grow, stored } = await setUp(1);
   await grow(2);
   await load(KEYLESS.slice(0, 30));
@@ -177,9 +216,8 @@ test('a replay is right if it resumes with the records that a failed check has d
   const producer = start();
   for (const record of KEYLESS.slice(0, 10)) producer.enqueue(record);
   expect(await outcomeOf(producer.flush())).toBe('FORBIDDEN none');
-  producer.resume();
-  for (const record of KEYLESS) producer.enqueue(record);
-  await producer.close();
+  expect(() => producer.resume()).toThrow('replay the input with a new producer');
+  expect(await load(KEYLESS)).toBe('ok');
   expect(await stored()).toEqual(NUMBERS);
 });
 
@@ -267,7 +305,7 @@ test('a producer stops if an earlier partition cannot answer, and continues afte
   await grow(2);
   const key = KEYED.find((record) => partitionOfKey(Buffer.from(record.key!), 2) === 1)!.key!;
   await broker.kill('leader', 'orders');
-  const producer = start();
+  const producer = start(NEW);
   expect(await outcomeOf(producer.send({ key, value: 0 }))).toMatch(/ none$/);
   expect(() => producer.enqueue({ key, value: 1 })).toThrow('call resume()');
   await broker.restart();
@@ -275,11 +313,14 @@ test('a producer stops if an earlier partition cannot answer, and continues afte
   expect(await producer.send({ key, value: 0 })).toMatchObject({ partition: 1, offset: 0 });
 });
 
-test('a producer asks nothing about a topic that has never grown', async () => {
+test.each([
+  [true, 0],
+  [false, 1],
+])('in a topic that has never grown, a producer with replay: %s asks %i times', async (replay, count) => {
   const { load } = await setUp(2);
   const run = vi.spyOn(Requests.prototype, 'run');
-  expect(await load(KEYLESS)).toBe('ok');
-  expect(run.mock.calls.map(([name]) => name)).not.toContain('checkReplay');
+  expect(await load(KEYLESS, { replay, maxBatchRecords: 1 })).toBe('ok');
+  expect(run.mock.calls.filter(([name]) => name === 'checkReplay')).toHaveLength(count);
 });
 
 test.each([

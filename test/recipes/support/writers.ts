@@ -60,7 +60,7 @@ export const WRITERS: readonly Recipe[] = [
     survives: 'crash',
     refusal: 'PRODUCER_FENCED',
     async run(app) {
-      const producer = app.orders.producer({ id: 'import', epoch: 1 });
+      const producer = app.orders.producer({ id: 'import', epoch: 1, replay: true });
       for await (const order of ordersOf(app)) if (!producer.enqueue(order)) await producer.drained();
       await producer.flush();
     },
@@ -209,7 +209,12 @@ export const WRITERS: readonly Recipe[] = [
     async run(app) {
       let sequence = 0;
       for await (const burst of app.input()) {
-        await request(app, 'POST topics/orders/records', { records: burst.map(toText) }, producerAt(sequence));
+        await request(
+          app,
+          'POST topics/orders/records?partition=0',
+          { records: burst.map(toText) },
+          producerAt(sequence),
+        );
         sequence += burst.length;
       }
     },

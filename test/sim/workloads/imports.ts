@@ -124,7 +124,7 @@ class Imports {
   }
 
   async #send(it: SimClient, one: Import): Promise<void> {
-    const options = { id: one.id, epoch: 1, maxBatchRecords: it.random.pick([1, 3, 100]) };
+    const options = { id: one.id, epoch: 1, replay: one.processes > 1, maxBatchRecords: it.random.pick([1, 3, 100]) };
     const producer = it.sdk.topic(TOPIC, json<string>()).producer(options);
     const sends: Promise<void>[] = [];
     let hasFailed = false;

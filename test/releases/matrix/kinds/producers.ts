@@ -19,7 +19,7 @@ export const producers: Kind = {
     return async ({ client }) => {
       const stale = client.topic(topic, utf8).producer({ id: 'import', epoch: 2 });
       await expect(stale.send({ value: 'stale' })).rejects.toMatchObject({ code: 'PRODUCER_FENCED' });
-      await using replay = client.topic(topic, utf8).producer({ id: 'import', epoch: 3 });
+      await using replay = client.topic(topic, utf8).producer({ id: 'import', epoch: 3, replay: true });
       const duplicates: boolean[] = [];
       for (const value of VALUES) duplicates.push((await replay.send({ value })).duplicate);
       expect(duplicates).toEqual([true, true, true, false, false]);
