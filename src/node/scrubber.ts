@@ -1,5 +1,5 @@
 /**
- * Reads all sealed segments of this node again and again, one partition after the other, at a limited number of bytes
+ * Reads all segments of this node again and again, one partition after the other, at a limited number of bytes
  * per second (storage/log/scrub.ts). Damage that it finds is repaired from peers by the next run of maintenance.ts.
  */
 import type { Env } from '../base/env.ts';
@@ -70,7 +70,7 @@ export class Scrubber {
     }
     const tookMs = Math.round(env.clock.monotonicMs() - startedMs);
     metrics.set('logdrive_scrub_last_round_time_seconds', env.clock.nowMs() / 1_000);
-    env.logger.info({ tookMs, damages }, 'scrubbed all sealed segments');
+    env.logger.info({ tookMs, damages }, 'scrubbed all segments');
   }
 
   /** Waits for the time that these bytes take at the allowed rate, at least until the end of this event-loop tick. */

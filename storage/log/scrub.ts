@@ -1,10 +1,13 @@
 /**
- * One pass over the sealed segments of a log that reads and checks every byte. So damage is found while other replicas
+ * One pass over the segments of a log that reads and checks every flushed byte. So damage is found while other replicas
  * can still repair it. The pass only reads. log-reader.ts records the damage that it finds; derived data (header,
  * footer, plain size) is written again between flushes.
  *
  * It runs concurrently with everything else, outside the write queue. It skips segments that are trimmed, cut or
- * compacted meanwhile, and leaves those sealed after its start to the next pass, so that it ends.
+ * compacted meanwhile, and leaves those begun after its start to the next pass, so that it ends.
+ *
+ * The active segment is read up to the end that was flushed when its scan began. An append writes only after that end.
+ * A cut changes the list of segments before it changes a file, and the pass checks that list after every read.
  */
 
 import type { ReadableFile } from '../disk/disk.ts';
@@ -21,7 +24,7 @@ import { PackedFile } from './packed-file.ts';
 import { needsRepacking } from './segment-copy.ts';
 import { hasOwnHeader, writeHeader } from './segment-header.ts';
 import { readIndex } from './segment-reader.ts';
-import { scanProven } from './segment-scan.ts';
+import { type Fault, scanProven } from './segment-scan.ts';
 import type { Segments } from './segments.ts';
 import type { StoredSegment } from './stored-segment.ts';
 
@@ -41,6 +44,7 @@ export interface ScrubParts {
 
 export interface ScrubLog {
   assertOpen(): void;
+  commitHint(): LogIndex;
   observe(event: LogEvent): void;
   /** Packs the segment with this entry. Undefined when nothing was replaced. */
   pack(index: LogIndex): Promise<object | undefined>;
@@ -54,12 +58,12 @@ export interface ScrubLog {
  */
 export async function scrub(parts: ScrubParts, log: ScrubLog, pace: Throttle): Promise<number> {
   const { segments } = parts;
-  const upTo = segments.sealed.at(-1)?.last.index ?? 0;
+  const upTo = segments.active.last.index;
   let damages = 0;
   let failure: StorageError | undefined;
   // Each segment is looked up by index, since the list may have changed.
   for (let after = 0; after < upTo; ) {
-    const segment = segments.sealed.find(({ last }) => last.index > after);
+    const segment = segments.all().find(({ before, last }) => last.index > Math.max(after, before.index));
     if (segment === undefined) break;
     after = segment.last.index;
     try {
@@ -75,7 +79,7 @@ export async function scrub(parts: ScrubParts, log: ScrubLog, pace: Throttle): P
 }
 
 async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSegment, pace: Throttle): Promise<number> {
-  const { context, segments, commit, reader, damage } = parts;
+  const { context, segments, commit, reader } = parts;
   // The pass opens its own handle, so that it does not evict the handles of readers from the cache.
   const file = await openSegment(context.disk, segment.path).catch(async (error: unknown) => {
     if (!(await reader.recreateIfMissing(segment, error))) throw error;
@@ -94,17 +98,11 @@ async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSeg
     const marks = new IndexTable();
     const note = (header: EntryHeader, position: ByteCount, frame: number): void => marks.add(header, position, frame);
     const { faults, savedBytes } = await scanProven(paced, context.own, segment, note, CHUNK_BYTES);
-    if (faults.length > 0) {
-      const known = damage.countIn(segment.segmentId);
-      await reader.checkSegment(segment);
-      const found = Math.max(0, damage.countIn(segment.segmentId) - known);
-      // Damaged empty frames that cannot be written in place have no entry whose repair would replace the file.
-      const left = damage.all.filter(({ segmentId }) => segmentId === segment.segmentId);
-      if (left.length > 0 && left.every(({ fault }) => fault.before.index === fault.after.index) && !commit.isFull) {
-        await replaceFile(log, segment, 'rewrite');
-      }
-      return found;
+    if (!segment.isSealed) {
+      // Entries that are not committed may be cut at any time, and a later pass checks those that stay.
+      return faults.some((fault) => isCommitted(fault, log)) ? await recordDamage(parts, log, segment) : 0;
     }
+    if (faults.length > 0) return await recordDamage(parts, log, segment);
     if (file instanceof PackedFile) {
       if (await needsRepacking(file, { own: context.own, segment })) {
         if (context.disk.pinsOpenFiles) await close();
@@ -123,6 +121,28 @@ async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSeg
   } finally {
     await close();
   }
+}
+
+/** Whether a damaged region begins in the committed part of the log. The region may hold only empty frames. */
+function isCommitted({ before, after }: Fault, log: ScrubLog): boolean {
+  return Math.min(before.index + 1, after.index) <= log.commitHint();
+}
+
+/** Scans a segment again, and records its damage. Returns the number of damaged regions that were not known. */
+async function recordDamage(parts: ScrubParts, log: ScrubLog, { segmentId }: StoredSegment): Promise<number> {
+  const { segments, commit, reader, damage } = parts;
+  // The segment may have grown since the pass read it, and this scan replaces all that is known about its damage.
+  const segment = segments.all().find((listed) => listed.segmentId === segmentId);
+  if (segment === undefined) return 0;
+  const known = damage.countIn(segmentId);
+  await reader.checkSegment(segment);
+  const found = Math.max(0, damage.countIn(segmentId) - known);
+  // Damaged empty frames that cannot be written in place have no entry whose repair would replace the file.
+  const left = damage.all.filter((each) => each.segmentId === segmentId);
+  if (left.length > 0 && left.every(({ fault }) => fault.before.index === fault.after.index) && !commit.isFull) {
+    await replaceFile(log, segment, 'rewrite');
+  }
+  return found;
 }
 
 /** Repairs the derived data of a file that cannot be written in place. A full disk leaves that to the next pass. */
@@ -150,7 +170,8 @@ async function rewriteDerived(
     return (await unlessMissing(write())) ?? false;
   });
   // A segment that was cut has no footer until one is needed. That is no damage, so it is not reported.
-  if (isRewritten && segment.fileBytes > segment.dataEnd) log.observe({ kind: 'repaired', file: segment.path });
+  const wasDamaged = !segment.isSealed || segment.fileBytes > segment.dataEnd;
+  if (isRewritten && wasDamaged) log.observe({ kind: 'repaired', file: segment.path });
 }
 
 /** Reads as `file` does, in small reads with a pause after each. */

@@ -63,7 +63,7 @@ describe('the scrub', () => {
     const line = cluster.node('n2').lines.find(({ message }) => message.startsWith('stored entries are damaged'));
     expect(line?.fields).toMatchObject({ topic: 't', partition: 0, file: path, index: expect.any(Number) });
     expect((line!.fields as { position: number }).position).toBeLessThanOrEqual(20_000);
-    expect(cluster.node('n2').lines.some(({ message }) => message === 'scrubbed all sealed segments')).toBe(true);
+    expect(cluster.node('n2').lines.some(({ message }) => message === 'scrubbed all segments')).toBe(true);
   });
 
   test('finds pages that the disk cannot read, and writes their segment again elsewhere', async () => {
@@ -91,7 +91,7 @@ describe('the scrub', () => {
   test('stays within its rate limit, and starts one round per period', async () => {
     const { cluster } = await filled();
     const rounds = (): number =>
-      cluster.node('n1').lines.filter(({ message }) => message === 'scrubbed all sealed segments').length;
+      cluster.node('n1').lines.filter(({ message }) => message === 'scrubbed all segments').length;
     const before = rounds();
     await cluster.time.advance(6 * PERIOD_MS);
     expect(rounds() - before).toBeGreaterThanOrEqual(5);

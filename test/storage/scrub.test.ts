@@ -3,7 +3,7 @@
 import { closeSync, mkdtempSync, openSync, readFileSync, readSync, rmSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { type Log, type LogEvent, MemoryDisk, NodeDisk } from '../../storage/index.ts';
 import { nextEntries, openLog, readAll } from '../support/storage-fixture.ts';
 
@@ -96,6 +96,71 @@ describe('a scrub', () => {
     await fill(log);
     const scrubbing = log.scrub(() => log.close());
     await expect(scrubbing).rejects.toMatchObject({ code: 'CLOSED' });
+  });
+});
+
+describe('a scrub of the active segment', () => {
+  /** A log on real files whose only segment has six flushed entries of 100 KB, each in a frame of its own. */
+  async function activeLog(): Promise<{ log: Log; file: string; events: LogEvent[] }> {
+    const path = mkdtempSync(join(tmpdir(), 'logdrive-scrub-'));
+    const events: LogEvent[] = [];
+    const observe = (event: LogEvent): void => void events.push(event);
+    const { directory, log } = await openLog(new NodeDisk(), { path, observe, segmentBytes: 4 * 1024 * 1024 });
+    onTestFinished(async () => {
+      await directory.close();
+      rmSync(path, { recursive: true });
+    });
+    for (let i = 0; i < 6; i++) await append(log, 100_000);
+    events.length = 0;
+    return { log, file: `${path}/logs/0000000001/0000000000000001.segment`, events };
+  }
+
+  async function append(log: Log, payloadBytes: number): Promise<void> {
+    log.append(nextEntries(log, [{ payloadBytes }]));
+    await log.flush();
+  }
+
+  test.each([2, 6])('finds a flipped bit in entry %i once that is committed', async (index) => {
+    const { log, file } = await activeLog();
+    flip(file, index * 100_000 - 50_000);
+    log.setCommitHint(index - 1);
+    expect(await log.scrub(AT_ONCE)).toBe(0);
+    log.setCommitHint(index);
+    expect(await log.scrub(AT_ONCE)).toBe(1);
+    expect(log.damage).toMatchObject([{ file, firstIndex: index, lastIndex: index, where: 'tail' }]);
+    expect(await log.scrub(AT_ONCE)).toBe(0);
+  });
+
+  test('restores its header', async () => {
+    const { log, file, events } = await activeLog();
+    const sound = readFileSync(file).subarray(0, 600_000);
+    flip(file, 30);
+    expect(await log.scrub(AT_ONCE)).toBe(0);
+    expect(events).toEqual([{ kind: 'repaired', file }]);
+    expect(readFileSync(file).subarray(0, 600_000).equals(sound)).toBe(true);
+  });
+
+  const CHANGES: Record<string, (log: Log) => Promise<unknown>> = {
+    'an append': (log) => append(log, 70_000),
+    'a roll': (log) => log.roll(),
+    'a cut whose entries are replaced and committed': async (log) => {
+      log.truncateSuffix(3);
+      for (let i = 0; i < 5; i++) await append(log, 90_000);
+      log.setCommitHint(log.lastIndex);
+    },
+  };
+
+  const moments = Object.keys(CHANGES).flatMap((name) => [1, 2, 3, 4, 5].map((read) => [name, read] as const));
+  test.each(moments)('takes %s after read %i for no damage', async (name, read) => {
+    const { log, events } = await activeLog();
+    log.setCommitHint(2);
+    let reads = 0;
+    const found = await log.scrub(async () => {
+      if (++reads === read) await CHANGES[name]!(log);
+    });
+    expect(reads).toBeGreaterThanOrEqual(read);
+    expect([found, await log.scrub(AT_ONCE), log.damage]).toEqual([0, 0, []]);
+    expect(events.filter(({ kind }) => kind === 'damage' || kind === 'repaired')).toEqual([]);
   });
 });
 
