@@ -42,6 +42,10 @@ describe('appending', () => {
     ['application/x-www-form-urlencoded', 'hello'],
     ['application/x-www-form-urlencoded', '{"records":7}'],
     ['text/plain', '{"id":7,"records":[]}'],
+    ['text/plain', '{"value":"a"}\n'],
+    ['text/plain', '{"timestamp":1,"text":"a"}\n{"timestamp":2,"text":"b"}\n'],
+    ['text/plain', JSON.stringify({ value: '{"value":"a"}\n{"value":"b"}' })],
+    ['application/octet-stream', '{"value":"a"}\n{"value":"b"}\n'],
     ['text/plain; charset=latin1', 'x'],
   ])('a body of type %s is one record, byte for byte', async (type, body) => {
     const answer = await call('POST', '/v1/topics/orders/records', { body, headers: { 'content-type': type } });
@@ -62,6 +66,8 @@ describe('appending', () => {
   test.each([
     ['records', 'application/x-www-form-urlencoded', '{"records":[{"value":"a"}]}'],
     ['records', 'text/plain;charset=UTF-8', '\ufeff{\r\n  "records" : [{"value":"a"}]}'],
+    ['records', 'text/json', '{"records":[{"value":"a"}]}'],
+    ['records', 'application/x-json', '{"records":[{"value":"a"}]}'],
     ['records', undefined, '{"records":[{"value":"a"}]}'],
     ['records?deliverAfterMs=5', 'text/plain', '{"records":[{"value":"a"}]}'],
     ['jobs', 'application/x-www-form-urlencoded', '{"jobs":[{"value":"a"}]}'],
@@ -72,6 +78,16 @@ describe('appending', () => {
     const answer = await call('POST', `/v1/topics/orders/${route}`, { body: Buffer.from(text), headers });
     expectProblem(answer, 400, 'INVALID');
     expect(JSON.stringify(answer.json)).toMatch(/application\/json.*application\/octet-stream/);
+    expect(listener.broker.appends).toEqual([]);
+  });
+
+  test.each([
+    ['text/plain', '{"key":"ann","value":"a"}\r\n{"value":"b"}\r\n'],
+    ['application/x-www-form-urlencoded', '{"value":"a"}{"value":"b"}'],
+  ])('lines of records that are sent as %s are refused, and not stored as one value', async (type, body) => {
+    const answer = await call('POST', '/v1/topics/orders/records', { body, headers: { 'content-type': type } });
+    expectProblem(answer, 400, 'INVALID');
+    expect(JSON.stringify(answer.json)).toMatch(/application\/x-ndjson.*application\/octet-stream/);
     expect(listener.broker.appends).toEqual([]);
   });
 
