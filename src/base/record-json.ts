@@ -14,6 +14,7 @@ import {
   LogError,
   type NewRecord,
   objectOf,
+  RECORD_HEADERS_MAX,
   type RecordHeader,
 } from '../protocol/index.ts';
 
@@ -51,7 +52,8 @@ export function recordOfJson(json: unknown): NewRecord {
     value,
     ...(offset !== undefined && { offset }),
     key: bytesOf(fields, 'key'),
-    headers: headersOf(fields.headers),
+    // A record that was read may come from Kafka, which has no limit on headers.
+    headers: headersOf(fields.headers, offset === undefined ? RECORD_HEADERS_MAX : Number.POSITIVE_INFINITY),
     ...(fields.isNull !== undefined && { isNull: FIELD_CHECKS.flag(fields.isNull, 'isNull') }),
     ...(fields.timestamp !== undefined && { timestampMs: integerOf(fields.timestamp, 'timestamp', earliestMs) }),
   };
@@ -110,9 +112,10 @@ export function fromBase64(text: unknown, name: string): Uint8Array {
   return OPTIONAL.Buffer?.from(text, 'base64') ?? Uint8Array.from(atob(text), (char) => char.charCodeAt(0));
 }
 
-function headersOf(value: unknown): readonly RecordHeader[] {
+function headersOf(value: unknown, countMax: number): readonly RecordHeader[] {
   if (value === undefined) return [];
   if (Array.isArray(value)) {
+    expectHeaderCount(value.length, countMax);
     return value.map((item) => {
       const fields = objectOf(item, ['key', 'value', 'valueBase64', 'isNull'], 'a header');
       const bytes = bytesOf(fields, 'value');
@@ -124,7 +127,13 @@ function headersOf(value: unknown): readonly RecordHeader[] {
   if (typeof value !== 'object' || value === null) {
     throw new LogError('INVALID', 'headers must be an object of strings or a list of {key, value}');
   }
-  return Object.entries(value).map(([key, text]) => ({ key: headerKey(key), value: fromText(text, 'a header') }));
+  const entries = Object.entries(value);
+  expectHeaderCount(entries.length, countMax);
+  return entries.map(([key, text]) => ({ key: headerKey(key), value: fromText(text, 'a header') }));
+}
+
+function expectHeaderCount(count: number, countMax: number): void {
+  if (count > countMax) throw new LogError('INVALID', `A record has at most ${countMax} headers, not ${count}.`);
 }
 
 function headerKey(key: unknown): string {

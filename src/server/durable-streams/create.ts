@@ -2,8 +2,9 @@
  * Creates Durable Streams, also forks: a fork begins with the records of another stream up to some point, which are
  * read from there. That stream gets a marker that names the fork, and is kept as long as the fork is.
  */
-import { parseJson } from '../../base/json.ts';
+
 import { type HeaderTexts, idOfSource, LogError, lastOffsetOf, type NewRecord, SOURCE } from '../../protocol/index.ts';
+import { parseBody } from '../http/json-body.ts';
 import type { Preconditions } from '../http/preconditions.ts';
 import { headerText } from '../http/values.ts';
 import { readPage } from './pages.ts';
@@ -99,7 +100,7 @@ export async function createStream(stream: DurableStream, creation: Creation): P
 /** Whether a request asks for a subscription. Other requests create streams under that path, as they always have. */
 function isSubscription(name: string, settings: Settings, body: Uint8Array): boolean {
   if (!name.startsWith(SUBSCRIPTIONS) || !isJson(settings) || body.length === 0) return false;
-  return SUBSCRIPTION_TYPES.includes((parseJson(body) as { readonly type?: unknown } | null)?.type);
+  return SUBSCRIPTION_TYPES.includes((parseBody(body) as { readonly type?: unknown } | null)?.type);
 }
 
 /** Whether a request would create the stream as it is. What a fork does not say, it has from its source. */

@@ -6,7 +6,6 @@
 import { type AppendRequest, type AppendResult, type BrokerApi, checkRecordSize } from '../../api/index.ts';
 import type { Env } from '../../base/env.ts';
 import { groupBy } from '../../base/group-by.ts';
-import { parseJson } from '../../base/json.ts';
 import { recordOfJson } from '../../base/record-json.ts';
 import {
   BATCH_RECORDS_MAX,
@@ -21,6 +20,7 @@ import {
   type ProducerTuple,
   shownDetails,
 } from '../../protocol/index.ts';
+import { parseBody } from './json-body.ts';
 import { type AppendTarget, Placement } from './placement.ts';
 import { type Tracing, withTrace } from './trace.ts';
 import { numberOf } from './values.ts';
@@ -87,7 +87,7 @@ export function appendJson(world: AppendDependencies, target: AppendTarget, body
 
 /** @throws LogError INVALID */
 export function recordsOfJson(body: Uint8Array): readonly NewRecord[] {
-  return recordsIn(parseJson(body));
+  return recordsIn(parseBody(body));
 }
 
 /** @throws LogError INVALID */

@@ -4,7 +4,6 @@
  */
 
 import { groupBy } from '../../base/group-by.ts';
-import { parseJson } from '../../base/json.ts';
 import { recordOfJson } from '../../base/record-json.ts';
 import { withMoment } from '../../base/times.ts';
 import {
@@ -35,6 +34,7 @@ import {
 } from './append.ts';
 import { expectRawValue } from './body-types.ts';
 import { expectUtf8Names, type HttpRequest } from './exchange.ts';
+import { parseBody } from './json-body.ts';
 import { type AppendTarget, Placement } from './placement.ts';
 import { expectNoVersion } from './preconditions.ts';
 import { withTrace } from './trace.ts';
@@ -71,7 +71,7 @@ export async function enqueueJobs(
   };
   const bytes = (request.body as Buffer | undefined) ?? Buffer.alloc(0);
   expectRawValue(mediaType, bytes);
-  const json = mediaType === 'application/json' ? parseJson(bytes) : undefined;
+  const json = mediaType === 'application/json' ? parseBody(bytes) : undefined;
   if (typeof json === 'object' && json !== null && 'jobs' in json) {
     const misplaced = JOB_OPTION_NAMES.find((name) => query[name] !== undefined);
     if (misplaced !== undefined) throw new LogError('INVALID', `in a list, ${misplaced} is a member of each job`);

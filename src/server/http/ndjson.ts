@@ -6,7 +6,6 @@
 import { IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
 import type { Env } from '../../base/env.ts';
-import { parseJson } from '../../base/json.ts';
 import { isBlankLine, layoutAdvice } from '../../base/json-lines.ts';
 import { recordOfJson } from '../../base/record-json.ts';
 import { orAfter } from '../../base/waits.ts';
@@ -20,6 +19,7 @@ import {
 } from '../../protocol/index.ts';
 import { type AppendDependencies, type Appended, checkRecord, RequestAppends, type SealedBatch } from './append.ts';
 import { bodyFailure } from './body.ts';
+import { parseBody } from './json-body.ts';
 import { splitLines } from './ndjson-lines.ts';
 import { type AppendTarget, Placement } from './placement.ts';
 import { withTrace } from './trace.ts';
@@ -167,7 +167,7 @@ function settlesWithin(promise: Promise<unknown>, ms: number, timers: Env['timer
 
 function parseLine(text: Uint8Array): NewRecord {
   try {
-    return recordOfJson(parseJson(text));
+    return recordOfJson(parseBody(text));
   } catch (cause) {
     const advice = layoutAdvice(text);
     throw advice === undefined ? cause : new LogError('INVALID', advice, { cause });
