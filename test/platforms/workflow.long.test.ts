@@ -222,9 +222,14 @@ for (const target of TARGETS) {
     if (CAN_PAUSE) {
       test('a paused node keeps its folder, also if its lock accepts no more connections', async () => {
         const serve = [LOGDRIVE, 'serve', '--bootstrap', '--data-dir', 'alone', '--listen', '127.0.0.1:0'];
+        if (isWindows) {
+          const refused = project.start(serve);
+          await refused.prints(/is for development.*--allow-windows/);
+          await refused.ends(2);
+          serve.push('--allow-windows');
+        }
         const first = project.start(serve);
         await first.prints(/node started/);
-        expect(first.text().match(/is for development/g) ?? []).toHaveLength(isWindows ? 1 : 0);
         await whilePaused({ signal: (name) => void first.child.kill(name) }, async () => {
           const socket = fs.readdirSync(project.path('alone')).find((name) => name.startsWith('held.'))!;
           if (isWindows) await project.app('occupyPipe', socket);
