@@ -40,7 +40,7 @@ export class NodeArchive {
     const { url } = config.archive;
     if (simulated !== undefined) return new NodeArchive({ isFolder: false, open: () => simulated }, metrics);
     if (url === undefined) return undefined;
-    const place = isBucketUrl(url) ? await bucketOf(url, config, logger) : folderOf(resolve(url), config, logger);
+    const place = isBucketUrl(url) ? await bucketOf(url, config, logger) : folderOf(resolve(url), config);
     return new NodeArchive(place, metrics);
   }
 
@@ -69,12 +69,12 @@ export class NodeArchive {
 }
 
 /** Compares paths as text, because resolving a link could hang on the mount. */
-function folderOf(folder: string, { storage, dataDir }: Config, logger: Logger): Place {
+function folderOf(folder: string, { storage, dataDir }: Config): Place {
   if (storage === 'disk' && join(folder, sep).startsWith(join(resolve(dataDir), sep))) {
     const why = 'so its records would be lost with this disk. Use a bucket, or a folder that all nodes share';
     throw new ConfigError([`archive.url (${folder}) is inside dataDir, ${why}`]);
   }
-  return { isFolder: true, open: (clusterId, notes) => new ArchiveFolder(join(folder, clusterId), notes, logger) };
+  return { isFolder: true, open: (clusterId, notes) => new ArchiveFolder(join(folder, clusterId), notes) };
 }
 
 async function bucketOf(url: string, { archive }: Config, logger: Logger): Promise<Place> {

@@ -1,11 +1,12 @@
 /**
  * A folder as the archive of a node. A share that is not mounted looks like a folder that was never created, and a
- * single node would move its records to whatever lies below the mount point. So a node creates the folder only once:
- * it notes the path in its data directory before its first write, and from then on a missing folder is an outage.
+ * single node would move its records to whatever lies below the mount point. So a node never creates the folder of
+ * `archive.url`, and it creates the cluster's folder in it only once: it notes that path in its data directory before
+ * its first write. Any other missing folder is an outage.
  */
-import { stat } from 'node:fs/promises';
+import { mkdir, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import type { Logger } from '../base/env.ts';
+import { syncFolder } from '../../storage/index.ts';
 import { StoreError } from '../base/store.ts';
 import { FolderStore, unlessMissing } from './folder-store.ts';
 
@@ -19,14 +20,12 @@ export interface Notes {
 
 export class ArchiveFolder extends FolderStore {
   readonly #notes: Notes;
-  readonly #logger: Logger;
   #creation: Promise<void> | undefined;
 
   /** @param folder The absolute path of the cluster's folder below `archive.url`. */
-  constructor(folder: string, notes: Notes, logger: Logger) {
+  constructor(folder: string, notes: Notes) {
     super(folder);
     this.#notes = notes;
-    this.#logger = logger;
   }
 
   protected override async makeFolder(): Promise<void> {
@@ -39,17 +38,24 @@ export class ArchiveFolder extends FolderStore {
   }
 
   protected override async onMissing(): Promise<void> {
-    if (!(await this.#wasUsed()) || (await exists(this.location))) return;
-    const remedy = 'Mount it again. Only if its objects are lost for good, create an empty folder';
-    throw new StoreError('unavailable', `${this.location} is missing, although this node has used it. ${remedy}`);
+    if (await exists(this.location)) return;
+    if (await this.#wasUsed()) {
+      const remedy = 'Mount it again. Only if its objects are lost for good, create an empty folder';
+      throw new StoreError('unavailable', `${this.location} is missing, although this node has used it. ${remedy}`);
+    }
+    const share = dirname(this.location);
+    if (await exists(share)) return;
+    throw new StoreError('unavailable', `${share}, the folder of archive.url, does not exist. Mount it, or create it`);
   }
 
   async #createOnce(): Promise<void> {
     if (await this.#wasUsed()) return;
-    const folder = dirname(this.location);
-    const isNew = !(await exists(folder));
-    await super.makeFolder();
-    if (isNew) this.#logger.warn({ folder }, 'created the folder of archive.url; check that its share is mounted');
+    await this.onMissing();
+    await mkdir(this.location, { mode: 0o700 }).catch((error: NodeJS.ErrnoException) => {
+      // All nodes of the cluster share this folder.
+      if (error.code !== 'EEXIST') throw error;
+    });
+    await syncFolder(dirname(this.location));
     await this.#notes.writeNote(NOTE, this.location);
   }
 

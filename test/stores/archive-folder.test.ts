@@ -2,7 +2,6 @@ import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import type { Logger } from '../../src/base/env.ts';
 import { ArchiveFolder } from '../../src/stores/archive-folder.ts';
 import { namesOf, put } from './support/objects.ts';
 
@@ -14,10 +13,9 @@ function setUp() {
     readNote: async (name: string) => texts.get(name),
     writeNote: async (name: string, text: string) => void texts.set(name, text),
   };
-  const warnings: string[] = [];
-  const logger = { warn: (_: object, line: string) => void warnings.push(line) } as Logger;
-  const open = (share: string): ArchiveFolder => new ArchiveFolder(join(root, share, 'cluster'), notes, logger);
-  return { root, open, warnings };
+  mkdirSync(join(root, 'share'));
+  const open = (share: string): ArchiveFolder => new ArchiveFolder(join(root, share, 'cluster'), notes);
+  return { root, open };
 }
 
 test('a folder that a node has used is never created again, and is not taken for empty while it is away', async () => {
@@ -48,13 +46,16 @@ test('a listing fails if the folder goes away meanwhile', async () => {
   await expect(listing.next()).rejects.toMatchObject({ kind: 'unavailable' });
 });
 
-test('the first write to a place creates its folder, with a warning unless the share exists', async () => {
-  const { root, open, warnings } = setUp();
-  mkdirSync(join(root, 'mounted'));
-  expect(await namesOf(open('mounted').list())).toEqual([]);
-  await put(open('mounted'), 'a', 'x');
-  expect(warnings).toEqual([]);
-  const other = open('other');
-  await Promise.all([put(other, 'a', 'x'), put(other, 'b', 'x')]);
-  expect(warnings).toEqual(['created the folder of archive.url; check that its share is mounted']);
+test('the folder of archive.url is never created, and the store is unavailable until it exists', async () => {
+  const { root, open } = setUp();
+  const store = open('late');
+  const outage = { kind: 'unavailable', message: expect.stringContaining('archive.url, does not exist') };
+  await expect(put(store, 'a', 'x')).rejects.toMatchObject(outage);
+  await expect(store.read('a', 0, 1)).rejects.toMatchObject(outage);
+  await expect(namesOf(store.list())).rejects.toMatchObject(outage);
+  expect(existsSync(join(root, 'late'))).toBe(false);
+  mkdirSync(join(root, 'late'));
+  expect(await namesOf(store.list())).toEqual([]);
+  await Promise.all([put(store, 'a', 'x'), put(open('late'), 'b', 'x')]);
+  expect(await namesOf(store.list())).toEqual(['a', 'b']);
 });

@@ -50,7 +50,7 @@ export async function checkArchive(
   try {
     store = isBucketUrl(url) ? bucketOf(invocation, url, settings, known) : folderOf(url, known);
     if (store === undefined) {
-      const advice = 'Mount its share, or create it. A node would create the folder on whatever disk has that path.';
+      const advice = 'Mount its share, or create it. Until then, the archive is unavailable.';
       return [(known?.hasArchivedTopic === true ? failure : warning)(STORE, `${url} does not exist`, advice)];
     }
     const probed = await probe(store);

@@ -1,4 +1,5 @@
 /** A cluster of real nodes that runs a release or today's build, with the same directories and ports. */
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Client, connect } from '../../../src/client/index.ts';
 import { TestCluster } from '../../processes/support/test-cluster.ts';
@@ -33,6 +34,7 @@ export class Site implements AsyncDisposable {
 
   static async create(nodes: number): Promise<Site> {
     const cluster = await TestCluster.create({ nodes, flags: [...SIZES, ...ELECTIONS], start: false });
+    await mkdir(join(cluster.dir, 'archive'));
     return new Site(
       cluster,
       (await freePorts(nodes)).map((port) => `127.0.0.1:${port}`),
