@@ -15,7 +15,7 @@ async function checkpoint(output) {
 export async function transformPartition(input, partition, output, transform) {
   let { from, version } = await checkpoint(output);
   for (;;) {
-    const { records, nextOffset } = await input.read({ partition, from, maxRecords: 100, level: 'linearizable' });
+    const { records, nextOffset } = await input.read({ partition, from, maxRecords: 100 });
     if (records.length === 0) return;
     const results = records.map(({ offset, value }) => ({ source: offset, result: transform(value) }));
     const ack = await output.appendBatch(results, { ifVersion: version }).catch((error) => {

@@ -16,7 +16,7 @@ printf '{"key": "a", "value": "one"}\n{"key": "b", "value": "two"}\n' |
   curl "$node/v1/topics/greetings/records" -H 'content-type: application/x-ndjson' --data-binary @-
 
 # Everything that was acknowledged before, one JSON object a line.
-curl "$node/v1/topics/greetings/records?level=linearizable" -H 'accept: application/x-ndjson'
+curl "$node/v1/topics/greetings/records" -H 'accept: application/x-ndjson'
 
 # New records as they come, for two seconds.
 curl "$node/v1/topics/greetings/records?offset=latest&until=$(($(date +%s) + 2))000" -H 'accept: text/event-stream'

@@ -188,15 +188,20 @@ test.each([
   expect(await take(options)).toMatchObject({ jobs: [{ value: 'second' }] });
 });
 
-test('a cut-off node serves the records that it has, but fails a long poll at its tail', async () => {
+test('a cut-off node serves its records at the level any, but fails a long poll at its tail', async () => {
   const cluster = await started(THREE);
   const read = async (query: Record<string, string>) => {
     const outlet = { isClosed: () => false, abort: () => undefined };
     const memory = cluster.broker('n1').readMemory(outlet, 0);
-    const reading = readRecords({ ...dependenciesOf(cluster), outlet, memory }, 'mails', query, {
-      isNdjson: false,
-      signal,
-    });
+    const reading = readRecords(
+      { ...dependenciesOf(cluster), outlet, memory },
+      'mails',
+      { ...query, level: 'any' },
+      {
+        isNdjson: false,
+        signal,
+      },
+    );
     return JSON.parse(Buffer.from((await cluster.wait(reading)).body).toString()).records;
   };
   await cluster.createTopic('mails');

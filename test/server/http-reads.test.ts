@@ -51,7 +51,7 @@ describe('reading', () => {
       compacted: false,
       earliest: 0,
       tail: 3,
-      level: 'linearizable',
+      level: 'any',
       node: 'n1',
       appliedOffset: 3,
       cursor: answer.headers.get('logdrive-cursor'),

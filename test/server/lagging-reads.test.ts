@@ -80,8 +80,8 @@ class Scene {
     return { ...facts, values: records.map(({ value }: { value: string }) => value) };
   }
 
-  async expectNoLeader(path: string, headers: Record<string, string> = {}): Promise<void> {
-    const response = await this.request(path, { headers });
+  async expectNoLeader(path: string): Promise<void> {
+    const response = await this.request(path);
     expect([response.status, (await response.json()).code]).toEqual([503, 'NO_LEADER']);
   }
 
@@ -258,7 +258,8 @@ describe.each(Object.entries(LAGS))('a follower that lags %s', (_, lag) => {
     await cutting;
     const othersMs = await timed(async () => {
       await readLast();
-      await scene.expectNoLeader(`${RECORDS}?offset=latest`, { accept: 'text/event-stream' });
+      const events = await scene.request(`${RECORDS}?offset=latest`, { headers: { accept: 'text/event-stream' } });
+      expect(await events.text()).toMatch(/^retry: .*"code":"NO_LEADER"/s);
       expect(await topic.read(ANY)).toMatchObject({ nextOffset: 2, tail: 2 });
       expect(await valuesOf(topic.subscribe(), 2)).toEqual(['a', 'b']);
       expect((await topic.tail(0, { level: 'any' })).offset).toBe(2);

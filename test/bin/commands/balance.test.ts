@@ -65,7 +65,7 @@ test('a node without a replica forwards a read within its zone', async () => {
   const [holder, other] = await inZoneC('orders');
   await client.admin.transferLeader('orders', 0, 'n1');
   await using far = await connect(cluster.httpUrl(other), { discover: false });
-  expect((await far.topic('orders').read({ from: 'earliest' })).node).toBe(holder);
+  expect((await far.topic('orders').read({ partition: 0 })).node).toBe(holder);
 });
 
 test('`topic ls` counts the records of partitions on other nodes', async () => {

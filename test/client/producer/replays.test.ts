@@ -106,7 +106,9 @@ test('an import through writable ends at a record that is too large, and its cor
   const { load, start, stored } = await setUp(2);
   const producer = start(NEW);
   const input = KEYED.with(30, { ...KEYED[30]!, headers: { note: 'x'.repeat(2 ** 21) } });
-  expect(await outcomeOf((Readable.toWeb(Readable.from(input)) as ReadableStream).pipeTo(producer.writable))).toBe('TOO_LARGE none');
+  expect(await outcomeOf((Readable.toWeb(Readable.from(input)) as ReadableStream).pipeTo(producer.writable))).toBe(
+    'TOO_LARGE none',
+  );
   await outcomeOf(producer.close());
   expect(await stored()).toEqual(NUMBERS.slice(0, 30));
   expect(await load(KEYED)).toBe('ok');
@@ -255,7 +257,7 @@ test.each([
   await Promise.all(KEYLESS.slice(0, replayed).map((record) => producer.send(record)));
   await client.admin.setPartitions('orders', 4);
   // This lookup tells the producer of the added partitions.
-  await orders.tail();
+  await orders.tail(0);
   for (const record of KEYLESS.slice(replayed)) producer.enqueue(record);
   expect(await outcomeOf(producer.close())).toBe(outcome);
   expect(await stored()).toEqual(NUMBERS.slice(0, storedCount));
