@@ -143,12 +143,11 @@ def test_other_settings_are_refused_without_update(client, either, name):
         ({"rate_per_second": 5}, {"rate_per_second": 50}, True),
         ({"rate_per_key": 5}, {"rate_per_key": None}, True),
         ({"concurrency": 2}, {"concurrency": 3}, True),
-        ({"concurrency": 3}, {"concurrency": 2}, False),
         ({}, {"rate_per_second": 50}, False),
         ({"rate_per_second": 5}, {"rate_per_second": 50, "max_deliveries": 2}, False),
     ],
 )
-def test_a_stored_rate_or_a_lower_concurrency_stays_with_one_warning(client, name, caplog, stored, given, is_kept):
+def test_a_lower_stored_limit_stays_with_one_warning(client, name, caplog, stored, given, is_kept):
     client.queue(name, **stored)
     before = settings_of(client, name)
     for _ in range(2):
@@ -158,6 +157,27 @@ def test_a_stored_rate_or_a_lower_concurrency_stays_with_one_warning(client, nam
     assert ["keeps its stored limits" in message for message in caplog.messages] == [True] * is_kept
     client.queue(name, **given, update=True)
     assert settings_of(client, name) != before
+
+
+def test_the_stricter_limit_applies(client, either, name):
+    client.queue(name, rate_per_second=100, rate_per_key=1, concurrency=3)
+    either.queue(name, rate_per_second=2, rate_per_key=5, concurrency=2)
+    assert [*map(settings_of(client, name).get, ["ratePerSecond", "ratePerKey", "concurrency"])] == [2, 1, 2]
+
+
+def test_one_delivery_allows_no_crash_unless_that_is_given(client, either, name):
+    either.queue(name, max_deliveries=1)
+    assert settings_of(client, name).get("maxCrashes") is None
+    either.queue(name, max_deliveries=2, max_crashes=3, update=True)
+    either.queue(name, max_deliveries=1, max_crashes=3, update=True)
+    assert settings_of(client, name)["maxCrashes"] == 3
+    either.queue(name, max_deliveries=1)
+    assert settings_of(client, name).get("maxCrashes") is None
+
+
+def test_redrive_refuses_none_as_its_job(either, name):
+    with fails_with("INVALID"):
+        either.queue(name).redrive(None)
 
 
 @pytest.mark.parametrize("update", [{}, {"update": True, "add_partitions": True}])

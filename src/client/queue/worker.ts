@@ -54,15 +54,6 @@ export interface LoopOptions {
   readonly signal: AbortSignal | undefined;
 }
 
-export interface TimeLimit {
-  readonly timeoutMs: number;
-  readonly waitForHandler: boolean;
-}
-
-interface WorkedQueue<V, K> extends QueueRef<V, K> {
-  readonly limit: TimeLimit;
-}
-
 interface Listeners<V, K> {
   readonly onFailed?: ((job: Job<V, K>, error: unknown) => unknown) | undefined;
   readonly onCompleted?: ((job: Job<V, K>, result: unknown) => unknown) | undefined;
@@ -73,6 +64,8 @@ interface Listeners<V, K> {
 export interface HandlerOptions<V, K> {
   readonly concurrency: number;
   readonly strict: boolean;
+  readonly timeoutMs: number;
+  readonly waitForHandler: boolean;
   readonly signal: AbortSignal | undefined;
   handler(job: Job<V, K>): unknown;
   readonly listeners: Listeners<V, K>;
@@ -227,7 +220,7 @@ export class JobLoop<V, K> implements OpenSubscription {
 export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   readonly closed: Promise<void>;
   readonly #host: StreamHost;
-  readonly #refs: readonly WorkedQueue<V, K>[];
+  readonly #refs: readonly QueueRef<V, K>[];
   readonly #options: HandlerOptions<V, K>;
   readonly #jobs: TakenJobs<V, K> | PrioritizedJobs<V, K>;
   readonly #offSignal: (() => void) | undefined;
@@ -242,7 +235,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   #isDraining = false;
   #failure: LogError | undefined;
 
-  constructor(host: StreamHost, refs: readonly WorkedQueue<V, K>[], options: HandlerOptions<V, K>) {
+  constructor(host: StreamHost, refs: readonly QueueRef<V, K>[], options: HandlerOptions<V, K>) {
     this.#host = host;
     this.#refs = refs;
     this.#options = options;
@@ -375,8 +368,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
 
   /** Resolves when the handler and all steps that it has begun have ended. Without `waitForHandler`, a timeout does. */
   #outcomeOf(job: ClientJob<V, K>, result: unknown): Promise<Outcome> {
-    const { limit } = this.#refs.find(({ topic, queue }) => topic === job.topic && queue === job.queue)!;
-    const { timeoutMs, waitForHandler } = limit;
+    const { timeoutMs, waitForHandler } = this.#options;
     return new Promise((resolve) => {
       /** Set when the handler has ended. */
       let outcome: (() => Outcome) | undefined;

@@ -37,7 +37,9 @@ export function newSettings(fields: FieldsOf<'createQueue'>): QueueSettings {
 
 /** @throws LogError INVALID */
 export function changedSettings<Settings extends QueueSettings>(before: Settings, fields: GivenSettings): Settings {
-  const settings = { ...before, ...givenIn(fields) };
+  // One delivery means one start, unless the same request allows crashes.
+  const once = fields.maxDeliveries === 1 && { maxCrashes: undefined };
+  const settings = { ...before, ...once, ...givenIn(fields) };
   const { from, holdMs, order, share, jitterPercent = 0, retries = 'step', maxCrashes = 1 } = settings;
   if (jitterPercent > 100) throw new LogError('INVALID', `jitterPercent is from 0 to 100, not ${jitterPercent}.`);
   if (!isByKey(order) || !isByKey(share)) throw new LogError('INVALID', "order and share are 'key' or 'none'.");

@@ -4,6 +4,7 @@ import threading
 from collections.abc import Iterable, Sequence
 from concurrent.futures import Executor
 from datetime import datetime
+from types import EllipsisType
 from typing import TYPE_CHECKING, Any
 
 from ._blocking import run
@@ -135,9 +136,9 @@ class Queue:
         """Cancel all jobs in a state, or the oldest `count` of them, and return their number."""
         return run(self._calls.change_jobs("drop", {"state": state}, count))
 
-    def redrive(self, job: str | None = None, *, count: int | None = None) -> int:
+    def redrive(self, job: str | EllipsisType = ..., *, count: int | None = None) -> int:
         """Retry the dead job with this id, or all dead jobs up to `count`, and return their number."""
-        return run(self._calls.change_jobs("redrive", {"job": job}, count))
+        return run(self._calls.redrive(job, count))
 
     def set(self, **settings: Any) -> None:
         """Change settings for all workers, such as `paused=True`. None removes a limit."""

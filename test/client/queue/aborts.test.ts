@@ -233,7 +233,9 @@ describe('work that ends just after the time limit of a drain', () => {
   });
 
   test('waits if it has one delivery, but may survive a crash', async () => {
-    expect(await drained(STOPS['leaves its loop']!, { maxDeliveries: 1 })).toMatchObject({ state: 'waiting' });
+    expect(await drained(STOPS['leaves its loop']!, { maxDeliveries: 1, maxCrashes: 5 })).toMatchObject({
+      state: 'waiting',
+    });
   });
 
   test('counts for a schedule that has never read the signal', async () => {

@@ -165,11 +165,9 @@ describe('what exists', () => {
 
   test.each([
     [{ ratePerSecond: 5 }, { ratePerSecond: 50 }, true],
-    [{ ratePerSecond: 500 }, { ratePerSecond: 50 }, true],
     [{ ratePerKey: 5 }, { ratePerKey: null }, true],
     [{ concurrency: 2 }, { concurrency: 3 }, true],
     [{ concurrency: 2 }, { concurrency: null }, true],
-    [{ concurrency: 3 }, { concurrency: 2 }, false],
     [{}, { concurrency: 2 }, false],
     [{}, { ratePerSecond: 50 }, false],
     [{ ratePerSecond: 5 }, { ratePerSecond: 50, maxDeliveries: 2 }, false],

@@ -25,7 +25,7 @@ async function scene(jobs: number, options: QueueOptions = {}, nodes: 1 | 3 = 1)
 }
 
 describe('a time limit', () => {
-  test('is absent by default only for a queue from client.queue(), and may exceed a day', async () => {
+  test('is absent by default, and may exceed a day', async () => {
     const { client, queue, handler, started } = await scene(3);
     const delays: number[] = [];
     const { after } = nodePlatform.timers;
@@ -37,20 +37,16 @@ describe('a time limit', () => {
     queue.work(handler, { concurrency: 1, timeoutMs: 48 * 3_600_000 });
     client.work([client.topic('videos', json<number>()).queue('videos')], handler, { concurrency: 1 });
     await started(3);
-    expect(delays.filter((ms) => ms >= 600_000).sort((a, b) => a - b)).toEqual([600_000, 48 * 3_600_000]);
+    expect(delays.filter((ms) => ms >= 600_000)).toEqual([48 * 3_600_000]);
   });
 
-  test.each(['client.queue()', 'waitForHandler', 'client.work()'])('keeps slot and lease with %s', async (how) => {
+  test.each(['client.queue()', 'topic.queue()', 'client.work()'])('keeps slot and lease with %s', async (how) => {
     const { client, queue, runs, handler, started } = await scene(1, { holdMs: 1_000 });
     const errors: unknown[] = [];
     const options: WorkOptions = { concurrency: 1, timeoutMs: 100, onFailed: (_, error) => errors.push(error) };
     if (how === 'client.queue()') queue.work(handler, options);
     else if (how === 'client.work()') client.work([await client.queue<number>('other'), queue], handler, options);
-    else
-      client
-        .topic('videos', json<number>())
-        .queue('videos')
-        .work(handler, { ...options, waitForHandler: true });
+    else client.topic('videos', json<number>()).queue('videos').work(handler, options);
     await started(1);
     expect(runs[0]!.job.signal.reason).toMatchObject({ code: 'TIMEOUT' });
     await expect(runs[0]!.job.step('late', () => 1)).rejects.toMatchObject({ code: 'NOT_HELD' });

@@ -37,7 +37,7 @@ export class Budgets implements Oracle {
     if (kind === 'redriven') this.#accounts.delete(run);
     const account = this.#accountOf(run);
     const { newStep, end } = run.attempts.get(grant) ?? {};
-    const hasCrashBudget = queue.maxCrashes !== undefined;
+    const hasCrashBudget = maxCrashesOf(run) !== undefined;
     // A failure counts even if it is reported after its lease has expired.
     const isLateFailure = end?.how === 'retry' && account.spent.at(-1)?.isCrash === true;
     const isLast = kind === 'rejected' && (previous === 'leased' || isLateFailure);
@@ -58,8 +58,7 @@ export class Budgets implements Oracle {
   /** A job with one delivery starts once, even if its worker shuts down. */
   started({ run, grant }: Start): void {
     const { starts } = this.#accountOf(run);
-    const { maxCrashes, retries } = run.queue;
-    const isAtMostOnce = maxDeliveriesOf(run) === 1 && maxCrashes === undefined && retries !== 'step';
+    const isAtMostOnce = maxDeliveriesOf(run) === 1 && maxCrashesOf(run) === undefined && run.queue.retries !== 'step';
     const counts = (earlier: number): boolean => {
       const { end, mayBePostponed } = run.attempts.get(earlier) ?? {};
       return end?.how !== 'postpone' && mayBePostponed !== true;
@@ -90,7 +89,11 @@ function totalsOf({ spent }: Account, fromGrant: number): Totals {
 }
 
 function isExhausted(run: Run, { deliveries, crashes }: Totals): boolean {
-  return deliveries >= maxDeliveriesOf(run) || crashes > (run.queue.maxCrashes ?? 0);
+  return deliveries >= maxDeliveriesOf(run) || crashes > (maxCrashesOf(run) ?? 0);
+}
+
+function maxCrashesOf({ job, queue }: Run): number | undefined {
+  return job.request.maxDeliveries === 1 ? undefined : queue.maxCrashes;
 }
 
 function maxDeliveriesOf({ job, queue }: Run): number {

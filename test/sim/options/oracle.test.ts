@@ -357,8 +357,8 @@ describe('budgets', () => {
   });
 
   test.each([true, false])('a job dies after a crash, and its handler had failed: %s', (hasFailed) => {
-    const it = new History({ maxCrashes: 1 });
-    const job = it.add({ maxDeliveries: 1 });
+    const it = new History({ maxCrashes: 1, maxDeliveries: 1 });
+    const job = it.add({});
     it.deliver(job, 'lost', hasFailed ? it.retry() : {});
     it.move(job, 'rejected');
     expect(it.found).toEqual(unless(hasFailed, 'given-up-early'));

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from datetime import datetime
+from types import EllipsisType
 from typing import TYPE_CHECKING, Any
 
 from .._control import OnCompleted, OnJob, WorkerControl
@@ -131,9 +132,9 @@ class Queue:
         """Cancel all jobs in a state, or the oldest `count` of them, and return their number."""
         return await self._calls.change_jobs("drop", {"state": state}, count)
 
-    async def redrive(self, job: str | None = None, *, count: int | None = None) -> int:
+    async def redrive(self, job: str | EllipsisType = ..., *, count: int | None = None) -> int:
         """Retry the dead job with this id, or all dead jobs up to `count`, and return their number."""
-        return await self._calls.change_jobs("redrive", {"job": job}, count)
+        return await self._calls.redrive(job, count)
 
     async def set(self, **settings: Any) -> None:
         """Change settings for all workers, such as `paused=True`. None removes a limit."""

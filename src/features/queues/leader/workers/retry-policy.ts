@@ -1,6 +1,6 @@
 /**
  * How often and when a job is retried. The options of a job replace the settings of its queue, so the leader reads
- * neither `maxDeliveries` nor `backoffMs` anywhere else.
+ * `maxDeliveries`, `backoffMs` and `maxCrashes` nowhere else.
  */
 import type { QueueSettings } from '../../../../protocol/index.ts';
 import type { OpenRecord, Queue } from '../../machine/index.ts';
@@ -16,7 +16,8 @@ export function policyOf(queue: Queue | undefined, settings: RetryPolicy, offset
   const options = queue?.options.get(offset);
   if (options === undefined) return settings;
   const { maxDeliveries = settings.maxDeliveries, backoffMs = settings.backoffMs } = options;
-  return { maxDeliveries, backoffMs, maxCrashes: settings.maxCrashes };
+  // A job that asks for one delivery starts once, whatever its queue allows after crashes.
+  return { maxDeliveries, backoffMs, maxCrashes: options.maxDeliveries === 1 ? undefined : settings.maxCrashes };
 }
 
 /** The deliveries that count toward `maxDeliveries`. */
@@ -27,6 +28,11 @@ export function attemptsOf({ deliveries, standing }: Spent): number {
 /** Whether the job must not start again if its worker may have started it. */
 export function isAtMostOnce({ maxDeliveries, maxCrashes }: RetryPolicy): boolean {
   return maxDeliveries === 1 && maxCrashes === undefined;
+}
+
+/** Whether an expired lease counts toward `maxCrashes` instead of `maxDeliveries`. */
+export function hasCrashBudget({ maxCrashes }: RetryPolicy): boolean {
+  return maxCrashes !== undefined;
 }
 
 /** Whether the job would be dead-lettered if the lease of its next delivery expired. */
