@@ -105,15 +105,7 @@ describe('reading', () => {
         .map((line) => JSON.parse(line).value),
     ).toEqual(['a', 'b']);
     const facts = ['next-offset', 'earliest', 'tail', 'level', 'node', 'applied-offset', 'term'];
-    expect(facts.map((name) => answer.headers.get(`logdrive-${name}`))).toEqual([
-      '2',
-      '0',
-      '2',
-      'linearizable',
-      'n1',
-      '2',
-      '3',
-    ]);
+    expect(facts.map((name) => answer.headers.get(`logdrive-${name}`))).toEqual(['2', '0', '2', 'any', 'n1', '2', '3']);
   });
 
   test('larger limits than allowed are clamped, not refused', async () => {
