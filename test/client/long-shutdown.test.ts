@@ -60,14 +60,12 @@ const STARTS: Record<string, Start> = {
   },
 };
 
-describe.each([true, false])('in an engine with call sites: %s', (hasCallSites) => {
+describe('a long shutdown', () => {
   test.each(Object.entries(STARTS))('two calls say once: %s', async (notice, start) => {
     const { client, work, begun, lines } = await scene();
     const call = await start(client, work);
     await begun();
-    if (!hasCallSites) vi.stubGlobal('Error', function OtherError() {});
     const calls = [call(), call()];
-    vi.unstubAllGlobals();
     await sleep(9_900);
     expect(lines()).toEqual([]);
     await sleep(200);

@@ -1,4 +1,4 @@
-/** Loops over jobs() and handlers that await their own shutdown, or leave a job behind. */
+/** Loops over jobs() and handlers that start their own shutdown, or leave a job behind. */
 // @module-tag slow
 import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -31,62 +31,28 @@ async function secondsOf(call: () => Promise<unknown>): Promise<number> {
   return Math.floor((Date.now() - beganMs) / 1_000);
 }
 
-describe('a loop that awaits client.drain()', () => {
+describe('a loop that starts client.drain()', () => {
   test('can still settle its job, and the client closes after that', async () => {
     const { client, queue, counts } = await scene('a');
     for await (const job of queue.jobs()) {
-      expect(await secondsOf(() => client.drain())).toBe(8);
+      void client.drain();
+      await sleep(60_000);
       await job.ack();
     }
     await eventually(() => client.state === 'closed', { what: 'the end of the client' });
     expect(await counts()).toEqual({ held: 0, waiting: 0 });
   });
 
-  test.each(['break', 'continue'])('hands back its job after %s', async (how) => {
-    const { client, queue, counts } = await scene('a');
-    for await (const _ of queue.jobs()) {
-      await client.drain();
-      if (how === 'break') break;
-    }
-    await sleep(1_000);
-    expect([client.state, await counts()]).toEqual(['closed', { held: 0, waiting: 1 }]);
-  });
-
-  test('waits for its first job in the background', async () => {
-    const { client, queue, counts } = await scene('a');
-    for await (const job of queue.jobs()) {
-      void sleep(7_000).then(() => job.ack());
-      await client.drain();
-      expect(await counts()).toEqual({ held: 0, waiting: 0 });
-    }
-  });
-
-  test('waits for its jobs in the background, including the current one', async () => {
-    const { client, queue, counts } = await scene('ab');
-    for await (const job of queue.jobs()) {
-      void sleep(job.value === 'a' ? 1_000 : 60_000).then(() => job.ack());
-      if (job.value === 'a') continue;
-      await client.drain();
-      expect(await counts()).toEqual({ held: 0, waiting: 0 });
-    }
-  });
-});
-
-test.each(['in its body', 'in the background'])(
-  'a loop that settles its job and awaits client.drain() waits for the job that its twin runs %s',
-  async (where) => {
+  test('and awaits it after settling its job waits for the job that its twin runs', async () => {
     const { client, queue, counts } = await scene('ab');
     let begun = 0;
     async function consume(isSlow: boolean): Promise<unknown> {
       for await (const job of queue.jobs({ inHand: 1 })) {
         begun += 1;
         await eventually(() => begun === 2, { what: 'both jobs' });
-        if (isSlow) {
-          const done = sleep(20_000).then(() => job.ack());
-          await (where === 'in its body' ? done : sleep(3_000));
-          continue;
-        }
+        if (isSlow) await sleep(20_000);
         await job.ack();
+        if (isSlow) continue;
         await client.drain();
         return await counts();
       }
@@ -94,8 +60,8 @@ test.each(['in its body', 'in the background'])(
     }
     const [seen] = await Promise.all([consume(false), consume(true)]);
     expect(seen).toEqual({ held: 0, waiting: 0 });
-  },
-);
+  });
+});
 
 describe('client.drain() waits for long jobs in the background', () => {
   const start = (job: Mail): void => void sleep(job.value === 'a' ? 1_000 : 20_000).then(() => job.ack());
@@ -195,38 +161,38 @@ const CALLS: Record<string, (worker: Worker, client: Client) => Promise<void>> =
 };
 
 describe.each(Object.entries(CALLS))('%s', (_, call) => {
-  test('awaited by two handlers, waits for the third, and all jobs complete', async () => {
-    const { client, queue, counts } = await scene('abc');
-    const ended: string[] = [];
-    let begun = 0;
-    const worker: Worker = queue.work(async ({ value }) => {
-      begun += 1;
-      await eventually(() => begun === 3, { what: 'all handlers' });
-      await (value === 'c' ? sleep(3_000) : call(worker, client));
-      ended.push(value);
-    });
-    await eventually(() => ended.length === 3, { what: 'the end of the handlers' });
-    await client.drain();
-    expect([ended[0], await counts()]).toEqual(['c', { held: 0, waiting: 0 }]);
+  test('awaited by a handler does not resolve, and says which await to remove', async () => {
+    const { client, queue, counts } = await scene('a');
+    using write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    const worker: Worker = queue.work(() => call(worker, client));
+    await sleep(60_000);
+    expect(await counts()).toEqual({ held: 1, waiting: 0 });
+    expect(write.mock.calls).toEqual([[expect.stringContaining('remove that await')]]);
+    await client.close();
   });
 
-  test('may be made by a function that a handler awaits, and the job completes once', async () => {
+  test('behind a promise that a handler races against its work completes no unfinished job', async () => {
     const { client, queue, counts } = await scene('a');
-    const shutDown = async (): Promise<void> => {
-      await sleep(10);
+    let isSent = false;
+    const shutdown = (async () => {
+      await sleep(1_000);
       await call(worker, client);
-    };
-    const worker: Worker = queue.work(async () => void (await shutDown()));
-    await sleep(11_000);
-    expect(await counts()).toEqual({ held: 0, waiting: 0 });
+    })();
+    const worker: Worker = queue.work(async () => {
+      await Promise.race([sleep(60_000).then(() => (isSent = true)), shutdown]);
+    });
+    await sleep(59_000);
+    expect(await counts()).toEqual({ held: 1, waiting: 0 });
+    await sleep(2_000);
+    expect([isSent, await counts()]).toEqual([true, { held: 0, waiting: 0 }]);
   });
 
   test.each([
-    { race: 'race', through: 'a function', workMs: 9_000 },
-    { race: 'race', through: 'nothing', workMs: 20_000 },
-    { race: 'any', through: 'a function', workMs: 20_000 },
-    { race: 'any', through: 'nothing', workMs: 20_000 },
-  ] as const)('in a $race() through $through, waits for the work of the handler', async ({ race, through, workMs }) => {
+    { race: 'race', through: 'a function' },
+    { race: 'race', through: 'nothing' },
+    { race: 'any', through: 'a function' },
+    { race: 'any', through: 'nothing' },
+  ] as const)('in a $race() through $through, waits for the work of the handler', async ({ race, through }) => {
     const { client, queue } = await scene('a');
     const shutDown = async (): Promise<void> => {
       await sleep(100);
@@ -234,18 +200,11 @@ describe.each(Object.entries(CALLS))('%s', (_, call) => {
     };
     let winner: unknown = 'nobody';
     const worker: Worker = queue.work(async () => {
-      const members = [sleep(workMs, 'work'), through === 'nothing' ? call(worker, client) : shutDown()];
+      const members = [sleep(20_000, 'work'), through === 'nothing' ? call(worker, client) : shutDown()];
       winner = await (race === 'any' ? Promise.any(members) : Promise.race(members));
     });
-    await sleep(workMs + 1_000);
+    await sleep(21_000);
     expect(winner).toBe('work');
-  });
-
-  test('may be the first call of a handler', async () => {
-    const { client, queue, counts } = await scene('a');
-    const worker: Worker = queue.work(() => call(worker, client));
-    await sleep(1_000);
-    expect(await counts()).toEqual({ held: 0, waiting: 0 });
   });
 
   test('started by a handler, but awaited elsewhere, waits for that handler', async () => {
@@ -262,10 +221,9 @@ describe.each(Object.entries(CALLS))('%s', (_, call) => {
 });
 
 test.each([
-  ['is an unhandled rejection of the only call', 1, true],
-  ['is an unhandled rejection in an engine without call sites too', 1, false],
-  ['is a warning if there are several calls, of which the application may handle only one', 2, true],
-])('a failure of client.drain() %s', async (_, calls, hasCallSites) => {
+  ['is an unhandled rejection of the only call', 1],
+  ['is a warning if there are several calls, of which the application may handle only one', 2],
+])('a failure of client.drain() %s', async (_, calls) => {
   const { client, queue } = await scene('a');
   using warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   const unhandled: unknown[] = [];
@@ -278,24 +236,9 @@ test.each([
   await sleep(1_000);
   const caught: unknown[] = [];
   if (calls === 2) client.drain().catch((error) => caught.push(error));
-  if (!hasCallSites) vi.stubGlobal('Error', function OtherError() {});
   // Such as a listener of SIGTERM.
   void client.drain();
-  vi.unstubAllGlobals();
   await sleep(5_000);
   const warnings = warn.mock.calls.filter(([text]) => String(text).includes('drain() failed'));
   expect([unhandled.length, caught.length, warnings.length]).toEqual(calls === 1 ? [1, 0, 0] : [0, 1, 1]);
-});
-
-test('many handlers that await worker.drain() continue together', async () => {
-  const { queue } = await scene('a'.repeat(100));
-  let begun = 0;
-  const handler = async (): Promise<void> => {
-    begun += 1;
-    await eventually(() => begun === 100, { what: 'all handlers' });
-    await worker.drain();
-    await sleep(1_000);
-  };
-  const worker = queue.work(handler, { concurrency: 100 });
-  expect(await secondsOf(() => worker.closed)).toBe(1);
 });
