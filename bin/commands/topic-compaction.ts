@@ -45,11 +45,11 @@ export function compactionChangeOf(invocation: Invocation): CompactionChange | u
 
 export function compactionSpecOf(invocation: Invocation): TopicSpec['compaction'] {
   const change = compactionChangeOf(invocation);
-  const keepsEmpty = invocation.isOn('keep-empty');
+  const keepsEmpty = invocation.given()['keep-empty'] as boolean | undefined;
   if (change === undefined && !keepsEmpty) return undefined;
   expectCompactFlag(invocation);
   const given = Object.entries(change!).filter(([, value]) => typeof value === 'number');
-  return { ...Object.fromEntries(given), ...(keepsEmpty && { keepsEmpty }) };
+  return { ...Object.fromEntries(given), ...(keepsEmpty !== undefined && { keepsEmpty }) };
 }
 
 function expectCompactFlag(invocation: Invocation): void {

@@ -7,6 +7,7 @@
  * are a list of {key, value | valueBase64} instead. Both forms are accepted. Only a value without bytes has `isNull`,
  * which a header can have only in the list.
  */
+import { expectEmptyIfNull } from '../protocol/empty-values.ts';
 import {
   FIELD_CHECKS,
   type Fields,
@@ -46,6 +47,7 @@ export function recordOfJson(json: unknown): NewRecord {
   const fields = objectOf(json, ACCEPTED_FIELDS, 'a record');
   const value = bytesOf(fields, 'value');
   if (value === undefined) throw new LogError('INVALID', 'a record must have value or valueBase64');
+  expectEmptyIfNull(value, fields.isNull);
   const offset = typeof fields.offset === 'number' ? fields.offset : undefined;
   const earliestMs = offset === undefined ? 0 : Number.MIN_SAFE_INTEGER;
   return {
@@ -121,6 +123,7 @@ function headersOf(value: unknown, countMax: number): readonly RecordHeader[] {
       const bytes = bytesOf(fields, 'value');
       if (bytes === undefined) throw new LogError('INVALID', 'a header must have value or valueBase64');
       const isNull = fields.isNull !== undefined && FIELD_CHECKS.flag(fields.isNull, 'isNull');
+      expectEmptyIfNull(bytes, isNull);
       return { key: headerKey(fields.key), value: bytes, ...(isNull && { isNull }) };
     });
   }

@@ -48,7 +48,7 @@ export function Topic({ name, ...now }: Session & { name: string }): JSX.Element
             {topic.archive && ', archived'}
           </p>
         )}
-        {may(caller, 'append', name) && <Append {...now} name={name} />}
+        {may(caller, 'append', name) && <Append {...now} name={name} isCompacted={topic?.compaction !== undefined} />}
       </Heading>
       <Tabs
         tabs={parts.map((one) => ({
@@ -73,7 +73,7 @@ function Part({ part, ...props }: PartProps & { part: (typeof PARTS)[number] }):
   return <TopicSettings {...props} />;
 }
 
-function Append({ client, name }: Session & { name: string }): JSX.Element {
+function Append({ client, name, isCompacted }: Session & { name: string; isCompacted: boolean }): JSX.Element {
   const text = new TextEncoder();
   return (
     <Action
@@ -81,9 +81,14 @@ function Append({ client, name }: Session & { name: string }): JSX.Element {
       fields={[
         { name: 'key', label: 'Key (optional)' },
         { name: 'value', label: 'Value', type: 'long text' },
+        ...(isCompacted ? [{ name: 'isNull', label: 'Delete the key', type: 'checkbox' } as const] : []),
       ]}
-      run={({ key = '', value = '' }) =>
-        client.topic(name).append({ value: text.encode(value), ...(key !== '' && { key: text.encode(key) }) })
+      run={({ key = '', value = '', isNull }) =>
+        client.topic(name).append({
+          value: text.encode(value),
+          ...(key !== '' && { key: text.encode(key) }),
+          ...(isCompacted && { isNull: isNull === 'on' }),
+        })
       }
     />
   );

@@ -26,7 +26,7 @@ export const FORMAT_FLAGS: Flags = {
     defaultText: 'raw',
   },
   json: { kind: 'switch', description: 'Print one JSON document per line; same as --output json or ndjson.' },
-  nulls: { kind: 'switch', description: "With --json: add isNull, which tells Kafka's null from an empty value." },
+  nulls: { kind: 'switch', description: 'With --json: add isNull to every empty value, and to null headers.' },
   raw: {
     kind: 'switch',
     description: 'Write records unescaped even to a terminal, which will interpret their control characters.',
@@ -43,15 +43,15 @@ export const rawFormat: RecordFormat = (record, write) => {
   write(LINE_FEED);
 };
 
-export const jsonFormat: RecordFormat = (record, write) => write(jsonLineOf(record));
+export const jsonFormat: RecordFormat = (record, write) => write(jsonLineOf(record, record.isNull));
 
 /**
- * Adds `isNull` on request. A topic with `keepsEmpty` always gets that field: without `isNull: false`,
- * an empty value would delete its key when the line is appended.
+ * Adds `isNull` to every empty value, on request or in a compacted topic. Without that field, a compacted topic would
+ * refuse the line.
  */
 export function jsonFormatOf({ compaction, compactionOptions }: Partial<TopicInfo>, wantsNulls: boolean): RecordFormat {
   const keepsEmpty = compactionOptions?.keepsEmpty === true;
-  if (!keepsEmpty && !wantsNulls) return jsonFormat;
+  if (compaction === undefined && !wantsNulls) return jsonFormat;
   const deletesByEmptyValue = compaction !== undefined && !keepsEmpty;
   return (record, write) => write(jsonLineOf(record, deletesByEmptyValue || record.isNull === true, wantsNulls));
 }

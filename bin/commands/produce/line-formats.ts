@@ -7,6 +7,7 @@ import { isBlankLine, layoutAdvice } from '../../../src/base/json-lines.ts';
 import { recordOfJson } from '../../../src/base/record-json.ts';
 import { epochMs } from '../../../src/base/times.ts';
 import { LogError } from '../../../src/client/index.ts';
+import { isUnmarked } from '../../../src/protocol/empty-values.ts';
 import type { LineFormat, LineRecord } from './line-records.ts';
 
 /** Fields that are the same for all records of a run. */
@@ -141,15 +142,22 @@ export function refusingKeptValues(format: LineFormat): LineFormat {
   return { ...format, recordOf };
 }
 
-/** The format for a compacted topic, which reports the first line that deletes its key without saying so. */
-export function reportingDeletion(format: LineFormat, onDeletion: (lineNumber: number) => void): LineFormat {
-  let hasReported = false;
+/** The format for a compacted topic, in which an empty value must say whether it deletes its key. */
+export function requiringMarks(format: LineFormat): LineFormat {
   const recordOf = (line: Buffer, lineNumber: number): LineRecord | undefined => {
     const record = format.recordOf(line, lineNumber);
-    if (hasReported || record?.value.length !== 0 || record.isNull !== undefined) return record;
-    hasReported = true;
-    onDeletion(lineNumber);
-    return record;
+    if (record === undefined || !isUnmarked(record)) return record;
+    const remedy = 'use --null-empty to delete its key, or --json with isNull: false to store the value';
+    throw new LogError('INVALID', `its value is empty, and the topic is compacted; ${remedy}`);
+  };
+  return { ...format, recordOf };
+}
+
+/** The format in which an empty value is null, unless its line says otherwise. */
+export function withNullForEmpty(format: LineFormat): LineFormat {
+  const recordOf = (line: Buffer, lineNumber: number): LineRecord | undefined => {
+    const record = format.recordOf(line, lineNumber);
+    return record?.value.length === 0 ? { isNull: true, ...record } : record;
   };
   return { ...format, recordOf };
 }

@@ -20,7 +20,14 @@ import { parseCount, parseHeader, unescapeBytes } from '../../cli/values.ts';
 import { withoutByteOrderMark } from './byte-order-mark.ts';
 import { enqueueInput, JOB_FLAGS, jobPlanOf } from './enqueue.ts';
 import { FailFastProducer } from './fail-fast-producer.ts';
-import { jsonFormat, refusingKeptValues, reportingDeletion, requiringKeys, textFormat } from './line-formats.ts';
+import {
+  jsonFormat,
+  refusingKeptValues,
+  requiringKeys,
+  requiringMarks,
+  textFormat,
+  withNullForEmpty,
+} from './line-formats.ts';
 import { type LineCounts, type LineFormat, LineRecords } from './line-records.ts';
 
 /** The batch limit exceeds the producer's default, so that batches of short lines also reach the maximum size. */
@@ -55,6 +62,11 @@ export const produce: Command = {
       description: 'Remove the CR of lines that end with CR LF. Default: on; --no-crlf keeps it.',
     },
     json: { kind: 'switch', description: 'Each line is a JSON record as printed by consume --json.' },
+    'null-empty': {
+      kind: 'switch',
+      short: 'Z',
+      description: 'Store an empty value as null, which deletes its key in a compacted topic.',
+    },
     whole: { kind: 'switch', description: 'Append all of stdin as one record.' },
     create: { kind: 'switch', description: 'Create the topic if it does not exist.' },
     compression: {
@@ -71,7 +83,8 @@ export const produce: Command = {
   ],
   run: async (invocation) => {
     // The flags are parsed before connecting, because an invalid flag must fail at once.
-    const plan = planOf(invocation);
+    const given = planOf(invocation);
+    const plan = invocation.isOn('null-empty') ? { ...given, format: withNullForEmpty(given.format) } : given;
     const job = jobPlanOf(invocation);
     const compression = compressionOf(invocation);
     if (job !== undefined && compression !== 'none') {
@@ -180,14 +193,11 @@ async function runProduce(invocation: Invocation, client: Client, plan: Plan, co
 }
 
 function compactedFormatOf(invocation: Invocation, format: LineFormat, topic: TopicInfo): LineFormat {
-  if (invocation.text('key-separator') !== undefined) return requiringKeys(format);
+  if (invocation.text('key-separator') !== undefined) return requiringMarks(requiringKeys(format));
   // If no line can have a key, the first one ends the command.
   if (!invocation.isOn('json')) return format;
   const storable = topic.compactionOptions?.keepsEmpty === true ? format : refusingKeptValues(format);
-  return reportingDeletion(requiringKeys(storable), (lineNumber) => {
-    const what = `line ${lineNumber} has an empty value without isNull; such lines delete their keys`;
-    invocation.terminal.caution(`logdrive: ${what}. To mark null and empty values, use consume --json --nulls`);
-  });
+  return requiringMarks(requiringKeys(storable));
 }
 
 /** @throws LogError TOPIC_NOT_FOUND, unless --create is set. */

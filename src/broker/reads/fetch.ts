@@ -69,7 +69,9 @@ export class Fetch {
       start.kind === 'timestamp' ? this.#readSince(start.timestampMs, request, caller) : this.#read(request, caller);
     const { catalog } = this.#parts.host;
     const topic = 'name' in request.topic ? catalog.topic(request.topic.name) : catalog.topicById(request.topic.id);
-    return topic?.compaction?.keepsEmpty === true ? reading.then((page) => ({ ...page, keepsEmpty: true })) : reading;
+    if (topic?.compaction === undefined) return reading;
+    const keepsEmpty = topic.compaction.keepsEmpty === true;
+    return reading.then((page) => ({ ...page, keepsEmpty }));
   }
 
   async #readSince(timeMs: number, request: ReadRequest, caller: Caller): Promise<ReadResult> {

@@ -53,11 +53,10 @@ export function passOverFor(
   const parkedIn = onUndecodable === 'skip' ? undefined : checkedTarget(onUndecodable, topic);
   return async ({ record, error }, partition, isWanted) => {
     const origin = { topic, partition, offset: record.offset };
-    // Without the mark, the copy of a kept empty value would delete its key in a compacted topic.
+    // A compacted topic refuses an empty value without a mark.
     const source = host.directory.known(topic);
-    const keepsEmpty = source !== undefined && (!source.compaction || source.compactionOptions?.keepsEmpty === true);
-    const isKept = record.value.length === 0 && keepsEmpty;
-    const marked = isKept ? { isNull: false, ...record } : record;
+    const isEmptyNull = source?.compaction !== undefined && source.compactionOptions?.keepsEmpty !== true;
+    const marked = record.value.length === 0 ? { isNull: isEmptyNull, ...record } : record;
     const parked =
       parkedIn === undefined ? undefined : await park(host, parkedIn, marked, { ...origin, group }, isWanted);
     if (parkedIn === undefined ? !isWanted() : parked === undefined) return;
@@ -97,7 +96,7 @@ function copiesOf({ key, value, headers, isNull, timestampMs: timestamp }: Decod
   const content = { key, value, isNull, timestamp, offset };
   const lists = own.length < RECORD_HEADERS_MAX ? [marked, own] : [own];
   const whole = lists.map((kept): Copy => ({ record: { ...content, headers: kept } }));
-  // In a compacted topic, a record needs a key, and an empty value would delete that key.
+  // In a compacted topic, a record needs a key, and a value.
   const reference = {
     value: utf8.encodeValue(JSON.stringify({ topic, partition, offset })),
     headers: [{ key: PARKED_HEADER, value: JSON.stringify({ ...origin, missing: 'too large' }) }],

@@ -109,10 +109,8 @@ export function decodeRecord<V, K>(
     if (isJob && record.isNull === true) whole = { ...whole, isNull: true };
     if (marker !== undefined) return { ...whole, marker };
     if (record.value.length === 0 && !isJob) {
-      // Without a mark, an append would turn a kept empty value into a tombstone, and json() would refuse undefined.
-      // Another codec may write undefined as no bytes, and so copy deletions from an uncompacted topic.
-      const needsMark = isEmptyNull === false || (value === undefined && isEmptyNull === true);
-      const isNull = record.isNull ?? (needsMark ? isEmptyNull : undefined);
+      // Without a mark, a compacted topic would refuse a copy, and json() would refuse undefined.
+      const isNull = record.isNull ?? isEmptyNull;
       if (isNull !== undefined) return { ...whole, isNull };
       return value === undefined && encodesJson(codec) ? withAssumedMark(whole) : whole;
     }

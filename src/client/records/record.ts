@@ -1,4 +1,5 @@
 /** Records as applications write and read them, and acks. */
+import { expectEmptyIfNull } from '../../protocol/empty-values.ts';
 import type { Bytes, DecodedHeader, NewRecord as EncodedRecord, RecordHeader } from '../../protocol/index.ts';
 import {
   BATCH_BYTES_MAX,
@@ -37,8 +38,16 @@ export interface NewRecord<V, K = Uint8Array> {
    * key hash, or round robin without a key.
    */
   readonly partition?: number | undefined;
-  /** For an empty or undefined value, with any codec: true stores null, and false keeps it from deleting its key. */
+  /**
+   * For an empty or undefined value, with any codec: true stores null, which deletes the key, and false stores the
+   * empty value. A compacted topic refuses an empty value without it.
+   */
   readonly isNull?: boolean | undefined;
+}
+
+/** Returns a record with the value null, which deletes its key from a compacted topic. It suits any codec. */
+export function tombstone<K>(key: K): { readonly key: K; readonly value: never; readonly isNull: true } {
+  return { key, value: undefined as never, isNull: true };
 }
 
 /** Received bytes are never shared memory, so their type is accepted by Blob, fetch() and Web Crypto. */
@@ -164,6 +173,7 @@ export function encodeContent<V, K>(scratch: RecordScratch, record: NewRecord<V,
     throw notEncoded(codec, cause);
   }
   if (!isBytes(scratch.value)) throw notBytes('value', scratch.value, codec.contentType);
+  expectEmptyIfNull(scratch.value, isNull);
   if (!(scratch.key === undefined || isBytes(scratch.key))) {
     throw notBytes('key', scratch.key, codec.contentType);
   }
@@ -320,6 +330,7 @@ export function encodeHeaders(headers: NonNullable<NewRecord<unknown>['headers']
   if (Array.isArray(headers)) {
     return headers.map((header: NewHeader) => {
       const encoded = encodeHeader(header?.key, header?.value);
+      expectEmptyIfNull(encoded.value, header.isNull);
       return header.isNull === true ? { ...encoded, isNull: true } : encoded;
     });
   }

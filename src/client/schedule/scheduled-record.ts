@@ -2,12 +2,13 @@
  * Appends the record of a run. Every process sends it to the stored partition, as the same producer and with the due
  * time as its epoch. The partition appends the first copy and acknowledges the others.
  */
+
+import { expectEmptyIfNull, isUnmarked } from '../../protocol/empty-values.ts';
 import { encodeRecordBatch, isBytes, LogError, routingKeyOf, type TopicInfo } from '../../protocol/index.ts';
 import { epochOf, newTarget, type Target } from '../../protocol/schedule/index.ts';
 import { jobOptionsOf, type NewJobOptions, withNameRule } from '../enqueue.ts';
 import { encodeJobList } from '../job-list.ts';
 import { PartitionSender, type SenderHost } from '../producer/partition-sender.ts';
-import { warnIfAstray } from '../records/astray.ts';
 import {
   encodeContent,
   encodeHeaders,
@@ -17,7 +18,6 @@ import {
   typeNameOf,
 } from '../records/record.ts';
 import { type KeyOf, type TopicOrName, typedTopicOf, type ValueOf } from '../topic-record.ts';
-import type { WarningHost } from '../warn-once.ts';
 
 /**
  * What is appended to a topic at each run. The codec of a topic handle encodes and checks the key and the value. With
@@ -44,6 +44,8 @@ export interface EncodedRecord {
   readonly batch: Uint8Array;
   /** Whether the record has job options, which the batch then carries as a list of one job. */
   readonly isJobList: boolean;
+  /** Whether the record has an empty value without `isNull`, which a compacted topic refuses. */
+  readonly isUnmarked: boolean;
 }
 
 const TEXT = new TextEncoder();
@@ -54,7 +56,7 @@ const TEXT = new TextEncoder();
  */
 export async function encodeScheduled(host: SenderHost, given: AnyScheduledRecord): Promise<EncodedRecord> {
   const { platform, pool } = host;
-  const { topic, record } = contentOf(host, given);
+  const { topic, record } = contentOf(given);
   record.ownHeaders = record.headers.length;
   record.timestampMs = platform.clock.nowMs();
   const options = withNameRule(jobOptionsOf(given, record.key, record.timestampMs));
@@ -65,27 +67,25 @@ export async function encodeScheduled(host: SenderHost, given: AnyScheduledRecor
   await record.checked;
   const limitBytes = pool.limits?.batchBytesMax ?? Number.POSITIVE_INFINITY;
   const routingKey = routingKeyOf({ ...options, key: record.key });
-  if (batch.length <= limitBytes) return { topic, key: record.key, routingKey, batch, isJobList };
+  const encoded = { topic, key: record.key, routingKey, batch, isJobList, isUnmarked: isUnmarked(record) };
+  if (batch.length <= limitBytes) return encoded;
   throw new LogError('TOO_LARGE', `A scheduled record takes ${batch.length} bytes; the limit is ${limitBytes}.`, {
     details: { limitBytes, actualBytes: batch.length },
   });
 }
 
 /** @throws LogError INVALID */
-export function contentOf(
-  host: WarningHost,
-  given: AnyScheduledRecord,
-): { readonly topic: string; readonly record: RecordScratch } {
+export function contentOf(given: AnyScheduledRecord): { readonly topic: string; readonly record: RecordScratch } {
   const { key, value, headers } = given;
   const typed = typedTopicOf(given.topic);
   const record = newScratch();
   if (typed !== undefined) {
     encodeContent(record, given, typed.codec);
-    warnIfAstray(host, typed.name, given, record.value);
   } else if (typeof value === 'string' || isBytes(value)) {
     record.value = typeof value === 'string' ? TEXT.encode(value) : value;
     record.key = key === undefined || key === null ? undefined : TEXT.encode(key as string);
     record.isNull = given.isNull;
+    expectEmptyIfNull(record.value, given.isNull);
   } else {
     const what = `The value of a scheduled record is a string or a Uint8Array, not ${typeNameOf(value)}.`;
     throw new LogError('INVALID', `${what} For JSON, pass client.topic(name, json()) as the topic.`);

@@ -1,11 +1,13 @@
 /** The request that stores a schedule in the cluster. */
 
 import { base64Of, headerListOf } from '../../base/record-json.ts';
+import { isUnmarked } from '../../protocol/empty-values.ts';
 import { type FieldsOf, JOB_OPTION_NAMES, LogError, shown, TIME_MS_MAX } from '../../protocol/index.ts';
 import { expectZoneName, type Times } from '../../protocol/schedule/index.ts';
 import { checkOptions, type OptionNames } from '../connection/options.ts';
+import type { TopicDirectory } from '../connection/topic-directory.ts';
 import { jobOptionsOf } from '../enqueue.ts';
-import type { WarningHost } from '../warn-once.ts';
+import { expectUncompacted } from '../records/unmarked.ts';
 import { type AnyScheduledRecord, contentOf } from './scheduled-record.ts';
 
 /** The times are those of `schedule()`. */
@@ -17,7 +19,7 @@ export interface StoredScheduleOptions extends Partial<Times> {
 
 /** @throws LogError INVALID */
 export async function storeFieldsOf(
-  host: WarningHost,
+  directory: TopicDirectory,
   schedule: string,
   { cron, everyMs, timeZone, missed, maxRuns }: StoredScheduleOptions,
   given: AnyScheduledRecord,
@@ -28,7 +30,7 @@ export async function storeFieldsOf(
   checkOptions('The record of storeSchedule()', given, names as OptionNames<AnyScheduledRecord>);
   // A node of 0.11.0 would accept an abbreviation.
   expectZoneName(timeZone);
-  const { topic, record } = contentOf(host, given);
+  const { topic, record } = contentOf(given);
   if (typeof topic !== 'string') throw new LogError('INVALID', `The topic of a record is ${shown(topic)}.`);
   const { key, value, headers } = record;
   const json = {
@@ -38,5 +40,6 @@ export async function storeFieldsOf(
     headers: headerListOf(headers),
   };
   await record.checked;
+  if (isUnmarked(record)) await expectUncompacted(directory, topic);
   return { schedule, topic, cron, everyMs, timeZone, missed, maxRuns, record: json };
 }

@@ -4,7 +4,7 @@ import { withMoment } from '../../base/times.ts';
 import type { AppendRequest } from '../../broker/api.ts';
 import type { Context } from '../../broker/feature.ts';
 import { jobRecord, type NewJob } from '../../broker/job-record.ts';
-import { checkBatch, checkRecordSize } from '../../broker/record-check.ts';
+import { checkBatch, checkRecordSize, expectMarkedValues } from '../../broker/record-check.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import {
@@ -59,11 +59,13 @@ export function storedRecordOf({ record: { key, value, headers = [] }, options }
 }
 
 /** Refuses now what the topic would refuse at each run. @throws LogError INVALID, TOO_LARGE */
-export function expectAppendable({ env, options }: Context, topic: CatalogTopic, job: NewJob): void {
+export function expectAppendable({ env, host, options }: Context, topic: CatalogTopic, job: NewJob): void {
   const nowMs = env.clock.nowMs();
   checkRecordSize(job.record, options.recordBytesMax ?? RECORD_BYTES_MAX);
   jobRecord(topic, job, 'list', nowMs);
-  checkBatch({ topic, partition: topic.partitions[0]! }, batchOf(job, nowMs, nowMs).batch, options);
+  const { batch } = batchOf(job, nowMs, nowMs);
+  checkBatch({ topic, partition: topic.partitions[0]! }, batch, options);
+  expectMarkedValues(topic, batch, host.catalog.level);
 }
 
 /** A record with options is a list of one job, which counts as appended even if its name is taken. */

@@ -7,7 +7,7 @@ import { recordOfJson } from '../../base/record-json.ts';
 import { withMoment } from '../../base/times.ts';
 import type { Context } from '../../broker/feature.ts';
 import { jobRecord, listedJob } from '../../broker/job-record.ts';
-import { checkBatch, checkRecordSize } from '../../broker/record-check.ts';
+import { checkBatch, checkRecordSize, expectMarkedValues } from '../../broker/record-check.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import type { Route } from '../../node/index.ts';
 import { crc32c } from '../../partition/index.ts';
@@ -141,7 +141,9 @@ function batchOf(
     const batch = permissions.allowed(route.topic.name, encoded(route.topic, some, context.env.clock.nowMs()));
     expectTarget(route.topic);
     checkBatch(route, batch, ANY_SIZE);
+    expectMarkedValues(route.topic, batch, context.host.catalog.level);
     expectNoJobNames(route.topic, batch);
+    if (some.some(isDelayed)) expectQueue(route.topic);
     return batch;
   };
   try {
@@ -151,6 +153,17 @@ function batchOf(
     for (const output of outputs) naming(output, () => checked([output]));
     throw error;
   }
+}
+
+function isDelayed({ options }: Output): boolean {
+  return (options?.afterMs ?? options?.at) !== undefined;
+}
+
+/** Only a queue delays a job. Readers of the topic get its record at once. */
+function expectQueue({ name, queues }: CatalogTopic): void {
+  if (queues?.length) return;
+  const what = `Topic "${name}" has no queue, so afterMs and at would not delay the record.`;
+  throw new LogError('INVALID', `${what} Append it to a queue, or remove the delay.`);
 }
 
 /** A batch of the request whose records all go to one partition is used as it is. */

@@ -21,22 +21,20 @@ const [QUOTE, BACKSLASH, SPACE, NOT_ASCII] = [0x22, 0x5c, 0x20, 0x80];
 /** The JSON of each ASCII character. */
 const ESCAPES = Array.from({ length: NOT_ASCII }, (_, code) => JSON.stringify(String.fromCharCode(code)).slice(1, -1));
 
-/** Which values without bytes get the field `isNull`: none, those whose record says it, or all. */
-export type ShownNulls = 'none' | 'stored' | 'all';
-
 /** A page of records: the elements of a JSON array, or NDJSON lines. It must be finished before the next one begins. */
 export class RecordJson {
   readonly #isNdjson: boolean;
-  readonly #nulls: ShownNulls;
+  readonly #isUnmarkedNull: boolean | undefined;
   readonly #marksHeaders: boolean;
   #bytes = SCRATCH;
   #at = 0;
   #count = 0;
   #lastOffset: number | undefined;
 
-  constructor(isNdjson: boolean, nulls: ShownNulls = 'none', marksHeaders = false) {
+  /** @param isUnmarkedNull The field `isNull` of an empty value whose record has no mark. */
+  constructor(isNdjson: boolean, isUnmarkedNull?: boolean, marksHeaders = false) {
     this.#marksHeaders = marksHeaders;
-    this.#nulls = nulls;
+    this.#isUnmarkedNull = isUnmarkedNull;
     this.#isNdjson = isNdjson;
   }
 
@@ -125,8 +123,8 @@ export class RecordJson {
   }
 
   #addIsNull(isNull: boolean | undefined): void {
-    const isShown = this.#nulls === 'all' || (this.#nulls === 'stored' && isNull !== undefined);
-    if (isShown) this.#addAscii(`,"isNull":${isNull === true}`);
+    const shown = isNull ?? this.#isUnmarkedNull;
+    if (shown !== undefined) this.#addAscii(`,"isNull":${shown}`);
   }
 
   /** Adds bytes as text if they are UTF-8, and else as base64. @param name Lacks its closing quote. */

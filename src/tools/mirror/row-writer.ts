@@ -21,6 +21,7 @@ import { isRefusal } from '../copy/refusal.ts';
 import type { MirrorEnv } from './timing.ts';
 
 export interface RowRecord {
+  readonly isNull?: boolean;
   readonly key: Uint8Array;
   readonly value: Uint8Array;
 }

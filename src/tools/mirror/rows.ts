@@ -131,7 +131,7 @@ export class Rows {
       const key = bytesOf(words);
       bytes += key.length + value.length + ROW_OVERHEAD_BYTES;
       if (batch.length > 0 && bytes > this.#batchBytesMax) break;
-      batch.push({ key, value });
+      batch.push({ key, value, isNull: value.length === 0 });
     }
     return batch;
   }
