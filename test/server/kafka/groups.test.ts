@@ -55,7 +55,7 @@ test('the two kinds of consumers exclude each other, and hand over their positio
   await wire.ask('LeaveGroup', member, 2);
   expect((await admin.describeGroup('g')).expiresAfterMs).toBe(7 * 86_400_000);
   expect(await joinNatively()).toMatchObject({ partitions: [{ position: { next: 2 } }] });
-  expect((await admin.describeGroup('g')).expiresAfterMs).toBeNull();
+  expect((await admin.describeGroup('g')).expiresAfterMs).toBeUndefined();
   expect(await wire.ask('JoinGroup', joinRequest('g', ['orders']))).toMatchObject({
     errorCode: CODES.INCONSISTENT_GROUP_PROTOCOL,
   });

@@ -55,11 +55,15 @@ function sealAfterEachBatch({ admin }: Region): Disposable {
   });
 }
 
-test("the limit counts stored bytes until logdrive's own limit replaces it, with a warning", async () => {
+test("the limit counts stored bytes until it is removed, and logdrive's own limit counts uncompressed bytes", async () => {
   await using eu = await startFull();
   expect(await keptBy(eu.broker)).toBe(25);
-  const { stderr } = await logdriveOk(['topic', 'set', 'orders', '--retention-bytes', `${2 * LIMIT}`, '-s', eu.url]);
-  expect([stderr, await keptBy(eu.broker)]).toEqual([expect.stringContaining('counts uncompressed bytes'), 5]);
+  const set = (...flags: string[]) => logdriveOk(['topic', 'set', 'orders', ...flags, '-s', eu.url]);
+  await set('--retention-bytes', `${2 * LIMIT}`);
+  expect(await keptBy(eu.broker)).toBe(25);
+  await set('--retention-age', '1d');
+  await set('--retention-bytes', `${2 * LIMIT}`);
+  expect(await keptBy(eu.broker)).toBe(5);
 });
 
 test.for(['restore', 'mirror'])('a %s keeps all of a full topic, until new records replace it', async (way) => {

@@ -130,13 +130,17 @@ test('a follower with a full disk reads elsewhere, until it has space again', as
 });
 
 test('a follower without a leader serves its records, but reports no high watermark', async () => {
-  const { cluster, node, wire, append } = await reading(3);
-  await append('b', 1_000, node);
+  const cluster = await SharedCluster.start(5);
+  await cluster.client.admin.createTopic({ name: 'wide', replicas: 5 });
+  await cluster.client.topic('wide').append({ value: 'a' });
   await sleep(1_000);
-  for (const other of cluster.othersOf(node)) await cluster.kill(other);
-  await sleep(200);
-  expect(await fetchFrom(wire, 'orders', 2)).toMatchObject({ errorCode: 0, highWatermark: -1 });
-  const { highWatermark, records } = await fetchFrom(wire, 'orders', 0);
+  const [node, other] = cluster.othersOf(await cluster.leaderOf('wide'));
+  const wire = cluster.connect(node!);
+  expect(await fetchFrom(wire, 'wide', 1)).toMatchObject({ errorCode: 0, highWatermark: 1 });
+  for (const id of cluster.ids) if (id !== node && id !== other) await cluster.kill(id);
+  await sleep(1_000);
+  expect(await fetchFrom(wire, 'wide', 1)).toMatchObject({ errorCode: 0, highWatermark: -1 });
+  const { highWatermark, records } = await fetchFrom(wire, 'wide', 0);
   expect([highWatermark, records.length > 0]).toEqual([-1, true]);
 });
 

@@ -28,7 +28,7 @@ export class Consumer {
 
   #take({ partitionIndex, records, highWatermark }: Message): readonly string[] {
     const { values, next } = consumed(records, this.offsets.get(partitionIndex));
-    if (values.length > 0) expect(highWatermark).toBeGreaterThanOrEqual(next);
+    if (values.length > 0 && highWatermark !== -1) expect(highWatermark).toBeGreaterThanOrEqual(next);
     this.offsets.set(partitionIndex, next);
     return values;
   }
