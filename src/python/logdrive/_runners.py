@@ -10,7 +10,7 @@ import threading
 from collections import deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future, ProcessPoolExecutor, wait
-from contextvars import copy_context
+from contextvars import Context, copy_context
 from multiprocessing.pool import AsyncResult
 from multiprocessing.process import BaseProcess
 from queue import SimpleQueue
@@ -107,8 +107,6 @@ class ThreadRunner:
 
     def __init__(self, handler: Handler) -> None:
         self._handler = handler
-        #: Each job starts with the context variables of the call of `work()`.
-        self._context = copy_context()
         self._jobs: SimpleQueue[tuple[Job, Report] | None] = SimpleQueue()
         #: One item for each idle thread.
         self._idle: deque[None] = deque()
@@ -128,7 +126,8 @@ class ThreadRunner:
 
     def _serve(self) -> None:
         for job, report in iter(self._jobs.get, None):
-            settlement = self._context.copy().run(run_handler, self._handler, job)
+            # Copies of a context would share its objects, such as the rounding of `decimal` or a database session.
+            settlement = Context().run(run_handler, self._handler, job)
             self._idle.append(None)
             report(job, settlement)
         # Each thread wakes the next one.
