@@ -14,6 +14,7 @@ import { asLogError } from '../connection/requests.ts';
 import type { OpenSubscription } from '../consumer/topic-subscription.ts';
 import { type DrainOptions, type Ending, isEnding } from '../ending.ts';
 import type { Failure } from '../failures.ts';
+import { finishedWork } from '../returned-work.ts';
 import type { Shutdown } from '../shutdown-waits.ts';
 import { warnIfSlow } from '../slow-callback.ts';
 import type { StreamHost } from '../stream/stream.ts';
@@ -356,7 +357,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     let result: unknown;
     let isAsync = true;
     try {
-      result = this.#call(() => this.#host.results.handle(job, (own) => this.#options.handler(own)));
+      result = this.#call(() => this.#host.results.handle(job, (own) => finishedWork(this.#options.handler(own))));
       isAsync = isPromise(result);
     } catch (error) {
       result = Promise.reject(error);
