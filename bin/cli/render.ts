@@ -1,5 +1,7 @@
 /** Renders results as a table, as one JSON document, or as one JSON line per item. */
+
 import { escapeControls, escapeForTerminal } from '../../src/base/control-characters.ts';
+import { stringifyExact } from '../../src/protocol/index.ts';
 
 export type OutputFormat = 'table' | 'json' | 'ndjson';
 export const OUTPUT_FORMATS: readonly OutputFormat[] = ['table', 'json', 'ndjson'];
@@ -33,9 +35,9 @@ export function renderList<Row>(format: OutputFormat, columns: readonly Column<R
     case 'table':
       return renderTable(columns, rows);
     case 'json':
-      return `${JSON.stringify(rows, nullForUndefined, 2)}\n`;
+      return `${stringifyExact(rows, nullForUndefined, 2)}\n`;
     case 'ndjson':
-      return rows.map((row) => `${JSON.stringify(row, nullForUndefined)}\n`).join('');
+      return rows.map((row) => `${stringifyExact(row, nullForUndefined)}\n`).join('');
   }
 }
 
@@ -45,9 +47,9 @@ export function renderDocument(format: OutputFormat, document: unknown, text: ()
     case 'table':
       return escapeForTerminal(text());
     case 'json':
-      return `${JSON.stringify(document, nullForUndefined, 2)}\n`;
+      return `${stringifyExact(document, nullForUndefined, 2)}\n`;
     case 'ndjson':
-      return `${JSON.stringify(document, nullForUndefined)}\n`;
+      return `${stringifyExact(document, nullForUndefined)}\n`;
   }
 }
 

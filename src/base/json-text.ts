@@ -1,4 +1,5 @@
-/** What JSON.parse() does not report about a text: where its syntax error is, and which numbers it changes. */
+/** What JSON.parse() does not report about a text: where its syntax error is, and its exact integers. */
+export { parseExact, stringifyExact } from '../protocol/index.ts';
 
 const SPACE = /[ \t\r\n]+/y;
 const SCALAR = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
@@ -48,24 +49,3 @@ function syntaxErrorIndex(text: string): number {
     if (closers.length === 0 || !take(',')) return at;
   }
 }
-
-/** Spares most texts the search through their tokens. */
-const LARGE_NUMBER = /(?:^|[:,[])\s*-?(?:\d{16}|[\d.]+[eE]\+?\d{3})/;
-
-/**
- * Puts quotes around each integer that would come back from JavaScript with other digits, and each number that
- * overflows. Returns undefined if there is none. Fractions are approximate in every language, and do not count.
- */
-export function quoteInexactNumbers(json: string): string | undefined {
-  if (!LARGE_NUMBER.test(json)) return undefined;
-  let isInString = false;
-  const quoted = json.replace(/\\.|"|-?\d[\d.eE+-]{4,}/g, (token) => {
-    if (token === '"') isInString = !isInString;
-    if (token === '"' || isInString) return token;
-    const isExact = /[.eE]/.test(token) ? Number.isFinite(Number(token)) : String(Number(token)) === token;
-    return isExact ? token : `"${token}"`;
-  });
-  return quoted.length === json.length ? undefined : quoted;
-}
-
-export const INEXACT_NUMBER_WARNING = 'a number beyond 2^53 cannot be stored exactly: send it as a string';

@@ -1,6 +1,6 @@
 /** Parses incoming JSON, with errors that never quote it. */
 import { isUtf8 } from 'node:buffer';
-import { LogError } from '../protocol/index.ts';
+import { LogError, withExactIntegers } from '../protocol/index.ts';
 import { describeSyntaxError } from './json-text.ts';
 
 /** This decoder strips a byte-order mark, which many editors and shells prepend. */
@@ -18,4 +18,9 @@ export function parseJson(bytes: Uint8Array, what = 'the body'): unknown {
       : 'it is binary, or in another encoding such as UTF-16';
     throw new LogError('INVALID', `${what} is not valid JSON in UTF-8: ${problem}`);
   }
+}
+
+/** Like parseJson(), for a body with values of an application. An integer that would be rounded becomes a bigint. */
+export function parseExactJson(bytes: Uint8Array): unknown {
+  return withExactIntegers(parseJson(bytes), utf8.decode(bytes));
 }

@@ -1,5 +1,7 @@
 /** The small values that the processes of a queue share. A cell is the last record of a stream in TOPIC.state. */
-import { type Client, type Folded, json, type ListedStream, type Stream, type StreamVersion } from '../client/index.ts';
+
+import type { Client, Folded, ListedStream, Stream, StreamVersion } from '../client/index.ts';
+import { plainJson } from './codec.ts';
 import { unless } from './errors.ts';
 import { Turns } from './turns.ts';
 
@@ -88,6 +90,6 @@ export class Cells {
   }
 
   #stream<T>(name: string): Stream<T> {
-    return this.#client.topic(this.#topic, json<T>()).stream(name);
+    return this.#client.topic(this.#topic, plainJson<T>()).stream(name);
   }
 }

@@ -1,8 +1,10 @@
 /** The topics of one BullMQ queue, and the state that its Queue, Worker and QueueEvents objects share in a process. */
-import { type Client, json, type WorkQueue } from '../client/index.ts';
+
+import type { Client, WorkQueue } from '../client/index.ts';
 import { ActiveJobs } from './active.ts';
 import { Appender } from './appender.ts';
 import { Cells } from './cells.ts';
+import { plainJson } from './codec.ts';
 import { unless } from './errors.ts';
 import { Events } from './events.ts';
 import { Journals } from './journals.ts';
@@ -50,14 +52,14 @@ export async function openStore(client: Client, topic: string, closed: AbortSign
     { name: `${topic}.state`, streams: true, retention: { trimDeleted: true } },
   ];
   const [queue] = await Promise.all([
-    client.queue<StoredJob>(topic, QUEUE_SETTINGS),
+    client.queue(topic, { ...QUEUE_SETTINGS, codec: plainJson<StoredJob>() }),
     ...sides.map(
       async (spec) => (await unless(admin.describeTopic(spec.name), 'TOPIC_NOT_FOUND')) ?? admin.ensureTopic(spec),
     ),
   ]);
   const cells = new Cells(client, `${topic}.state`);
   const notices = new Notices(cells);
-  const journals = new Journals(client.topic(`${topic}.steps`, json()), topic);
+  const journals = new Journals(client.topic(`${topic}.steps`, plainJson()), topic);
   return {
     client,
     topic,

@@ -3,7 +3,9 @@
  *
  *   u32 length of the head   head (UTF-8 JSON)   bytes ...
  */
+
 import { MalformedBytes } from '../base/byte-fields.ts';
+import { parseExact, stringifyExact } from '../protocol/index.ts';
 
 export interface Decoded<T> {
   readonly head: T;
@@ -13,7 +15,7 @@ export interface Decoded<T> {
 const LENGTH_BYTES = 4;
 
 export function encodeCall(head: object, bytes: readonly Uint8Array[] = []): Uint8Array[] {
-  const text = Buffer.from(JSON.stringify(head), 'utf8');
+  const text = Buffer.from(stringifyExact(head), 'utf8');
   const length = Buffer.allocUnsafe(LENGTH_BYTES);
   length.writeUInt32BE(text.length);
   return [length, text, ...bytes];
@@ -31,7 +33,7 @@ export function decodeHead(body: Uint8Array): Decoded<Readonly<Record<string, un
 
 function parsed(text: string): unknown {
   try {
-    return JSON.parse(text);
+    return parseExact(text);
   } catch {
     // The parser's error message quotes the text, which may hold secrets.
     throw new MalformedBytes('the head of a call is not JSON');

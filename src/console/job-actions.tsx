@@ -1,6 +1,8 @@
 /** The buttons that retry, run, answer or drop one job. */
+
 import pLimit from 'p-limit';
 import type { JSX } from 'preact';
+import { parseExact } from '../base/json-text.ts';
 import type { JobDetails } from '../client/browser.ts';
 import { isFinished } from './job-state.ts';
 import { usePolled } from './polled.ts';
@@ -90,7 +92,7 @@ function isSleeping({ steps = [], dueMs = 0 }: JobDetails): boolean {
 
 function parseAnswer(text: string): unknown {
   try {
-    return JSON.parse(text);
+    return parseExact(text);
   } catch (cause) {
     throw new Error('The value must be JSON. Text needs double quotes.', { cause });
   }

@@ -1,5 +1,7 @@
 /** What the handler of a job has reported: its progress and its result. */
+
 import type { JSX } from 'preact';
+import { stringifyExact } from '../base/json-text.ts';
 import type { JobDetails } from '../client/browser.ts';
 import { shownAs } from './record-text.ts';
 
@@ -39,7 +41,7 @@ export function Result({ job: { outcome, result, resultOmitted } }: { job: JobDe
 function Json({ label, value }: { label: string; value: unknown }): JSX.Element {
   return (
     <section class="value" aria-label={label} tabIndex={0}>
-      <pre>{shownAs('JSON', new TextEncoder().encode(JSON.stringify(value)), CHARS_MAX)}</pre>
+      <pre>{shownAs('JSON', new TextEncoder().encode(stringifyExact(value)), CHARS_MAX)}</pre>
     </section>
   );
 }

@@ -1,6 +1,7 @@
 /** The outcomes, results and progress of jobs. */
 
 import { LogError } from './errors.ts';
+import { checkedJson, losslessJson } from './json-loss.ts';
 import { type JobState, stepsTopicOf } from './queues.ts';
 
 /** Size limits of a result and of a progress value, as JSON. */
@@ -71,17 +72,19 @@ const ENCODER = new TextEncoder();
 
 /** Returns a value as JSON text, or else the one of RESULT_OMISSIONS that applies. */
 export function encodeOutput(value: unknown, bytesMax: number): string {
-  let json: string | undefined;
+  let json: string;
   try {
-    json = JSON.stringify(value);
+    json = losslessJson(value);
   } catch {
-    // A cycle, a BigInt, or an error in toJSON().
+    // The cause is a cycle, a part that JSON would lose, or an error in toJSON().
     return 'not JSON';
   }
-  if (json === undefined) return 'not JSON';
+  return fits(json, bytesMax) ? json : 'too large';
+}
+
+function fits(json: string, bytesMax: number): boolean {
   // A UTF-16 code unit takes one to three bytes.
-  const fits = 3 * json.length <= bytesMax || (json.length <= bytesMax && ENCODER.encode(json).length <= bytesMax);
-  return fits ? json : 'too large';
+  return 3 * json.length <= bytesMax || (json.length <= bytesMax && ENCODER.encode(json).length <= bytesMax);
 }
 
 export function isOmission(text: unknown): text is (typeof RESULT_OMISSIONS)[number] {
@@ -90,7 +93,7 @@ export function isOmission(text: unknown): text is (typeof RESULT_OMISSIONS)[num
 
 /** @throws LogError INVALID */
 export function encodeProgress(value: unknown): string {
-  const json = encodeOutput(value, PROGRESS_BYTES_MAX);
-  if (!isOmission(json)) return json;
+  const json = checkedJson(value, 'The progress of a job');
+  if (fits(json, PROGRESS_BYTES_MAX)) return json;
   throw new LogError('INVALID', `The progress of a job must be JSON of at most ${PROGRESS_BYTES_MAX} bytes.`);
 }

@@ -1,7 +1,87 @@
 /** Finds the parts of an application's value that JSON.stringify() would silently replace with `{}` or null. */
+import { LogError, shown } from './errors.ts';
+import { INTEGER_DIGITS_MAX, stringifyExact } from './exact-json.ts';
 
 /** The contents of these objects are not in their enumerable fields, even if they have some. */
 const OPAQUE_KINDS: ReadonlySet<string> = new Set(['Map', 'Set', 'Promise']);
+
+/** A part of a value that JSON cannot represent. */
+interface Loss {
+  readonly what: string;
+  readonly path: string;
+}
+
+/**
+ * Returns the JSON of an application's value. Fields that are undefined or functions, toJSON() and the fields of class
+ * instances follow the rules of JSON.stringify().
+ * @throws TypeError, with the path, for a part that would be lost. It names no content.
+ */
+export function losslessJson(value: unknown): string {
+  // This comes first, because it refuses circular references.
+  const text: string | undefined = stringifyExact(value);
+  if (text === undefined) throw new TypeError(`there is no JSON for ${shown(value)}.`);
+  const loss = lossIn(value, '');
+  if (loss === undefined) return text;
+  throw new TypeError(`value${loss.path} is ${loss.what}, which JSON cannot represent. Convert it to plain data.`);
+}
+
+/** Like losslessJson(). @param subject The value's name in the error. @throws LogError INVALID */
+export function checkedJson(value: unknown, subject: string): string {
+  try {
+    return losslessJson(value);
+  } catch (cause) {
+    const reason = cause instanceof Error ? cause.message : shown(cause);
+    throw new LogError('INVALID', `${subject} must be JSON: ${reason}`, { cause });
+  }
+}
+
+/** @param name The argument of toJSON(). */
+function lossIn(value: unknown, name: string | number): Loss | undefined {
+  if (typeof value !== 'object' || value === null) return lossOfPrimitive(value);
+  const { toJSON } = value as { readonly toJSON?: unknown };
+  if (typeof toJSON !== 'function') return lossInObject(value);
+  if (toJSON === Date.prototype.toJSON || kindOf(value) === 'Date') {
+    return Number.isNaN(Number(value)) ? { what: 'an invalid Date', path: '' } : undefined;
+  }
+  const json: unknown = toJSON.call(value, String(name));
+  return typeof json === 'object' && json !== null ? lossInObject(json) : lossOfPrimitive(json);
+}
+
+/** Spares most parts of a value the call of lossIn(). */
+function isPlainScalar(value: unknown): boolean {
+  return typeof value === 'string' || Number.isFinite(value) || typeof value === 'boolean' || value === null;
+}
+
+function lossOfPrimitive(value: unknown): Loss | undefined {
+  if (typeof value === 'number') return Number.isFinite(value) ? undefined : { what: String(value), path: '' };
+  if (typeof value !== 'bigint' || String(value < 0 ? -value : value).length <= INTEGER_DIGITS_MAX) return undefined;
+  return { what: `an integer of over ${INTEGER_DIGITS_MAX} digits`, path: '' };
+}
+
+function lossInObject(value: object): Loss | undefined {
+  if (Array.isArray(value)) return lossInArray(value);
+  const what = value.constructor === Object ? undefined : opaqueObject(value);
+  if (what !== undefined) return { what, path: '' };
+  // This loop is several times as fast as one over Object.keys().
+  for (const name in value) {
+    const field = (value as Readonly<Record<string, unknown>>)[name];
+    if (isPlainScalar(field) || !Object.hasOwn(value, name)) continue;
+    const loss = lossIn(field, name);
+    if (loss !== undefined) return { what: loss.what, path: `.${name}${loss.path}` };
+  }
+  return undefined;
+}
+
+function lossInArray(items: readonly unknown[]): Loss | undefined {
+  for (let at = 0; at < items.length; at++) {
+    const item = items[at];
+    if (isPlainScalar(item)) continue;
+    if (typeof item === 'function' || typeof item === 'symbol') return { what: `a ${typeof item}`, path: `[${at}]` };
+    const loss = lossIn(item, at);
+    if (loss !== undefined) return { what: loss.what, path: `[${at}]${loss.path}` };
+  }
+  return undefined;
+}
 
 /** The built-in type of an object. Unlike `instanceof`, it also works for another realm, such as a test runner's. */
 export function kindOf(value: object): string {

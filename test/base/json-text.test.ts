@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { describeSyntaxError, quoteInexactNumbers } from '../../src/base/json-text.ts';
+import { describeSyntaxError } from '../../src/base/json-text.ts';
 
 test.for([
   ['', 'end at column 1'],
@@ -29,14 +29,4 @@ test('a stray character is located after any token', () => {
 
 test('deep nesting does not overflow the stack', () => {
   expect(describeSyntaxError('['.repeat(100_000))).toBe('unexpected end at column 100001');
-});
-
-test.for(['9007199254740993', '-1234567890123456789', '1152921504606846976', '1e999'])('%s is inexact', (number) => {
-  expect(quoteInexactNumbers(number)).toBe(`"${number}"`);
-  expect(quoteInexactNumbers(`["\\\\", 12345, ${number}]`)).toBe(`["\\\\", 12345, "${number}"]`);
-});
-
-test('numbers that keep their digits, fractions and strings are exact', () => {
-  const json = '[9007199254740992, 1234567890123456800, 0.12345678901234567891, 1e300, -0, "\\":9007199254740993"]';
-  expect(quoteInexactNumbers(json)).toBeUndefined();
 });

@@ -46,10 +46,10 @@ def test_futures_count_inside_a_dictionary():
     assert settle(lambda _: {later(Future.set_exception, Reject()): "url"})["how"] == "reject"
 
 
-def test_a_value_that_a_node_would_change_or_refuse_is_neither_a_result_nor_progress():
+def test_a_value_that_a_node_would_refuse_is_neither_a_result_nor_progress():
     cycle = []
     cycle.append(cycle)
-    for value in ({"id": 2**53 + 1}, float("nan"), "\ud800", object(), cycle, json.loads("[" * 101 + "]" * 101)):
+    for value in ({"id": float("inf")}, float("nan"), "\ud800", object(), cycle, json.loads("[" * 101 + "]" * 101)):
         assert settle(lambda _, value=value: value) == {"resultOmitted": "not JSON", "omissionCause": ANY}
         assert "INVALID" in settle(lambda job, value=value: job.progress(value))["reason"]
     assert "TOO_LARGE" in settle(lambda job: job.progress("é" * 512))["reason"]

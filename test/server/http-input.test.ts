@@ -30,30 +30,34 @@ async function lease(...names: string[]): Promise<object[]> {
 }
 
 const statusOf = async (name: string): Promise<object> => (await call(`GET ${QUEUE}/result?name=${name}`)).json;
+const statusTextOf = async (name: string): Promise<string> =>
+  (await fetch(`${node.httpUrl}${QUEUE}/result?name=${name}`)).text();
 /** JSON in which LARGE is a number. */
 const withLarge = (body: object): string => JSON.stringify(body).replaceAll(`"${LARGE}"`, LARGE);
 
-test('a result that would be rounded is omitted, and the other results of its request are kept', async () => {
+test('a result keeps its digits, and one that overflows is omitted without the others of its request', async () => {
   const [a, b] = await lease('a', 'b');
-  const result = { id: 2 ** 53, text: `id:${LARGE}` };
   const settle = [
-    { ...a, result: { ids: [LARGE] } },
-    { ...b, result },
+    { ...a, result: { ids: [LARGE], id: 2 ** 53, text: `id:${LARGE}` } },
+    { ...b, result: ['overflow'] },
   ];
-  expect((await send(`POST ${QUEUE}/take`, withLarge({ worker: 'w', settle }))).warning).toContain('as a string');
-  expect(await statusOf('a')).toMatchObject({ state: 'completed', resultOmitted: 'not JSON' });
-  expect(await statusOf('b')).toMatchObject({ state: 'completed', result });
+  const body = withLarge({ worker: 'w', settle }).replace('"overflow"', '1e999');
+  expect(await send(`POST ${QUEUE}/take`, body)).toMatchObject({ status: 200, warning: null });
+  expect(await statusTextOf('a')).toContain(`"result":{"ids":[${LARGE}],"id":9007199254740992,"text":"id:${LARGE}"}`);
+  expect(await statusOf('b')).toMatchObject({ state: 'completed', resultOmitted: 'not JSON' });
 });
 
-test.for([
-  [LARGE, expect.stringContaining('2^53')],
-  [7, null],
-])('progress and answers get a warning only if they are rounded: %s', async ([value, warning]) => {
+test('progress and answers keep their digits, and are refused if they overflow', async () => {
   const [job] = await lease('a');
-  const renewal = withLarge({ worker: 'w', held: [{ ...job, progress: value }] });
-  expect(await send(`POST ${QUEUE}/take`, renewal)).toMatchObject({ status: 200, warning });
-  const answer = withLarge({ job: 'a', byName: true, name: 'id', value });
-  expect(await send(`POST ${QUEUE}/answers`, answer)).toMatchObject({ status: 200, warning });
+  const renewal = withLarge({ worker: 'w', held: [{ ...job, progress: LARGE }] });
+  expect(await send(`POST ${QUEUE}/take`, renewal.replace(LARGE, '1e999'))).toMatchObject({ status: 400 });
+  expect(await send(`POST ${QUEUE}/take`, renewal)).toMatchObject({ status: 200, warning: null });
+  expect(await statusTextOf('a')).toContain(`"progress":${LARGE}`);
+  const answer = withLarge({ job: 'a', byName: true, name: 'id', value: LARGE });
+  expect(await send(`POST ${QUEUE}/answers`, answer.replace(LARGE, '1e999'))).toMatchObject({ status: 400 });
+  expect(await send(`POST ${QUEUE}/answers`, answer)).toMatchObject({ status: 200, warning: null });
+  // The two answers would be the same if they were rounded.
+  expect(await send(`POST ${QUEUE}/answers`, answer.replace('789', '788'))).toMatchObject({ status: 412 });
 });
 
 test('null stands for an unset list, error or result, except as the result of a success', async () => {

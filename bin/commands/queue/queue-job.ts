@@ -12,6 +12,7 @@ import {
   type JobStep,
   type JobWait,
   stepsTopicOf,
+  stringifyExact,
 } from '../../../src/protocol/index.ts';
 import { CLIENT_FLAGS, type Command } from '../../cli/command.ts';
 import { jobDetailsDocument } from '../../cli/documents.ts';
@@ -69,12 +70,12 @@ export const queueResult: Command = {
     if ((job === undefined) === (name === undefined)) throw new UsageError('give either --job or --name');
     const { terminal, output } = invocation;
     await withClient(invocation, async (client) => {
-      const onProgress = (progress: unknown): void => terminal.info(`Progress: ${JSON.stringify(progress)}`);
+      const onProgress = (progress: unknown): void => terminal.info(`Progress: ${stringifyExact(progress)}`);
       const result = await client
         .topic(topic, utf8)
         .queue(queue)
         .result(job ?? name!, { onProgress });
-      const text = result === undefined ? '' : `${escapeControls(JSON.stringify(result))}\n`;
+      const text = result === undefined ? '' : `${escapeControls(stringifyExact(result))}\n`;
       terminal.out.writeText(renderDocument(output, { topic, queue, result }, () => text));
     });
   },
@@ -109,8 +110,8 @@ function describeJob(job: JobDetails): string {
     ['Started', job.startedMs === undefined ? undefined : timeOf(job.startedMs)],
     ['Finished', job.finishedMs === undefined ? undefined : `${timeOf(job.finishedMs)}, ${job.outcome}`],
     ['Dropped by', causeOf(job)],
-    ['Progress', JSON.stringify(job.progress)],
-    ['Result', job.resultOmitted === undefined ? JSON.stringify(job.result) : `(${job.resultOmitted})`],
+    ['Progress', stringifyExact(job.progress)],
+    ['Result', job.resultOmitted === undefined ? stringifyExact(job.result) : `(${job.resultOmitted})`],
     ['Worker', worker],
     ['Last error', waitsFor?.kind === 'answer' ? undefined : error],
     ...(record === undefined ? [] : recordFacts(record)),

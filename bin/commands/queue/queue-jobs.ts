@@ -1,10 +1,9 @@
 /** `logdrive queue jobs | redrive | drop | clean | answer`: single jobs of a work queue, and its dead letters. */
 
 import { countOf, formatAge } from '../../../src/base/format.ts';
-import { INEXACT_NUMBER_WARNING, quoteInexactNumbers } from '../../../src/base/json-text.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import { type JobFilter, utf8 } from '../../../src/client/index.ts';
-import { isFinishedState, JOB_STATES, type JobState, type ListedJob } from '../../../src/protocol/index.ts';
+import { isFinishedState, JOB_STATES, type JobState, type ListedJob, parseExact } from '../../../src/protocol/index.ts';
 import { CLIENT_FLAGS, type Command, type Flags, type Invocation } from '../../cli/command.ts';
 import { jobDocument } from '../../cli/documents.ts';
 import { withClient } from '../../cli/open-client.ts';
@@ -246,9 +245,7 @@ export const queueAnswer: Command = {
     const [topic, queue] = namesOf(invocation);
     const [job, name] = [invocation.argument('job'), invocation.argument('name')];
     const which = jobNameOf(invocation, '--by-name', invocation.isOn('by-name') ? job : undefined) ?? job;
-    const text = invocation.argument('value');
-    const value = jsonOf(text);
-    if (quoteInexactNumbers(text) !== undefined) invocation.terminal.warn(`<value>: ${INEXACT_NUMBER_WARNING}`);
+    const value = jsonOf(invocation.argument('value'));
     await withClient(invocation, async (client) => {
       const { wasWaiting } = await client.topic(topic, utf8).queue(queue).answer(which, name, value);
       const remark = wasWaiting === false ? ' The job was not waiting for this name; the answer is kept.' : '';
@@ -259,7 +256,7 @@ export const queueAnswer: Command = {
 
 function jsonOf(text: string): unknown {
   try {
-    return JSON.parse(text);
+    return parseExact(text);
   } catch {
     throw new UsageError(`<value> must be JSON, such as true, 5 or '"text"'`);
   }

@@ -1,5 +1,7 @@
 /** Decodes the record in the description of a job with the codec of its queue. */
+
 import type { JobRecord, ListedJob } from '../../protocol/index.ts';
+import { parseExact } from '../../protocol/index.ts';
 import { decodesJson } from '../records/codec.ts';
 import { textOf } from './failure.ts';
 import type { QueueRef } from './taken-jobs.ts';
@@ -36,7 +38,7 @@ export function withValue<Described extends ListedJob, V>(
 /** Parses the text without the detour through bytes. @returns undefined to leave the record to the codec. */
 function parsed({ encoding, value, isCut }: JobRecord): unknown {
   try {
-    return encoding === 'utf8' && isCut !== true ? JSON.parse(value) : undefined;
+    return encoding === 'utf8' && isCut !== true ? parseExact(value) : undefined;
   } catch {
     return undefined;
   }

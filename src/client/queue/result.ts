@@ -1,6 +1,13 @@
 /** Waits for the result of a job, with long polls that survive elections and lost connections. */
 import { sleep } from '../../base/sleep.ts';
-import { type FieldsOf, isFinishedState, type JobStatus, LogError, partitionOfKey } from '../../protocol/index.ts';
+import {
+  type FieldsOf,
+  isFinishedState,
+  type JobStatus,
+  LogError,
+  partitionOfKey,
+  stringifyExact,
+} from '../../protocol/index.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { bytesOf } from './job-value.ts';
@@ -24,7 +31,7 @@ export async function awaitResult<Progress>(
   let reported: string | undefined;
   for (;;) {
     const status = await poll(host, { ...job, after, waitMs: WAIT_MS }, signal);
-    const progress = JSON.stringify(status.progress);
+    const progress = stringifyExact(status.progress);
     if (progress !== undefined && progress !== reported) {
       reported = progress;
       await onProgress?.(status.progress as Progress);

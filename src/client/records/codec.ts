@@ -2,7 +2,7 @@
  * Codecs convert the values and keys of an application to bytes and back. Three are built in; applications can define
  * others. The client wraps their errors, and adds topic, partition and offset.
  */
-import { type RecordHeader, shown, textProblem } from '../../protocol/index.ts';
+import { losslessJson, parseExact, type RecordHeader, shown, textProblem } from '../../protocol/index.ts';
 import { checkWithJson } from './json-check.ts';
 import { checkSchema, outputOf, type SchemaInput, type SchemaOutput, type StandardSchema } from './schema.ts';
 
@@ -48,6 +48,14 @@ const DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 /** Skips a byte order mark, which Windows programs write before JSON. */
 const JSON_DECODER = new TextDecoder('utf-8', { fatal: true });
 
+const SCRATCH = new Uint8Array(128 * 1024);
+
+/** encode() alone takes longer, because it first measures the text. A UTF-16 code unit takes at most three bytes. */
+function bytesOfText(text: string): Uint8Array {
+  if (3 * text.length > SCRATCH.length) return ENCODER.encode(text);
+  return SCRATCH.slice(0, ENCODER.encodeInto(text, SCRATCH).written);
+}
+
 /** The default codec, which passes values and keys through as bytes. */
 export const bytes: Codec<Uint8Array, Uint8Array> = {
   contentType: 'application/octet-stream',
@@ -74,7 +82,8 @@ export const utf8: Codec<string, string> = {
 
 /**
  * Returns a codec for JSON values with string keys. Without a schema, their type is not checked. An empty value, which
- * deletes its key in a compacted topic, is read as undefined.
+ * deletes its key in a compacted topic, is read as undefined. A value that JSON would lose, such as a Set or NaN, is
+ * refused. An integer whose digits a number would change is read as a bigint.
  */
 export function json<T = unknown>(): Codec<T, string>;
 /**
@@ -100,7 +109,7 @@ export function json(...schemas: readonly unknown[]): Codec<unknown, string> {
   };
 }
 
-/** Whether JSON.parse() gives the same value as the codec, for text that it accepts. */
+/** Whether parseExact() gives the same value as the codec, for text that it accepts. */
 export function decodesJson(codec: Decoder<unknown, unknown>): boolean {
   return codec.decodeValue === JSON_CODEC.decodeValue;
 }
@@ -112,15 +121,10 @@ export function encodesJson(codec: object): boolean {
 
 const JSON_CODEC: Codec<unknown, string> = {
   contentType: 'application/json',
-  encodeValue(value) {
-    const text = JSON.stringify(value);
-    // undefined and functions have no JSON.
-    if (text === undefined) throw new TypeError(`there is no JSON for ${shown(value)}.`);
-    return ENCODER.encode(text);
-  },
+  encodeValue: (value) => bytesOfText(losslessJson(value)),
   decodeValue(value) {
     try {
-      return value.length === 0 ? undefined : JSON.parse(JSON_DECODER.decode(value));
+      return value.length === 0 ? undefined : parseExact(JSON_DECODER.decode(value));
     } catch {
       // The parser's own message would quote the value.
       throw new TypeError('the value is not JSON in UTF-8.');

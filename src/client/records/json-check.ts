@@ -1,15 +1,16 @@
 /** The producer's check of json(schema). Readers validate the JSON of a value, so that must fit the schema too. */
+import { losslessJson, parseExact } from '../../protocol/index.ts';
 import { isPromise, outputOf, SchemaError, type StandardSchema } from './schema.ts';
 
 const JSON_MISFIT =
-  'readers would reject the value, because JSON has no type such as Date, Map or Set. ' +
+  'readers would reject the value, because JSON has no type such as Date, and a small bigint is read as a number. ' +
   'Make the schema accept the JSON form, for example with z.coerce.date(). Its JSON does not fit the schema';
 
 /** @throws SchemaError, or rejects with it if the schema is asynchronous. */
 export function checkWithJson(schema: StandardSchema, value: unknown): unknown {
   if (survivesJson(value)) return outputOf(schema, value);
   // The copy is made first, because the caller may change the value once this function has returned.
-  const copy: unknown = JSON.parse(JSON.stringify(value));
+  const copy = parseExact(losslessJson(value));
   const checkCopy = (): unknown => {
     const result = schema['~standard'].validate(copy);
     return isPromise(result) ? result.then(expectNoIssues) : expectNoIssues(result);

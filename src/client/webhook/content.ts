@@ -1,7 +1,7 @@
 /** The body and content type of a webhook request. */
 import { validateHeaderValue } from 'node:http';
 import { isDeepStrictEqual } from 'node:util';
-import { isBytes } from '../../protocol/index.ts';
+import { isBytes, losslessJson, parseExact, stringifyExact } from '../../protocol/index.ts';
 import { type Job, Reject } from '../queue/job.ts';
 
 export interface Content {
@@ -30,17 +30,19 @@ export function contentOf(job: SentJob): Content {
 }
 
 /**
- * Parsing rounds large numbers, so the stored JSON is sent. The exception is a value that a codec, a schema or the
+ * Parsing may round numbers, so the stored JSON is sent. The exception is a value that a codec, a schema or the
  * application has changed: it may have removed fields that the receiver must not see.
  */
 function bodyOf({ value, storedValue }: SentJob): Uint8Array {
   if (isBytes(value)) return value;
   if (typeof value === 'string') return Buffer.from(value);
-  const json = JSON.stringify(value) ?? '';
+  if (value === undefined) return Buffer.alloc(0);
   const stored = storedValue && parse(storedValue);
-  if (stored === undefined || json === '') return Buffer.from(json);
-  const sent: unknown = JSON.parse(json);
   // A schema may have changed only the order of the fields.
+  if (stored !== undefined && isDeepStrictEqual(parseExact(stored.text), value)) return Buffer.from(stored.text);
+  const json = losslessJson(value);
+  if (stored === undefined) return Buffer.from(json);
+  const sent = parseExact(json);
   if (JSON.stringify(stored.value) === json || isDeepStrictEqual(stored.value, sent)) return Buffer.from(stored.text);
   const literals: unknown = JSON.parse(
     stored.text.replace(TOKEN, (token) => (token[0] === '"' ? token : `"${token}"`)),
@@ -65,7 +67,7 @@ function parse(bytes: Uint8Array): { readonly text: string; readonly value: unkn
 function encode(sent: unknown, stored: unknown, literals: unknown): string {
   if (typeof sent === 'number' && sent === stored) return literals as string;
   // In an array of another length, the same index may be another item.
-  if (!isObject(sent) || !isObject(stored) || lengthOf(sent) !== lengthOf(stored)) return JSON.stringify(sent);
+  if (!isObject(sent) || !isObject(stored) || lengthOf(sent) !== lengthOf(stored)) return stringifyExact(sent);
   const field = (key: string): string => encode(sent[key], stored[key], (literals as typeof stored)[key]);
   const keys = Object.keys(sent);
   if (Array.isArray(sent)) return `[${keys.map(field).join(',')}]`;

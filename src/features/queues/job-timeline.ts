@@ -156,8 +156,9 @@ function eventsOf({ value, timeMs }: Omit<Stored, 'headers'>): readonly JobStep[
     if (typeof attempt === 'number') return [{ kind: 'attempt', timeMs, delivery: attempt }];
     if (Array.isArray(waits)) return waits.slice(-EVENTS_MAX - 1).flatMap((wait) => waitEventOf(wait, timeMs));
     if (typeof step !== 'string') return [];
-    // The contents of a Map or a Set are stored beside the result.
-    const shown = $collections === undefined ? result : { result, $collections };
+    // The contents of a Map or a Set are stored beside the result. Number 1 only stops workers that are too old.
+    const { 1: _, ...collections } = $collections ?? {};
+    const shown = Object.keys(collections).length === 0 ? result : { result, $collections: collections };
     const json = result?.$undefined === true ? undefined : JSON.stringify(shown);
     return [{ kind: 'step', timeMs, name: firstChars(step, NAME_CHARS_MAX), ...resultField(json) }];
   } catch (error) {

@@ -167,7 +167,7 @@ def to_json_bytes(value: Any) -> bytes:
 
 
 def portable_copy(value: Any, bytes_max: float = math.inf) -> Any:
-    """Copy a value that a node will parse, unlike that of a record. Refuse one that it would change."""
+    """Copy a value that a node will parse, unlike that of a record. Refuse one that it would not accept."""
     encoded = to_json_bytes(value)
     size = len(encoded)
     if size <= bytes_max:
@@ -181,8 +181,6 @@ def _check_portable(value: Any, depth: int) -> int:
     """Return how many bytes the value grows by in JavaScript, which writes more numbers without an exponent."""
     if isinstance(value, float) and 1e-6 <= abs(value) < 1e21 and "e" in (text := float.__repr__(value)):
         return len(format(Decimal(text), "f")) - len(text)
-    if isinstance(value, int) and abs(value) > 2**53:
-        raise LogError("INVALID", "An integer beyond 2**53 would be rounded. Send it as a string.")
     if isinstance(value, (dict, list, tuple)):
         if depth == 0:
             raise LogError("INVALID", f"The value is nested more than {_DEPTH_MAX} levels deep.")

@@ -8,8 +8,7 @@
 import type { BrokerApi, ReadScheduler } from '../../api/index.ts';
 import type { Env, Timers } from '../../base/env.ts';
 import { captureError, ERROR_BYTES_MAX, shortReason, summarizeError } from '../../base/error-info.ts';
-import { parseJson } from '../../base/json.ts';
-import { quoteInexactNumbers } from '../../base/json-text.ts';
+import { parseExactJson } from '../../base/json.ts';
 import { endOfTick, orAfter } from '../../base/waits.ts';
 import {
   checkedPriority,
@@ -475,7 +474,7 @@ async function fieldsOf(body: unknown, timers: Timers): Promise<TakeFields> {
     // It has no effect, like the parameters in ignored-parameters.ts.
     'lastAttempt',
   ];
-  const given = objectOf(parseJson(bytes), allowed, 'the body');
+  const given = objectOf(parseExactJson(bytes), allowed, 'the body');
   const { worker, topicId, partition, held, settle, max, waitMs, partial, resend, sequence } = given;
   const workerName = FIELD_CHECKS.text(worker, 'worker');
   const settled = listOf(settle, 'settle').map((job) => withoutUnset(objectOf(job, SETTLEMENT, 'each of settle')));
@@ -485,7 +484,7 @@ async function fieldsOf(body: unknown, timers: Timers): Promise<TakeFields> {
     topicId: topicId === undefined ? undefined : integerOf(topicId, 'topicId', 0),
     partition: partition === undefined ? undefined : integerOf(partition, 'partition', 0),
     held: listOf(held, 'held').map((job) => jobRefOf(objectOf(job, HELD, 'each of held'), 'held')),
-    settle: await settlementsOf(omitInexactResults(settled, bytes), timers),
+    settle: await settlementsOf(settled, timers),
     stuck: listOf(given.stuck, 'stuck').map((job) => jobRefOf(objectOf(job, JOB_FIELDS, 'each of stuck'), 'stuck')),
     max: max === undefined ? 1 : integerOf(max, 'max', 0),
     waitMs: waitMs === undefined ? 0 : Math.min(integerOf(waitMs, 'waitMs', 0), WAIT_MS_MAX),
@@ -501,19 +500,6 @@ function withoutUnset(fields: Fields): Fields {
   const isUnset = result === null && (how !== 'ack' || resultOmitted !== undefined);
   if (error !== null && !isUnset) return fields;
   return { ...fields, error: error ?? undefined, result: isUnset ? undefined : result };
-}
-
-/** Omits the results in which parsing has changed a number, because a rounded id is the id of something else. */
-function omitInexactResults(settled: readonly Fields[], body: Uint8Array): readonly Fields[] {
-  if (settled.every(({ result }) => result === undefined)) return settled;
-  const quoted = quoteInexactNumbers(Buffer.from(body).toString());
-  if (quoted === undefined) return settled;
-  const exact = (parseJson(Buffer.from(quoted)) as { readonly settle: readonly Fields[] }).settle;
-  return settled.map((fields, at) =>
-    fields.result === undefined || resultIn(fields) === resultIn(exact[at]!)
-      ? fields
-      : { ...fields, result: undefined, resultOmitted: 'not JSON' },
-  );
 }
 
 async function settlementsOf(settled: readonly Fields[], timers: Timers): Promise<readonly Settlement[]> {

@@ -1,7 +1,6 @@
 /** Warnings about input that a route accepts, but cannot honor. */
 import type { Logger } from '../../base/env.ts';
-import { INEXACT_NUMBER_WARNING, quoteInexactNumbers } from '../../base/json-text.ts';
-import type { HttpReply, HttpRequest } from './exchange.ts';
+import type { HttpReply } from './exchange.ts';
 
 export class Warnings {
   readonly #logged = new Set<string>();
@@ -18,8 +17,4 @@ export class Warnings {
     if (!this.#logged.has(key)) logger.warn({ method, route }, warning);
     this.#logged.add(key);
   }
-}
-
-export function numberWarning({ body }: HttpRequest): string | undefined {
-  return quoteInexactNumbers(body?.toString() ?? '') === undefined ? undefined : INEXACT_NUMBER_WARNING;
 }

@@ -125,8 +125,8 @@ describe('result()', () => {
 
   test('has the same value before and after the history is written, and reports an omitted one', async () => {
     const { queue, fill, work } = await setUp();
-    const values = [undefined, null, 'too large', { a: [0, null] }, 'ü'.repeat(8_191)];
-    const omitted = ['ü'.repeat(8_192), 1n, JSON.parse(`${'['.repeat(600)}${']'.repeat(600)}`)];
+    const values = [undefined, null, 'too large', { a: [0, null] }, 'ü'.repeat(8_191), { id: 2n ** 63n + 1n }];
+    const omitted = ['ü'.repeat(8_192), new Set([1]), [Number.NaN], JSON.parse(`${'['.repeat(600)}${']'.repeat(600)}`)];
     const ids = await fill(values.length + omitted.length);
     work(({ offset }) => [...values, ...omitted][offset]);
     for (const pauseMs of [0, RECORDED_MS]) {

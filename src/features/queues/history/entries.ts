@@ -8,6 +8,7 @@ import {
   type JobOutput,
   LogError,
   PROGRESS_BYTES_MAX,
+  parseExact,
   RESULT_BYTES_MAX,
   TIME_MS_MAX,
 } from '../../../protocol/index.ts';
@@ -113,7 +114,7 @@ export function checkProgress(progress: string): void {
 /** @returns undefined if the text is not JSON, or is nested too deeply. */
 function parsed(json: string, depthMax: number): unknown {
   try {
-    const value: unknown = JSON.parse(json);
+    const value = parseExact(json);
     return json.length <= 2 * depthMax || isWithin(value, depthMax) ? value : undefined;
   } catch (error) {
     if (error instanceof SyntaxError) return undefined;

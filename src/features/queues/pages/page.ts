@@ -1,6 +1,12 @@
 /** Collects the rows of one response, within its limits of jobs, bytes and time. */
 import type { CatalogTopic } from '../../../machines/index.ts';
-import { type DecodedRecord, type ListedJob, LogError, type MissingJobPart } from '../../../protocol/index.ts';
+import {
+  type DecodedRecord,
+  type ListedJob,
+  LogError,
+  type MissingJobPart,
+  stringifyExact,
+} from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { recordFields, wholeRecordOf } from '../job-records.ts';
 import { unreadablePart } from '../unreadable-part.ts';
@@ -97,12 +103,13 @@ function withoutRecord({ record: _, ...job }: ListedJob, why: Omit<MissingJobPar
 }
 
 function jsonBytes(row: ListedJob): number {
-  return Buffer.byteLength(JSON.stringify(row));
+  return Buffer.byteLength(stringifyExact(row));
 }
 
 /** An upper bound of jsonBytes() that takes a fraction of its time. */
 function jsonBytesMax(value: unknown): number {
   if (typeof value === 'string') return 6 * value.length + 2;
+  if (typeof value === 'bigint') return String(value).length;
   if (typeof value !== 'object' || value === null) return NUMBER_CHARS_MAX;
   let bytes = 2;
   for (const key in value) bytes += 6 * key.length + 4 + jsonBytesMax(value[key as keyof object]);

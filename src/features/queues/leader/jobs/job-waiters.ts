@@ -2,7 +2,7 @@
 import type { Timers } from '../../../../base/env.ts';
 import { wait } from '../../../../base/waits.ts';
 import { crc32c } from '../../../../partition/index.ts';
-import { isFinishedState } from '../../../../protocol/index.ts';
+import { isFinishedState, stringifyExact } from '../../../../protocol/index.ts';
 import type { InspectedJob } from '../../calls.ts';
 import { offsetsOf } from '../../machine/index.ts';
 
@@ -10,7 +10,7 @@ type Observed = Pick<InspectedJob, 'offset' | 'state' | 'progress'>;
 
 /** A cursor depends only on what the caller has seen, so it is valid on the next leader too. */
 export function cursorOf({ offset, state, progress }: Observed): string {
-  return `${state}-${crc32c(Buffer.from(`${offset} ${JSON.stringify(progress)}`)).toString(36)}`;
+  return `${state}-${crc32c(Buffer.from(`${offset} ${stringifyExact(progress)}`)).toString(36)}`;
 }
 
 /** @param after The caller's cursor. Without one, only the end of the job ends the wait. */

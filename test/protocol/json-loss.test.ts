@@ -1,0 +1,136 @@
+/** A value of an application comes back as it was, or is refused. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import { json } from '../../src/client/index.ts';
+import { decodeStored, encodeStored } from '../../src/client/queue/stored-value.ts';
+import { losslessJson, parseExact, stringifyExact } from '../../src/protocol/index.ts';
+
+const SEEDED = { seed: 20_270_105, numRuns: 1_000 };
+
+class Hidden {
+  readonly #cents = 5;
+  get cents(): number {
+    return this.#cents;
+  }
+}
+
+/** Texts that resemble the syntax around a long integer. */
+const text = fc.string({ unit: fc.constantFrom('"', '\\', ':', ',', '[', '-', '$', 'é', '9007199254740993') });
+/** JSON.parse() of Node.js 24.16 can confuse a key that has an escape with an earlier key that has a backslash. */
+const key = text.filter((name) => !name.includes('\\'));
+const finite = fc.double({ noNaN: true, noDefaultInfinity: true }).map((number) => number + 0);
+const long = fc.bigInt(-(2n ** 80n), 2n ** 80n).filter((integer) => String(Number(integer)) !== String(integer));
+const scalar = fc.oneof(text, finite, long, fc.boolean(), fc.constant(null));
+/** What a step keeps, and JSON does not. */
+const rich = fc.oneof(
+  fc.constantFrom(Number.NaN, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, new Date(Number.NaN)),
+  fc.array(scalar).map((items) => new Set(items)),
+  fc.array(fc.tuple(scalar, scalar)).map((pairs) => new Map(pairs)),
+  fc.tuple(text, scalar).map(([message, code]) => Object.assign(new RangeError(message, { cause: code }), { code })),
+  fc.uint8Array(),
+  fc.float64Array({ noNaN: true }),
+);
+const opaque = fc
+  .constantFrom<() => object>(
+    () => Promise.resolve(),
+    () => new WeakMap(),
+    () => new Hidden(),
+    () => new Response('a'),
+    () => new Headers({ a: 'b' }),
+    () => new URLSearchParams('a=b'),
+    () => new Blob(['a']),
+    () => [1].values(),
+    () => /a/,
+    () => [() => 1],
+    () => [Symbol()],
+  )
+  .map((create) => [create()]);
+
+const treeOf = (leaf: fc.Arbitrary<unknown>): fc.Arbitrary<unknown> =>
+  fc.letrec((tie) => ({
+    tree: fc.oneof(
+      { maxDepth: 3 },
+      leaf,
+      fc.array(tie('tree'), { maxLength: 4 }),
+      fc.dictionary(key, tie('tree'), { maxKeys: 4, noNullPrototype: true }),
+    ),
+  })).tree;
+/** Plain data with one such part somewhere in it. */
+const around = (part: fc.Arbitrary<unknown>): fc.Arbitrary<unknown> =>
+  fc
+    .tuple(part, fc.array(fc.tuple(fc.nat(2), treeOf(scalar)), { maxLength: 3 }))
+    .map(([inner, layers]) =>
+      layers.reduce((all, [at, other]) => [[other, all], { other, all }, { toJSON: () => ({ all }) }][at], inner),
+    );
+
+const codec = json();
+const asRecord = (value: unknown): unknown => codec.decodeValue(codec.encodeValue(value), {} as never);
+const asStep = (result: unknown): unknown => (decodeStored(encodeStored({ result })) as { result: unknown }).result;
+
+test('plain data with integers of any length comes back from a record', () => {
+  fc.assert(
+    fc.property(treeOf(scalar), (value) => {
+      expect(asRecord(value)).toStrictEqual(value);
+      expect(parseExact(stringifyExact(value, undefined, 2))).toStrictEqual(value);
+    }),
+    SEEDED,
+  );
+});
+
+test('a record refuses every other type, wherever it is', () => {
+  const property = fc.property(around(fc.oneof(rich, opaque)), (value) => {
+    expect(() => asRecord(value)).toThrow(/^value.* which JSON cannot represent/);
+  });
+  fc.assert(property, SEEDED);
+});
+
+test('a step returns every type that it can store, and refuses the others', () => {
+  const kept = treeOf(fc.oneof(scalar, rich, fc.bigInt(), fc.date(), fc.constant(undefined)));
+  fc.assert(
+    fc.property(kept, (value) => void expect(asStep(value)).toStrictEqual(value)),
+    SEEDED,
+  );
+  fc.assert(
+    fc.property(around(opaque), (value) => void expect(() => asStep(value)).toThrow('cannot be stored')),
+    SEEDED,
+  );
+});
+
+test('a refusal names the path', () => {
+  expect(() => losslessJson({ mails: [{ to: new Set(['ada']) }] })).toThrow('value.mails[0].to is an instance of Set');
+  expect(() => losslessJson([10n ** 4300n])).toThrow('value[0] is an integer of over 4300 digits');
+});
+
+test('toJSON(), undefined and class instances follow the rules of JSON', () => {
+  class Ping {}
+  class Price {
+    cents = 5;
+    format = (): string => String(this.cents);
+  }
+  const tags = Object.assign(new Set(['a']), { toJSON: () => ['a'] });
+  const value = [new Ping(), new Price(), tags, new Date(0), Buffer.of(1), { unset: undefined }, undefined];
+  expect(losslessJson(value)).toBe(JSON.stringify(value));
+});
+
+test('only an integer whose digits would change becomes a bigint', () => {
+  const same = '[9007199254740992, 1234567890123456800, 0.12345678901234567891, 1e300, "\\":9007199254740993"]';
+  expect(parseExact(same)).toStrictEqual(JSON.parse(same));
+  expect(parseExact('-9007199254740993')).toBe(-9007199254740993n);
+  expect(Object.entries(parseExact('{"__proto__":9007199254740993}') as object)).toEqual([
+    ['__proto__', 9007199254740993n],
+  ]);
+});
+
+test('a deeply nested value is parsed without recursion', () => {
+  let value = parseExact(`${'['.repeat(50_000)}9007199254740993${']'.repeat(50_000)}`);
+  while (Array.isArray(value)) [value] = value;
+  expect(value).toBe(9007199254740993n);
+});
+
+test('a schema checks a bigint as its readers get it', () => {
+  expect(json(z.object({ id: z.coerce.bigint() })).checkValue!({ id: 5n })).toBeUndefined();
+  const strict = json(z.object({ id: z.bigint() }));
+  expect(strict.checkValue!({ id: 9007199254740993n })).toBeUndefined();
+  expect(() => strict.checkValue!({ id: 5n })).toThrow('readers would reject the value');
+});
