@@ -10,8 +10,6 @@ import type { ExactlyOnceBatch, ExactlyOnceHandler, RunningBatch } from './subsc
 export class HandlerCall<V, K> {
   readonly #output: BatchOutput;
   readonly #onLoss: () => void;
-  /** The topics, as the handler has named them, for which it has appended a record with a delay. */
-  readonly delayedTopics: Set<Parameters<ExactlyOnceBatch<V, K>['append']>[0]['topic']> = new Set();
 
   /** @param onLoss Called before append() refuses a record that is too late for the commit of this call. */
   constructor(output: BatchOutput, onLoss: () => void) {
@@ -27,7 +25,6 @@ export class HandlerCall<V, K> {
       // The report cannot wait for the outcome of the commit, because the refusal may end the process.
       if (hasSucceeded) this.#onLoss();
       this.#output.append(record);
-      if (record.afterMs || record.at) this.delayedTopics.add(record.topic);
     };
     try {
       await completionOf(handler({ ...batch, append }));

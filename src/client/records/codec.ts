@@ -63,7 +63,7 @@ export const bytes: Codec<Uint8Array, Uint8Array> = {
   decodeValue: (value) => value,
 };
 
-/** Checks the type, because `undefined` would become an empty value, which deletes its key in a compacted topic. */
+/** Checks the type, because `undefined` would become an empty value. */
 function encodeText(text: string): Uint8Array {
   if (typeof text !== 'string') throw new TypeError(`it takes text, not ${shown(text)}.`);
   const problem = textProblem(text);
@@ -81,8 +81,8 @@ export const utf8: Codec<string, string> = {
 };
 
 /**
- * Returns a codec for JSON values with string keys. Without a schema, their type is not checked. An empty value, which
- * deletes its key in a compacted topic, is read as undefined. A value that JSON would lose, such as a Set or NaN, is
+ * Returns a codec for JSON values with string keys. Without a schema, their type is not checked. A value without
+ * bytes, such as that of a tombstone, is read as undefined. A value that JSON would lose, such as a Set or NaN, is
  * refused. An integer whose digits a number would change is read as a bigint.
  */
 export function json<T = unknown>(): Codec<T, string>;

@@ -16,7 +16,7 @@ from ._jobs import WaitFor, call_handler
 from ._member import Member
 from ._new_jobs import NewJob, encode_job
 from ._queue_calls import QueueCalls
-from ._records import Headers, Json, Key, Record, to_json_bytes, undecoded
+from ._records import Headers, Json, Key, Record, is_unmarked, to_json_bytes, undecoded, unmarked_error
 from ._transport import Request, Transport, logger, route
 
 #: The limits of one request.
@@ -44,8 +44,6 @@ class Batch:
         self._is_open = exactly_once
         self._output: list[Json] = []
         self._size = 0
-        #: The topics that have a record with a delay.
-        self._delayed_topics: set[str] = set()
 
     def append(
         self,
@@ -86,8 +84,6 @@ class Batch:
             details = error.details | {"topic": name, "records": str(index)}
             raise LogError(error.code, f"Output record {index}: {error.message}", details=details) from error
         self._output.append(fields)
-        if after_ms or at is not None:
-            self._delayed_topics.add(name)
 
     def _name_of(self, topic: str | _Queue) -> str:
         if isinstance(topic, str) or not hasattr(topic, "_calls"):
@@ -121,8 +117,6 @@ class BatchRunner:
         #: The size of the last output that was too large.
         self._refused_size = math.inf
         self._reports_messages = report_messages
-        #: The topics that were checked for a queue.
-        self._checked_topics: set[str] = set()
 
     async def handle(self, records: list[Record]) -> None:
         """Handle the list that the member has just delivered, in parts if its output is too much for one commit."""
@@ -172,6 +166,7 @@ class BatchRunner:
                 logger.warning("A commit of %d bytes got no response, so its batch is halved: %s", batch._size, error)
                 raise error
 
+        await self._expect_marked(batch._output)
         sent_at = time.monotonic()
         try:
             if len(batch._output) > _RECORDS_MAX or batch._size > _BYTES_MAX:
@@ -191,9 +186,6 @@ class BatchRunner:
         is_quick = time.monotonic() - sent_at < self._member._transport._timeout / 3 * _REGROWTH_SHARE
         if is_quick and len(records) == self._records_max and batch._size < self._refused_size * _REGROWTH_SHARE:
             self._records_max *= 2
-        if position is not None:
-            for topic in batch._delayed_topics - self._checked_topics:
-                await self._warn_if_no_queue(topic)
         return position
 
     def _describe(self, error: Exception) -> Json:
@@ -203,16 +195,11 @@ class BatchRunner:
             failure["message"] = message.encode(errors="replace")[:_MESSAGE_BYTES_MAX].decode(errors="ignore")
         return failure
 
-    async def _warn_if_no_queue(self, topic: str) -> None:
-        self._checked_topics.add(topic)
-        try:
-            listed = await self._member._transport.send(Request("GET", route("topics", topic, "queues")))
-        except LogError as error:
-            logger.debug("Could not check whether topic %s has a queue: %s", topic, error)
-            return
-        if not listed["queues"]:
-            effect = "after_ms and at do not delay the output for it"
-            logger.warning("Topic %s has no queue, so %s. Append the records to a queue instead.", topic, effect)
+    async def _expect_marked(self, output: list[Json]) -> None:
+        """Refuse an unmarked empty value for a compacted topic, which nodes below feature level 17 would accept."""
+        for topic in {fields["topic"] for fields in output if is_unmarked(fields)}:
+            if (await self._member._transport.send(Request("GET", route("topics", topic)))).get("compaction"):
+                raise unmarked_error(topic)
 
 
 def _offset_of(error: Exception) -> int | None:

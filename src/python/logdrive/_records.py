@@ -1,5 +1,6 @@
 """Records, and their JSON form in the HTTP API."""
 
+import copy
 import json
 import math
 from base64 import b64decode, b64encode
@@ -65,6 +66,28 @@ class NewRecord:
     headers: Headers | None = None
 
 
+class _RepeatedHeaders(dict[str, str | bytes]):
+    """The headers of a record that was read, with the rows that a copy needs in order to keep repeated names."""
+
+    def __init__(self, rows: list[Json]) -> None:
+        super().__init__((row["key"], _get_content(row, "value")) for row in rows)
+        self._rows = rows
+
+    def copy(self) -> "_RepeatedHeaders":
+        return copy.copy(self)
+
+    def __or__(self, other: Any) -> Any:
+        merged = self.copy()
+        merged.update(other)
+        return merged
+
+    def rows(self) -> list[Json]:
+        """Return the original rows of the names that the application has not changed, and then the other headers."""
+        original = _RepeatedHeaders(self._rows)
+        changed = {name: content for name, content in self.items() if original.get(name) != content}
+        return [row for row in self._rows if row["key"] in self and row["key"] not in changed] + _rows_of(changed)
+
+
 class Record:
     """A record that was read. Its value is decoded on first use, so a malformed one does not end the loop."""
 
@@ -89,7 +112,7 @@ class Record:
 
     @property
     def value(self) -> Any:
-        """The value, parsed as JSON. An empty value, which deletes its key in a compacted topic, is None."""
+        """The value, parsed as JSON. A value without bytes, such as that of a tombstone, is None."""
         if self._value is _UNDECODED:
             # Most values are text without surrounding whitespace, for which json.loads() takes much longer.
             text = self._fields.get("value", "")
@@ -120,9 +143,16 @@ class Record:
 
     @property
     def headers(self) -> Headers:
-        """The headers. Values that are not valid UTF-8 are bytes. If a name repeats, its last value counts."""
+        """The headers. Values that are not valid UTF-8 are bytes. A repeated name shows its last value.
+
+        An append that gets this mapping as its `headers` stores all values of such a name.
+        """
         headers = self._fields["headers"]
-        return headers if isinstance(headers, dict) else {row["key"]: _get_content(row, "value") for row in headers}
+        return headers if isinstance(headers, dict) else _RepeatedHeaders(headers)
+
+    def header_values(self, name: str) -> list[str | bytes]:
+        """Return all values of a header, in order."""
+        return [_get_content(row, "value") for row in _header_rows(self) if row["key"] == name]
 
     @property
     def marker(self) -> Key | None:
@@ -198,15 +228,33 @@ def encode_record(value: Any, key: Key | None, headers: Headers | None) -> Json:
     if key is not None:
         set_content(fields, "key", key)
     if headers:
-        fields["headers"] = [set_content({"key": name}, "value", content) for name, content in headers.items()]
+        fields["headers"] = headers.rows() if isinstance(headers, _RepeatedHeaders) else _rows_of(headers)
     return fields
+
+
+def _rows_of(headers: Headers) -> list[Json]:
+    return [set_content({"key": name}, "value", content) for name, content in headers.items()]
+
+
+def _header_rows(record: Record) -> list[Json]:
+    headers = record._fields["headers"]
+    return _rows_of(headers) if isinstance(headers, dict) else headers
+
+
+def is_unmarked(fields: Json) -> bool:
+    """Tell whether the JSON form of a record has a key and an empty value that is neither `NULL` nor `EMPTY`."""
+    return fields.get("valueBase64") == "" and "isNull" not in fields and ("key" in fields or "keyBase64" in fields)
+
+
+def unmarked_error(topic: str) -> LogError:
+    what = f'Topic "{topic}" is compacted, and a record has an empty value.'
+    remedy = "Pass logdrive.NULL to delete its key, or logdrive.EMPTY to store the empty value."
+    return LogError("INVALID", f"{what} {remedy}", details={"topic": topic})
 
 
 def copy_of(record: Record) -> Json:
     """Build the JSON form of a new record with the same key, value and headers, including repeated ones."""
-    headers = record._fields["headers"]
-    rows = [{"key": name, "value": text} for name, text in headers.items()] if isinstance(headers, dict) else headers
-    kept = [row for row in rows if row["key"] not in _UNCOPIED_HEADERS]
+    kept = [row for row in _header_rows(record) if row["key"] not in _UNCOPIED_HEADERS]
     return encode_record(record.data, record.key, None) | {"headers": kept}
 
 
