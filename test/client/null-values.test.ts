@@ -1,6 +1,6 @@
 /** Null and empty values keep their meaning through every codec and every entrance of the client. */
 // @module-tag slow
-import { expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
+import { expect, expectTypeOf, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
 import {
   type Client,
@@ -16,7 +16,9 @@ import { logdrive } from '../support/command.ts';
 import { listOf } from '../support/copies.ts';
 import { eventually } from '../support/eventually.ts';
 
-const KEEPS_EMPTY = { compaction: { keepsEmpty: true } };
+const KEEPS_EMPTY = { compaction: {} };
+const LACKS_EMPTY = { compaction: { keepsEmpty: false } };
+const UNMARKED = 'an empty value without isNull';
 /** This schema refuses every value that stands for no bytes. */
 const STRICT = json(z.object({ age: z.number() })) as Codec<unknown, string>;
 
@@ -79,20 +81,19 @@ test('isNull needs no value that the codec accepts, at any entrance', async () =
   );
 });
 
-test('a value beside isNull is stored, and an undefined value without isNull is refused', async () => {
-  const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  onTestFinished(() => warn.mockRestore());
+test('a value beside isNull is refused, and so is an undefined value without isNull', async () => {
   const client = await clientWith({ table: KEEPS_EMPTY });
   const table = client.topic('table', json());
-  await table.appendBatch([0, 1].map((value) => ({ key: 'a', value, isNull: true })));
+  await expect(table.append({ key: 'a', value: 0, isNull: true })).rejects.toThrow('must be empty');
+  const headers = [{ key: 'h', value: 'v', isNull: true }];
+  await expect(table.append({ key: 'a', value: 0, headers })).rejects.toThrow('must be empty');
   await table.append({ key: 'b', value: null, isNull: false });
   await expect(table.append({ key: 'c', value: undefined })).rejects.toMatchObject({ code: 'INVALID' });
-  expect(await rowsOf(client, 'table', 3)).toEqual(["a='0'", "a='1'", "b='null'"]);
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('has isNull: true, but also a value')]]);
+  expect(await rowsOf(client, 'table', 1)).toEqual(["b='null'"]);
 });
 
 test.for([
-  ['is compacted', { compaction: {} }, false, 'null'],
+  ['is compacted', KEEPS_EMPTY, false, "''"],
   ['was compacted later', {}, true, "''"],
   ['is not compacted', {}, false, "''"],
 ] as const)(
@@ -102,7 +103,7 @@ test.for([
     const records = [
       { key: 'ann', value: '1' },
       { key: 'ann', value: '', isNull: true },
-      { key: 'bob', value: '' },
+      { key: 'bob', value: '', isNull: 'compaction' in spec ? false : undefined },
     ];
     await client.topic('source', utf8).appendBatch(records.map((record) => ({ ...record, partition: 1 })));
     if (isChanged) await client.admin.setCompaction('source', {});
@@ -128,42 +129,21 @@ test('a tombstone keeps its mark after the client has dropped the metadata of it
   const records = subscription[Symbol.asyncIterator]();
   await records.next();
   await reader.admin.setCompaction('table', { tombstoneRetentionMs: 60_000 });
-  await table.append({ key: 'ann', value: '' });
+  await table.append({ key: 'ann', value: '', isNull: true });
   expect((await records.next()).value).toMatchObject({ value: undefined, isNull: true });
 });
 
-test('a codec that writes undefined as no bytes still copies deletions from an uncompacted topic', async () => {
-  const client = await clientWith({ changes: {}, table: { compaction: {} } });
-  const plain = json();
-  const codec = { ...plain, encodeValue: (value: unknown) => (value ? plain.encodeValue(value) : new Uint8Array()) };
-  await client.topic('changes', codec).append({ key: 'ann', value: undefined });
-  const [{ key, value, isNull }] = (await client.topic('changes', codec).read()).records as [
-    LogRecord<unknown, string>,
-  ];
-  await client.topic('table', codec).append({ key, value, isNull });
-  expect((await client.topic('table', json()).read()).records).toMatchObject([{ key: 'ann', isNull: true }]);
-});
-
-test('the copy of an unmarked empty value still deletes its key, with a warning if the target could keep it', async () => {
-  const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  onTestFinished(() => warn.mockRestore());
-  const client = await clientWith({ changes: {}, old: { compaction: {} }, fields: KEEPS_EMPTY, whole: KEEPS_EMPTY });
+test('a compacted topic refuses the copy of an unmarked empty value, until the copy marks it', async () => {
+  const client = await clientWith({ changes: {}, old: LACKS_EMPTY, table: KEEPS_EMPTY });
   await client.topic('changes', utf8).append({ key: 'ann', value: '' });
   const [record] = (await client.topic('changes', utf8).read()).records as [LogRecord<string, string>];
-  const { key, value, isNull } = record;
-  await client.topic('fields', utf8).append({ key, value });
-  await client.topic('old', utf8).append({ key, value, isNull });
-  expect(warn.mock.calls).toEqual([]);
-  await client.topic('fields', utf8).append({ key, value, isNull });
-  await client.topic('whole', utf8).append({ ...record, partition: undefined });
-  expect(await rowsOf(client, 'whole', 1)).toEqual(['ann=null']);
-  expect(warn.mock.calls).toEqual(Array(2).fill([expect.stringContaining('pass isNull ?? false')]));
+  for (const name of ['old', 'table']) await expect(client.topic(name, utf8).append(record)).rejects.toThrow(UNMARKED);
+  await client.topic('table', utf8).append({ ...record, isNull: record.isNull ?? false });
+  expect(await rowsOf(client, 'table', 1)).toEqual(["ann=''"]);
 });
 
 test('json() marks an unmarked empty value only for copies that keep its undefined value', async () => {
-  const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  onTestFinished(() => warn.mockRestore());
-  const client = await clientWith({ changes: {}, old: { compaction: {} }, table: KEEPS_EMPTY });
+  const client = await clientWith({ changes: {}, table: KEEPS_EMPTY });
   await client.topic('changes', utf8).append({ key: 'ann', value: '' });
   const [record] = (await client.topic('changes', json()).read()).records as [LogRecord<unknown, string>];
   const { partition: _, ...copy } = record;
@@ -176,11 +156,9 @@ test('json() marks an unmarked empty value only for copies that keep its undefin
   await using outbox = client.outbox('shop', { check: () => 'commit' });
   await (await outbox.prepare({ ...prepared, topic: table, key: 'prepared' })).commit();
   await client.topic('table', utf8).append({ ...copy, key: 'kept', value: '', isNull: false });
-  expect(warn.mock.calls).toEqual([]);
-  await client.topic('table', utf8).append({ ...copy, key: 'deleted', value: '' });
-  await client.topic('old', utf8).append({ ...copy, value: '' });
+  await expect(client.topic('table', utf8).append({ ...copy, value: '' })).rejects.toThrow(UNMARKED);
   const kept = ['spread', 'fields', 'job', 'prepared', 'kept'].map((key) => `${key}=''`);
-  expect(await rowsOf(client, 'table', 6)).toEqual([...kept, 'deleted=null']);
+  expect(await rowsOf(client, 'table', 5)).toEqual(kept);
 });
 
 test('a parked empty value of an uncompacted topic keeps its key', async () => {
@@ -192,7 +170,7 @@ test('a parked empty value of an uncompacted topic keeps its key', async () => {
 });
 
 test('a producer fails only the empty value that its topic cannot keep', async () => {
-  const client = await clientWith({ table: { compaction: {} } });
+  const client = await clientWith({ table: LACKS_EMPTY });
   const producer = client.topic('table', utf8).producer();
   const sent = ['1', '', '3'].map((value) => producer.send({ key: 'k', value, isNull: false }));
   expect((await Promise.allSettled(sent)).map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled']);
@@ -202,7 +180,7 @@ test('a producer fails only the empty value that its topic cannot keep', async (
 test('produce reports and skips the line of an empty value that its topic cannot keep', async () => {
   await using broker = await testBroker({ listen: true });
   const client = broker.client();
-  await client.admin.createTopic({ name: 'table', compaction: {} });
+  await client.admin.createTopic({ name: 'table', ...LACKS_EMPTY });
   const stdin = ['1', '', '3'].map((value) => `${JSON.stringify({ key: 'k', value, isNull: false })}\n`).join('');
   const { code, stderr } = await logdrive(['produce', 'table', '--json', '-s', broker.url!], { stdin });
   expect([code, stderr]).toEqual([2, expect.stringMatching(/line 2 .*keepsEmpty.*skipped/)]);

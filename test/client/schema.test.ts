@@ -198,7 +198,7 @@ test('a worker keeps the jobs that its schema still checks, and takes no others 
 
 test('a deleted key of a compacted topic stays undefined', async () => {
   await client.admin.createTopic({ name: 'latest', compaction: {} });
-  await client.topic('latest', utf8).append({ key: 'a', value: '' });
+  await client.topic('latest', utf8).append({ key: 'a', value: '', isNull: true });
   const { records } = await client.topic('latest', json(order)).read();
   expect(records.map(({ value }) => value)).toEqual([undefined]);
 });

@@ -2,6 +2,8 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
+import { crc32c } from '../../src/partition/index.ts';
+import { encodeRecordBatch } from '../../src/protocol/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import { compactFor, HOUR_MS, put, rowsOf } from '../support/tables.ts';
 
@@ -99,13 +101,18 @@ test('a topic without keepsEmpty refuses an empty value that is no deletion', as
 
 test.for([
   ['an uncompacted', {}, 'k='],
-  ['a compacted', { compaction: {} }, 'k=null'],
+  ['a compacted', { compaction: { keepsEmpty: false } }, 'k=null'],
 ] as const)('NDJSON with nulls=true keeps the meaning of an empty value of %s topic', async ([, settings, row]) => {
-  await using broker = await testBroker({ listen: true });
+  await using broker = await testBroker({ listen: true, config: { featureLevelMax: 16 } });
   const client = broker.client();
   await client.admin.createTopic({ name: 'source', ...settings });
   await client.admin.createTopic({ name: 'table', compaction: { keepsEmpty: true } });
-  await client.topic('source', utf8).append({ key: 'k', value: '' });
+  // This is how a client of 0.11.0 deletes a key.
+  const appender = await client.topic('source').batchAppender(0);
+  await appender.append(
+    encodeRecordBatch([{ key: Buffer.from('k'), value: Buffer.alloc(0) }], { nowMs: 1, crc32c }),
+    1,
+  );
   const url = `http://${new URL(broker.url!).host}/v1/topics`;
   const type = 'application/x-ndjson';
   const body = await (await fetch(`${url}/source/records?offset=0&nulls=true`, { headers: { accept: type } })).text();

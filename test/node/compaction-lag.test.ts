@@ -40,7 +40,7 @@ test.each([
     await customers.appendBatch(records);
     await pass(13);
 
-    await customers.append({ key: '0', value: '' });
+    await customers.append({ key: '0', value: '', isNull: true });
     expect(await valuesOfFirst()).toEqual([records[0]!.value, '']);
     await pass(4);
     await restart();

@@ -37,7 +37,12 @@ async function write(client: Client, history: History, round: number): Promise<v
     history.map(async (records, partition) => {
       const made = Array.from({ length: KEYS }, (_, at) => {
         const isDeleted = at % 4 === 3 && (round + at) % 3 === 0;
-        return { partition, key: `key-${at}`, value: isDeleted ? '' : `${round}/${at}`.padEnd(1_000, '.') };
+        return {
+          partition,
+          key: `key-${at}`,
+          isNull: isDeleted,
+          value: isDeleted ? '' : `${round}/${at}`.padEnd(1_000, '.'),
+        };
       });
       const { offset } = await topic.appendBatch(made);
       for (const [at, { key, value }] of made.entries())

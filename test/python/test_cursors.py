@@ -78,7 +78,7 @@ def test_a_group_saves_the_term_of_its_position_and_checks_it(client):
 @pytest.mark.parametrize("kind", ["bounded", "following"])
 def test_a_deletion_is_null_with_and_without_a_cursor(client, kind):
     topic = create_topic(client, compaction={"keepsEmpty": True})
-    client.append_batch(topic, ["a", b""], key="k")
+    client.append_batch(topic, ["a", NULL], key="k")
     records = READS[kind](client, topic)
     value, deletion = next(records), next(records)
     assert (value.is_null, deletion.is_null) == (False, True)
@@ -87,7 +87,7 @@ def test_a_deletion_is_null_with_and_without_a_cursor(client, kind):
 
 def test_copies_of_data_keep_null_and_empty_apart(client):
     source, appended, committed = (create_topic(client, compaction={"keepsEmpty": True}) for _ in range(3))
-    client.append_batch(source, [NewRecord(NULL, "gone"), NewRecord(EMPTY, "blank"), NewRecord(b"", "unmarked")])
+    client.append_batch(source, [NewRecord(NULL, "gone"), NewRecord(EMPTY, "blank")])
     for record in client.read(source):
         client.append(appended, record.data, key=record.key)
     with client.subscribe(source, group=source) as subscription:
@@ -99,9 +99,39 @@ def test_copies_of_data_keep_null_and_empty_apart(client):
 
         subscription.run(forward, exactly_once=True)
     for topic in (appended, committed):
-        records = itertools.islice(client.read(topic, follow=True, timeout_ms=10_000), 3)
+        records = itertools.islice(client.read(topic, follow=True, timeout_ms=10_000), 2)
         rows = [(record.key, record.data, record.is_null) for record in records]
-        assert rows == [("gone", b"", True), ("blank", b"", False), ("unmarked", b"", True)]
+        assert rows == [("gone", b"", True), ("blank", b"", False)]
+
+
+def test_a_compacted_topic_refuses_an_unmarked_empty_value(client):
+    source, topic = create_topic(client), create_topic(client, compaction={})
+    client.append(source, b"", key="k")
+
+    def commit():
+        with client.subscribe(source, group=source) as subscription:
+            subscription.run(lambda batch: batch.append(topic, b"", key="k"), exactly_once=True)
+
+    for call in (
+        lambda: client.append(topic, b"", key="k"),
+        lambda: client.append_batch(topic, ["a", b""], key="k", partition=0),
+        lambda: client.append_later(topic, b"", key="k", after_ms=1),
+        commit,
+    ):
+        with pytest.raises(logdrive.LogError, match=r"logdrive\.NULL"):
+            call()
+    assert list(client.read(topic)) == []
+
+
+def test_a_copy_keeps_repeated_headers(client):
+    source, target = create_topic(client), create_topic(client)
+    rows = [{"key": name, "value": value} for name, value in ("a1", "b2", "a3", "b4")]
+    client.request("POST", f"/v1/topics/{source}/records", {"records": [{"value": "1", "headers": rows}]})
+    [record] = client.read(source)
+    client.append(target, record.data, headers=record.headers)
+    client.append(target, record.data, headers=record.headers | {"b": "5", "c": "6"})
+    values = [[copy.header_values(name) for name in "abc"] for copy in client.read(target)]
+    assert values == [[["1", "3"], ["2", "4"], []], [["1", "3"], ["5"], ["6"]]]
 
 
 def test_a_reader_that_was_away_learns_that_it_has_missed_a_deletion(tmp_path, caplog):

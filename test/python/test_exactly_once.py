@@ -201,11 +201,12 @@ def test_a_large_batch_is_halved_after_a_timeout_with_asyncio(node, client):
     assert (pipeline.state(), pipeline.sizes) == (([*range(8)], 8), [8, 4])
 
 
-def test_a_delay_for_a_topic_without_a_queue_warns_once(client, caplog):
+def test_a_delay_for_a_topic_without_a_queue_fails_the_batch(client):
     pipeline = Pipeline(client, 2)
-    targets = [pipeline.target, client.queue(create_topic(client))]
-    pipeline.run(lambda batch: [batch.append(target, 1, after_ms=1_000) for target in targets], calls=2, max_records=1)
-    assert re.findall(r"Topic (.*) has no queue", caplog.text) == [pipeline.target]
+    targets = [client.queue(create_topic(client)), pipeline.target]
+    with pytest.raises(logdrive.LogError, match="has no queue"):
+        pipeline.run(lambda batch: [batch.append(target, 1, after_ms=1_000) for target in targets], calls=1)
+    assert list(client.read(pipeline.target)) == []
 
 
 def test_only_a_queue_of_the_same_client_takes_output(node, client):

@@ -117,6 +117,8 @@ class BatchRunner:
         #: The size of the last output that was too large.
         self._refused_size = math.inf
         self._reports_messages = report_messages
+        #: The topics that may get an unmarked empty value.
+        self._uncompacted: set[str] = set()
 
     async def handle(self, records: list[Record]) -> None:
         """Handle the list that the member has just delivered, in parts if its output is too much for one commit."""
@@ -197,9 +199,10 @@ class BatchRunner:
 
     async def _expect_marked(self, output: list[Json]) -> None:
         """Refuse an unmarked empty value for a compacted topic, which nodes below feature level 17 would accept."""
-        for topic in {fields["topic"] for fields in output if is_unmarked(fields)}:
+        for topic in {fields["topic"] for fields in output if is_unmarked(fields)} - self._uncompacted:
             if (await self._member._transport.send(Request("GET", route("topics", topic)))).get("compaction"):
                 raise unmarked_error(topic)
+            self._uncompacted.add(topic)
 
 
 def _offset_of(error: Exception) -> int | None:

@@ -58,8 +58,8 @@ test('topic set changes nothing if one of its changes is impossible', async () =
 
 test('topic set asks before it turns compaction on, and JSON lines keep null and empty apart', async () => {
   await ok('produce table --create --json', '{"key":"a","value":""}\n{"key":"b","value":"","isNull":true}\n');
-  expect(await ok('consume table --json -e')).not.toContain('isNull');
-  expect(await ok('consume table --json -e --nulls')).toContain('"isNull":true');
+  expect((await ok('consume table --json -e')).match(/"isNull":\w+/g)).toEqual(['"isNull":true']);
+  expect(await ok('consume table --json -e --nulls')).toContain('"isNull":false');
   expect((await run('topic set table --min-compaction-lag 1h')).stderr).toContain('requires --compact');
   expect((await run('topic set table --compact --partitions 2')).stderr).toContain('requires --yes');
   const answer = async (name: string): Promise<Finished> => {
@@ -88,20 +88,29 @@ test.for([
   await ok(`topic create ${name}${flags}`);
   await ok(`topic create ${name}-copy --compact --keep-empty`);
   // The first value is stored like the empty string of a Kafka client.
-  await ok(`produce ${name} --json`, '{"key":"a","value":""}\n{"key":"b","value":"","isNull":true}\n');
+  await ok(
+    `produce ${name} --json${isNull ? ' --null-empty' : ''}`,
+    '{"key":"a","value":""}\n{"key":"b","value":"","isNull":true}\n',
+  );
   await ok(`produce ${name}-copy --json`, (await run(`consume ${name} -e --json --nulls`)).stdout);
   const copied = await ok(`consume ${name}-copy -e --json`);
   expect(copied.match(/"isNull":\w+/g)).toEqual([`"isNull":${isNull}`, '"isNull":true']);
 });
 
-test('produce --json warns once if an empty value without isNull deletes a key', async () => {
-  await ok('topic create marks --compact --keep-empty');
+test('produce skips an empty value for a compacted topic, unless its line or a flag says what it means', async () => {
+  await ok('topic create marks --compact');
   const marked = '{"key":"a","value":"","isNull":true}\n{"key":"b","value":"","isNull":false}\n';
-  const lines = marked + '{"key":"c","value":""}\n'.repeat(2);
-  expect((await ok('produce marks --json', lines)).match(/line \d has an empty value/g)).toEqual([
-    'line 3 has an empty value',
-  ]);
-  expect(await ok('produce no-marks --create --json', lines)).not.toContain('empty value');
+  const lines = `${marked}{"key":"c","value":""}\n`;
+  const skipped = (line: number) => ({ code: 2, stderr: expect.stringMatching(`line ${line} .*--null-empty`) });
+  expect(await run('produce marks --json', lines)).toMatchObject(skipped(3));
+  expect(await run('produce marks -k :', 'd:\n')).toMatchObject(skipped(1));
+  await ok('produce marks -k : -Z', 'e:\n');
+  const stored = (await ok('consume marks -e --json'))
+    .match(/"key":"\w"|"isNull":\w+/g)!
+    .join()
+    .replaceAll('"', '');
+  expect(stored).toBe('key:a,isNull:true,key:b,isNull:false,key:e,isNull:true');
+  await ok('produce no-marks --create --json', lines);
 });
 
 test('consume --json retries a description that times out, until it is interrupted', async () => {

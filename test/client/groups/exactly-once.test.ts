@@ -352,15 +352,14 @@ describe('the output', () => {
     },
   );
 
-  test('warns once of a delay for a topic without a queue', async () => {
-    const { client, start } = await setUp(2);
-    const [lines, mails] = [watchStderr(), await client.queue('mails')];
-    const delaying: Handler = ({ append }) => {
+  test('fails for a delay in a topic without a queue, and commits nothing', async () => {
+    const { client, start, saved } = await setUp(1);
+    const mails = await client.queue('mails');
+    const { running } = start(({ append }) => {
       for (const topic of [mails.name, 'invoices']) append({ topic, value: '1', afterMs: 1_000 });
-    };
-    await start((batch) => sleep(70_000).then(() => delaying(batch)), { maxRecords: 1 }).subscription.caughtUp();
-    await sleep(100);
-    expect(lines()).toEqual([expect.stringContaining('Topic "invoices" has no queue, so afterMs')]);
+    });
+    await expect(running).rejects.toThrow(/Output record 1 .*"invoices" has no queue, so afterMs/);
+    expect([(await saved()) ?? 0, (await client.topic(mails.name).tail()).offset]).toEqual([0, 0]);
   });
 
   test('includes the records of nested lists of promises', async () => {

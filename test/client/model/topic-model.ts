@@ -150,7 +150,12 @@ export class TopicModel {
   async append(): Promise<void> {
     const partition = this.#drawPartition();
     const entries = this.#drawEntries(partition);
-    const records = entries.map(({ key, text }) => ({ key, value: text, partition }));
+    const records = entries.map(({ key, text }) => ({
+      key,
+      value: text,
+      partition,
+      ...(text === '' && { isNull: true }),
+    }));
     await this.#store(partition, entries, async () => {
       if (this.#random.chance(0.8)) {
         this.partitions[partition]!.token = (await this.#topic.appendBatch(records)).token;

@@ -79,10 +79,14 @@ test('honors job options, and tells tombstones from empty values', async () => {
   const cluster = await withTopics();
   const { run, commit } = await joined(cluster);
   await run('createTopic', { name: 'table', compaction: { keepsEmpty: true } });
+  await run('createQueue', { topic: 'out', queue: 'jobs' });
   const empty = { key, value: Buffer.alloc(0) };
   await commit(0, {
     out: [{ value }, { value, headers: [enqueueHeaderOf({ priority: 3, at: 9_000 })] }],
-    table: [empty, { ...empty, isNull: false }],
+    table: [
+      { ...empty, isNull: true },
+      { ...empty, isNull: false },
+    ],
   });
   await commit(1, {}, { records: [{ topic: 'out', value: 'v', maxDeliveries: 2 }] });
   const options = (await recordsIn(cluster, 'out')).map((record) => optionsIn(record, 'out'));
@@ -94,7 +98,7 @@ test('refuses output before anything is stored, and names the record', async () 
   const cluster = await withTopics(['n1'], { recordBytesMax: 1_000, batchBytesMax: 5_000 });
   const admin = cluster.broker('n1');
   await cluster.createTopic('other');
-  await cluster.wait(admin.run('createTopic', { name: 'table', compaction: {} }));
+  await cluster.wait(admin.run('createTopic', { name: 'table', compaction: { keepsEmpty: false } }));
   await cluster.wait(admin.run('createTopic', { name: 'chats', streams: true }));
   const rights = { names: ['g'], read: ['in'], append: ['out', 'other', 'table', 'chats', 'absent'] };
   await cluster.wait(admin.run('setUser', { user: 'root', admin: true }));
@@ -111,6 +115,8 @@ test('refuses output before anything is stored, and names the record', async () 
     ['FORBIDDEN', 'in', good],
     ['INVALID', 'chats', good],
     ['INVALID', 'table', good, { value }],
+    ['INVALID', 'table', good, empty],
+    ['INVALID', 'other', good, { value, headers: [enqueueHeaderOf({ afterMs: 1 })] }],
     ['INVALID', 'table', good, { ...empty, isNull: false }],
     ['INVALID', 'table', good, { ...good, headers: [enqueueHeaderOf({ priority: 1 })] }],
     ['INVALID', 'other', good, { value, headers: [enqueueHeaderOf({ name: 'n' })] }],

@@ -140,7 +140,7 @@ test.each([
   ['with an empty value', { key: 'k', value: '' }, 'empty value'],
 ])('a refused batch names its records %s', async (_, invalid, text) => {
   const { wire, client } = await begin();
-  await client.admin.createTopic({ name: 'table', compaction: {} });
+  await client.admin.createTopic({ name: 'table', compaction: { keepsEmpty: false } });
   const valid = { key: 'k', value: 'v' };
   const { errorCode, recordErrors } = await produce(wire, 'table', batchOf([valid, invalid, valid, invalid]));
   const named = [1, 3].map((batchIndex) => ({ batchIndex, batchIndexErrorMessage: expect.stringContaining(text) }));
@@ -152,7 +152,7 @@ test('a topic with keepsEmpty stores empty values of Kafka, and tombstones of lo
   await client.admin.createTopic({ name: 'table', compaction: { keepsEmpty: true } });
   const batch = batchOf(['', null].map((value) => ({ key: 'k', value })));
   expect(await produce(wire, 'table', batch)).toMatchObject({ errorCode: 0 });
-  await client.topic('table').append({ key: Buffer.from('k'), value: Buffer.alloc(0) });
+  await client.topic('table').append({ key: Buffer.from('k'), value: Buffer.alloc(0), isNull: true });
   const { records } = await client.topic('table').read();
   expect(records.map(({ isNull }) => isNull)).toEqual([false, true, true]);
 });

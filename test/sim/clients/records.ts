@@ -19,6 +19,7 @@ const DECODER = new TextDecoder();
 export interface SimRecord {
   readonly value: string;
   readonly key?: string;
+  readonly isNull?: boolean;
   readonly headers?: Readonly<Record<string, string>>;
 }
 
@@ -27,7 +28,7 @@ export function recordOf({ compaction }: SimTopic, id: string, padding: number):
   const value = `${id}~${padding}~${'x'.repeat(padding)}`;
   if (compaction === undefined) return { value };
   const key = keyOf(id);
-  return isTombstone(id) ? { key, value: '', headers: { [ID_HEADER]: id } } : { key, value };
+  return isTombstone(id) ? { key, value: '', isNull: true, headers: { [ID_HEADER]: id } } : { key, value };
 }
 
 /** The keys of these records for the history. */

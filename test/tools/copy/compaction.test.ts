@@ -13,7 +13,7 @@ const COMPACTION = { tombstoneRetentionMs: HOUR_MS };
 function withoutOptions(client: Client): Client {
   return intercepted(client, (method, [spec], call) =>
     method === 'createTopic' && (spec as TopicSpec).name === 'table'
-      ? client.admin.createTopic({ ...(spec as TopicSpec), compaction: COMPACTION })
+      ? client.admin.createTopic({ ...(spec as TopicSpec), compaction: { ...COMPACTION, keepsEmpty: false } })
       : call(),
   );
 }

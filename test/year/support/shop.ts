@@ -166,7 +166,7 @@ export class Shop {
     await client.topic('logs', json<string>()).append({ value: TEXT.repeat(10) });
     const prices = client.topic('prices', utf8);
     for (const key of ['gold', `share-${round}`]) await prices.append({ key, value: TEXT });
-    await prices.append({ key: `share-${round - 1}`, value: '' });
+    await prices.append({ key: `share-${round - 1}`, value: '', isNull: true });
     const chats = client.topic('chats', json<string>());
     // A stream that lives all year is trimmed, or it would keep the whole log.
     const { offset } = await chats.stream('lobby').append(TEXT);

@@ -1,6 +1,6 @@
 /** A compacted topic whose segments the release has rewritten. */
 import { expect } from 'vitest';
-import type { Client } from '../../../../src/client/index.ts';
+import { type Client, utf8 } from '../../../../src/client/index.ts';
 import type { Kind } from '../kind.ts';
 import { numbered, recordsOf, until, write } from '../records.ts';
 
@@ -38,7 +38,7 @@ export const compaction: Kind = {
 
     return async ({ client }) => {
       expect(await latestOf(client, topic)).toEqual(latest);
-      await write(client, topic, [{ key: 'constant', value: '' }]);
+      await client.topic(topic, utf8).append({ key: 'constant', value: '', isNull: true });
       expect(await latestOf(client, topic)).toEqual(latest.slice(1));
     };
   },

@@ -1,10 +1,8 @@
-/** A compacted topic whose tombstones are soon removed. A key that was deleted before the fork must not return. */
-import type { NewRecord } from '../../../../src/client/index.ts';
 import { utf8 } from '../../../../src/client/records/codec.ts';
 import type { SimClient } from '../../clients/client-world.ts';
 import { listOf, none } from '../../queues/settling.ts';
 import type { TopicRules } from '../lineage.ts';
-import { type Application, type ApplicationContext, type Fork, type NewClient, repeat } from './application.ts';
+import { type Application, type ApplicationContext, type Fork, repeat } from './application.ts';
 
 export const TOMBSTONE_RETENTION_MS = 1_000;
 /** The number of keys in use at a time. */
@@ -31,12 +29,11 @@ export class Accounts implements Application {
     await sdk.admin.ensureTopic({ name: this.#topic, compaction: { tombstoneRetentionMs: TOMBSTONE_RETENTION_MS } });
   }
 
-  /** @param tombstone Returns the content of a record that deletes its key. */
-  work(it: SimClient, _?: NewClient, tombstone = (): NewRecord<string, string> => ({ value: '' })): Promise<void> {
+  work(it: SimClient): Promise<void> {
     const { random, sdk } = it;
     return repeat(it, 100, () => {
       const record = random.chance(0.15)
-        ? { key: `account ${this.#oldest++}`, ...tombstone() }
+        ? { key: `account ${this.#oldest++}`, value: '', isNull: true }
         : { key: `account ${this.#oldest + random.below(KEYS)}`, value: `${this.#made++}${PADDING}` };
       return sdk.topic(this.#topic, utf8).append(record).catch(none);
     });

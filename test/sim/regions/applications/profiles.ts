@@ -7,7 +7,7 @@ import type { SimClient } from '../../clients/client-world.ts';
 import { listOf, none } from '../../queues/settling.ts';
 import type { TopicRules } from '../lineage.ts';
 import { Accounts, TOMBSTONE_RETENTION_MS } from './accounts.ts';
-import { type Application, type ApplicationContext, type Fork, type NewClient, repeat } from './application.ts';
+import { type Application, type ApplicationContext, type Fork, repeat } from './application.ts';
 
 const TOPIC = 'profiles';
 /** A late repetition of one change does not undo the other. */
@@ -31,13 +31,8 @@ export class Profiles implements Application {
     await sdk.admin.ensureTopic({ name: TOPIC });
   }
 
-  async work(it: SimClient, newClient: NewClient): Promise<void> {
-    // An empty value deletes its key only once compaction is on.
-    const tombstone = () => ({ value: '', ...(this.#changedAtMs.length === 0 && { isNull: true }) });
-    await Promise.all([
-      this.#accounts.work(it, newClient, tombstone),
-      repeat(it, 300, () => this.#step(it).catch(none)),
-    ]);
+  async work(it: SimClient): Promise<void> {
+    await Promise.all([this.#accounts.work(it), repeat(it, 300, () => this.#step(it).catch(none))]);
   }
 
   async #step({ sdk, random }: SimClient): Promise<void> {

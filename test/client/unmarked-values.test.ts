@@ -1,0 +1,91 @@
+/** A compacted topic refuses an empty value that does not say whether it deletes its key. */
+// @module-tag slow
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { type Client, type Codec, type NewRecord, type Topic, tombstone, utf8 } from '../../src/client/index.ts';
+import { type TestBroker, testBroker } from '../../src/testing/index.ts';
+
+/** As in Protocol Buffers, the default value has no bytes. */
+const counts: Codec<number, string> = {
+  contentType: 'application/x-protobuf',
+  encodeKey: utf8.encodeValue,
+  encodeValue: (count) => Uint8Array.from(count === 0 ? [] : [count]),
+  decodeValue: (bytes) => bytes[0] ?? 0,
+};
+
+type Way = (topic: Topic<number, string>, record: NewRecord<number, string>, client: Client) => Promise<unknown>;
+
+const WAYS: Readonly<Record<string, Way>> = {
+  append: (topic, record) => topic.append(record),
+  appendBatch: (topic, record) => topic.appendBatch([record]),
+  appendLater: (topic, record) => topic.appendLater(record, { afterMs: 1_000 }),
+  enqueue: (topic, record) => topic.enqueue(record),
+  producer: (topic, record) => topic.producer().send(record),
+  outbox: async (topic, { key, value }, client) => {
+    await using outbox = client.outbox('shop', { check: () => 'rollback' });
+    await outbox.prepare({ topic, key, value });
+  },
+  exactlyOnce: async (topic, { key, value }, client) => {
+    const subscription = client.topic('input').subscribe({ group: topic.name });
+    const running = subscription.run(({ append }) => append({ topic, key, value }), { exactlyOnce: true });
+    await Promise.all([running, subscription.caughtUp().then(() => subscription.drain())]);
+  },
+  schedule: async (topic, { key, value }, client) => {
+    await (await client.schedule('count', { everyMs: 60_000 }, { topic, key, value })).stop();
+  },
+  storeSchedule: (topic, { key, value }, { admin }) =>
+    admin.storeSchedule('stored', { everyMs: 60_000 }, { topic, key, value }),
+};
+
+const SOLD_OUT = { key: 'book', value: 0 };
+const UNMARKED = 'an empty value without isNull';
+
+describe.each([16, 17])('at feature level %i', (level) => {
+  let broker: TestBroker;
+
+  beforeAll(async () => {
+    broker = await testBroker({ listen: true, config: { featureLevelMax: level } });
+    const client = broker.client();
+    for (const name of ['stock', 'posted', 'marked']) await client.admin.createTopic({ name, compaction: {} });
+    for (const name of ['plain', 'input']) await client.admin.createTopic({ name });
+    await client.topic('input', utf8).append({ value: 'order' });
+  });
+  afterAll(() => broker.stop());
+
+  async function post(path: string, body: object): Promise<string> {
+    const url = `http://${new URL(broker.url!).host}/v1/${path}`;
+    const headers = { 'content-type': 'application/json' };
+    const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) });
+    const text = await response.text();
+    return response.ok ? 'ok' : text;
+  }
+
+  test.each(Object.entries(WAYS))('%s refuses a message without bytes only for a compacted topic', async (_, way) => {
+    const client = broker.client();
+    await client.admin.describeTopic('stock');
+    await expect(way(client.topic('stock', counts), SOLD_OUT, client)).rejects.toThrow(UNMARKED);
+    await way(client.topic('plain', counts), SOLD_OUT, client);
+    expect((await client.topic('stock').tail()).offset).toBe(0);
+  });
+
+  test('a new compacted topic keeps a marked empty value, and a tombstone suits any codec', async () => {
+    const marked = broker.client().topic('marked', counts);
+    await marked.appendBatch([{ ...SOLD_OUT, isNull: false }, tombstone('book')]);
+    expect((await marked.read()).records.map(({ isNull }) => isNull)).toEqual([false, true]);
+  });
+
+  test('the node refuses an unmarked value from level 17 on, and null with bytes at any level', async () => {
+    const record = { key: 'book', value: '' };
+    const { admin } = broker.client();
+    const outcomeOf = (call: Promise<unknown>): Promise<string> => call.then(() => 'ok', String);
+    const outcomes = [
+      await post('topics/posted/records', { records: [record] }),
+      await post('topics/posted/records?deliverAfterMs=1', { records: [record] }),
+      await post('topics/posted/jobs', { records: [record] }),
+      await outcomeOf(admin.run('prepare', { outbox: 'other', records: [{ topic: 'posted', ...record }] })),
+      await outcomeOf(admin.run('storeSchedule', { schedule: 'other', topic: 'posted', everyMs: 60_000, record })),
+    ];
+    expect(outcomes).toEqual(outcomes.map(() => (level === 16 ? 'ok' : expect.stringContaining(UNMARKED))));
+    const contradiction = { records: [{ key: 'book', value: '1', isNull: true }] };
+    expect(await post('topics/posted/records', contradiction)).toContain('must be empty');
+  });
+});
