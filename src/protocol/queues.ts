@@ -194,6 +194,7 @@ export type JobBlocker =
   | 'paused'
   | 'order'
   | 'per-key'
+  | 'name'
   | 'concurrency'
   | 'rate'
   | 'rate-per-key'

@@ -115,11 +115,12 @@ interface Types {
 
 const ROWS = {
   // Removes the state of a deleted queue. `deletedBy` is a catalog index by which the queue had been deleted.
+  // Without `keepsEnd`, the next queue of this name starts at the first record. queue-start.ts explains the answer.
   'close-queue': {
     method: 'take',
     form: 'deletedBy',
-    fields: { groupId: 'count', queue: 'text', deletedBy: 'count' },
-    answer: {},
+    fields: { groupId: 'count', queue: 'text', deletedBy: 'count', keepsEnd: 'flag?' },
+    answer: { hasEnd: 'flag?', hasAnyEnd: 'flag?', isEmpty: 'flag?', hasMovedNames: 'flag?' },
     isRepeatable: true,
   },
   // Asks the leader of the first partition for time slots of the queue's rate limit.
@@ -309,7 +310,7 @@ const ROWS = {
     method: 'take',
     form: 'countsNames',
     fields: { groupId: 'count', countsNames: 'flag', fencedEpoch: 'count?' },
-    answer: { taken: 'count' },
+    answer: { taken: 'count', hasDeadNames: 'flag?' },
     isRepeatable: true,
   },
   // Forgets the dead jobs whose letters lie below `before` in `letterGroup`.

@@ -1,5 +1,6 @@
 /**
- * Adds partitions only while no name is taken, because most names then belong to another partition.
+ * Adds partitions only while no name is taken and no named job is dead, because most names then belong to another
+ * partition. A redriven job could not take its name back there.
  *
  * Each partition commits a fence for the topic's `growthEpoch`, and then counts its names. Its leaders accept no name
  * until their catalog has a higher epoch. The new count raises the epoch, and is refused if that has changed.
@@ -35,7 +36,7 @@ export class FenceTimer {
   }
 }
 
-/** @throws LogError INVALID while names are taken. */
+/** @throws LogError INVALID while names are taken, or named jobs are dead. */
 export async function fenceNames(context: QueueContext, topic: CatalogTopic, count: number): Promise<void> {
   // A copy has the partitions of its source.
   if (topic.hasJobOptions !== true || count === topic.partitions.length || mirrorOf(topic) !== undefined) return;
@@ -59,7 +60,12 @@ async function expectNoNames(
     ask(groupId, 'count-names', { groupId, countsNames: true, fencedEpoch }, byMs),
   );
   const taken = answers.reduce((sum, { head }) => sum + head.taken, 0);
-  if (taken === 0) return;
+  if (taken === 0) {
+    if (!answers.some(({ head }) => head.hasDeadNames === true)) return;
+    const what = `Topic "${name}" has dead jobs with names: with more partitions a redriven job would lose its name.`;
+    const advice = 'Redrive or drop those jobs, and wait until they have ended.';
+    throw new LogError('INVALID', `${what} ${advice}`, { details: { topic: name } });
+  }
   const what = `Topic "${name}" has taken job names (${taken}): with more partitions a name could be taken twice.`;
   const advice = 'Wait until those jobs have ended and their keepNameMs has passed, or create another topic.';
   throw new LogError('INVALID', `${what} ${advice}`, { details: { topic: name } });

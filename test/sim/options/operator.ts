@@ -41,7 +41,8 @@ export class Operator {
   }
 
   async run(): Promise<void> {
-    await Promise.all([this.#redrive(), this.#createLater(), this.#grow()]);
+    // After a growth, a new queue over named jobs is refused.
+    await Promise.all([this.#redrive(), this.#createLater().then(() => this.#grow())]);
   }
 
   async #redrive(): Promise<void> {

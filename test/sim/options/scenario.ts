@@ -31,8 +31,8 @@ export function drawScenario(random: Prng): Scenario {
     laterQueue,
     hasSteps: random.chance(0.3) || [...queues, laterQueue].some((queue) => queue?.retries === 'step'),
     hasRedrives: random.chance(0.6),
-    // A topic with streams cannot grow.
-    addsPartition: !topic.streams && random.chance(0.4),
+    // A topic with streams or a limit per key cannot grow.
+    addsPartition: !topic.streams && random.chance(0.4) && [...queues, laterQueue].every((queue) => !queue?.perKey),
     markedJobs: topic.streams ? random.pick([0, 15, 40]) : 0,
   };
 }

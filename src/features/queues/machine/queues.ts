@@ -18,6 +18,8 @@ import type { CarryCommand, QueueCommand, QueueOutcome } from './types.ts';
 
 /** Prefix of an archive: a queue that only keeps the dead jobs of deleted queues, and does not hold back retention. */
 export const ARCHIVE_PREFIX = '.archive.';
+/** Prefix of an empty archive that starts where the jobs of a deleted queue end. See leader/queue-ends.ts. */
+export const END_PREFIX: string = `${ARCHIVE_PREFIX}.end.`;
 
 /** The grant of a `free-names` command that comes from no worker. No lease has it. */
 export const ANY_GRANT = 0;

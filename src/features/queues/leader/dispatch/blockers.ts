@@ -20,6 +20,8 @@ export function reasonOf(blocker: JobBlocker, limits: QueueLimits): string {
       return 'an earlier job of its key is not settled';
     case 'per-key':
       return 'its key has reached the limit of running jobs';
+    case 'name':
+      return 'a replaced job of its name is still running';
     case 'concurrency':
       return 'the queue has reached its limit of running jobs';
     case 'rate':

@@ -1,0 +1,83 @@
+/**
+ * Where the jobs of deleted queues end in a partition. The next queue of the same name continues there, so it repeats
+ * no job of the deleted queue, and misses no job that was enqueued after the deletion.
+ *
+ * An end is the start of an empty archive, so snapshots contain it, and it holds back no retention. The next deletion
+ * of that name replaces it, and a partition keeps the newest ENDS_MAX. A copy keeps none, because its deletions are
+ * those of an import. queue-start.ts refuses a queue whose start is unknown.
+ *
+ * Crash argument: the end is committed before its queue is closed, so a leader that finds the deleted queue finds its
+ * end too, or stores one. That leader takes the tail at its election, because it has started no job of the queue.
+ */
+import { expectAppended } from '../../../broker/leader-requests.ts';
+import type { TopicLog } from '../../../node/index.ts';
+import { QUEUES_PER_TOPIC_MAX } from '../../../protocol/index.ts';
+import { END_PREFIX, encodeQueueCommand, type Queue, type QueueCommand, type Queues } from '../machine/index.ts';
+
+const ENDS_MAX = QUEUES_PER_TOPIC_MAX;
+
+export class QueueEnds {
+  readonly #machine: Queues;
+  readonly #log: TopicLog;
+  readonly #tailAtElection: number;
+  /** The tail at which this leader has stopped each deleted queue, until its end is stored. */
+  readonly #stoppedAt = new Map<string, number>();
+
+  constructor(machine: Queues, log: TopicLog) {
+    this.#machine = machine;
+    this.#log = log;
+    this.#tailAtElection = log.reads.tail;
+  }
+
+  /** The first offset after the jobs of the last deleted queue of this name, or undefined if that is unknown. */
+  get(name: string): number | undefined {
+    return this.#machine.get(END_PREFIX + name)?.next;
+  }
+
+  get isEmpty(): boolean {
+    return this.#all().length === 0;
+  }
+
+  /** Reports that a queue has begun to dispatch jobs. */
+  onStarted(name: string): void {
+    this.#stoppedAt.delete(name);
+  }
+
+  /** Reports that a queue which has run in this term is deleted. */
+  onDeleted(name: string): void {
+    if (!this.#stoppedAt.has(name)) this.#stoppedAt.set(name, this.#log.reads.tail);
+  }
+
+  /** Stores the end of a deleted queue, unless that has been done. */
+  async store({ name, id }: Queue): Promise<void> {
+    const queue = END_PREFIX + name;
+    if ((this.#machine.get(queue)?.id ?? 0) <= id) {
+      const others = this.#all().filter((other) => other.name !== queue);
+      const oldest = others.sort((a, b) => b.id - a.id).slice(ENDS_MAX - 1);
+      const next = this.#stoppedAt.get(name) ?? this.#tailAtElection;
+      await Promise.all([
+        ...oldest.map((other) => this.#propose({ kind: 'close', queue: other.name })),
+        this.forget(name),
+        this.#propose({ kind: 'open', queue, next }),
+      ]);
+    }
+    this.#stoppedAt.delete(name);
+  }
+
+  /** Lets the next queue of this name start at the first record. */
+  async rewind(name: string): Promise<void> {
+    if (this.get(name) !== undefined) await this.#propose({ kind: 'narrow', queue: END_PREFIX + name, before: 0 });
+  }
+
+  async forget(name: string): Promise<void> {
+    if (this.get(name) !== undefined) await this.#propose({ kind: 'close', queue: END_PREFIX + name });
+  }
+
+  #all(): readonly Queue[] {
+    return [...this.#machine.all()].filter(({ name }) => name.startsWith(END_PREFIX));
+  }
+
+  async #propose(command: QueueCommand): Promise<void> {
+    expectAppended(await this.#log.propose(encodeQueueCommand(command)));
+  }
+}

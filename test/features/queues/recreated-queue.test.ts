@@ -1,0 +1,114 @@
+/** Where a queue starts after the deletion of a queue of its name, on a real broker in memory. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { type QueueOptions, Reject } from '../../../src/client/index.ts';
+import { QueueEnds } from '../../../src/features/queues/leader/queue-ends.ts';
+import { LogError } from '../../../src/protocol/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+
+const REFUSED = { code: 'INVALID', message: expect.stringContaining("from: 'latest'") };
+
+async function scene(options: QueueOptions = {}) {
+  const broker = await testBroker();
+  onTestFinished(() => broker.stop());
+  const client = broker.client();
+  const queue = await client.queue<string>('mails', options);
+  /** Creates the queue unless it exists, and returns the jobs that it runs. */
+  const run = async (given: QueueOptions = {}): Promise<readonly string[]> => {
+    const ran: string[] = [];
+    const handler = ({ value }: { value: string }): void => {
+      ran.push(value);
+      if (value === 'dies') throw new Reject('on purpose');
+    };
+    const worker = (await client.queue<string>('mails', given)).work(handler, { onFailed: () => undefined });
+    await sleep(3_000);
+    await worker.drain();
+    return ran.sort();
+  };
+  await queue.enqueue([{ value: 'done' }, { value: 'dies' }]);
+  await run();
+  await queue.enqueue([
+    { value: 'waiting', name: 'sync' },
+    { value: 'delayed', afterMs: 1_000 },
+  ]);
+  const restart = (): Promise<unknown> => broker.kill('n1').then(() => broker.restart());
+  return { client, queue, run, restart, remove: () => client.admin.deleteQueue('mails', 'mails') };
+}
+
+describe('a queue that is created again', () => {
+  test.each([1, 3])('runs only the jobs since the deletion, in %i partitions', async (partitions) => {
+    const { queue, run, remove, restart } = await scene({ partitions });
+    for (const value of ['second', 'third']) {
+      await remove();
+      await queue.enqueue([{ value }, { value: 'named', name: 'sync', afterMs: 1 }]);
+      await restart();
+      expect(await run()).toEqual(['named', value]);
+    }
+  });
+
+  test('gets its start from the next leader, if the first has died before it stored the end', async () => {
+    const { queue, run, remove, restart } = await scene();
+    const store = vi.spyOn(QueueEnds.prototype, 'store').mockRejectedValue(new LogError('NOT_LEADER'));
+    onTestFinished(() => store.mockRestore());
+    await remove();
+    await restart();
+    await queue.enqueue({ value: 'new' });
+    store.mockRestore();
+    expect(await run()).toEqual(['new']);
+  });
+
+  test('continues after a queue that has expired', async () => {
+    const { client, queue, run } = await scene({ expiresAfterMs: 60_000 });
+    await sleep(180_000);
+    await expect(client.admin.describeQueue('mails', 'mails')).rejects.toMatchObject({ code: 'QUEUE_NOT_FOUND' });
+    await queue.enqueue({ value: 'new' });
+    expect(await run()).toEqual(['new']);
+  });
+
+  test('shows the dead jobs that a redrive runs', async () => {
+    const { queue, run, remove } = await scene();
+    await remove();
+    await run();
+    expect(await queue.counts()).toMatchObject({ dead: 1, waiting: 0 });
+    expect(await queue.redrive()).toBe(1);
+    expect(await run()).toEqual(['dies']);
+  });
+
+  test.each([
+    ['earliest', ['delayed', 'dies', 'done', 'new', 'waiting']],
+    ['latest', []],
+  ] as const)('follows from: %s', async (from, ran) => {
+    const { queue, run, remove } = await scene();
+    await remove();
+    await queue.enqueue({ value: 'new' });
+    expect(await run({ from })).toEqual(ran);
+  });
+
+  test('is refused if the end of the deleted queue is unknown', async () => {
+    const { client, run, remove } = await scene();
+    const store = vi.spyOn(QueueEnds.prototype, 'store').mockResolvedValue();
+    onTestFinished(() => store.mockRestore());
+    await remove();
+    await expect(run()).rejects.toMatchObject(REFUSED);
+    await expect(client.admin.ensureQueue({ topic: 'mails', name: 'audit' })).rejects.toMatchObject(REFUSED);
+    expect(await run({ from: 'latest' })).toEqual([]);
+  });
+});
+
+test('a queue of a new name starts at the first record', async () => {
+  const { client, remove } = await scene();
+  await remove();
+  await client.admin.ensureQueue({ topic: 'mails', name: 'audit' });
+  await sleep(2_000);
+  expect(await client.topic('mails').queue('audit').counts()).toMatchObject({ waiting: 4 });
+});
+
+test('client.queue() needs `from` beside a queue of another name', async () => {
+  const { client } = await scene();
+  await client.admin.createTopic({ name: 'orders' });
+  await client.admin.ensureQueue({ topic: 'orders', name: 'billing' });
+  await expect(client.queue('orders')).rejects.toMatchObject(REFUSED);
+  await client.queue('orders', { from: 'earliest' });
+  await client.queue('orders');
+});
