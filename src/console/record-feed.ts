@@ -138,6 +138,8 @@ export class RecordFeed {
       ...(this.isSearch && { to: 'tail' }),
       maxBufferedBytes: BUFFER_BYTES,
       onTrimmed: 'earliest',
+      // The console shows records, and builds no state from them.
+      onMissedDeletions: 'warn',
       keepKeyOrder: false,
       signal,
     });

@@ -48,11 +48,6 @@ export class AckedTails {
     return known?.topicId === topicId ? known.tail : 0;
   }
 
-  /** A copy of the current tails of a topic, by partition. */
-  snapshot(topic: string): ReadonlyMap<number, AckedTail> {
-    return new Map(Array.from(this.#topics.get(topic) ?? [], ([partition, acked]) => [partition, { ...acked }]));
-  }
-
   /** Lowers a tail to the result of a linearizable request, unless an ack raises it meanwhile. */
   async recheck(ref: Partition, committedTail: () => Promise<number>): Promise<void> {
     const before = this.of(ref);

@@ -88,10 +88,13 @@ export class TopicDirectory {
   }
 
   /**
-   * Refreshes a topic after a leader has refused its partition count. The result has the count of that refusal or a
+   * Refreshes a topic after a node has named a higher partition count, as in a refusal. The result has that count or a
    * higher one, unless the topic was recreated.
    */
-  async refreshCount({ name, id }: TopicInfo, { details: { partitions = 0 } }: LogError): Promise<TopicInfo> {
+  async refreshCount(
+    { name, id }: TopicInfo,
+    { details: { partitions = 0 } }: Pick<LogError, 'details'>,
+  ): Promise<TopicInfo> {
     for (let waitedMs = 0; waitedMs < GROWTH_WAIT_MS; waitedMs += GROWTH_POLL_MS) {
       const topic = await this.refresh(name);
       if (topic.id !== id || topic.partitions.length >= partitions) return topic;

@@ -11,7 +11,6 @@ import type { OwnedPartition } from './owned-partition.ts';
 
 export interface GroupProgressParts {
   readonly owned: ReadonlyMap<number, OwnedPartition>;
-  readonly paused: ReadonlySet<number>;
   readonly savesAutomatically: boolean;
   /** Saves the positions of the handled records, and never rejects. */
   save(): Promise<void>;
@@ -32,8 +31,7 @@ export class GroupProgress {
     const owned = this.#parts.owned.get(partition);
     if (owned === undefined) return { ...this.#others?.get(partition), isRemote: true };
     // One save covers all partitions that stay, so a crash repeats the waiting partition too.
-    const handled = owned.isReady && !owned.isLeaving ? owned.handled : this.#durablyHandled(owned);
-    return { handled, maySkip: this.#parts.paused.has(partition) };
+    return { handled: owned.isReady && !owned.isLeaving ? owned.handled : this.#durablyHandled(owned) };
   }
 
   /** Undefined unless this member reads the partition, and keeps it. */
@@ -50,8 +48,7 @@ export class GroupProgress {
       const { partition } = owned;
       const waitsFor = this.#parts.waitOf(partition);
       if (waitsFor === undefined && this.#others === undefined) return [];
-      const paused = this.#parts.paused.has(partition) && { maySkip: true };
-      return [{ partition, handled: this.#durablyHandled(owned), ...paused, waitsFor }];
+      return [{ partition, handled: this.#durablyHandled(owned), waitsFor }];
     });
   }
 

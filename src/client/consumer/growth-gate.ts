@@ -2,10 +2,9 @@
  * Holds back the first record of an added partition until the records that preceded it are handled, so that the keys
  * that have moved keep their order. broker/growth-tails.ts stores the offsets to pass.
  *
- * Invariant: only a reader at offset 0 waits, and only for partitions with lower numbers. So no cycle can form, and a
- * reader that has begun its partition never waits.
- *
- * Time alone ends no wait, unless the earlier partition may never advance: see PartitionProgress.maySkip.
+ * Invariant: a reader waits only for partitions with lower numbers, so no cycle can form. It waits at most once after
+ * each start or seek, and time alone ends no wait. A reader that resumes within its partition does not wait for other
+ * members of its group, because the consumer that began the partition has done so.
  */
 import type { TimerHandle } from '../../base/env.ts';
 import { describeGrowthWait } from '../../base/failure-text.ts';
@@ -13,7 +12,7 @@ import type { Growth, GrowthWait, LogError, PartitionProgress, TopicInfo } from 
 import { asLogError } from '../connection/requests.ts';
 import type { PartitionReader, ReaderHost } from './partition-reader.ts';
 
-export interface EarlierProgress extends Pick<PartitionProgress, 'handled' | 'maySkip'> {
+export interface EarlierProgress extends Pick<PartitionProgress, 'handled'> {
   /** Whether another member of the group has the partition. */
   readonly isRemote?: boolean;
 }
@@ -31,16 +30,10 @@ export interface GrowthGateParts {
   onFailure(error: LogError): void;
 }
 
-/** An earlier partition that may be skipped, and has had this progress since this monotonic time. */
-interface Standstill {
-  readonly handled: number | undefined;
-  readonly sinceMs: number;
-}
-
 const CHECK_MS = 250;
 /** How often stored tails are requested again during a wait, because an accepted loss lowers them. */
 const TAILS_REFRESH_MS = 5_000;
-/** After this time, a wait is logged, and a partition that stands still is skipped if it may be. */
+/** After this time, a wait is logged. */
 const PATIENCE_MS = 60_000;
 
 export class GrowthGate {
@@ -49,20 +42,20 @@ export class GrowthGate {
   readonly #passed = new WeakMap<PartitionReader, number>();
   /** The waits at the last check, by waiting partition. */
   #waits: ReadonlyMap<number, GrowthWait & { readonly sinceMs: number }> = new Map();
-  #standstills: ReadonlyMap<number, Standstill> = new Map();
+  /** For each growth, by its earlier count, the partition that was last found behind. Its readers share the search. */
+  readonly #laggards = new Map<number, number>();
   /** The last metadata. The directory may drop its own copy. */
   #topic: TopicInfo | undefined;
   #refreshedMs = 0;
   #isRefreshing = false;
   #timer: TimerHandle | undefined;
   #hasLoggedWait = false;
-  #hasLoggedSkip = false;
 
   constructor(parts: GrowthGateParts) {
     this.#parts = parts;
   }
 
-  /** @param reader An active reader at offset 0. */
+  /** @param reader An active reader. */
   holds(reader: PartitionReader): boolean {
     const growth = this.#growthBefore(reader);
     if (growth === undefined) return false;
@@ -92,34 +85,42 @@ export class GrowthGate {
     this.#topic = this.#parts.host.directory.known(this.#parts.topic) ?? this.#topic;
     // A group can assign a partition that is newer than the client's metadata.
     if (this.#topic?.id !== topicId || partition >= this.#topic.partitions.length) return { from: partition };
-    return this.#topic.growths?.filter(({ from }) => from <= partition).at(-1);
+    const growth = this.#topic.growths?.filter(({ from }) => from <= partition).at(-1);
+    if (growth === undefined) this.#passed.set(reader, generation);
+    return growth;
+  }
+
+  /** Returns what the reader waits for, or lets it pass. */
+  #waitOf(reader: PartitionReader, growth: Growth): GrowthWait | undefined {
+    const known = this.#laggards.get(growth.from);
+    const isStillBehind = known !== undefined && this.#isBehind(reader, growth, known);
+    const partition = isStillBehind ? known : this.#findLaggard(reader, growth);
+    if (partition === undefined) {
+      this.#passed.set(reader, reader.generation);
+      return undefined;
+    }
+    this.#laggards.set(growth.from, partition);
+    return { partition, offset: growth.tails?.[partition] };
   }
 
   /**
-   * Returns what the reader waits for, or lets it pass. It names the subscription's own partitions first, because other
-   * members report their progress only while a wait names one of their partitions.
+   * Prefers the subscription's own partitions, because other members report their progress only while a wait names one
+   * of their partitions.
    */
-  #waitOf(reader: PartitionReader, { from, tails }: Growth): GrowthWait | undefined {
-    let remote: GrowthWait | undefined;
-    let skipped: GrowthWait | undefined;
-    for (let partition = 0; partition < from; partition++) {
-      const offset = tails?.[partition];
-      const progress = this.#parts.progressOf(partition);
-      if ((progress.handled ?? 0) >= (offset ?? Number.POSITIVE_INFINITY)) continue;
-      if (this.#hasStoodStill(partition, progress)) skipped ??= { partition, offset };
-      else if (progress.isRemote === true) remote ??= { partition, offset };
-      else return { partition, offset };
+  #findLaggard(reader: PartitionReader, growth: Growth): number | undefined {
+    let remote: number | undefined;
+    for (let partition = 0; partition < growth.from; partition++) {
+      if (!this.#isBehind(reader, growth, partition)) continue;
+      if (this.#parts.progressOf(partition).isRemote !== true) return partition;
+      remote ??= partition;
     }
-    if (remote !== undefined) return remote;
-    if (skipped !== undefined) this.#warnOfSkip(reader.partition, skipped.partition);
-    this.#passed.set(reader, reader.generation);
-    return undefined;
+    return remote;
   }
 
-  #hasStoodStill(partition: number, { handled, maySkip }: EarlierProgress): boolean {
-    const standstill = this.#standstills.get(partition);
-    if (maySkip !== true || standstill === undefined || standstill.handled !== handled) return false;
-    return this.#nowMs - standstill.sinceMs >= PATIENCE_MS;
+  #isBehind(reader: PartitionReader, { tails }: Growth, partition: number): boolean {
+    const { handled = 0, isRemote } = this.#parts.progressOf(partition);
+    if (isRemote === true && !reader.isAtEarliest) return false;
+    return handled < (tails?.[partition] ?? Number.POSITIVE_INFINITY);
   }
 
   /** Runs while a reader waits. */
@@ -128,9 +129,10 @@ export class GrowthGate {
     const before = this.#waits;
     const waits = new Map<number, GrowthWait & { readonly sinceMs: number }>();
     let hasChanged = false;
+    this.#laggards.clear();
     for (const reader of activeReaders()) {
       const { partition } = reader;
-      const growth = reader.position === 0 && hasRecords(reader) ? this.#growthBefore(reader) : undefined;
+      const growth = hasRecords(reader) ? this.#growthBefore(reader) : undefined;
       const waitsFor = growth && this.#waitOf(reader, growth);
       if (waitsFor === undefined) continue;
       const earlier = before.get(partition);
@@ -142,23 +144,10 @@ export class GrowthGate {
       host.hub.emit({ kind: 'held-back', topic, partition, group, waitsFor });
     }
     this.#waits = waits;
-    this.#noteStandstills(Math.max(0, ...waits.keys()));
     this.#timer = waits.size === 0 ? undefined : host.platform.timers.after(CHECK_MS, () => this.#check());
     const lacksTails = [...waits.values()].some(({ offset }) => offset === undefined);
     if (lacksTails || (waits.size > 0 && this.#nowMs - this.#refreshedMs >= TAILS_REFRESH_MS)) void this.#refresh();
     if (hasChanged || waits.size !== before.size || waits.size === 0) onWaitsChanged();
-  }
-
-  #noteStandstills(end: number): void {
-    const standstills = new Map<number, Standstill>();
-    for (let partition = 0; partition < end; partition++) {
-      const { handled, maySkip } = this.#parts.progressOf(partition);
-      if (maySkip !== true) continue;
-      const earlier = this.#standstills.get(partition);
-      const isSame = earlier !== undefined && earlier.handled === handled;
-      standstills.set(partition, isSame ? earlier : { handled, sinceMs: this.#nowMs });
-    }
-    this.#standstills = standstills;
   }
 
   async #refresh(): Promise<void> {
@@ -185,22 +174,11 @@ export class GrowthGate {
     this.#parts.host.platform.warn(`logdrive: ${what} ${remedy}`);
   }
 
-  #warnOfSkip(partition: number, earlier: number): void {
-    if (this.#hasLoggedSkip) return;
-    this.#hasLoggedSkip = true;
-    const { host, topic, group } = this.#parts;
-    const cause = group === undefined ? 'is paused' : 'is paused, or whose consumer does not report its progress';
-    host.platform.warn(
-      `logdrive: Partition ${partition} of topic "${topic}" no longer waits for partition ${earlier}, which ${cause}. ` +
-        'That partition has not advanced for a minute. The records of a key may now arrive out of order.',
-    );
-  }
-
   get #nowMs(): number {
     return this.#parts.host.platform.clock.monotonicMs();
   }
 }
 
-function hasRecords({ tail = 0, isFinished }: PartitionReader): boolean {
-  return tail > 0 && !isFinished;
+function hasRecords({ position, tail = 0, isFinished }: PartitionReader): boolean {
+  return position !== undefined && tail > position && !isFinished;
 }

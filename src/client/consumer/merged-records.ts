@@ -6,9 +6,8 @@
  * Several loops over the same subscription share its records.
  */
 
-import { type CursorParts, FIELD_CHECKS, formatCursor, type LogError, shown } from '../../protocol/index.ts';
+import { type CursorParts, FIELD_CHECKS, formatCursor, LogError, shown, type TopicInfo } from '../../protocol/index.ts';
 import { Changes } from '../changes.ts';
-import type { AckedTails } from '../connection/acked-tails.ts';
 import { closedError } from '../connection/operation.ts';
 import { checkOptions } from '../connection/options.ts';
 import { checkedCount } from '../connection/start-at.ts';
@@ -18,6 +17,7 @@ import type { LogRecord } from '../records/record.ts';
 import type { TimeSlicer } from '../time-slicer.ts';
 import { batchIterator } from './batch-iterator.ts';
 import { Batcher, batchSizeOf } from './batcher.ts';
+import { CatchUp } from './catch-up.ts';
 import { type EarlierProgress, GrowthGate } from './growth-gate.ts';
 import type { PartitionReader, ReaderHost } from './partition-reader.ts';
 import type { Decoding } from './pending-records.ts';
@@ -45,18 +45,17 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   protected readonly pausedPartitions: Set<number> = new Set();
   /** Undefined without `keepKeyOrder`. */
   protected gate: GrowthGate | undefined;
-  readonly #ackedTails: AckedTails;
+  readonly #host: ReaderHost;
   readonly #changes = new Changes();
   /** The index of the reader that is checked first for the next batch, so that partitions are served round robin. */
   #turn = 0;
   #isPaused = false;
-  #hasWarned = false;
   #readable: ReadableStream<LogRecord<V, K>> | undefined;
 
-  constructor({ platform, slicer, directory }: ReaderHost, topicName: string, codec: Decoder<V, K>) {
-    this.platform = platform;
-    this.slicer = slicer;
-    this.#ackedTails = directory.ackedTails;
+  constructor(host: ReaderHost, topicName: string, codec: Decoder<V, K>) {
+    this.platform = host.platform;
+    this.slicer = host.slicer;
+    this.#host = host;
     this.topicName = topicName;
     this.codec = codec;
   }
@@ -171,15 +170,25 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   }
 
   async caughtUp(): Promise<Position> {
-    // Later appends do not count, or a busy producer could stay ahead of the reader forever.
-    const own = this.#ackedTails.snapshot(this.topicName);
-    const isDone = (reader: PartitionReader): boolean =>
-      reader.isFinished || reader.isCaughtUp(own.get(reader.partition)?.tail);
-    await this.until(() => this.hasAllReaders() && this.readers.every(isDone));
+    const catchUp = new CatchUp({
+      host: this.#host,
+      topic: this.topicName,
+      hasPartitionsOf: (topic, signal) => this.hasPartitionsOf(topic, signal),
+      onChange: () => this.onChange(),
+    });
+    const isAtEnd = (): boolean =>
+      this.readers.length > 0 && this.readers.every(({ isFinished }) => isFinished) && this.isOver();
+    const isReached = (): boolean => isAtEnd() || (!this.isClosed && catchUp.isReachedBy(this.readers));
+    await this.until(() => this.hasAllReaders() && isReached()).finally(() => catchUp.end());
     const { position } = this;
     // The last record needs a few microtasks to reach the application's loop.
     await new Promise<void>((resolve) => this.platform.timers.soon(resolve));
     return position;
+  }
+
+  /** Whether the subscription has got its share of these partitions, which the client's directory has learned. */
+  protected hasPartitionsOf(_topic: TopicInfo, _signal: AbortSignal): Promise<boolean> {
+    return Promise.resolve(true);
   }
 
   protected hasAllReaders(): boolean {
@@ -188,26 +197,19 @@ export abstract class MergedRecords<V, K> implements RecordSource {
 
   // A method that is registered as a listener gets an event, or the name of a signal, instead of a partition.
   pause(partition?: number): void {
-    this.#warnIfMistyped('pause', partition);
+    refuseMistyped('pause', partition);
     if (typeof partition !== 'number') this.#isPaused = true;
     else if (this.mayPause(checkedCount(partition, 'A partition'))) this.pausedPartitions.add(partition);
   }
 
   resume(partition?: number): void {
-    this.#warnIfMistyped('resume', partition);
+    refuseMistyped('resume', partition);
     if (typeof partition === 'number') this.pausedPartitions.delete(partition);
     else {
       this.#isPaused = false;
       this.pausedPartitions.clear();
     }
     this.onChange();
-  }
-
-  #warnIfMistyped(method: string, given: unknown): void {
-    const isDigits = typeof given === 'bigint' || (typeof given === 'string' && /^\d+$/.test(given));
-    if (this.#hasWarned || !(isDigits || Array.isArray(given))) return;
-    this.#hasWarned = true;
-    this.platform.warn(`logdrive: ${method}() applies to every partition, because ${shown(given)} is not a number.`);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -217,7 +219,7 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   // Methods that the iterators call.
 
   mayDeliver(reader: PartitionReader): boolean {
-    return this.#isActive(reader) && (reader.position !== 0 || this.gate?.holds(reader) !== true);
+    return this.#isActive(reader) && this.gate?.holds(reader) !== true;
   }
 
   #isActive({ partition }: PartitionReader): boolean {
@@ -272,4 +274,11 @@ export abstract class MergedRecords<V, K> implements RecordSource {
     }
     return map;
   }
+}
+
+/** @throws LogError INVALID for a value that is meant as a partition, but would stand for all partitions. */
+function refuseMistyped(method: string, given: unknown): void {
+  const isDigits = typeof given === 'bigint' || (typeof given === 'string' && /^\d+$/.test(given));
+  if (!isDigits && !Array.isArray(given)) return;
+  throw new LogError('INVALID', `${method}() takes one partition as a number, or none for all, not ${shown(given)}.`);
 }

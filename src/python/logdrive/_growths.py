@@ -1,7 +1,7 @@
 """Holds back an added partition until the records that preceded it are handled, so that each key keeps its order.
 
 Only a partition at its start waits, and only for partitions with lower numbers, so no cycle can form. Time alone ends
-no wait, unless the earlier partition is paused, or its consumer does not report its progress.
+no wait.
 """
 
 import math
@@ -16,7 +16,7 @@ from ._transport import Request, Transport, logger, route
 CHECK_INTERVAL = 0.25
 #: Stored tails are requested again at this interval, because an accepted loss lowers them.
 _REFRESH_INTERVAL = 5.0
-#: After this many seconds, a wait is logged, and a partition that stands still is skipped if it may be.
+#: After this many seconds, a wait is logged.
 _PATIENCE = 60.0
 
 
@@ -25,23 +25,45 @@ class Progress(NamedTuple):
 
     handled: int
     is_remote: bool
-    may_skip: bool = False
 
 
 class GrowthGate:
     """What the waits of one member share."""
 
-    def __init__(self, transport: Transport, topic: str, progress_of: Callable[[int], Progress]) -> None:
+    def __init__(self, transport: Transport, topic: str, progress_below: Callable[[int], list[Progress]]) -> None:
         self._transport = transport
         self._topic = topic
-        self.progress_of = progress_of
+        self._progress_below = progress_below
         self._described: Json | None = None
         self._described_at = -math.inf
-        self._logged: set[str] = set()
+        #: For each growth, by its earlier count, the wait that was last found, and when. Its partitions share it.
+        self._waits: dict[int, tuple[Json, float]] = {}
+        self._has_logged = False
 
-    async def tails_before(self, partition: int, is_canceled: Callable[[], bool]) -> list[float]:
+    async def check(self, partition: int, began_at: float, is_canceled: Callable[[], bool]) -> Json | None:
+        """Return the partition and offset that an added partition waits for, or None at the end of its wait."""
+        tails = await self._tails_before(partition, is_canceled)
+        wait, found_at = self._waits.get(len(tails), (None, -math.inf))
+        if time.monotonic() - found_at >= CHECK_INTERVAL:
+            wait = self._find_wait(tails)
+        if wait is not None and time.monotonic() - began_at >= _PATIENCE:
+            self._log_wait(partition, wait["partition"], wait["offset"])
+        return wait
+
+    def _find_wait(self, tails: list[float]) -> Json | None:
+        progress = self._progress_below(len(tails))
+        behind = [earlier for earlier, tail in enumerate(tails) if progress[earlier].handled < tail]
+        if not behind:
+            return None
+        # Other members report their progress only while a wait names one of their partitions, so those come last.
+        first = min(behind, key=lambda earlier: progress[earlier].is_remote)
+        wait = {"partition": first, "offset": None if tails[first] == math.inf else tails[first]}
+        self._waits[len(tails)] = (wait, time.monotonic())
+        return wait
+
+    async def _tails_before(self, partition: int, is_canceled: Callable[[], bool]) -> list[float]:
         """Return the offset to pass in each earlier partition, which is infinite until the cluster has stored it."""
-        interval = CHECK_INTERVAL if math.inf in self._tails(partition) else _REFRESH_INTERVAL
+        interval = CHECK_INTERVAL if self._tails(partition)[:1] == [math.inf] else _REFRESH_INTERVAL
         if time.monotonic() - self._described_at >= interval:
             self._described_at = time.monotonic()
             request = Request("GET", route("topics", self._topic, settings="true"))
@@ -55,61 +77,18 @@ class GrowthGate:
         growths = [growth for growth in self._described.get("growths") or [] if growth["from"] <= partition]
         return (growths[-1].get("tails") or [math.inf] * growths[-1]["from"]) if growths else []
 
-    def warn_once(self, kind: str, partition: int, predicate: str) -> None:
-        if kind not in self._logged:
-            self._logged.add(kind)
-            extra = {"kind": kind, "topic": self._topic, "partition": partition}
-            logger.warning('Partition %d of topic "%s" %s', partition, self._topic, predicate, extra=extra)
-
-
-class GrowthWait:
-    """The wait of one added partition."""
-
-    def __init__(self, gate: GrowthGate, partition: int, is_canceled: Callable[[], bool]) -> None:
-        self._gate = gate
-        self._partition = partition
-        self._is_canceled = is_canceled
-        self._began_at = time.monotonic()
-        #: The progress of each earlier partition, and since when it has been the same.
-        self._seen: dict[int, tuple[Progress, float]] = {}
-
-    async def check(self) -> Json | None:
-        """Return the partition and offset that it waits for, or None at the end of the wait."""
-        tails = await self._gate.tails_before(self._partition, self._is_canceled)
-        progress = {earlier: self._gate.progress_of(earlier) for earlier in range(len(tails))}
-        behind = [earlier for earlier, tail in enumerate(tails) if progress[earlier].handled < tail]
-        awaited = [earlier for earlier in behind if not self._has_stood_still(earlier, progress[earlier])]
-        if not awaited:
-            if behind:
-                self._warn_of_skip(behind[0])
-            return None
-        # Other members report their progress only while a wait names one of their partitions, so those come last.
-        first = min(awaited, key=lambda earlier: progress[earlier].is_remote)
-        offset = None if tails[first] == math.inf else tails[first]
-        if time.monotonic() - self._began_at >= _PATIENCE:
-            self._log_wait(first, offset)
-        return {"partition": first, "offset": offset}
-
-    def _has_stood_still(self, earlier: int, progress: Progress) -> bool:
-        if earlier not in self._seen or self._seen[earlier][0] != progress:
-            self._seen[earlier] = (progress, time.monotonic())
-        return progress.may_skip and time.monotonic() - self._seen[earlier][1] >= _PATIENCE
-
-    def _log_wait(self, earlier: int, offset: float | None) -> None:
+    def _log_wait(self, partition: int, earlier: int, offset: float | None) -> None:
+        if self._has_logged:
+            return
+        self._has_logged = True
         until = f"partition {earlier} is handled up to offset {offset}"
         if offset is None:
             until = "the cluster has stored the tails of the earlier partitions, which needs all their leaders"
-        self._gate.warn_once(
-            "held-back",
-            self._partition,
-            f"was added later. To keep the order of each key, it waits until {until}. It has waited for a minute. "
-            "To read it without that order, subscribe with keep_key_order=False.",
-        )
-
-    def _warn_of_skip(self, earlier: int) -> None:
-        self._gate.warn_once(
-            "out-of-order",
-            self._partition,
-            f"no longer waits for partition {earlier}, which is paused, or whose consumer does not report its "
-            "progress. That partition has not advanced for a minute. The records of a key may now arrive out of order.",
+        logger.warning(
+            'Partition %d of topic "%s" was added later. To keep the order of each key, it waits until %s. '
+            "It has waited for a minute. To read it without that order, subscribe with keep_key_order=False.",
+            partition,
+            self._topic,
+            until,
+            extra={"kind": "held-back", "topic": self._topic, "partition": partition},
         )

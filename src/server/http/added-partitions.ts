@@ -1,7 +1,7 @@
 /**
  * Holds back the added partitions of an event stream until the records that preceded them are sent, so that each key
- * keeps its order. The rule is that of client/consumer/growth-gate.ts: only a partition at offset 0 waits, and only for
- * partitions with lower numbers. A partition waits before it reads, so it holds no memory meanwhile.
+ * keeps its order. The rule is that of client/consumer/growth-gate.ts: a partition waits only for partitions with lower
+ * numbers. It waits before its first read, so it holds no memory meanwhile.
  */
 import type { Timers } from '../../base/env.ts';
 import { sleep } from '../../base/sleep.ts';
@@ -31,8 +31,8 @@ export class AddedPartitions {
     this.#findGrowths = findGrowths;
   }
 
-  holds({ partition, next }: Followed): boolean {
-    const growth = next === 0 ? this.#growths.findLast(({ from }) => from <= partition) : undefined;
+  holds({ partition }: Followed): boolean {
+    const growth = this.#growths.findLast(({ from }) => from <= partition);
     if (growth === undefined) return false;
     const isBehind = (earlier: Followed): boolean =>
       earlier.next < Math.min(earlier.end, growth.tails?.[earlier.partition] ?? Number.POSITIVE_INFINITY);

@@ -144,7 +144,7 @@ export abstract class RecordEvents extends Readable {
 
   async #follow(one: Followed): Promise<void> {
     try {
-      if (one.next === 0) await this.untilDue?.(one);
+      await this.untilDue?.(one);
       while (one.next < one.end && (await this.#hasRoom())) {
         const following = one.reader.follow((result) => this.#take(one, result));
         if (following !== undefined) await following;

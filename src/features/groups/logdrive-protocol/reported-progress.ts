@@ -83,9 +83,9 @@ export class ReportedProgress {
     const { topicId, partition, owner = '', position } = row;
     const report = this.#reports.get(owner);
     if (report === undefined) return undefined;
-    if (report.topics === undefined) return { partition, handled: position?.next, maySkip: true };
+    if (report.topics === undefined) return { partition, handled: position?.next };
     const reported = report.serial > since ? report.topics.get(topicId)?.get(partition) : undefined;
-    return reported && { partition, handled: reported.handled, maySkip: reported.maySkip };
+    return reported && { partition, handled: reported.handled };
   }
 
   #isReporting(id: string): boolean {

@@ -96,7 +96,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
   {
     id: 'members-skip-each-other',
     mistake: "A member of a group waits only for its own earlier partitions, and not for another member's.",
-    edits: [{ file: 'src/client/consumer/growth-gate.ts', from: 'if (remote !== undefined) return remote;', to: '' }],
+    edits: [{ file: 'src/client/consumer/growth-gate.ts', from: 'remote ??= partition;', to: '' }],
     alone: ['rebuilds'],
   },
   {
