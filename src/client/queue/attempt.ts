@@ -1,11 +1,23 @@
 /**
  * One attempt of a job that uses steps or answers. It tracks the calls that have begun, so that the job stays with its
  * worker until they have ended, and it decides how the attempt ends.
+ *
+ * Why a handler takes the same branch on every run:
+ *
+ * 1. It gets the outcomes of its calls in their stored order (see turns.ts), and as they are stored.
+ * 2. No step or wait begins before the errors that the handler has got are stored.
+ * 3. No step or wait begins after an error that a later run would not get: that of a wait that is not over, unless the
+ *    wait has lost a race, or that of the cluster. Such an error ends the attempt even if the handler catches it.
  */
+import type { Timers } from '../../base/env.ts';
+import { endOfTick } from '../../base/waits.ts';
 import { LogError, type WaitEvent, waitingReasonOf } from '../../protocol/index.ts';
-import type { Failures } from '../failures.ts';
-import { type Races, WaitGroup } from './races.ts';
-import type { WaitResult } from './waits.ts';
+import { isReject, textOf } from './failure.ts';
+import { Reject } from './job.ts';
+import { type Member, Races } from './races.ts';
+import type { JobSteps, NewFailure, StepOutcome } from './steps.ts';
+import { LAST, Turns } from './turns.ts';
+import type { JobWaits, WaitCall } from './waits.ts';
 
 export type Outcome =
   | { readonly kind: 'done'; readonly result: unknown }
@@ -23,47 +35,66 @@ export interface Waiting {
 /** How a handler has ended: it returned, or it threw. */
 export type HandlerEnd = Exclude<Outcome, { kind: 'waiting' }>;
 
-/** A call of waitFor() or sleep(). */
-export interface Wait extends Pick<WaitEvent, 'kind' | 'name'> {
-  readonly races: Races;
-  readonly group: WaitGroup;
+/** What an attempt needs of its job. */
+export interface AttemptHost {
+  readonly timers: Pick<Timers, 'soon'>;
+  steps(): JobSteps;
+  waits(): JobWaits;
+  isLastAttempt(): boolean;
+  /** Whether steps may have stopped for the job's signal. */
+  isStopped(): boolean;
 }
 
 /** A waitFor() that found no answer, or a sleep() that is not over. */
-interface Miss extends Wait {
+interface Miss extends Pick<WaitEvent, 'kind' | 'name'> {
   readonly dueMs: number | undefined;
   readonly error: LogError;
+  /** Whether its combinator was decided, so that the job need not wait for it. */
+  readonly hasLost: boolean;
+  /** Whether the handler got another outcome meanwhile, which may have won a race that is not visible. */
+  readonly mayHaveLost: boolean;
+  /** How many outcomes were stored when it threw. */
+  readonly outcomes: number;
+}
+
+/** An error that a step has thrown in this attempt. */
+interface Failure extends NewFailure {
+  readonly name: string;
+  /** The step's own error, of which the handler gets a copy. */
+  readonly thrown: unknown;
+  readonly hasLost: boolean;
 }
 
 /** How deep a thrown value is searched for the error of a waitFor(). */
 const CAUSES_MAX = 8;
-const WAIT_RULES =
-  'Do not catch the error of a wait. Pass waits directly to Promise.race(), not through async functions or steps. For ' +
-  'several answers and a deadline, use Promise.all() of waits with timeoutMs.';
 
 export class Attempt {
-  readonly #failures: Pick<Failures, 'warn'>;
+  readonly #host: AttemptHost;
+  readonly #turns: Turns;
+  readonly #races = new Races(() => !this.isBlocked);
   /** Calls of step(), waitFor() and sleep() that have not ended. */
   readonly #running = new Set<Promise<unknown>>();
-  readonly #lookups = new Set<Promise<unknown>>();
   readonly #misses: Miss[] = [];
-  readonly #answered: Wait[] = [];
-  readonly #stepErrors: unknown[] = [];
-  /** The first step that failed during or after a waitFor() that missed. The handler may never see its error. */
-  #hiddenFailure: HandlerEnd | undefined;
+  /** The misses that have not lost. */
+  readonly #openMisses: Miss[] = [];
+  /** The names of the answers that the handler has used. */
+  readonly #received = new Set<string>();
+  /** The errors that the handler has got, and that are not stored, oldest first. */
+  readonly #failures: Failure[] = [];
+  /** Shared by the calls that wait until those errors are stored. */
+  #storing: Promise<void> | undefined;
+  /** The stored errors that the handler has got, with the names of their steps. */
+  readonly #storedErrors = new Map<unknown, string>();
+  #fatal: { readonly kind: 'failed'; readonly error: unknown } | undefined;
   /** The error for new calls, once the attempt accepts none. */
   #closed: LogError | undefined;
-  #group: WaitGroup | undefined;
-  #hasRefusedStep = false;
+  #hasReturned = false;
+  /** When the handler first continued after an open miss: in the turn of that miss, or later. */
+  #reaction: 'in-turn' | 'later' | undefined;
 
-  constructor(failures: Pick<Failures, 'warn'>) {
-    this.#failures = failures;
-  }
-
-  /** The group of a wait that begins now. */
-  currentGroup(): WaitGroup {
-    if (this.#group?.hasYielded !== false) this.#group = new WaitGroup();
-    return this.#group;
+  constructor(host: AttemptHost) {
+    this.#host = host;
+    this.#turns = new Turns(host.timers);
   }
 
   get isIdle(): boolean {
@@ -75,32 +106,28 @@ export class Attempt {
     return this.#openMisses.length > 0;
   }
 
-  /** A miss does not count if an alternative in the same Promise.any() or Promise.race() has an answer. */
-  get #openMisses(): readonly Miss[] {
-    const isWon = (race: unknown): boolean => this.#answered.some(({ races }) => races.has(race));
-    return this.#misses.filter(({ races, group }) => ![...races].some(isWon) && !group.hasLostNestedRace(races));
+  /** The error that has ended this attempt, and that is not the outcome of a step. */
+  get fatalError(): unknown {
+    return this.#fatal?.error;
   }
 
-  isMiss(error: unknown): boolean {
-    return this.#misses.some((miss) => miss.error === error);
+  step(name: string, run: (key: string) => Promise<unknown>): Promise<unknown> {
+    return this.#races.watch('step', (member) => this.#call(() => this.#step(name, run, member)));
   }
 
-  async step<T>(run: () => Promise<T>): Promise<T> {
-    const refusal = this.#openMisses[0]?.error ?? this.#closed;
-    this.#hasRefusedStep ||= refusal !== undefined;
-    if (refusal !== undefined) throw refusal;
-    this.#answered.at(-1)?.group.markProgress();
-    const watched = run().catch((error: unknown) => {
-      this.#stepFailed(error);
+  /** @param checked Checks the arguments. Its error rejects the result. */
+  waitFor(checked: () => WaitCall, onMiss: (error: unknown) => void): Promise<unknown> {
+    const onError = (error: unknown): never => {
+      if (!this.#isMiss(error)) throw error;
+      // The handler may await this wait only later. Until then, its miss must not be an unhandled rejection.
+      result.catch(() => undefined);
+      onMiss(error);
       throw error;
-    });
-    return await tracked(this.#running, watched);
-  }
-
-  waitFor(wait: Wait, lookUp: () => Promise<WaitResult>): Promise<unknown> {
-    if (this.#closed !== undefined) return Promise.reject(this.#closed);
-    this.#answered.at(-1)?.group.markProgress();
-    return tracked(this.#running, this.#answer(wait, lookUp()));
+    };
+    const result = this.#races.watch('wait', (member) =>
+      this.#call(() => this.#wait(checked(), member)).catch(onError),
+    );
+    return result;
   }
 
   /** Refuses further calls. Resolves when those that have begun have ended. */
@@ -114,53 +141,184 @@ export class Attempt {
    * @returns a function that gives the outcome once the running calls have ended.
    */
   outcomeAfter(end: HandlerEnd): () => Outcome {
+    this.#hasReturned = end.kind === 'done';
     const thrown = end.kind === 'failed' ? causesOf(end.error) : [];
-    if (thrown.some((error) => this.#stepErrors.includes(error))) return () => end;
-    // A handler that throws a miss needs that answer, even if an alternative has one.
-    const open = this.#openMisses;
-    const needsAll = this.#misses.some((miss) => thrown.includes(miss.error) && !open.includes(miss));
-    if (!needsAll && open.length === 0) return () => end;
-    const hasContinued = this.#hasRefusedStep || !thrown.some((error) => this.isMiss(error));
-    const isLoserThrown = this.#misses.some(
-      (miss) => thrown.includes(miss.error) && miss.group.hasLostNestedRace(miss.races),
-    );
-    if (isLoserThrown || hasContinued) {
-      const reason = reasonOf(needsAll ? this.#misses : open);
-      this.#failures.warn(`A job still ${reason}, although its handler went on. ${WAIT_RULES}`);
+    // A handler that throws a miss needs that answer, even if the wait has lost a race.
+    const needsAll = this.#misses.some(({ error, hasLost }) => hasLost && thrown.includes(error));
+    const hasFailed = this.#failures.some(({ error }) => thrown.includes(error));
+    if (this.#fatal !== undefined || hasFailed || !(needsAll || this.isBlocked)) {
+      const outcome = this.#fatal ?? (end.kind === 'failed' ? { ...end, error: this.#reported(end.error) } : end);
+      return () => outcome;
     }
-    return () => {
-      const misses = needsAll ? this.#misses : [...open, ...this.#openMisses];
-      // The step that failed may be the one that asks for the answer.
-      return this.#hiddenFailure ?? waitingFor(misses);
-    };
+    if (!thrown.some((error) => this.#isMiss(error))) this.#noteReaction();
+    const isUnclear = this.#reaction === 'later' && this.#openMisses.some(({ mayHaveLost }) => mayHaveLost);
+    return () => this.#fatal ?? this.#outcomeOf(needsAll ? this.#misses : this.#openMisses, isUnclear);
   }
 
-  async #answer(wait: Wait, lookup: Promise<WaitResult>): Promise<unknown> {
-    const earlierErrors = this.#stepErrors.length;
-    const answer = await tracked(this.#lookups, lookup);
-    if (answer.isOver) {
-      this.#answered.push(wait);
-      wait.group.markOver(wait.races);
-      return answer.value;
+  /** @param isUnclear Whether the handler has either caught the error of a wait, or passed a race that it lost. */
+  #outcomeOf(misses: readonly Miss[], isUnclear: boolean): Outcome {
+    // The step that failed may be the one that asks for the answer.
+    const failure = this.#failures.find(({ hasLost }) => !hasLost);
+    if (failure !== undefined) {
+      const isFinal = this.#host.isLastAttempt() && !isReject(failure.thrown);
+      return { kind: 'failed', error: isFinal ? failureBesideWait(failure) : failure.thrown };
     }
-    // Answers come before misses, so that Promise.race() does not depend on which read is faster.
-    await Promise.allSettled(this.#lookups);
-    const error = new LogError('NOT_HELD', `The job ${reasonOf([wait])}: this attempt is over.`);
-    this.#misses.push({ ...wait, dueMs: answer.dueMs, error });
-    wait.group.markThrown();
-    // The outcome must not depend on whether a step fails just before the lookup ends or just after.
-    if (this.isBlocked && this.#stepErrors.length > earlierErrors) {
-      this.#hiddenFailure ??= { kind: 'failed', error: this.#stepErrors[earlierErrors] };
+    // The next run gets the new outcomes before the misses, and may get further without an answer.
+    const { size } = this.#host.steps();
+    if (misses.some(({ outcomes }) => outcomes < size)) return { ...waitingFor(misses), dueMs: 0 };
+    return isUnclear ? { kind: 'failed', error: unclearWait(misses) } : waitingFor(misses);
+  }
+
+  /** The error with which the job fails if its handler throws this one. */
+  #reported(error: unknown): unknown {
+    const failure = this.#failures.find((each) => each.error === error);
+    if (failure !== undefined) return failure.thrown;
+    const name = this.#storedErrors.get(error);
+    return name === undefined || isReject(error) ? error : finalFailure(name, error);
+  }
+
+  #noteReaction(): void {
+    if (this.isBlocked) this.#reaction ??= this.#turns.isLast ? 'in-turn' : 'later';
+  }
+
+  /** Begins a step or wait, if the attempt allows one. */
+  async #call(begin: () => Promise<unknown>): Promise<unknown> {
+    this.#noteReaction();
+    if (this.#fatal !== undefined) throw this.#fatal.error;
+    if (this.#closed !== undefined) throw this.#openMisses[0]?.error ?? this.#closed;
+    const admitted = async (): Promise<unknown> => {
+      if (this.#failures.length > 0) {
+        this.#storing ??= this.#held(this.#storeFailures());
+        await this.#storing;
+      }
+      if (this.isBlocked) throw this.#openMisses[0]!.error;
+      return await begin();
+    };
+    return await tracked(this.#running, admitted());
+  }
+
+  async #storeFailures(): Promise<void> {
+    // A pool such as p-limit begins its next step before the error of the last one has left the handler.
+    await endOfTick(this.#host.timers);
+    if (this.#closed !== undefined && !this.#hasReturned) throw this.#closed;
+    for (const failure of this.#failures) {
+      await this.#host.steps().storeFailure(failure);
+      this.#storedErrors.set(failure.error, failure.name);
     }
+    this.#failures.length = 0;
+    this.#storing = undefined;
+  }
+
+  async #step(name: string, run: (key: string) => Promise<unknown>, member: Member): Promise<unknown> {
+    const steps = this.#host.steps();
+    let hasThrown = false;
+    const guarded = (key: string): Promise<unknown> => {
+      if (this.#races.racesWait(member)) throw raceOfStep(name);
+      return run(key).catch((thrown: unknown) => {
+        hasThrown = !this.#host.isStopped();
+        throw thrown;
+      });
+    };
+    let outcome: StepOutcome;
+    try {
+      outcome = await steps.run(name, guarded);
+    } catch (thrown) {
+      if (!hasThrown || this.#isEnd(thrown)) throw this.#asFatal(thrown);
+      const failure = await steps.failureOf(name, thrown);
+      await this.#turns.take(failure.position);
+      this.#failures.push({ ...failure, name, thrown, hasLost: this.#races.hasLost(member) });
+      throw failure.error;
+    }
+    await this.#turns.take(outcome.position);
+    if (outcome.kind === 'result') return outcome.result;
+    this.#storedErrors.set(outcome.error, name);
+    throw outcome.error;
+  }
+
+  async #wait(call: WaitCall, member: Member): Promise<unknown> {
+    const turnsBefore = this.#turns.count;
+    const found = await this.#held(this.#host.waits().lookUp(call));
+    await this.#turns.take(found.isOver ? found.position : LAST);
+    const hasLost = this.#races.hasLost(member);
+    if (found.isOver) {
+      if (call.kind === 'wait' && !hasLost) this.#receive(call.name);
+      return found.value;
+    }
+    const error = new LogError('NOT_HELD', `The job ${reasonOf([call])}: this attempt is over.`);
+    const mayHaveLost = this.#turns.count > turnsBefore;
+    const miss = { ...call, dueMs: found.dueMs, error, hasLost, mayHaveLost, outcomes: this.#host.steps().size };
+    this.#misses.push(miss);
+    if (!hasLost) this.#openMisses.push(miss);
     throw error;
   }
 
-  #stepFailed(error: unknown): void {
-    const isOwn = (cause: unknown): boolean => this.isMiss(cause) || (cause !== undefined && cause === this.#closed);
-    if (causesOf(error).some(isOwn)) return;
-    this.#stepErrors.push(error);
-    if (this.isBlocked || this.#closed !== undefined) this.#hiddenFailure ??= { kind: 'failed', error };
+  /** An answer stays, so a loop that reused its name would take one approval for many. */
+  #receive(name: string): void {
+    if (this.#received.has(name)) {
+      const what = `This attempt has received the answer ${JSON.stringify(name)} before`;
+      const example = JSON.stringify(`${name} `);
+      throw new LogError('INVALID', `${what}: give each wait a name of its own, as in waitFor(${example} + index).`);
+    }
+    this.#received.add(name);
   }
+
+  /** Holds the turns during a request to the cluster. */
+  #held<T>(request: Promise<T>): Promise<T> {
+    return this.#turns.hold(request.catch((error: unknown) => Promise.reject(this.#asFatal(error))));
+  }
+
+  /** Ends the attempt with an error that is not the outcome of a step, unless every run would get that error. */
+  #asFatal(error: unknown): unknown {
+    const isMisuse = LogError.is(error) && error.code === 'INVALID';
+    if (!isMisuse && !this.#isEnd(error)) this.#fatal ??= { kind: 'failed', error };
+    return error;
+  }
+
+  /** Whether the error says that the job waits, or that this attempt is over. */
+  #isEnd(error: unknown): boolean {
+    return causesOf(error).some((cause) => this.#isMiss(cause) || (cause !== undefined && cause === this.#closed));
+  }
+
+  #isMiss(error: unknown): boolean {
+    return this.#misses.some((miss) => miss.error === error);
+  }
+}
+
+/** Nothing interrupts a running step, so the wait could never win while the step runs. */
+function raceOfStep(name: string): Reject {
+  return new Reject(
+    `Step ${JSON.stringify(name)} cannot race a wait or sleep, so await it by itself. To limit its time, use ` +
+      'AbortSignal.timeout() inside the step. To cancel it, cancel the job, and stop the step when job.signal aborts.',
+  );
+}
+
+function unclearWait(misses: readonly Miss[]): Reject {
+  return new Reject(
+    `The job ${reasonOf(misses)}, but its handler has continued. If the wait has lost a race, pass it directly to ` +
+      'Promise.race(), or move all other asynchronous work of the handler into steps. If the handler has caught the ' +
+      'error of the wait, rethrow that error.',
+  );
+}
+
+/** Every retry would get the same stored error. */
+function finalFailure(name: string, cause: unknown): Reject {
+  return new Reject(
+    `${failureText(name, cause)} It is not retried, because the handler has begun another step or wait since. To retry ` +
+      'a step, let its error leave the handler before the next step or wait begins.',
+    { cause },
+  );
+}
+
+function failureBesideWait({ name, thrown }: Failure): Reject {
+  return new Reject(
+    `${failureText(name, thrown)} A step that fails beside a wait fails the attempt, even if the handler catches the ` +
+      'error. To continue after the error, catch it inside the step, or await the step before the wait begins.',
+    { cause: thrown },
+  );
+}
+
+function failureText(name: string, error: unknown): string {
+  return `Step ${JSON.stringify(name)} has failed: ${textOf(error).replace(/\.?$/, '.')}`;
 }
 
 function waitingFor(misses: readonly Miss[]): Waiting {
@@ -169,7 +327,7 @@ function waitingFor(misses: readonly Miss[]): Waiting {
 }
 
 /** Nodes take each quoted name after "waits for" as that of an answer, so sleeps are named only if there is none. */
-function reasonOf(waits: readonly Wait[]): string {
+function reasonOf(waits: readonly Pick<WaitEvent, 'kind' | 'name'>[]): string {
   const names = waits.filter(({ kind }) => kind === 'wait').map(({ name }) => name);
   return names.length > 0 ? waitingReasonOf([...new Set(names)].sort()) : `sleeps in ${JSON.stringify(waits[0]!.name)}`;
 }

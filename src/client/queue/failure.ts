@@ -4,10 +4,14 @@ import { Reject } from './job.ts';
 import type { HowSettled } from './settlements.ts';
 
 export function settlementOfFailure(thrown: unknown): HowSettled {
+  if (isReject(thrown)) return rejectionOf(thrown);
   const error = captureError(thrown);
+  return { how: 'retry', reason: summarizeError(error), error };
+}
+
+export function isReject(thrown: unknown): boolean {
   // instanceof is not enough, because the class may come from another copy of this package.
-  const isReject = isInstance(thrown, Reject) || error.name === 'Reject';
-  return isReject ? rejectionOf(thrown) : { how: 'retry', reason: summarizeError(error), error };
+  return isInstance(thrown, Reject) || captureError(thrown).name === 'Reject';
 }
 
 /** The reason is the error's own message, which applications may match in dead letters. */

@@ -103,7 +103,7 @@ class Scene {
     } as unknown as ConstructorParameters<typeof JobSteps>[0];
     const steps = new JobSteps(host, job, () => stream);
     const step = async (name: string): Promise<void> => {
-      const result = await steps.run(name, async (key) => {
+      const outcome = await steps.run(name, async (key) => {
         expect(this.acknowledged.has(name), `step ${name} runs again after its result was acknowledged`).toBe(false);
         expect(this.keys.get(name) ?? key).toBe(key);
         this.keys.set(name, key);
@@ -112,6 +112,7 @@ class Scene {
         await this.#next(attempt);
         return value;
       });
+      const result = outcome.kind === 'result' ? String(outcome.result) : expect.unreachable('no step fails');
       expect(this.acknowledged.get(name) ?? result, `all attempts get one result of step ${name}`).toBe(result);
       this.acknowledged.set(name, result);
     };
