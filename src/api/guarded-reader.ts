@@ -2,17 +2,18 @@
 
 import { sleep } from '../base/sleep.ts';
 import type { Reader, ReadResult, ReadStamp, Reserve, TakeShared } from '../broker/api.ts';
-import type { NodeContext } from '../node/index.ts';
 import { LogError, type Rights } from '../protocol/index.ts';
 import { type Permissions, refusalOf } from './access/permissions.ts';
 import { visibleStates } from './access/schedule-secrets.ts';
+import type { ApiContext } from './context.ts';
 
 export class GuardedReader implements Reader {
   readonly #reader: Reader;
   readonly #permissions: Permissions;
   readonly #expectAllowed: () => void;
-  readonly #context: Pick<NodeContext, 'env' | 'lag'>;
+  readonly #context: Pick<ApiContext, 'env' | 'lag' | 'topics'>;
   #throttle: AbortController | undefined;
+  #stopWatching: (() => void) | undefined;
   /** The permissions with which a shared result was last allowed. */
   #allowed: Rights | undefined;
 
@@ -20,7 +21,7 @@ export class GuardedReader implements Reader {
     reader: Reader,
     permissions: Permissions,
     expectAllowed: () => void,
-    context: Pick<NodeContext, 'env' | 'lag'>,
+    context: Pick<ApiContext, 'env' | 'lag' | 'topics'>,
   ) {
     this.#reader = reader;
     this.#permissions = permissions;
@@ -101,7 +102,12 @@ export class GuardedReader implements Reader {
     return following?.then(this.#closeWhenRefused());
   }
 
+  watchGrowth(known: number, onGrowth: (partitions: number) => void): void {
+    this.#stopWatching = this.#context.topics.counts.watch(this.topicId, known, onGrowth);
+  }
+
   close(): void {
+    this.#stopWatching?.();
     this.#reader.close();
     this.#throttle?.abort();
   }

@@ -19,3 +19,16 @@ export function mayMissDeletions(
 ): boolean {
   return position < removedBefore && (beganAgoMs === undefined || beganAgoMs > removedAgoMs);
 }
+
+/** @param position The next offset of the reader. */
+export function describeMissedDeletions(
+  topic: string,
+  partition: number,
+  position: number,
+  { removedBefore }: RemovedTombstones,
+): string {
+  return (
+    `A reader of topic "${topic}" may have missed deletions, because compaction has removed tombstones of partition ` +
+    `${partition} between the offsets ${position} and ${removedBefore}. Rebuild its state from the start of the topic.`
+  );
+}

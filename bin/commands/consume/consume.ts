@@ -65,6 +65,10 @@ export const consume: Command = {
       description:
         'Read added partitions immediately. By default they wait for earlier records, so that keys stay in order.',
     },
+    'ignore-missed-deletions': {
+      kind: 'switch',
+      description: 'Only warn if compaction has removed tombstones that were not read.',
+    },
     level: {
       kind: 'text',
       description: 'Read level: any, atLeast (requires --token), linearizable, lease.',
@@ -111,6 +115,7 @@ async function runConsume(invocation: Invocation): Promise<void> {
     format: markers ? withMarkers(formatOf(invocation)) : formatOf(invocation),
     markers,
     keepKeyOrder: !invocation.isOn('any-order'),
+    onMissedDeletions: invocation.isOn('ignore-missed-deletions') ? 'warn' : 'error',
     // Reading from the latest record to the current end would return nothing.
     from:
       offset === undefined
@@ -144,6 +149,7 @@ interface Plan {
   readonly format: RecordFormat;
   readonly markers: boolean;
   readonly keepKeyOrder: boolean;
+  readonly onMissedDeletions: 'warn' | 'error';
   readonly from: ReturnType<typeof parseStartPosition>;
   /** The value of --from, which replaces `from`. */
   readonly cursor: string | undefined;
@@ -292,7 +298,13 @@ async function runInGroup(
     const format = await formatForTopic(invocation, client, plan);
     await consumeInGroup(client, invocation, {
       topic: invocation.argument('topic'),
-      options: { ...group, from: plan.from, markers: plan.markers, keepKeyOrder: plan.keepKeyOrder },
+      options: {
+        ...group,
+        from: plan.from,
+        markers: plan.markers,
+        keepKeyOrder: plan.keepKeyOrder,
+        onMissedDeletions: plan.onMissedDeletions,
+      },
       countMax: plan.countMax ?? Number.POSITIVE_INFINITY,
       write: (record) => format(record, write),
       stalls,
@@ -314,6 +326,7 @@ async function consumeUntilInterrupt(
     from: plan.cursor ?? from,
     markers: plan.markers,
     keepKeyOrder: plan.keepKeyOrder,
+    onMissedDeletions: plan.onMissedDeletions,
     ...(partitions !== undefined && { partitions }),
     ...(to !== undefined && { to }),
     ...(level !== undefined && { level }),

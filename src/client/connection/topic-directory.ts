@@ -12,6 +12,7 @@ import type { EventHub } from './events.ts';
 import type { NodePreference } from './node-choice.ts';
 import type { NodePool } from './node-pool.ts';
 import type { Operation } from './operation.ts';
+import { PagedReads } from './paged-reads.ts';
 import type { Requests } from './requests.ts';
 
 /** Cached topics; the least recently used one is removed first. */
@@ -39,6 +40,7 @@ interface Watcher {
 
 export class TopicDirectory {
   readonly ackedTails: AckedTails = new AckedTails();
+  readonly pagedReads: PagedReads = new PagedReads();
   readonly #pool: NodePool;
   readonly #requests: Requests;
   readonly #events: EventHub;

@@ -277,7 +277,7 @@ class Client(ScheduleCalls):
         stop: threading.Event | None = None,
         timeout_ms: float | None = None,
         on_undecodable: OnUndecodable = "error",
-        on_missed_deletions: OnMissedDeletions = "warn",
+        on_missed_deletions: OnMissedDeletions = "error",
     ) -> Iterator[Record]:
         """Yield the records of a partition from an offset on, through the last one acknowledged when the loop begins.
 
@@ -305,7 +305,7 @@ class Client(ScheduleCalls):
         timeout_ms: float | None = None,
         on_trimmed: Literal["error", "earliest"] = "error",
         on_undecodable: OnUndecodable = "error",
-        on_missed_deletions: OnMissedDeletions = "warn",
+        on_missed_deletions: OnMissedDeletions = "error",
         keep_key_order: bool = True,
     ) -> Subscription:
         """Read a topic as a member of a consumer group, which divides the partitions and remembers its positions.
@@ -320,7 +320,7 @@ class Client(ScheduleCalls):
             on_trimmed: If retention has removed the group's next record, raise TRIMMED, or continue at the earliest.
             on_undecodable: What to do with a value that is not JSON. With "error", `record.value` raises INVALID.
                 "skip" omits the record, and `ParkIn(topic)` first copies it to that topic.
-            on_missed_deletions: If compaction has removed unread tombstones, log one warning, or raise TRIMMED.
+            on_missed_deletions: If compaction has removed unread tombstones, raise TRIMMED, or log one warning.
             keep_key_order: Start a partition that was added to the topic only after the records that preceded it.
         """
         limits = Limits(stop, timeout_ms)

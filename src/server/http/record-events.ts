@@ -8,6 +8,7 @@
 import { Readable } from 'node:stream';
 import { bytesOf, type Reader, type ReadMemory, type ReadResult, type ReadScheduler } from '../../api/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
+import { describeMissedDeletions, mayMissDeletions, type RemovedTombstones } from '../../base/missed-deletions.ts';
 import {
   type CursorParts,
   type DecodedRecord,
@@ -57,6 +58,19 @@ export interface Followed {
   next: number;
   /** Nothing at or past it is sent; Infinity: there is no end, or it is not known yet. */
   end: number;
+  /** Present if missed deletions end the events. `beganAtMs` is unknown if the client has resumed. */
+  readonly deletions?: { readonly topic: string; readonly beganAtMs: number | undefined } | undefined;
+}
+
+/** The error for a client that is below a removed tombstone which it may need. */
+export function missedBy(one: Followed, removed: RemovedTombstones, nowMs: number): LogError | undefined {
+  const { partition, next, deletions } = one;
+  if (deletions === undefined) return undefined;
+  const { topic, beganAtMs } = deletions;
+  if (!mayMissDeletions(removed, next, beganAtMs === undefined ? undefined : nowMs - beganAtMs)) return undefined;
+  const what = describeMissedDeletions(topic, partition, next, removed);
+  const details = { topic, partition };
+  return new LogError('TRIMMED', `${what} If it keeps no state, pass onMissedDeletions=ignore.`, { details });
 }
 
 /** Returns the memory for one followed partition. */
@@ -163,6 +177,7 @@ export abstract class RecordEvents extends Readable {
   /** Sends a shared result, unless the client is slow, the result is large, or the events begin or end within it. */
   #take(one: Followed, result: ReadResult): boolean {
     if (this.isOver || this.readableLength >= BUFFER_BYTES) return false;
+    if (one.next < (result.removedBefore ?? 0)) return false;
     if (this.partOf(result, one) !== result || one.end !== Number.POSITIVE_INFINITY) return false;
     let texts = SHARED_EVENTS.get(result);
     if (texts === undefined) {
@@ -191,6 +206,8 @@ export abstract class RecordEvents extends Readable {
     let isSent = false;
     try {
       const result = await one.reader.next(READ_BYTES);
+      const missed = missedBy(one, result, this.env.clock.nowMs());
+      if (missed !== undefined) throw missed;
       const waitedBeforeMs = this.#waitedMs();
       const waitedMs = (): number => this.#waitedMs() - waitedBeforeMs;
       one.memory.sending(bytesOf(result), () => isSent, waitedMs);

@@ -6,6 +6,7 @@
  * Order of its messages: POSITION with the resolved start, DATA up to the credit, POSITION when it catches up or, while
  * it waits for credit, when the tail moves, END last and once. While a stream is idle, POSITION moves its client on
  * before retention removes the records of other streams there: else it could not subscribe again at its position.
+ * POSITION also announces added partitions.
  */
 import {
   type BrokerApi,
@@ -164,6 +165,10 @@ export class Subscription {
 
   async #deliver(reader: Reader, memory: ReadMemory): Promise<void> {
     this.#sendPosition(reader);
+    // A topic with streams cannot grow.
+    if (!this.isOfStream) {
+      reader.watchGrowth?.(reader.partitions ?? 0, (count) => this.#sendPosition(reader, this.#sentPosition, count));
+    }
     const leastBytes = this.isOfStream ? 0 : READ_BYTES_MIN;
     for (;;) {
       const following = this.#isCaughtUp && this.#credit > 0 ? reader.follow(this.#take) : undefined;
@@ -260,13 +265,13 @@ export class Subscription {
     return leaderTail > tail && !this.isOfStream ? leaderTail : undefined;
   }
 
-  #sendPosition(reader: Reader, position: number = reader.position): void {
+  #sendPosition(reader: Reader, position: number = reader.position, grownTo?: number): void {
     const { tail, earliest, topicId } = reader;
     this.#sentTail = tail;
     this.#sentTailAhead = this.#tailAhead(reader);
     const shownTail = this.#sentTailAhead ?? tail;
     this.#sentPosition = position;
-    const partitions = this.#sentStamp === undefined ? reader.partitions : undefined;
+    const partitions = this.#sentStamp === undefined ? reader.partitions : grownTo;
     this.#sentStamp = reader.stamp();
     this.#isCaughtUp = position >= tail;
     this.#host.send(this.#channel, {

@@ -259,7 +259,7 @@ class Client(ScheduleCalls):
         stop: asyncio.Event | None = None,
         timeout_ms: float | None = None,
         on_undecodable: OnUndecodable = "error",
-        on_missed_deletions: OnMissedDeletions = "warn",
+        on_missed_deletions: OnMissedDeletions = "error",
     ) -> AsyncIterator[Record]:
         """Yield the records of a partition from an offset up to its tail, or with `follow=True` indefinitely."""
         limits = Limits(stop, timeout_ms)
@@ -280,7 +280,7 @@ class Client(ScheduleCalls):
         timeout_ms: float | None = None,
         on_trimmed: Literal["error", "earliest"] = "error",
         on_undecodable: OnUndecodable = "error",
-        on_missed_deletions: OnMissedDeletions = "warn",
+        on_missed_deletions: OnMissedDeletions = "error",
         keep_key_order: bool = True,
     ) -> Subscription:
         """Read a topic as a member of a consumer group, which divides the partitions and remembers its positions."""
