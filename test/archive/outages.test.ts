@@ -205,7 +205,7 @@ describe.each(FAULTS)('with a store that %s', (fault) => {
     // Whatever needs evicted records names the cause.
     const advice = /The archive cannot be read now.*\n {2}Check the archive's store/;
     expect(await run('consume t -e')).toMatchObject({ code: 3, stderr: expect.stringMatching(advice) });
-    const reading = client.topic(topic).read({ from: 'earliest' });
+    const reading = client.topic(topic).read({ partition: 0, from: 'earliest' });
     expect(await reading.catch((error: unknown) => errorLines(error).join('\n'))).toMatch(advice);
   });
 
@@ -227,12 +227,12 @@ describe.each(FAULTS)('with a store that %s', (fault) => {
     await eu.append(topic, 'new');
 
     await using _mirror = new Mirror(eu, us, options);
-    await until('the record', async () => (await us.client.topic(topic).tail()).offset === RECORDS + 1);
+    await until('the record', async () => (await us.client.topic(topic).tail(0)).offset === RECORDS + 1);
     const { code, stderr } = await logdrive(['mirror', 'switch', '--from', eu.url, '--to', us.url, '-t', topic]);
     expect(code, stderr).toBe(0);
     expect(stderr.includes(`t/1: The copy has not been checked for a fork before offset ${RECORDS}`)).toBe(!isReadable);
     await us.append(topic, 'promoted');
-    const { records } = await us.client.topic(topic, utf8).read({ from: { offset: RECORDS } });
+    const { records } = await us.client.topic(topic, utf8).read({ partition: 0, from: { offset: RECORDS } });
     expect(records.map(({ value }) => value)).toEqual(['new', 'promoted']);
   });
 });

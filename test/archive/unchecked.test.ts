@@ -27,7 +27,7 @@ async function cursorAt(client: Client, offset: number, term: number): Promise<s
 /** Appends a record in a term after the first one. @returns that term. */
 async function appendInLaterTerm({ eu }: Outage): Promise<number> {
   await eu.append('t', 'last');
-  return (await eu.client.topic('t').tail()).term;
+  return (await eu.client.topic('t').tail(0)).term;
 }
 
 test('a reader never passes a fork that only the store could show', async () => {
@@ -38,7 +38,7 @@ test('a reader never passes a fork that only the store could show', async () => 
   const client = outage.eu.connect(10_000);
   onTestFinished(() => client.close());
   const readAt = async (offset: number) =>
-    await client.topic('t', utf8).read({ from: await cursorAt(client, offset, term - 1) });
+    await client.topic('t', utf8).read({ partition: 0, from: await cursorAt(client, offset, term - 1) });
 
   outage.fault = 'refuses';
   for (const offset of [RECORDS, RECORDS + 1]) {
@@ -46,7 +46,7 @@ test('a reader never passes a fork that only the store could show', async () => 
   }
   const { id: topicId } = await client.admin.describeTopic('t');
   const token = formatReadToken({ topicId, partition: 0, offset: RECORDS, term: term - 1 });
-  await expect(client.topic('t').read({ from: { offset: RECORDS + 1 }, token })).rejects.toMatchObject({
+  await expect(client.topic('t').read({ partition: 0, from: { offset: RECORDS + 1 }, token })).rejects.toMatchObject({
     code: 'NOT_YET',
   });
   // A record on the disk proves a fork, and so does the tail. Only the store knows where the fork begins.
@@ -149,7 +149,7 @@ test('nothing continues unchecked in a topic that has accepted a loss', async ()
   await outage.eu.append('t', 'new');
   const cursor = await cursorAt(client, RECORDS, 1);
   const outcomes = await Promise.allSettled([
-    client.topic('t').read({ from: cursor }),
+    client.topic('t').read({ partition: 0, from: cursor }),
     admin.run('checkCursor', { topic: 't', cursor }),
     outage.consume('done', 1),
   ]);
@@ -183,7 +183,7 @@ test.each(['nothing', 'a term', 'a record'])('a deferred check outlasts its mirr
   const problem = async (): Promise<string | undefined> => (await us.status())[0]!.problem;
   {
     await using mirror = new Mirror(eu, us, { ...OPTIONS, target });
-    await until('the record', async () => (await us.client.topic('t').tail()).offset === RECORDS + 2);
+    await until('the record', async () => (await us.client.topic('t').tail(0)).offset === RECORDS + 2);
     await mirror.round('t');
     expect(await problem()).toContain(`not been checked for a fork before offset ${RECORDS + 1} of term`);
   }
@@ -195,7 +195,7 @@ test.each(['nothing', 'a term', 'a record'])('a deferred check outlasts its mirr
   else await until('the fork', async () => (await problem())?.includes('has records that its source does not have'));
   await eu.append('t', 'newer');
   await sleep(2_000);
-  expect((await us.client.topic('t').tail()).offset).toBe(RECORDS + (finding === 'nothing' ? 3 : 2));
+  expect((await us.client.topic('t').tail(0)).offset).toBe(RECORDS + (finding === 'nothing' ? 3 : 2));
 });
 
 test.each(['running', 'restarted'])('a %s mirror checks before it copies what the store returns', async (how) => {
@@ -230,7 +230,7 @@ test.each(['running', 'restarted'])('a %s mirror checks before it copies what th
   await sleep(2_000);
   await using _ = new Mirror(eu, us, OPTIONS);
   await until('the fork', isStopped);
-  expect((await us.client.topic('t').tail()).offset).toBe(RECORDS + 1);
+  expect((await us.client.topic('t').tail(0)).offset).toBe(RECORDS + 1);
 });
 
 test('the status says why a deferred check is still open, and a promotion warns of that check', async () => {
@@ -275,7 +275,7 @@ test('an altered object that the copy already has stops neither a mirror nor a s
   outage.alterObjects();
   await outage.append(1);
   await using _ = new Mirror(eu, us, OPTIONS);
-  await until('the record', async () => (await us.client.topic('t').tail()).offset === RECORDS + 1);
+  await until('the record', async () => (await us.client.topic('t').tail(0)).offset === RECORDS + 1);
   const { code, stderr } = await logdrive(['mirror', 'switch', '--from', eu.url, '--to', us.url, '-t', 't']);
   expect(code, stderr).toBe(0);
   expect(stderr).toContain('t/0: The copy has not been checked for a fork');

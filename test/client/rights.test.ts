@@ -110,7 +110,7 @@ test('a page follows its own conversation and writes to it, and to nothing else'
     () => foreign.append('x'),
     () => foreign.info(),
     () => talks.append({ value: 'x' }),
-    () => talks.tail(),
+    () => talks.tail(0),
   ];
   for (const call of calls) expect(await codeOf(call())).toBe('FORBIDDEN');
   await chat.delete();

@@ -176,7 +176,7 @@ describe('a browser on a slow link', () => {
     const [client] = slowClient(await brokerWithHistory(10, 30), 25);
     await client.topic('feed').subscribe({ from: 'earliest' })[Symbol.asyncIterator]().next();
     const startMs = performance.now();
-    await client.topic('feed').read({ maxBytes: 1 });
+    await client.topic('feed').read({ partition: 0, maxBytes: 1 });
     expect(performance.now() - startMs).toBeLessThan(8_000);
   });
 

@@ -116,10 +116,10 @@ describe('a client with a token and the authority of the cluster', () => {
     await connected({ ca: made.ca, auth: { token: fixed } }, async (client) => {
       const next = client.topic('orders').subscribe({ from: 'latest' })[Symbol.asyncIterator]().next();
       const failure = expect(next).rejects.toMatchObject({ code: 'UNAUTHENTICATED', outcome: 'none' });
-      await client.topic('orders').tail();
+      await client.topic('orders').tail(0);
       await owner.admin.deleteToken('shop', id);
       await failure;
-      await expect(client.topic('orders').tail()).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
+      await expect(client.topic('orders').tail(0)).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
     });
   });
 });

@@ -98,7 +98,7 @@ describe('the count of completed jobs', () => {
     await it.admin.run('deleteStream', { topic: 'mails.steps', stream: `send/~${newest!.job}` });
     expect(await it.completed()).toBe(297);
     const { partitions } = await it.admin.describeTopic('mails.steps');
-    await it.admin.trim('mails.steps', partitions[0]!.tail);
+    await it.admin.trim('mails.steps', partitions[0]!.tail, 0);
     const streams = await listOf(it.admin.listStreams('mails.steps'));
     const left = streams.filter(({ stream }) => stream.includes('~') && !stream.endsWith(`~${dropped!.job}`)).length;
     expect(left).toBeLessThan(297);
@@ -114,7 +114,7 @@ describe('the count of completed jobs', () => {
     await it.queue.result(id);
     expect(await it.completed()).toBe(1);
     const steps = it.broker.client().topic('mails.steps', utf8);
-    const { key, value } = (await steps.read({ from: 'earliest' })).records[0]!;
+    const { key, value } = (await steps.read({ partition: 0, from: 'earliest' })).records[0]!;
     await steps.appendBatch([value, 'no entry'].map((text) => ({ key, value: text })));
     expect(await it.list({ state: 'completed', values: true })).toMatchObject([{ job: id, result: 1 }]);
     expect(await it.admin.describeQueue('mails', 'send')).not.toHaveProperty('completed');
@@ -287,7 +287,7 @@ describe('a list with values', () => {
     expect(second.next).toBeUndefined();
     await expect(it.admin.run('listJobs', { ...fields, newest: false, after: first.next })).rejects.toThrow('order');
     await it.run();
-    await it.admin.trim('mails', 1);
+    await it.admin.trim('mails', 1, 0);
     const gone = (await it.list({ state: 'completed', values: true })).filter(({ record }) => record === undefined);
     expect(gone).toMatchObject([{ result: '0', missing: [{ part: 'record' }] }]);
   });

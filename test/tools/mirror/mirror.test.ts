@@ -198,7 +198,7 @@ test('follows settings, new partitions, trims, and what retention deleted while 
     expect(await recordsOf(target!, 'followed', 2)).toEqual(await recordsOf(source!, 'followed', 2));
   }
   await append(100);
-  await source!.admin.trim('followed', 90);
+  await source!.admin.trim('followed', 90, 0);
   const [port] = await freePorts(1);
   await using mirror = new Mirror('followed', { more: ['--metrics', `127.0.0.1:${port}`] });
   const hasLag = async (): Promise<boolean> =>
