@@ -69,7 +69,7 @@ test('a fence that commits after its time limit is confirmed by the next request
   const { cluster, flushMs } = await slowCluster();
   const fenceCount = vi.spyOn(Topics.prototype, 'fenceCount').mockResolvedValueOnce();
   await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: 't', partitions: 2 }));
-  const fence = () => (fenceCount.mock.contexts[0] as Topics).fenceCount(...fenceCount.mock.calls[0]!);
+  const fence = () => (fenceCount.mock.contexts[0] as Topics).fenceCount(fenceCount.mock.calls[0]![0], 1);
   for (const id of THREE) flushMs.set(id, 1_500);
   expect(await cluster.wait(failure(fence()))).toMatchObject({ code: 'TIMEOUT' });
   await cluster.time.advance(10_000);

@@ -62,7 +62,7 @@ test.each(['subscribe', 'seek'])(
   async (call) => {
     const { broker, open, write, grow, written } = await startTopic(2);
     const accounts = open(broker.client());
-    await accounts.read();
+    await accounts.read({ partition: 0 });
     const sought = call === 'seek' ? accounts.subscribe() : undefined;
     await sought?.started();
     await grow(4);
@@ -80,7 +80,7 @@ test.each(['subscribe', 'seek'])(
 test.each(['after', 'before'])('a seek to the last records %s the start applies to unseen partitions', async (when) => {
   const { broker, open, grow } = await startTopic(2);
   const accounts = open(broker.client());
-  await accounts.read();
+  await accounts.read({ partition: 0 });
   const started = when === 'after' ? accounts.subscribe() : undefined;
   await started?.started();
   await grow(4);
@@ -122,7 +122,7 @@ test('a read up to a time reports its last wait for metadata, and fails if its c
 test("a start at 'latest' requests no metadata if the client knows all partitions", async () => {
   const { open } = await startTopic(4);
   const accounts = open();
-  await accounts.read();
+  await accounts.read({ partition: 0 });
   const run = vi.spyOn(Requests.prototype, 'run');
   await accounts.subscribe({ from: 'latest' }).started();
   expect(run).not.toHaveBeenCalled();
@@ -169,8 +169,8 @@ test('while the tails are missing, only a reader of an earlier partition waits, 
   expect(projection).toMatchObject({ ...written, overtaken: 0 });
 });
 
-test('a paused partition holds back the added ones for a minute, and then the client warns', async () => {
-  const { broker, open, tail, warnings } = await grownTopic();
+test('a paused partition holds back the added ones until it has resumed', async () => {
+  const { broker, open, tail, written, warnings } = await grownTopic();
   const client = broker.client();
   const events = waitsOf(client);
   const subscription = open(client).subscribe();
@@ -182,11 +182,50 @@ test('a paused partition holds back the added ones for a minute, and then the cl
   expect(events).toEqual([
     { kind: 'held-back', topic: 'accounts', partition: 1, waitsFor: { partition: 0, offset: tail } },
   ]);
+  await sleep(120_000);
+  expect(projection.count).toBe(0);
+  subscription.resume(0);
+  await sleep(10_000);
+  expect(projection).toMatchObject({ ...written, overtaken: 0 });
+});
+
+test.each([{}, { group: 'billing' }])(
+  'with %o, an added partition waits although its start is trimmed',
+  async (how) => {
+    const { admin, open, written } = await grownTopic();
+    await admin.run('trim', { topic: 'accounts', partition: 1, before: 1 });
+    const projection = new Projection();
+    void projection.read(open().subscribe(how));
+    await sleep(10_000);
+    expect(projection).toMatchObject({ latest: written.latest, count: written.count - 1, overtaken: 0 });
+  },
+);
+
+test('the waiting partitions of a growth share one search for the partition that is behind', async () => {
+  const { open, write, grow } = await startTopic(16);
+  await write(1);
+  await grow(32);
+  await sleep(1_000);
+  const subscription = open().subscribe();
+  await subscription.started();
+  const [last] = [...subscription.tail].findLast(([partition, tail]) => partition < 16 && tail > 0)!;
+  subscription.pause(last);
+  const projection = new Projection();
+  void projection.read(subscription);
   await sleep(2_000);
-  expect(projection.partitions).toEqual(new Set([1]));
-  expect(warnings()).toEqual([
-    expect.stringMatching(/Partition 1 .* no longer waits for partition 0, which is paused.* out of order/),
-  ]);
+  const progressOf = vi.spyOn(subscription as unknown as { progressOf(): unknown }, 'progressOf');
+  await sleep(250);
+  expect(progressOf.mock.calls.length).toBeGreaterThan(0);
+  expect(progressOf.mock.calls.length).toBeLessThanOrEqual(2 * 16 + 2);
+});
+
+test.each([1, 3] as const)('a running subscription finds added partitions within a second: %i nodes', async (nodes) => {
+  const { open, grow } = await startTopic(1, nodes);
+  const subscription = open().subscribe();
+  await subscription.started();
+  await grow(2, 0);
+  await sleep(1_000);
+  expect([...subscription.position.keys()]).toEqual([0, 1]);
 });
 
 test.each([[[undefined]], [[0, 1]]])('a long pause of everything, as %j, does not end the wait', async (paused) => {

@@ -47,13 +47,13 @@ test('a cursor below a removed tombstone gets an event and one warning, also aft
       await broker.restart();
     }
     // Only superseded values are missing behind the later cursor, and a new reader has no state.
-    await follow({ from: after, onMissedDeletions: 'error' });
-    await follow({ onMissedDeletions: 'error' });
-    await follow({ from: before });
+    await follow({ from: after });
+    await follow();
+    await follow({ from: before, onMissedDeletions: 'warn' });
     expect(events.splice(0)).toEqual([{ kind: 'missed-deletions', topic: 'table', partition: 0, from: 2, to: 3 }]);
     expect(warnings()).toHaveLength(hasRestarted ? 2 : 1);
   }
-  await expect(follow({ from: { offset: 2 }, onMissedDeletions: 'error' })).rejects.toMatchObject({
+  await expect(follow({ from: { offset: 2 } })).rejects.toMatchObject({
     code: 'TRIMMED',
     message: expect.stringMatching(WARNING),
   });
@@ -65,6 +65,30 @@ test('a cursor below a removed tombstone gets an event and one warning, also aft
   expect(await pageAt(`from=${after}`)).not.toHaveProperty('removedBefore');
 });
 
+test('read() and server-sent events fail below a removed tombstone, unless they began after its removal', async () => {
+  const { broker, client, table, compact } = await setUp();
+  await put(client, 'a=1', 'b=1', 'ann=1');
+  const { cursor, nextOffset } = await table.read();
+  await put(client, 'c=1', 'ann=');
+  await compact();
+  for (const from of [cursor, { offset: nextOffset }]) {
+    await expect(table.read({ from })).rejects.toMatchObject({ code: 'TRIMMED' });
+  }
+  expect((await table.read({ from: cursor, onMissedDeletions: 'ignore' })).records[0]).toMatchObject({ key: 'c' });
+  let page = await table.read({ maxRecords: 1 });
+  while (page.nextOffset < page.tail) page = await table.read({ from: page.cursor, maxRecords: 1 });
+
+  const statusOf = async (query: string): Promise<number> => {
+    const url = new URL(`/v1/topics/table/records?${query}`, broker.url!.replace(/^ws/, 'http'));
+    const response = await fetch(url, { headers: { accept: 'text/event-stream' } });
+    await response.body?.cancel();
+    return response.status;
+  };
+  expect(await statusOf(`from=${cursor}`)).toBe(410);
+  expect(await statusOf(`from=${cursor}&onMissedDeletions=ignore`)).toBe(200);
+  expect(await statusOf('offset=earliest')).toBe(200);
+});
+
 test('a subscription that stalls for longer than the retention is told', async () => {
   const { client, table, events, compact } = await setUp();
   await put(client, 'ann=1', ...['a', 'b', 'c'].map((key) => `${key}=${'.'.repeat(70_000)}`));
@@ -72,12 +96,15 @@ test('a subscription that stalls for longer than the retention is told', async (
   await subscription.started();
   await put(client, 'ann=');
   await compact();
-  for await (const { key } of subscription) if (key === 'last') break;
+  const reading = async (): Promise<void> => {
+    for await (const { key } of subscription) if (key === 'last') break;
+  };
+  await expect(reading()).rejects.toMatchObject({ code: 'TRIMMED' });
   expect(events).toMatchObject([{ to: 5 }]);
 });
 
 test('a group that was away gets a problem and an event, unlike a group that began after the removal', async () => {
-  const { broker, client, table, events, compact, warnings } = await setUp();
+  const { broker, client, table, events, compact } = await setUp();
   /** Joins the group, and saves the position after some records. */
   const handle = async (group: string, count: number): Promise<void> => {
     const subscription = table.subscribe({ group });
@@ -97,8 +124,7 @@ test('a group that was away gets a problem and an event, unlike a group that beg
   ]);
   await handle('new', 1);
   expect(events).toEqual([]);
-  await handle('old', 1);
-  expect(warnings().join()).toContain('logdrive group rm old');
+  await expect(handle('old', 1)).rejects.toThrow('logdrive group rm old');
   expect(events).toMatchObject([{ from: 2, to: 3 }]);
 });
 
@@ -111,6 +137,6 @@ test('a group whose first batch has failed is not new, although its position is 
   await failing.drain();
   await put(client, 'ann=');
   await compact();
-  await table.subscribe({ group: 'cache' }).started();
+  await expect(table.subscribe({ group: 'cache' }).started()).rejects.toThrow(WARNING);
   expect(events).toMatchObject([{ from: 0, to: 2 }]);
 });

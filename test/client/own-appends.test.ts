@@ -14,6 +14,7 @@ test('it waits for the appends before the call, and not for later ones', async (
   await world.run(orders.append({ value: 'v0' }));
   expect(subscription.lag).toBe(1);
   const caughtUp = subscription.caughtUp();
+  await world.settle();
   await world.run(orders.append({ value: 'v1' }));
   cluster.node('n2').visibleTo = 1;
   cluster.pumpAll();

@@ -317,17 +317,19 @@ describe('seek', () => {
 });
 
 test.each([
-  ['0', 1],
-  [[0], 1],
-  [0n, 1],
-  [0, 0],
-  [undefined, 0],
-  ['SIGUSR2', 0],
-])('pause(%o) gives %i warnings', async (partition, count) => {
+  ['0', true],
+  [[0], true],
+  [0n, true],
+  [0, false],
+  [undefined, false],
+  ['SIGUSR2', false],
+])('pause(%o) and resume() are refused: %s', async (partition, isRefused) => {
   const { world, client } = await scene();
   const subscription = client.topic('orders', utf8).subscribe();
   await world.run(subscription.started());
-  subscription.pause(partition as number);
-  subscription.resume(partition as number);
-  expect(world.warnings).toEqual(Array(count).fill(expect.stringContaining('pause() applies to every partition')));
+  for (const method of ['pause', 'resume'] as const) {
+    const call = expect(() => subscription[method](partition as number));
+    (isRefused ? call : call.not).toThrow();
+  }
+  expect(world.warnings).toEqual([]);
 });

@@ -99,14 +99,28 @@ def test_a_wait_is_shown_and_logged_and_time_does_not_end_it(client, caplog, mon
     assert line.levelno == logging.WARNING
 
 
-def test_a_member_that_sends_no_reports_ends_the_wait_by_standing_still(client, caplog, monkeypatch):
+def test_a_member_that_sends_no_reports_does_not_end_the_wait_by_standing_still(client, caplog, monkeypatch):
     monkeypatch.setattr(_growths, "_PATIENCE", 0.5)
     topic, _ = grown_topic(client, [2])
     seen = []
     with idle_member(client, topic) as release, consuming(client, topic, seen.append):
         eventually(release)
-        eventually(lambda: seen)
-    assert "no longer waits for partition 0" in caplog.text
+        eventually(lambda: "It has waited for a minute" in caplog.text)
+        assert not seen
+
+
+@pytest.mark.parametrize("start", ["earliest", "latest"])
+def test_a_group_has_a_position_in_every_partition_before_its_first_record(client, start):
+    topic = create_topic(client, partitions=3)
+    positions = []
+
+    def note(_record):
+        rows = client.request("GET", f"/v1/groups/{topic}")["partitions"]
+        positions.append([row.get("next") is not None for row in rows])
+
+    with consuming(client, topic, note, start=start):
+        eventually(lambda: client.append(topic, 1) and positions)
+    assert positions[0] == [True] * 3
 
 
 def test_without_keep_key_order_nothing_waits(client):

@@ -105,8 +105,9 @@ def test_ensure_topic_is_refused_a_growth_that_can_reorder_keys(client):
 
     client.ensure_topic("grown", partitions=2)
     assert grow(4) == 4
-    with pytest.raises(LogError, match="6 is not a multiple of the 4 partitions"):
+    with fails_with("INVALID") as raised:
         grow(6)
+    assert "6 is not a multiple of the 4 partitions" in raised.value.message
 
 
 def test_delete_topic_takes_the_related_topics_only_if_told_to(client):

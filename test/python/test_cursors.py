@@ -152,11 +152,11 @@ def test_a_reader_that_was_away_learns_that_it_has_missed_a_deletion(tmp_path, c
             with client.subscribe(topic, group="new", on_missed_deletions="error") as subscription:
                 for _record in subscription:
                     subscription.drain()
-        with fails_with("TRIMMED") as raised, client.subscribe(topic, group="old", on_missed_deletions="error") as old:
+        with fails_with("TRIMMED") as raised, client.subscribe(topic, group="old") as old:
             next(iter(old))
         assert "logdrive group rm old" in raised.value.message
         with fails_with("TRIMMED"):
-            list(client.read(topic, from_=saved, on_missed_deletions="error"))
+            list(client.read(topic, from_=saved))
         caplog.clear()
-        assert list(client.read(topic, from_=saved))
+        assert list(client.read(topic, from_=saved, on_missed_deletions="warn"))
         assert [record.kind for record in caplog.records if hasattr(record, "kind")] == ["missed-deletions"]

@@ -148,17 +148,17 @@ test('the wait outlasts a handover of the earlier partition, and the loss of the
   expect(projection.latest).toEqual(topic.written.latest);
 });
 
-test('a partition that another member has paused ends the wait after a minute, with a warning', async () => {
+test('a partition that another member has paused holds back the added ones until it has resumed', async () => {
   const topic = await grownTopic();
   const { members, ownerOf } = await join(topic, [{}, {}]);
   ownerOf(0).pause(0);
   const projection = new Projection();
   for (const member of members) void projection.read(member);
-  await sleep(59_000);
+  await sleep(180_000);
   expect(projection.count).toBe(0);
-  await sleep(4_000);
-  expect(projection.partitions).toEqual(new Set([1]));
-  expect(topic.warnings().at(-1)).toMatch(/no longer waits for partition 0.* out of order/);
+  ownerOf(0).resume(0);
+  await until(projection, topic.written.count);
+  expect(projection).toMatchObject({ ...topic.written, overtaken: 0 });
 });
 
 test.each<Options>([{}, { saveMs: false }, { from: 'latest' }])(
@@ -199,7 +199,7 @@ test('members exchange their progress only during a wait', async () => {
   expect(report.mock.results.map(({ value }) => value)).toEqual(Array(8).fill([]));
 });
 
-test('a member that sends no reports is represented by its saved position, which may stand still for a minute', async () => {
+test('a member that sends no reports is represented by its saved position', async () => {
   const topic = await grownTopic(4);
   const silent = { group: 'billing', consumer: 'silent', topics: ['accounts'], sessionMs: 3_600_000 };
   await topic.admin.run('syncConsumer', { ...silent, waitMs: 1_000 });
@@ -211,14 +211,16 @@ test('a member that sends no reports is represented by its saved position, which
   await topic.admin.run('syncConsumer', { ...silent, released });
   const projection = new Projection();
   void projection.read(members[0]!);
-  await sleep(50_000);
-  const positions = [{ topic: 'accounts', partition: 0, grant: partitions[0]!.grant, next: 1 }];
-  await topic.admin.run('savePositions', { group: 'billing', consumer: 'silent', positions });
-  await sleep(59_000);
+  const save = (partition: number, next: number) => {
+    const positions = [{ topic: 'accounts', partition, grant: partitions[partition]!.grant, next }];
+    return topic.admin.run('savePositions', { group: 'billing', consumer: 'silent', positions });
+  };
+  await save(0, 1);
+  await sleep(180_000);
   expect(projection.count).toBe(0);
+  await save(0, topic.tail);
   await sleep(3_000);
   expect(projection.partitions).toEqual(new Set([2, 3]));
-  expect(topic.warnings().at(-1)).toMatch(/no longer waits for partition 0.*does not report its progress/);
 });
 
 test('a seek in onGained causes no warning if its partition is revoked meanwhile', async () => {

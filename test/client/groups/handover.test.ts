@@ -47,7 +47,7 @@ test('the signal aborts after the last record is saved, and before the next cons
 
 test('caughtUp() waits for a partition that is being handed over', async () => {
   const { second, records } = await beginHandover();
-  void second.readable.pipeTo(new WritableStream());
+  void second.run(() => undefined);
   const caughtUp = second.caughtUp();
   await sleep(1_000);
   void records.next();

@@ -14,7 +14,7 @@ const SLOW_MS = 3_000;
 let topics = 0;
 
 /** A group with three records, each in its own batch. */
-async function scene(client = connect()) {
+async function scene(client = connect(), saveMs: number | false = 60_000) {
   topics += 1;
   const name = `orders-${topics}`;
   const { admin } = connect();
@@ -25,7 +25,7 @@ async function scene(client = connect()) {
     const { partitions, consumers } = await admin.describeGroup(name);
     return { next: partitions[0]?.next, consumers: consumers.length };
   };
-  return { client, topic, group, subscription: topic.subscribe({ group: name, saveMs: 60_000 }) };
+  return { client, topic, group, subscription: topic.subscribe({ group: name, saveMs }) };
 }
 
 interface Scene {
@@ -101,7 +101,7 @@ describe.each(Object.entries(DRAINS))('%s', (_, drain) => {
 
 describe('a drain waits for a record in the background', () => {
   test.each(['Readable.from()', 'pipeline()'])('of a subscription that was given to %s', async (how) => {
-    const { client, subscription, group } = await scene();
+    const { client, subscription, group } = await scene(connect(), false);
     let written = 0;
     const write = (_: unknown, __: unknown, done: () => void): void => {
       written += 1;

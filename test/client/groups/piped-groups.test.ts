@@ -3,7 +3,7 @@
 import { Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { type GroupSubscription, utf8 } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 
@@ -34,24 +34,40 @@ async function setUp(options: { saveMs?: false } = {}) {
   return { subscription, saved };
 }
 
-const LOOP: Pipe = async (from, write) => {
-  for await (const _ of from) await write();
+const KNOWN_PIPES: Record<string, Pipe> = {
+  ...PIPES,
+  'pipeline()': (from, write) => pipeline(from, sinkOf(write)),
 };
 
-test.each<[string, Pipe, { saveMs?: false }, number]>([
-  ...Object.entries(PIPES).map(([name, pipe]): [string, Pipe, object, number] => [name, pipe, {}, 1]),
-  ['pipeline()', (from, write) => pipeline(from, sinkOf(write)), {}, 1],
-  ['pipeline()', (from, write) => pipeline(from, sinkOf(write)), { saveMs: false }, 0],
-  ['a loop', LOOP, {}, 0],
-])('the client warns of a stream that could skip records: %s, case %#', async (_name, pipe, options, count) => {
-  const { subscription } = await setUp(options);
-  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  onTestFinished(() => stderr.mockRestore());
-  await Promise.all([pipe(subscription, () => sleep(1)), sleep(100).then(() => subscription.drain())]);
-  expect(stderr.mock.calls.filter(([line]) => /"warehouse".*saveMs: false/.test(String(line)))).toHaveLength(count);
+describe.each(Object.entries(KNOWN_PIPES))('%s', (_name, pipe) => {
+  test('is refused before its first record if the group saves automatically', async () => {
+    const { subscription, saved } = await setUp();
+    const piping = async (): Promise<void> => await pipe(subscription, () => expect.unreachable());
+    await expect(piping()).rejects.toThrow(/"warehouse".*saveMs: false/);
+    await subscription.close();
+    expect(await saved()).toBe(1);
+  });
+
+  test('reads a group that saves by hand', async () => {
+    const { subscription } = await setUp({ saveMs: false });
+    let writes = 0;
+    await pipe(subscription, async () => {
+      if (++writes === 50) void subscription.drain();
+    });
+    expect(writes).toBe(50);
+  });
 });
 
-describe.each(Object.entries(PIPES))('when the sink of %s fails', (_name, pipe) => {
+/** Hides the stream from the client, as the streams of another library would be. */
+function unrecognized<T>(source: AsyncIterable<T>): Readable {
+  const iterator = source[Symbol.asyncIterator]();
+  return Readable.from({ [Symbol.asyncIterator]: () => iterator });
+}
+
+describe.each<[string, Pipe]>([
+  ['records', (from, write) => pipeline(unrecognized(from), sinkOf(write))],
+  ['batches', (from, write) => pipeline(unrecognized(from.batches()), sinkOf(write))],
+])('when the sink of an unrecognized stream of %s fails', (_name, pipe) => {
   test.each([false, true])('its records stay unhandled; the group had a position: %s', async (hasPosition) => {
     const { subscription, saved } = await setUp();
     if (hasPosition) await subscription.save();
@@ -75,15 +91,9 @@ describe.each(Object.entries(PIPES))('when the sink of %s fails', (_name, pipe) 
   });
 });
 
-test('leaving a loop over the web stream saves the handled records', async () => {
+test('leaving a loop over an unrecognized stream saves the handled records', async () => {
   const { subscription, saved } = await setUp();
-  for await (const { offset } of subscription.readable) if (offset === 7) break;
-  expect(await saved()).toBe(7);
-});
-
-test('leaving a loop over Readable.from() saves the handled records', async () => {
-  const { subscription, saved } = await setUp();
-  for await (const { offset } of Readable.from(subscription)) if (offset === 7) break;
+  for await (const { offset } of unrecognized(subscription)) if (offset === 7) break;
   await subscription.close();
   expect(await saved()).toBeOneOf([7, 8]);
 });
@@ -96,6 +106,6 @@ test('a failed stream saves no position before the start time', async () => {
     .topic('orders')
     .subscribe({ group: 'warehouse', from: { timestamp: Date.now() + 60_000 } });
   await subscription.started();
-  await subscription.readable.cancel(new Error('down'));
+  await expect(subscription[Symbol.asyncIterator]().throw!(new Error('down'))).rejects.toThrow('down');
   await expect(client.admin.describeGroup('warehouse')).rejects.toThrow('no consumer group');
 });

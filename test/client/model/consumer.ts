@@ -78,7 +78,9 @@ export class Consumer implements Owner {
     const { random } = world;
     const { name, saving, instance, isLast } = plan;
     // With two loops, a record's offset says nothing about those before it.
-    const ways = WAYS.filter((each) => each !== 'two loops' || saving !== 'positions');
+    const possible = WAYS.filter((each) => each !== 'two loops' || saving !== 'positions');
+    // A stream cannot read a group that saves automatically.
+    const ways = possible.map((each) => (each === 'readable' && saving === 'automatic' ? 'records' : each));
     const way = random.pick<Way | 'run'>(isLast ? ['batches', 'run'] : [...ways, 'run', 'run']);
     this.#world = world;
     this.#work = drawWork(world);

@@ -119,7 +119,7 @@ test('keys that swap partitions in a growth to a non-multiple keep their order, 
   await append(0, ['bob 2', 'cyd 1']);
   await append(1, ['ann 2']);
   expect(await work()).toEqual(['cyd 1']);
-  await admin.setPartitions('orders', 4);
+  await admin.setPartitions('orders', 4, { anyOrder: true });
   await append(1, ['bob 3']);
   await restart();
   expect(await work()).toEqual([]);

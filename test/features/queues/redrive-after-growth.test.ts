@@ -176,7 +176,7 @@ test('the redriven jobs of a key that has left a partition and returned run one 
   await append(0, 'ann dies');
   await admin.setPartitions('orders', 3, { anyOrder: true });
   await append(1, 'ann dies too, naps');
-  await admin.setPartitions('orders', 4);
+  await admin.setPartitions('orders', 4, { anyOrder: true });
   await append(0, 'ann dies last, naps');
   await work();
   await work();

@@ -25,7 +25,7 @@ const KEY = [...'abcdefghijklmnopqrstuvwxyz']
 
 const enable = (cluster: SimCluster, on = 'n1'): Promise<object> => cluster.broker(on).run('enableStreams', TOPIC);
 const grow = (cluster: SimCluster): Promise<object> =>
-  cluster.broker('n1').run('setPartitions', { ...TOPIC, partitions: 3 });
+  cluster.broker('n1').run('setPartitions', { ...TOPIC, partitions: 3, anyOrder: true });
 
 function append(cluster: SimCluster, partition: number): Promise<object> {
   const batch = encodeRecordBatch([{ key: KEY, value: KEY }], { nowMs: 1, crc32c: crc32cPortable });
@@ -145,7 +145,7 @@ async function withLaggingReplica(): Promise<{
 
 test('a topic is not switched while a replica cannot learn of its new partitions', async () => {
   const { cluster, leader, reconnect } = await withLaggingReplica();
-  await cluster.wait(cluster.broker(leader).run('setPartitions', { ...TOPIC, partitions: 3 }));
+  await cluster.wait(cluster.broker(leader).run('setPartitions', { ...TOPIC, partitions: 3, anyOrder: true }));
   await expect(cluster.wait(enable(cluster, leader))).rejects.toMatchObject({ code: 'NOT_YET' });
   reconnect();
   await cluster.time.advance(3_000);
@@ -163,5 +163,5 @@ test("a topic is not switched while a partition's leader could not learn of it",
   await cluster.wait(broker.run('transferLeader', { ...TOPIC, partition: 1, to: lagging }));
   await expect(cluster.wait(enable(cluster, leader))).rejects.toMatchObject({ retriable: true, outcome: 'none' });
   // A topic whose switch has begun cannot grow.
-  await cluster.wait(broker.run('setPartitions', { ...TOPIC, partitions: 3 }));
+  await cluster.wait(broker.run('setPartitions', { ...TOPIC, partitions: 3, anyOrder: true }));
 });

@@ -33,6 +33,7 @@ export const DIFFERENCES: readonly Difference[] = [
   { quote: 'It returns only whole batches', allowedIn: ['pair.ts', 'function wholeBatchesIn('] },
   { quote: "may stop a little below the client's limits", masks: { Fetch: keepFirstBatchesIfTight } },
   { quote: 'The default retention is unlimited', allowedIn: ['oracle.test.ts', 'log.retention.ms'] },
+  { quote: 'A compacted topic with records cannot gain', allowedIn: ['records.ts', "[plain, plain, 'missing']"] },
   { quote: 'Compaction cannot be turned off', allowedIn: ['settings.ts', 'staysCompacted'] },
   { quote: 'checks only the types of values, and keeps their spelling', allowedIn: ['settings.ts', 'const VALUES'] },
   { quote: 'The default of `max.message.bytes` is', allowedIn: ['oracle.test.ts', 'message.max.bytes'] },

@@ -140,9 +140,7 @@ export async function compareRecords(pair: Pair, prefix: string, steps: number):
       if (!name.endsWith('missing')) await create(name);
     },
     () => {
-      const topics = [
-        { name: random.pick([plain, compacted, 'missing']), count: 1 + random.below(4), assignments: null },
-      ];
+      const topics = [{ name: random.pick([plain, plain, 'missing']), count: 1 + random.below(4), assignments: null }];
       return change('CreatePartitions', { topics, validateOnly: random.chance(0.3), timeoutMs: 600_000 });
     },
     () => {
