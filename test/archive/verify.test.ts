@@ -1,4 +1,4 @@
-/** `logdrive archive verify --compare`, beside a running node. */
+/** `logdrive archive verify`, beside a running node. */
 // @module-tag slow
 import { cpSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -37,11 +37,11 @@ test('a copy of the folder that lacks a first object, a last object or a partiti
   const [first, ...later] = objects.filter(({ groupId }) => groupId === objects[0]!.groupId);
   const kept = later.slice(0, -1);
   for (const { name } of objects.filter((object) => !kept.includes(object))) rmSync(join(copy, name));
-  expect(await verify()).toEqual([0, expect.stringContaining('add --compare')]);
-  expect(await verify('-s', broker.url!)).toEqual([2, expect.stringContaining('--server needs --compare')]);
+  expect(await verify('--no-compare')).toEqual([0, expect.stringContaining('no gap')]);
+  expect(await verify('--no-compare', '-s', broker.url!)).toEqual([2, expect.stringContaining('--server contradicts')]);
   const ranges = [`0 .* 0 to ${first!.nextOffset - 1},`, `0 .* ${later.at(-1)!.firstOffset} to `, '1 .* 0 to '];
   const lines = new RegExp(`^${ranges.map((range) => `partition ${range}.*\n`).join('')}.*3 problems`);
-  expect(await verify('--compare')).toEqual([1, expect.stringMatching(lines)]);
+  expect(await verify()).toEqual([1, expect.stringMatching(lines)]);
   await client.admin.trim('t', first!.nextOffset, 0);
   expect(await verify('--compare')).toEqual([1, expect.stringContaining('2 problems')]);
 });

@@ -1,47 +1,66 @@
-/** `logdrive archive verify`: reads every object of a cluster, and can compare the objects with that cluster. */
+/** `logdrive archive verify`: reads every object of a cluster, and compares the objects with that cluster. */
 import { countOf, groupDigits } from '../../../src/base/format.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
-import type { Client } from '../../../src/client/index.ts';
+import { type Client, LogError } from '../../../src/client/index.ts';
 import { archivedTopics, compareEnds, type PartitionEnds } from '../../../src/tools/archive/cluster-ends.ts';
 import type { OffsetRange } from '../../../src/tools/archive/contents.ts';
 import { titleOf } from '../../../src/tools/archive/reader.ts';
 import { type Verdict, verifyPartition } from '../../../src/tools/archive/verify.ts';
+import { expectWholeView } from '../../../src/tools/copy/whole-view.ts';
 import { CLIENT_FLAGS, type Command, type Invocation } from '../../cli/command.ts';
 import { EXIT_OTHER, ExitError } from '../../cli/exit.ts';
 import { withClient } from '../../cli/open-client.ts';
 import { renderDocument } from '../../cli/render.ts';
 import { STORE_FLAGS } from '../snapshot/open-store.ts';
 import { type Row, rowOf } from './archive.ts';
-import { clusterIdOf, type OpenStore, partitionsIn, withStore } from './location.ts';
+import { clusterIdOf, expectClusterFolder, type OpenStore, partitionsIn, withStore } from './location.ts';
 
-const UNCHECKED_ENDS =
-  'A missing first or last object of a partition goes unnoticed. To compare the objects with their cluster, add --compare.';
+const OFFLINE = 'pass --no-compare to check the objects without their cluster';
 
 export const archiveVerify: Command = {
   flags: {
     compare: {
       kind: 'switch',
-      description: 'Also check that the store has all that the running cluster has archived.',
+      description:
+        'Check that the store has all that the running cluster has archived. Default: on; --no-compare needs no cluster.',
     },
     ...CLIENT_FLAGS,
     ...STORE_FLAGS,
   },
   examples: [
-    ['$0 archive verify s3://acme/logdrive/CLUSTER_ID/', 'exit with 1 if there is a gap or damage'],
-    ['$0 archive verify s3://new/logdrive/CLUSTER_ID/ --compare', 'also if a first or last object is missing'],
+    ['$0 archive verify s3://acme/logdrive/CLUSTER_ID/', 'exit with 1 if an object is missing or damaged'],
+    ['$0 archive verify s3://acme/logdrive/CLUSTER_ID/ --no-compare', 'misses a lost first or last object'],
   ],
   run: (invocation) =>
     withStore(invocation, async (store) => {
-      if (invocation.isOn('compare'))
-        return await withClient(invocation, (client) => verify(invocation, store, client));
+      if (invocation.given().compare !== false) return await verifyWithCluster(invocation, store);
       const unused = Object.keys(CLIENT_FLAGS).find((flag) => invocation.given()[flag] !== undefined);
-      if (unused !== undefined) throw new UsageError(`--${unused} needs --compare`);
+      if (unused !== undefined) throw new UsageError(`--${unused} contradicts --no-compare`);
       await verify(invocation, store);
     }),
 };
 
+async function verifyWithCluster(invocation: Invocation, store: OpenStore): Promise<void> {
+  // A wrong location is reported first, because no cluster can help with that.
+  await expectClusterFolder(store);
+  let isConnected = false;
+  try {
+    await withClient(invocation, (client) => {
+      isConnected = true;
+      return verify(invocation, store, client);
+    });
+  } catch (cause) {
+    if (isConnected || !LogError.is(cause)) throw cause;
+    const why = 'Only the cluster knows whether a first or last object is missing';
+    throw new LogError(cause.code, `${cause.message} ${why}: name it with --server, or ${OFFLINE}.`, { cause });
+  }
+}
+
 async function verify({ terminal, output }: Invocation, store: OpenStore, client?: Client): Promise<void> {
-  if (client !== undefined) await expectClusterOf(store, client);
+  if (client !== undefined) {
+    await expectClusterOf(store, client);
+    await expectWholeView(client, OFFLINE);
+  }
   const before = client && (await archivedTopics(client));
   const found = await partitionsIn(store);
   const total = found.reduce((sum, { objects }) => sum + objects.length, 0);
@@ -62,14 +81,15 @@ async function verify({ terminal, output }: Invocation, store: OpenStore, client
   const compared = ends === undefined ? '' : `, and compared ${countOf(ends.length, 'partition')} of the cluster`;
   const summary = `Read ${countOf(total, 'object')} of ${countOf(found.length, 'partition')}${compared}: ${result}.\n`;
   terminal.out.writeText(renderDocument(output, { isSound, partitions, ends }, () => lines.join('') + summary));
-  if (ends === undefined) terminal.info(UNCHECKED_ENDS);
   if (!isSound) throw new ExitError(EXIT_OTHER);
 }
 
 async function expectClusterOf(store: OpenStore, { admin }: Client): Promise<void> {
   const { clusterId } = await admin.cluster();
   if (clusterIdOf(store) !== clusterId)
-    throw new UsageError(`${store.location} is not the folder of cluster ${clusterId}`);
+    throw new UsageError(
+      `${store.location} is not the folder of cluster ${clusterId}. Name its cluster, or ${OFFLINE}`,
+    );
 }
 
 function offsetsOf({ firstOffset, nextOffset }: OffsetRange): string {

@@ -35,9 +35,19 @@ export async function partitionsIn(store: OpenStore): Promise<readonly FoundPart
 
 /** Objects do not name their cluster, so only the name of their folder does. @throws UsageError */
 export function clusterIdOf({ location }: OpenStore): string {
-  const name = basename(location.includes('://') ? location : resolve(location));
+  const name = folderNameOf(location);
   if (CLUSTER_ID.test(name)) return name;
   throw new UsageError(`${location} must be named after the id of its cluster, as it is below archive.url`);
+}
+
+/** @throws UsageError, which lists the clusters if the location is their common folder. */
+export async function expectClusterFolder(store: OpenStore): Promise<void> {
+  if (!CLUSTER_ID.test(folderNameOf(store.location))) await partitionsIn(store);
+  clusterIdOf(store);
+}
+
+function folderNameOf(location: string): string {
+  return basename(location.includes('://') ? location : resolve(location));
 }
 
 /** The error for a location that lacks what a command needs. It names the clusters below that location. */

@@ -87,7 +87,7 @@ describe('cat', () => {
     const { stdout } = command.process;
     stdout.pause();
     await eventually(() => stdout.writableLength > 0, { what: 'a full pipe' });
-    expect((await archive('verify')).code).toBe(0);
+    expect((await archive('verify --no-compare')).code).toBe(0);
     expect(stdout.writableLength).toBeLessThan(300_000);
     stdout.destroy(Object.assign(new Error('closed'), { code: 'EPIPE' }));
     expect(await command.finished()).toMatchObject({ code: 0, stderr: '' });
@@ -96,10 +96,10 @@ describe('cat', () => {
 
 test('verify reads all objects, and exits with 1 for gaps and damage', async () => {
   const sound = { code: 0, out: 'Read 3 objects of 2 partitions: no gap and no damage.\n' };
-  expect(await archive('verify')).toMatchObject(sound);
+  expect(await archive('verify --no-compare')).toMatchObject(sound);
   const name = await putObject(store, 8, 10);
   writeFileSync(join(store.location, name), 'rot', { flag: 'r+' });
-  const { code, out } = await archive('verify');
+  const { code, out } = await archive('verify --no-compare');
   expect([code, ...out.split('\n')]).toEqual([
     1,
     'partition 0 of t: no object has the offsets 6 to 7',
@@ -107,7 +107,7 @@ test('verify reads all objects, and exits with 1 for gaps and damage', async () 
     'Read 4 objects of 2 partitions: 2 problems.',
     '',
   ]);
-  const { isSound, partitions } = JSON.parse((await archive('verify --output json')).out);
+  const { isSound, partitions } = JSON.parse((await archive('verify --no-compare --output json')).out);
   expect([isSound, partitions[0].damaged[0].name]).toEqual([false, name]);
 });
 
@@ -130,10 +130,13 @@ test('release shows the claims, and removes them only with a confirmation', asyn
 });
 
 describe('a location without the id of a cluster', () => {
-  test.each(['ls', 'cat t', 'verify', 'release -y'])('makes %s name the clusters of a folder', async (line) => {
-    expect(await archive(line, url)).toEqual({ code: 2, out: '', stderr: expect.stringContaining(store.location) });
-    expect((await archive(line, join(url, 'e'.repeat(32)))).code).toBe(7);
-  });
+  test.each(['ls', 'cat t', 'verify --no-compare', 'release -y'])(
+    'makes %s name the clusters of a folder',
+    async (line) => {
+      expect(await archive(line, url)).toEqual({ code: 2, out: '', stderr: expect.stringContaining(store.location) });
+      expect((await archive(line, join(url, 'e'.repeat(32)))).code).toBe(7);
+    },
+  );
 
   test('names the clusters of a bucket', async () => {
     const folders = ['backups', CLUSTER_ID].map(
