@@ -4,13 +4,16 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { type Client, LogError, utf8 } from '../../src/client/index.ts';
 import { createBroker } from '../../src/index.ts';
 import type { TestBroker } from '../../src/testing/index.ts';
 import { FAILED_ROUNDS_MAX, HeldExports } from '../../src/tools/mirror/held-export.ts';
+import { MirrorState } from '../../src/tools/mirror/state.ts';
+import type { StateItem } from '../../src/tools/state/index.ts';
+import type { PartitionValue } from '../../src/tools/state/queue-items.ts';
 import { hasReleased, Released } from '../support/released.ts';
-import { withoutJobs, withoutLeaders } from '../tools/backup/support/outages.ts';
+import { withoutLeaders } from '../tools/backup/support/outages.ts';
 import { createJobs, jobsIn, lettersWritten, work } from '../tools/backup/support/scene.ts';
 import {
   copy,
@@ -38,7 +41,7 @@ afterEach(async () => {
 });
 
 /** Starts a source with the jobs `a` and `b`. The kind `converted` has a queue that 0.2.0 has created. */
-async function startSource(kind = 'exact'): Promise<Region> {
+async function startSource(kind = 'unscanned'): Promise<Region> {
   const config = { dataDir, listen: '127.0.0.1:0', log: { level: 'silent' } } as const;
   if (kind === 'converted') {
     const released = await (await (await Released.build('0.2.0')).module('logdrive')).createBroker(config);
@@ -53,10 +56,6 @@ async function startSource(kind = 'exact'): Promise<Region> {
   else if (kind !== 'converted') await createJobs(eu.client, ['a', 'b']);
   await eu.admin.createTopic({ name: 'other' });
   return eu;
-}
-
-function summarized(client: Client): Client {
-  return withoutJobs(client, 'FORBIDDEN');
 }
 
 /** Waits for rounds that `orders` takes part in, even if that topic does not complete them. */
@@ -83,23 +82,21 @@ async function statusOfOrders() {
   return (await us.status()).find(({ topic }) => topic === 'orders')!;
 }
 
-describe.each(['exact', 'summary', 'unscanned', ...(hasReleased ? ['converted'] : [])])('with %s state', (kind) => {
-  const base = kind === 'summary' ? summarized : (client: Client) => client;
-
+describe.each(['exact', 'unscanned', ...(hasReleased ? ['converted'] : [])])('with %s state', (kind) => {
   test('keeps jobs whose dead letters are not copied', async () => {
     await using eu = await startSource(kind);
     // The stored state lists both jobs as open, so neither their span nor its deletion may be stored early.
     let copied: Promise<void> | undefined;
     await work(eu.client, 2, async (job) => {
-      copied ??= copy(eu, us, TOPICS, { source: base });
+      copied ??= copy(eu, us, TOPICS);
       await copied;
       await job.reject('down');
     });
     const { stateAtMs } = await statusOfOrders();
     {
-      await using mirror = new Mirror(eu, us, { source: (c) => withoutRecords('orders.dead', () => true)(base(c)) });
+      await using mirror = new Mirror(eu, us, { source: withoutRecords('orders.dead', () => true) });
       await rounds(mirror, 2);
-      if (kind === 'summary' || kind === 'unscanned') {
+      if (kind === 'unscanned') {
         expect(await statusOfOrders()).toMatchObject({ stateAtMs, problem: expect.stringContaining('queues waits') });
       }
     }
@@ -110,7 +107,7 @@ describe.each(['exact', 'summary', 'unscanned', ...(hasReleased ? ['converted'] 
     await using eu = await startSource(kind);
     await work(eu.client, 2, (job) => (job.value === 'a' ? job.reject('down') : undefined));
     let isBlocked = true;
-    const source = (client: Client): Client => withoutRecords('orders.dead', () => isBlocked)(base(client));
+    const source = (client: Client): Client => withoutRecords('orders.dead', () => isBlocked)(client);
     await using mirror = new Mirror(eu, us, { source });
     await rounds(mirror);
     isBlocked = false;
@@ -128,7 +125,7 @@ test('advances the state while the dead letters are one round behind', async () 
   await rejectAll(eu);
   let readable = 0;
   const source = (client: Client): Client =>
-    intercepted(summarized(client), async (method, [name], call) => {
+    intercepted(client, async (method, [name], call) => {
       const isLate = method === 'readBatches' && name === 'orders.dead' && (await us.values(name)).length >= readable;
       return isLate ? Promise.reject(new LogError('TIMEOUT')) : call();
     });
@@ -148,10 +145,10 @@ test('advances the state while the dead letters are one round behind', async () 
 
 test('waits for a dead-letter topic that a lagging catalog omits', async () => {
   await using eu = await startSource();
-  await copy(eu, us, TOPICS, { source: summarized });
+  await copy(eu, us, TOPICS);
   await rejectAll(eu);
   const source = (client: Client): Client =>
-    withLaggingCatalog(withoutRecords('orders.dead', () => true)(summarized(client)), 'orders.dead');
+    withLaggingCatalog(withoutRecords('orders.dead', () => true)(client), 'orders.dead');
   {
     await using mirror = new Mirror(eu, us, { source });
     await until('the copy', () => mirror.lag().has('orders'));
@@ -164,7 +161,7 @@ test.each(['not mirrored', 'deleted'])('does not wait for a dead-letter topic th
   await using eu = await startSource();
   await work(eu.client, 2, (job) => (job.value === 'a' ? job.reject('down') : undefined));
   if (kind === 'deleted') await eu.admin.deleteTopic('orders.dead');
-  await copy(eu, us, ['orders'], { source: summarized, topics: kind === 'deleted' ? ['*'] : ['orders'] });
+  await copy(eu, us, ['orders'], { topics: kind === 'deleted' ? ['*'] : ['orders'] });
   await us.promote();
   expect((await us.admin.describeQueue('orders', 'mails')).partitions).toMatchObject([{ firstOpen: 2 }]);
 });
@@ -172,10 +169,10 @@ test.each(['not mirrored', 'deleted'])('does not wait for a dead-letter topic th
 test.each([true, false])('does not wait for copied letters after a promotion with fenceOnly %s', async (fenceOnly) => {
   await using eu = await startSource();
   await rejectAll(eu);
-  await copy(eu, us, TOPICS, { source: summarized });
+  await copy(eu, us, TOPICS);
   // An interrupted switch leaves this behind, and its repetition needs a complete round of the other topics.
   await us.admin.run('promoteTopic', { topic: 'orders.dead', fenceOnly });
-  await copy(eu, us, ['orders'], { source: summarized });
+  await copy(eu, us, ['orders']);
   expect(await promotedJobs()).toEqual(['a', 'b']);
 });
 
@@ -183,11 +180,11 @@ describe('after it has stopped waiting for an unreadable dead-letter topic', () 
   const RISK = expect.stringContaining('may skip dead jobs');
 
   function unreadable(client: Client): Client {
-    return withoutLeaders(summarized(client), 'orders.dead');
+    return withoutLeaders(client, 'orders.dead');
   }
 
   async function giveUp(eu: Region): Promise<void> {
-    await copy(eu, us, TOPICS, { source: summarized });
+    await copy(eu, us, TOPICS);
     const { stateAtMs } = await statusOfOrders();
     await rejectAll(eu);
     await using mirror = new Mirror(eu, us, { source: unreadable });
@@ -203,14 +200,14 @@ describe('after it has stopped waiting for an unreadable dead-letter topic', () 
       await rounds(mirror);
       expect.soft(await statusOfOrders()).toMatchObject({ problem: RISK });
     }
-    expect(await promotedJobs()).toEqual([]);
+    expect(await promotedJobs()).toEqual(['a', 'b']);
     expect(us.warnings).toContainEqual(RISK);
   });
 
   test('the warning ends when the letters are copied', async () => {
     await using eu = await startSource();
     await giveUp(eu);
-    await copy(eu, us, TOPICS, { source: summarized });
+    await copy(eu, us, TOPICS);
     expect(await promotedJobs()).toEqual(['a', 'b']);
     expect(us.warnings).not.toContainEqual(RISK);
   });
@@ -231,7 +228,18 @@ test('keeps such a job if only its own partition has exact state', async () => {
   await eu.admin.createTopic({ name: 'orders', partitions: 2 });
   await eu.admin.ensureQueue({ topic: 'orders', name: 'mails' });
   await eu.client.topic('orders', utf8).append({ value: 'a', partition: 0 });
-  await copy(eu, us, TOPICS, { source: summarized });
+  // Mirrors before 0.12.0 stored such summaries if their user lacked the permission `work`.
+  const { store } = MirrorState.prototype;
+  const summarized = (item: StateItem): StateItem => {
+    const { exact, ...value } = item.value as PartitionValue;
+    return exact === undefined ? item : { ...item, value: { ...value, dead: [] } };
+  };
+  const summarizing = vi.spyOn(MirrorState.prototype, 'store').mockImplementation(function (this: MirrorState, items) {
+    return store.call(this, items.map(summarized));
+  });
+  await copy(eu, us, TOPICS);
+  expect(summarizing).toHaveBeenCalled();
+  summarizing.mockRestore();
   await rejectAll(eu, 1);
   const source = (client: Client): Client =>
     intercepted(withoutRecords('orders.dead', () => true)(client), (_, [operation, fields], call) => {

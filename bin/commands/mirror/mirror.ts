@@ -15,6 +15,7 @@ import { type SwitchParts, switchOver } from '../../../src/tools/mirror/switch.t
 import { INTERVALS } from '../../../src/tools/mirror/timing.ts';
 import { CLIENT_FLAGS, type Command, type Flags, type Invocation } from '../../cli/command.ts';
 import { EXIT_OTHER, ExitError } from '../../cli/exit.ts';
+import { failIfOmitted } from '../../cli/omissions.ts';
 import { requestTimeoutMs, securityOf } from '../../cli/open-client.ts';
 import { type Column, renderDocument, renderList } from '../../cli/render.ts';
 import { onStopSignal } from '../../cli/signals.ts';
@@ -190,7 +191,11 @@ export const mirrorPromote: Command = {
   flags: { ...TO_FLAGS, topic: TOPIC_FLAG },
   examples: [["$0 mirror promote --to us.example:4437 -t 'orders*'", 'let applications write to these copies']],
   run: (invocation) =>
-    withCluster(invocation, 'to', async (target) => print(invocation, await promote(partsOf(invocation, target)))),
+    withCluster(invocation, 'to', (target) =>
+      failIfOmitted(invocation, async (omit) =>
+        print(invocation, await promote({ ...partsOf(invocation, target), omit })),
+      ),
+    ),
 };
 
 export const mirrorSwitch: Command = {
@@ -218,12 +223,18 @@ export const mirrorSwitch: Command = {
   async run(invocation) {
     const timeoutMs = parseTimeoutMs('--wait', invocation.text('wait')!);
     await withCluster(invocation, 'from', (source) =>
-      withCluster(invocation, 'to', async (target) => {
-        const parts = { ...partsOf(invocation, target), source, timeoutMs, force: invocation.isOn('force') };
-        const { promoted, missed, changed } = await switchOver(parts);
-        print(invocation, promoted);
-        failWith(invocation, [...promoted.flatMap(lateAppends), ...missed.map(lateTopic), ...changed.map(lateDelays)]);
-      }),
+      withCluster(invocation, 'to', (target) =>
+        failIfOmitted(invocation, async (omit) => {
+          const parts = { ...partsOf(invocation, target), omit, source, timeoutMs, force: invocation.isOn('force') };
+          const { promoted, missed, changed } = await switchOver(parts);
+          print(invocation, promoted);
+          failWith(invocation, [
+            ...promoted.flatMap(lateAppends),
+            ...missed.map(lateTopic),
+            ...changed.map(lateDelays),
+          ]);
+        }),
+      ),
     );
   },
 };

@@ -4,11 +4,12 @@ import { type Client, nodePlatform } from '../../../src/client/index.ts';
 import { RESTORE_CLIENT_ID } from '../../../src/protocol/restores.ts';
 import { NODE_FILES } from '../../../src/tools/backup/files.ts';
 import { describePoint, restorePoint, USERS } from '../../../src/tools/backup/repository/restore-point.ts';
-import { restoreBackup } from '../../../src/tools/backup/restore.ts';
+import { type RestoreOptions, restoreBackup } from '../../../src/tools/backup/restore.ts';
 import type { ArchiveOptions } from '../../../src/tools/backup/skipped-records.ts';
 import { describeSummary, TOPIC_FLAG } from '../../../src/tools/backup/summary.ts';
 import { expectLevelMin } from '../../../src/tools/copy/level-check.ts';
 import { CLIENT_FLAGS, type Command } from '../../cli/command.ts';
+import { failIfOmitted } from '../../cli/omissions.ts';
 import { withClient } from '../../cli/open-client.ts';
 import { renderDocument } from '../../cli/render.ts';
 import { parseCount } from '../../cli/values.ts';
@@ -54,11 +55,13 @@ export const snapshotRestore: Command = {
     const options = { topics: invocation.list('topic'), as: invocation.text('as'), replicas, report: terminal };
     const print = (summary: object, text: string): void =>
       terminal.out.writeText(renderDocument(output, summary, () => `restored and verified from ${text}`));
-    const asRestore = (use: (client: Client, archive: ArchiveOptions) => Promise<void>): Promise<void> =>
+    const asRestore = (
+      use: (client: Client, parts: ArchiveOptions & Pick<RestoreOptions, 'omit'>) => Promise<void>,
+    ): Promise<void> =>
       withArchive(invocation, (archive) => {
         const restoreWith = async (client: Client): Promise<void> => {
           await expectLevelMin(nodePlatform, client, 'cluster');
-          await use(client, archive);
+          await failIfOmitted(invocation, (omit) => use(client, { ...archive, omit }));
         };
         return withClient(invocation, restoreWith, { clientId: RESTORE_CLIENT_ID });
       });
@@ -67,8 +70,8 @@ export const snapshotRestore: Command = {
       ['at', 'without-users'],
       (store) => {
         const point = { store, atMs: atMsOf(invocation), withoutUsers: invocation.isOn('without-users') };
-        return asRestore(async (client, archive) => {
-          const summary = await restorePoint({ ...options, ...point, ...archive, client });
+        return asRestore(async (client, parts) => {
+          const summary = await restorePoint({ ...options, ...point, ...parts, client });
           print(summary, describePoint(summary));
         });
       },
@@ -76,8 +79,8 @@ export const snapshotRestore: Command = {
     );
     if (isRepository) return;
     const path = fileToRead(invocation);
-    await asRestore(async (client, archive) => {
-      const summary = await restoreBackup({ ...options, ...archive, client, files: NODE_FILES, path });
+    await asRestore(async (client, parts) => {
+      const summary = await restoreBackup({ ...options, ...parts, client, files: NODE_FILES, path });
       print(summary, describeSummary(summary));
     });
   },

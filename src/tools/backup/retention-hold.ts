@@ -34,7 +34,7 @@ export class RetentionHold {
     this.#holder = holder;
   }
 
-  /** Holds the topics that need it, until stop(). The backup goes on with a warning if that fails. */
+  /** Holds the topics that need it, until stop(). @throws LogError if a topic cannot be held. */
   async acquire(topics: readonly TopicSettings[]): Promise<void> {
     const { withoutMajority, report } = this.#parts;
     const names = topics.filter(hasRetention).map(({ name }) => name);
@@ -42,7 +42,8 @@ export class RetentionHold {
     const risk = 'retention is not held, and may remove records before they are saved';
     if (withoutMajority) return report.warn(`${names.join(', ')}: ${risk}. A hold needs a majority.`);
     for (const name of names) this.#topics.add(name);
-    await this.#setLeases(LEASE_MS, risk);
+    const failure = await this.#setLeases(LEASE_MS, 'the backup cannot keep retention from removing unsaved records');
+    if (failure !== undefined) throw failure;
     this.#renewing = this.#renew();
   }
 
@@ -54,7 +55,8 @@ export class RetentionHold {
 
   async release(): Promise<void> {
     await this.stop();
-    await this.#setLeases(0, `retention stays suspended for up to ${LEASE_MS / 60_000} minutes`);
+    const failure = await this.#setLeases(0, `retention stays suspended for up to ${LEASE_MS / 60_000} minutes`);
+    if (failure !== undefined) this.#parts.report.warn(failure.message);
   }
 
   async #renew(): Promise<void> {
@@ -62,12 +64,14 @@ export class RetentionHold {
     for (;;) {
       await sleep(this.#parts.env.timers, RENEW_MS, signal);
       if (signal.aborted) return;
-      await this.#setLeases(LEASE_MS, 'the retention hold was not renewed');
+      const failure = await this.#setLeases(LEASE_MS, 'the retention hold was not renewed');
+      if (failure !== undefined) this.#parts.report.warn(failure.message);
     }
   }
 
-  async #setLeases(leaseMs: number, consequence: string): Promise<void> {
-    const { client, report } = this.#parts;
+  /** Tries every topic. @returns an error that names the topics that failed, if there are any. */
+  async #setLeases(leaseMs: number, consequence: string): Promise<LogError | undefined> {
+    const { client } = this.#parts;
     const failures = new Map<string, LogError>();
     await concurrently([...this.#topics], async (topic) => {
       try {
@@ -79,7 +83,9 @@ export class RetentionHold {
       }
     });
     const [first] = failures.values();
-    if (first !== undefined) report.warn(`${[...failures.keys()].sort().join(', ')}: ${consequence}. ${first.message}`);
+    if (first === undefined) return undefined;
+    const message = `${[...failures.keys()].sort().join(', ')}: ${consequence}. ${first.message}`;
+    return new LogError(first.code, message, { outcome: 'none', cause: first });
   }
 }
 

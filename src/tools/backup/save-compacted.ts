@@ -18,12 +18,14 @@ import type { BackupWriter } from './writer.ts';
 const FIRST_STEP = 10_000;
 
 export interface CompactedPart extends SavedPart {
-  /** Records appended during the backup were already compacted; tombstones may be among those that are missing. */
-  readonly hasNewGaps: boolean;
   /** Any read of this call found that records were removed. */
   readonly hasMetGaps: boolean;
 }
 
+/**
+ * @param onNewGap Called if records that were appended during the backup are already compacted, perhaps with
+ * tombstones. If it throws, nothing after the gap is written, so a resumed backup meets the same gap.
+ */
 export async function saveCompacted(
   client: Pick<Client, 'topic'>,
   writer: BackupWriter,
@@ -31,6 +33,7 @@ export async function saveCompacted(
   partition: number,
   { earliest: plannedEarliest, tail }: PlannedRange,
   tailNow: () => Promise<number>,
+  onNewGap?: () => void,
 ): Promise<CompactedPart> {
   const planned = writer.plan.topics[topic]!;
   const source = client.topic(planned.name);
@@ -71,7 +74,6 @@ export async function saveCompacted(
     }
   }
 
-  let hasNewGaps = false;
   let offset = progress?.nextOffset ?? tail;
   while (offset < saveUpTo) {
     const read = await readFrom(source, partition, offset, planned.id);
@@ -86,7 +88,7 @@ export async function saveCompacted(
       damage = read;
       break;
     }
-    hasNewGaps ||= hasGaps(read, offset);
+    if (hasGaps(read, offset)) onNewGap?.();
     await write(read, offset, planned.endsAtTails === true ? tail : Number.POSITIVE_INFINITY);
     offset = read.nextOffset;
   }
@@ -96,7 +98,7 @@ export async function saveCompacted(
   const end = Math.max(nextOffset, earliest);
   // The count includes the saved records that were trimmed since.
   const saved = { earliest, tail: end, bytes, records: Math.min(records, end - earliest) };
-  return { saved, damage, term, hasNewGaps, hasMetGaps };
+  return { saved, damage, term, hasMetGaps };
 }
 
 function hasGaps({ batches, nextOffset }: BatchRead, from: number): boolean {

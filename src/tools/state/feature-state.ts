@@ -71,6 +71,8 @@ export interface ImportContext {
   /** Once it has aborted, no further queue is replaced. */
   readonly signal?: AbortSignal | undefined;
   importedIn(topic: string): Imported;
+  /** Reports state that the cluster has refused. The import continues, but its command must not succeed. */
+  omit(line: string): void;
   warn(line: string): void;
 }
 

@@ -51,7 +51,7 @@ export interface PartitionValue {
   readonly partition: number;
   /** All records before this offset are settled. */
   readonly firstOpen: number;
-  /** The exact state. It is absent in a summary, as an old backup or a user without `work` provides it. */
+  /** The exact state. It is absent in a summary, which tools before 0.12.0 could store. */
   readonly exact?: Pick<
     JobExport,
     | 'dispatched'

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { sleep } from '../../../src/base/sleep.ts';
-import { type Client, type Job, LogError, nodePlatform, utf8 } from '../../../src/client/index.ts';
+import { type Client, type Job, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { RETENTION_HOLD_MS_MAX, RETENTION_HOLDS_MAX } from '../../../src/machines/index.ts';
 import { LEASE_MS } from '../../../src/tools/backup/retention-hold.ts';
 import { setDemotion } from '../../../src/tools/copy/demotion.ts';
@@ -90,14 +90,11 @@ test.each(['trim', 'size limit'])('does not delay a %s, and reports the lost rec
   expect((await scene.restore()).topics[0]).toMatchObject({ lostRecords: 2 });
 });
 
-test.each(['manage', 'a majority'])('saves without %s, and warns once', async (need) => {
+test('saves without a majority, and warns once', async () => {
   await using scene = await start();
-  const client = intercepted(scene.source, (_, [operation], call) =>
-    need === 'manage' && operation === 'holdRetention' ? Promise.reject(new LogError('FORBIDDEN', need)) : call(),
-  );
-  const { topics } = await scene.save('backup', { client, withoutMajority: need === 'a majority' });
+  const { topics } = await scene.save('backup', { withoutMajority: true });
   expect(topics[0]!.partitions).toMatchObject([{ records: 2 }]);
-  expect(scene.lines.filter((line) => line.includes('retention'))).toEqual([expect.stringContaining(need)]);
+  expect(scene.lines.filter((line) => line.includes('retention'))).toEqual([expect.stringContaining('a majority')]);
 });
 
 test('limits the number and length of holds, and releases each one separately', async () => {

@@ -6,6 +6,7 @@ import { type Client, LogError, type TopicInfo, utf8 } from '../../../src/client
 import { historyOf, MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { CopyWriter } from '../../../src/tools/copy/copy-writer.ts';
+import { createUnscannedJobs } from '../../releases/support/unscanned.ts';
 import { eventually } from '../../support/eventually.ts';
 import { intercepted } from '../mirror/support.ts';
 import { withoutJobs, withoutLeaders } from './support/outages.ts';
@@ -521,20 +522,17 @@ test('a delayed record stays in a backup that is finished without the partition 
   expect(scene.lines).toContain('orders: 2 delayed records');
 });
 
-test.each([true, false])('--resume needs new dead letters for the summary of a queue if one died: %s', async (dies) => {
+test('--resume needs new dead letters for a queue that does not list its dead jobs', async () => {
   await using scene = await Scene.start();
   const { source, target } = scene;
-  await createJobs(source, ['a']);
+  await createUnscannedJobs(source, ['a']);
   await interrupt(scene);
-  await work(source, 1, (job) => (dies ? job.reject('down') : undefined));
-  const summarizing = (): Client => withoutJobs(scene.eu.client(), 'FORBIDDEN');
-  const resumed = scene.save('backup', { client: withoutLeaders(summarizing(), 'orders.dead'), resume: true });
-  if (dies) {
-    await expect(resumed).rejects.toThrow('first orders.dead/0');
-    await scene.save('backup', { client: summarizing(), resume: true });
-  } else await resumed;
+  await work(source, 1, (job) => job.reject('down'));
+  const resumed = scene.save('backup', { client: withoutLeaders(scene.eu.client(), 'orders.dead'), resume: true });
+  await expect(resumed).rejects.toThrow('first orders.dead/0');
+  await scene.save('backup', { resume: true });
   await scene.restore();
-  expect(await listOf(target.admin.listJobs('orders', 'mails', { state: 'dead' }))).toHaveLength(dies ? 1 : 0);
+  expect(await listOf(target.admin.listJobs('orders', 'mails', { state: 'dead' }))).toHaveLength(1);
 });
 
 test.each([
@@ -818,30 +816,22 @@ test.each([
   expect(scene.lines.join('\n').includes('the offset at which the streams of chats/0 begin')).toBe(isNamed);
 });
 
-test.each([
-  { kind: 'summary', isTrimmed: true },
-  { kind: 'summary', isTrimmed: false },
-  { kind: 'unscanned', isTrimmed: true },
-  { kind: 'unscanned', isTrimmed: false },
-])('a backup says if it may lack a redriven job that it does not list: %j', async ({ kind, isTrimmed }) => {
+test.each([true, false])('a backup says if it may lack a redriven job that it does not list: %s', async (isTrimmed) => {
   await using scene = await Scene.start();
   const { source, target } = scene;
   await createJobs(source, ['a']);
   await work(source, 1, (job) => job.reject('down'));
-  if (kind === 'unscanned') {
-    // A queue that is restored before its dead letters finds them with its first redrive.
-    await source.admin.run('setRetention', { topic: 'orders', settled: true });
-    for (const topic of ['orders', 'orders.dead']) await scene.save(topic, { topics: [topic] });
-    for (const topic of ['orders', 'orders.dead']) await source.admin.deleteTopic(topic);
-    for (const topic of ['orders', 'orders.dead']) await scene.restore(topic, { client: scene.eu.client(AS_RESTORE) });
-    await source.admin.run('setRetention', { topic: 'orders', settled: false });
-  }
+  // A queue that is restored before its dead letters finds them with its first redrive.
+  await source.admin.run('setRetention', { topic: 'orders', settled: true });
+  for (const topic of ['orders', 'orders.dead']) await scene.save(topic, { topics: [topic] });
+  for (const topic of ['orders', 'orders.dead']) await source.admin.deleteTopic(topic);
+  for (const topic of ['orders', 'orders.dead']) await scene.restore(topic, { client: scene.eu.client(AS_RESTORE) });
+  await source.admin.run('setRetention', { topic: 'orders', settled: false });
   const change = async (): Promise<void> => {
     await source.admin.redriveQueue('orders', 'mails');
     if (isTrimmed) await source.admin.trim('orders.dead', 1);
   };
-  const reader = kind === 'summary' ? withoutJobs(scene.eu.client(), 'FORBIDDEN') : scene.eu.client();
-  await scene.save('backup', { client: beforeRead(reader, change, 'orders.dead') });
+  await scene.save('backup', { client: beforeRead(scene.eu.client(), change, 'orders.dead') });
   expect(await jobsIn(source)).toMatchObject([{ state: 'waiting' }]);
   await scene.restore();
   await target.admin.redriveQueue('orders', 'mails');
@@ -912,10 +902,10 @@ test.each(['deleted', 'recreated'])('a topic that is %s after the end of a backu
 test('a trim of dead letters before a backup is not named', async () => {
   await using scene = await Scene.start();
   const { source } = scene;
-  await createJobs(source, ['a', 'b']);
+  await createUnscannedJobs(source, ['a', 'b']);
   await work(source, 2, (job) => job.reject('down'));
   await source.admin.trim('orders.dead', 1);
-  await scene.save('backup', { client: withoutJobs(scene.eu.client(), 'FORBIDDEN') });
+  await scene.save();
   expect(scene.lines.join('\n')).not.toContain('redriven');
 });
 

@@ -391,7 +391,7 @@ describe('a backup', () => {
     await create(scene.source);
     const { id } = await mailsOf(scene.source).enqueue({ value: 'a' });
     const unheld = intercepted(scene.source, (_, [name], call) =>
-      name === 'holdRetention' ? Promise.reject(new LogError('FORBIDDEN')) : call(),
+      name === 'holdRetention' ? Promise.resolve({}) : call(),
     );
     const client = actingBefore(unheld, 'readBatches', async () => {
       for await (const job of mailsOf(scene.source).queue('send').jobs()) {
@@ -415,7 +415,7 @@ describe('a backup', () => {
     const [first] = await parcelIds();
     let isMoved = false;
     const client = intercepted(scene.source, async (_, [name, fields], call) => {
-      if (name === 'holdRetention') throw new LogError('FORBIDDEN');
+      if (name === 'holdRetention') return {};
       if (name !== 'exportParcels' || !(fields as { batches?: boolean }).batches || isMoved) return await call();
       isMoved = true;
       await mailsOf(scene.source).enqueue({ value: 'x'.repeat(10_000) });
@@ -493,7 +493,7 @@ describe('a backup', () => {
     const refusing = (client: Client, operation: string, error: LogError): Client =>
       intercepted(client, (_, [name], call) => (name === operation ? Promise.reject(error) : call()));
     const reader = refusing(scene.source, 'exportJobs', new LogError('FORBIDDEN', 'The user may not work.'));
-    await expect(scene.save('summary', { client: reader })).rejects.toThrow('job by job. The user may not work.');
+    await expect(scene.save('summary', { client: reader })).rejects.toThrow('The user may not work.');
     await scene.save();
     const target = refusing(scene.target, 'importAdmission', new LogError('FORBIDDEN', 'The user may not manage.'));
     await expect(scene.restore('backup', { client: target })).rejects.toThrow('The user may not manage.');
@@ -778,7 +778,7 @@ describe('the order of a key', () => {
   async function saveAround(scene: Scene, act: () => Promise<unknown>): Promise<void> {
     let laterPages = 0;
     const client = intercepted(scene.source, async (_, words, call) => {
-      if (words[0] === 'holdRetention') throw new LogError('FORBIDDEN');
+      if (words[0] === 'holdRetention') return {};
       if (isLaterPage(words) && (words[1] as typeof QUEUE).queue === 'send' && ++laterPages === 1) await act();
       return await call();
     });

@@ -3,7 +3,6 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type Client, LogError, nodePlatform, type TopicInfo, utf8 } from '../../../src/client/index.ts';
 import { type GroupInfo, MARKER_HEADER, type QueueInfo } from '../../../src/protocol/index.ts';
-import { exportState } from '../../../src/tools/state/index.ts';
 import { copy, HOUR_MS, intercepted, listOf, Mirror, Region, until } from './support.ts';
 
 let eu: Region;
@@ -282,38 +281,4 @@ test('keeps a group that also reads a topic of which a node of the target has no
   await copy(eu, us, ['orders'], { target });
   const { partitions } = await us.admin.describeGroup('billing');
   expect(partitions).toContainEqual(expect.objectContaining({ topic: 'local', next: 1 }));
-});
-
-/** A source that exports only summaries of queues. `change` gets each description of a queue, and their count. */
-function summarizing(client: Client, change: (queue: QueueInfo, count: number) => QueueInfo): Client {
-  let count = 0;
-  return intercepted(client, async (method, [name], call) => {
-    if (method === 'run' && name === 'exportJobs') throw new LogError('FORBIDDEN', 'The user may not work.');
-    return method === 'describeQueue' ? change((await call()) as QueueInfo, ++count) : call();
-  });
-}
-
-test('exports no summary of a queue from a node that has not learned of its dead-letter topic', async () => {
-  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest' });
-  const client = summarizing(eu.client, (queue) => ({ ...queue, deadLetters: false }));
-  const keys: string[] = [];
-  const gaps = await exportState({ client, topics: ['orders'] }, async (items) => {
-    keys.push(...items.map(({ key }) => key));
-  });
-  expect(keys).not.toContain('mails/0');
-  expect(gaps).toMatchObject([{ topic: 'orders', error: { code: 'NOT_YET' } }]);
-});
-
-test('exports a summary without its dead jobs if the node that confirms them lacks a partition', async () => {
-  await eu.admin.setPartitions('orders', 2);
-  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest' });
-  const client = summarizing(eu.client, (queue, count) =>
-    count === 1 ? queue : { ...queue, partitions: queue.partitions.slice(0, 1) },
-  );
-  const values: unknown[] = [];
-  const gaps = await exportState({ client, topics: ['orders'] }, async (items) => {
-    values.push(...items.map(({ value }) => value));
-  });
-  expect(gaps).toEqual([]);
-  expect(values).toContainEqual({ kind: 'partition', queue: 'mails', partition: 1, firstOpen: 0, dead: undefined });
 });

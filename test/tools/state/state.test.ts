@@ -21,6 +21,7 @@ import {
   type StateItem,
   scheduleItem,
 } from '../../../src/tools/state/index.ts';
+import { partitionItem } from '../../../src/tools/state/queue-items.ts';
 import { eventually } from '../../support/eventually.ts';
 import { createJobs, DAY_MS, jobsIn, lettersWritten, listOf, Scene, work } from '../backup/support/scene.ts';
 import { intercepted } from '../mirror/support.ts';
@@ -200,8 +201,9 @@ describe('a queue', () => {
     await source.admin.trim('orders', 3);
     await source.admin.dropJobs('orders', 'mails', { job: handled!.job });
     await source.admin.redriveQueue('orders', 'mails', { job: redriven!.job });
-    refuse(source, 'exportJobs', 'FORBIDDEN');
-    const items = await exported(source);
+    // Tools before 0.12.0 stored this form if their user lacked the permission `work`.
+    const summary = partitionItem('orders', { queue: 'mails', partition: 0, firstOpen: 2, dead: [1] });
+    const items = [summary, ...(await exported(source)).filter(({ key }) => !key.startsWith('mails/0'))];
     for (const name of ['orders', 'orders.dead']) await copy(scene, name);
     await promote(scene, items);
     expect(await jobsIn(target)).toMatchObject([1, 2].map((offset) => ({ offset, state: 'dead' })));
