@@ -132,7 +132,7 @@ test('a follower with a full disk reads elsewhere, until it has space again', as
 test('a follower without a leader serves its records, but reports no high watermark', async () => {
   const cluster = await SharedCluster.start(5);
   await cluster.client.admin.createTopic({ name: 'wide', replicas: 5 });
-  await cluster.client.topic('wide').append({ value: 'a' });
+  await cluster.client.topic('wide').append({ value: Buffer.from('a') });
   await sleep(1_000);
   const [node, other] = cluster.othersOf(await cluster.leaderOf('wide'));
   const wire = cluster.connect(node!);

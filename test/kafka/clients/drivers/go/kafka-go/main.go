@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"strconv"
+	"sync"
 	"time"
 
 	. "drivers/driver"
@@ -15,27 +15,38 @@ import (
 
 var background = context.Background()
 
-func report(messages []kafka.Message, err error) {
-	Check(err)
+func writeAgain(writer *kafka.Writer, messages []kafka.Message) {
 	for _, message := range messages {
-		fmt.Println("acked", string(message.Key))
+		Check(writer.WriteMessages(background, kafka.Message{Key: message.Key, Value: message.Value}))
 	}
 }
 
 func produce() {
-	writer := kafka.Writer{Addr: kafka.TCP(Brokers...), Topic: Topic, Async: true, Completion: report}
+	writer := kafka.Writer{Addr: kafka.TCP(Brokers...), Topic: Topic, Async: true}
 	if name, isSet := Settings["compression.type"]; isSet {
 		Check(writer.Compression.UnmarshalText([]byte(name)))
 	}
 	if acks, isSet := Settings["acks"]; isSet {
 		Check(writer.RequiredAcks.UnmarshalText([]byte(acks)))
 	}
-	if retries, isSet := Settings["retries"]; isSet {
-		writer.MaxAttempts = Must(strconv.Atoi(retries))
+	var unacknowledged sync.WaitGroup
+	writer.Completion = func(messages []kafka.Message, err error) {
+		// The writer does not retry while a partition has no leader, so its application has to.
+		if _, retries := Settings["retries"]; retries && err != nil {
+			time.AfterFunc(time.Second, func() { writeAgain(&writer, messages) })
+			return
+		}
+		Check(err)
+		for _, message := range messages {
+			fmt.Println("acked", string(message.Key))
+			unacknowledged.Done()
+		}
 	}
 	EachInput(func(key, value string) {
+		unacknowledged.Add(1)
 		Check(writer.WriteMessages(background, kafka.Message{Key: []byte(key), Value: []byte(value)}))
 	})
+	unacknowledged.Wait()
 	Check(writer.Close())
 }
 
