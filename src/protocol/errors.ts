@@ -117,7 +117,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
   NOT_HELD: row('The job belongs to another worker.', 'Stop working on it: another worker has taken over.', false, 'none', 409, 8),
   JOB_FAILED: row('The job is dead or was dropped.', 'Read `reason`, or run `logdrive queue job` to see all attempts. A dead job can be redriven.', false, 'none', 409, 8),
   RESULT_UNAVAILABLE: row('The job has completed, but its result is not stored.', 'Do not run the job again. Return JSON of at most 16 KiB, and read it before the history expires. If it is evicted early, raise `streams.memoryBytes`.', false, 'none', 410, 7),
-  DECIDED: row('The prepared records already have the opposite verdict.', 'Check the database: the first verdict is final. Raise `checkAfterMs` if transactions take longer.', false, 'none', 409, 8),
+  DECIDED: row('The prepared records already have the opposite verdict.', 'The first verdict is final. If the records were rolled back although the database has committed, prepare them again with the same `ref`, and commit them.', false, 'none', 409, 8),
   CLOSED_STREAM: row('The stream is closed.', 'Append to another stream, or delete this one first.', false, 'none', 409, 8),
   VERSION_CONFLICT: row('The stream, user or issuer does not have the expected version.', 'Read the changes, then decide again. For a stream, the error has the version.', false, 'none', 412, 8),
   HAS_FORKS: row('The stream has forks that depend on its records.', 'Delete its forks first.', false, 'none', 409, 8),

@@ -13,7 +13,7 @@ test('without memory for more streams, a rollback and the commit of a repeat suc
   let broker = cluster.broker('n1');
   await cluster.wait(broker.run('createTopic', { name: 'orders' }));
   const prepare = (id: string, ref: string) =>
-    cluster.wait(broker.run('prepare', { outbox: 'o', id, ref, records: [{ topic: 'orders', value: id }] }));
+    cluster.wait(broker.run('prepare', { outbox: 'o', id, ref, records: [{ topic: 'orders', value: ref }] }));
   const decide = (id: string, verdict: string) => cluster.wait(broker.run('decide', { outbox: 'o', id, verdict }));
   await prepare('first', 'order 7');
   await decide('first', 'commit');

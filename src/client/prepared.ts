@@ -1,0 +1,73 @@
+/**
+ * Gives the verdict on prepared records. Invariant: commit() fails with DECIDED only after a rollback() of the same
+ * object. The caller of commit() knows that its database has committed, whereas a check may have looked too early.
+ *
+ * A transaction takes three steps: prepare the records, commit in the database, and send the verdict. After a crash
+ *
+ *   - before the records are prepared, the database transaction has not begun;
+ *   - before the verdict is durable, the records stay prepared, and a check asks the database;
+ *   - later, the cluster appends the records.
+ *
+ * So only a check that answers 'rollback' before the database commits can lose records. A check that stores its answer
+ * in the database prevents that commit (docs/outbox.md). After any other check, a process that is still alive prepares
+ * the records again as a new attempt, which is open until it has a verdict of its own. All attempts have one ref, so
+ * the cluster appends at most one of them. Their ids are consecutive, so repeated calls find the same attempts.
+ */
+import { type Delivery, LogError } from '../protocol/index.ts';
+
+/** The requests about one attempt. Each can be repeated, and fails with DECIDED if it contradicts a verdict. */
+export interface AttemptRequests {
+  prepare(id: string): Promise<unknown>;
+  commit(id: string): Promise<Delivery>;
+  rollback(id: string): Promise<void>;
+}
+
+export class PreparedAttempts {
+  readonly #firstId: string;
+  readonly #requests: AttemptRequests;
+  /** The number of the latest attempt that the cluster is known to have. */
+  #latest = 0;
+  #isRolledBack = false;
+
+  /** @param firstId The attempt that is already prepared. */
+  constructor(firstId: string, requests: AttemptRequests) {
+    this.#firstId = firstId;
+    this.#requests = requests;
+  }
+
+  async commit(): Promise<Delivery> {
+    for (;;) {
+      const attempt = this.#latest;
+      try {
+        return await this.#requests.commit(this.#idOf(attempt));
+      } catch (error) {
+        if (!isDecided(error) || this.#isRolledBack) throw error;
+      }
+      await this.prepareAgain(attempt);
+    }
+  }
+
+  rollback(): Promise<void> {
+    this.#isRolledBack = true;
+    return this.#requests.rollback(this.#idOf(this.#latest));
+  }
+
+  /** Prepares the attempt that follows the given one. */
+  async prepareAgain(attempt: number = this.#latest): Promise<void> {
+    try {
+      await this.#requests.prepare(this.#idOf(attempt + 1));
+    } catch (error) {
+      // An earlier call has prepared this attempt, and it already has a verdict.
+      if (!isDecided(error)) throw error;
+    }
+    this.#latest = Math.max(this.#latest, attempt + 1);
+  }
+
+  #idOf(attempt: number): string {
+    return attempt === 0 ? this.#firstId : `${this.#firstId}-${attempt}`;
+  }
+}
+
+function isDecided(error: unknown): boolean {
+  return LogError.is(error) && error.code === 'DECIDED';
+}
