@@ -1,56 +1,75 @@
 /**
  * An outbox for PostgreSQL, with a pool of the npm package `pg`.
  *
- * The first row for a ref is its verdict. A transaction inserts 'commit', and a check inserts 'rollback'. The primary key
- * lets only one of them succeed, so a transaction that outlasts `checkAfterMs` fails instead of losing its records.
+ * The first row for a ref is its verdict. A transaction inserts 'commit' before its work, and a check inserts 'rollback'.
+ * The primary key lets only one of them succeed. So whichever COMMIT stores the work also stores the verdict, and no
+ * transaction commits after a check has answered 'rollback'.
  */
 export const SCHEMA = `CREATE TABLE IF NOT EXISTS outbox_verdicts (
   ref text PRIMARY KEY, verdict text NOT NULL, decided_at timestamptz NOT NULL DEFAULT now())`;
 
+const ROLLED_BACK = 'The transaction was rolled back by its own work.';
+
+/** After a ROLLBACK, further statements would commit without the verdict. Returns a function that ends the watch. */
+function closeAfterRollback(connection) {
+  const wire = connection.connection;
+  const onCommand = ({ text }) => text === 'COMMIT' && unwatch();
+  const onReady = ({ status }) => {
+    const isInTransaction = status !== 'I';
+    if (isInTransaction) return;
+    wire.stream.destroy();
+    connection.query = () => Promise.reject(new Error(ROLLED_BACK));
+  };
+  const unwatch = () => wire.off('commandComplete', onCommand).off('readyForQuery', onReady);
+  wire.on('commandComplete', onCommand).prependListener('readyForQuery', onReady);
+  return unwatch;
+}
+
 export function postgresOutbox(client, pool, name, options = {}) {
-  /** If the transaction has inserted its row but is still open, this waits for its end. */
+  /** Waits for the end of an open transaction. After five seconds it fails and frees its connection, and is retried. */
   async function check(ref) {
     const { rows } = await pool.query(
-      `INSERT INTO outbox_verdicts (ref, verdict) VALUES ($1, 'rollback')
+      `INSERT INTO outbox_verdicts (ref, verdict) SELECT $1, 'rollback' FROM set_config('lock_timeout', '5s', true)
        ON CONFLICT (ref) DO UPDATE SET ref = EXCLUDED.ref RETURNING verdict`,
       [ref],
     );
     return rows[0].verdict;
   }
 
-  const outbox = client.outbox(name, { ...options, check });
-  const leaveToCheck = (error) => console.warn(`Outbox ${name} decides later: ${error.message}`);
-
-  /** Runs `work(connection)` in a transaction, and appends the records if and only if that commits. */
-  async function transaction(records, work) {
-    const prepared = await outbox.prepare(records);
+  async function inTransaction(ref, work) {
     const connection = await pool.connect();
-    // Without a listener, a connection that breaks between two queries would end the process.
-    connection.on('error', leaveToCheck);
+    // Without a listener, a connection that breaks between two queries would end the process. The next query fails.
+    const ignore = () => undefined;
+    connection.on('error', ignore);
+    let isCommitting = false;
     let result;
     try {
-      // A ROLLBACK in `work` reverts this setting. Unlike SET LOCAL, it survives a COMMIT there.
-      await connection.query(`BEGIN; SET logdrive.ref = ${connection.escapeLiteral(prepared.ref)}`);
-      result = await work(connection);
-      const { rows } = await connection.query(`SELECT current_setting('logdrive.ref', true) AS ref`);
-      if (rows[0].ref !== prepared.ref) throw new Error('The transaction was rolled back by its own work.');
+      await connection.query('BEGIN');
       const { rowCount } = await connection.query(
         `INSERT INTO outbox_verdicts (ref, verdict) VALUES ($1, 'commit') ON CONFLICT DO NOTHING`,
-        [prepared.ref],
+        [ref],
       );
-      if (rowCount === 0) throw new Error('The transaction took longer than checkAfterMs and was rolled back.');
+      if (rowCount === 0) throw new Error('The transaction waited longer than checkAfterMs for its connection.');
+      const unwatch = closeAfterRollback(connection);
+      result = await work(connection);
+      const { rows } = await connection.query('SELECT verdict FROM outbox_verdicts WHERE ref = $1', [ref]);
+      if (rows[0]?.verdict !== 'commit') throw new Error(ROLLED_BACK);
+      unwatch();
+      isCommitting = true;
       await connection.query('COMMIT');
-      connection.off('error', leaveToCheck).release();
+      connection.off('error', ignore).release();
     } catch (error) {
       // Closing the connection rolls back. A COMMIT whose response was lost may have succeeded, so the table decides.
       connection.release(true);
-      const verdict = await check(prepared.ref).catch(leaveToCheck);
-      if (verdict === 'rollback') await prepared.rollback().catch(leaveToCheck);
-      if (verdict !== 'commit') throw error;
+      if (!isCommitting || (await check(ref)) !== 'commit') throw error;
     }
-    await prepared.commit().catch(leaveToCheck);
     return result;
   }
 
-  return { transaction, stop: () => outbox.stop() };
+  const outbox = client.outbox(name, { ...options, check });
+  return {
+    /** Runs `work(connection)` in a transaction, and appends the records if and only if that commits. */
+    transaction: (records, work) => outbox.transaction(records, (ref) => inTransaction(ref, work)),
+    stop: () => outbox.stop(),
+  };
 }

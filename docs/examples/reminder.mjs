@@ -10,22 +10,32 @@ const REMIND_AFTER_MS = 30_000;
 const database = new DatabaseSync('reminders.db');
 database.exec('PRAGMA busy_timeout = 5000');
 database.exec('CREATE TABLE IF NOT EXISTS orders (id INTEGER PRIMARY KEY, paid INTEGER)');
+database.exec('CREATE TABLE IF NOT EXISTS verdicts (ref TEXT PRIMARY KEY, verdict TEXT)');
 const findOrder = (id) => database.prepare('SELECT paid FROM orders WHERE id = ?').get(id);
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
 const reminders = await client.queue('order-reminders');
-// If a process dies between prepare() and commit(), another one looks for the order.
-const outbox = client.outbox('order-reminders', { check: (id) => (findOrder(id) ? 'commit' : 'rollback') });
+const outbox = client.outbox('order-reminders', { check });
+
+/** Returns the verdict of a transaction whose process is silent. Without one, it keeps the transaction from committing. */
+function check(ref) {
+  database.prepare("INSERT OR IGNORE INTO verdicts VALUES (?, 'rollback')").run(ref);
+  return database.prepare('SELECT verdict FROM verdicts WHERE ref = ?').get(ref).verdict;
+}
 
 async function place(id) {
   const reminder = { topic: reminders, name: `order-${id}`, value: { id }, afterMs: REMIND_AFTER_MS };
-  const prepared = await outbox.prepare(reminder, { ref: id });
+  const prepared = await outbox.prepare(reminder);
+  database.exec('BEGIN IMMEDIATE');
   try {
+    database.prepare("INSERT INTO verdicts VALUES (?, 'commit')").run(prepared.ref);
     database.prepare('INSERT INTO orders VALUES (?, 0)').run(id);
   } catch (error) {
+    database.exec('ROLLBACK');
     await prepared.rollback();
     throw error;
   }
+  database.exec('COMMIT');
   await prepared.commit();
   console.log(`order ${id} is placed`);
 }

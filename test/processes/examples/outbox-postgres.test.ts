@@ -33,14 +33,19 @@ describe.skipIf(!HAS_POSTGRES)('the outbox for PostgreSQL', () => {
   afterEach(() => broker.stop());
 
   /** Places an order in a process of its own. `meanwhile` runs inside the transaction. */
-  function place(id: string, options: { meanwhile?: Work; own?: Client; through?: object } = {}): Promise<string> {
+  async function place(
+    id: string,
+    options: { meanwhile?: Work; own?: Client; through?: object } = {},
+  ): Promise<string> {
     const { meanwhile, own = broker.client(), through = pool } = options;
     const outbox = postgresOutbox(own, through, 'checkout', { checkAfterMs: CHECK_AFTER_MS });
-    return outbox.transaction({ topic: own.topic('orders', json()), value: { id } }, async (connection: Connection) => {
+    const record = { topic: own.topic('orders', json()), value: { id } };
+    const { result } = await outbox.transaction(record, async (connection: Connection) => {
       await connection.query('INSERT INTO orders VALUES ($1)', [id]);
       await meanwhile?.(connection);
       return id;
     });
+    return result;
   }
 
   /** A pool in which `commit` stands in for the statement COMMIT. */
@@ -62,7 +67,7 @@ describe.skipIf(!HAS_POSTGRES)('the outbox for PostgreSQL', () => {
   }
 
   async function expectOrders(...ids: readonly string[]): Promise<void> {
-    expect(await isDecided()).toBe(true);
+    await checkUntil('the verdicts', isDecided);
     const expected = ids.map((id) => ({ id }));
     expect((await pool.query('SELECT id FROM orders ORDER BY id')).rows).toEqual(expected);
     // Records that were committed before this one are appended before it.
@@ -92,9 +97,37 @@ describe.skipIf(!HAS_POSTGRES)('the outbox for PostgreSQL', () => {
     await expectOrders('a', 'c');
   });
 
-  test('fails a transaction that outlasts checkAfterMs, and accepts its retry', async () => {
-    const meanwhile = (): Promise<void> => checkUntil('the rollback', isDecided);
-    await expect(place('a', { meanwhile })).rejects.toThrow('longer than checkAfterMs');
+  test('appends the record if its work commits and then throws', async () => {
+    const meanwhile: Work = (connection) =>
+      connection.query('BEGIN; COMMIT').then(() => Promise.reject(new Error('a later step')));
+    await expect(place('a', { meanwhile })).rejects.toThrow('a later step');
+    await expectOrders('a');
+  });
+
+  test('stores nothing that its work writes after a ROLLBACK', async () => {
+    const meanwhile: Work = async (connection) => {
+      await connection.query('ROLLBACK');
+      await connection.query(`INSERT INTO orders VALUES ('a')`);
+    };
+    await expect(place('a', { meanwhile })).rejects.toThrow('rolled back by its own work');
+    await expectOrders();
+  });
+
+  test('commits a transaction that outlasts checkAfterMs and the wait of its check', async () => {
+    const own = broker.client();
+    const events = own.events()[Symbol.asyncIterator]();
+    const meanwhile = async (): Promise<void> => {
+      await broker.advance(CHECK_AFTER_MS + 10_000);
+      for (let event = await events.next(); event.value.kind !== 'check-failed'; ) event = await events.next();
+    };
+    await place('a', { own, meanwhile });
+    await expectOrders('a');
+  });
+
+  test('fails a transaction that begins after its check, and accepts its retry', async () => {
+    const connect = (): Promise<Connection> => checkUntil('the rollback', isDecided).then(() => pool.connect());
+    const through = { connect, query: pool.query.bind(pool) };
+    await expect(place('a', { through })).rejects.toThrow('longer than checkAfterMs');
     expect((await pool.query('SELECT id FROM orders')).rows).toEqual([]);
     await place('a');
     await expectOrders('a');
