@@ -17,6 +17,7 @@ export interface Arrival extends Target {
 export class Arrivals {
   readonly invariant: Invariant;
   readonly #listeners = new Map<string, () => void>();
+  readonly #mayRepeat = new Map<string, () => boolean>();
   readonly #anomalies: Anomalies;
   readonly #targets = new Map<number, Target>();
   readonly #arrivals = new Map<string, Arrival>();
@@ -43,6 +44,11 @@ export class Arrivals {
     this.#listeners.set(value, onArrival);
   }
 
+  /** The value may arrive again while `isAllowed` returns true. */
+  allowRepeat(value: string, isAllowed: () => boolean): void {
+    this.#mayRepeat.set(value, isAllowed);
+  }
+
   of(value: string): Arrival | undefined {
     return this.#arrivals.get(value);
   }
@@ -59,6 +65,7 @@ export class Arrivals {
     if (this.isClosed(target.topic, key))
       this.#anomalies.add('append-after-close', `${value} is at ${placeOf(arrival)}, after the close of stream ${key}`);
     if (first !== undefined) {
+      if (this.#mayRepeat.get(value)?.() === true) return;
       this.#anomalies.add('duplicate', `${value} is at ${placeOf(first)} and at ${placeOf(arrival)}`);
       return;
     }

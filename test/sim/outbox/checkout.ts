@@ -1,12 +1,13 @@
 /**
  * An application with an outbox. It commits, rolls back, stalls or gives up in the middle, and tries a transaction
- * again with the same `ref`, also while another process does. Its checks throw and hang until the faults end.
+ * again with the same `ref`, also while another process does, and with the same or other records. Its checks throw and
+ * hang until the faults end. Its calls of transaction() follow the manual: they fail after a check's rollback.
  */
 import type { Outbox, Prepared } from '../../../src/client/outbox.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { CHECK_MS_MAX, type LogError, type Verdict } from '../../../src/protocol/index.ts';
 import { failure, isRefusal, orUndefined, type SimClient } from '../clients/client-world.ts';
-import type { Targets } from '../delayed/targets.ts';
+import type { TargetRecord, Targets } from '../delayed/targets.ts';
 import { fromRange } from '../workloads/ranges.ts';
 import type { Attempt, OutboxOracle } from './outbox-oracle.ts';
 
@@ -45,25 +46,54 @@ export class Checkout {
     while (!world.isOver) {
       it.countOperation();
       if (random.chance(0.03)) this.#outbox = this.#open();
-      await this.#transact();
+      await (random.chance(0.25) ? this.#transactInOneCall() : this.#transact());
       if (this.#prepared.length > 0 && random.chance(0.25)) await this.#decideAgain(...random.pick(this.#prepared));
       await it.sleep(random.below(200));
+    }
+  }
+
+  #newRecords(name: string): readonly TargetRecord[] {
+    const { random } = this.#it;
+    const targets = this.#targets;
+    return Array.from({ length: 1 + random.below(4) }, (_, at) => ({
+      topic: targets.pickTopic(random),
+      key: random.chance(0.85) ? targets.pickKey(random) : undefined,
+      value: targets.padded(`${name}/${at}`, random),
+    }));
+  }
+
+  async #transactInOneCall(): Promise<void> {
+    const it = this.#it;
+    const { random } = it;
+    const name = `${it.name}.${this.#made++}`;
+    const attempt = this.#oracle.begin(name, name, this.#newRecords(name));
+    const { transaction } = attempt;
+    const databaseError = new Error('the transaction has failed');
+    const work = async (): Promise<void> => {
+      this.#oracle.prepared(attempt);
+      await it.sleep(random.below(random.chance(0.2) ? 2 * CHECK_AFTER_MS : 20));
+      if (transaction.answers.has('rollback') || random.chance(0.1)) throw databaseError;
+      transaction.isStored = true;
+      // The response to COMMIT is lost.
+      if (random.chance(0.2)) throw databaseError;
+      attempt.sent.add('commit');
+    };
+    try {
+      const { delivery } = await this.#outbox.transaction(attempt.records, work, { ref: name });
+      this.#oracle.committed(attempt, delivery);
+    } catch (error) {
+      if (error !== databaseError && isRefusal(error) && attempt.outcome === 'unknown') attempt.outcome = 'refused';
     }
   }
 
   async #transact(): Promise<void> {
     const it = this.#it;
     const { random } = it;
-    const targets = this.#targets;
     const name = `${it.name}.${this.#made++}`;
     const isRetry = this.#refs.length > 0 && random.chance(0.3);
     const ref = isRetry ? random.pick(this.#refs.slice(-RETRIED_REFS)) : `order-${this.#refs.length}`;
     if (!isRetry) this.#refs.push(ref);
-    const records = Array.from({ length: 1 + random.below(4) }, (_, at) => ({
-      topic: targets.pickTopic(random),
-      key: random.chance(0.85) ? targets.pickKey(random) : undefined,
-      value: targets.padded(`${name}/${at}`, random),
-    }));
+    const records = (isRetry && random.chance(0.7) && this.#oracle.recordsOf(ref)) || this.#newRecords(name);
     const attempt = this.#oracle.begin(ref, name, records);
     let prepared: Prepared;
     try {
@@ -101,9 +131,11 @@ export class Checkout {
     } catch (error) {
       failure(error);
       const { code } = error as LogError;
-      if (code === 'DECIDED') this.#oracle.decided(attempt, verdict === 'commit' ? 'rollback' : 'commit');
+      if (code === 'DECIDED' && verdict === 'commit') this.#oracle.commitRefused(attempt);
+      if (code === 'DECIDED' && verdict === 'rollback') this.#oracle.decided(attempt, 'commit');
       if (code === 'NOT_FOUND') this.#oracle.notFound(attempt);
     }
+    if (verdict === 'commit') this.#oracle.mayBePreparedAgain(attempt);
   }
 
   async #check(ref: string): Promise<Verdict> {

@@ -1,7 +1,7 @@
 /**
  * Checks P23: the records of a transaction are all appended, each once, or none, as the first verdict says. Of the
  * attempts with one `ref`, one is appended. When commit() resolves, the records are in their topics or its result says
- * why not.
+ * why not. Only a retry with the same records counts as a repeat, and no check keeps commit() from appending.
  */
 import type { Verdict } from '../../../src/protocol/index.ts';
 import type { Arrivals } from '../delayed/arrivals.ts';
@@ -23,7 +23,7 @@ export interface Transaction {
   readonly answers: Set<Verdict>;
 }
 
-/** One call of prepare(). */
+/** One call of prepare() or transaction(). Retries with the same records share one list. */
 export interface Attempt {
   readonly name: string;
   readonly transaction: Transaction;
@@ -57,7 +57,10 @@ export class OutboxOracle {
   begin(ref: string, name: string, records: readonly TargetRecord[]): Attempt {
     const transaction = this.#transactions.get(ref) ?? { ref, attempts: [], isStored: false, answers: new Set() };
     this.#transactions.set(ref, transaction);
-    const mayBeDropped = this.#targets.watch();
+    const first = transaction.attempts.find((attempt) => attempt.records === records);
+    if (first !== undefined)
+      for (const { value } of records) this.#arrivals.allowRepeat(value, () => !this.#isWithinADay);
+    const mayBeDropped = first?.mayBeDropped ?? this.#targets.watch();
     const attempt: Attempt = { name, transaction, records, mayBeDropped, outcome: 'unknown', sent: new Set() };
     transaction.attempts.push(attempt);
     return attempt;
@@ -66,6 +69,21 @@ export class OutboxOracle {
   prepared(attempt: Attempt): void {
     attempt.outcome = 'prepared';
     attempt.isInTime = this.#isWithinADay;
+  }
+
+  /** The records of the latest attempt with this ref that was not refused. */
+  recordsOf(ref: string): readonly TargetRecord[] | undefined {
+    return this.#transactions.get(ref)?.attempts.findLast(({ outcome }) => outcome !== 'refused')?.records;
+  }
+
+  /** commit() has failed with DECIDED. */
+  commitRefused(attempt: Attempt): void {
+    if (!attempt.sent.has('rollback'))
+      this.#anomalies.add(
+        'lost-transaction',
+        `commit() of ${attempt.name} was refused, although it was not rolled back`,
+      );
+    this.decided(attempt, 'rollback');
   }
 
   /** Looks the transaction up in the database, for a check or an operator. */
@@ -81,6 +99,11 @@ export class OutboxOracle {
     if ((attempt.verdict ?? verdict) !== verdict)
       this.#anomalies.add('two-verdicts', `${attempt.name} had the verdict ${attempt.verdict}, and now has ${verdict}`);
     attempt.verdict ??= verdict;
+  }
+
+  /** A call that prepares the records again after a check's rollback has ended. */
+  mayBePreparedAgain(attempt: Attempt): void {
+    if (attempt.transaction.answers.has('rollback') && !this.#isWithinADay) attempt.isInTime = false;
   }
 
   /** The cluster does not know the attempt. */
@@ -117,9 +140,10 @@ export class OutboxOracle {
             `${shortValue(value)} never arrived in ${topic}, unlike others of ${ref}`,
           ]);
       }
-      if (begun.length > 0 || !attempts.some(isCommitted)) continue;
-      if (!attempts.some((attempt) => mayArrive(attempt) && this.#missingOf(attempt).length === 0))
-        missing.push(['lost-transaction', `${ref} is committed, but none of its attempts arrived`]);
+      for (const attempt of attempts.filter(isCommitted)) {
+        if (!begun.includes(attempt) && this.#missingOf(attempt).length > 0)
+          missing.push(['lost-transaction', `${attempt.name} of ${ref} is committed, but its records never arrived`]);
+      }
     }
     return missing;
   }
@@ -128,9 +152,11 @@ export class OutboxOracle {
     for (const [kind, text] of this.missing()) this.#anomalies.add(kind, text);
     for (const { ref, attempts } of this.#transactions.values()) {
       const arrived = attempts.filter((attempt) => this.#hasArrived(attempt));
-      for (const { name } of arrived.filter((attempt) => !mayArrive(attempt)))
+      const sharing = ({ records }: Attempt): Attempt[] => arrived.filter((other) => other.records === records);
+      const distinct = arrived.filter((attempt) => sharing(attempt)[0] === attempt);
+      for (const { name } of distinct.filter((attempt) => !sharing(attempt).some(mayArrive)))
         this.#anomalies.add('uncommitted-records', `${name} arrived, although it was not to be appended`);
-      const names = arrived.filter(({ isInTime }) => isInTime === true).map(({ name }) => name);
+      const names = distinct.filter((attempt) => sharing(attempt).every(isBoundByRef)).map(({ name }) => name);
       if (names.length > 1) this.#anomalies.add('repeated-ref', `${ref} arrived as ${names.join(' and ')}`);
     }
   }
@@ -154,6 +180,11 @@ export class OutboxOracle {
 function mayArrive({ outcome, verdict, isRepeat, sent, transaction }: Attempt): boolean {
   if (outcome === 'refused' || verdict === 'rollback' || isRepeat === true) return false;
   return sent.has('commit') || transaction.answers.has('commit');
+}
+
+/** Whether the attempt was prepared, also by a late commit(), only while the cluster had to remember its ref. */
+function isBoundByRef({ outcome, isInTime }: Attempt): boolean {
+  return outcome === 'refused' || isInTime === true;
 }
 
 /** Whether the attempt has the verdict commit, or cannot get another one. */

@@ -98,6 +98,11 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     edits: [{ file: OUTBOX, from: 'return offset >= oldest.offset;', to: 'return false;' }],
   },
   {
+    id: 'ref-hides-other-records',
+    mistake: 'Other records under a committed ref are accepted, and discarded as a repeat.',
+    edits: [{ file: OUTBOX, from: 'if (attempt.digest === undefined) return;', to: 'return;' }],
+  },
+  {
     id: 'commit-not-awaited',
     mistake: 'The commit of an outbox resolves before its records are in their topics.',
     edits: [

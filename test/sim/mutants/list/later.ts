@@ -155,6 +155,12 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     edits: [{ file: OUTBOX, from: 'this.#locks.get(name) ?? this.#loaded', to: 'this.#loaded' }],
   },
   {
+    id: 'outbox-late-commit-refused',
+    mistake: 'commit() gives up on records that a check has rolled back.',
+    test: 'test/testing/outbox-transactions.test.ts',
+    edits: [{ file: 'src/client/prepared.ts', from: '!isDecided(error) || this.#isRolledBack', to: 'error' }],
+  },
+  {
     id: 'outbox-trimmed',
     mistake: 'The log is trimmed although a transaction waits there for its verdict.',
     test: outboxTest,
