@@ -27,7 +27,7 @@ async function setUp() {
   };
   const compact = async (): Promise<void> => {
     await compactFor(broker, 8 * HOUR_MS);
-    expect((await rowsOf(client)).filter((row) => row.startsWith('ann'))).not.toContain('ann=');
+    expect((await rowsOf(client)).filter((row) => row.startsWith('ann'))).not.toContain('ann=null');
   };
   const warnings = () => write.mock.calls.filter(([line]) => WARNING.test(`${line}`));
   return { broker, client, table, events, follow, compact, warnings };
@@ -37,7 +37,7 @@ test('a cursor below a removed tombstone gets an event and one warning, also aft
   const { broker, client, events, follow, compact, warnings } = await setUp();
   await put(client, 'ann=1', 'bob=1');
   const before = await follow();
-  await put(client, 'ann=');
+  await put(client, 'ann=null');
   const after = await follow();
   await put(client, 'bob=2', 'bob=3');
   await compact();
@@ -69,7 +69,7 @@ test('read() and server-sent events fail below a removed tombstone, unless they 
   const { broker, client, table, compact } = await setUp();
   await put(client, 'a=1', 'b=1', 'ann=1');
   const { cursor, nextOffset } = await table.read();
-  await put(client, 'c=1', 'ann=');
+  await put(client, 'c=1', 'ann=null');
   await compact();
   for (const from of [cursor, { offset: nextOffset }]) {
     await expect(table.read({ from })).rejects.toMatchObject({ code: 'TRIMMED' });
@@ -94,7 +94,7 @@ test('a subscription that stalls for longer than the retention is told', async (
   await put(client, 'ann=1', ...['a', 'b', 'c'].map((key) => `${key}=${'.'.repeat(70_000)}`));
   const subscription = table.subscribe({ maxBufferedBytes: 64 * 1024 });
   await subscription.started();
-  await put(client, 'ann=');
+  await put(client, 'ann=null');
   await compact();
   const reading = async (): Promise<void> => {
     for await (const { key } of subscription) if (key === 'last') break;
@@ -113,7 +113,7 @@ test('a group that was away gets a problem and an event, unlike a group that beg
   };
   await put(client, 'bob=1', 'ann=1');
   await handle('old', 2);
-  await put(client, 'ann=');
+  await put(client, 'ann=null');
   await compact();
   await handle('new', 1);
   expect((await client.admin.describeGroup('new')).partitions[0]!.next).toBe(1);
@@ -135,7 +135,7 @@ test('a group whose first batch has failed is not new, although its position is 
   void failing.run(() => Promise.reject(new Error('a bug')));
   await broker.advance(1_500);
   await failing.drain();
-  await put(client, 'ann=');
+  await put(client, 'ann=null');
   await compact();
   await expect(table.subscribe({ group: 'cache' }).started()).rejects.toThrow(WARNING);
   expect(events).toMatchObject([{ from: 0, to: 2 }]);

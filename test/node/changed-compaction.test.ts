@@ -2,10 +2,8 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
-import { crc32c } from '../../src/partition/index.ts';
-import { encodeRecordBatch } from '../../src/protocol/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
-import { compactFor, HOUR_MS, put, rowsOf } from '../support/tables.ts';
+import { appendUnmarked, compactFor, HOUR_MS, put, rowsOf } from '../support/tables.ts';
 
 test('stored empty values and records without a key stay, and old tombstones get their whole retention', async () => {
   await using broker = await testBroker();
@@ -14,7 +12,7 @@ test('stored empty values and records without a key stay, and old tombstones get
   await put(client, '=a', '=b', 'blank=1', 'blank=', 'gone=1', 'gone=null', 'later=1');
   await broker.advance(10 * HOUR_MS);
   await client.admin.setCompaction('table', { tombstoneRetentionMs: 2 * HOUR_MS });
-  await put(client, 'later=', 'marked=empty');
+  await put(client, 'later=null', 'marked=empty');
   await expect(put(client, '=c')).rejects.toMatchObject({ code: 'INVALID' });
   await compactFor(broker, HOUR_MS);
   expect(await rowsOf(client)).toEqual(['=a', '=b', 'blank=', 'gone=null', 'later=null', 'marked=']);
@@ -27,15 +25,19 @@ test('compressed batches lose their old records, and a compressed append deletes
   await using client = await connect(broker.url!);
   await client.admin.createTopic({ name: 'table' });
   const long = Array.from({ length: 2_000 }, (_, at) => `row ${at}`).join();
-  const send = async (values: Readonly<Record<string, string>>): Promise<void> => {
+  const send = async (values: Readonly<Record<string, string>>, deletes = false): Promise<void> => {
     await using producer = client.topic('table', utf8).producer({ compression: 'gzip', lingerMs: 50 });
-    await Promise.all(Object.entries(values).map(([key, value]) => producer.send({ key, value })));
+    await Promise.all(
+      Object.entries(values).map(([key, value]) =>
+        producer.send({ key, value, isNull: deletes && value === '' ? true : undefined }),
+      ),
+    );
   };
   await send({ blank: '', gone: '1', kept: '1', last: long });
   const { partitions } = await client.admin.describeTopic('table');
   expect(partitions[0]!.diskBytes).toBeLessThan(long.length);
   await client.admin.setCompaction('table', { tombstoneRetentionMs: HOUR_MS });
-  await send({ gone: '', last: long });
+  await send({ gone: '', last: long }, true);
   await compactFor(broker, 8 * HOUR_MS);
   expect(await rowsOf(broker.client())).toEqual(['blank=', 'kept=1']);
 });
@@ -75,15 +77,15 @@ test('a tombstone stays for its whole retention after a longer minimum lag, also
   const client = broker.client();
   const compaction = { minLagMs: 5 * HOUR_MS, tombstoneRetentionMs: 4 * HOUR_MS };
   await client.admin.createTopic({ name: 'table', compaction });
-  await put(client, 'k=1', 'k=');
+  await put(client, 'k=1', 'k=null');
   await compactFor(broker, 4 * HOUR_MS);
-  expect(await rowsOf(client)).toEqual(['k=1', 'k=']);
+  expect(await rowsOf(client)).toEqual(['k=1', 'k=null']);
   await compactFor(broker, 2 * HOUR_MS);
-  expect(await rowsOf(client)).toEqual(['k=']);
+  expect(await rowsOf(client)).toEqual(['k=null']);
   await broker.kill('leader');
   await broker.restart();
   await compactFor(broker, 3 * HOUR_MS);
-  expect(await rowsOf(client)).toEqual(['k=']);
+  expect(await rowsOf(client)).toEqual(['k=null']);
   await compactFor(broker, 8 * HOUR_MS);
   expect(await rowsOf(client)).toEqual([]);
 });
@@ -91,10 +93,10 @@ test('a tombstone stays for its whole retention after a longer minimum lag, also
 test('a topic without keepsEmpty refuses an empty value that is no deletion', async () => {
   await using broker = await testBroker();
   const client = broker.client();
-  await client.admin.createTopic({ name: 'table', compaction: {} });
-  await put(client, 'k=');
+  await client.admin.createTopic({ name: 'table', compaction: { keepsEmpty: false } });
+  await put(client, 'k=null');
   await expect(put(client, 'k=empty')).rejects.toThrow('keepsEmpty');
-  expect(await rowsOf(client)).toEqual(['k=']);
+  expect(await rowsOf(client)).toEqual(['k=null']);
   await client.admin.createTopic({ name: 'chats', streams: true });
   await expect(client.admin.setCompaction('chats', {})).rejects.toThrow('it has streams');
 });
@@ -107,12 +109,7 @@ test.for([
   const client = broker.client();
   await client.admin.createTopic({ name: 'source', ...settings });
   await client.admin.createTopic({ name: 'table', compaction: { keepsEmpty: true } });
-  // This is how a client of 0.11.0 deletes a key.
-  const appender = await client.topic('source').batchAppender(0);
-  await appender.append(
-    encodeRecordBatch([{ key: Buffer.from('k'), value: Buffer.alloc(0) }], { nowMs: 1, crc32c }),
-    1,
-  );
+  await appendUnmarked(client, 'source', ['k=']);
   const url = `http://${new URL(broker.url!).host}/v1/topics`;
   const type = 'application/x-ndjson';
   const body = await (await fetch(`${url}/source/records?offset=0&nulls=true`, { headers: { accept: type } })).text();
@@ -130,9 +127,8 @@ test('null and empty survive a copy through NDJSON', async () => {
   const type = 'application/x-ndjson';
   const linesOf = async (query: string): Promise<string> =>
     await (await fetch(`${url}/records?${query}`, { headers: { accept: type } })).text();
-  // Older nodes refuse a line with the field.
-  expect(await linesOf('offset=0')).not.toContain('isNull');
-  expect(await linesOf('offset=0&nulls=true')).toContain('"isNull":true');
+  expect((await linesOf('offset=0')).match(/"isNull":\w+/g)).toEqual(['"isNull":true']);
+  expect(await linesOf('offset=0&nulls=true')).toContain('"isNull":false');
   await client.admin.setCompaction('table', {});
   const body = await linesOf('offset=0');
   const posted = await fetch(`${url}/records`, { method: 'POST', headers: { 'content-type': type }, body });

@@ -1,5 +1,7 @@
 /** Writes and reads the topic `table` as rows of `key=value`. */
 import { type Client, utf8 } from '../../src/client/index.ts';
+import { crc32c } from '../../src/partition/index.ts';
+import { encodeRecordBatch } from '../../src/protocol/index.ts';
 import type { TestBroker } from '../../src/testing/index.ts';
 
 export const HOUR_MS = 3_600_000;
@@ -10,6 +12,16 @@ export async function put(client: Client, ...rows: readonly string[]): Promise<v
     const value = text === 'null' || text === 'empty' ? { value: '', isNull: text === 'null' } : { value: text! };
     await client.topic('table', utf8).append({ key: key || undefined, partition: 0, ...value });
   }
+}
+
+/** Appends empty values without `isNull`, as a client of 0.11.0 does. A compacted topic needs feature level 16. */
+export async function appendUnmarked(client: Client, topic: string, rows: readonly string[]): Promise<void> {
+  const records = rows
+    .map((row) => row.split('='))
+    .map(([key, value]) => ({ key: Buffer.from(key!), value: Buffer.from(value!) }));
+  const appender = await client.topic(topic).batchAppender(0);
+  await appender.append(encodeRecordBatch(records, { nowMs: 1_000, crc32c }), records.length);
+  appender.close();
 }
 
 export async function rowsOf(client: Client): Promise<readonly string[]> {

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { utf8 } from '../../../src/index.ts';
 import { BATCH_OVERHEAD_BYTES, crc32cPortable, verifyBatch } from '../../../src/protocol/index.ts';
 import { eventually } from '../../support/eventually.ts';
+import { appendUnmarked } from '../../support/tables.ts';
 import { startNode } from './support/connect.ts';
 import { batchOf, consumed, fetchFrom, fetchRequest, produce } from './support/requests.ts';
 
@@ -65,12 +66,12 @@ test('a compacted batch is left out if all its records are below the offset', as
 
 test.each([
   ['null in a compacted topic', { compaction: {} }, null],
+  ['null in one without keepsEmpty', { compaction: { keepsEmpty: false } }, null],
   ['empty in another topic', {}, ''],
-])("the empty value of logdrive's client is %s", async (_, settings, value) => {
-  const { client, connect } = await startNode();
+])("the unmarked empty value of logdrive's client is %s", async (_, settings, value) => {
+  const { client, connect } = await startNode({ featureLevelMax: 16 });
   await client.admin.createTopic({ name: 'users', ...settings });
-  const users = client.topic('users', utf8);
-  await users.appendBatch(['', 'v', ''].map((each, at) => ({ key: `k${at}`, value: each, timestamp: 1_000 })));
+  await appendUnmarked(client, 'users', ['k0=', 'k1=v', 'k2=']);
   const { records } = await fetchFrom(await connect(), 'users');
   verifyBatch(records, crc32cPortable);
   const expected = batchOf([value, 'v', value].map((each, at) => ({ key: `k${at}`, value: each })));

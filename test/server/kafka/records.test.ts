@@ -123,7 +123,7 @@ test('with acks=0, requests count after the client has closed, and a failure clo
 
 test('a compacted topic refuses an empty value, and takes null', async () => {
   const { wire, client, log } = await begin();
-  await client.admin.createTopic({ name: 'table', compaction: {} });
+  await client.admin.createTopic({ name: 'table', compaction: { keepsEmpty: false } });
   for (const codec of [{}, { attributes: 1, transform: gzipSync }]) {
     const send = (value: string | null) => produce(wire, 'table', batchOf([{ key: 'k', value }], codec));
     expect(await send('')).toMatchObject({

@@ -30,7 +30,7 @@ test('a copy follows compaction and growth, and a failback follows a change afte
     await mirror.round('table');
     await eu.admin.setCompaction('table', { minLagMs: 5 });
     await eu.admin.run('setPartitions', { topic: 'table', partitions: 2, evenIfCompacted: true });
-    await put(eu.client, 'gone=');
+    await put(eu.client, 'gone=null');
     await mirror.round('table');
   }
   await us.promote();
@@ -81,7 +81,7 @@ test('a mirror whose polls are outdated notices the missed deletion of an empty 
   await mirror.round('table');
   [isBlocked, reads] = [true, 0];
   await eu.admin.setCompaction('table', COMPACTION);
-  await put(eu.client, 'blank=');
+  await put(eu.client, 'blank=null');
   await compactFor(eu.broker, 8 * HOUR_MS);
   expect(await rowsOf(eu.client)).toEqual([]);
   isBlocked = false;
@@ -93,7 +93,7 @@ test('a copy without keepsEmpty gets records until an empty value would delete i
   await using us = await Region.start();
   await using scene = await Scene.start();
   await eu.admin.createTopic({ name: 'table', compaction: { keepsEmpty: true, minLagMs: 5 } });
-  await put(eu.client, 'k=1', 'gone=');
+  await put(eu.client, 'k=1', 'gone=null');
   await scene.save('without', { client: eu.client, topics: ['table'] });
   {
     await using mirror = new Mirror(eu, us, { target: withoutOptions });
@@ -157,7 +157,7 @@ test('an increment brings no key back that was forgotten under a change that has
   await put(source, 'gone=old', 'k=kept');
   await site.save();
   await source.admin.setCompaction('table', { tombstoneRetentionMs: 1_000 });
-  await put(source, 'gone=');
+  await put(source, 'gone=null');
   await compactFor(eu, HOUR_MS);
   expect(await rowsOf(source)).toEqual(['k=kept']);
   await source.admin.setCompaction('table', { tombstoneRetentionMs: null });

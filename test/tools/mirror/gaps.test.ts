@@ -15,7 +15,7 @@ afterEach(() => Promise.all([eu, us].map((region) => region[Symbol.asyncDispose]
 
 async function put(region: Region, ...pairs: readonly string[]): Promise<void> {
   for (const [key, value] of pairs.map((pair) => pair.split('='))) {
-    await region.client.topic('accounts', utf8).append({ key: key!, value: value! });
+    await region.client.topic('accounts', utf8).append({ key: key!, value: value!, isNull: value === '' });
   }
 }
 
