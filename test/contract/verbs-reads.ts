@@ -153,8 +153,8 @@ export const READ_CASES: readonly VerbCase[] = [
     title: 'an answer says which node gave it, at what level, and up to where that node is',
     run: async (verbs, topic) => {
       await sixRecords(verbs, topic);
-      const page = await verbs.read(topic, { from: { offset: 4 } });
-      expect(page).toMatchObject({ level: 'linearizable', node: verbs.node, appliedOffset: 6, tail: 6 });
+      const page = await verbs.read(topic, { from: { offset: 4 }, level: 'any' });
+      expect(page).toMatchObject({ level: 'any', node: verbs.node, appliedOffset: 6, tail: 6 });
       expect(page.term).toBeGreaterThan(0);
     },
   },

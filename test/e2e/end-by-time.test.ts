@@ -64,13 +64,19 @@ describe('a time in the past', () => {
   test('ends a read, which then does not wait', async () => {
     const { topic, noon } = await twoDays('read');
     const to = { timestamp: noon };
-    const { records, nextOffset } = await topic.read({ to });
+    const { records, nextOffset } = await topic.read({ partition: 0, to });
     expect([records.map(({ value }) => value), nextOffset]).toEqual([['a', 'b'], 2]);
     const startedMs = performance.now();
-    expect(await topic.read({ from: { offset: 2 }, to, waitMs: 20_000 })).toMatchObject({ records: [], nextOffset: 2 });
-    expect(await topic.read({ from: 'latest', to, waitMs: 20_000 })).toMatchObject({ records: [], nextOffset: 4 });
+    expect(await topic.read({ partition: 0, from: { offset: 2 }, to, waitMs: 20_000 })).toMatchObject({
+      records: [],
+      nextOffset: 2,
+    });
+    expect(await topic.read({ partition: 0, from: 'latest', to, waitMs: 20_000 })).toMatchObject({
+      records: [],
+      nextOffset: 4,
+    });
     expect(performance.now() - startedMs).toBeLessThan(10);
-    expect((await topic.read({ from: { offset: 1 }, to: { offset: 3 } })).records).toHaveLength(2);
+    expect((await topic.read({ partition: 0, from: { offset: 1 }, to: { offset: 3 } })).records).toHaveLength(2);
   });
 
   test('also works in a trimmed topic', async () => {
@@ -83,11 +89,13 @@ describe('a time in the past', () => {
 
   test('ends a read over HTTP, as JSON, NDJSON and events', async () => {
     const { noon } = await twoDays('http');
-    const page = await (await fetch(recordsUrl('http', `until=${noon}&waitMs=20000`))).json();
+    const page = await (await fetch(recordsUrl('http', `partition=0&until=${noon}&waitMs=20000`))).json();
     expect(page).toMatchObject({ records: [{ value: 'a' }, { value: 'b' }], nextOffset: 2, tail: 4 });
-    const rest = await (await fetch(recordsUrl('http', `until=${noon}&offset=2&waitMs=20000`))).json();
+    const rest = await (await fetch(recordsUrl('http', `partition=0&until=${noon}&offset=2&waitMs=20000`))).json();
     expect(rest).toMatchObject({ records: [], nextOffset: 2 });
-    const lines = await fetch(recordsUrl('http', `until=${noon}`), { headers: { accept: 'application/x-ndjson' } });
+    const lines = await fetch(recordsUrl('http', `partition=0&until=${noon}`), {
+      headers: { accept: 'application/x-ndjson' },
+    });
     expect(lines.headers.get('logdrive-next-offset')).toBe('2');
     expect((await lines.text()).split('\n')).toHaveLength(3);
     const accept = 'text/event-stream';
@@ -121,7 +129,7 @@ describe('a time in the future', () => {
   test('ends an event stream and a waiting read', async () => {
     await twoDays('stream');
     const until = Date.now() + AHEAD_MS;
-    const waiting = fetch(recordsUrl('stream', `until=${until}&offset=latest&waitMs=20000`));
+    const waiting = fetch(recordsUrl('stream', `partition=0&until=${until}&offset=latest&waitMs=20000`));
     const events = await fetch(recordsUrl('stream', `until=${until}`), { headers: { accept: 'text/event-stream' } });
     await client.topic('stream', utf8).append({ value: 'e', partition: 1 });
     expect((await events.text()).match(/"value"/g)).toHaveLength(9);

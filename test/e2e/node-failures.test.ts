@@ -217,7 +217,9 @@ describe('a node that is cut off', () => {
     await orders.append({ value: 1 });
     await sleep(1_000);
     for (const id of IDS) cluster.set(id, 'cut off');
-    for (let call = 0; call < 20; call++, await sleep(1_000)) expect((await orders.read()).records).toHaveLength(1);
+    for (let call = 0; call < 20; call++, await sleep(1_000)) {
+      expect((await orders.read({ level: 'any' })).records).toHaveLength(1);
+    }
     for (const id of ['n2', 'n3']) cluster.set(id, 'up');
     expect(await orders.append({ value: 2 })).toMatchObject({ offset: 1 });
   });
@@ -322,7 +324,9 @@ describe('a node that is cut off', () => {
       for (const id of ['n1', 'n2']) cluster.set(id, state);
       await sleep(10_000);
       const beganMs = Date.now();
-      for (let call = 0; call < 200; call++, await sleep(100)) expect((await orders.read()).records).toHaveLength(1);
+      for (let call = 0; call < 200; call++, await sleep(100)) {
+        expect((await orders.read({ level: 'any' })).records).toHaveLength(1);
+      }
       // The pauses take 20 s, and the first read needs 3 s to give up on a hung node.
       expect(Date.now() - beganMs).toBeLessThan(24_000);
       for (const id of ['n1', 'n2']) cluster.set(id, 'up');

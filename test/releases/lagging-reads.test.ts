@@ -10,7 +10,7 @@ import { hasReleased, Released } from '../support/released.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 
-test.runIf(hasReleased)('a client of the previous release reads the last records without a majority', async () => {
+test.runIf(hasReleased)('a client of the previous release reads without a majority, but not from the end', async () => {
   await using broker = await testBroker({ nodes: 3, listen: true });
   const released = await (await Released.build()).client();
   const client = await released.connect(broker.url!.split(',')[0]!, { discover: false });
@@ -22,14 +22,11 @@ test.runIf(hasReleased)('a client of the previous release reads the last records
   for (const node of ['n2', 'n3']) await broker.kill(node);
   await sleep(5_000);
   const startMs = Date.now();
-  expect((await orders.read({ from: { last: 1 } })).records).toMatchObject([{ value: 'pen' }]);
-  const next = await orders
-    .subscribe({ from: { last: 2 } })
-    [Symbol.asyncIterator]()
-    .next();
+  expect((await orders.read({ from: { offset: 1 } })).records).toMatchObject([{ value: 'pen' }]);
+  const next = await orders.subscribe()[Symbol.asyncIterator]().next();
   expect(next.value).toMatchObject({ value: 'book' });
-  expect((await orders.read({ from: 'latest' })).nextOffset).toBe(2);
   expect(Date.now() - startMs).toBeLessThan(1_000);
+  await expect(orders.read({ from: 'latest' })).rejects.toMatchObject({ code: 'NO_LEADER' });
 });
 
 test.runIf(hasReleased)('a lagging follower finds the end of the log at a leader of the previous release', async () => {
@@ -63,8 +60,12 @@ test.runIf(hasReleased)('a lagging follower finds the end of the log at a leader
   for (const value of ['b', 'c']) await append(value);
 
   const orders = brokers[2]!.client().topic('orders', utf8);
-  expect(await orders.read()).toMatchObject({ node: 'n3', nextOffset: 1 });
-  expect(await orders.read({ from: { last: 1 } })).toMatchObject({ node: 'n1', records: [{ value: 'c' }] });
+  expect(await orders.read({ level: 'any' })).toMatchObject({ node: 'n3', nextOffset: 1 });
+  expect(await orders.read()).toMatchObject({ node: 'n1', nextOffset: 3 });
+  expect(await orders.read({ from: { last: 1 }, level: 'any' })).toMatchObject({
+    node: 'n1',
+    records: [{ value: 'c' }],
+  });
   const subscription = orders.subscribe({ from: 'latest' });
   await subscription.started();
   await append('d');
