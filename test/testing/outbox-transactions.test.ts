@@ -70,6 +70,12 @@ test.each(OUTCOMES)('transaction() follows a database that $outcome (slow: $isSl
   await expectValues(...(outcome === 'rolls back' ? [] : ['created']));
 });
 
+test('transaction() does not commit if its work returns a list with a promise that rejects', async () => {
+  const error = new Error('the database failed');
+  await expect(outbox.transaction(ORDER, () => [Promise.reject(error)])).rejects.toBe(error);
+  await expectValues();
+});
+
 test('transaction() leaves a verdict that it cannot send to the check of another process', async () => {
   const own = broker.client();
   const { delivery } = await own.outbox('checkout', { check }).transaction(ORDER, async (ref) => {
