@@ -102,6 +102,8 @@ describe.each(Object.entries(DRAINS))('%s', (_, drain) => {
 describe('a drain waits for a record in the background', () => {
   test.each(['Readable.from()', 'pipeline()'])('of a subscription that was given to %s', async (how) => {
     const { client, subscription, group } = await scene(connect(), false);
+    await subscription.started();
+    await subscription.save();
     let written = 0;
     const write = (_: unknown, __: unknown, done: () => void): void => {
       written += 1;
