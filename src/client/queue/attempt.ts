@@ -296,7 +296,7 @@ function unclearWait(misses: readonly Miss[]): Reject {
   return new Reject(
     `The job ${reasonOf(misses)}, but its handler has continued. If the wait has lost a race, pass it directly to ` +
       'Promise.race(), or move all other asynchronous work of the handler into steps. If the handler has caught the ' +
-      'error of the wait, rethrow that error.',
+      'error of the wait, rethrow that error, and use Promise.all() instead of Promise.allSettled().',
   );
 }
 
@@ -311,7 +311,7 @@ function finalFailure(name: string, cause: unknown): Reject {
 
 function failureBesideWait({ name, thrown }: Failure): Reject {
   return new Reject(
-    `${failureText(name, thrown)} A step that fails beside a wait fails the attempt, even if the handler catches the ` +
+    `${failureText(name, thrown)} A step that fails beside a wait fails the attempt, even if the handler ignores the ` +
       'error. To continue after the error, catch it inside the step, or await the step before the wait begins.',
     { cause: thrown },
   );

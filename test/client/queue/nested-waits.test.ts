@@ -34,7 +34,7 @@ async function scene(flow: Flow, answers: readonly string[] = [], timeoutMs = 60
     await job.step('first', () => undefined);
     await job.step('second', () => results.push(result));
   };
-  queue.work(handler, { timeoutMs, onFailed: (_, error) => void failures.push(String(error)) });
+  queue.work(handler, { timeoutMs, waitForHandler: false, onFailed: (_, error) => void failures.push(String(error)) });
   const reaches = (state: string) =>
     eventually(
       async () => {
@@ -87,10 +87,10 @@ test.each<[string, Flow]>([
     'whose winner runs a step',
     (job) => Promise.race([both(job).then(() => job.step('slow', () => pause(1_500))), deadline(job)]),
   ],
-])('a race %s keeps waiting, and a warning names the combination', async (_, flow) => {
-  const { reaches, warn } = await scene(flow, ['ann', 'bob']);
-  await reaches('postponed');
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('Pass waits directly to Promise.race()')]]);
+])('a race %s ends with its winner', async (_, flow) => {
+  const { results, failures, reaches, warn } = await scene(flow, ['ann', 'bob']);
+  await reaches('completed');
+  expect([results.length, failures, warn.mock.calls]).toEqual([1, [], []]);
 });
 
 test('all() of waits with timeoutMs ends at the deadline without a warning', async () => {
@@ -128,29 +128,34 @@ test.each<[string, Flow]>([
   ['all() and race() in all()', (job) => Promise.all([both(job), Promise.race([job.sleep('now', 0), deadline(job)])])],
   ['an undecided race', (job) => Promise.race([both(job), deadline(job)])],
   ['all() in all()', (job) => Promise.all([both(job), job.sleep('now', 0)])],
-])('%s with a slow catch keeps waiting, without failing or spinning', async (_, flow) => {
-  let caught = 0;
-  const swallow = (): Promise<void> => {
-    caught += 1;
-    return pause(20);
-  };
-  const { queue, id, results, failures, reaches } = await scene((job) => flow(job).catch(swallow), ['ann']);
+])('%s with a slow catch looks like a race that was won, and is refused', async (_, flow) => {
+  const { results, failures, reaches } = await scene((job) => flow(job).catch(() => pause(20)), ['ann']);
+  await reaches('dead');
+  expect([results, failures]).toEqual([[], [expect.stringContaining('rethrow that error')]]);
+});
+
+test('a single wait with a slow catch keeps waiting, without failing or spinning', async () => {
+  const swallow = vi.fn(() => pause(20));
+  const { queue, id, results, failures, reaches } = await scene((job) => job.waitFor('bob').catch(swallow));
   await pause(30_000);
   expect(await reaches('postponed')).toMatchObject({ error: 'waits for "bob"', attempts: [] });
-  expect([caught, results, failures]).toEqual([1, [], []]);
+  expect([swallow.mock.calls.length, results, failures]).toEqual([1, [], []]);
   await queue.answer(id, 'bob', 'bob');
   await reaches('completed');
 });
 
-test.each(RACES.flatMap(([name, flow]) => [1, 50_000].map((ms) => [name, ms, flow] as const)))(
-  '%s ends although %i ms of work outside of steps follow',
-  async (_, ms, flow) => {
-    const { results, failures, reaches } = await scene((job) => flow(job).then(() => pause(ms)), ['ann', 'bob']);
-    await pause(ms + 1_000);
-    expect([results.length, failures]).toEqual([1, []]);
-    await reaches('completed');
-  },
-);
+test.each(RACES)('%s is refused if work outside of steps follows', async (_, flow) => {
+  const { results, failures, reaches } = await scene((job) => flow(job).then(() => pause(50)), ['ann', 'bob']);
+  await reaches('dead');
+  expect([results, failures]).toEqual([[], [expect.stringContaining('pass it directly to Promise.race()')]]);
+});
+
+test('a plain race ends although work outside of steps follows', async () => {
+  const flow: Flow = (job) => Promise.race([job.waitFor('ann'), deadline(job)]).then(() => pause(5_000));
+  const { results, failures, reaches } = await scene(flow, ['ann']);
+  await reaches('completed');
+  expect([results.length, failures]).toEqual([1, []]);
+});
 
 test('the loser of a plain race throws at once', async () => {
   let caught: unknown;

@@ -139,7 +139,7 @@ export class OrderWorker implements Work {
       attempt.running -= 1;
       // The oracle does not learn of this result, so step() must never return it.
       if (attempt.job.signal.aborted && random.chance(0.7)) return 'half done';
-      if (!world.isOver && random.chance(failureChance)) throw new Error(`${name} has failed`);
+      if (!world.isOver && random.chance(failureChance)) throw failureOf(name);
       const make = random.pick(this.#results);
       this.#oracle.stepReturns(attempt, name, make(run));
       return make(run);
@@ -155,4 +155,9 @@ export class OrderWorker implements Work {
       throw error;
     });
   }
+}
+
+/** The error may be stored, and a stack would differ between machines. */
+function failureOf(step: string): Error {
+  return Object.assign(new Error(`${step} has failed`), { stack: '' });
 }

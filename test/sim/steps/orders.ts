@@ -44,6 +44,12 @@ export function someParts(random: Prng): readonly Part[] {
   return ['step', 'wait', ...PARTS.filter((part) => random.chance(part === 'park' ? 0.25 : 0.5))];
 }
 
+/** Drops the parts after a nested race. Some of them work outside of steps, which the worker would refuse. */
+export function allowed(parts: readonly Part[]): readonly Part[] {
+  const race = parts.findIndex((part) => part === 'deadline' || part === 'quorum');
+  return race < 0 ? parts : parts.slice(0, race + 1);
+}
+
 /** The names under which people answer. Nobody gives the other answer of `either` or a nested part. */
 export function questionsOf({ parts }: Order): readonly string[] {
   return parts.flatMap((part, at) => (ASKING.includes(part) ? [`${part}${at}`] : []));

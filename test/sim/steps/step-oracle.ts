@@ -25,6 +25,8 @@ export interface Attempt {
   isPostponed: boolean;
   /** The names for which waitFor() has found no answer. */
   readonly awaited: Set<string>;
+  /** Whether a step has returned after such a waitFor(), so that the job runs again at once. */
+  isRepeated?: boolean;
 }
 
 interface StepStory {
@@ -92,7 +94,8 @@ export class StepOracle {
     const busy = attempts.find((other) => isAfter(other) && isUnderWay(other));
     if (busy !== undefined) this.#violated(story, `begins again while its attempt in ${busy.worker.name} still runs`);
     if (isAfter(parkedBy)) this.#violated(story, 'begins again long before the end of its postpone()');
-    if (isAfter(waitsAfter) && ![...waitsAfter.awaited].some((name) => story.questions.get(name)?.sent.size)) {
+    const isAnswered = (name: string): boolean => Boolean(story.questions.get(name)?.sent.size);
+    if (isAfter(waitsAfter) && !waitsAfter.isRepeated && ![...waitsAfter.awaited].some(isAnswered)) {
       this.#violated(story, `waits for ${[...waitsAfter.awaited]}, and begins again without an answer`);
     }
     const attempt = { worker, job, story, running: 1, isPostponed: false, awaited: new Set<string>() };
@@ -136,7 +139,9 @@ export class StepOracle {
     story.steps.get(name)!.returned.push(result);
   }
 
-  stepResolved({ story }: Attempt, name: string, result: unknown): void {
+  stepResolved(attempt: Attempt, name: string, result: unknown): void {
+    const { story } = attempt;
+    attempt.isRepeated ||= attempt.awaited.size > 0;
     const step = story.steps.get(name);
     const possible = step?.stored === undefined ? (step?.returned ?? []) : [step.stored.result];
     if (step !== undefined && possible.some((each) => isDeepStrictEqual(each, result))) step.stored = { result };

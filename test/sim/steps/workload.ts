@@ -13,7 +13,7 @@ import { leaveGarbage, ReclaimOracle } from '../streams/reclaiming.ts';
 import { HOUR_MS } from '../workloads/skip-time.ts';
 import type { Workload, WorkloadContext } from '../workloads/workload.ts';
 import { OrderWorker } from './order-worker.ts';
-import { type Order, QUEUE, someParts, someResults, TIMED, TOPIC } from './orders.ts';
+import { allowed, type Order, QUEUE, someParts, someResults, TIMED, TOPIC } from './orders.ts';
 import { type OrderStory, StepOracle } from './step-oracle.ts';
 
 /** Producers are forgotten after a week, and other workloads skip time too. */
@@ -96,7 +96,7 @@ class Shop {
     const { random, sdk, world } = it;
     const kinds = [...someParts(random), ...TIMED.filter((part) => part === 'timeout' || random.chance(0.5))];
     for (let made = 0; made === 0 || !world.isHealed; made += 1) {
-      const parts = Array.from({ length: 1 + random.below(3) }, () => random.pick(kinds));
+      const parts = allowed(Array.from({ length: 1 + random.below(3) }, () => random.pick(kinds)));
       const [value, partition] = [{ name: `order ${made}`, parts }, random.below(partitions)];
       it.countOperation();
       const { offset } = (await sdk.topic(TOPIC, json<Order>()).append({ value, partition }).catch(none)) ?? {};

@@ -67,7 +67,7 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
   {
     id: 'nested-race-loser-blocks',
     mistake: 'A wait that has lost a nested race still blocks its job.',
-    edits: [{ file: 'src/client/queue/attempt.ts', from: 'group.hasLostNestedRace(races)', to: 'false' }],
+    edits: [{ file: 'src/client/queue/attempt.ts', from: 'outcomes < size', to: 'false' }],
     alone: ['steps'],
   },
   {
