@@ -155,7 +155,8 @@ export const queueCreate: Command = {
     ...CLIENT_FLAGS,
     from: {
       kind: 'text',
-      description: 'Where the queue starts: earliest (default), or latest for new records only.',
+      description:
+        'earliest, or latest for new records only. Default: after a deleted queue of this name, else earliest.',
       placeholder: 'PLACE',
     },
     ...SETTING_FLAGS,

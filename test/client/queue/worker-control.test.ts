@@ -248,7 +248,7 @@ test.each([true, false])('a full worker outlasts its deleted queue (recreated: %
   await started(1);
   await client.admin.deleteQueue('videos', 'videos');
   await sleep(40_000);
-  if (isRecreated) await client.queue('videos');
+  if (isRecreated) await client.queue('videos', { from: 'earliest' });
   runs[0]!.end();
   if (isRecreated) await started(2);
   else await expect(worker.closed).rejects.toMatchObject({ code: 'QUEUE_NOT_FOUND' });

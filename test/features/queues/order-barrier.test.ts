@@ -56,7 +56,7 @@ test.each([[[4]], [[4, 8]]])('a queue that is created after a growth to %j keeps
   await append(1, ['ann 2', 'bob 2']);
   await append(3, ['ann 3', 'bob 3']);
   await restart();
-  await admin.ensureQueue({ topic: 'orders', name: 'ship', order: 'key' });
+  await admin.ensureQueue({ topic: 'orders', name: 'ship', order: 'key', from: 'earliest' });
   expect(await work()).toEqual(['bob 1', 'bob 2', 'bob 3']);
 });
 

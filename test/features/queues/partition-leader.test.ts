@@ -28,7 +28,7 @@ test('a deletion from an earlier term does not close the next queue of that name
   await run('deleteQueue', { queue: 'send' });
   await cluster.time.advance(500);
   for (const to of [THREE.find((id) => id !== leader), leader]) await run('transferLeader', { partition: 0, to });
-  await run('createQueue', { queue: 'send' });
+  await run('createQueue', { queue: 'send', from: 'earliest' });
   const { taken } = await cluster.wait(take(cluster, A, { max: 1 }));
   await cluster.wait(take(cluster, A, { settle: acked(taken), max: 0 }));
   resume!();

@@ -201,13 +201,13 @@ describe('a work queue', () => {
     }
   });
 
-  test('starts from scratch when it is deleted and recreated', async () => {
+  test('starts from scratch when it is deleted and recreated from the earliest record', async () => {
     const cluster = await withQueue(3);
     const { taken } = await cluster.wait(take(cluster, A));
     await cluster.wait(take(cluster, A, { settle: acked(taken), max: 0 }));
     const broker = cluster.broker('n1');
     await cluster.wait(broker.run('deleteQueue', { topic: 'mails', queue: 'send' }));
-    await cluster.wait(broker.run('createQueue', { topic: 'mails', queue: 'send' }));
+    await cluster.wait(broker.run('createQueue', { topic: 'mails', from: 'earliest', queue: 'send' }));
     expect((await cluster.wait(take(cluster, A, { waitMs: 5_000 }))).values).toEqual(['m0', 'm1', 'm2']);
   });
 

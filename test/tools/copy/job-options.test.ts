@@ -346,7 +346,8 @@ describe('a backup', () => {
     await run(scene.eu);
     await admin.deleteQueue('mails', 'send');
     await scene.eu.advance(60_000);
-    const client = actingBefore(scene.source, 'listQueues', () => admin.ensureQueue({ topic: 'mails', name: 'send' }));
+    const queue = { topic: 'mails', name: 'send', from: 'earliest' } as const;
+    const client = actingBefore(scene.source, 'listQueues', () => admin.ensureQueue(queue));
     await scene.save('backup', { client });
     await scene.restore();
     const ran = await run(scene.us, 2_000);

@@ -129,7 +129,7 @@ const STORIES: Readonly<Record<string, (story: Story) => Promise<void>>> = {
     await broker.advance(2 * DAY_MS);
     await story.moment();
     await admin.deleteQueue('mails', 'send');
-    await admin.ensureQueue({ topic: 'mails', name: 'send' });
+    await admin.ensureQueue({ topic: 'mails', name: 'send', from: 'earliest' });
     await story.moment();
     await story.settle((job) => job.postpone({ afterMs: MONTH_MS }), reject);
     await story.moment();

@@ -50,7 +50,7 @@ describe('a rejected record', () => {
     await cluster.wait(broker.run('deleteQueue', { ...PLACE }));
     await cluster.time.advance(2_000);
     expect((await recordsOf(cluster, 'letters')).map(textOf)).toEqual(['m0', 'm1', 'm2']);
-    await cluster.wait(broker.run('createQueue', { ...PLACE, deadLetters: 'letters' }));
+    await cluster.wait(broker.run('createQueue', { ...PLACE, deadLetters: 'letters', from: 'earliest' }));
     // The letters are not those of the new queue, which gives out all records.
     expect(await cluster.wait(broker.run('redriveQueue', { ...PLACE }))).toEqual({ records: 0, more: false });
     expect(await rejectAll(cluster)).toBe(3);
