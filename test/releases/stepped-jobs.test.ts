@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { connect, createBroker, type Job } from '../../src/index.ts';
+import type { Job } from '../../src/client/index.ts';
+import { connect, createBroker } from '../../src/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';
 

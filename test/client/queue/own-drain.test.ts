@@ -174,13 +174,13 @@ describe.each(Object.entries(CALLS))('%s', (_, call) => {
   test('behind a promise that a handler races against its work completes no unfinished job', async () => {
     const { client, queue, counts } = await scene('a');
     let isSent = false;
+    const worker: Worker = queue.work(async () => {
+      await Promise.race([sleep(60_000).then(() => (isSent = true)), shutdown]);
+    });
     const shutdown = (async () => {
       await sleep(1_000);
       await call(worker, client);
     })();
-    const worker: Worker = queue.work(async () => {
-      await Promise.race([sleep(60_000).then(() => (isSent = true)), shutdown]);
-    });
     await sleep(59_000);
     expect(await counts()).toEqual({ held: 1, waiting: 0 });
     await sleep(2_000);

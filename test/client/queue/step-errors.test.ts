@@ -157,7 +157,7 @@ describe.each(['race', 'any'] as const)('Promise.%s()', (kind) => {
 
   test('of a step and a wait is refused before the step runs, even if the handler catches that', async () => {
     const { work, step, effects, failures, reaches } = await scene();
-    work((job) => first([step(job, 'render'), job.waitFor('canceled')]).catch(() => undefined));
+    work((job) => first([step(job, 'render'), job.waitFor('canceled')]).catch(() => job.ack()));
     await reaches('dead');
     expect([effects, failures.map(String)]).toEqual([[], [expect.stringContaining('AbortSignal.timeout()')]]);
   });
