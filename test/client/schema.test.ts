@@ -205,21 +205,22 @@ test('a deleted key of a compacted topic stays undefined', async () => {
 
 describe('a value that JSON changes', () => {
   const dated = z.object({ at: z.date() });
+  const misfit = 'Make the schema accept the JSON form';
   const slowly = (schema: StandardSchema): StandardSchema => ({
     '~standard': { version: 1, vendor: 'test', validate: async (value) => await schema['~standard'].validate(value) },
   });
 
   test.each([
-    ['a Date', dated, { at: new Date(0) }],
-    ['a Date, with an asynchronous schema', slowly(dated), { at: new Date(0) }],
-    ['a Set', z.set(z.number()), new Set([1])],
-    ['undefined in an array', z.array(z.number().optional()), [undefined]],
-    ['NaN', z.nan(), Number.NaN],
-  ])('is refused if readers would reject it: %s', async (_, schema, value) => {
+    ['a Date', dated, { at: new Date(0) }, misfit],
+    ['a Date, with an asynchronous schema', slowly(dated), { at: new Date(0) }, misfit],
+    ['a Set', z.set(z.number()), new Set([1]), 'value is an instance of Set, which JSON cannot represent'],
+    ['undefined in an array', z.array(z.number().optional()), [undefined], misfit],
+    ['NaN', z.nan(), Number.NaN, 'value is NaN, which JSON cannot represent'],
+  ])('is refused if readers would reject it: %s', async (_, schema, value, says) => {
     topics += 1;
     const { name } = await client.admin.createTopic({ name: `changed-${topics}`, streams: true });
     const topic = client.topic(name, json(schema as StandardSchema));
-    const refusal = { code: 'INVALID', message: expect.stringContaining('Make the schema accept the JSON form') };
+    const refusal = { code: 'INVALID', message: expect.stringContaining(says) };
     await expect(topic.append({ key: 'k', value })).rejects.toMatchObject(refusal);
     await expect(topic.stream('k').append(value)).rejects.toMatchObject(refusal);
     expect((await topic.tail()).offset).toBe(0);

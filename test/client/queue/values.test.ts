@@ -125,6 +125,17 @@ test.each(['map', 'forEach'] as const)('a batch comes again if a callback of %s(
   await running;
 });
 
+test('delivery waits for the promises that onGained returns in a list', async () => {
+  const client = await start();
+  await client.admin.createTopic({ name: 'mails' });
+  const topic = client.topic('mails', utf8);
+  await topic.append({ value: 'ada' });
+  const { sent, send } = mailer();
+  const subscription = topic.subscribe({ group: 'mailer', from: 'earliest', onGained: (gained) => gained.map(send) });
+  for await (const _ of subscription) break;
+  expect(sent).toEqual([0]);
+});
+
 test('a scheduled run is repeated if a promise in its list fails', async () => {
   const client = await start();
   const { sent, send } = mailer('ada');
