@@ -1,8 +1,16 @@
 /** A compacted topic refuses an empty value that does not say whether it deletes its key. */
 // @module-tag slow
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type Client, type Codec, type NewRecord, type Topic, tombstone, utf8 } from '../../src/client/index.ts';
-import { type TestBroker, testBroker } from '../../src/testing/index.ts';
+import {
+  type Client,
+  type Codec,
+  connect,
+  type NewRecord,
+  type Topic,
+  tombstone,
+  utf8,
+} from '../../src/client/index.ts';
+import { type Broker, createBroker } from '../../src/index.ts';
 
 /** As in Protocol Buffers, the default value has no bytes. */
 const counts: Codec<number, string> = {
@@ -25,9 +33,18 @@ const WAYS: Readonly<Record<string, Way>> = {
     await outbox.prepare({ topic, key, value });
   },
   exactlyOnce: async (topic, { key, value }, client) => {
+    const { offset: tail } = await client.topic('plain').tail();
     const subscription = client.topic('input').subscribe({ group: topic.name });
-    const running = subscription.run(({ append }) => append({ topic, key, value }), { exactlyOnce: true });
+    const events = client.events();
+    const running = subscription.run(
+      ({ attempt, append }) => {
+        if (attempt === 1) append({ topic, key, value });
+      },
+      { exactlyOnce: true },
+    );
     await Promise.all([running, subscription.caughtUp().then(() => subscription.drain())]);
+    if ((await client.topic('plain').tail()).offset > tail) return;
+    for await (const event of events) if (event.kind === 'batch-failed') throw event.error;
   },
   schedule: async (topic, { key, value }, client) => {
     await (await client.schedule('count', { everyMs: 60_000 }, { topic, key, value })).stop();
@@ -40,16 +57,22 @@ const SOLD_OUT = { key: 'book', value: 0 };
 const UNMARKED = 'an empty value without isNull';
 
 describe.each([16, 17])('at feature level %i', (level) => {
-  let broker: TestBroker;
+  let broker: Broker;
+  let client: Client;
 
   beforeAll(async () => {
-    broker = await testBroker({ listen: true, config: { featureLevelMax: level } });
-    const client = broker.client();
+    const log = { level: 'silent' } as const;
+    broker = await createBroker({ storage: 'memory', listen: '127.0.0.1:0', featureLevelMax: level, log });
+    await broker.ready();
+    client = await connect(broker.url!);
     for (const name of ['stock', 'posted', 'marked']) await client.admin.createTopic({ name, compaction: {} });
     for (const name of ['plain', 'input']) await client.admin.createTopic({ name });
     await client.topic('input', utf8).append({ value: 'order' });
   });
-  afterAll(() => broker.stop());
+  afterAll(async () => {
+    await client.close();
+    await broker.stop();
+  });
 
   async function post(path: string, body: object): Promise<string> {
     const url = `http://${new URL(broker.url!).host}/v1/${path}`;
@@ -60,22 +83,20 @@ describe.each([16, 17])('at feature level %i', (level) => {
   }
 
   test.each(Object.entries(WAYS))('%s refuses a message without bytes only for a compacted topic', async (_, way) => {
-    const client = broker.client();
-    await client.admin.describeTopic('stock');
     await expect(way(client.topic('stock', counts), SOLD_OUT, client)).rejects.toThrow(UNMARKED);
     await way(client.topic('plain', counts), SOLD_OUT, client);
     expect((await client.topic('stock').tail()).offset).toBe(0);
   });
 
   test('a new compacted topic keeps a marked empty value, and a tombstone suits any codec', async () => {
-    const marked = broker.client().topic('marked', counts);
+    const marked = client.topic('marked', counts);
     await marked.appendBatch([{ ...SOLD_OUT, isNull: false }, tombstone('book')]);
     expect((await marked.read()).records.map(({ isNull }) => isNull)).toEqual([false, true]);
   });
 
   test('the node refuses an unmarked value from level 17 on, and null with bytes at any level', async () => {
     const record = { key: 'book', value: '' };
-    const { admin } = broker.client();
+    const { admin } = client;
     const outcomeOf = (call: Promise<unknown>): Promise<string> => call.then(() => 'ok', String);
     const outcomes = [
       await post('topics/posted/records', { records: [record] }),

@@ -105,7 +105,7 @@ test.for([
   ['an uncompacted', {}, 'k='],
   ['a compacted', { compaction: { keepsEmpty: false } }, 'k=null'],
 ] as const)('NDJSON with nulls=true keeps the meaning of an empty value of %s topic', async ([, settings, row]) => {
-  await using broker = await testBroker({ listen: true, config: { featureLevelMax: 16 } });
+  await using broker = await testBroker({ listen: true });
   const client = broker.client();
   await client.admin.createTopic({ name: 'source', ...settings });
   await client.admin.createTopic({ name: 'table', compaction: { keepsEmpty: true } });

@@ -353,13 +353,14 @@ describe('the output', () => {
   );
 
   test('fails for a delay in a topic without a queue, and commits nothing', async () => {
-    const { client, start, saved } = await setUp(1);
+    const { client, start, failures, valuesOf } = await setUp(1);
     const mails = await client.queue('mails');
-    const { running } = start(({ append }) => {
-      for (const topic of [mails.name, 'invoices']) append({ topic, value: '1', afterMs: 1_000 });
-    });
-    await expect(running).rejects.toThrow(/Output record 1 .*"invoices" has no queue, so afterMs/);
-    expect([(await saved()) ?? 0, (await client.topic(mails.name).tail()).offset]).toEqual([0, 0]);
+    await start(({ attempt, append }) => {
+      append({ topic: mails.name, value: '1', afterMs: 1_000 });
+      if (attempt === 1) append({ topic: 'invoices', value: '1', afterMs: 1_000 });
+    }).finish();
+    expect(failures().map(String)).toEqual([expect.stringMatching(/Output record 1 .*"invoices" has no queue/)]);
+    expect([await valuesOf(), (await client.topic(mails.name).tail()).offset]).toEqual([[], 1]);
   });
 
   test('includes the records of nested lists of promises', async () => {
