@@ -78,14 +78,14 @@ test('all are kept when the leader crashes during the deletion', async () => {
   const leader = await leaderOf(cluster);
   const archive = vi.spyOn(DeadJobArchive.prototype, 'archive');
   onTestFinished(() => archive.mockRestore());
-  const deletion = cluster.broker(leader).run('deleteQueue', { topic: 'mails', queue: 'send' });
-  const settled = Promise.allSettled([deletion]);
+  const survivor = leader === 'n1' ? 'n2' : 'n1';
+  const deletion = cluster.broker(survivor).run('deleteQueue', { topic: 'mails', queue: 'send' });
   while (archive.mock.calls.length === 0) await cluster.time.advance(1);
   await cluster.time.advance(5);
   await cluster.crash(leader);
   await cluster.start(leader);
   await cluster.ready();
-  await cluster.wait(settled);
+  await cluster.wait(deletion);
   await run(cluster, 'createQueue', { from: 'latest' });
   expect(archive.mock.calls.length).toBeGreaterThan(1);
   expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 2_500 });
