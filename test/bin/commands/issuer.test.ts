@@ -108,6 +108,11 @@ test('grant replaces the rights for the same claims', async () => {
   expect(await refusalOf('grant', 'staff', '--when', 'groups', '--admin')).toMatch(/CLAIM=VALUE/);
 });
 
+test('grant refuses two values for one claim, because dropping one would widen the grant', async () => {
+  const words = ['grant', 'staff', '--when', 'groups=ops', '--when', 'groups=all', '--admin'];
+  expect(await refusalOf(...words)).toContain("one value for the claim 'groups'");
+});
+
 test('revoke needs a subject and an issuer', async () => {
   await resultOf('revoke', 'web', '--sub', 'u42');
   expect(await refusalOf('revoke', 'web')).toMatch(/--sub/);
