@@ -21,8 +21,7 @@ export const archiveVerify: Command = {
   flags: {
     compare: {
       kind: 'switch',
-      description:
-        'Check that the store has all that the running cluster has archived. Default: on; --no-compare needs no cluster.',
+      description: 'Compare the store with what the running cluster has archived. Default: on; --no-compare skips it.',
     },
     ...CLIENT_FLAGS,
     ...STORE_FLAGS,
