@@ -189,7 +189,7 @@ test('a paused partition holds back the added ones until it has resumed', async 
   expect(projection).toMatchObject({ ...written, overtaken: 0 });
 });
 
-test.each([{}, { group: 'billing' }])(
+test.each([{ from: 'earliest' }, { from: 'earliest', group: 'billing' }] as const)(
   'with %o, an added partition waits although its start is trimmed',
   async (how) => {
     const { admin, open, written } = await grownTopic();
