@@ -119,6 +119,7 @@ describe('the next attempt begins after the running steps', () => {
     const hang = (job: Order) => job.step('hang', () => job.deliveries > 1 || new Promise(() => undefined));
     work((job) => Promise.all([hang(job), job.deliveries === 1 && Promise.reject(new Error('no mail'))]), {
       timeoutMs: 500,
+      waitForHandler: false,
     });
     await isDone();
     expect(failures).toEqual(['no mail']);

@@ -60,7 +60,7 @@ export function flowsIn(flow: Flow): readonly Flow[] {
   return [flow, ...('parts' in flow ? flow.parts.flatMap(flowsIn) : [])];
 }
 
-/** Whether an interruption can change which member settles a combinator first, because it restarts only some of them. */
+/** Whether an interruption can change which member settles a combinator, because it restarts only some of them. */
 export function dependsOnTiming(flow: Flow): boolean {
   return flowsIn(flow).some((each) => {
     const mayFail = flowsIn(each).some((inner) => inner.kind === 'step' && inner.fails);

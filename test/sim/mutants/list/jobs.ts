@@ -115,7 +115,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   {
     id: 'step-result-loses-its-type',
     mistake: 'A Map, a Buffer or a typed array comes back from a step as another type.',
-    edits: [{ file: 'src/client/queue/steps.ts', from: 'onOmitted !== undefined, onOmitted)', to: 'false)' }],
+    edits: [{ file: 'src/client/queue/stored-value.ts', from: '{ $bytes, $type }', to: '{ $bytes }' }],
   },
   {
     id: 'run-partition-chosen-again',
