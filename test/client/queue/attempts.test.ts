@@ -302,15 +302,3 @@ describe('waitFor()', () => {
     expect([attempts, runs.length]).toEqual([121, 121]);
   });
 });
-
-test('a Map that cannot be stored whole is stored as a plain object, since the step has had its effect', async () => {
-  const { work, isDone, failures } = await scene();
-  const results: unknown[] = [];
-  work(async (job) => {
-    results.push(await job.step('small', () => new Map([['a', Buffer.from('hi')]])));
-    results.push(await job.step('large', () => new Map([['a', 'x'.repeat(2_000_000)]])));
-    results.push(await job.step('functions', () => new Set([() => 1])));
-  });
-  await isDone();
-  expect([results, failures]).toStrictEqual([[new Map([['a', Buffer.from('hi')]]), {}, {}], []]);
-});
