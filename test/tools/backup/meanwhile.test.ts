@@ -444,7 +444,7 @@ test.each([
   await scene.restore();
   const { partitions, streams = false } = await target.admin.describeTopic('other');
   expect([partitions.length, streams]).toEqual([1, false]);
-  expect((await target.topic('other', utf8).read()).records).toMatchObject([{ value: 'saved' }]);
+  expect((await target.topic('other', utf8).read({ partition: 0 })).records).toMatchObject([{ value: 'saved' }]);
   expect(await work(target, 1)).toEqual(['a']);
 });
 
