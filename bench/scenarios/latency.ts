@@ -9,6 +9,7 @@ import { turns } from '../turns.ts';
 import { WARM_UP_OPERATIONS, warmUp } from '../warm-up.ts';
 
 const TARGET_P50_MS = 1.5;
+const WARM_UP_LANES = 16;
 const TOPIC = 'latency';
 
 export const latency: Scenario = defineScenario({
@@ -19,7 +20,7 @@ export const latency: Scenario = defineScenario({
     seconds: { default: 3, least: 0.1, description: 'seconds of a repeat' },
     nodes: { default: 3, least: 1, description: 'nodes of the cluster' },
     repeats: { default: 5, least: 1, description: 'repeats, after one that is not counted' },
-    reads: { default: 0, least: 0, description: '1 also times the read of one record, at two read levels' },
+    reads: { default: 0, least: 0, description: '1 times the read of one record instead, at two read levels' },
   },
   async run(context, { size, seconds, nodes, repeats, reads }) {
     const values = makeValues(VALUES, size);
@@ -27,6 +28,14 @@ export const latency: Scenario = defineScenario({
     const client = await connectTo(context, cluster);
     await cluster.createTopic(TOPIC);
     const topic = client.topic(TOPIC);
+    const durability = durabilityOf(nodes, context.machine.fileSystem);
+    if (reads > 0) {
+      await topic.append({ value: values[0]! });
+      const before = await cluster.look();
+      const figures = await timeReads(context, cluster, seconds, repeats);
+      const processes = cluster.useBetween(before, await cluster.look());
+      return { durability, figures, processes, notes: ['There is one read at a time, and no append.'] };
+    }
     const producer = topic.producer();
     const ways = [
       { name: 'append()', send: (value: Uint8Array) => topic.append({ value }) },
@@ -52,14 +61,13 @@ export const latency: Scenario = defineScenario({
     await cluster.checkTail(TOPIC, acked);
     const after = await cluster.look();
     return {
-      durability: durabilityOf(nodes, context.machine.fileSystem),
+      durability,
       figures: [
         ...ways.flatMap(({ name, p50s, p99s }) => [
           figureOf({ name: `${name} p50`, unit: 'ms', better: 'lower', target: TARGET_P50_MS }, p50s),
           figureOf({ name: `${name} p99`, unit: 'ms', better: 'lower' }, p99s),
         ]),
         figureOf({ name: 'append() p50, cold', unit: 'ms', better: 'lower' }, [cold.p50Ms]),
-        ...(reads > 0 ? await timeReads(context, cluster, seconds, repeats) : []),
       ],
       distributions: ways.map(({ name, all }) => ({ name, unit: 'ms', ...distributionOf(all) })),
       processes: cluster.useBetween(before!, after),
@@ -68,7 +76,14 @@ export const latency: Scenario = defineScenario({
   },
 });
 
-/** Reads one record through the leader and through a follower, at the default level and at `any`. */
+interface ReadWay {
+  readonly name: string;
+  readonly read: () => Promise<unknown>;
+  readonly p50s: number[];
+  readonly cpuMicros: number[];
+}
+
+/** Reads the topic's only record through the leader and through a follower, at the default level and at `any`. */
 async function timeReads(
   context: BenchContext,
   cluster: BenchCluster,
@@ -77,16 +92,16 @@ async function timeReads(
 ): Promise<Figure[]> {
   const leader = await cluster.leaderOf(TOPIC);
   const follower = cluster.nodes.find((node) => node !== leader);
-  const ways = [];
+  const ways: ReadWay[] = [];
   for (const [role, node] of Object.entries({ leader, ...(follower && { follower }) })) {
     const topic = (await connectTo(context, { servers: [`ws://${node.address}`] }, { discover: false })).topic(TOPIC);
-    const { offset: tail } = await topic.tail();
     for (const level of [undefined, 'any'] as const) {
-      const read = (): Promise<unknown> => topic.read({ from: { offset: tail - 1 }, ...(level && { level }) });
+      const read = (): Promise<unknown> => topic.read(level && { level });
       const name = `read() on a ${role}, ${level ?? 'default'}`;
-      ways.push({ name, read, p50s: [] as number[], cpuMicros: [] as number[] });
+      ways.push({ name, read, p50s: [], cpuMicros: [] });
     }
   }
+  await warmUp(WARM_UP_LANES, (lane) => ways[lane % ways.length]!.read());
   const cpuSeconds = async (): Promise<number> =>
     (await cluster.look()).nodes.reduce((sum, { sample }) => sum + sample.cpuSeconds, 0);
   for (const { side, isCounted } of turns(ways, repeats)) {
