@@ -147,8 +147,8 @@ class Client(ScheduleCalls):
         """Return the work queue with this name. If it is missing, create it and its topic, with bounded retention.
 
         Defaults apply only at creation, and only creation needs the permission `manage`. A given setting that differs
-        from the existing one fails with QUEUE_EXISTS or TOPIC_EXISTS, unless `update` applies it. Of two rates or values
-        of `concurrency`, the lower applies. A higher stored partition count only causes a warning.
+        from the existing one fails with QUEUE_EXISTS or TOPIC_EXISTS, unless `update` applies it. Of two rates or
+        values of `concurrency`, the lower applies. A higher stored partition count only causes a warning.
 
         Args:
             name: The name of the queue and of its topic.
