@@ -1,5 +1,5 @@
 /** Founds the cluster of a run, with crashes in some seeds, and checks the feature level at which it starts. */
-import { FEATURE_LEVEL } from '../../src/protocol/index.ts';
+import { FEATURE_LEVEL } from '../../src/protocol/feature-level.ts';
 import type { Prng } from '../raft/support/prng.ts';
 import { failure } from './clients/client-world.ts';
 import { Violation } from './invariants/view.ts';
@@ -14,17 +14,28 @@ export interface FoundingParts {
   readonly crashes: Prng | undefined;
   /** See Plan.growth. */
   readonly growth: Prng | undefined;
+  /** The feature level at which the cluster starts. */
+  readonly level: number;
   isReady(ids: readonly string[]): boolean;
   /** Runs until the event after which the condition holds. @throws if it does not hold in time. */
   until(condition: () => boolean, what: string): void;
 }
 
 export function foundCluster(parts: FoundingParts): void {
-  const { cluster } = parts;
+  const { cluster, level } = parts;
   const ids = [...cluster.nodes.keys()];
+  if (level < FEATURE_LEVEL) cluster.reconfigured = { featureLevelMax: level };
   for (const id of ids) cluster.boot(id);
   if (parts.crashes !== undefined) interrupt(parts, ids, parts.crashes);
   if (parts.growth !== undefined) grow(parts, ids, parts.growth);
+  expectStart(parts, ids);
+  if (level < FEATURE_LEVEL) liftHold(parts, ids);
+}
+
+/** Leaves the cluster as an upgrade of its nodes would: at its level, which no node holds. */
+function liftHold(parts: FoundingParts, ids: readonly string[]): void {
+  parts.cluster.reconfigured = {};
+  for (const id of ids) parts.cluster.restart(id, 'kill', 10);
   expectStart(parts, ids);
 }
 
@@ -70,9 +81,8 @@ function interrupt(parts: FoundingParts, ids: readonly string[], random: Prng): 
   cluster.boot(absent);
 }
 
-function expectStart({ cluster, isReady, until }: FoundingParts, ids: readonly string[]): void {
+function expectStart({ cluster, level, isReady, until }: FoundingParts, ids: readonly string[]): void {
   until(() => isReady(ids), `the cluster has started on ${ids}`);
-  const early = ids.find((id) => cluster.node(id).broker?.api.cluster().featureLevel !== FEATURE_LEVEL);
-  if (early !== undefined)
-    throw new Violation(`${early} of a new cluster is ready below feature level ${FEATURE_LEVEL}`);
+  const other = ids.find((id) => cluster.node(id).broker?.api.cluster().featureLevel !== level);
+  if (other !== undefined) throw new Violation(`${other} of a new cluster is ready, but not at feature level ${level}`);
 }

@@ -29,6 +29,7 @@ import {
   featureOptions,
   packingOptions,
 } from './node-features.ts';
+import { UPGRADE } from './upgrade.ts';
 import { WORKLOADS } from './workloads/all.ts';
 import type { Shape, Workload } from './workloads/workload.ts';
 import type { ClusterSettings } from './world/cluster.ts';
@@ -60,6 +61,7 @@ export const KINDS: readonly string[] = [
   NODE_FAILURE,
   ...COORDINATED,
   'interrupted-founding',
+  UPGRADE,
   ...JOURNAL_KINDS,
   ...ARCHIVE_KINDS,
   ...WORKLOADS.map(({ name }) => name),
@@ -101,6 +103,8 @@ export class Plan {
   readonly foundingCrashes: Prng | undefined;
   /** The random stream for growing the cluster from one node; undefined: all nodes found it. */
   readonly growth: Prng | undefined;
+  /** The random stream for the upgrade from the previous feature level; undefined: the cluster is new. */
+  readonly upgrade: Prng | undefined;
   /** The random stream for the failure of one node after all other checks; undefined: there is none. */
   readonly nodeFailure: Prng | undefined;
   readonly chaosMs: number;
@@ -207,6 +211,8 @@ export class Plan {
     // An interrupted founding needs several founders.
     const mayGrow = this.foundingCrashes === undefined && !without.includes('single-founder');
     this.growth = mayGrow && growth.chance(0.25) ? growth : undefined;
+    const upgrade = namedStream(seed, UPGRADE);
+    this.upgrade = upgrade.chance(0.25) && !without.includes(UPGRADE) ? upgrade : undefined;
     const bulk = namedStream(seed, 'bulk-load');
     const hasBulk = bulk.chance(0.25) && !without.includes('bulk-load');
     // A window of a few entries would overload a slow disk.
@@ -256,6 +262,7 @@ export class Plan {
     if (this.#hasOrdinaryRecords) clients.push('ordinary-records');
     const features = [...this.features, ...(this.growth === undefined ? [] : ['single-founder'])];
     if (this.foundingCrashes !== undefined) features.push('interrupted-founding');
+    if (this.upgrade !== undefined) features.push(UPGRADE);
     const buckets = this.cluster.broker?.delayedIndexedMax === undefined ? [] : ['small-buckets'];
     const erasing = this.coordinated.includes('streams') && this.cluster.broker.eraseMs ? ['erasing'] : [];
     const storage = [...compaction, ...erasing, ...packing, ...buckets, ...this.cluster.journal.kinds];

@@ -6,6 +6,7 @@
 
 import { CATALOG_GROUP } from '../../src/machines/catalog/catalog.ts';
 import { REST_FACTOR } from '../../src/node/compaction.ts';
+import { FEATURE_LEVEL, LEVEL_MIN } from '../../src/protocol/feature-level.ts';
 import { type Counts, checkHistory, describeAnomalies, Recorder } from '../../src/tools/crash-lab/history/index.ts';
 import { Prng } from '../raft/support/prng.ts';
 import { Archive } from './archive/archive.ts';
@@ -55,6 +56,7 @@ import { useStreams } from './streams/chats.ts';
 import { IndexComparison } from './streams/index-comparison.ts';
 import { CHATS_TOPIC } from './streams/names.ts';
 import { StreamOracle } from './streams/stream-oracle.ts';
+import { UPGRADE, upgrade } from './upgrade.ts';
 import type { WorkloadRun } from './workloads/workload.ts';
 import { SimCluster, type SimNode } from './world/cluster.ts';
 import { guarded } from './world/guard.ts';
@@ -281,6 +283,7 @@ class Simulation {
       cluster: this.#cluster,
       crashes: this.#plan.foundingCrashes,
       growth: this.#plan.growth,
+      level: this.#plan.upgrade === undefined ? FEATURE_LEVEL : LEVEL_MIN,
       isReady: (nodes) => this.#isReady(nodes),
       until: (condition, what) => {
         if (!condition() && !this.#runUntil(condition, START_MS)) this.#until(condition, what, STEP_MS);
@@ -408,6 +411,8 @@ class Simulation {
     if (kinds.includes('create-topics')) this.#startClient('creator', createTopics);
     if (kinds.includes('more-replicas')) this.#startClient('replicas', (it) => addReplicas(it, 'u'));
     if (kinds.includes('more-partitions')) this.#startClient('partitions', addPartitions);
+    if (this.#plan.upgrade !== undefined)
+      this.#startClient(UPGRADE, (it) => upgrade(it, this.view, this.#plan.chaosMs), this.#plan.upgrade);
     const { coordinated } = this.#plan;
     if (coordinated.includes('groups'))
       this.#startClient('group', (it) => useGroup(it, this.#groupOracle, (name) => this.#newClient(name, it.random)));
