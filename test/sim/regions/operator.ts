@@ -3,6 +3,7 @@
  * one as docs/losing-a-region.md and docs/backups.md say. After each move the oracles compare and continue.
  */
 
+import { LogError } from '../../../src/protocol/index.ts';
 import { restoreBackup } from '../../../src/tools/backup/restore.ts';
 import { saveBackup } from '../../../src/tools/backup/save.ts';
 import type { Report } from '../../../src/tools/backup/summary.ts';
@@ -35,7 +36,7 @@ const COMMAND_MS = 400;
 const OVERTAKING_MS = 4_000;
 const SWITCH_TIMEOUT_MS = 5_000;
 
-type Recovery = Pick<Fork, 'attempts' | 'chain' | 'isSwitch' | 'isRestore' | 'recoveryMs' | 'warnings'>;
+type Recovery = Pick<Fork, 'attempts' | 'isSwitch' | 'isRestore' | 'recoveryMs' | 'warnings'>;
 
 export class Operator {
   readonly #world: World;
@@ -153,9 +154,11 @@ export class Operator {
         const client = overSlowLink(world, it, it.sdk);
         await saveBackup({ ...partsOf(it), client, env: it.process.env, topics: [], resume, withoutMajority: false });
       } catch (error) {
-        // The partial file has no usable plan, and the operator follows the advice of the message.
-        if (!resume || !String(error).includes('start the backup again')) throw error;
+        // The partial file has no usable plan, or may lack a tombstone. The operator follows the advice of the message.
+        const isStale = LogError.is(error) && error.code === 'STALE_TOKEN';
+        if (!isStale && !(resume && String(error).includes('start the backup again'))) throw error;
         await files.remove(`${BACKUP}.partial`);
+        if (isStale) throw error;
         await save(it);
       }
     };
@@ -175,10 +178,9 @@ export class Operator {
     await this.#repository.untilSaved(2);
     await this.#work();
     await this.#loseActive();
-    const chain = await this.#repository.stop(report);
-    const point = chain.at(-1)!;
+    const point = await this.#repository.stop(report);
     await this.#restoreAll((it, selection) => this.#repository.restore(it, point, report, selection));
-    return { recoveryMs: point.takenAtMs!, attempts: 1, isRestore: true, chain, warnings };
+    return { recoveryMs: point.takenAtMs!, attempts: 1, isRestore: true, warnings };
   }
 
   #restoreAll(restore: Restore): Promise<void> {

@@ -14,7 +14,7 @@ export class Accounts implements Application {
   readonly topics: readonly TopicRules[];
   readonly #topic: string;
   readonly #context: ApplicationContext;
-  /** The keys whose tombstones were missed, with a warning, during a backup or after a mirror's recovery point. */
+  /** The keys whose tombstones were missed, with a warning, after a mirror's recovery point. */
   readonly #excused = new Set<string | undefined>();
   #oldest = 0;
   #made = 0;
@@ -39,17 +39,15 @@ export class Accounts implements Application {
     });
   }
 
-  moved({ warnings, recoveryMs, chain = [] }: Fork): void {
-    if (!warnings.some((line) => /tombstone retention|may have missed tombstones/.test(line))) return;
-    const mayBeMissed = (atMs: number): boolean =>
-      atMs >= recoveryMs || chain.some(({ takenAtMs, endedAtMs }) => takenAtMs! <= atMs && atMs <= endedAtMs!);
+  moved({ warnings, recoveryMs }: Fork): void {
+    if (!warnings.some((line) => line.includes('may have missed tombstones'))) return;
     for (const { key, value, atMs, isAbsent } of this.#context.lineage.recordsOf(this.#topic))
-      if (value === '' && isAbsent === true && mayBeMissed(atMs)) this.#excused.add(key);
+      if (value === '' && isAbsent === true && atMs >= recoveryMs) this.#excused.add(key);
   }
 
   async check({ sdk }: SimClient): Promise<void> {
     const { world, lineage } = this.#context;
-    const read = await listOf(sdk.topic(this.#topic, utf8).subscribe({ to: 'tail', level: 'linearizable' }));
+    const read = await listOf(sdk.topic(this.#topic, utf8).subscribe({ to: 'tail' }));
     const expected = new Map(lineage.recordsOf(this.#topic).map(({ key, value }) => [key, value]));
     for (const [key, value] of new Map(read.map((record) => [record.key, record.value]))) {
       if (value !== '' && expected.get(key) === '' && !this.#excused.has(key))

@@ -24,8 +24,6 @@ export interface Fork {
   /** A switch demotes the source before the last round, so nothing may be repeated. */
   readonly isSwitch?: boolean;
   readonly isRestore?: boolean;
-  /** The backups of a repository that were restored. */
-  readonly chain?: readonly { readonly takenAtMs?: number | undefined; readonly endedAtMs?: number | undefined }[];
   /** The warnings of the backup and restore, or of the promotion. */
   readonly warnings: readonly string[];
   readonly recoveryMs: number;

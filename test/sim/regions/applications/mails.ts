@@ -89,7 +89,7 @@ export class Mails implements Application {
     for (; !world.isHealed; await it.sleep(random.below(160))) {
       if (partitions < PARTITIONS_MAX && random.chance(0.02)) {
         partitions *= 2;
-        await retry(it, [], () => sdk.admin.setPartitions(TOPIC, partitions, { anyOrder: true }));
+        await retry(it, [], () => sdk.admin.setPartitions(TOPIC, partitions));
         it.count('queue repartitioned');
       }
       const [key, value] = [random.pick(KEYS), `mail ${this.#made++}`];

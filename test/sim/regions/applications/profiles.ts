@@ -66,7 +66,7 @@ export class Profiles implements Application {
     );
     for (const [name, value] of Object.entries(expected))
       if (settings[name] !== value) world.anomalies.add('other-settings', `${TOPIC} has ${name} ${settings[name]}`);
-    const read = await listOf(it.sdk.topic(TOPIC, utf8).subscribe({ to: 'tail', level: 'linearizable' }));
+    const read = await listOf(it.sdk.topic(TOPIC, utf8).subscribe({ to: 'tail' }));
     const byOffset = new Map(read.map((record) => [record.offset, record]));
     for (const { key, value, offset } of lineage.recordsOf(TOPIC)) {
       const found = byOffset.get(offset);

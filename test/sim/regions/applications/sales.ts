@@ -58,9 +58,7 @@ export class Sales implements Application {
   }
 
   moved({ isRestore, warnings, lost }: Fork): void {
-    const says = (text: string): boolean => warnings.some((line) => line.includes(text));
-    const isReported =
-      (says('retention is not held') && says(`${TOPIC}: lacks`)) || says(`${INVOICES}/0 has no leader`);
+    const isReported = warnings.some((line) => line.includes(`${INVOICES}/0 has no leader`));
     if (isRestore !== true || isReported) for (const { key } of lost(INVOICES)) this.#excused.add(key);
   }
 

@@ -35,6 +35,6 @@ export class Warehouse implements Application {
   async #mayGrow(it: SimClient): Promise<void> {
     const partitions = 2 * this.#context.lineage.partitionsOf(STOCK_TOPIC).length;
     if (partitions > STOCK_PARTITIONS_MAX || !it.random.chance(0.2)) return;
-    await retry(it, [], () => it.sdk.admin.setPartitions(STOCK_TOPIC, partitions, { anyOrder: true }));
+    await retry(it, [], () => it.sdk.admin.setPartitions(STOCK_TOPIC, partitions));
   }
 }
