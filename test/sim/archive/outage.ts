@@ -27,7 +27,7 @@ export async function problemWithoutStore(target: OutageTarget): Promise<string 
   const token = { topicId, partition, offset: localOffset - 1, term };
   const evicted = committed.logStart + 1;
   try {
-    const lineage = (await api.read({ ...request, start: { kind: 'latest' } })).lineage!;
+    const lineage = (await api.read({ ...request, start })).lineage!;
     const cursorOf = (term: number): string =>
       formatCursor([[partition, { offset: evicted, seen: { lineage, term } }]]);
     const check = (term: number) => api.run('checkCursor', { topic, cursor: cursorOf(term), withoutMajority: true });

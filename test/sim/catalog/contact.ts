@@ -41,13 +41,6 @@ export class Contact {
     return reaches(from, to) || relays.some((relay) => reaches(from, relay) && reaches(relay, to));
   }
 
-  /** Whether both nodes have been running since that time, with a working link between them. */
-  haveTalked(a: string, b: string, sinceMs: number): boolean {
-    this.#sample();
-    const parts = a === b ? [a] : [a, b, `${a}>${b}`, `${b}>${a}`];
-    return [a, b].every((id) => this.#cluster.nodes.has(id)) && this.#haveWorked(parts, sinceMs);
-  }
-
   #haveWorked(parts: readonly string[], sinceMs: number): boolean {
     return parts.every((part) => (this.#failedMs.get(part) ?? Number.POSITIVE_INFINITY) < sinceMs);
   }

@@ -89,6 +89,26 @@ const revokeUsers: Scenario = async (admin, { random }) => {
   return { run: async (it, calls) => void (await Promise.all(users.map((u) => revoke(it, calls, u.user, u.token)))) };
 };
 
+const addPartition: Scenario = async (admin, { random }) => {
+  const topic = 'catalog-widened';
+  await admin.ensureTopic({ name: topic });
+  const unnamed = { isUnnamed: true, level: 'linearizable' } as const;
+  const page = { topic: { name: topic }, partition: 0, start: { kind: 'earliest' }, bytesMax: 1, waitMs: 0 } as const;
+  return {
+    async run(it, calls) {
+      const grown = await calls.change('added a partition', (api) =>
+        api.run('setPartitions', { topic, partitions: 2 }),
+      );
+      // These requests come from a client that knows of only one partition, and has named none.
+      await calls.expectObeyed(grown, 'unchosen-partition', async (api) => {
+        await (random.chance(0.5) ? api.read({ ...page, ...unnamed }) : api.tail(page.topic, 0, unnamed));
+        return true;
+      });
+      it.count('unnamed read checked after a growth');
+    },
+  };
+};
+
 const switchToStreams: Scenario = async (admin, { random, anomalies, view }) => {
   const topic = 'catalog-switched';
   await admin.ensureTopic({ name: topic, partitions: 2 });
@@ -178,6 +198,7 @@ const serveEverywhere: Scenario = async (_, { isCalm, kinds }) => ({
 export const SCENARIOS: readonly Scenario[] = [
   recreateTopic,
   revokeUsers,
+  addPartition,
   switchToStreams,
   changeQueues,
   serveEverywhere,

@@ -76,9 +76,10 @@ export function call(
 /** A batch with these records. */
 export function batchOf(topic: SimTopic, ids: readonly string[], padding: number): Uint8Array {
   const records = ids.map((id) => {
-    const { value, key, headers } = recordOf(topic, id, padding);
+    const { value, key, isNull, headers } = recordOf(topic, id, padding);
     return {
       value: Buffer.from(value),
+      isNull,
       key: key === undefined ? undefined : Buffer.from(key),
       headers: Object.entries(headers ?? {}).map(([name, text]) => ({ key: name, value: Buffer.from(text) })),
     };

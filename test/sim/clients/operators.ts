@@ -31,10 +31,10 @@ async function doOnce(it: SimClient, topic: string, operation: Operation): Promi
     else if (operation === 'transfer') {
       await admin.transferLeader(topic, 0, random.pick([...world.cluster.nodes.keys()]));
     } else {
-      const { earliest, offset: tail } = await it.sdk.topic(topic).tail(0);
+      const { earliest, offset: tail } = await it.sdk.topic(topic).tail();
       const before = earliest + random.below(Math.max(1, tail - earliest - 20));
       op = world.recorder.begin({ kind: 'trim', client: it.name, partition: topic, before });
-      await admin.trim(topic, before, 0);
+      await admin.trim(topic, before);
       world.recorder.end(op, { kind: 'done' });
     }
     return true;
@@ -48,7 +48,7 @@ async function doOnce(it: SimClient, topic: string, operation: Operation): Promi
 /** A trim past the end of the log must be refused, or at least not be done. */
 async function trimPastTail(it: SimClient, topic: string): Promise<void> {
   const { world } = it;
-  const answer = await it.sdk.admin.trim(topic, Number.MAX_SAFE_INTEGER - it.random.below(1_000), 0).catch(failure);
+  const answer = await it.sdk.admin.trim(topic, Number.MAX_SAFE_INTEGER - it.random.below(1_000)).catch(failure);
   if (answer === undefined) throw new Error(`${topic} was trimmed past its tail`);
   const isRefused = answer.kind === 'failed' && answer.code === 'OUT_OF_RANGE';
   if (isRefused) world.done['trim past tail'] = (world.done['trim past tail'] ?? 0) + 1;
@@ -72,7 +72,7 @@ export async function addReplicas(it: SimClient, topic: string): Promise<void> {
   }
 }
 
-/** Adds partitions to a topic of its own, one by one, and ends when all are there. */
+/** Adds partitions to an empty topic of its own, one by one, and ends when all are there. */
 export async function addPartitions(it: SimClient): Promise<void> {
   const { world, random } = it;
   const { admin } = it.sdk;
@@ -80,7 +80,7 @@ export async function addPartitions(it: SimClient): Promise<void> {
   await retry(it, ['TOPIC_EXISTS'], () => admin.createTopic({ name }));
   for (let partitions = 2; partitions <= most; partitions += 1) {
     await it.sleep(random.below(1_500));
-    await retry(it, [], () => admin.setPartitions(name, partitions, { anyOrder: true }));
+    await retry(it, [], () => admin.setPartitions(name, partitions));
     world.done['partition added'] = (world.done['partition added'] ?? 0) + 1;
   }
   // Any node answers, from a catalog that may be behind; in the end all of them know every partition.

@@ -89,7 +89,7 @@ const LEVELS = ['any', 'linearizable', 'lease'] as const;
 
 /**
  * Reads at random known offsets and at any read level, and requests the tail. The history checker checks each result by
- * its level.
+ * its level. Linearizable calls name no level, because that is the default.
  */
 export async function readAnywhere(it: SimClient, name: string, paceMs: number): Promise<void> {
   const { world, random } = it;
@@ -104,7 +104,7 @@ export async function readAnywhere(it: SimClient, name: string, paceMs: number):
     if (random.chance(0.2)) {
       const op = recorder.begin({ kind: 'tail', client: it.name, partition: name, level: 'linearizable' });
       try {
-        const { earliest, offset } = await topic.tail(0, { level: 'linearizable' });
+        const { earliest, offset } = await topic.tail();
         recorder.end(op, { kind: 'tailIs', earliest, tail: offset });
       } catch (error) {
         recorder.end(op, failure(error));
@@ -125,7 +125,7 @@ export async function readAnywhere(it: SimClient, name: string, paceMs: number):
         from,
         maxBytes: 1 + random.below(4_000),
         waitMs,
-        level,
+        ...(level !== 'linearizable' && { level }),
         ...(token && { token }),
       });
       const records = read.records.map(sightingOf);

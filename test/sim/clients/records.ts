@@ -1,7 +1,7 @@
 /**
- * The records that clients append. The value of a record contains its id and shows damage; a tombstone has no value and
- * its id in a header. In a compacted topic the key follows from the id: most records share a few keys, so that later
- * ones replace them soon, and some have a key of their own.
+ * The records that clients append. The value of a record contains its id and shows damage; a tombstone or an empty
+ * value has its id in a header. In a compacted topic the key follows from the id: most records share a few keys, so that
+ * later ones replace them soon, and some have a key of their own.
  */
 
 import type { RecordHeader } from '../../../src/protocol/index.ts';
@@ -12,7 +12,8 @@ import type { SimTopic } from './client-world.ts';
 const SHARED_KEYS = 10;
 /** One record in this many has a key of its own. */
 const OWN_KEY_EVERY = 8;
-const TOMBSTONE_EVERY = 6;
+/** One record in this many is a tombstone, and another has an empty value that is not null. */
+const EMPTY_EVERY = 6;
 const ID_HEADER = 'id';
 const DECODER = new TextDecoder();
 
@@ -28,7 +29,8 @@ export function recordOf({ compaction }: SimTopic, id: string, padding: number):
   const value = `${id}~${padding}~${'x'.repeat(padding)}`;
   if (compaction === undefined) return { value };
   const key = keyOf(id);
-  return isTombstone(id) ? { key, value: '', isNull: true, headers: { [ID_HEADER]: id } } : { key, value };
+  if (formOf(id) === 'value') return { key, value };
+  return { key, value: '', isNull: isTombstone(id), headers: { [ID_HEADER]: id } };
 }
 
 /** The keys of these records for the history. */
@@ -44,8 +46,12 @@ function keyOf(id: string): string {
   return sum % OWN_KEY_EVERY === 0 ? id : `k${sum % SHARED_KEYS}`;
 }
 
+function formOf(id: string): 'null' | 'empty' | 'value' {
+  return (['null', 'empty'] as const)[Math.floor(crc32c(Buffer.from(id)) / 2 ** 8) % EMPTY_EVERY] ?? 'value';
+}
+
 function isTombstone(id: string): boolean {
-  return Math.floor(crc32c(Buffer.from(id)) / 2 ** 8) % TOMBSTONE_EVERY === 0;
+  return formOf(id) === 'null';
 }
 
 interface SeenRecord {

@@ -21,7 +21,7 @@ export async function returnLate(it: SimClient, name: string): Promise<void> {
     const page = await orUndefined(topic.read({ from: { last: 100 } }));
     for (const record of page?.records ?? []) {
       // A reader at offset 0 has no state from which a key could be deleted.
-      if (record.value === '' && record.key === sightingOf(record).value && record.offset > 0)
+      if (record.isNull === true && record.key === sightingOf(record).value && record.offset > 0)
         offsets.add(record.offset);
     }
     if (offsets.size === 0) continue;

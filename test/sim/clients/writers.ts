@@ -1,6 +1,7 @@
 /** Clients that append: a producer that resumes after every failure, and one that appends batch by batch. */
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { failure, type SimClient, type SimTopic } from './client-world.ts';
+import { Violation } from '../invariants/view.ts';
+import { failure, orUndefined, type SimClient, type SimTopic } from './client-world.ts';
 import { keysOf, recordOf } from './records.ts';
 
 /** Maximum number of records in flight: more would only wait in the client. */
@@ -68,6 +69,8 @@ export async function appendBatches(it: SimClient, simTopic: SimTopic, paceMs: n
       recorder.end(op, failure(error));
     }
   };
+  if (simTopic.compaction !== undefined && (await orUndefined(topic.append({ key: 'unmarked', value: '' }))))
+    throw new Violation(`the compacted topic ${name} has accepted an empty value without isNull`);
   for (let round = 1, order = 0; !world.isOver; round += 1) {
     await it.sleep(random.below(2 * paceMs));
     await Promise.all(Array.from({ length: round % BURST_EVERY === 0 ? BURST_CALLS : 1 }, () => append(order++)));

@@ -14,7 +14,7 @@ export const TOPIC = 'work';
 /** Some consumers also subscribe to it for a while, as the same member. */
 const SIDE_TOPIC = 'side';
 /** At first, and in the end. */
-const PARTITIONS = [3, 4] as const;
+const PARTITIONS = [2, 4] as const;
 export const GROUP = 'workers';
 
 export async function useGroup(

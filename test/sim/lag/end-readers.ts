@@ -1,12 +1,11 @@
 /**
- * Readers that ask each node for the end of the log, and their oracles. While the node reaches a leader, `latest`
- * delivers no record that was acknowledged before the call, and Kafka's high watermark is at most a moment old. A
- * subscription with `to: 'tail'` delivers every such record. It needs no exemption, because it waits for a leader.
+ * Readers that ask each node for the end of the log, and their oracles. `latest` delivers no record that was
+ * acknowledged before the call, and a subscription with `to: 'tail'` delivers every such record. Kafka's high watermark
+ * is at most a moment old. Nothing is exempt, because a node without a leader must not name an end.
  */
 import type { Client } from '../../../src/client/client.ts';
 import type { SubscribeOptions } from '../../../src/client/consumer/subscription.ts';
 import { fetchRequest } from '../../server/kafka/support/requests.ts';
-import { Contact } from '../catalog/contact.ts';
 import { orUndefined, type SimClient } from '../clients/client-world.ts';
 import { Violation } from '../invariants/view.ts';
 import { KafkaClient } from '../kafka/kafka-client.ts';
@@ -26,21 +25,17 @@ interface Call {
   readonly ackedEnd: number;
   /** The node's replica lacked an acknowledged record. */
   readonly isLagging: boolean;
-  /** The leader that the node followed, and its term. */
-  readonly leadership: { readonly leader: string; readonly term: number } | undefined;
 }
 
 export class EndReaders {
   readonly #it: SimClient;
   readonly #topic: LaggingTopic;
   readonly #isDone: () => boolean;
-  readonly #contact: Contact;
 
   constructor(it: SimClient, topic: LaggingTopic, isDone: () => boolean) {
     this.#it = it;
     this.#topic = topic;
     this.#isDone = isDone;
-    this.#contact = new Contact(it.world.cluster, isDone);
   }
 
   /** @param paceMs Average time between two calls of a reader. */
@@ -74,36 +69,29 @@ export class EndReaders {
     const { subscription, close } = this.#subscribe(client, { from: 'latest' }, this.#isDone);
     const first = async (): Promise<void> => {
       await subscription.started();
-      const hasReached = this.#hasReachedLeader(call);
-      for await (const { offset } of subscription) return this.#checkLatest('a subscription', call, offset, hasReached);
+      for await (const { offset } of subscription) return this.#checkLatest('a subscription', call, offset);
     };
     await orUndefined(first());
     await close();
   }
 
   async #readAtLatest(client: Client, call: Call): Promise<void> {
-    const page = await orUndefined(client.topic(this.#topic.name).read({ from: 'latest' }));
-    if (page === undefined) return;
-    this.#checkLatest('a read', call, page.records[0]?.offset ?? page.nextOffset, this.#hasReachedLeader(call));
+    const level = this.#it.random.pick([{}, { level: 'any' } as const]);
+    const page = await orUndefined(client.topic(this.#topic.name).read({ from: 'latest', ...level }));
+    if (page !== undefined) this.#checkLatest('a read', call, page.records[0]?.offset ?? page.nextOffset);
   }
 
   async #listLatest(kafka: KafkaClient, call: Call): Promise<void> {
     const topics = [{ name: this.#topic.name, partitions: [{ partitionIndex: 0, timestamp: KAFKA_LATEST }] }];
     const found = (await kafka.ask(call.node, 'ListOffsets', { replicaId: -1, topics }))?.topics[0].partitions[0];
-    if (found?.errorCode === 0) this.#checkLatest('a Kafka consumer', call, found.offset, this.#hasReachedLeader(call));
+    if (found?.errorCode === 0) this.#checkLatest('a Kafka consumer', call, found.offset);
   }
 
-  #checkLatest(who: string, call: Call, offset: number, hasReachedLeader: boolean): void {
-    const { node, atMs, ackedEnd, isLagging } = call;
-    if (hasReachedLeader && isLagging) this.#it.count('latest checked on a lagging follower');
+  #checkLatest(who: string, { node, atMs, ackedEnd, isLagging }: Call, offset: number): void {
+    if (isLagging) this.#it.count('latest checked on a lagging follower');
     if (offset >= ackedEnd) return;
-    if (hasReachedLeader) {
-      const what = `${who} at 'latest' on ${node} began at offset ${offset}`;
-      throw new Violation(
-        `old-latest in ${this.#topic.name}: ${what}, but ${ackedEnd - 1} was acknowledged by ${atMs}`,
-      );
-    }
-    this.#it.count('old latest without a leader');
+    const what = `${who} at 'latest' on ${node} began at offset ${offset}`;
+    throw new Violation(`old-latest in ${this.#topic.name}: ${what}, but ${ackedEnd - 1} was acknowledged by ${atMs}`);
   }
 
   async #readToTail(client: Client, { node, atMs, ackedEnd, isLagging }: Call): Promise<void> {
@@ -130,7 +118,7 @@ export class EndReaders {
     await this.#it.sleep(WATERMARK_AGE_MS);
     const request = { ...fetchRequest(name, 0), maxBytes: 1 };
     const found = (await kafka.ask(node, 'Fetch', request))?.responses[0]?.partitions[0];
-    if (found?.errorCode !== 0 || found.highWatermark === -1 || !this.#hasReachedLeader(call)) return;
+    if (found?.errorCode !== 0 || found.highWatermark === -1) return;
     this.#it.count('high watermark checked');
     if (found.highWatermark >= ackedEnd) return;
     const what = `${node} reported the high watermark ${found.highWatermark}`;
@@ -156,21 +144,6 @@ export class EndReaders {
   #begin(node: string): Call {
     const { ackedEnd } = this.#topic;
     const isLagging = (this.#topic.replicaOn(node)?.reads.tail ?? ackedEnd) < ackedEnd;
-    return { node, atMs: this.#it.process.scheduler.nowMs, ackedEnd, isLagging, leadership: this.#leadershipOn(node) };
-  }
-
-  #leadershipOn(node: string): Call['leadership'] {
-    const topic = this.#topic;
-    const { leader } = topic;
-    if (leader === undefined || (topic.replicas.includes(node) && topic.replicaOn(node)?.leader !== leader)) return;
-    return { leader, term: topic.replicaOn(leader)!.term };
-  }
-
-  /** Whether one leader has been in contact with the node, and with a majority, ever since the call. */
-  #hasReachedLeader({ node, atMs, leadership }: Call): boolean {
-    if (leadership === undefined || this.#leadershipOn(node)?.term !== leadership.term) return false;
-    const reaches = (other: string): boolean => this.#contact.haveTalked(leadership.leader, other, atMs);
-    const { replicas } = this.#topic;
-    return reaches(node) && replicas.filter(reaches).length > replicas.length / 2;
+    return { node, atMs: this.#it.process.scheduler.nowMs, ackedEnd, isLagging };
   }
 }

@@ -23,7 +23,7 @@ export const LAG_WORKLOADS: readonly Workload[] = [
     shape: () => ({ chaosMsMin: 5_000 }),
     create: (context) => ({
       ...duringFaults('slow-follower', slowLinks, context),
-      // Other faults often take the leader away, which exempts the readers.
+      // Other faults often take the leader away, and the readers are then refused.
       async conclude(it) {
         const topic = new LaggingTopic('slowed', it.world.cluster, context);
         await it.sdk.admin.ensureTopic({ name: topic.name });

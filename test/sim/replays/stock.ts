@@ -1,10 +1,10 @@
 /**
- * The stock of some articles, in a topic whose partition count doubles while it is written. Late readers rebuild that
+ * The stock of some articles, in a topic whose partition count grows while it is written. Late readers rebuild that
  * state from the first record: each must first get the acknowledged versions of a key in order, and end with the last
  * one, also if a crash has made it repeat some.
  *
- * Every key has one writer, which names the partition count, and every count is a multiple of the one before. Nothing
- * is trimmed or compacted. The limits in docs/limits/topics.md therefore do not apply, and nothing is exempt.
+ * Every key has one writer, which names the partition count, and no growth waives the order of keys. Nothing is trimmed
+ * or compacted. The limits in docs/limits/topics.md therefore do not apply, and nothing is exempt.
  */
 import type { Client, SubscribeOptions } from '../../../src/client/index.ts';
 import { json } from '../../../src/client/records/codec.ts';
@@ -72,7 +72,7 @@ export class Stock {
   /** Rebuilds the state with a subscription up to the tail, and with a new group of two. No writer may be running. */
   async rebuildAll(it: SimClient): Promise<void> {
     const alone = this.newRebuild('subscription');
-    await read(it, it.sdk, alone, { from: 'earliest', to: 'tail', level: 'linearizable' });
+    await read(it, it.sdk, alone, { from: 'earliest', to: 'tail' });
     this.check(alone);
     const group = this.newRebuild('group');
     const clients = [it.connect(it.world.cluster), it.connect(it.world.cluster)];

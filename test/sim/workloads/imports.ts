@@ -1,15 +1,14 @@
 /**
  * Producers with an id import their input, die, and replay it in the same epoch, while partitions are added. Each
- * process batches the input differently, and ends at its first failure, as the manual advises.
+ * process batches the input differently, and ends at its first failure. Later, a process sends new input in that epoch.
  *
- * - Every record that was acknowledged before its process saw a failure is stored.
- * - No record is stored twice, unless a batch of a replay has failed: the producer then continues in a new epoch.
- * - A replay is refused only if partitions may have been added during its import, or after a failed batch.
+ * - Every acknowledged record is stored, and no record is stored twice.
+ * - A replay is refused only if partitions may have been added during its import.
  */
 import { json } from '../../../src/client/records/codec.ts';
 import type { NewRecord } from '../../../src/client/records/record.ts';
 import { LogError } from '../../../src/protocol/index.ts';
-import { failure, type SimClient } from '../clients/client-world.ts';
+import { failure, orUndefined, type SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Violation } from '../invariants/view.ts';
 import type { Workload, WorkloadContext } from './workload.ts';
@@ -28,8 +27,6 @@ interface Import {
   readonly settledGrowths: number;
   readonly acked: Set<string>;
   processes: number;
-  hasFailedBatch: boolean;
-  hasFailedReplay: boolean;
   state: 'open' | 'done' | 'refused';
 }
 
@@ -45,6 +42,10 @@ export const IMPORTS: Workload = {
     };
   },
 };
+
+function isFenced(error: unknown): error is LogError {
+  return LogError.is(error) && error.code === 'PRODUCER_FENCED';
+}
 
 class Imports {
   readonly #context: WorkloadContext;
@@ -70,6 +71,7 @@ class Imports {
       while (!it.world.isOver) {
         const one = this.#begin(it, it.random.pick(KINDS));
         while (one.state === 'open' && !it.world.isOver) await this.#runProcess(it, one, it.random.below(1_200));
+        if (one.state === 'done') await this.#reuseEpoch(it, one);
       }
     });
     for (let left = it.random.below(3); left > 0; left--) {
@@ -87,6 +89,8 @@ class Imports {
       if (grows) await this.#grow(it);
       for (const one of this.#imports) while (one.state === 'open') await this.#runProcess(it, one, FINISH_MS);
     }
+    const finished = this.#imports.findLast(({ state }) => state === 'done');
+    if (finished !== undefined) await this.#reuseEpoch(it, finished);
     this.#check(await this.#stored(it));
   }
 
@@ -104,8 +108,7 @@ class Imports {
       const partition = own === 'explicit' && { partition: random.below(this.#firstCount) };
       return { value: `${id}/${at}`, ...key, ...partition };
     });
-    const failures = { hasFailedBatch: false, hasFailedReplay: false };
-    const progress = { acked: new Set<string>(), processes: 0, state: 'open', ...failures } as const;
+    const progress = { acked: new Set<string>(), processes: 0, state: 'open' } as const;
     const one = { id, kind, input, settledGrowths: this.#settledGrowths, ...progress };
     this.#imports.push(one);
     return one;
@@ -133,7 +136,7 @@ class Imports {
       it.countOperation();
       const sent = producer.send(record).then(
         ({ duplicate }) => {
-          if (!hasFailed) one.acked.add(record.value);
+          one.acked.add(record.value);
           if (duplicate && one.processes > 1) it.count('replayed record skipped');
         },
         (error: unknown) => {
@@ -148,15 +151,22 @@ class Imports {
     if (!hasFailed) one.state = 'done';
   }
 
+  /** Sends a new record in the epoch of a finished import, as a program does that forgets to raise its epoch. */
+  async #reuseEpoch(it: SimClient, { id, acked }: Import): Promise<void> {
+    const producer = it.sdk.topic(TOPIC, json<string>()).producer({ id, epoch: 1 });
+    const value = `${id}/new`;
+    await producer.send({ value }).then(
+      () => acked.add(value),
+      (error: unknown) => (isFenced(error) ? it.count('used epoch refused') : failure(error)),
+    );
+    await orUndefined(producer.close());
+  }
+
   #onFailure(it: SimClient, one: Import, error: unknown): void {
     failure(error);
-    if (!LogError.is(error) || error.code !== 'PRODUCER_FENCED') {
-      one.hasFailedBatch = true;
-      one.hasFailedReplay ||= one.processes > 1;
-      return;
-    }
+    if (!isFenced(error)) return;
     const mayHaveMoved = one.kind !== 'explicit' && this.#requestedGrowths > one.settledGrowths;
-    if (one.processes === 1 || !(mayHaveMoved || one.hasFailedBatch)) {
+    if (one.processes === 1 || !mayHaveMoved) {
       throw new Violation(`process ${one.processes} of the ${one.kind} ${one.id} was refused: ${error.message}`);
     }
     if (one.state === 'open') it.count('replay refused');
@@ -166,7 +176,7 @@ class Imports {
   /** Returns the places of each value. */
   async #stored(it: SimClient): Promise<ReadonlyMap<string, readonly string[]>> {
     const places = new Map<string, readonly string[]>();
-    const records = it.sdk.topic(TOPIC, json<string>()).subscribe({ to: 'tail', level: 'linearizable' });
+    const records = it.sdk.topic(TOPIC, json<string>()).subscribe({ to: 'tail' });
     for await (const { value, partition, offset } of records) {
       places.set(value, [...(places.get(value) ?? []), `${partition}/${offset}`]);
     }
@@ -174,13 +184,13 @@ class Imports {
   }
 
   #check(stored: ReadonlyMap<string, readonly string[]>): void {
-    for (const { kind, input, acked, hasFailedReplay } of this.#imports) {
+    for (const { kind, input, acked } of this.#imports) {
+      const lost = [...acked].find((value) => !stored.has(value));
+      if (lost !== undefined)
+        throw new Violation(`record ${lost} of a ${kind} import was acknowledged, but is not stored`);
       for (const { value } of input) {
         const places = stored.get(value) ?? [];
-        if (places.length === 0 && acked.has(value)) {
-          throw new Violation(`record ${value} of a ${kind} import was acknowledged, but is not stored`);
-        }
-        if (places.length > 1 && !hasFailedReplay) {
+        if (places.length > 1) {
           throw new Violation(`record ${value} of a ${kind} import is stored at ${places.join(' and ')}`);
         }
       }
