@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from logdrive import EMPTY, NULL, NewRecord, aio
+from logdrive import EMPTY, NULL, LogError, NewRecord, aio
 from support.calls import create_topic, fails_with, values
 from support.cluster import Cluster
 
@@ -118,7 +118,7 @@ def test_a_compacted_topic_refuses_an_unmarked_empty_value(client):
         lambda: client.append_later(topic, b"", key="k", after_ms=1),
         commit,
     ):
-        with pytest.raises(logdrive.LogError, match=r"logdrive\.NULL"):
+        with pytest.raises(LogError, match=r"logdrive\.NULL"):
             call()
     assert list(client.read(topic)) == []
 

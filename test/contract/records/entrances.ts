@@ -145,6 +145,8 @@ export const ENTRANCES: Readonly<Record<string, Entrance>> = {
   },
   'a stored schedule': {
     gaps: [...OWN_TIME.gaps, GAPS.noNull],
+    // A compacted topic refuses its empty values, which cannot have a mark.
+    topics: ['plain', 'streams'],
     covers: ['storeSchedule', 'admin.storeSchedule()', 'logdrive schedule store'],
     limits: [sizeLimit(STORED_RECORD_BYTES_MAX), HEADERS],
     async send(site, topic, record) {

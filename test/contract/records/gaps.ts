@@ -11,23 +11,14 @@ export interface Gap {
 
 export const LIST_OF_GAPS = { page: 'docs/limits/topics.md', heading: 'What a format cannot express' } as const;
 
-const withoutNull = (record: Content, topic: TopicKind): Content =>
-  record.value?.length ? record : { ...record, value: topic === 'compacted' ? null : EMPTY };
+const withoutNull = (record: Content): Content => ({ ...record, value: record.value ?? EMPTY });
 
 const withoutNullHeaders = (record: Content): Content => ({
   ...record,
   headers: record.headers.map(({ name, value }) => ({ name, value: value ?? EMPTY })),
 });
 
-type GapName =
-  | 'headerNames'
-  | 'unmarked'
-  | 'onlyValue'
-  | 'ownTime'
-  | 'noNull'
-  | 'listLimit'
-  | 'mapping'
-  | 'recordLimit';
+type GapName = 'headerNames' | 'onlyValue' | 'ownTime' | 'noNull' | 'listLimit' | 'mapping' | 'recordLimit';
 
 export const GAPS: Readonly<Record<GapName, Gap>> = {
   headerNames: {
@@ -37,13 +28,9 @@ export const GAPS: Readonly<Record<GapName, Gap>> = {
       headers: record.headers.map(({ name, value }) => ({ name: Buffer.from(name.toString()), value })),
     }),
   },
-  unmarked: {
-    quote: 'An uncompacted topic does not say whether an empty value is a deletion.',
-    leaves: (record) => withoutNull(record, 'compacted'),
-  },
   onlyValue: {
     quote: 'A raw body or line is only a value.',
-    leaves: (record, topic) => ({ ...withoutNull(record, topic), key: null, headers: [], timestamp: undefined }),
+    leaves: (record) => ({ ...withoutNull(record), key: null, headers: [], timestamp: undefined }),
   },
   ownTime: {
     quote: 'Some calls set the timestamp themselves.',
@@ -51,7 +38,7 @@ export const GAPS: Readonly<Record<GapName, Gap>> = {
   },
   noNull: {
     quote: 'Stored schedules and the descriptions of jobs have no null.',
-    leaves: (record, topic) => withoutNullHeaders(withoutNull(record, topic)),
+    leaves: (record) => withoutNullHeaders(withoutNull(record)),
   },
   listLimit: {
     quote: 'A list of jobs has at most 3 MiB.',

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished } from 'vitest';
-import { bytes, type Job, type LogRecord } from '../../../src/client/index.ts';
+import { bytes, type Job } from '../../../src/client/index.ts';
 import { ndjsonOf } from '../../../src/console/record-text.ts';
 import { QUEUE_LIMITS } from '../../../src/features/queues/leader/limits.ts';
 import type { BrokerConfig } from '../../../src/index.ts';
@@ -130,12 +130,12 @@ const posted = (source: Source, lines: readonly string[]): Promise<Content[]> =>
   loaded(source, lines, (target, line) => source.site.send(`POST /v1/topics/${target}/records`, NDJSON, line));
 
 /** Copies an uncompacted topic whose empty values have no mark, as those of Kafka's clients. */
-function intoCompacted(gaps: readonly Gap[], isNullOf: (read: LogRecord<Uint8Array>) => boolean | undefined): Way {
+function intoCompacted(): Way {
   const withKey = (record: Content): Content => ({ ...record, key: record.key ?? NO_KEY });
   // The added key counts toward the limit.
   const leaves: Gap['leaves'] = (record, topic) => GAPS.recordLimit.leaves(withKey(record), topic) && record;
   return {
-    gaps: [GAPS.headerNames, { ...GAPS.recordLimit, leaves }, ...gaps],
+    gaps: [GAPS.headerNames, { ...GAPS.recordLimit, leaves }],
     covers: [],
     topics: ['plain'],
     async follow(source) {
@@ -145,7 +145,7 @@ function intoCompacted(gaps: readonly Gap[], isNullOf: (read: LogRecord<Uint8Arr
       for (const record of records) await appender.append(batchOf(withKey(record)), 1);
       appender.close();
       for (const read of await subscribed({ ...source, topic })) {
-        const copy = { ...read, partition: undefined, isNull: isNullOf(read) };
+        const copy = { ...read, isNull: read.isNull ?? false };
         await site.client.topic(target).append(copy).catch(ignoreTooLarge);
       }
       return (await site.stored(target)).map((one) => (one.key?.equals(NO_KEY) ? { ...one, key: null } : one));
@@ -351,8 +351,7 @@ export const WAYS: Readonly<Record<string, Way>> = {
         source.site.client.topic(target).append({ ...record, partition: undefined }),
       ),
   },
-  'a copy into a compacted topic': intoCompacted([], ({ isNull }) => isNull ?? false),
-  'a copy into a compacted topic, without marks': intoCompacted([GAPS.unmarked], ({ isNull }) => isNull),
+  'a copy into a compacted topic': intoCompacted(),
   'consume --json, loaded by produce': {
     ...APPENDED_AGAIN,
     covers: ['logdrive consume'],
