@@ -36,7 +36,7 @@ function upTo(topic: string, limit: () => number): (client: Client) => Client {
     intercepted(client, async (method, [name, request], call) => {
       if (method !== 'readBatches' || name !== topic) return await call();
       const { from, level } = request as { from: { offset: number }; level?: string };
-      if (level !== undefined) return await call();
+      if (level !== 'any') return await call();
       if (from.offset >= limit()) throw new LogError('TIMEOUT', 'The link is too slow.');
       const read = (await call()) as BatchReadResult;
       return { ...read, batches: read.batches.slice(0, 1) };

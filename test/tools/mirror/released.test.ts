@@ -82,7 +82,7 @@ describe.runIf(hasReleased)('earlier releases', () => {
       const source = (client: Client): Client =>
         intercepted(client, (method, [topic, request], call) => {
           const { from, level } = (request ?? {}) as { from: { offset: number }; level?: string };
-          if (method === 'readBatches' && topic === 'orders' && level === undefined) offsets.push(from.offset);
+          if (method === 'readBatches' && topic === 'orders' && level === 'any') offsets.push(from.offset);
           return call();
         });
       await using old = await startReleasedMirror(version, eu, us);

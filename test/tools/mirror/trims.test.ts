@@ -50,7 +50,7 @@ async function otherRound(mirror: Mirror): Promise<void> {
 
 /** Whether a call reads records in order to copy them. Linearizable reads only compare records. */
 function isCopying(method: string, request: unknown): boolean {
-  return method === 'readBatches' && (request as { level?: string }).level === undefined;
+  return method === 'readBatches' && (request as { level?: string }).level === 'any';
 }
 
 test('goes on after a trim has overtaken it, and keeps its jobs while their dead letters are missing', async () => {
