@@ -39,7 +39,8 @@ export class QueueWorker implements Work {
     try {
       if (random.chance(0.6)) {
         const timeoutMs = random.pick([WORK_MS, 60_000]);
-        await queue.work((job) => this.#handle(job), { concurrency: inHand, timeoutMs, signal }).closed;
+        const options = { concurrency: inHand, timeoutMs, waitForHandler: false, signal };
+        await queue.work((job) => this.#handle(job), options).closed;
         return;
       }
       const settling = new Set<Promise<void>>();

@@ -30,6 +30,7 @@ export class OrderWorker implements Work {
     const options = {
       concurrency: random.pick([2, 10]),
       timeoutMs: random.pick([SESSION_MS, 60_000, 60_000]),
+      waitForHandler: false,
       signal: this.#stopping.signal,
     };
     const queue = sdk.topic(TOPIC, json<Order>()).queue(QUEUE);
