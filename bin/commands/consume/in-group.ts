@@ -65,11 +65,7 @@ async function writeRecords(
 ): Promise<void> {
   let left = countMax;
   let savedMs = performance.now();
-  let hasStarts = false;
   for await (const { partition, records } of subscription.batches()) {
-    // After a crash, the next consumer would otherwise start at a later tail.
-    if (!hasStarts) await subscription.save({});
-    hasStarts = true;
     stalls.onRecords();
     for (const record of records) {
       write(record);
