@@ -147,6 +147,8 @@ def test_a_reader_that_was_away_learns_that_it_has_missed_a_deletion(tmp_path, c
             client.append(topic, 1, key="other")
             time.sleep(0.3)
 
+        # A first read that began after the removal resumes below the removed tombstone.
+        assert list(client.read(topic, from_=next(client.read(topic)).cursor))
         # The second consumer resumes below the removed tombstone, but its group began after the removal.
         for _ in range(2):
             with client.subscribe(topic, group="new", on_missed_deletions="error") as subscription:

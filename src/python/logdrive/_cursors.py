@@ -1,16 +1,33 @@
-"""Cursors: positions that name their log. Each partition has a part "PARTITION.OFFSET.REST", and "~" joins them."""
+"""Cursors: positions that name their log. Each partition has a part "PARTITION.OFFSET.REST", and "~" joins them.
+
+While a reader is below a removed tombstone that it does not need, its part ends with "_" and the time at which it
+began, in milliseconds.
+"""
 
 import re
 
 from ._errors import LogError
 
-_PART = r"\d+\.\d+\.\d+\.[0-9a-f]{8}-[0-9a-f.-]+"
+_PART = r"\d+\.\d+\.\d+\.[0-9a-f]{8}-[0-9a-f.-]+(_\d+)?"
 
 
 def partitions_of(cursor: object) -> list[int]:
     if not isinstance(cursor, str) or not re.fullmatch(f"{_PART}(~{_PART})*", cursor):
         raise LogError("INVALID", f"from_ must be the cursor of a record, not {cursor!r}.")
     return [int(part.partition(".")[0]) for part in cursor.split("~")]
+
+
+def beginning_of(cursor: str, partition: int) -> float | None:
+    """Return the time in seconds at which the reader of a partition began, if the cursor has it."""
+    found = re.search(rf"(?:^|~){partition}\.[^~_]+_(\d+)", cursor)
+    return None if found is None else int(found[1]) / 1000
+
+
+def with_beginning(cursor: str, partition: int, began_at: float | None) -> str:
+    """Return the cursor with this beginning in a partition, or with none."""
+    suffix = "" if began_at is None else f"_{int(began_at * 1000)}"
+    parts = cursor.split("~")
+    return "~".join(part.partition("_")[0] + suffix if part.startswith(f"{partition}.") else part for part in parts)
 
 
 def offset_of(cursor: str) -> int:

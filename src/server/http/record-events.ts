@@ -58,7 +58,7 @@ export interface Followed {
   next: number;
   /** Nothing at or past it is sent; Infinity: there is no end, or it is not known yet. */
   end: number;
-  /** Present if missed deletions end the events. `beganAtMs` is unknown if the client has resumed. */
+  /** Present if missed deletions end the events. `beganAtMs` is unknown if the client has resumed without it. */
   readonly deletions?: { readonly topic: string; readonly beganAtMs: number | undefined } | undefined;
 }
 
@@ -71,6 +71,12 @@ export function missedBy(one: Followed, removed: RemovedTombstones, nowMs: numbe
   const what = describeMissedDeletions(topic, partition, next, removed);
   const details = { topic, partition };
   return new LogError('TRIMMED', `${what} If it keeps no state, pass onMissedDeletions=ignore.`, { details });
+}
+
+/** When the client began, if it needs that time to resume at its position. */
+export function beginningOf({ deletions, next, reader }: Followed): number | undefined {
+  const beganAtMs = deletions?.beganAtMs;
+  return beganAtMs !== undefined && next < (reader.stamp().removedBefore ?? 0) ? beganAtMs : undefined;
 }
 
 /** Returns the memory for one followed partition. */
@@ -130,6 +136,7 @@ export abstract class RecordEvents extends Readable {
       partition: one.partition,
       offset: offsetOf(one),
       stamp: one.reader.stamp(),
+      beganAtMs: beginningOf(one),
     }));
     return cursorAfter(cursor, reached);
   }

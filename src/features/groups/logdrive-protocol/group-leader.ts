@@ -13,9 +13,9 @@ import type { Metrics } from '../../../base/metrics.ts';
 import { limitReached } from '../../../broker/limit-reached.ts';
 import { isSilent, TICK_MS } from '../../../broker/running-time.ts';
 import { GROUP_CONSUMERS_MAX, type GrowthWait, LogError } from '../../../protocol/index.ts';
-import { beganAgoMs, noteBeginning } from '../beginnings.ts';
 import type { KnownTopics } from '../known-topics.ts';
 import {
+  beganAgoMs,
   type Coordinator,
   type CoordinatorCommand,
   type CoordinatorOutcome,
@@ -23,6 +23,7 @@ import {
   type GroupConsumer,
   type GroupPartition,
   LOCK,
+  noteBeginning,
   type PositionSave,
   rowOf,
   rowsOf,

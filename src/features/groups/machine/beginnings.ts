@@ -1,9 +1,9 @@
 /**
  * When a group began to read each partition without any state, which tells a new group from one that has missed
- * deletions. Only the coordinator's memory has these times. Another coordinator does not know them, which can cause a
- * needless warning, but never suppresses one.
+ * deletions. Every replica notes these times as it applies the log, so they outlast a change of coordinator. A snapshot
+ * does not have them, which can make a consumer fail needlessly, but never hides a missed deletion.
  */
-import type { Group, GroupPartition, PartitionKey } from './machine/index.ts';
+import type { Group, GroupPartition, PartitionKey } from './types.ts';
 
 interface Beginning {
   readonly grant: number;
@@ -13,7 +13,7 @@ interface Beginning {
 /** By partition. The key is the group's table of rows for one topic, so the times end with those rows. */
 const BEGINNINGS = new WeakMap<object, Map<number, Beginning>>();
 
-/** The coordinator calls this whenever a response names a partition to its owner. */
+/** Called when a partition has got an owner, and again for each response, in case that was before the snapshot. */
 export function noteBeginning(
   group: Group,
   { topicId, partition, grant, position }: GroupPartition,
