@@ -61,7 +61,7 @@ test('the defaults of a queue raise no retention, but a given keepDeadMs does', 
   for (const name of names) await admin.createTopic({ name, retention: { maxAgeMs: 5_000 } });
   await admin.createTopic({ name: 'mails.steps', streams: true, retention: { streamIdleMs: 5_000 } });
   await admin.ensureQueue({ topic: 'mails', name: 'other', steps: true });
-  await (await client.queue('mails')).set({ deadLetters: 'first' });
+  await (await client.queue('mails', { from: 'earliest' })).set({ deadLetters: 'first' });
   await (await client.queue('bills', { keepDeadMs: 9_000 })).set({ deadLetters: 'second' });
   const topics = await Promise.all([...names, 'mails.steps'].map((name) => admin.describeTopic(name)));
   const kept = topics.map(({ retention }) => retention.maxAgeMs ?? retention.streamIdleMs);
