@@ -1,6 +1,7 @@
 /** A body past a limit is refused before it is parsed or converted. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { recordOfJson } from '../../src/base/record-json.ts';
+import { createBroker } from '../../src/index.ts';
 import { jsonElements } from '../../src/server/durable-streams/json-elements.ts';
 import { recordsOfJson } from '../../src/server/http/append.ts';
 
@@ -31,4 +32,16 @@ test('headers are counted before they are converted, unless the record was read 
     expect(() => recordOfJson({ value: '', headers })).toThrow('at most 64 headers, not 65');
   }
   expect(recordOfJson({ offset: 0, value: '', headers: headersOf(65) }).headers).toHaveLength(65);
+});
+
+test('an answer that fits in a record may have any number of members', async () => {
+  const broker = await createBroker({ storage: 'memory', listen: '127.0.0.1:0' });
+  onTestFinished(() => broker.stop());
+  await broker.ready();
+  const url = new URL('/v1/topics/missing/queues/mails/answers', broker.url!.replace('ws:', 'http:'));
+  const statusOf = async (members: number): Promise<number> => {
+    const body = JSON.stringify({ job: '0-0', name: 'prices', value: headersOf(members) });
+    return (await fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body })).status;
+  };
+  expect([await statusOf(80_000), await statusOf(100_000)]).toEqual([404, 413]);
 });

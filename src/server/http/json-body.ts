@@ -21,8 +21,8 @@ const OPEN_OBJECT = 0x7b;
 const CLOSE_OBJECT = 0x7d;
 
 /** @throws LogError TOO_LARGE or INVALID */
-export function parseBody(body: Uint8Array): unknown {
-  if (body.length > UNMEASURED_BYTES_MAX) expectBoundedShape(body);
+export function parseBody(body: Uint8Array, unmeasuredBytesMax: number = UNMEASURED_BYTES_MAX): unknown {
+  if (body.length > unmeasuredBytesMax) expectBoundedShape(body);
   return parseJson(body);
 }
 
