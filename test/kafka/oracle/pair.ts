@@ -50,7 +50,10 @@ export class Pair {
   readonly #history: string[] = [];
 
   static async open(addresses: Both<string>, random: Prng): Promise<Pair> {
-    return new Pair(addresses, await both((side) => connectTo(addresses[side])), random);
+    const wires = await both((side) => connectTo(addresses[side]));
+    // Without this request, the random versions of the later ones could pass for those of KafkaJS.
+    await both((side) => wires[side].ask('ApiVersions', {}, 0));
+    return new Pair(addresses, wires, random);
   }
 
   private constructor(addresses: Both<string>, wires: Both<Wire>, random: Prng) {
