@@ -97,9 +97,9 @@ export class KeyRules implements Oracle {
   #rivalsOf(run: Run): readonly Run[] {
     const isCovered = ({ job, isLate, queue }: Run): boolean =>
       queue.order !== undefined && !isLate && this.#beforeGrowth.has(job);
-    return othersOfKey(run, this.#jobs).filter(
-      (other) => other.job.partition === run.job.partition || isCovered(other) || isCovered(run),
-    );
+    const others = othersOfKey(run, this.#jobs);
+    if (run.queue.perKey !== undefined || isCovered(run)) return others;
+    return others.filter((other) => other.job.partition === run.job.partition || isCovered(other));
   }
 }
 

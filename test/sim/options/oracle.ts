@@ -18,6 +18,7 @@ import {
   type Moment,
   type MoveKind,
   type Oracle,
+  predecessorsOf,
   type QueueRules,
   type Run,
   type Start,
@@ -203,9 +204,19 @@ export class OptionsOracle {
     if (!isUnfinished(run)) run.decided ??= now;
     if (run.state === 'settled') run.settled = now;
     if (kind === 'leased' && verdict !== 'accepted') report('doubled-job', `${shown(run)} is ${verdict}, and leased`);
+    if (kind === 'leased') this.#expectNoPredecessor(run);
     const isCanceled = this.#canceled.has(`${run.queue.name} ${slotOf(run.job)}`);
     if (kind === 'removed' && !isExcused && !isCanceled) report('lost-job', `${shown(run)} is removed`);
     for (const oracle of this.#oracles) oracle.moved?.(run, kind);
+  }
+
+  /** Marked records of old data have no row from which a leader could learn their names. */
+  #expectNoPredecessor(run: Run): void {
+    if (run.job.isNameKey || run.job.revivedAt !== undefined) return;
+    const isRunning = ({ state, job }: Run): boolean =>
+      state === 'leased' && job.verdict === 'replaced' && !job.isNameKey;
+    const running = predecessorsOf(run, this.jobs).find(isRunning);
+    if (running !== undefined) this.#world.report('name-overlap', `${shown(run)} is leased beside ${shown(running)}`);
   }
 
   /** A redriven job runs even if it was replaced, unless a later record of its stream has its name. */

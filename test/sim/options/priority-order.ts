@@ -9,6 +9,7 @@ import {
   type MoveKind,
   type Oracle,
   othersOfKey,
+  predecessorsOf,
   type Run,
   type StoryWorld,
   shown,
@@ -98,6 +99,8 @@ export class PriorityOrder implements Oracle {
       run.previous === undefined || this.#lost.has(run) || this.unread.has(run.job.offset) || others.some(mayBlock);
     if (order !== undefined && this.mayHaveGrown) return Number.POSITIVE_INFINITY;
     if (isExcused || (run.dueMs > 0 && !this.#world.areClocksTrue())) return Number.POSITIVE_INFINITY;
-    return Math.max(run.dueMs, run.changedMs, ...others.map(({ changedMs }) => changedMs));
+    const predecessors = predecessorsOf(run, this.#jobs);
+    if (predecessors.some(({ state }) => state === 'leased')) return Number.POSITIVE_INFINITY;
+    return Math.max(run.dueMs, run.changedMs, ...[...others, ...predecessors].map(({ changedMs }) => changedMs));
   }
 }

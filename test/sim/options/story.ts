@@ -168,6 +168,13 @@ export function othersOfKey({ job, queue }: Run, jobs: readonly Job[]): readonly
   return others.flatMap(({ runs }) => runs.filter((run) => run.queue === queue));
 }
 
+/** The runs in the same queue of the jobs of its name that were replaced. It must wait while one of them is leased. */
+export function predecessorsOf({ job, queue }: Run, jobs: readonly Job[]): readonly Run[] {
+  const { name, key } = job.request;
+  const namesakes = jobs.filter((other) => other !== job && other.request.name === name && other.request.key === key);
+  return namesakes.flatMap(({ runs }) => runs.filter((run) => run.queue === queue && run.isWithdrawn === true));
+}
+
 /** The key of the job's record. */
 export function recordKeyOf({ request, isNameKey }: Call): string | undefined {
   return isNameKey ? request.name : request.key;

@@ -39,7 +39,7 @@ export class QueueWorker implements Work {
     try {
       if (random.chance(0.6)) {
         const timeoutMs = random.pick([WORK_MS, 60_000]);
-        const options = { concurrency: inHand, timeoutMs, waitForHandler: false, signal };
+        const options = { concurrency: inHand, timeoutMs, signal, ...(inHand === 3 && { waitForHandler: false }) };
         await queue.work((job) => this.#handle(job), options).closed;
         return;
       }

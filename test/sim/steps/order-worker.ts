@@ -28,9 +28,8 @@ export class OrderWorker implements Work {
   async run(): Promise<void> {
     const { random, sdk } = this.#it;
     const options = {
-      concurrency: random.pick([2, 10]),
+      ...random.pick([{ concurrency: 2 }, { concurrency: 10, waitForHandler: false }]),
       timeoutMs: random.pick([SESSION_MS, 60_000, 60_000]),
-      waitForHandler: false,
       signal: this.#stopping.signal,
     };
     const queue = sdk.topic(TOPIC, json<Order>()).queue(QUEUE);

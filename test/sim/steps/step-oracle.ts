@@ -2,6 +2,7 @@
  * Checks steps and answers by what handlers and people see (P25).
  *
  * - A step whose result was returned never runs again. Each execution has the same key.
+ * - Neither does a step whose failure the handler has caught, once the wait of its fallback has begun.
  * - step() returns what one execution returned, with its types, and the same in every attempt.
  * - No attempt begins while the handler or a step of another one runs, unless that worker was stopped or told to stop.
  * - waitFor() returns the first answer, and finds every answer that was acknowledged before.
@@ -34,6 +35,7 @@ interface StepStory {
   runs: number;
   readonly returned: unknown[];
   stored?: { readonly result: unknown };
+  hasFallenBack?: boolean;
 }
 
 interface Question {
@@ -130,6 +132,7 @@ export class StepOracle {
     const step = story.steps.get(name) ?? { key, runs: 0, returned: [] };
     story.steps.set(name, step);
     if (step.stored !== undefined) this.#violated(story, `runs step ${name} again after its result was stored`);
+    if (step.hasFallenBack) this.#violated(story, `runs step ${name} again after its fallback has begun`);
     if (step.key !== key) this.#violated(story, `runs step ${name} with the keys ${step.key} and ${key}`);
     step.runs += 1;
     return step.runs;
@@ -153,6 +156,8 @@ export class StepOracle {
     const { story } = attempt;
     const before = story.questions.get(name)?.first;
     return (answer) => {
+      const step = name.startsWith('fallback') ? story.steps.get(name) : undefined;
+      if (step !== undefined) step.hasFallenBack = true;
       if (answer !== undefined) return this.answered(story, name, answer);
       attempt.awaited.add(name);
       if (before !== undefined && !story.isFinished) this.#violated(story, `has lost its answer to ${name}`);
