@@ -74,7 +74,7 @@ async function write(it: SimClient): Promise<void> {
   const grownAt = random.below(60);
   for (let made = 0; !world.isOver || made <= grownAt; made += 1) {
     await it.sleep(random.below(60));
-    if (made === grownAt) await retry(it, [], () => sdk.admin.setPartitions(TOPIC, PARTITIONS[1], { anyOrder: true }));
+    if (made === grownAt) await retry(it, [], () => sdk.admin.setPartitions(TOPIC, PARTITIONS[1]));
     const partition = random.below(PARTITIONS[made < grownAt ? 0 : 1]);
     it.countOperation();
     await topic.append({ value: `r${made}`, partition }).catch(failure);

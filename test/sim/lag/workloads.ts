@@ -29,7 +29,9 @@ export const LAG_WORKLOADS: readonly Workload[] = [
         await it.sdk.admin.ensureTopic({ name: topic.name });
         await topic.append(it.sdk, RECORD_BYTES_MAX);
         let isDone = false;
-        const lagging = slowLink(it, topic, () => it.sleep(FINAL_LAG_MS)).then(() => (isDone = true));
+        const lagging = slowLink(it, topic, () => it.sleep(FINAL_LAG_MS))
+          .then(() => cutOffFollower(it, topic))
+          .then(() => (isDone = true));
         await Promise.all([lagging, appendAndRead(it, topic, () => isDone)]);
         // The run continues only when the slow link has delivered what it holds.
         const hasCaughtUp = (id: string): boolean => (topic.replicaOn(id)?.reads.tail ?? 0) >= topic.ackedEnd;
@@ -82,6 +84,15 @@ async function slowLink(it: SimClient, topic: LaggingTopic, wait: () => Promise<
   it.count('link to a follower slowed');
   await wait();
   slowNodes.delete(follower);
+}
+
+/** Clients still reach the follower, which must not take its own tail for the end. */
+async function cutOffFollower(it: SimClient, topic: LaggingTopic): Promise<void> {
+  const { network, nodes } = it.world.cluster;
+  const follower = it.random.pick(topic.replicas.filter((id) => id !== topic.leader));
+  for (const id of nodes.keys()) if (id !== follower) network.cutUntilHealed(follower, id);
+  await it.sleep(FINAL_LAG_MS);
+  network.heal();
 }
 
 /** Restarts one replica after the other, each as soon as the one before is ready. */
