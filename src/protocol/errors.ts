@@ -122,7 +122,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
   VERSION_CONFLICT: row('The stream, user or issuer does not have the expected version.', 'Read the changes, then decide again. For a stream, the error has the version.', false, 'none', 412, 8),
   HAS_FORKS: row('The stream has forks that depend on its records.', 'Delete its forks first.', false, 'none', 409, 8),
   STREAMS_FULL: row('The node has no memory left for new streams.', 'Raise `streams.memoryBytes`, or add nodes and run `logdrive cluster balance`.', false, 'none', 507, 4),
-  PRODUCER_FENCED: row('A producer with this id and a newer epoch has taken over, or a replay would cross the addition of partitions.', 'Stop this producer, or continue with a higher epoch.', false, 'unknown', 403, 8),
+  PRODUCER_FENCED: row('A producer with this id and a newer epoch has taken over, a new producer\'s epoch is already used, or a replay would cross the addition of partitions.', 'Stop this producer, or continue with a higher epoch.', false, 'unknown', 403, 8),
   SEQUENCE_GAP: row("The sequence number does not follow this producer's last one.", 'Send the expected sequence number, or raise the epoch and start at 0.', false, 'none', 409, 8),
   TOO_LARGE: row('The record, batch or message is over the size limit.', 'Send less at once; the error names the limit.', false, 'none', 413, 2),
   CRC: row('The bytes do not match their checksum.', 'Send or read the data again: it was damaged in transit.', true, 'none', 400, 4),

@@ -15,7 +15,7 @@ type Versions = Partial<Record<keyof Requests, number>>;
 const IDENTIFYING: Versions = { ApiVersions: 2, Metadata: 6 };
 const NEWEST: Versions = { Produce: 7, Fetch: 11 };
 
-/** Returns the ordinary port for a connection whose client is not known yet. @param address The advertised host:port. */
+/** Returns the ordinary port for a client that is not known yet. @param address The advertised host:port. */
 export function undecidedPort(address: string): KafkaPort {
   return {
     ...ORDINARY_PORT,

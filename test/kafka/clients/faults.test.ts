@@ -1,4 +1,4 @@
-/** Every client's producer, and a group of librdkafka and Java, keep running while each of three nodes stops and returns. */
+/** All clients' producers, and a group of librdkafka and Java, keep running while each node stops and returns. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { Properties } from '../../../bench/kafka/apache-kafka.ts';
