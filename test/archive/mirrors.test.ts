@@ -146,7 +146,7 @@ test('a failback reports an archived copy whose source has got a queue, and star
   await eu.append('t', 'a');
   await copy(eu, us, ['t']);
   await us.promote();
-  await us.admin.ensureQueue({ topic: 't', name: 'q' });
+  await us.admin.ensureQueue({ topic: 't', name: 'q', from: 'earliest' });
   let discarded: readonly string[];
   {
     await using mirror = new Mirror(us, eu);

@@ -9,7 +9,7 @@
 import { unreadable } from '../../broker/stored-records.ts';
 import type { AnswerOf } from '../../cluster/index.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
-import { isFinishedState, LogError } from '../../protocol/index.ts';
+import { followsLoss, isFinishedState, LogError } from '../../protocol/index.ts';
 import type { InspectedJob, QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import type { PartitionLeader } from './leader/partition-leader.ts';
@@ -32,7 +32,7 @@ export function expectSafeStart(topic: CatalogTopic, queue: string, partitions: 
 }
 
 function riskOfStart(topic: CatalogTopic, queue: string, partitions: readonly PartitionStart[]): string | undefined {
-  const { name, queues = [], hasDeletedQueues = false, timelines } = topic;
+  const { name, queues = [], hasDeletedQueues = false, timelines = [] } = topic;
   const continues = partitions.some(({ hasEnd }) => hasEnd);
   // client.queue() names its queue after the topic, and expects it to be the only one.
   const isOnlyQueue = queue === name;
@@ -42,11 +42,11 @@ function riskOfStart(topic: CatalogTopic, queue: string, partitions: readonly Pa
     return `it would repeat every job of queue "${other.name}", whose handle is ${handle}`;
   }
   // Release 0.11.0 stores no ends, and neither a backup nor a mirror copies them.
-  const mayHaveExisted = isOnlyQueue
-    ? hasDeletedQueues || timelines !== undefined
-    : hasDeletedQueues && !partitions.some(({ hasAnyEnd }) => hasAnyEnd);
-  if ((continues || mayHaveExisted) && partitions.some(({ hasEnd, isEmpty }) => !hasEnd && !isEmpty)) {
-    return 'it could repeat the finished and canceled jobs of a deleted queue';
+  const wasCopied = timelines.slice(1).some((timeline) => !followsLoss(timeline));
+  const mayLackEnd = hasDeletedQueues && (isOnlyQueue || !partitions.some(({ hasAnyEnd }) => hasAnyEnd));
+  if ((continues || wasCopied || mayLackEnd) && partitions.some(({ hasEnd, isEmpty }) => !hasEnd && !isEmpty)) {
+    const whose = wasCopied ? 'a queue from before the restore or promotion' : 'a deleted queue';
+    return `it could repeat the finished and canceled jobs of ${whose}`;
   }
   if (partitions.some(({ hasMovedNames }) => hasMovedNames)) {
     return 'the jobs from before the topic gained partitions would run without their names';

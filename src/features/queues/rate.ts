@@ -2,11 +2,14 @@
  * The rate limit of a queue across its partitions. The leader of the first partition allocates one time slot per job,
  * and each partition requests a block of slots at a time. Unused slots expire when the next block begins, so an idle
  * queue cannot save up for a burst. Rates below one job per second have their own allocator, in slow-slots.ts.
+ *
+ * A block can be used late and the next one on time, so a partition also counts its own starts of the last second.
  */
 import type { Clock, Timers } from '../../base/env.ts';
 import { sleep } from '../../base/sleep.ts';
 
 const BLOCK_MS = 100;
+const SECOND_MS = 1_000;
 /** How often a waiting partition checks whether the rate has changed. At a low rate, a slot can be seconds away. */
 const RECHECK_MS = 250;
 /** How long a worker's request waits for the allocator, which may be unreachable. */
@@ -62,8 +65,38 @@ export interface RateLimitParts {
   onSlots(): void;
 }
 
+/** The jobs that a partition has dispatched in the last second. */
+class RecentStarts {
+  readonly #starts: { readonly atMs: number; count: number }[] = [];
+  #count = 0;
+
+  /** When the oldest start stops counting. */
+  get nextFreeMs(): number {
+    return (this.#starts[0]?.atMs ?? Number.NEGATIVE_INFINITY) + SECOND_MS;
+  }
+
+  countAt(nowMs: number): number {
+    while (this.#starts.length > 0 && this.nextFreeMs <= nowMs) this.#count -= this.#starts.shift()!.count;
+    return this.#count;
+  }
+
+  add(count: number, atMs: number): void {
+    this.#starts.push({ atMs, count });
+    this.#count += count;
+  }
+
+  removeLast(): void {
+    const last = this.#starts.at(-1);
+    if (last === undefined) return;
+    this.#count -= 1;
+    last.count -= 1;
+    if (last.count === 0) this.#starts.pop();
+  }
+}
+
 export class RateLimit {
   readonly #parts: RateLimitParts;
+  readonly #recent = new RecentStarts();
   #count = 0;
   /** How many slots of the current block were used, and when the last one was. */
   #used = 0;
@@ -80,10 +113,13 @@ export class RateLimit {
 
   /** How many jobs may be dispatched now. If none may, it requests slots and calls onSlots() later. */
   get allowed(): number {
-    const { clock, rate } = this.#parts;
-    if (rate() === undefined) return Number.POSITIVE_INFINITY;
-    if (this.#count > 0 && clock.monotonicMs() < this.#untilMs) return this.#count;
-    if (!this.#isAsking) void this.#ask();
+    const rate = this.#parts.rate();
+    if (rate === undefined) return Number.POSITIVE_INFINITY;
+    const nowMs = this.#parts.clock.monotonicMs();
+    const hasSlots = this.#count > 0 && nowMs < this.#untilMs;
+    const room = Math.ceil(rate) - this.#recent.countAt(nowMs);
+    if (hasSlots && room > 0) return Math.min(this.#count, room);
+    if (!this.#isAsking) void (hasSlots ? this.#awaitRoom(nowMs) : this.#ask());
     return 0;
   }
 
@@ -107,6 +143,7 @@ export class RateLimit {
     this.#count -= count;
     this.#used += count;
     this.#usedMs = this.#parts.clock.monotonicMs();
+    if (count > 0) this.#recent.add(count, this.#usedMs);
   }
 
   /**
@@ -117,6 +154,7 @@ export class RateLimit {
     if (this.#used === 0 || slot !== this.#slot) return;
     this.#count += 1;
     this.#used -= 1;
+    this.#recent.removeLast();
     this.#usedMs = Number.NEGATIVE_INFINITY;
     if (slot !== undefined && this.#untilMs === 0) this.#expire(slot);
   }
@@ -128,6 +166,13 @@ export class RateLimit {
     if (this.#count <= 0) return;
     this.#count = 0;
     this.#parts.returnSlot(slot);
+  }
+
+  async #awaitRoom(nowMs: number): Promise<void> {
+    this.#isAsking = true;
+    await sleep(this.#parts.timers, Math.ceil(this.#recent.nextFreeMs - nowMs));
+    this.#isAsking = false;
+    this.#parts.onSlots();
   }
 
   async #ask(): Promise<void> {

@@ -84,6 +84,40 @@ test('the dead letter of a named job is refused in its topic, unless it comes wi
   expect(runs).toBe(2);
 });
 
+test('a copy of the record of a named job is refused in its topic', async () => {
+  const { client, queue } = await scene();
+  await queue.enqueue({ value: 'receipt', name: 'receipt-7' });
+  const mails = client.topic('mails', json());
+  const { value, headers } = (await mails.read()).records[0]!;
+  await expect(mails.append({ value, headers })).rejects.toMatchObject(INVALID);
+  await mails.append({ value: 'another value', headers });
+});
+
+test('a worker that may not lower a limit is told which one, and starts once it is lowered', async () => {
+  const { broker, client, queue } = await scene({ ratePerSecond: 100 });
+  await client.admin.setUser({ name: 'mailer', work: ['mails'] });
+  const worker = broker.client({ auth: { token: (await client.admin.createToken('mailer')).token } });
+  await expect(worker.queue('mails', { ratePerSecond: 2 })).rejects.toMatchObject({
+    code: 'FORBIDDEN',
+    message: expect.stringMatching(/ratePerSecond is 100, not 2.*logdrive queue set mails mails/),
+  });
+  await queue.set({ ratePerSecond: 2 });
+  await worker.queue('mails', { ratePerSecond: 2 });
+});
+
+test.each([1, 10, 100])('no second has more than %i starts, even after an idle time', async (ratePerSecond) => {
+  const { queue } = await scene({ ratePerSecond });
+  const starts: number[] = [];
+  queue.work(() => void starts.push(performance.now()), { concurrency: 100 });
+  await sleep(5_050);
+  await queue.enqueue(Array.from({ length: 5 * ratePerSecond }, () => ({ value: 'call' })));
+  await sleep(5_300);
+  expect(starts).toHaveLength(5 * ratePerSecond);
+  // A job reaches its handler a few milliseconds after its dispatch.
+  const spans = starts.slice(ratePerSecond).map((atMs, at) => atMs - starts[at]!);
+  expect(Math.min(...spans)).toBeGreaterThan(980);
+});
+
 test.each([{ priority: 50 }, { delay: 1_000 }])('a schedule refuses a record with %j', async (field) => {
   const { client, queue } = await scene();
   const record = { topic: queue, value: 'sync', ...field };

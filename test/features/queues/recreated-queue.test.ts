@@ -6,6 +6,7 @@ import { type QueueOptions, Reject } from '../../../src/client/index.ts';
 import { QueueEnds } from '../../../src/features/queues/leader/queue-ends.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
+import { Scene } from '../../tools/backup/support/scene.ts';
 
 const REFUSED = { code: 'INVALID', message: expect.stringContaining("from: 'latest'") };
 
@@ -102,6 +103,21 @@ test('a queue of a new name starts at the first record', async () => {
   await client.admin.ensureQueue({ topic: 'mails', name: 'audit' });
   await sleep(2_000);
   expect(await client.topic('mails').queue('audit').counts()).toMatchObject({ waiting: 4 });
+});
+
+test.each(['mails', 'send'])('queue %s needs `from` after a restore, which lacks its end', async (name) => {
+  await using backup = await Scene.start();
+  const { source, target } = backup;
+  const spec = { topic: 'mails', name };
+  await source.admin.createTopic({ name: 'mails' });
+  await source.admin.ensureQueue(spec);
+  await source.topic('mails').append({ value: Buffer.from('purged') });
+  await source.admin.deleteQueue('mails', name);
+  await backup.save();
+  await backup.restore();
+  await expect(target.admin.ensureQueue(spec)).rejects.toMatchObject(REFUSED);
+  await target.admin.ensureQueue({ ...spec, from: 'latest' });
+  await target.admin.ensureQueue(spec);
 });
 
 test('client.queue() needs `from` beside a queue of another name', async () => {

@@ -106,7 +106,8 @@ test('an ordered queue that is created after a restore keeps the order of the ke
   await create(scene.source, 2, 4);
   await scene.save();
   await scene.restore();
-  await scene.target.admin.ensureQueue({ topic: 'orders', name: 'ship', order: 'key', deadLetters: false });
+  const spec = { topic: 'orders', name: 'ship', order: 'key', deadLetters: false, from: 'earliest' } as const;
+  await scene.target.admin.ensureQueue(spec);
   const started = new Map(KEYS.map((key) => [key, [] as string[]]));
   const queue = scene.target.topic('orders', utf8).queue('ship');
   await using _worker = queue.work(({ key, value }) => void started.get(key!)!.push(value), { concurrency: 1 });

@@ -283,7 +283,7 @@ describe('a backup', () => {
     await scene.save();
     await scene.restore();
     expect(await mailsOf(scene.target).enqueue(job)).toEqual({ id, isNew: false });
-    await scene.target.admin.ensureQueue({ topic: 'mails', name: 'send' });
+    await scene.target.admin.ensureQueue({ topic: 'mails', name: 'send', from: 'earliest' });
     expect(await run(scene.us)).toEqual([]);
     expect(await run(scene.us, 31 * DAY_MS)).toEqual([`a ${id}`]);
   });
