@@ -1,10 +1,10 @@
 /** Adds a job, unless its `jobId` belongs to one that exists. */
-import { exists, inspect } from './lookup.ts';
+import { exists, inspect, statusOf } from './lookup.ts';
 import { offsetOf } from './names.ts';
 import { dueMsOf, type JobRecord, jobOffsets, recordOf, type StoredJob } from './records.ts';
 import type { Store } from './store.ts';
 
-/** Receives the id of a job before its events are emitted. */
+/** Receives the id of a new job before its events are emitted. */
 export type OnStored = (id: string) => void;
 
 /** @returns the BullMQ id of the job. */
@@ -16,10 +16,11 @@ export async function addJob(store: Store, job: StoredJob, chars?: number): Prom
 export async function enqueue(store: Store, record: JobRecord, chars?: number, onStored?: OnStored): Promise<string> {
   const job = record.value;
   let { id: ref, isNew, wasTaken } = await store.appender.append(record, chars);
-  if (wasTaken && (await freeIfGone(store, ref))) ({ id: ref, isNew } = await store.appender.append(record, chars));
+  if (wasTaken && (await freeIfGone(store, ref, job)))
+    ({ id: ref, isNew } = await store.appender.append(record, chars));
   const jobId = store.ids.idOf(ref, job);
   if (job.opts.jobId) jobOffsets.set(job.opts, offsetOf(ref));
-  onStored?.(jobId);
+  if (isNew) onStored?.(jobId);
   if (isNew) announceJob(store, jobId, job);
   else store.events.emit('duplicated', { jobId });
   return ref;
@@ -31,12 +32,16 @@ export function announceJob({ events }: Store, jobId: string, job: StoredJob): v
   events.emit(delay === undefined ? 'waiting' : 'delayed', { jobId, delay });
 }
 
-/** A name outlasts a job that has expired, or that an operator has removed. */
-async function freeIfGone(store: Store, ref: string): Promise<boolean> {
+/**
+ * Frees the name of a job that an operator has dropped. A completed job keeps its name after its data has expired,
+ * unless it is the run of a scheduler. @returns whether the name may be free now.
+ */
+async function freeIfGone(store: Store, ref: string, { repeatJobKey }: StoredJob): Promise<boolean> {
   await store.retention.flush();
   const holder = await inspect(store, ref);
   if (holder !== undefined && exists(holder) && (holder.record !== undefined || holder.state !== 'completed'))
     return false;
-  await store.queue.dropJobs({ job: ref, freeName: true });
+  const isGone = repeatJobKey !== undefined || (holder ?? (await statusOf(store, { job: ref })))?.state === 'dropped';
+  if (isGone) await store.queue.dropJobs({ job: ref, freeName: true });
   return true;
 }

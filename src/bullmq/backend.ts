@@ -14,21 +14,15 @@ import type {
   RetryOptions,
 } from 'bullmq';
 import { mapBounded } from '../base/map-bounded.ts';
-import { LogError } from '../client/index.ts';
-import { addJob } from './adding.ts';
-import { changeDelay } from './change-delay.ts';
 import * as changes from './changes.ts';
 import { release, standingOf } from './claims.ts';
-import { addDeduplicated } from './deduplication.ts';
-import { unsupported } from './errors.ts';
-import { keepHouse } from './housekeeping.ts';
 import { limitOf } from './limiter.ts';
 import { countsOf, countsPerPriority, pageOf } from './lists.ts';
-import { describeJob, findJob, pendingChanges, stateOf } from './lookup.ts';
+import { describeJob, findJob, stateOf } from './lookup.ts';
+import { add, addAll, newJobOf, type OnAdded } from './new-jobs.ts';
 import { durationOf, numberOf, withoutInfinity } from './numbers.ts';
 import { persist } from './outages.ts';
 import { awaitOutcome, isOwnEnd, type Outcome, outcomeOf } from './outcomes.ts';
-import { checkJobOptions, isRepeatable } from './records.ts';
 import * as removal from './removal.ts';
 import type { KeepOption } from './retention.ts';
 import * as schedulers from './schedulers.ts';
@@ -43,31 +37,20 @@ interface Identified {
   readonly id?: string;
 }
 
-/** Leaves room for the options in a record, so that a list is refused before any of its jobs is stored. */
-const DATA_BYTES_MAX = 1_000_000;
-
 export class Backend extends WithoutFlows implements IQueueBackend {
   /** The jobs of the lists of this tick. BullMQ asks for the ids of a list, and then for each job. */
   readonly #listed = new Map<string, JobJson>();
   /** The number of listeners that waitUntilFinished() has for each job. */
   readonly #listeners = new Map<string, number>();
 
-  async addJob(job: JobJson): Promise<string> {
-    checkNewJob(job);
+  async addJob(json: JobJson): Promise<string> {
+    const job = newJobOf(json);
     return await this.run((store) => add(store, job));
   }
 
-  async addJobs(entries: { job: JobJson }[], onAdded?: (index: number, id: string) => void): Promise<string[]> {
-    for (const { job } of entries) checkNewJob(job);
-    return await this.run(async (store) => {
-      const adding = entries.map(async ({ job }, index) => {
-        const id = await add(store, job);
-        onAdded?.(index, id);
-        return id;
-      });
-      await Promise.allSettled(adding);
-      return await Promise.all(adding);
-    });
+  async addJobs(entries: { job: JobJson }[], onAdded?: OnAdded): Promise<string[]> {
+    const jobs = entries.map(({ job }) => newJobOf(job));
+    return await this.run((store) => addAll(store, jobs, onAdded));
   }
 
   moveToCompleted(
@@ -77,7 +60,8 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     token: string,
     fetchNext: boolean,
   ): Promise<Finished> {
-    return this.run((store) => complete(store, this.#ending(store, id!, token, fetchNext), value, keep));
+    const returnvalue = JSON.stringify(value) ?? 'null';
+    return this.run((store) => complete(store, this.#ending(store, id!, token, fetchNext), returnvalue, keep));
   }
 
   moveToFailed(
@@ -133,8 +117,9 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     await this.run((store) => changes.updateJob(store, id!, 'updateData', { data }));
   }
 
-  updateProgress(id: string, progress: JobProgress): Promise<void> {
-    return this.run((store) => changes.updateProgress(store, id, progress));
+  async updateProgress(id: string, progress: JobProgress): Promise<void> {
+    const data = JSON.stringify(progress) ?? 'null';
+    await this.run((store) => changes.updateProgress(store, id, data));
   }
 
   addLog(id: string, row: string, keep?: number): Promise<number> {
@@ -157,7 +142,7 @@ export class Backend extends WithoutFlows implements IQueueBackend {
   }
 
   changeDelay(id: string, delay: number): Promise<void> {
-    return this.run((store) => changeDelay(store, id, delay));
+    return this.run((store) => changes.changeDelay(store, id, delay));
   }
 
   changePriority(id: string, priority = 0, lifo = false): Promise<void> {
@@ -173,7 +158,8 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     return 0;
   }
 
-  retryFinishedJob({ id }: Identified, state: 'failed' | 'completed', opts: RetryOptions = {}): Promise<void> {
+  retryFinishedJob({ id }: Identified, state: 'failed' | 'completed', given?: RetryOptions): Promise<void> {
+    const opts = { ...given };
     return this.run((store) => changes.retryJob(store, id!, state, opts));
   }
 
@@ -233,7 +219,8 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     runOpts: JobsOptions,
   ): Promise<[string, number]> {
     const definition = { times: withoutInfinity(times), data, opts: JSON.stringify(withoutInfinity(template)) };
-    return this.run((store) => schedulers.upsertScheduler(store, key, definition, nextMs, withoutInfinity(runOpts)));
+    const opts = withoutInfinity(runOpts);
+    return this.run((store) => schedulers.upsertScheduler(store, key, definition, nextMs, opts));
   }
 
   updateJobSchedulerNextMillis(
@@ -392,7 +379,8 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     return this.run(({ limiter }) => limiter.reset());
   }
 
-  publishEvent(fields: Record<string, string | number>): Promise<string> {
+  publishEvent(given: Record<string, string | number>): Promise<string> {
+    const fields = { ...given };
     return this.run(({ events }) => events.publish(fields));
   }
 
@@ -404,23 +392,4 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     const takeNext = fetchNext ? () => this.takeNext(store, token ?? '0') : undefined;
     return { id, token, options: this.options, takeNext };
   }
-}
-
-function checkNewJob({ name, data = '', opts }: JobJson): void {
-  if (Buffer.byteLength(data) > DATA_BYTES_MAX) {
-    throw new LogError('TOO_LARGE', `The data of job "${name}" has more than ${DATA_BYTES_MAX} bytes as JSON.`);
-  }
-  checkJobOptions(opts);
-  if (isRepeatable(opts)) throw unsupported('the option repeat outside of queue.add()');
-}
-
-async function add(store: Store, { name, data = '{}', opts, timestamp, repeatJobKey }: JobJson): Promise<string> {
-  // The object must stay that of the Job, because it is the key of jobOffsets.
-  Object.assign(opts, withoutInfinity(opts));
-  const job = { name, data: JSON.parse(data), opts, timestamp: numberOf(timestamp) ?? timestamp, repeatJobKey };
-  // An earlier remove() frees the id first. Other jobs do not wait, so that they keep their order.
-  const pending = opts.jobId && pendingChanges(store, opts.jobId);
-  if (pending) await pending;
-  if (opts.deduplication) keepHouse(store);
-  return await (opts.deduplication ? addDeduplicated(store, job) : addJob(store, job, data.length));
 }

@@ -1,11 +1,12 @@
 /** Changes stored jobs: their notes, their logs, and their place in the queue. */
-import type { JobProgress, RetryOptions } from 'bullmq';
+import type { RetryOptions } from 'bullmq';
 import { mapBounded } from '../base/map-bounded.ts';
 import { endClaim } from './claims.ts';
-import { unsupported, wrongState } from './errors.ts';
+import { hasCode, unsupported, wrongState } from './errors.ts';
 import { jobsOf } from './lists.ts';
 import { changedMsOf, changing, expectJob, type FoundJob } from './lookup.ts';
-import { type JobNotes, rankOf } from './records.ts';
+import { durationOf } from './numbers.ts';
+import { checkJobOptions, type JobNotes, rankOf } from './records.ts';
 import type { Store } from './store.ts';
 
 /** The advice for a change that needs another record. */
@@ -21,8 +22,8 @@ export async function updateJob(store: Store, id: string, command: string, notes
   });
 }
 
-export async function updateProgress(store: Store, jobId: string, progress: JobProgress): Promise<void> {
-  const data = JSON.stringify(progress) ?? 'null';
+/** @param data The progress as JSON. */
+export async function updateProgress(store: Store, jobId: string, data: string): Promise<void> {
   const isActive = store.active.get(jobId) !== undefined;
   // The event of an active job must precede that of its end, even if the processor does not await this call.
   if (isActive) store.events.emit('progress', { jobId, data });
@@ -47,6 +48,23 @@ export async function changePriority(store: Store, id: string, priority: number,
   }
   active.json.priority = priority;
   await updateJob(store, id, 'changePriority', { priority });
+}
+
+export function changeDelay(store: Store, id: string, given: number): Promise<void> {
+  checkJobOptions({ delay: given });
+  const delay = durationOf('A delay', given);
+  const { client, topic, journals, events } = store;
+  return changing(store, id, async () => {
+    const { job } = await expectJob(store, id, 'changeDelay', 'delayed');
+    const dueMs = Date.now() + delay;
+    const changed = await client.admin.run('delayJob', { topic, queue: topic, job, afterMs: delay }).catch((error) => {
+      if (!hasCode(error, 'UNSUPPORTED')) throw error;
+      throw unsupported('changeDelay() below feature level 17. Upgrade all nodes, and run `logdrive cluster upgrade`');
+    });
+    if (changed.records === 0) throw wrongState(id, 'delayed', 'changeDelay');
+    events.emit('delayed', { jobId: id, delay: dueMs });
+    await journals.note(job, { delay });
+  });
 }
 
 export function promoteJob(store: Store, id: string): Promise<void> {

@@ -27,7 +27,7 @@ import type { ListedJob } from '../client/index.ts';
 import { enqueue, type OnStored } from './adding.ts';
 import type { Cell } from './cells.ts';
 import { hasCode, unless } from './errors.ts';
-import { dropQueued, type FoundJob, inspect, isQueued } from './lookup.ts';
+import { dropQueued, type FoundJob, inspect, isQueued, statusOf } from './lookup.ts';
 import { recordOf, type StoredJob } from './records.ts';
 import type { Store } from './store.ts';
 import { sleep } from './timing.ts';
@@ -49,7 +49,7 @@ export interface Claim {
 
 interface Pending {
   readonly job: StoredJob;
-  /** The ref of a removed job that the name finds until this one is stored. */
+  /** The ref of a removed or expired job that the name finds until this one is stored. */
   readonly namesake?: string | undefined;
   /** The ref of a delayed job that is dropped once this one is stored. */
   readonly replaces?: string | undefined;
@@ -109,7 +109,7 @@ export async function assign(
 ): Promise<string | undefined> {
   const { job } = pending;
   const jobId = job.opts.jobId || undefined;
-  const namesake = jobId && (await inspect(store, { name: jobId }))?.job;
+  const namesake = jobId && (await statusOf(store, { name: jobId }))?.job;
   const claim: Claim = {
     name: jobId ?? randomName(),
     atMs: Date.now(),
@@ -195,7 +195,8 @@ async function fulfill(store: Store, cell: string, claim: Claim, onStored?: OnSt
     if (hasCode(error, ...REFUSALS)) await conclude(store, cell, claim, undefined);
     throw error;
   });
-  await conclude(store, cell, claim, ref);
+  // An expired job still has the `jobId`, so nothing was stored.
+  await conclude(store, cell, claim, ref === claim.pending!.namesake ? undefined : ref);
   return ref;
 }
 

@@ -11,6 +11,8 @@ type Fields = Readonly<Record<string, unknown>>;
 export type EventEntry = [id: string, fields: string[]];
 
 const LINGER_MS = 10;
+/** An id from this number on is a time, as the ids of Redis are. No offset is that large. */
+const TIME_MS_MIN = 1e11;
 const RECORD_CHARS_MAX = 64 * 1024;
 const UNSENT_CHARS_MAX = 32 * 1024 * 1024;
 
@@ -61,12 +63,12 @@ export class Events {
     return `${(await this.#topic.tail()).offset}-${RECORD_CHARS_MAX}`;
   }
 
-  /** Yields the events after an id in pages. Unlike long polls, subscriptions do not wait for each other. */
+  /** Yields the events after an id or a time in pages. Unlike long polls, subscriptions do not wait for each other. */
   async *pages(afterId: string, signal: AbortSignal): AsyncGenerator<EventEntry[], never> {
     const [number = 0, index = 0] = String(afterId).split('-').map(Number);
-    // An id beyond the end is from Redis, or from before a restore.
+    // An id beyond the end is from before a restore.
     const tail = (await this.#topic.tail(0, { signal })).offset;
-    const from = { offset: Math.max(0, Math.min(number - 1, tail)) };
+    const from = number >= TIME_MS_MIN ? { timestamp: number } : { offset: Math.max(0, Math.min(number - 1, tail)) };
     const partlyRead = number <= tail ? number - 1 : -1;
     for await (const page of this.#topic.subscribe({ from, onTrimmed: 'earliest', signal }).batches()) {
       yield page.records.flatMap(({ offset, value }) =>

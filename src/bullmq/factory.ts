@@ -6,10 +6,10 @@ import { type Client, type ConnectOptions, connect, LogError } from '../client/i
 import { filterAwaitedEvents } from './awaiting.ts';
 import { Backend } from './backend.ts';
 import { unsupported } from './errors.ts';
-import type { BackendOptions } from './lifecycle.ts';
+import { type BackendOptions, ConnectionCheck, checkOptions } from './options.ts';
 import { restoreRepeatables } from './repeatables.ts';
 import { type Connector, Session } from './session.ts';
-import { ConnectionWarning, warnOfLimiter, warnOfVersion } from './warnings.ts';
+import { warnOfVersion } from './version.ts';
 
 type Servers = Parameters<typeof connect>[0];
 
@@ -34,11 +34,11 @@ export function createBackendFactory(
     warnOfVersion();
     hasExtendedBullmq = true;
   }
-  const warning = new ConnectionWarning();
+  const connections = new ConnectionCheck();
   return (name, opts, kind) => {
     if (name === '') throw unsupported('flows (FlowProducer)');
-    warning.check(name, opts as BackendOptions);
-    warnOfLimiter(name, opts as BackendOptions);
+    checkOptions(opts as BackendOptions);
+    connections.check(name, opts as BackendOptions);
     return new Backend(session, name, opts as BackendOptions, kind?.blocking === true);
   };
 }

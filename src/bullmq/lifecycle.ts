@@ -1,17 +1,17 @@
 /** The part of a back end that names its queue, opens it, waits on it and closes it. */
 import { EventEmitter } from 'node:events';
-import type { StreamReadRaw, WorkerOptions } from 'bullmq';
+import type { StreamReadRaw } from 'bullmq';
 import * as bullmq from 'bullmq';
 import { connectionClosed, unsupported } from './errors.ts';
 import type { EventEntry } from './events.ts';
 import { topicOf } from './names.ts';
+import { numberOf } from './numbers.ts';
+import type { BackendOptions } from './options.ts';
 import { persist, RETRY_MS } from './outages.ts';
 import type { Session } from './session.ts';
 import type { Store } from './store.ts';
 import { type Next, NO_JOB, Taker } from './taker.ts';
 import { sleep } from './timing.ts';
-
-export type BackendOptions = Partial<WorkerOptions>;
 
 export class Lifecycle extends EventEmitter {
   readonly minimumBlockTimeout = 0.001;
@@ -46,7 +46,9 @@ export class Lifecycle extends EventEmitter {
   /** Waits for a cluster that is unreachable, and emits each failed attempt as an error. */
   waitUntilReady(): Promise<void> {
     const open = async (): Promise<void> => {
-      const { events } = await this.#store();
+      const { events, expiry } = await this.#store();
+      const maxLen = numberOf(this.options.streams?.events?.maxLen);
+      if (maxLen !== undefined && !this.options.skipMetasUpdate) await expiry.keepEvents(maxLen);
       if (this.#readsEvents) this.#firstEventId = await events.lastId();
     };
     this.#ready ??= persist(this.#disconnection.signal, open, this.#report).catch((error) => {

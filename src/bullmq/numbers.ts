@@ -18,14 +18,11 @@ export function durationOf(what: string, given: unknown): number {
   return Math.max(0, Math.min(Math.ceil(ms), DURATION_MS_MAX));
 }
 
-/** Replaces `Infinity` in options, at any depth. @returns the same object if it has none. */
+/** Copies options, and replaces `Infinity` at any depth. */
 export function withoutInfinity<T>(value: T): T {
   if (value === Number.POSITIVE_INFINITY) return Number.MAX_SAFE_INTEGER as T;
   if (typeof value !== 'object' || value?.constructor !== Object) return value;
-  let result = value;
-  for (const name in value) {
-    const field = withoutInfinity(value[name]);
-    if (!Object.is(field, value[name])) result = { ...result, [name]: field };
-  }
+  const result = { ...value };
+  for (const name in result) result[name] = withoutInfinity(result[name]);
   return result;
 }

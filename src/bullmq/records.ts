@@ -12,7 +12,7 @@ export interface StoredJob {
   readonly opts: JobsOptions;
   readonly timestamp: number;
   readonly repeatJobKey?: string | undefined;
-  /** The id and the notes of the job that this record has replaced. See change-delay.ts. */
+  /** Only in a copy that changeDelay() of 0.11.0 has stored: the id and the notes of the replaced job. */
   readonly id?: string;
   readonly notes?: JobNotes;
 }
@@ -44,8 +44,8 @@ export type JobRecord = NewJob<StoredJob, string>;
 const DEDUPLICATION_OPTIONS = ['id', 'ttl', 'extend', 'replace', 'keepLastIfActive'];
 const ID_BYTES_MAX = 490;
 const PRIORITY_MAX = 31;
-/** How long a finished job keeps its `jobId`, unless it is removed or expires. Dead letters last 30 days. */
-const KEEP_ID_MS = 35 * DAY_MS;
+/** The id of a scheduler's run contains its time, so it is never used again, and must not fill the table of names. */
+const KEEP_RUN_ID_MS = 35 * DAY_MS;
 
 /** BullMQ runs priority 0 first, and logdrive last. */
 export function rankOf(priority: number | undefined): number {
@@ -83,7 +83,8 @@ export function dueMsOf({ opts, timestamp }: StoredJob): number | undefined {
 export function recordOf(value: StoredJob): JobRecord {
   const { jobId, priority } = value.opts;
   const record = { value, priority: rankOf(priority), at: dueMsOf(value) };
-  return jobId ? { ...record, name: jobId, keepNameMs: KEEP_ID_MS } : record;
+  const keepNameMs = value.repeatJobKey === undefined ? DURATION_MS_MAX : KEEP_RUN_ID_MS;
+  return jobId ? { ...record, name: jobId, keepNameMs } : record;
 }
 
 export function jsonOf(id: string, stored: StoredJob, notes: JobNotes): JobJson {

@@ -5,7 +5,17 @@ import { CLAIMS, endClaim } from './claims.ts';
 import { ownedByScheduler } from './errors.ts';
 import { HOLD } from './hold.ts';
 import { jobsOf } from './lists.ts';
-import { changedMsOf, changing, dropQueued, type FoundJob, findJob, isQueued, stateOf } from './lookup.ts';
+import {
+  changedMsOf,
+  changing,
+  dropQueued,
+  type FoundJob,
+  findJob,
+  isFinished,
+  isQueued,
+  stateOf,
+  statusOf,
+} from './lookup.ts';
 import { NOTICES } from './notices.ts';
 import { isCurrentRun, listSchedulers, reviveScheduler, SCHEDULERS } from './schedulers.ts';
 import { flushStore, type Store } from './store.ts';
@@ -15,11 +25,11 @@ export function removeJob(store: Store, jobId: string): Promise<boolean> {
   return changing(store, jobId, async () => {
     for (;;) {
       const job = await findJob(store, jobId);
-      if (job === undefined) return true;
+      if (job === undefined) return await freeId(store, jobId).then(() => true);
       if (job.state === 'running') return false;
       if (await isProtected(store, job)) throw ownedByScheduler(jobId);
       if (!(await drop(store, job))) continue;
-      // An interrupted changeDelay() can have left a copy, which is named after the id.
+      // An interrupted changeDelay() of 0.11.0 can have left a copy, which is named after the id.
       if (job.name === undefined && isQueued(job)) await dropQueued(store, { name: String(jobId) });
       store.events.emit('removed', { jobId, prev: stateOf(job) === 'waiting' ? 'wait' : stateOf(job) });
       return true;
@@ -60,6 +70,7 @@ export async function clean(store: Store, type: string, untilMs: number, limit: 
     if (ids.push(...(await mapBounded(candidates.splice(0), removeOld))) >= wanted) break;
   }
   ids.push(...(await mapBounded(candidates, removeOld)));
+  if (type === 'completed' && ids.length < wanted) await store.expiry.freeIds(Date.now() - untilMs);
   store.events.emit('cleaned', { count: ids.length });
   return ids;
 }
@@ -76,6 +87,7 @@ export async function obliterate(store: Store, force: boolean): Promise<void> {
   for (const state of ['running', 'postponed', 'waiting', 'dead'] as const)
     await queue.dropJobs({ state, freeName: true });
   await queue.removeCompletedJobs({ all: true, freeName: true });
+  await store.expiry.freeIds(0);
   await trimEvents(store, 0);
   await queue.set({ paused: false, concurrency: null });
 }
@@ -87,6 +99,15 @@ export async function trimEvents({ client, topic, events }: Store, kept: number)
   const removed = Math.max(0, offset - kept - earliest);
   if (removed > 0) await client.admin.trim(`${topic}.events`, offset - kept);
   return removed;
+}
+
+/** Frees the id of a job whose data has expired. */
+async function freeId(store: Store, jobId: string): Promise<void> {
+  const holder = await statusOf(store, { name: String(jobId) });
+  if (holder === undefined || !isFinished(holder)) return;
+  const which = { job: holder.job, freeName: true };
+  // The history of a job can outlast its record.
+  if ((await store.queue.removeCompletedJobs(which)) === 0) await store.queue.dropJobs(which);
 }
 
 async function isProtected(store: Store, job: FoundJob): Promise<boolean> {

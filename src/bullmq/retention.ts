@@ -7,11 +7,12 @@
 import { mapBounded } from '../base/map-bounded.ts';
 import type { Admin, ListedJob, WorkQueue } from '../client/index.ts';
 import type { Cells } from './cells.ts';
+import type { Expiry } from './expiry.ts';
 import type { Journals } from './journals.ts';
 import { durationOf, numberOf } from './numbers.ts';
 import type { StoredJob } from './records.ts';
 import { collect } from './sequences.ts';
-import { Deferred, monotonicMs, type Report } from './timing.ts';
+import { Deferred, HOUR_MS, monotonicMs, type Report } from './timing.ts';
 
 export interface Keep {
   readonly count?: number;
@@ -34,6 +35,9 @@ interface Rules {
   keptMin: number;
   /** The monotonic time up to which the ages remove jobs. */
   expiredMs: number;
+  /** The longest age, and the longest time that a job with an age has taken from add() to its end. */
+  ageMs: number;
+  waitedMs: number;
 }
 
 interface RetentionParts {
@@ -42,8 +46,11 @@ interface RetentionParts {
   readonly queue: WorkQueue<StoredJob, string>;
   readonly cells: Cells;
   readonly journals: Journals;
+  readonly expiry: Expiry;
 }
 
+/** The cell with the latest count of `removeOnComplete`. Housekeeping keeps that many jobs from expiring. */
+export const KEPT_COUNT = 'kept-count';
 const DELAY_MS = 1_000;
 /** Limits the search for the job of a rule, which may have been removed. The next job with a rule catches up. */
 const SEARCHED_MAX = 20_000;
@@ -62,20 +69,26 @@ export class Retention {
   readonly #queue: WorkQueue<StoredJob, string>;
   readonly #cells: Cells;
   readonly #journals: Journals;
+  readonly #expiry: Expiry;
   readonly #remover: Deferred;
   readonly #due = new Map<Finished, Rules>();
+  /** The monotonic time at which the ids of expired jobs were last freed. */
+  #freedMs = Number.NEGATIVE_INFINITY;
+  /** The count that this process has last stored in the cell KEPT_COUNT. */
+  #storedCount = 0;
 
-  constructor({ admin, topic, queue, cells, journals }: RetentionParts, report: Report) {
+  constructor({ admin, topic, queue, cells, journals, expiry }: RetentionParts, report: Report) {
     this.#admin = admin;
     this.#topic = topic;
     this.#queue = queue;
     this.#cells = cells;
     this.#journals = journals;
+    this.#expiry = expiry;
     this.#remover = new Deferred(DELAY_MS, () => this.#applyAll(), report);
   }
 
-  /** Notes that a job with this rule has ended. */
-  request(state: Finished, ref: string, keep: Keep): void {
+  /** Notes that a job with this rule has ended, `waitedMs` after it was added. */
+  request(state: Finished, ref: string, keep: Keep, waitedMs: number): void {
     const age = limitOf(keep.age);
     // No clock is exact enough to tell the job from the next one, so an age of 0 becomes a count.
     const count = age === 0 ? 0 : Math.ceil(limitOf(keep.count));
@@ -84,7 +97,10 @@ export class Retention {
     if (rules === undefined) return;
     rules.keptMin = Math.min(count, rules.keptMin + 1);
     if (Number.isFinite(count)) rules.counts.set(ref, count);
-    if (age > 0) rules.expiredMs = Math.max(rules.expiredMs, monotonicMs() - age * 1000);
+    if (age === 0 || !Number.isFinite(age)) return;
+    rules.expiredMs = Math.max(rules.expiredMs, monotonicMs() - age * 1000);
+    rules.ageMs = Math.max(rules.ageMs, age * 1000);
+    rules.waitedMs = Math.max(rules.waitedMs, waitedMs || 0);
   }
 
   flush(): Promise<void> {
@@ -97,6 +113,8 @@ export class Retention {
       counts: new Map(),
       keptMin: Number.POSITIVE_INFINITY,
       expiredMs: Number.NEGATIVE_INFINITY,
+      ageMs: 0,
+      waitedMs: 0,
     };
     this.#due.set(state, rules);
     this.#remover.request();
@@ -110,12 +128,27 @@ export class Retention {
       // Ages come first. Otherwise the excess would include expired jobs, which other processes are removing too.
       if (Number.isFinite(rules.expiredMs)) await this.#applyAges(state, rules.expiredMs);
       if (rules.counts.size > 0) await this.#applyCounts(state, rules);
+      await this.#expiry.keep(state, rules.ageMs, rules.waitedMs);
+      if (state === 'completed' && rules.counts.size > 0) await this.#storeCount(lowestOf(rules.counts));
     }
+  }
+
+  async #storeCount(count: number): Promise<void> {
+    if (count !== this.#storedCount) await this.#cells.update(KEPT_COUNT, () => count);
+    this.#storedCount = count;
+  }
+
+  /** A rule also covers the jobs whose data has expired. The node scans all names for them, so that is done hourly. */
+  async #freeIds(ageMs: number): Promise<void> {
+    if (monotonicMs() - this.#freedMs < HOUR_MS) return;
+    await this.#expiry.freeIds(ageMs);
+    this.#freedMs = monotonicMs();
   }
 
   async #applyAges(state: Finished, expiredMs: number): Promise<void> {
     const expired = { olderThanMs: durationOf('age', monotonicMs() - expiredMs), freeName: true };
     await (state === 'dead' ? this.#queue.dropJobs({ state, ...expired }) : this.#queue.removeCompletedJobs(expired));
+    if (state === 'completed') await this.#freeIds(expired.olderThanMs);
   }
 
   async #applyCounts(state: Finished, rules: Rules): Promise<void> {
@@ -135,7 +168,9 @@ export class Retention {
     const kept = await keptOf(this.#queue.listJobs(newestFirst), rules);
     if (completed <= kept) return;
     const [last] = await collect(this.#queue.listJobs({ ...newestFirst, skip: kept, count: 1 }));
-    if (last?.finishedMs !== undefined) await this.#removeOldest(completed - kept, last.finishedMs);
+    if (last?.finishedMs === undefined) return;
+    await this.#removeOldest(completed - kept, last.finishedMs);
+    await this.#freeIds(0);
   }
 
   /** Stops at the end time `lastMs`, because another process may have removed some of the oldest jobs already. */

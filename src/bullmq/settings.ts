@@ -3,6 +3,7 @@
 import type { QueueInfo } from '../client/index.ts';
 import { unsupported } from './errors.ts';
 import { numberOf } from './numbers.ts';
+import { checkLimit } from './options.ts';
 import type { Store } from './store.ts';
 
 export function describeQueue({ client, topic }: Store): Promise<QueueInfo> {
@@ -20,6 +21,7 @@ export async function writeMeta(
   fields: Readonly<Record<string, string | number | null>>,
 ): Promise<number> {
   const { concurrency, ...rest } = fields;
+  if (rest.max !== undefined && rest.max !== null) checkLimit(rest);
   const limit = numberOf(concurrency);
   if (limit === 0) throw unsupported('a global concurrency of 0. Use pause()');
   const isUnlimited = concurrency === null || limit === Number.MAX_SAFE_INTEGER;

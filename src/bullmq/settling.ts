@@ -50,12 +50,18 @@ export function extendLock({ active }: Store, id: string, token: string, ms: num
   return active.lock(job, Math.ceil(ms)) ? job.leases.confirm(job.lease) : undefined;
 }
 
-export async function complete(store: Store, ending: Ending, value: unknown, option: KeepOption): Promise<Finished> {
+/** @param returnvalue The result as JSON. */
+export async function complete(
+  store: Store,
+  ending: Ending,
+  returnvalue: string,
+  option: KeepOption,
+): Promise<Finished> {
   const keep = keepOf(option, ending.options.removeOnComplete);
-  const [finishedOn, returnvalue] = [Date.now(), JSON.stringify(value) ?? 'null'];
-  const report = ({ lease }: ActiveJob): void => {
+  const finishedOn = Date.now();
+  const report = ({ json, lease }: ActiveJob): void => {
     store.events.emit('completed', { jobId: ending.id, returnvalue, prev: 'active', $job: lease.offset });
-    store.retention.request('completed', lease.id, keep);
+    store.retention.request('completed', lease.id, keep, finishedOn - json.timestamp);
     count(store, ending, 'completed', finishedOn);
   };
   const result = await settle(store, ending, 'moveToFinished', report, async (job) => {
@@ -75,7 +81,7 @@ export async function fail(store: Store, ending: Ending, given: Failure, option:
     const attemptsMade = json.attemptsMade + 1;
     store.events.emit('failed', { jobId, failedReason: failure.failedReason, prev: 'active', $job: lease.offset });
     if (attemptsMade >= (json.opts.attempts ?? 0)) store.events.emit('retries-exhausted', { jobId, attemptsMade });
-    store.retention.request('dead', lease.id, keep);
+    store.retention.request('dead', lease.id, keep, 0);
     count(store, ending, 'failed', finishedOn);
   };
   const result = await settle(store, ending, 'moveToFinished', report, async (job) => {

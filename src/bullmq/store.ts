@@ -7,6 +7,7 @@ import { Cells } from './cells.ts';
 import { plainJson } from './codec.ts';
 import { unless } from './errors.ts';
 import { Events } from './events.ts';
+import { Expiry } from './expiry.ts';
 import { Journals } from './journals.ts';
 import { Limiter } from './limiter.ts';
 import { Metrics } from './metrics.ts';
@@ -28,6 +29,7 @@ export interface Store {
   readonly appender: Appender;
   readonly events: Events;
   readonly retention: Retention;
+  readonly expiry: Expiry;
   readonly metrics: Metrics;
   readonly limiter: Limiter;
   readonly turns: Turns;
@@ -60,6 +62,7 @@ export async function openStore(client: Client, topic: string, closed: AbortSign
   const cells = new Cells(client, `${topic}.state`);
   const notices = new Notices(cells);
   const journals = new Journals(client.topic(`${topic}.steps`, plainJson()), topic);
+  const expiry = new Expiry(admin, topic);
   return {
     client,
     topic,
@@ -70,7 +73,8 @@ export async function openStore(client: Client, topic: string, closed: AbortSign
     journals,
     appender: new Appender(queue, notices),
     events: new Events(client.topic(`${topic}.events`), report),
-    retention: new Retention({ admin, topic, queue, cells, journals }, report),
+    retention: new Retention({ admin, topic, queue, cells, journals, expiry }, report),
+    expiry,
     metrics: new Metrics(cells, report),
     limiter: new Limiter(cells, report),
     turns: new Turns(),

@@ -130,7 +130,7 @@ export class Taker {
     const store = this.#store;
     const { signal } = this.#interruption;
     if (signal.aborted) return 0;
-    if (!this.#hasAnnounced) await announceHold(store, this.#lockMs);
+    if (!this.#hasAnnounced) await Promise.all([announceHold(store, this.#lockMs), store.expiry.keepFailedJobs()]);
     this.#hasAnnounced = true;
     keepHouse(store);
     if (this.#notice.meta?.max !== undefined) this.#notice = await store.notices.recent();

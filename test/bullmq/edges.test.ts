@@ -7,9 +7,10 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { Appender } from '../../src/bullmq/appender.ts';
 import { Cells } from '../../src/bullmq/cells.ts';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
+import { ConnectionCheck } from '../../src/bullmq/options.ts';
 import { Turns } from '../../src/bullmq/turns.ts';
-import { ConnectionWarning, warnOfVersion } from '../../src/bullmq/warnings.ts';
-import { LogError, nodePlatform } from '../../src/client/index.ts';
+import { warnOfVersion } from '../../src/bullmq/version.ts';
+import { json, LogError, nodePlatform } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { Application, HOUR_MS, namesOf, TOKEN, until } from './scenarios/application.ts';
 
@@ -135,12 +136,16 @@ test('a refused replacement does not restore the claim of a job that is removed 
   expect(namesOf(await app.queue.getJobs())).toEqual(['new']);
 });
 
-test.for([0, 2 * HOUR_MS])('remove() also removes the copy of an interrupted changeDelay(%i)', async (delay) => {
-  const job = await app.queue.add('a', {}, { delay: HOUR_MS });
-  await crashAfter(1, () => job.changeDelay(delay));
-  await job.remove();
-  expect(await app.queue.count()).toBe(0);
-});
+test.for([0, 2 * HOUR_MS])(
+  'remove() also removes the copy that an interrupted changeDelay(%i) of 0.11.0 has left',
+  async (delay) => {
+    const job = await app.queue.add('a', {}, { delay: HOUR_MS });
+    const value = { name: 'a', data: {}, opts: job.opts, timestamp: job.timestamp, id: job.id };
+    await broker.client().topic('bull.mails', json()).enqueue({ value, name: job.id!, afterMs: delay });
+    await job.remove();
+    expect(await app.queue.count()).toBe(0);
+  },
+);
 
 test('the job of a producer whose request nearly times out runs once', async () => {
   const processor = vi.fn(async () => 1);
@@ -153,29 +158,11 @@ test('the job of a producer whose request nearly times out runs once', async () 
   expect(processor).toHaveBeenCalledOnce();
 });
 
-test('repeating changeDelay() after a crash leaves one job', async () => {
-  const job = await app.queue.add('a', {}, { delay: HOUR_MS });
-  await crashAfter(1, () => job.changeDelay(2 * HOUR_MS));
-  expect(await job.getState()).toBe('delayed');
-  await job.changeDelay(2 * HOUR_MS);
-  expect(await app.queue.getDelayed()).toMatchObject([{ id: job.id, delay: 2 * HOUR_MS }]);
-});
-
 test.for([{}, { jobId: 'one' }])('concurrent changes of a delay leave one job: %o', async (opts) => {
   const { id } = await app.queue.add('a', {}, { delay: HOUR_MS, ...opts });
   const views = await Promise.all([1, 2, 3].map(() => app.producer().getJob(id!)));
   await Promise.all(views.map((job) => job!.changeDelay(2 * HOUR_MS)));
   expect(await app.queue.getDelayed()).toMatchObject([{ id, delay: 2 * HOUR_MS }]);
-});
-
-test('changeDelay() fails if its job starts meanwhile', async () => {
-  const job = await app.queue.add('a', {}, { delay: 500 });
-  vi.spyOn(Appender.prototype, 'append').mockImplementationOnce(async function (this: Appender, record) {
-    await app.take();
-    return await this.append(record);
-  });
-  await expect(job.changeDelay(HOUR_MS)).rejects.toThrow('not in the delayed state');
-  expect(await app.queue.count()).toBe(0);
 });
 
 test('a backoff may be text, and attempts and a limit may be Infinity', async () => {
@@ -268,20 +255,21 @@ test.for<[number, ...object[]]>([
   [0, { connection: {} }, { connection: { url: 'redis://127.0.0.1' } }, { connection: { options: { port: '6379' } } }],
   [0, { connection: { db: 1 }, prefix: 'a' }, { connection: { db: 2 }, prefix: 'b' }],
   [1, { connection: { db: 1 }, prefix: 'a' }, { connection: { db: 2 }, prefix: 'a' }],
-  [1, { connection: { host: 'eu' } }, { connection: { host: 'us' } }, { connection: { host: 'us' } }],
+  [0, { connection: { db: 1 }, prefix: 'bull' }],
+  [2, { connection: { host: 'eu' } }, { connection: { host: 'us' } }, { connection: { host: 'us' } }],
   [1, { connection: { url: 'redis://:secret@eu/3' } }],
-])('%i warnings for queues with %j and %j', ([count, ...all]) => {
-  const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();
-  const warning = new ConnectionWarning();
-  for (const options of all) warning.check('mails', options);
-  expect(warn).toHaveBeenCalledTimes(count);
-  expect(warn.mock.calls.join()).not.toContain('secret');
-});
-
-test('a limiter without effect causes a warning', () => {
-  const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();
-  for (const duration of ['5000', '5s']) app.worker(null, { limiter: { max: 1, duration } } as object);
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('no effect')]]);
+])('%i refusals for queues with %j and %j', ([count, ...all]) => {
+  const connections = new ConnectionCheck();
+  const refusals: unknown[] = [];
+  for (const options of all) {
+    try {
+      connections.check('mails', options);
+    } catch (error) {
+      refusals.push(error);
+    }
+  }
+  expect(refusals).toMatchObject(Array.from({ length: count }, () => ({ code: 'INVALID' })));
+  expect(refusals.join()).not.toContain('secret');
 });
 
 test('a job whose record cannot be read now is read again, and never passes for a removed one', async () => {

@@ -51,7 +51,6 @@ test.for<[string, JobsOptions]>([
 test('unsupported calls name themselves', async () => {
   expect(() => new FlowProducer({ connection: {} }, createBackendFactory(broker.client()))).toThrow('FlowProducer');
   const job = await app.queue.add('a', {}, { delay: HOUR_MS, deduplication: { id: 'x' } });
-  await expect(job.changeDelay(1)).rejects.toThrow('changeDelay() for a job with deduplication');
   await expect(job.changePriority({ priority: 1 })).rejects.toThrow('changePriority() outside');
   await job.promote();
   await expect((await app.take()).extendLock(TOKEN, 2 * HOUR_MS)).rejects.toThrow('longer than lockDuration');

@@ -77,6 +77,8 @@ test('every job runs once, no scheduler ends, and storage stops growing', async 
   for (const week of weeks) {
     for (const [name, options] of Object.entries(jobsOf(week))) await queue.add(name, { week }, options);
     await queue.upsertJobScheduler(`trial-${week}`, { every: WEEK_MS, startDate: Date.now() + 2 * WEEK_MS });
+    // An id stays taken until its job is removed, even if the job's data has expired.
+    await queue.remove(`order-${week - 10}`);
     await queue.removeJobScheduler(`trial-${week - 1}`);
     await finishWork();
     if (week % 4 === 0) await worker.close();

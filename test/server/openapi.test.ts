@@ -238,6 +238,8 @@ async function useQueues(call: Call): Promise<void> {
   expect(await call('removeCompletedJobs', { ...queue, all: true })).toMatchObject({ records: 1 });
   await call('setQueue', { ...queue, ratePerSecond: 0.5, ratePerKey: 1.5 });
   await call('setQueue', { ...queue, ratePerSecond: null, ratePerKey: null });
+  await call('freeExpiredNames', { ...queue, olderThanMs: 0 });
+  await call('delayJob', { ...queue, job: jobs[1].id, afterMs: 3_600_000 });
   await call('runJob', { ...queue, job: jobs[1].id });
   await call('redriveQueue', queue);
   await call('resolveDeadLetters', queue);

@@ -61,6 +61,8 @@ export interface JobChange {
   readonly newerThanMs?: number | undefined;
   /** Reopens a postponed job even if it has no answer. */
   readonly isForced?: boolean | undefined;
+  /** With `isForced` and `offset`, makes the job due after this time instead of at once. */
+  readonly afterMs?: number | undefined;
   /** The user who drops the jobs. */
   readonly by?: string | undefined;
   /** Ends the `keepNameMs` of the dropped jobs, or of a finished one at `offset`. */
@@ -303,6 +305,14 @@ const ROWS = {
     form: 'freedNames',
     fields: { groupId: 'count', queue: 'text', freedNames: 'count[]', catalogIndex: 'count?' },
     answer: {},
+    isRepeatable: true,
+  },
+  // Ends the `keepNameMs` of the finished jobs that have ended before a time.
+  'free-old-names': {
+    method: 'take',
+    form: 'endedBeforeMs',
+    fields: { groupId: 'count', queue: 'text', endedBeforeMs: 'number', catalogIndex: 'count?' },
+    answer: { records: 'count' },
     isRepeatable: true,
   },
   // See name-fence.ts.

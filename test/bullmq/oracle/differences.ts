@@ -59,7 +59,10 @@ function onlyFinite<T>(options: T): T {
 export const DIFFERENCES: readonly Difference[] = [
   { row: ['`lifo`', 'Use priorities'], refusal: /lifo/ },
   { row: ['A `priority` above 31', '0 to 31'], refusal: /priority (32|Infinity)/ },
-  { row: ['`deduplication` with', '`reschedule` or `changeDelay()`'], refusal: /reschedule|with deduplication/ },
+  { row: ['`deduplication` with', '`reschedule`'], refusal: /reschedule/ },
+  { row: ['`skipStalledCheck`', '`maxStalledCount: 0`'], refusal: /skipStalledCheck/ },
+  { row: ['A `lockDuration`', 'more than an hour'], refusal: /lockDuration of more/ },
+  { row: ['A rate limit', 'without'], refusal: /a rate limit of/ },
   {
     row: ["`retry('completed')`", '`changePriority()` outside'],
     refusal: /retrying a completed job|changePriority\(\) outside/,

@@ -75,7 +75,7 @@ const SCRIPTS: Readonly<Record<string, readonly Script[]>> = {
   'worker options': [
     [THREE, take({ name: 'w', concurrency: 1, lockDuration: HOUR_MS, lockRenewTime: HOUR_MS }), [complete('a')]],
     [THREE, take({ maxStalledCount: 1, stalledInterval: HOUR_MS, drainDelay: 1, runRetryDelay: 1 }), []],
-    [THREE, take({ skipStalledCheck: true, skipLockRenewal: true, maximumRateLimitDelay: 1 }), []],
+    [THREE, take({ skipStalledCheck: false, skipLockRenewal: true, maximumRateLimitDelay: 1 }), []],
     [[add('a', { attempts: 2 })], take({ maxStartedAttempts: 1, metrics: { maxDataPoints: 5 } }), [fail('a')]],
     [THREE, take(LIMITER), [take(LIMITER), take(LIMITER), queue('getRateLimitTtl')]],
     [[...THREE, take(LIMITER), take(LIMITER)], take(LIMITER), []],

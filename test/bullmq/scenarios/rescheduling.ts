@@ -44,7 +44,7 @@ export const RESCHEDULING: Scenarios = {
   },
 
   async 'changeDelay() keeps the id, data, attempts and log of a job'(app) {
-    for (const own of [{}, { jobId: 'one' }]) {
+    for (const own of [{}, { jobId: 'one' }, { deduplication: { id: 'x' } }]) {
       const opts = { attempts: 2, backoff: HOUR_MS };
       const job = await app.queue.add('a', 'old', { ...opts, ...own });
       const { id } = job;

@@ -220,6 +220,7 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   park: [82, { queue: text, jobs: list(varint, struct<ParkedJob>({ offset: varint, keyHash: varint })) }],
   defer: [30, { queue: text, jobs: list(varint, deferred) }],
   replace: [31, { queue: text, ranges: RANGES }],
+  delay: [32, { queue: text, offset: varint, dueMs: varint }],
   filtered: [60, { list: FILTERED_LIST }],
   'fence-names': [61, { epoch: varint }],
   admit: [90, scanned],

@@ -230,6 +230,8 @@ export class Queues implements StateMachine {
       case 'defer':
         queue.defer(command.jobs);
         return DONE;
+      case 'delay':
+        return { kind: 'changed', jobs: Number(queue.delay(command.offset, command.dueMs)) };
       case 'park':
         queue.park(command.jobs);
         return DONE;

@@ -273,6 +273,13 @@ const UNLEASE_COMMANDS: readonly QueueCommand[] = [
   settle({ kind: 'unlease', isDeferred: true }, 1),
 ];
 
+const DELAY_COMMANDS: readonly QueueCommand[] = [
+  { kind: 'open', queue, next: 0 },
+  { kind: 'defer', queue, jobs: [0, 1].map((offset) => ({ offset, dueMs: 5_000, keyHash: 0 })) },
+  { kind: 'reopen', queue, to: '', ranges: [{ first: 1, last: 1 }] },
+  ...[0, 1, 2].map((offset): QueueCommand => ({ kind: 'delay', queue, offset, dueMs: 9_000 })),
+];
+
 test.each([
   ['v1', COMMANDS],
   ['v2', NEW_COMMANDS],
@@ -287,6 +294,7 @@ test.each([
   ['v5-enqueues', ENQUEUE_COMMANDS],
   ['v5-unlease', UNLEASE_COMMANDS],
   ['v5-manual', MANUAL_COMMANDS],
+  ['v5-delay', DELAY_COMMANDS],
 ])('commands and states of %s keep their meaning', (version, commands) => {
   const path = fileURLToPath(new URL(`../../../golden/machines/queues.${version}.txt`, import.meta.url));
   const written = commands.map(encodeQueueCommand);

@@ -8,7 +8,8 @@ import type { Queue } from '../../machine/index.ts';
 
 /** `dueMs` is monotonic, and `order` is the job's offset. */
 interface Delay extends Due {
-  readonly grant: number;
+  /** The due time in the state. A job with another one has been postponed again, or its delay has been changed. */
+  readonly timeMs: number;
 }
 
 /** Only shorter delays are measured, so that jobs that are postponed for days do not use up DELAYS_MAX. */
@@ -26,10 +27,10 @@ export class DelayGuard {
     this.#clock = clock;
   }
 
-  /** Reports that the delivery with this grant has postponed its job for `delayMs` from now. */
-  began(offset: number, grant: number, delayMs: number): void {
+  /** Reports that a job was postponed until `timeMs`, which is `delayMs` from now. */
+  began(offset: number, timeMs: number, delayMs: number): void {
     if (delayMs <= 0 || delayMs >= DELAY_MS_MAX || this.#size === DELAYS_MAX) return;
-    this.#delays.push({ dueMs: this.#clock.monotonicMs() + delayMs, order: offset, grant });
+    this.#delays.push({ dueMs: this.#clock.monotonicMs() + delayMs, order: offset, timeMs });
     this.#size += 1;
   }
 
@@ -41,7 +42,7 @@ export class DelayGuard {
       this.#delays.pop();
       this.#size -= 1;
       const job = postponed.get(next.order);
-      if (job?.grant === next.grant && job.timeMs > nowMs + TOLERANCE_MS) offsets.push(next.order);
+      if (job?.timeMs === next.timeMs && job.timeMs > nowMs + TOLERANCE_MS) offsets.push(next.order);
     }
     return offsets.sort((a, b) => a - b);
   }

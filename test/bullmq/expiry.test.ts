@@ -1,0 +1,117 @@
+/** What stays of finished jobs while the weeks pass. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { JobsOptions } from 'bullmq';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { createBackendFactory } from '../../src/bullmq/index.ts';
+import { type TestBroker, testBroker } from '../../src/testing/index.ts';
+import { Application, HOUR_MS, namesOf, TOKEN } from './scenarios/application.ts';
+
+const DAY_MS = 24 * HOUR_MS;
+const DAY_S = DAY_MS / 1_000;
+
+let broker: TestBroker;
+let app: Application;
+
+beforeEach(async () => {
+  broker = await testBroker();
+  app = new Application('mails', () => createBackendFactory(broker.client()));
+});
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await using _ = broker;
+  await app[Symbol.asyncDispose]();
+});
+
+/** Adds a job, and ends it with a worker that then closes. */
+async function finish(name: 'good' | 'bad', opts: JobsOptions): Promise<string> {
+  const { id } = await app.queue.add(name, { name }, opts);
+  const worker = app.worker(null);
+  const job = await worker.getNextJob(TOKEN);
+  await (name === 'good' ? job!.moveToCompleted(1, TOKEN, false) : job!.moveToFailed(new Error('refused'), TOKEN));
+  await worker.close();
+  await sleep(2_000);
+  return id!;
+}
+
+/** Advances the clocks of the node and of the application. */
+async function pass(days: number): Promise<void> {
+  for (let left = days; left > 0; left -= 3) await broker.advance(Math.min(left, 3) * DAY_MS);
+  const now = vi.isMockFunction(Date.now) ? vi.mocked(Date.now).getMockImplementation()! : Date.now;
+  vi.spyOn(Date, 'now').mockImplementation(() => now() + days * DAY_MS);
+}
+
+async function isTaken(jobId: string, opts: JobsOptions = {}): Promise<boolean> {
+  await app.queue.add('again', {}, { jobId, ...opts });
+  return (await app.queue.getJob(jobId))?.name !== 'again';
+}
+
+test('by default, a failed job and every jobId stay, and the data of a completed job expires', async () => {
+  await finish('good', { jobId: 'welcome' });
+  await finish('bad', { jobId: 'refund' });
+  await pass(60);
+  expect(await app.queue.getJob('welcome')).toBeUndefined();
+  expect(await isTaken('welcome')).toBe(true);
+  await app.queue.clean(0, 0, 'completed');
+  expect(await isTaken('refund')).toBe(true);
+  expect(await app.queue.getJob('refund')).toMatchObject({ data: { name: 'bad' }, failedReason: 'refused' });
+});
+
+test('a job whose id an expired job has replaces no other', async () => {
+  await finish('good', { jobId: 'welcome' });
+  await pass(15);
+  const debounce = { delay: HOUR_MS, deduplication: { id: 'x', replace: true } };
+  await app.queue.add('first', {}, debounce);
+  expect(await isTaken('welcome', debounce)).toBe(true);
+  expect(namesOf(await app.queue.getDelayed())).toEqual(['first']);
+});
+
+test.for<[string, () => Promise<unknown>]>([
+  ['remove()', () => app.queue.remove('welcome')],
+  ['clean()', () => app.queue.clean(10 * DAY_MS, 100)],
+  ['obliterate()', () => app.queue.obliterate()],
+  ['an age', () => finish('good', { removeOnComplete: { age: DAY_S } })],
+  ['a count', () => finish('good', {}).then(() => finish('good', { removeOnComplete: 1 }))],
+])('%s frees the id of an expired job', async ([, remove]) => {
+  await finish('good', { jobId: 'welcome' });
+  await pass(15);
+  await app.queue.clean(20 * DAY_MS, 100);
+  expect(await isTaken('welcome')).toBe(true);
+  await remove();
+  expect(await isTaken('welcome')).toBe(false);
+});
+
+test('an age keeps jobs beyond the retention of their topics', async () => {
+  await app.queue.waitUntilReady();
+  await broker.client().admin.setRetention('bull.mails.dead', { maxAgeMs: DAY_MS });
+  const keep = { age: 90 * DAY_S };
+  const ids = [await finish('good', { removeOnComplete: keep }), await finish('bad', { removeOnFail: keep })];
+  await pass(89);
+  expect(await Promise.all(ids.map((id) => app.queue.getJobState(id)))).toEqual(['completed', 'failed']);
+});
+
+test('a count keeps the jobs of a quiet queue while it has workers', async () => {
+  const id = await finish('good', { removeOnComplete: 10 });
+  for (let days = 0; days < 45; days += 3) {
+    await pass(3);
+    const worker = app.worker(async () => 1);
+    await sleep(1_000);
+    await worker.close();
+  }
+  expect(await app.queue.getJob(id)).toMatchObject({ data: { name: 'good' }, returnvalue: 1 });
+});
+
+test('the letters of removed jobs are trimmed, up to that of a job that is being retried', async () => {
+  const ids = [await finish('bad', {}), await finish('bad', {})];
+  await app.queue.remove(ids[0]!);
+  await pass(33);
+  await app.queue.pause();
+  await (await app.queue.getJob(ids[1]!))!.retry();
+  const runs: unknown[] = [];
+  app.worker(async ({ data }) => runs.push(data));
+  await sleep(2_000);
+  expect((await broker.client().topic('bull.mails.dead').tail()).earliest).toBe(1);
+  await app.queue.resume();
+  await sleep(2_000);
+  expect(runs).toEqual([{ name: 'bad' }]);
+});
