@@ -87,6 +87,15 @@ groups:
           description: '`limit` names it. Look it up in `docs/sizing.md`, then raise it or reduce the use.'
           runbook: docs/sizing.md#shared-limits
 
+      - alert: LogdriveJobNamesFill
+        expr: logdrive_limit_used_ratio{limit="JOB_NAMES_MAX"} > 0.5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Jobs have taken over half of the names that a partition can hold.
+          description: With BullMQ, set `removeOnComplete` or call `clean()`. Otherwise shorten `keepNameMs`.
+          runbook: docs/sizing.md#job-names
+
       - alert: LogdriveDiskFails
         expr: increase(logdrive_scrub_damage_total[7d]) > 0
         labels: { severity: warning }

@@ -43,23 +43,36 @@ export async function add(store: Store, { job, chars }: NewJob): Promise<string>
   return await (job.opts.deduplication ? addDeduplicated(store, job) : addJob(store, job, chars));
 }
 
-/** Consecutive jobs share a request. A job that needs other requests first is added alone, so nothing overtakes it. */
+/** @returns the ids in the order of the list. After a failure, no further round begins. */
 export async function addAll(store: Store, jobs: readonly NewJob[], onAdded?: OnAdded): Promise<string[]> {
-  const goesAlone = ({ job }: NewJob): boolean => Boolean(job.opts.deduplication || pendingChangesOf(store, job));
-  const ids: string[] = [];
-  while (ids.length < jobs.length) {
-    const first = ids.length;
-    let end = first;
-    while (end < jobs.length && !goesAlone(jobs[end]!)) end += 1;
-    const adding = jobs.slice(first, Math.max(end, first + 1)).map(async (job, at) => {
-      const id = await add(store, job);
-      onAdded?.(first + at, id);
-      return id;
+  const ids = new Array<string>(jobs.length);
+  for (const round of roundsOf(store, jobs)) {
+    const adding = round.map(async (index) => {
+      ids[index] = await add(store, jobs[index]!);
+      onAdded?.(index, ids[index]);
     });
     await Promise.allSettled(adding);
-    for (const id of await Promise.all(adding)) ids.push(id);
+    await Promise.all(adding);
   }
   return ids;
+}
+
+/**
+ * Divides the indexes of a list into rounds that are added one after the other. A job that needs other requests first
+ * has its own round, so nothing overtakes it. Its duplicates join that round, because a worker could otherwise finish
+ * the job before they are compared with it.
+ */
+function roundsOf(store: Store, jobs: readonly NewJob[]): number[][] {
+  const rounds = new Map<string | number, number[]>();
+  let plain = 0;
+  for (const [index, { job }] of jobs.entries()) {
+    const { deduplication, jobId } = job.opts;
+    const ownKey = deduplication ? `deduplication/${deduplication.id}` : pendingChangesOf(store, job) && `id/${jobId}`;
+    if (ownKey !== undefined && !rounds.has(ownKey)) plain += 1;
+    const key = ownKey ?? plain;
+    if (rounds.get(key)?.push(index) === undefined) rounds.set(key, [index]);
+  }
+  return [...rounds.values()];
 }
 
 function pendingChangesOf(store: Store, { opts }: StoredJob): Promise<unknown> | undefined {

@@ -294,6 +294,18 @@ tests:
         exp_samples:
           - { labels: '{alertname="LogdriveLimitNear", job="a", limit="streams.memoryBytes"}', value: 1 }
 
+  - name: job names at half of their limit, but no other limit
+    interval: 1m
+    input_series:
+      - { series: 'logdrive_limit_used_ratio{job="a", instance="n1", limit="JOB_NAMES_MAX"}', values: '0.51x20' }
+      - { series: 'logdrive_limit_used_ratio{job="a", instance="n1", limit="history"}', values: '0.51x20' }
+      - { series: 'logdrive_limit_used_ratio{job="b", instance="n1", limit="JOB_NAMES_MAX"}', values: '0.5x20' }
+    promql_expr_test:
+      - expr: count by (alertname, job, limit) (count_over_time(ALERTS{alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="LogdriveJobNamesFill", job="a", limit="JOB_NAMES_MAX"}', value: 1 }
+
   - name: backups that fail, never succeed or are dead, but not daily ones or a restart
     interval: 1m
     input_series:

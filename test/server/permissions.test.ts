@@ -120,7 +120,9 @@ const FIELDS = {
 const OTHERS: { readonly [Name in OperationName]?: object } = {
   createTopic: { name: 'orders.new', partitions: 1_000_000 },
   commitBatch: { grant: 1, from: 1, next: 1 },
+  delayJob: { afterMs: 0 },
   dropJobs: { job: FIELDS.job },
+  freeExpiredNames: { olderThanMs: 0 },
   deleteTopic: { topic: 'orders.none' },
   deleteTopicWithRelated: { topic: 'orders.none' },
   setMirror: { topic: 'orders.none' },

@@ -26,7 +26,11 @@ export const LIMITS: Readonly<Record<string, readonly [string, string]>> = {
 };
 
 /** Alerts without a fault here, which only test/deploy/alerts.cases.yaml shows. */
-export const WITHOUT_FAULT: readonly string[] = ['LogdriveMovesStalled', 'LogdriveFullBackupFails'];
+export const WITHOUT_FAULT: readonly string[] = [
+  'LogdriveMovesStalled',
+  'LogdriveFullBackupFails',
+  'LogdriveJobNamesFill',
+];
 
 /** Flags of all nodes: frequent scrubs of small segments, and no warning about the disk of this machine. */
 export const FLAGS: readonly string[] = [
