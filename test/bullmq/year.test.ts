@@ -23,7 +23,7 @@ function jobsOf(week: number): Readonly<Record<string, JobsOptions>> {
   return {
     kept: {},
     removed: { removeOnComplete: true },
-    counted: { removeOnComplete: 20 },
+    counted: { removeOnComplete: 10 },
     'same id': { jobId: 'sync', removeOnComplete: true },
     'new id': { jobId: `order-${week}` },
     deduplicated: { deduplication: { id: `cart-${week}` } },
@@ -94,6 +94,9 @@ test('every job runs once, no scheduler ends, and storage stops growing', async 
   await Promise.all([worker.close(), queue.close()]);
 
   expect.soft(errors).toEqual([]);
+  // The count extends the retention, which must settle early.
+  const { retention } = await node.client.admin.describeTopic('bull.shop.steps');
+  expect.soft(retention.streamIdleMs).toBeLessThan((SETTLED_WEEK / 2) * WEEK_MS);
   expect.soft(growthOf(...peaks)).toEqual([]);
   expect.soft(schedulers.sort()).toEqual(['cron', 'failed cron', 'interval', 'rare', `trial-${WEEKS}`]);
   const { interval, cron, 'failed cron': failedCron, rare, ...added } = runs;
