@@ -4,7 +4,8 @@
  *
  * Why a handler takes the same branch on every run:
  *
- * 1. It gets the outcomes of its calls in their stored order (see turns.ts), and as they are stored.
+ * 1. It gets the outcomes of its calls in their stored order (see turns.ts). A run that the stored copy of an error
+ *    misleads is refused (see retracing.ts).
  * 2. No step or wait begins before the errors that the handler has got are stored.
  * 3. No step or wait begins after an error that a later run would not get: that of a wait that is not over, unless the
  *    wait has lost a race, or that of the cluster. Such an error ends the attempt even if the handler catches it.
@@ -15,8 +16,9 @@ import { LogError, type WaitEvent, waitingReasonOf } from '../../protocol/index.
 import { isReject, textOf } from './failure.ts';
 import { Reject } from './job.ts';
 import { type Member, Races } from './races.ts';
-import type { JobSteps, NewFailure, StepOutcome } from './steps.ts';
-import { LAST, Turns } from './turns.ts';
+import { Retracing } from './retracing.ts';
+import { type Call, type JobSteps, keyOfCall, type NewFailure, type StepOutcome } from './steps.ts';
+import { AFTER_STORED, LAST, Turns } from './turns.ts';
 import type { JobWaits, WaitCall } from './waits.ts';
 
 export type Outcome =
@@ -59,8 +61,6 @@ interface Miss extends Pick<WaitEvent, 'kind' | 'name'> {
 
 /** An error that a step has thrown in this attempt. */
 interface Failure extends NewFailure {
-  readonly name: string;
-  /** The step's own error, of which the handler gets a copy. */
   readonly thrown: unknown;
   readonly hasLost: boolean;
 }
@@ -72,6 +72,7 @@ export class Attempt {
   readonly #host: AttemptHost;
   readonly #turns: Turns;
   readonly #races = new Races(() => !this.isBlocked);
+  readonly #retracing = new Retracing(() => this.#host.steps().earlierCalls);
   /** Calls of step(), waitFor() and sleep() that have not ended. */
   readonly #running = new Set<Promise<unknown>>();
   readonly #misses: Miss[] = [];
@@ -106,13 +107,19 @@ export class Attempt {
     return this.#openMisses.length > 0;
   }
 
+  /** The error that forbids the completion of the job. */
+  get obstacle(): unknown {
+    return this.fatalError ?? this.#retracing.refusal();
+  }
+
   /** The error that has ended this attempt, and that is not the outcome of a step. */
   get fatalError(): unknown {
     return this.#fatal?.error;
   }
 
   step(name: string, run: (key: string) => Promise<unknown>): Promise<unknown> {
-    return this.#races.watch('step', (member) => this.#call(() => this.#step(name, run, member)));
+    const checked = (): Call => ({ kind: 'step', name });
+    return this.#races.watch('step', (member) => this.#call(checked, () => this.#step(name, run, member)));
   }
 
   /** @param checked Checks the arguments. Its error rejects the result. */
@@ -125,7 +132,7 @@ export class Attempt {
       throw error;
     };
     const result = this.#races.watch('wait', (member) =>
-      this.#call(() => this.#wait(checked(), member)).catch(onError),
+      this.#call(checked, (call) => this.#wait(call, member)).catch(onError),
     );
     return result;
   }
@@ -142,10 +149,15 @@ export class Attempt {
    */
   outcomeAfter(end: HandlerEnd): () => Outcome {
     this.#hasReturned = end.kind === 'done';
+    // This comes first, because looking into the copy of an error counts as a use.
+    const refusal = this.#retracing.refusal();
     const thrown = end.kind === 'failed' ? causesOf(end.error) : [];
+    // Any other error may have interrupted the handler on its way to the skipped call.
+    const isFinished = this.#hasReturned || thrown.some((error) => this.#storedErrors.has(error));
+    if (refusal !== undefined && isFinished) this.#asFatal(refusal);
     // A handler that throws a miss needs that answer, even if the wait has lost a race.
     const needsAll = this.#misses.some(({ error, hasLost }) => hasLost && thrown.includes(error));
-    const hasFailed = this.#failures.some(({ error }) => thrown.includes(error));
+    const hasFailed = this.#failures.some((failure) => thrown.includes(failure.thrown));
     if (this.#fatal !== undefined || hasFailed || !(needsAll || this.isBlocked)) {
       const outcome = this.#fatal ?? (end.kind === 'failed' ? { ...end, error: this.#reported(end.error) } : end);
       return () => outcome;
@@ -171,8 +183,7 @@ export class Attempt {
 
   /** The error with which the job fails if its handler throws this one. */
   #reported(error: unknown): unknown {
-    const failure = this.#failures.find((each) => each.error === error);
-    if (failure !== undefined) return failure.thrown;
+    if (this.#failures.some(({ thrown }) => thrown === error)) return error;
     const name = this.#storedErrors.get(error);
     return name === undefined || isReject(error) ? error : finalFailure(name, error);
   }
@@ -182,28 +193,39 @@ export class Attempt {
   }
 
   /** Begins a step or wait, if the attempt allows one. */
-  async #call(begin: () => Promise<unknown>): Promise<unknown> {
+  async #call<C extends Call>(checked: () => C, begin: (call: C) => Promise<unknown>): Promise<unknown> {
     this.#noteReaction();
     if (this.#fatal !== undefined) throw this.#fatal.error;
     if (this.#closed !== undefined) throw this.#openMisses[0]?.error ?? this.#closed;
+    const call = checked();
+    const key = keyOfCall(call);
     const admitted = async (): Promise<unknown> => {
+      if (this.#retracing.isPremature(key)) await this.#expectRetraced();
       if (this.#failures.length > 0) {
-        this.#storing ??= this.#held(this.#storeFailures());
+        this.#storing ??= this.#held(this.#storeFailures(key));
         await this.#storing;
       }
       if (this.isBlocked) throw this.#openMisses[0]!.error;
-      return await begin();
+      return await begin(call);
     };
     return await tracked(this.#running, admitted());
   }
 
-  async #storeFailures(): Promise<void> {
+  /** Concurrent parts of the handler may make the missing calls once they have got their stored outcomes. */
+  async #expectRetraced(): Promise<void> {
+    await this.#turns.take(AFTER_STORED);
+    const refusal = this.#retracing.refusal();
+    if (refusal !== undefined) throw this.#asFatal(refusal);
+  }
+
+  /** @param next The call that waits for this. */
+  async #storeFailures(next: string): Promise<void> {
     // A pool such as p-limit begins its next step before the error of the last one has left the handler.
     await endOfTick(this.#host.timers);
     if (this.#closed !== undefined && !this.#hasReturned) throw this.#closed;
     for (const failure of this.#failures) {
-      await this.#host.steps().storeFailure(failure);
-      this.#storedErrors.set(failure.error, failure.name);
+      await this.#host.steps().storeFailure(failure, next);
+      this.#storedErrors.set(failure.thrown, failure.name);
     }
     this.#failures.length = 0;
     this.#storing = undefined;
@@ -226,12 +248,13 @@ export class Attempt {
       if (!hasThrown || this.#isEnd(thrown)) throw this.#asFatal(thrown);
       const failure = await steps.failureOf(name, thrown);
       await this.#turns.take(failure.position);
-      this.#failures.push({ ...failure, name, thrown, hasLost: this.#races.hasLost(member) });
-      throw failure.error;
+      this.#failures.push({ ...failure, thrown, hasLost: this.#races.hasLost(member) });
+      throw thrown;
     }
     await this.#turns.take(outcome.position);
     if (outcome.kind === 'result') return outcome.result;
     this.#storedErrors.set(outcome.error, name);
+    if (outcome.isPartial) this.#retracing.watch(name, causesOf(outcome.error));
     throw outcome.error;
   }
 
@@ -303,8 +326,8 @@ function unclearWait(misses: readonly Miss[]): Reject {
 /** Every retry would get the same stored error. */
 function finalFailure(name: string, cause: unknown): Reject {
   return new Reject(
-    `${failureText(name, cause)} It is not retried, because the handler has begun another step or wait since. To retry ` +
-      'a step, let its error leave the handler before the next step or wait begins.',
+    `${failureText(name, cause)} It is not retried, because the handler has begun another step or wait since. To ` +
+      'keep the retries, call a step in `catch` or `finally` after an error only if job.isLastAttempt is true.',
     { cause },
   );
 }

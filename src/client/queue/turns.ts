@@ -9,6 +9,8 @@ import type { Timers } from '../../base/env.ts';
 
 /** The position of a wait that is not over. */
 export const LAST: number = Number.POSITIVE_INFINITY;
+/** A position after all stored outcomes. */
+export const AFTER_STORED: number = Number.MAX_VALUE;
 
 interface Turn {
   readonly position: number;

@@ -64,15 +64,16 @@ describe('a caught error', () => {
     [
       'an error with fields and a cause',
       new Declined('no', { cause: new TypeError('expired') }),
-      (caught) => [
-        caught instanceof Declined,
-        String(caught),
-        { ...(caught as Error) },
-        String((caught as Error).cause),
-      ],
-      [false, 'Declined: no', { name: 'Declined', reason: { isFinal: true } }, 'TypeError: expired'],
+      (caught) => [String(caught), { ...(caught as Error) }, String((caught as Error).cause)],
+      ['Declined: no', { name: 'Declined', reason: { isFinal: true } }, 'TypeError: expired'],
     ],
     ['a LogError', new LogError('OVERLOADED'), (caught) => LogError.is(caught) && caught.retriable, true],
+    [
+      'a LogError as a cause',
+      new Declined('no', { cause: new LogError('OVERLOADED') }),
+      (caught) => LogError.is((caught as Error).cause),
+      true,
+    ],
     ['a Reject', new Reject('no'), (caught) => caught instanceof Reject, true],
     ['a string', 'no', (caught) => caught, 'no'],
     ['a huge error', new Declined('x'.repeat(2_000_000)), (caught) => (caught as Error).name, 'Declined'],

@@ -12,7 +12,7 @@ export const WAIT_MUTANTS: readonly Mutant[] = [
   {
     id: 'race-decided-again',
     mistake: 'Each attempt decides a race between an answer and a sleep by itself.',
-    edits: [{ file: WAITS, from: 'stored?.ends.get(keyOfWait(call)) ?? answeredMs', to: 'answeredMs' }],
+    edits: [{ file: WAITS, from: 'stored?.ends.get(keyOfCall(call)) ?? answeredMs', to: 'answeredMs' }],
   },
   {
     id: 'deadline-ignored-by-leader',
