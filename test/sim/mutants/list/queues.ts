@@ -61,7 +61,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     id: 'run-now-needs-an-answer',
     mistake: '`runJob()` ends the delay of a job only if the job has an answer.',
-    edits: [{ file: 'src/features/queues/job-operations.ts', from: 'isForced: true', to: 'isForced: false' }],
+    edits: [{ file: 'src/features/queues/job-operations.ts', from: 'isForced: true }', to: 'isForced: false }' }],
     alone: ['on-call'],
   },
   {
