@@ -2,6 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Topics } from '../../../src/broker/topics.ts';
 import { type QueueOptions, Reject } from '../../../src/client/index.ts';
 import { QueueEnds } from '../../../src/features/queues/leader/queue-ends.ts';
 import { LogError } from '../../../src/protocol/index.ts';
@@ -65,6 +66,23 @@ describe('a queue that is created again', () => {
     await expect(client.admin.describeQueue('mails', 'mails')).rejects.toMatchObject({ code: 'QUEUE_NOT_FOUND' });
     await queue.enqueue({ value: 'new' });
     expect(await run()).toEqual(['new']);
+  });
+
+  test.each([1, 3])('runs the jobs that arrived while it expired, in %i partitions', async (partitions) => {
+    const { client, queue, run } = await scene({ partitions, expiresAfterMs: 60_000 });
+    const { change } = Topics.prototype;
+    const spy = vi.spyOn(Topics.prototype, 'change');
+    onTestFinished(() => spy.mockRestore());
+    spy.mockImplementation(async function (this: Topics, ...args) {
+      if (args[0].kind === 'delete-queue') {
+        await queue.enqueue([{ value: 'late' }, { value: 'named', name: 'report', afterMs: 1 }]);
+        await sleep(1_000);
+      }
+      return await change.apply(this, args);
+    });
+    await sleep(180_000);
+    await expect(client.admin.describeQueue('mails', 'mails')).rejects.toMatchObject({ code: 'QUEUE_NOT_FOUND' });
+    expect(await run()).toEqual(['late', 'named']);
   });
 
   test('shows the dead jobs that a redrive runs', async () => {

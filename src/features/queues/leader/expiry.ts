@@ -1,12 +1,14 @@
 /**
  * A queue with `expiresAfterMs` is deleted when it has had no worker for that long. The leader of each partition
  * records use in its log, so that the time survives an election. The leader of the first partition asks the others
- * before it deletes the queue.
+ * before it deletes the queue. That takes time, so the queue's jobs end where its period has run out.
  */
 import type { RemovalClock } from '../../../broker/removal-clock.ts';
 
 export interface ExpiryParts {
   readonly clock: RemovalClock;
+  /** The offset of the partition's next record. */
+  tail(): number;
   /** Records in the log that the queue is in use now. */
   noteUse(): Promise<unknown>;
   /** Deletes the queue, unless it was used or its period was set after `sinceMs`. Only the first partition has it. */
@@ -35,12 +37,24 @@ export class Expiry {
   #mustNote = false;
   /** The last use that this leader saw. Monotonic, so that a jump of the wall clock does not shorten the period. */
   #usedMs = Number.NEGATIVE_INFINITY;
+  /** The tail at the last tick before the period ran out. */
+  #tailInPeriod: number;
   #isBusy = false;
   #nextMs = 0;
 
   constructor(parts: ExpiryParts) {
     this.#parts = parts;
     this.#startedMs = parts.clock.monotonicMs();
+    this.#tailInPeriod = parts.tail();
+  }
+
+  /** The offset from which jobs may have been enqueued after the period ran out. Undefined if it has not run out. */
+  tailAtExpiry(usedAtMs: number): number | undefined {
+    const { clock } = this.#parts;
+    const periodMs = this.#last?.expiresAfterMs;
+    if (periodMs === undefined || this.#mustNote || usedAtMs === 0) return undefined;
+    const idleMs = Math.min(clock.monotonicMs() - this.#usedMs, clock.nowMs() - usedAtMs);
+    return idleMs < periodMs ? undefined : this.#tailInPeriod;
   }
 
   /** To be called for each request of a worker, which may come and leave between two ticks. */
@@ -57,6 +71,7 @@ export class Expiry {
     this.#last = { expiresAfterMs };
     if (isChanged) this.#nextMs = 0;
     if (isChanged || isUsed) this.use();
+    if (this.tailAtExpiry(usedAtMs) === undefined) this.#tailInPeriod = this.#parts.tail();
     if (expiresAfterMs === undefined || this.#isBusy || nowMs < this.#nextMs) return undefined;
     if (this.#mustNote || usedAtMs === 0) return this.#run(() => this.#note(), expiresAfterMs);
     const isTooEarly =

@@ -43,9 +43,15 @@ export class QueueEnds {
     this.#stoppedAt.delete(name);
   }
 
-  /** Reports that a queue which has run in this term is deleted. */
-  onDeleted(name: string): void {
-    if (!this.#stoppedAt.has(name)) this.#stoppedAt.set(name, this.#log.reads.tail);
+  /**
+   * Reports that a queue which has run in this term is deleted.
+   * @param tailAtExpiry The jobs from there on are left to the next queue, unless that would repeat a settled job.
+   */
+  onDeleted(queue: Queue, tailAtExpiry: number | undefined): void {
+    if (this.#stoppedAt.has(queue.name)) return;
+    let end = this.#log.reads.tail;
+    while (tailAtExpiry !== undefined && end > tailAtExpiry && !queue.isSettled(end - 1)) end -= 1;
+    this.#stoppedAt.set(queue.name, end);
   }
 
   /** Stores the end of a deleted queue, unless that has been done. */

@@ -100,6 +100,7 @@ describe('the period of expiry', () => {
     const events: string[] = [];
     const expiry = new Expiry({
       clock,
+      tail: () => 0,
       noteUse: async () => {
         if (events.push('note') === 1) throw new Error('disk full');
       },
