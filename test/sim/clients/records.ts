@@ -1,7 +1,7 @@
 /**
  * The records that clients append. The value of a record contains its id and shows damage; a tombstone or an empty
- * value has its id in a header. In a compacted topic the key follows from the id: most records share a few keys, so that
- * later ones replace them soon, and some have a key of their own.
+ * value has its id in a header. In a compacted topic the key follows from the id: most records share a few keys, so
+ * that later ones replace them soon, and some have a key of their own.
  */
 
 import type { RecordHeader } from '../../../src/protocol/index.ts';

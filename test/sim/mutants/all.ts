@@ -9,6 +9,7 @@ import { COMPACTION_MUTANTS } from './list/compaction.ts';
 import { COMPRESSION_MUTANTS } from './list/compression.ts';
 import { CONTROL_MUTANTS } from './list/controls.ts';
 import { CURSOR_MUTANTS, TESTED_CURSOR_MUTANTS } from './list/cursors.ts';
+import { DEFAULT_MUTANTS } from './list/defaults.ts';
 import { DELIVERY_MUTANTS } from './list/delivery.ts';
 import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
 import { FAILOVER_MUTANTS } from './list/failover.ts';
@@ -95,6 +96,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LEVEL_MUTANTS,
   ...READ_MUTANTS,
   ...LAG_MUTANTS,
+  ...DEFAULT_MUTANTS,
   ...PARTITION_MUTANTS,
   ...BROKER_MUTANTS,
   ...IMPORT_MUTANTS,

@@ -78,6 +78,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     id: 'any-miss-blocks-the-job',
     mistake: 'In `Promise.any()`, a `waitFor()` without an answer makes the job wait although the other one has one.',
     edits: [{ file: 'src/client/queue/attempt.ts', from: 'if (!hasLost) this.#openMisses', to: 'this.#openMisses' }],
+    alone: ['steps'],
   },
   {
     id: 'answer-ends-any-delay',
@@ -116,6 +117,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     id: 'step-result-loses-its-type',
     mistake: 'A Map, a Buffer or a typed array comes back from a step as another type.',
     edits: [{ file: 'src/client/queue/stored-value.ts', from: '{ $bytes, $type }', to: '{ $bytes }' }],
+    alone: ['steps'],
   },
   {
     id: 'run-partition-chosen-again',
