@@ -77,7 +77,8 @@ export function change(context: BenchContext, value: string, lagMs: number): Pro
     let next = 0;
     const changeFor = async (ms: number): Promise<void> => {
       for (let left = ms; left > 0; left -= CHANGE_EVERY_MS) {
-        await Promise.all([client.topic(TOPIC, utf8).append({ key: keyOf(next++), value }), delay(CHANGE_EVERY_MS)]);
+        const record = { key: keyOf(next++), value, isNull: value === '' };
+        await Promise.all([client.topic(TOPIC, utf8).append(record), delay(CHANGE_EVERY_MS)]);
       }
     };
     await changeFor(4.5 * lagMs);
