@@ -42,8 +42,11 @@ const RECORD_FIELDS = ['value', 'valueBase64', 'key', 'keyBase64', 'isNull', 'he
 const POSITION_FIELDS = ['topic', 'partition', 'offset', 'appendTime'];
 const ACCEPTED_FIELDS = [...RECORD_FIELDS, ...POSITION_FIELDS];
 
-/** @throws LogError INVALID, naming the field and never its content. */
-export function recordOfJson(json: unknown): NewRecord {
+/**
+ * @param headersMax The limit for a record without `offset`.
+ * @throws LogError INVALID, naming the field and never its content.
+ */
+export function recordOfJson(json: unknown, headersMax: number = RECORD_HEADERS_MAX): NewRecord {
   const fields = objectOf(json, ACCEPTED_FIELDS, 'a record');
   const value = bytesOf(fields, 'value');
   if (value === undefined) throw new LogError('INVALID', 'a record must have value or valueBase64');
@@ -55,7 +58,7 @@ export function recordOfJson(json: unknown): NewRecord {
     ...(offset !== undefined && { offset }),
     key: bytesOf(fields, 'key'),
     // A record that was read may come from Kafka, which has no limit on headers.
-    headers: headersOf(fields.headers, offset === undefined ? RECORD_HEADERS_MAX : Number.POSITIVE_INFINITY),
+    headers: headersOf(fields.headers, offset === undefined ? headersMax : Number.POSITIVE_INFINITY),
     ...(fields.isNull !== undefined && { isNull: FIELD_CHECKS.flag(fields.isNull, 'isNull') }),
     ...(fields.timestamp !== undefined && { timestampMs: integerOf(fields.timestamp, 'timestamp', earliestMs) }),
   };

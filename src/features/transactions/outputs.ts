@@ -120,7 +120,8 @@ function jsonOutputs(records: readonly Fields[], nowMs: number): readonly Output
         details: { records: String(index) },
       });
     return naming({ index, topic }, () => {
-      const record = recordOfJson(withoutJobOptions(given));
+      // Python copies a record without its offset, and a record from Kafka can have any number of headers.
+      const record = recordOfJson(withoutJobOptions(given), Number.POSITIVE_INFINITY);
       return { index, topic, record, options: checkedJobOptions({ ...withMoment(given), key: record.key }, nowMs) };
     });
   });

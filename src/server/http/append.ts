@@ -100,7 +100,7 @@ export function recordsIn(json: unknown): readonly NewRecord[] {
   if (!Array.isArray(records) || records.length === 0 || records.length > BATCH_RECORDS_MAX) {
     throw new LogError('INVALID', `records must be a list of 1 to ${BATCH_RECORDS_MAX} records`);
   }
-  return records.map(recordOfJson);
+  return records.map((record) => recordOfJson(record));
 }
 
 async function appendTogether(

@@ -135,7 +135,7 @@ function jobsOfJson(world: AppendDependencies, json: object): readonly ListedJob
   const nowMs = world.env.clock.nowMs();
   return jobs.map((given: unknown, index) =>
     forJobAt(index, () => {
-      const record = recordOfJson(withoutJobOptions(given));
+      const record = recordOfJson(withoutJobOptions(given), Number.POSITIVE_INFINITY);
       checkRecord(world, record);
       expectNoMarker(record);
       return { index, record, options: checkedJobOptions({ ...withMoment(given as Fields), key: record.key }, nowMs) };
