@@ -1,6 +1,9 @@
 /** A compacted topic refuses an empty value that does not say whether it deletes its key. */
 // @module-tag slow
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import {
   type Client,
   type Codec,
@@ -94,6 +97,21 @@ describe.each([16, 17])('at feature level %i', (level) => {
     expect((await marked.read()).records.map(({ isNull }) => isNull)).toEqual([false, true]);
   });
 
+  test('a stored schedule deletes a key with null, and refuses a mark that it cannot keep', async () => {
+    const { admin } = client;
+    await admin.createTopic({ name: 'offers', compaction: {} });
+    const offers = client.topic('offers', counts);
+    const hourly = { everyMs: 3_600_000 };
+    const kept = admin.storeSchedule('expire', hourly, { topic: offers, ...SOLD_OUT, isNull: false });
+    await expect(kept).rejects.toThrow('only as true');
+    const uncompacted = admin.storeSchedule('expire', hourly, { topic: 'plain', ...tombstone('book') });
+    await expect(uncompacted).rejects.toThrow('only as true');
+    await admin.storeSchedule('expire', hourly, { topic: offers, ...tombstone('book') });
+    await client.runSchedule('expire');
+    await using subscription = offers.subscribe();
+    expect((await subscription[Symbol.asyncIterator]().next()).value).toMatchObject({ isNull: true });
+  });
+
   test('the node refuses an unmarked value from level 17 on, and null with bytes at any level', async () => {
     const record = { key: 'book', value: '' };
     const { admin } = client;
@@ -109,4 +127,38 @@ describe.each([16, 17])('at feature level %i', (level) => {
     const contradiction = { records: [{ key: 'book', value: '1', isNull: true }] };
     expect(await post('topics/posted/records', contradiction)).toContain('must be empty');
   });
+});
+
+test('unmarked values that were accepted at level 16 delete their keys at level 17', async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'logdrive-unmarked-'));
+  onTestFinished(() => rmSync(dataDir, { recursive: true }));
+  async function atLevel<T>(featureLevelMax: number, work: (client: Client) => Promise<T>): Promise<T> {
+    await using broker = await createBroker({
+      dataDir,
+      listen: '127.0.0.1:0',
+      featureLevelMax,
+      log: { level: 'silent' },
+    });
+    await broker.ready();
+    await using client = await connect(broker.url!);
+    return await work(client);
+  }
+
+  const { id } = await atLevel(16, async ({ admin }) => {
+    await admin.createTopic({ name: 'stock', compaction: {} });
+    const record = { key: 'scheduled', value: '' };
+    await admin.run('storeSchedule', { schedule: 'expire', topic: 'stock', cron: '0 0 29 2 *', record });
+    return await admin.run('prepare', { outbox: 'shop', records: [{ topic: 'stock', key: 'prepared', value: '' }] });
+  });
+  const deleted = await atLevel(17, async (client) => {
+    await client.admin.upgradeCluster();
+    await client.runSchedule('expire');
+    await client.admin.run('decide', { outbox: 'shop', id, verdict: 'commit' });
+    const marks = new Map<unknown, boolean | undefined>();
+    for await (const { key, isNull } of client.topic('stock', utf8).subscribe()) {
+      if (marks.set(key, isNull).size === 2) break;
+    }
+    return Object.fromEntries(marks);
+  });
+  expect(deleted).toEqual({ scheduled: true, prepared: true });
 });

@@ -12,6 +12,7 @@ import { PartitionSender, type SenderHost } from '../producer/partition-sender.t
 import {
   encodeContent,
   encodeHeaders,
+  lacksValue,
   type NewRecord,
   newScratch,
   type RecordScratch,
@@ -28,7 +29,7 @@ export interface ScheduledRecord<T extends TopicOrName = string> extends NewJobO
   readonly key?: KeyOf<T, string> | undefined;
   readonly value: ValueOf<T, string | Uint8Array>;
   readonly headers?: NewRecord<unknown>['headers'];
-  /** As for append(). A stored schedule refuses it. */
+  /** As for append(). A stored schedule accepts only true, and only for a compacted topic. */
   readonly isNull?: boolean | undefined;
 }
 
@@ -76,7 +77,8 @@ export async function encodeScheduled(host: SenderHost, given: AnyScheduledRecor
 
 /** @throws LogError INVALID */
 export function contentOf(given: AnyScheduledRecord): { readonly topic: string; readonly record: RecordScratch } {
-  const { key, value, headers } = given;
+  const { key, headers } = given;
+  const value = lacksValue(given) ? '' : given.value;
   const typed = typedTopicOf(given.topic);
   const record = newScratch();
   if (typed !== undefined) {

@@ -25,18 +25,19 @@ export async function storeFieldsOf(
   given: AnyScheduledRecord,
 ): Promise<FieldsOf<'storeSchedule'>> {
   const names = Object.fromEntries(
-    ['topic', 'key', 'value', 'headers', ...JOB_OPTION_NAMES].map((name) => [name, true]),
+    ['topic', 'key', 'value', 'isNull', 'headers', ...JOB_OPTION_NAMES].map((name) => [name, true]),
   );
   checkOptions('The record of storeSchedule()', given, names as OptionNames<AnyScheduledRecord>);
   // A node of 0.11.0 would accept an abbreviation.
   expectZoneName(timeZone);
   const { topic, record } = contentOf(given);
   if (typeof topic !== 'string') throw new LogError('INVALID', `The topic of a record is ${shown(topic)}.`);
-  const { key, value, headers } = record;
+  const { key, value, isNull, headers } = record;
   const json = {
     ...jobOptionsOf(given, key, TIME_MS_MAX),
     keyBase64: key && base64Of(key),
     valueBase64: base64Of(value),
+    ...(isNull !== undefined && { isNull }),
     headers: headerListOf(headers),
   };
   await record.checked;

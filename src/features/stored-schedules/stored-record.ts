@@ -28,7 +28,7 @@ import {
 } from '../../protocol/index.ts';
 import { optionsOfRun } from '../../protocol/schedule/index.ts';
 
-const FIELDS = ['key', 'keyBase64', 'value', 'valueBase64', 'headers', ...JOB_OPTION_NAMES];
+const FIELDS = ['key', 'keyBase64', 'value', 'valueBase64', 'isNull', 'headers', ...JOB_OPTION_NAMES];
 /** Nodes act on these headers, and what they permit depends on the caller. */
 const RESERVED_HEADER = /^logdrive[.-]/;
 /** The due time of the run that appended a record, in ms since the epoch as a decimal number. */
@@ -41,7 +41,11 @@ export function jobOf(json: unknown, nowMs: number = TIME_MS_MAX): NewJob {
   return { record, options: checkedJobOptions({ ...withMoment(fields), key: record.key }, nowMs) };
 }
 
-/** Returns the form in which a record is stored. @throws LogError INVALID, TOO_LARGE */
+/**
+ * Returns the form in which a record is stored. That form has no `isNull`, because the previous release would refuse to
+ * run it. A run deletes the key of an empty value from a compacted topic.
+ * @throws LogError INVALID, TOO_LARGE
+ */
 export function storedRecordOf({ record: { key, value, headers = [] }, options }: NewJob): ScheduleTemplate {
   const reserved = headers.find((header) => RESERVED_HEADER.test(header.key));
   if (reserved !== undefined) {
@@ -60,6 +64,11 @@ export function storedRecordOf({ record: { key, value, headers = [] }, options }
 
 /** Refuses now what the topic would refuse at each run. @throws LogError INVALID, TOO_LARGE */
 export function expectAppendable({ env, host, options }: Context, topic: CatalogTopic, job: NewJob): void {
+  const { isNull } = job.record;
+  if (isNull === false || (isNull === true && topic.compaction === undefined)) {
+    const what = 'A stored schedule accepts isNull only as true, to delete a key of a compacted topic.';
+    throw new LogError('INVALID', `${what} Remove isNull, or use client.schedule().`);
+  }
   const nowMs = env.clock.nowMs();
   checkRecordSize(job.record, options.recordBytesMax ?? RECORD_BYTES_MAX);
   jobRecord(topic, job, 'list', nowMs);
