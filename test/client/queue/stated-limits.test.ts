@@ -90,6 +90,8 @@ test('a copy of the record of a named job is refused in its topic', async () => 
   const mails = client.topic('mails', json());
   const { value, headers } = (await mails.read()).records[0]!;
   await expect(mails.append({ value, headers })).rejects.toMatchObject(INVALID);
+  const outbox = client.outbox('orders', { check: () => 'rollback' });
+  await expect(outbox.prepare({ topic: mails, value, headers })).rejects.toMatchObject(INVALID);
   await mails.append({ value: 'another value', headers });
 });
 

@@ -67,9 +67,9 @@ export class Region implements AsyncDisposable {
 
   async values(topic: string): Promise<readonly string[]> {
     const found: string[] = [];
-    const { earliest, offset: tail } = await this.client.topic(topic).tail();
+    const { earliest, offset: tail } = await this.client.topic(topic).tail(0);
     for (let offset = earliest; offset < tail; ) {
-      const page = await this.client.topic(topic, utf8).read({ from: { offset } });
+      const page = await this.client.topic(topic, utf8).read({ partition: 0, from: { offset } });
       found.push(...page.records.map(({ value }) => value));
       offset = page.nextOffset;
     }
