@@ -14,6 +14,16 @@ test('a replica is read up to its first tail, and a failed read is repeated at i
   expect(offsets).toEqual([0, 10, 10, 20]);
 });
 
+test("a replica is read at the level any, which returns the replica's own records", async () => {
+  const paths: string[] = [];
+  const get = async (path: string): Promise<unknown> => {
+    paths.push(path);
+    return { nextOffset: 10, tail: 10 };
+  };
+  await readThrough({ id: 'n1', get }, 'lab', 30_000);
+  expect(paths).toEqual([expect.stringContaining('level=any')]);
+});
+
 test.each([
   ['never answers', () => new Promise(() => undefined)],
   ['returns no records', async () => ({ nextOffset: 10, tail: 30 })],

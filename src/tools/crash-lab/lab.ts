@@ -342,7 +342,7 @@ export class Lab implements AsyncDisposable {
 }
 
 async function tailOn({ node }: LabNode, topic: string): Promise<number> {
-  const answer = await node.get(`/v1/topics/${topic}/records?offset=0&limit=1`);
+  const answer = await node.get(`/v1/topics/${topic}/records?offset=0&limit=1&level=any`);
   return (answer as { readonly tail: number }).tail;
 }
 

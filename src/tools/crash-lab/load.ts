@@ -277,7 +277,7 @@ interface RecordsAnswer {
 type ReadableNode = Pick<NodeProcess, 'id' | 'get'>;
 
 async function readPart(node: ReadableNode, topic: string, offset: number): Promise<RecordsAnswer> {
-  return (await node.get(`/v1/topics/${topic}/records?offset=${offset}&limit=${LIMIT}`)) as RecordsAnswer;
+  return (await node.get(`/v1/topics/${topic}/records?offset=${offset}&limit=${LIMIT}&level=any`)) as RecordsAnswer;
 }
 
 /**
