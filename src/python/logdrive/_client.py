@@ -20,7 +20,7 @@ from ._new_jobs import EncodedJob, NewJob, encode_job, encode_jobs
 from ._producers import Producers
 from ._queue_setup import QueueSetup, SetupWarnings
 from ._queues import JobRef, OnProgress
-from ._readers import Limits, MissedDeletions, OnMissedDeletions, Reader, Start, partition_reader
+from ._readers import Limits, MissedDeletions, OnMissedDeletions, Reader, ReadLevel, Start, partition_reader
 from ._records import Headers, Json, Key, Record
 from ._runners import ExecutorRunner, ThreadRunner, watching_leases
 from ._schedules import ScheduleCalls
@@ -274,6 +274,7 @@ class Client(ScheduleCalls):
         *,
         from_: str | None = None,
         follow: bool = False,
+        level: ReadLevel | None = None,
         stop: threading.Event | None = None,
         timeout_ms: float | None = None,
         on_undecodable: OnUndecodable = "error",
@@ -284,6 +285,9 @@ class Client(ScheduleCalls):
         `from_` continues at the saved `cursor` of a record, and raises STALE_TOKEN in another log. A topic with
         several partitions needs `partition`, and raises INVALID without it. `subscribe` reads all partitions.
 
+        The read fails if the partition stays without a leader. With `level="any"` it needs none, except to start at
+        "latest", but it can miss acknowledged records.
+
         With `follow=True`, go on with new records indefinitely, and wait out outages. Setting `stop` ends the loop.
         It raises TIMEOUT when it has waited `timeout_ms` for the next record. For the `on_` options, see `subscribe`.
         """
@@ -291,7 +295,7 @@ class Client(ScheduleCalls):
         screen = screen_for(self._transport, self._topics, topic, on_undecodable)
         missed = MissedDeletions(on_missed_deletions)
         return _Records(
-            partition_reader(self._transport, topic, partition, offset, from_, follow, limits, screen, missed)
+            partition_reader(self._transport, topic, partition, offset, from_, follow, level, limits, screen, missed)
         )
 
     def subscribe(

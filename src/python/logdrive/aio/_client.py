@@ -17,7 +17,7 @@ from .._new_jobs import EncodedJob, NewJob, encode_job, encode_jobs
 from .._producers import Producers
 from .._queue_setup import QueueSetup, SetupWarnings
 from .._queues import JobRef, OnProgress
-from .._readers import Limits, MissedDeletions, OnMissedDeletions, Reader, Start, partition_reader
+from .._readers import Limits, MissedDeletions, OnMissedDeletions, Reader, ReadLevel, Start, partition_reader
 from .._records import Headers, Json, Key, NewRecord, Record, check_batch
 from .._streams import BaseStream, StreamAck, Version
 from .._topics import Ack, BaseLater, Enqueued, Topics, delivery_time
@@ -256,6 +256,7 @@ class Client(ScheduleCalls):
         *,
         from_: str | None = None,
         follow: bool = False,
+        level: ReadLevel | None = None,
         stop: asyncio.Event | None = None,
         timeout_ms: float | None = None,
         on_undecodable: OnUndecodable = "error",
@@ -266,7 +267,7 @@ class Client(ScheduleCalls):
         screen = screen_for(self._transport, self._topics, topic, on_undecodable)
         missed = MissedDeletions(on_missed_deletions)
         return self._iterate(
-            partition_reader(self._transport, topic, partition, offset, from_, follow, limits, screen, missed)
+            partition_reader(self._transport, topic, partition, offset, from_, follow, level, limits, screen, missed)
         )
 
     def subscribe(
