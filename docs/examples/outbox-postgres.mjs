@@ -10,7 +10,10 @@ export const SCHEMA = `CREATE TABLE IF NOT EXISTS outbox_verdicts (
 
 const ROLLED_BACK = 'The transaction was rolled back by its own work.';
 
-/** After a ROLLBACK, further statements would commit without the verdict. Returns a function that ends the watch. */
+/**
+ * After a ROLLBACK, further statements would commit without the verdict. Returns a function that ends the watch.
+ * A read-only session would stop them too, but PgBouncer would pass that setting on to its other clients.
+ */
 function closeAfterRollback(connection) {
   const wire = connection.connection;
   const onCommand = ({ text }) => text === 'COMMIT' && unwatch();
