@@ -35,6 +35,21 @@ test('reads, tails, trims and commands must name one of several partitions', asy
   expect(await orders.read({ partition: 0 })).toMatchObject({ records: [{ value: 'a' }] });
 });
 
+test('a redrive by offset must name one of several partitions of the dead letters', async () => {
+  const { client } = await SharedCluster.start(1);
+  await client.admin.createTopic({ name: 'failed', partitions: 2, retention: { maxAgeMs: 604_800_000 } });
+  const queue = await client.queue<string>('mails', { deadLetters: 'failed' });
+  await queue.enqueue({ value: 'a' });
+  const worker = queue.work((job) => job.reject('no such address'));
+  await sleep(5_000);
+  await worker.drain();
+  const pages = await Promise.all([0, 1].map((partition) => client.topic('failed').read({ partition })));
+  const { partition, offset } = pages.flatMap(({ records }) => records)[0]!;
+  await expect(queue.redrive({ offset })).rejects.toMatchObject(refusal('the parameter "partition"'));
+  await expect(queue.redrive({ partition: 1 - partition, offset })).rejects.toThrow('holds no dead letter');
+  expect(await queue.redrive({ partition, offset })).toBe(1);
+});
+
 test('a token names its partition, and so does the cursor of a later partition', async () => {
   const { client } = await SharedCluster.start(3);
   const orders = client.topic('orders', utf8);
