@@ -7,8 +7,9 @@
  * 1. It gets the outcomes of its calls in their stored order (see turns.ts). A run that the stored copy of an error
  *    misleads is refused (see retracing.ts).
  * 2. No step or wait begins before the errors that the handler has got are stored.
- * 3. No step or wait begins after an error that a later run would not get: that of a wait that is not over, unless the
- *    wait has lost a race, or that of the cluster. Such an error ends the attempt even if the handler catches it.
+ * 3. No step or wait begins after an error that a later run would not get: that of a wait that is not over, or that of
+ *    the cluster. Such an error ends the attempt even if the handler catches it.
+ * 4. A wait that is not over, and has lost a race, stays pending until the handler needs it again.
  */
 import type { Timers } from '../../base/env.ts';
 import { endOfTick } from '../../base/waits.ts';
@@ -51,13 +52,18 @@ export interface AttemptHost {
 interface Miss extends Pick<WaitEvent, 'kind' | 'name'> {
   readonly dueMs: number | undefined;
   readonly error: LogError;
-  /** Whether its combinator was decided, so that the job need not wait for it. */
-  readonly hasLost: boolean;
   /** Whether the handler got another outcome meanwhile, which may have won a race that is not visible. */
   readonly mayHaveLost: boolean;
   /** How many outcomes were stored when it threw. */
   readonly outcomes: number;
 }
+
+/** A wait that is not over, and that the job need not wait for. */
+interface LostWait extends Pick<Miss, 'kind' | 'name' | 'dueMs'> {
+  readonly isOver: false;
+}
+
+type WaitEnd = LostWait | { readonly isOver: true; readonly value: unknown };
 
 /** An error that a step has thrown in this attempt. */
 interface Failure extends NewFailure {
@@ -76,8 +82,6 @@ export class Attempt {
   /** Calls of step(), waitFor() and sleep() that have not ended. */
   readonly #running = new Set<Promise<unknown>>();
   readonly #misses: Miss[] = [];
-  /** The misses that have not lost. */
-  readonly #openMisses: Miss[] = [];
   /** The names of the answers that the handler has used. */
   readonly #received = new Set<string>();
   /** The errors that the handler has got, and that are not stored, oldest first. */
@@ -90,7 +94,7 @@ export class Attempt {
   /** The error for new calls, once the attempt accepts none. */
   #closed: LogError | undefined;
   #hasReturned = false;
-  /** When the handler first continued after an open miss: in the turn of that miss, or later. */
+  /** When the handler first continued after a miss: in the turn of that miss, or later. */
   #reaction: 'in-turn' | 'later' | undefined;
 
   constructor(host: AttemptHost) {
@@ -104,7 +108,7 @@ export class Attempt {
 
   /** Whether the job cannot continue without an answer, even if the handler catches the error that says so. */
   get isBlocked(): boolean {
-    return this.#openMisses.length > 0;
+    return this.#misses.length > 0;
   }
 
   /** The error that forbids the completion of the job. */
@@ -132,7 +136,9 @@ export class Attempt {
       throw error;
     };
     const result = this.#races.watch('wait', (member) =>
-      this.#call(checked, (call) => this.#wait(call, member)).catch(onError),
+      this.#call(checked, (call) => this.#wait(call, member))
+        .then((end) => (end.isOver ? end.value : this.#missWhenNeeded(end, member)))
+        .catch(onError),
     );
     return result;
   }
@@ -155,20 +161,19 @@ export class Attempt {
     // Any other error may have interrupted the handler on its way to the skipped call.
     const isFinished = this.#hasReturned || thrown.some((error) => this.#storedErrors.has(error));
     if (refusal !== undefined && isFinished) this.#asFatal(refusal);
-    // A handler that throws a miss needs that answer, even if the wait has lost a race.
-    const needsAll = this.#misses.some(({ error, hasLost }) => hasLost && thrown.includes(error));
     const hasFailed = this.#failures.some((failure) => thrown.includes(failure.thrown));
-    if (this.#fatal !== undefined || hasFailed || !(needsAll || this.isBlocked)) {
+    if (this.#fatal !== undefined || hasFailed || !this.isBlocked) {
       const outcome = this.#fatal ?? (end.kind === 'failed' ? { ...end, error: this.#reported(end.error) } : end);
       return () => outcome;
     }
     if (!thrown.some((error) => this.#isMiss(error))) this.#noteReaction();
-    const isUnclear = this.#reaction === 'later' && this.#openMisses.some(({ mayHaveLost }) => mayHaveLost);
-    return () => this.#fatal ?? this.#outcomeOf(needsAll ? this.#misses : this.#openMisses, isUnclear);
+    const isUnclear = this.#reaction === 'later' && this.#misses.some(({ mayHaveLost }) => mayHaveLost);
+    return () => this.#fatal ?? this.#outcomeOf(isUnclear);
   }
 
   /** @param isUnclear Whether the handler has either caught the error of a wait, or passed a race that it lost. */
-  #outcomeOf(misses: readonly Miss[], isUnclear: boolean): Outcome {
+  #outcomeOf(isUnclear: boolean): Outcome {
+    const misses = this.#misses;
     // The step that failed may be the one that asks for the answer.
     const failure = this.#failures.find(({ hasLost }) => !hasLost);
     if (failure !== undefined) {
@@ -193,19 +198,19 @@ export class Attempt {
   }
 
   /** Begins a step or wait, if the attempt allows one. */
-  async #call<C extends Call>(checked: () => C, begin: (call: C) => Promise<unknown>): Promise<unknown> {
+  async #call<C extends Call, T>(checked: () => C, begin: (call: C) => Promise<T>): Promise<T> {
     this.#noteReaction();
     if (this.#fatal !== undefined) throw this.#fatal.error;
-    if (this.#closed !== undefined) throw this.#openMisses[0]?.error ?? this.#closed;
+    if (this.#closed !== undefined) throw this.#misses[0]?.error ?? this.#closed;
     const call = checked();
     const key = keyOfCall(call);
-    const admitted = async (): Promise<unknown> => {
+    const admitted = async (): Promise<T> => {
       if (this.#retracing.isPremature(key)) await this.#expectRetraced();
       if (this.#failures.length > 0) {
         this.#storing ??= this.#held(this.#storeFailures(key));
         await this.#storing;
       }
-      if (this.isBlocked) throw this.#openMisses[0]!.error;
+      if (this.isBlocked) throw this.#misses[0]!.error;
       return await begin(call);
     };
     return await tracked(this.#running, admitted());
@@ -258,21 +263,36 @@ export class Attempt {
     throw outcome.error;
   }
 
-  async #wait(call: WaitCall, member: Member): Promise<unknown> {
+  async #wait(call: WaitCall, member: Member): Promise<WaitEnd> {
     const turnsBefore = this.#turns.count;
     const found = await this.#held(this.#host.waits().lookUp(call));
     await this.#turns.take(found.isOver ? found.position : LAST);
     const hasLost = this.#races.hasLost(member);
     if (found.isOver) {
       if (call.kind === 'wait' && !hasLost) this.#receive(call.name);
-      return found.value;
+      return found;
     }
-    const error = new LogError('NOT_HELD', `The job ${reasonOf([call])}: this attempt is over.`);
+    const wait = { kind: call.kind, name: call.name, ...found };
+    if (hasLost) return wait;
+    throw this.#miss(wait, turnsBefore);
+  }
+
+  /** Until the handler needs it, a lost wait does not count as running, so the attempt can end without it. */
+  async #missWhenNeeded(wait: LostWait, member: Member): Promise<never> {
+    for (;;) {
+      if (this.#races.hasLost(member)) await this.#races.nextUse(member);
+      const turnsBefore = this.#turns.count;
+      await tracked(this.#running, this.#turns.take(LAST));
+      if (!this.#races.hasLost(member)) throw this.#miss(wait, turnsBefore);
+    }
+  }
+
+  /** Blocks the attempt. @returns the error for the handler. */
+  #miss(wait: Pick<Miss, 'kind' | 'name' | 'dueMs'>, turnsBefore: number): LogError {
+    const error = new LogError('NOT_HELD', `The job ${reasonOf([wait])}: this attempt is over.`);
     const mayHaveLost = this.#turns.count > turnsBefore;
-    const miss = { ...call, dueMs: found.dueMs, error, hasLost, mayHaveLost, outcomes: this.#host.steps().size };
-    this.#misses.push(miss);
-    if (!hasLost) this.#openMisses.push(miss);
-    throw error;
+    this.#misses.push({ ...wait, error, mayHaveLost, outcomes: this.#host.steps().size });
+    return error;
   }
 
   /** An answer stays, so a loop that reused its name would take one approval for many. */

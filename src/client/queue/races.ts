@@ -3,14 +3,16 @@
  * the then() of its members: race() and any() pass the same resolve function to all, and race() and all() pass the same
  * reject function. Once one member has called such a function, the combinator ignores the other members.
  *
- * What becomes of the combined promise is invisible, and so is an `await`. Add no guess about either.
+ * The language also specifies that `await` and the combinators first read the `constructor` of a promise. A combinator
+ * then calls then(), and `await` does not. What becomes of a combined promise is invisible. Add no guess about it.
  */
 
-/** One step or wait, with the functions that combinators have passed to its promise. */
+/** One step or wait. */
 export interface Member {
   readonly kind: 'step' | 'wait';
-  readonly resolvers: unknown[];
-  readonly rejecters: unknown[];
+  /** For each use of the promise, the functions that its combinator has passed. An `await` passes none. */
+  readonly uses: (readonly unknown[])[];
+  onUse?: () => void;
 }
 
 type Callback = (value: never) => unknown;
@@ -19,41 +21,78 @@ export class Races {
   readonly #counts: () => boolean;
   readonly #called = new Set<unknown>();
   readonly #resolversOfWaits = new Set<unknown>();
+  /** Whether then() or finally() is running. Both read the `constructor`, but neither waits for the promise. */
+  #isDeriving = false;
 
   /** @param counts Whether a combinator that settles now counts as decided. */
   constructor(counts: () => boolean) {
     this.#counts = counts;
   }
 
-  /** Begins a call, and records each combinator that its promise, or one derived from it by then(), takes part in. */
+  /** Begins a call, and records each use of its promise, and of the promises that then() derives from it. */
   watch(kind: Member['kind'], begin: (member: Member) => Promise<unknown>): Promise<unknown> {
-    const member: Member = { kind, resolvers: [], rejecters: [] };
+    const member: Member = { kind, uses: [] };
     return this.#watched(begin(member), member);
   }
 
-  /** Whether another member has decided a combinator of this one. Must be called before this one settles. */
-  hasLost({ resolvers, rejecters }: Member): boolean {
-    return [...resolvers, ...rejecters].some((callback) => this.#called.has(callback));
+  /** Whether only combinators use this member, and others have decided them all. Must be called before it settles. */
+  hasLost({ uses }: Member): boolean {
+    return uses.length > 0 && uses.every((callbacks) => callbacks.some((callback) => this.#called.has(callback)));
+  }
+
+  /** Resolves when the handler awaits the member again, or passes it to another combinator. */
+  nextUse(member: Member): Promise<void> {
+    return new Promise((resolve) => {
+      member.onUse = resolve;
+    });
   }
 
   /** Whether the member is in one race() or any() with a wait. */
-  racesWait({ resolvers }: Member): boolean {
-    return resolvers.some((resolve) => this.#resolversOfWaits.has(resolve));
+  racesWait({ uses }: Member): boolean {
+    return uses.flat().some((callback) => this.#resolversOfWaits.has(callback));
   }
 
   #watched(promise: Promise<unknown>, member: Member): Promise<unknown> {
     const then = (onValue: unknown, onError: unknown): Promise<unknown> => {
-      if (member.kind === 'wait' && isBuiltIn(onValue)) this.#resolversOfWaits.add(onValue);
-      const callbacks = [this.#recorded(onValue, member.resolvers), this.#recorded(onError, member.rejecters)];
-      return this.#watched(Reflect.apply(Promise.prototype.then, promise, callbacks), member);
+      if (isBuiltIn(onValue)) this.#noteUse(member, [onValue, onError]);
+      const callbacks = [this.#recorded(onValue), this.#recorded(onError)];
+      const derived = this.#derived(() => Reflect.apply(Promise.prototype.then, promise, callbacks));
+      return this.#watched(derived, member);
     };
-    // An own `then` property would turn off the fast paths of V8 for all promises of the process.
-    return Object.setPrototypeOf(promise, Object.assign(Object.create(Promise.prototype), { then }));
+    const andFinally = (onEnd: () => void): Promise<unknown> =>
+      this.#derived(() => Promise.prototype.finally.call(promise, onEnd));
+    const constructorOf = (): PromiseConstructor => {
+      this.#noteUse(member, []);
+      return Promise;
+    };
+    // An own `then` or `constructor` property would turn off the fast paths of V8 for all promises of the process.
+    const prototype = Object.create(Promise.prototype, { constructor: { get: constructorOf } });
+    return Object.setPrototypeOf(promise, Object.assign(prototype, { then, finally: andFinally }));
   }
 
-  #recorded(callback: unknown, list: unknown[]): unknown {
+  #noteUse(member: Member, callbacks: readonly unknown[]): void {
+    if (this.#isDeriving) return;
+    if (callbacks.length > 0) {
+      if (member.kind === 'wait') this.#resolversOfWaits.add(callbacks[0]);
+      // The same combinator has just read the `constructor`.
+      if (member.uses.at(-1)?.length === 0) member.uses.pop();
+    }
+    member.uses.push(callbacks);
+    member.onUse?.();
+  }
+
+  #derived(derive: () => Promise<unknown>): Promise<unknown> {
+    const wasDeriving = this.#isDeriving;
+    this.#isDeriving = true;
+    try {
+      return derive();
+    } finally {
+      this.#isDeriving = wasDeriving;
+    }
+  }
+
+  #recorded(callback: unknown): unknown {
     if (!isBuiltIn(callback)) return callback;
-    list.push(callback);
     return (value: never): unknown => {
       if (this.#counts()) this.#called.add(callback);
       return callback(value);

@@ -157,15 +157,48 @@ test('a plain race ends although work outside of steps follows', async () => {
   expect([results.length, failures]).toEqual([1, []]);
 });
 
-test('the loser of a plain race throws at once', async () => {
-  let caught: unknown;
-  await scene(async (job) => {
+type Race = () => Promise<unknown>;
+
+test.each<[string, (loser: Promise<unknown>, race: Race, job: Job<string, string>) => Promise<unknown>]>([
+  ['awaited at once', async (loser, race) => (await race()) ?? (await loser)],
+  ['awaited later', async (loser, race) => (await race()) ?? (await pause(50)) ?? (await loser)],
+  ['returned later', (loser, race) => race().then(() => pause(50).then(() => loser))],
+  ['awaited beside the race', async (loser, race) => (await Promise.all([(async () => await loser)(), race()]))[0]],
+  [
+    'raced again',
+    async (loser, race, job) => {
+      await race();
+      await pause(50);
+      await Promise.race([loser, job.sleep('again', 0)]);
+      await pause(50);
+      return await Promise.race([loser, deadline(job)]);
+    },
+  ],
+])('the loser of a race that is %s keeps its job waiting, and no step runs in its catch', async (_, use) => {
+  const refund = vi.fn();
+  const { queue, id, results, failures, reaches } = await scene((job) => {
     const loser = job.waitFor('ann');
-    await Promise.race([loser, job.sleep('now', 0)]);
-    caught = await loser.catch((error: unknown) => error);
+    const race: Race = () => Promise.race([loser, job.sleep('now', 0)]);
+    return use(loser, race, job).catch(() => job.step('refund', refund));
   });
-  await pause(500);
-  expect(caught).toMatchObject({ code: 'NOT_HELD' });
+  await pause(2_000);
+  expect(refund).not.toHaveBeenCalled();
+  expect(await reaches('postponed')).toMatchObject({ error: 'waits for "ann"', attempts: [] });
+  await queue.answer(id, 'ann', 'yes');
+  await reaches('completed');
+  expect([results, failures, refund.mock.calls]).toEqual([['yes'], [], []]);
+});
+
+test('the loser of a race calls none of its callbacks, and they do not keep its job waiting', async () => {
+  const callback = vi.fn();
+  const { failures, reaches } = await scene(async (job) => {
+    const loser = job.waitFor('ann');
+    await Promise.race([loser.catch(callback).finally(callback), job.sleep('now', 0)]);
+    loser.catch(callback);
+    await pause(50);
+  });
+  await reaches('completed');
+  expect([failures, callback.mock.calls]).toEqual([[], []]);
 });
 
 test('an answer reaches its job under an id with leading zeros', async () => {

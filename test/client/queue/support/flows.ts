@@ -17,6 +17,8 @@ export type Flow =
   | Leaf
   /** Asynchronous work outside of steps. */
   | { readonly kind: 'work' }
+  /** A wait that races a sleep, and is awaited again after the last part, which is a step or other work. */
+  | { readonly kind: 'reminder'; readonly parts: readonly [Leaf, Leaf, Flow] }
   /** The second part of a `try` is its `catch`. */
   | { readonly kind: 'sequence' | 'try' | (typeof COMBINATORS)[number]; readonly parts: readonly Flow[] };
 
@@ -52,8 +54,13 @@ export function flowOf(seed: number): Flow {
     const attempt: Flow = { kind: 'try', parts: [part(1 + below(2), kinds), leaf('step', false)] };
     return [attempt, ...(random() < 0.2 ? [{ kind: 'work' } as const] : []), leaf('step', false)];
   };
+  const reminder = (): Flow => {
+    const parts = [leaf('wait'), leaf('sleep'), random() < 0.5 ? leaf('step') : { kind: 'work' as const }] as const;
+    return { kind: 'try', parts: [{ kind: 'reminder', parts }, leaf('step', false)] };
+  };
   // The sleep makes even an uninterrupted job run again.
-  return { kind: 'sequence', parts: [...stage(), ...stage(), leaf('sleep'), leaf('step', false)] };
+  const parts = [...stage(), ...stage(), leaf('sleep'), leaf('step', false)];
+  return { kind: 'sequence', parts: random() < 0.5 ? [reminder(), ...parts] : parts };
 }
 
 export function flowsIn(flow: Flow): readonly Flow[] {
@@ -76,7 +83,7 @@ export function refusalsOf(flow: Flow): readonly string[] {
   const isStep = ({ kind }: Flow): boolean => kind === 'step';
   const hasWork = flowsIn(flow).some(({ kind }) => kind === 'work');
   return flowsIn(flow).flatMap((each) => {
-    if (!('parts' in each) || each.kind === 'sequence' || each.kind === 'try') return [];
+    if (!('parts' in each) || ['sequence', 'try', 'reminder'].includes(each.kind)) return [];
     const { kind, parts } = each;
     const inner = flowsIn(each);
     const isRace = kind === 'race' || kind === 'any';
@@ -122,6 +129,12 @@ export function runFlow(flow: Flow, job: SteppingJob, observer: Observer, input 
           const caught = `caught(${textOf(error)})`;
           return caught + (await run(flow.parts[1]!, input + caught));
         }
+      })();
+    case 'reminder':
+      return (async () => {
+        const wait = run(flow.parts[0]);
+        const first = await Promise.race([wait, run(flow.parts[1])]);
+        return `${first};${await run(flow.parts[2], input + first)};${await wait}`;
       })();
     case 'all':
       return Promise.all(flow.parts.map((part) => run(part))).then(String);
