@@ -77,7 +77,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   {
     id: 'any-miss-blocks-the-job',
     mistake: 'In `Promise.any()`, a `waitFor()` without an answer makes the job wait although the other one has one.',
-    edits: [{ file: 'src/client/queue/attempt.ts', from: 'if (!hasLost) this.#openMisses', to: 'this.#openMisses' }],
+    edits: [{ file: 'src/client/queue/attempt.ts', from: 'if (hasLost) return wait;', to: '' }],
     alone: ['steps'],
   },
   {
