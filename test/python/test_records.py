@@ -48,9 +48,6 @@ class Content:
     def undated(self):
         return replace(self, timestamp=None)
 
-    def without_null_headers(self):
-        return replace(self, headers=tuple((name, value or b"") for name, value in self.headers))
-
     def mapped(self):
         return replace(self, headers=tuple({name: value or b"" for name, value in self.headers}.items()))
 
@@ -194,7 +191,7 @@ async def copy_in_commit(client, admin, records):
             batch.append(target, record.data, key=record.key, headers=record.headers)
 
     await commit(client, SOURCE, len(records) - 1, copy)
-    expected = [one.without_null_headers().undated() for one in records if one.refusal != "bytes"]
+    expected = [one.undated() for one in records if one.refusal != "bytes"]
     assert [from_json(row).undated() for row in stored(admin, target)] == expected
 
 
