@@ -2,6 +2,7 @@
 // @module-tag slow
 import { expect, onTestFinished, test } from 'vitest';
 import { utf8 } from '../../src/client/index.ts';
+import { parseCursor } from '../../src/protocol/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import { compactFor, HOUR_MS, put } from '../support/tables.ts';
 
@@ -36,8 +37,7 @@ test('a subscription and read() resume at a cursor in another process', async ()
   const keys = [];
   for await (const { key } of second) keys.push(key);
   expect(keys[0]).toBe('c');
-  // Release 0.11.0 can parse the cursor of a reader that has passed the tombstones.
-  expect(second.cursor).not.toContain('_');
+  expect(parseCursor(second.cursor).get(0)).not.toHaveProperty('beganAtMs');
 
   await deleteAndCompact();
   await expect(table().read({ from: page.cursor })).rejects.toMatchObject(TRIMMED);

@@ -1,14 +1,14 @@
 """Cursors: positions that name their log. Each partition has a part "PARTITION.OFFSET.REST", and "~" joins them.
 
-While a reader is below a removed tombstone that it does not need, its part ends with "_" and the time at which it
-began, in milliseconds.
+While a reader is below a removed tombstone that it does not need, its part lists the time at which it began, in
+milliseconds, as the oldest timeline: "ffffffff-TIME.0". No log has that timeline, so every release accepts the cursor.
 """
 
 import re
 
 from ._errors import LogError
 
-_PART = r"\d+\.\d+\.\d+\.[0-9a-f]{8}-[0-9a-f.-]+(_\d+)?"
+_PART = r"\d+\.\d+\.\d+\.[0-9a-f]{8}-[0-9a-f.-]+"
 
 
 def partitions_of(cursor: object) -> list[int]:
@@ -19,15 +19,21 @@ def partitions_of(cursor: object) -> list[int]:
 
 def beginning_of(cursor: str, partition: int) -> float | None:
     """Return the time in seconds at which the reader of a partition began, if the cursor has it."""
-    found = re.search(rf"(?:^|~){partition}\.[^~_]+_(\d+)", cursor)
+    found = re.search(rf"(?:^|~){partition}\.\d+\.\d+\.[^.~]+\.ffffffff-(\d+)\.0\.", cursor)
     return None if found is None else int(found[1]) / 1000
 
 
 def with_beginning(cursor: str, partition: int, began_at: float | None) -> str:
-    """Return the cursor with this beginning in a partition, or with none."""
-    suffix = "" if began_at is None else f"_{int(began_at * 1000)}"
-    parts = cursor.split("~")
-    return "~".join(part.partition("_")[0] + suffix if part.startswith(f"{partition}.") else part for part in parts)
+    """Add the beginning of a partition's reader, if it is known, to the cursor of a page."""
+    if began_at is None:
+        return cursor
+
+    def extended(part: str) -> str:
+        own, offset, term, log, *listed = part.split(".")
+        # A part without a list has one timeline, which is named after its log.
+        return ".".join([own, offset, term, log, f"ffffffff-{int(began_at * 1000)}.0", *(listed or [log, "0"])])
+
+    return "~".join(extended(part) if part.startswith(f"{partition}.") else part for part in cursor.split("~"))
 
 
 def offset_of(cursor: str) -> int:

@@ -74,7 +74,7 @@ export function missedBy(one: Followed, removed: RemovedTombstones, nowMs: numbe
 }
 
 /** When the client began, if it needs that time to resume at its position. */
-export function beginningOf({ deletions, next, reader }: Followed): number | undefined {
+function beginningOf({ deletions, next, reader }: Followed): number | undefined {
   const beganAtMs = deletions?.beganAtMs;
   return beganAtMs !== undefined && next < (reader.stamp().removedBefore ?? 0) ? beganAtMs : undefined;
 }
@@ -128,10 +128,10 @@ export abstract class RecordEvents extends Readable {
     return result;
   }
 
-  /** The cursor after the last event, if the client wants cursors as ids. */
+  /** The cursor after the last event, if the client wants cursors as ids, or needs its beginning to resume. */
   protected cursor(offsetOf: (one: Followed) => number = ({ next }) => next): string | undefined {
     const { cursor } = this.#options;
-    if (cursor === undefined) return undefined;
+    if (cursor === undefined && this.followed.every((one) => beginningOf(one) === undefined)) return undefined;
     const reached = this.followed.map((one) => ({
       partition: one.partition,
       offset: offsetOf(one),
