@@ -2,7 +2,7 @@
 import type { RetryOptions } from 'bullmq';
 import { mapBounded } from '../base/map-bounded.ts';
 import { endClaim } from './claims.ts';
-import { hasCode, unsupported, wrongState } from './errors.ts';
+import { unless, unsupported, wrongState } from './errors.ts';
 import { jobsOf } from './lists.ts';
 import { changedMsOf, changing, expectJob, type FoundJob } from './lookup.ts';
 import { durationOf } from './numbers.ts';
@@ -53,15 +53,11 @@ export async function changePriority(store: Store, id: string, priority: number,
 export function changeDelay(store: Store, id: string, given: number): Promise<void> {
   checkJobOptions({ delay: given });
   const delay = durationOf('A delay', given);
-  const { client, topic, journals, events } = store;
+  const { journals, events } = store;
   return changing(store, id, async () => {
     const { job } = await expectJob(store, id, 'changeDelay', 'delayed');
     const dueMs = Date.now() + delay;
-    const changed = await client.admin.run('delayJob', { topic, queue: topic, job, afterMs: delay }).catch((error) => {
-      if (!hasCode(error, 'UNSUPPORTED')) throw error;
-      throw unsupported('changeDelay() below feature level 17. Upgrade all nodes, and run `logdrive cluster upgrade`');
-    });
-    if (changed.records === 0) throw wrongState(id, 'delayed', 'changeDelay');
+    if (!(await delayJob(store, job, delay))) throw wrongState(id, 'delayed', 'changeDelay');
     events.emit('delayed', { jobId: id, delay: dueMs });
     await journals.note(job, { delay });
   });
@@ -96,6 +92,14 @@ export async function retryAll(store: Store, state: 'failed' | 'completed', unti
   await mapBounded(jobsOf(store, state), async (job) => {
     if ((await changedMsOf(store, job)) <= untilMs) await retry(store, job, {});
   });
+}
+
+/** Below feature level 17, a node can only end a delay. @returns false if the job is no longer delayed. */
+async function delayJob({ client, topic, queue }: Store, job: string, afterMs: number): Promise<boolean> {
+  const changed = await unless(client.admin.run('delayJob', { topic, queue: topic, job, afterMs }), 'UNSUPPORTED');
+  if (changed !== undefined) return changed.records > 0;
+  if (afterMs === 0) return await queue.runJob(job);
+  throw unsupported('changeDelay() below feature level 17. Upgrade all nodes, and run `logdrive cluster upgrade`');
 }
 
 async function promote({ queue, events, ids }: Store, { job, value }: FoundJob): Promise<boolean> {

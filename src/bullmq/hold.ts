@@ -2,6 +2,7 @@
  * A queue has one `holdMs`, after which the jobs of a dead or blocked process return. No worker may lose a lock early,
  * so it follows the longest `lockDuration` in use. Each worker announces its own in a cell, at its start and hourly.
  */
+import { USABLE_SHARE } from './options.ts';
 import { describeQueue } from './settings.ts';
 import type { Store } from './store.ts';
 import { HOUR_MS } from './timing.ts';
@@ -16,11 +17,9 @@ export const ANNOUNCE_MS: number = HOUR_MS;
 const EXPIRY_MS = 3 * HOUR_MS;
 /** Times are rounded up to this, so that the workers of a deployment do not compete to write the cell. */
 const GRAIN_MS = 60_000;
-/** A client relies on 90% of a lease, and its last heartbeat can be a quarter of it ago. */
-const USABLE_SHARE = 0.625;
 
 export async function announceHold(store: Store, lockMs: number): Promise<void> {
-  const [ownMs, nowMs] = [Math.max(HOLD_MS_MIN, Math.min(Math.ceil(lockMs / USABLE_SHARE), HOUR_MS)), Date.now()];
+  const [ownMs, nowMs] = [Math.max(HOLD_MS_MIN, Math.ceil(lockMs / USABLE_SHARE)), Date.now()];
   const own = [ownMs, Math.ceil(nowMs / GRAIN_MS) * GRAIN_MS];
   const announce = (old: Holds = {}): Holds =>
     Object.fromEntries([...Object.entries(old).filter(([, atMs]) => nowMs - atMs < EXPIRY_MS), own]);

@@ -18,6 +18,10 @@ interface RedisAddress {
   readonly db?: number | string;
 }
 
+/** A client relies on 90% of a lease, and its last heartbeat can be a quarter of it ago. */
+export const USABLE_SHARE = 0.625;
+/** The longest lock that fits into the longest lease of a node. */
+const LOCK_MS_MAX = HOUR_MS * USABLE_SHARE;
 const REMEMBERED_QUEUES_MAX = 10_000;
 
 /** @throws LogError UNSUPPORTED */
@@ -25,9 +29,10 @@ export function checkOptions({ skipStalledCheck, lockDuration, limiter, lastEven
   if (skipStalledCheck) {
     throw unsupported('the option skipStalledCheck. To keep a stalled job from running again, pass maxStalledCount: 0');
   }
-  // No lease of a node lasts longer.
-  if (Number(lockDuration) > HOUR_MS) {
-    throw unsupported('a lockDuration of more than an hour. A worker renews its locks, so a job can still run longer');
+  if (Number(lockDuration) > LOCK_MS_MAX) {
+    throw unsupported(
+      `a lockDuration of more than ${LOCK_MS_MAX} ms. A worker renews its locks, so a job can still run longer`,
+    );
   }
   if (limiter) checkLimit(limiter);
   if (lastEventId && !/^(\$|\d+(-\d+){0,2})$/.test(lastEventId)) {

@@ -85,7 +85,7 @@ export class Taker {
   /** Renews the worker's locks until it is canceled. BullMQ renews only those of the jobs that it has started. */
   renewLocks(): Timer {
     const schedule = (): Timer =>
-      timers.after(Math.min(this.#lockMs / 4, HOUR_MS), () => {
+      timers.after(this.#lockMs / 4, () => {
         for (const job of this.#ownJobs()) this.#store.active.keep(job);
         timer = schedule();
       });

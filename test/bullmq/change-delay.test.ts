@@ -68,7 +68,7 @@ test('a longer delay outlasts the backoff that it replaces', async () => {
   expect(await job.getState()).toBe('delayed');
 });
 
-test('below feature level 17, the call is refused and the job stays', async () => {
+test('below feature level 17, a delay can end, and any other change is refused and leaves the job', async () => {
   const held = await createBroker({ storage: 'memory', featureLevelMax: 16, log: { level: 'silent' } });
   await using _ = { [Symbol.asyncDispose]: () => held.stop() };
   await held.ready();
@@ -76,4 +76,6 @@ test('below feature level 17, the call is refused and the job stays', async () =
   const job = await old.queue.add('a', {}, { delay: HOUR_MS });
   await expect(job.changeDelay(1)).rejects.toThrow('logdrive cluster upgrade');
   expect(await old.queue.getDelayed()).toMatchObject([{ id: job.id, delay: HOUR_MS }]);
+  await job.changeDelay(0);
+  expect(await old.take()).toMatchObject({ id: job.id });
 });

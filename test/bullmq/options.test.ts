@@ -31,12 +31,18 @@ test('a worker of another Redis database needs a prefix', async () => {
 });
 
 test('values without their usual effect are refused', async () => {
-  expect(() => app.worker(null, { lockDuration: HOUR_MS + 1 })).toThrow('lockDuration of more than an hour');
+  expect(() => app.worker(null, { lockDuration: 2_250_001 })).toThrow('lockDuration of more than 2250000 ms');
   expect(() => app.worker(null, { limiter: { max: 1, duration: '5s' } } as object)).toThrow('a rate limit of 1 per 5s');
   expect(() => app.events('yesterday')).toThrow('lastEventId');
   await expect(app.queue.setGlobalRateLimit(1, 0)).rejects.toThrow('a rate limit of 1 per 0');
   expect(await app.queue.getGlobalRateLimit()).toBeNull();
   app.worker(null, { limiter: { max: 1, duration: '5000' } } as object);
+});
+
+test('the longest lockDuration gets the longest lease', async () => {
+  await app.queue.add('render', {});
+  await app.take({ lockDuration: 2_250_000 });
+  expect((await broker.client().admin.describeQueue('bull.mails', 'bull.mails')).holdMs).toBe(HOUR_MS);
 });
 
 test('with maxStalledCount: 0, a stalled job does not run again', async () => {

@@ -10,7 +10,7 @@ const connection = { host: '127.0.0.1', port: Number(process.env.REDIS_PORT) };
 
 async function main() {
   const queue = new Queue('mails', { connection });
-  const worker = new Worker('mails', null, { connection, lockDuration: HOUR_MS });
+  const worker = new Worker('mails', null, { connection, lockDuration: HOUR_MS / 2 });
   const begin = async (name) => {
     await queue.add(name, { to: `${name}@example.com` });
     return await worker.getNextJob('token');

@@ -39,7 +39,7 @@ function decorate({ prototype }, method, decorator) {
 
 decorate(Mailer, 'onFailed', OnWorkerEvent('failed'));
 decorate(MailEvents, 'onProgress', OnQueueEvent('progress'));
-Processor('mails', { concurrency: 2, lockDuration: 3_600_000 })(Mailer);
+Processor('mails', { concurrency: 2, lockDuration: 1_800_000 })(Mailer);
 QueueEventsListener('mails')(MailEvents);
 Module({
   imports: [

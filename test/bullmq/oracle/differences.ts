@@ -61,7 +61,7 @@ export const DIFFERENCES: readonly Difference[] = [
   { row: ['A `priority` above 31', '0 to 31'], refusal: /priority (32|Infinity)/ },
   { row: ['`deduplication` with', '`reschedule`'], refusal: /reschedule/ },
   { row: ['`skipStalledCheck`', '`maxStalledCount: 0`'], refusal: /skipStalledCheck/ },
-  { row: ['A `lockDuration`', 'more than an hour'], refusal: /lockDuration of more/ },
+  { row: ['A `lockDuration`', 'more than 37.5 minutes'], refusal: /lockDuration of more/ },
   { row: ['A rate limit', 'without'], refusal: /a rate limit of/ },
   {
     row: ["`retry('completed')`", '`changePriority()` outside'],

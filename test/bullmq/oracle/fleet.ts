@@ -1,7 +1,7 @@
 /** Running workers on many queues in one process. The events of a job depend only on its plan, not on its worker. */
 import { DelayedError, type Job, UnrecoverableError } from 'bullmq';
 import { Prng } from '../../../src/tools/crash-lab/prng.ts';
-import { type Application, HOUR_MS } from '../scenarios/application.ts';
+import { type Application, HOUR_MS, LOCK_MS } from '../scenarios/application.ts';
 import { byJob, catchUp, outcomeOf, recordEvents } from './driver.ts';
 import type { Side } from './sides.ts';
 
@@ -41,7 +41,7 @@ async function runQueue(app: Application, random: Prng): Promise<unknown> {
   });
   const limits = random.chance(0.3) ? { limiter: { max: inAnyForm(1_000), duration: inAnyForm(HOUR_MS) } } : {};
   const workers = Array.from({ length: 1 + random.below(3) }, () =>
-    app.worker(followPlan, { ...limits, concurrency: 1 + random.below(3), lockDuration: inAnyForm(HOUR_MS) }),
+    app.worker(followPlan, { ...limits, concurrency: 1 + random.below(3), lockDuration: inAnyForm(LOCK_MS) }),
   );
   const finishing = Promise.all(jobs.map((job) => outcomeOf(() => job.waitUntilFinished(listener))));
   const results = await Promise.race([finishing, failedPromotion]);

@@ -1,7 +1,7 @@
 /** Compares each form of each option and argument, in a short sequence of calls in which its value has an effect. */
 
 import { test } from 'vitest';
-import { HOUR_MS, TOKEN } from '../scenarios/application.ts';
+import { HOUR_MS, LOCK_MS, TOKEN } from '../scenarios/application.ts';
 import { type Call, variantsOf } from './calls.ts';
 import { compare } from './compare.ts';
 import { startSides } from './sides.ts';
@@ -73,7 +73,7 @@ const SCRIPTS: Readonly<Record<string, readonly Script[]>> = {
     ],
   ],
   'worker options': [
-    [THREE, take({ name: 'w', concurrency: 1, lockDuration: HOUR_MS, lockRenewTime: HOUR_MS }), [complete('a')]],
+    [THREE, take({ name: 'w', concurrency: 1, lockDuration: LOCK_MS, lockRenewTime: LOCK_MS }), [complete('a')]],
     [THREE, take({ maxStalledCount: 1, stalledInterval: HOUR_MS, drainDelay: 1, runRetryDelay: 1 }), []],
     [THREE, take({ skipStalledCheck: false, skipLockRenewal: true, maximumRateLimitDelay: 1 }), []],
     [[add('a', { attempts: 2 })], take({ maxStartedAttempts: 1, metrics: { maxDataPoints: 5 } }), [fail('a')]],
@@ -91,7 +91,7 @@ const SCRIPTS: Readonly<Record<string, readonly Script[]>> = {
   'methods of a job': [
     [DELAYED, job('changeDelay', 2 * HOUR_MS), [job('promote'), take()]],
     [ACTIVE, job('changePriority', { priority: 2, lifo: false }), [complete('a')]],
-    [ACTIVE, job('extendLock', TOKEN, HOUR_MS), [complete('a')]],
+    [ACTIVE, job('extendLock', TOKEN, LOCK_MS), [complete('a')]],
     [ACTIVE, job('moveToDelayed', TOMORROW_MS, TOKEN), []],
     [ACTIVE, job('moveToCompleted', 1, TOKEN, false), []],
     [ACTIVE, job('updateProgress', 50), []],

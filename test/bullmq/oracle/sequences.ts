@@ -1,6 +1,6 @@
 /** Seeded sequences of calls. A draw depends only on the seed and on what Redis has answered. */
 import { Prng } from '../../../src/tools/crash-lab/prng.ts';
-import { HOUR_MS, TOKEN } from '../scenarios/application.ts';
+import { HOUR_MS, LOCK_MS, TOKEN } from '../scenarios/application.ts';
 import { type Call, variantsOf } from './calls.ts';
 import { compare, type Fault } from './compare.ts';
 import { DEDUPLICATION_IDS, STATES, type State, type View } from './driver.ts';
@@ -62,7 +62,7 @@ function drawCall(random: Prng, { jobs }: View, step: number): Call {
     [ifAny('active', 25), 'job', 'moveToFailed', job('active'), `failure ${step}`, token],
     [ifAny('active', 5), 'job', 'moveToDelayed', job('active'), Date.now() + delay + HOUR_MS / 2, token],
     [ifAny('active', 5), 'job', 'moveToWait', job('active'), token],
-    [1, 'job', 'extendLock', job('active'), token, any(1, 2) * HOUR_MS],
+    [1, 'job', 'extendLock', job('active'), token, any(1, 2) * LOCK_MS],
     [1, 'job', 'changePriority', job('active'), { priority: any(0, 1) }],
     [ifAny('delayed', 10), 'job', 'promote', job('delayed')],
     [ifAny('delayed', 4), 'job', 'changeDelay', job('delayed'), delay],

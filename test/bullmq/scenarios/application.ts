@@ -15,6 +15,8 @@ import { eventually } from '../../support/eventually.ts';
 export type Scenarios = Readonly<Record<string, (app: Application) => Promise<void>>>;
 
 export const HOUR_MS = 3_600_000;
+/** A lock that outlasts every test. */
+export const LOCK_MS: number = HOUR_MS / 2;
 export const TOKEN = 'token';
 
 export class Application {
@@ -37,7 +39,7 @@ export class Application {
   }
 
   worker(processor: Processor | null, options: Partial<WorkerOptions> = {}): Worker {
-    const all = { ...this.#options, lockDuration: HOUR_MS, ...options };
+    const all = { ...this.#options, lockDuration: LOCK_MS, ...options };
     return this.#track<Worker>(new Worker(this.queue.name, processor, all, this.#factory()));
   }
 
