@@ -85,6 +85,14 @@ describe('the active segment is sealed', () => {
     },
   );
 
+  test('after half an hour if it is mostly trimmed, unless a limit on bytes could then remove the rest', () => {
+    const rules = { logStart: 6, retention: NONE, nowMs: 2_800_001 };
+    expect(isSealDue(active!, rules)).toBe(true);
+    expect(isSealDue(active!, { ...rules, nowMs: 2_800_000 })).toBe(false);
+    expect(isSealDue(active!, { ...rules, logStart: 5 })).toBe(false);
+    expect(isSealDue(active!, { ...rules, retention: { ...NONE, maxBytes: 1 } })).toBe(false);
+  });
+
   test('never for its age when nothing in it can be read: an idle topic would seal forever', () => {
     expect(isSealDue(active!, { logStart: 10, retention: aged, nowMs: 1e12 })).toBe(false);
     const empty = { ...active!, nextOffset: active!.firstOffset };
