@@ -46,13 +46,14 @@ export async function freeNamesBefore(
   let count = 0;
   for (let from = 0; ; await nextTick()) {
     const queue = leader.expectQueue(name);
-    const { dead, open } = leader.machine.get(name)!;
+    const state = leader.machine.get(name)!;
     const rows = leader.machine.admitted.table.rowsIn(from, Number.POSITIVE_INFINITY, NAMES_AT_ONCE);
     const offsets = rows
       .filter(({ stage, keepNameMs }) => stage === 'kept' && keepNameMs > 0)
       .filter(({ untilMs, keepNameMs }) => untilMs - keepNameMs < endedBeforeMs)
       .map(({ offset }) => offset)
-      .filter((offset) => !dead.has(offset) && !open.has(offset));
+      // The row of a job that has just been redriven can still be in the stage `kept`.
+      .filter((offset) => state.isSettled(offset) && !state.dead.has(offset));
     if (offsets.length > 0) await queue.freeNames(offsets);
     count += offsets.length;
     if (rows.length < NAMES_AT_ONCE) return count;
