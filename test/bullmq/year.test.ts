@@ -23,7 +23,7 @@ function jobsOf(week: number): Readonly<Record<string, JobsOptions>> {
   return {
     kept: {},
     removed: { removeOnComplete: true },
-    counted: { removeOnComplete: 10 },
+    counted: { removeOnComplete: 20 },
     'same id': { jobId: 'sync', removeOnComplete: true },
     'new id': { jobId: `order-${week}` },
     deduplicated: { deduplication: { id: `cart-${week}` } },
