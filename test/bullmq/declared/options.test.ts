@@ -1,4 +1,4 @@
-/** Every option that BullMQ declares is honored, is refused, or cannot change a result. A new option fails this test. */
+/** Every option that BullMQ declares is honored or refused, or cannot change a result. A new one fails this test. */
 // @module-tag slow
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -84,6 +84,7 @@ describe('a home', () => {
     const context = {
       env: simEnv(new SimTime(), 1, [], { isOver: false, skewMs: 0 }),
       options: { batchBytesMax: 1_000 },
+      host: { catalog: { level: FEATURE_LEVEL } },
       shedding: { expect: vi.fn() },
       // Both names lead to the same topic.
       routes: { topic: () => topic, partition: () => ({ topic }) },
