@@ -201,7 +201,7 @@ export const FAILURES: Scenarios = {
       return { reruns: app.started.length, attempt: app.started[0] };
     },
     async logdrive(side, app) {
-      const queue = await side.queue({ ...SHORT_LEASE, maxDeliveries: 1 });
+      const queue = await side.queue({ ...SHORT_LEASE, maxDeliveries: 1, maxCrashes: 5 });
       await queue.enqueue({ value: 'receipt' });
       await side.crash(queue);
       queue.work((job) => app.fail(job.deliveries), QUIET);
