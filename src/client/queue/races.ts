@@ -55,6 +55,8 @@ export class Races {
   #watched(promise: Promise<unknown>, member: Member): Promise<unknown> {
     const then = (onValue: unknown, onError: unknown): Promise<unknown> => {
       if (isBuiltIn(onValue)) this.#noteUse(member, [onValue, onError]);
+      // That is how a library, or code that was compiled without `await`, waits for a promise.
+      else if (onValue !== undefined && onError !== undefined && this.hasLost(member)) this.#noteUse(member, []);
       const callbacks = [this.#recorded(onValue), this.#recorded(onError)];
       const derived = this.#derived(() => Reflect.apply(Promise.prototype.then, promise, callbacks));
       return this.#watched(derived, member);

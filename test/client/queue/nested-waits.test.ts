@@ -284,3 +284,20 @@ test.each<[string, Flow]>([
   await queue.answer(id, 'bob', 'bob');
   await reaches('completed');
 });
+
+test('a wait that has lost a race suspends the job when compiled code awaits it through then()', async () => {
+  const { queue, id, results, reaches } = await scene(async (job) => {
+    const approval = job.waitFor('ann');
+    await Promise.race([approval, job.sleep('now', 0)]);
+    return await new Promise((resolve, reject) => {
+      approval.then(
+        (answer) => resolve(answer),
+        (error) => reject(error),
+      );
+    });
+  });
+  await reaches('postponed');
+  await queue.answer(id, 'ann', 'yes');
+  await reaches('completed');
+  expect(results).toEqual(['yes']);
+});
