@@ -44,8 +44,8 @@ export function erasedBytesVanish({ logged, hasStreams, node, count }: ErasingPa
     const stored = entries
       .slice(-SEARCHED_MAX)
       .map(({ header, headerBytes, payload }) => ({ header, bytes: Buffer.concat([headerBytes, payload]) }));
-    // A lost log is kept unchanged until its replica has rejoined.
-    for (const path of disk.files().filter((name) => !/\/reserve$|\.lost\b/.test(name))) {
+    // A lost log is kept unchanged until its replica has rejoined, and a forgotten log until an operator deletes it.
+    for (const path of disk.files().filter((name) => !/\/reserve$|\.(lost|forgotten)\b/.test(name))) {
       const content = Buffer.from(disk.peek(path).buffer);
       const left = stored.find(({ bytes }) => content.includes(bytes))?.header;
       if (left !== undefined)
