@@ -41,6 +41,7 @@ const RECORD_FIELDS = ['value', 'valueBase64', 'key', 'keyBase64', 'isNull', 'he
  */
 const POSITION_FIELDS = ['topic', 'partition', 'offset', 'appendTime'];
 const ACCEPTED_FIELDS = [...RECORD_FIELDS, ...POSITION_FIELDS];
+const DELETION = 'to delete a key, send {"key": "...", "value": "", "isNull": true}';
 
 /**
  * @param headersMax The limit for a record without `offset`.
@@ -48,10 +49,17 @@ const ACCEPTED_FIELDS = [...RECORD_FIELDS, ...POSITION_FIELDS];
  */
 export function recordOfJson(json: unknown, headersMax: number = RECORD_HEADERS_MAX): NewRecord {
   const fields = objectOf(json, ACCEPTED_FIELDS, 'a record');
+  if (fields.value === null) {
+    throw new LogError('INVALID', `value must be a string, not null; ${DELETION}; to store JSON's null, send "null"`);
+  }
   const value = bytesOf(fields, 'value');
-  if (value === undefined) throw new LogError('INVALID', 'a record must have value or valueBase64');
+  if (value === undefined) throw new LogError('INVALID', `a record must have value or valueBase64; ${DELETION}`);
   expectEmptyIfNull(value, fields.isNull);
   const offset = typeof fields.offset === 'number' ? fields.offset : undefined;
+  if (offset === undefined && fields.partition !== undefined && fields.partition !== null) {
+    const remedy = 'remove it, or name the partition of the whole append with ?partition=N or --partition';
+    throw new LogError('INVALID', `a new record cannot have the field partition; ${remedy}`);
+  }
   const earliestMs = offset === undefined ? 0 : Number.MIN_SAFE_INTEGER;
   return {
     value,

@@ -3,6 +3,9 @@ import { recordOfJson, textIn } from '../../src/base/record-json.ts';
 
 test.for([
   [{ value: { id: 7 } }, 'value must be a string, not an object; to store JSON, send its text as a string'],
+  [{ key: 'a', value: null }, 'to delete a key, send {"key": "...", "value": "", "isNull": true}'],
+  [{ key: 'a', isNull: true }, 'to delete a key, send {"key": "...", "value": "", "isNull": true}'],
+  [{ value: 'a', partition: 0 }, 'a new record cannot have the field partition'],
   [{ value: [] }, 'value must be a string, not an array'],
   [{ key: 7, value: 'a' }, 'key must be a string, not a number'],
   [{ valueBase64: true }, 'valueBase64 must be a string, not a boolean'],
@@ -11,6 +14,10 @@ test.for([
   [{ value: '\ud800' }, 'value must be well-formed text'],
 ] as const)('the error for the record %j names the cause', ([json, message]) => {
   expect(() => recordOfJson(json)).toThrow(message);
+});
+
+test('a record that was read may have a partition', () => {
+  expect(recordOfJson({ value: 'a', partition: 3, offset: 0 })).not.toHaveProperty('partition');
 });
 
 test.for([
