@@ -97,7 +97,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
   CIRCUIT_OPEN: row('Recent appends to the topic failed, so this one was not sent.', 'Retry after retryAfterMs; the error names what failed.', true, 'none', 503, 4),
   STORAGE_FULL: row('The node cannot write: its disk is full or read-only.', "Free disk space on the node, for example by shortening a topic's retention; appends then resume automatically.", true, 'none', 507, 4),
   STORAGE_CORRUPT: row('Stored bytes failed their checksum, and no other replica could supply them.', 'Run `logdrive wal verify` on the node: it names the file and what to do.', false, 'none', 500, 4),
-  TRIMMED: row('The offset is below the first stored record.', 'Start at earliest, which the error names.', false, 'none', 410, 7),
+  TRIMMED: row('The offset is below the first stored record.', 'If the error names earliest, start there. Otherwise, follow its message.', false, 'none', 410, 7),
   STALE_TOKEN: row('This log does not contain the record that the token or cursor names.', 'Resume where the error says. If it names no offset, discard the token or cursor.', false, 'none', 412, 7),
   OUT_OF_RANGE: row('The offset is past the tail.', 'Start at or below the tail, which the error names.', false, 'none', 400, 7),
   TOPIC_NOT_FOUND: row('There is no such topic.', 'Create it, or check the name.', false, 'none', 404, 7),
