@@ -48,7 +48,7 @@ const PRODUCER: Part<ProducerTuple> = {
 };
 
 const append: ByHand<AppendMessage> = {
-  members: ['requestId', 'topic', 'partition', 'producer', 'redirect', 'timeoutMs', 'placedBy'],
+  members: ['requestId', 'topic', 'partition', 'producer', 'redirect', 'timeoutMs', 'placedBy', 'isCompared'],
   hasOthers: ({ ifVersion, isAnywhere, mirrorEpoch, job, isJobList, isMerged, plainBytes }) =>
     (ifVersion ?? isAnywhere ?? mirrorEpoch ?? job ?? isJobList ?? isMerged ?? plainBytes) !== undefined,
   write(writer, { requestId, topic, partition, producer, redirect, timeoutMs }) {
@@ -65,8 +65,9 @@ const append: ByHand<AppendMessage> = {
     if (redirect) writer.tag(0x30).bool(true);
     if (timeoutMs !== undefined) writer.tag(0x38).uint32(aboveZero(timeoutMs, 'timeoutMs'));
   },
-  writeLast(writer, { placedBy }) {
+  writeLast(writer, { placedBy, isCompared }) {
     if (placedBy !== undefined) writer.tag(0x78).uint32(aboveZero(placedBy, 'placedBy'));
+    if (isCompared) writer.uint32(0x80).bool(true);
   },
   read(reader, others) {
     const message: Writable<AppendMessage> = {
@@ -78,6 +79,7 @@ const append: ByHand<AppendMessage> = {
       redirect: false,
       timeoutMs: undefined,
       placedBy: undefined,
+      isCompared: undefined,
     };
     let name = '';
     let id = 0;
@@ -92,6 +94,7 @@ const append: ByHand<AppendMessage> = {
       else if (tag === 0x30) message.redirect = reader.bool();
       else if (tag === 0x38) message.timeoutMs = reader.uint32() || undefined;
       else if (tag === 0x78) message.placedBy = reader.uint32() || undefined;
+      else if (tag === 0x80) message.isCompared = reader.bool() || undefined;
       else {
         others.readField(reader, tag, message);
         hasOthers = true;

@@ -22,6 +22,17 @@ describe('idempotent producers', () => {
     expect(await valuesOn(cluster, survivor, 't')).toEqual(['0:a', '1:b']);
   });
 
+  test.each(THREE)('a compared duplicate must have the same records, when it arrives at %s', async (on) => {
+    const cluster = await started(THREE);
+    await cluster.createTopic('t');
+    const send = (...values: string[]) => append(cluster, 't', values, { on, producer: tuple(0), isCompared: true });
+    await cluster.wait(send('a'));
+    expect(await cluster.wait(send('a'))).toMatchObject({ baseOffset: 0, isDuplicate: true });
+    expect((await cluster.wait(failure(send('x')))).code).toBe('PRODUCER_FENCED');
+    expect((await cluster.wait(failure(send('x', 'y')))).code).toBe('PRODUCER_FENCED');
+    expect(await valuesOn(cluster, on, 't')).toEqual(['0:a']);
+  });
+
   test('two copies of a batch in one event-loop tick become one entry', async () => {
     const cluster = await started(['n1']);
     await cluster.createTopic('t');

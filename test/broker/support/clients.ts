@@ -16,6 +16,7 @@ export const THREE = ['n1', 'n2', 'n3'] as const;
 export const PRODUCER: string = 'ab'.repeat(16);
 
 export interface AppendOptions {
+  readonly isCompared?: boolean;
   readonly on?: string;
   readonly producer?: { readonly id: string; readonly epoch: number; readonly sequence: number };
   readonly redirect?: boolean;
@@ -34,6 +35,7 @@ export function append(
     partition: 0,
     batch: batchOf(values),
     producer,
+    isCompared: options.isCompared,
     redirect,
     ...(timeoutMs === undefined ? {} : { timeoutMs }),
   });
