@@ -13,6 +13,7 @@
  * - `describe` prints `partitions COUNT`.
  *
  * @platformatic/kafka sends to partition 0, unless `partitioner` is set. Sarama uses Kafka's `version`, if that is set.
+ * With `retries`, the drivers of Sarama and kafka-go send a failed record again.
  * kcat reports no acknowledgments, and cannot create or delete topics. kafka-go has no idempotent producer.
  */
 import { spawnSync } from 'node:child_process';

@@ -4,7 +4,8 @@ package main
 import (
 	"fmt"
 	"log"
-	"strconv"
+	"sync"
+	"time"
 
 	. "drivers/driver"
 
@@ -28,26 +29,32 @@ func produce() {
 	if Settings["acks"] == "-1" {
 		config.Producer.RequiredAcks = sarama.WaitForAll
 	}
-	if retries, isSet := Settings["retries"]; isSet {
-		config.Producer.Retry.Max = Must(strconv.Atoi(retries))
-	}
 	config.Producer.Transaction.ID = Settings["transactional.id"]
 	config.Producer.Return.Successes = true
 	producer := Must(sarama.NewAsyncProducer(Brokers, config))
+	var unacknowledged sync.WaitGroup
 	go func() {
 		EachInput(func(key, value string) {
+			unacknowledged.Add(1)
 			message := sarama.ProducerMessage{Topic: Topic, Key: sarama.StringEncoder(key), Value: sarama.StringEncoder(value)}
 			producer.Input() <- &message
 		})
+		unacknowledged.Wait()
 		producer.AsyncClose()
 	}()
 	go func() {
 		for err := range producer.Errors() {
-			log.Fatal(err)
+			if _, retries := Settings["retries"]; !retries {
+				log.Fatal(err)
+			}
+			// The producer gives up during a long election, so its application has to send the record again.
+			again := &sarama.ProducerMessage{Topic: Topic, Key: err.Msg.Key, Value: err.Msg.Value}
+			time.AfterFunc(time.Second, func() { producer.Input() <- again })
 		}
 	}()
 	for message := range producer.Successes() {
 		fmt.Println("acked", message.Key)
+		unacknowledged.Done()
 	}
 }
 
