@@ -60,7 +60,8 @@ function lossOfPrimitive(value: unknown): Loss | undefined {
 
 function lossInObject(value: object): Loss | undefined {
   if (Array.isArray(value)) return lossInArray(value);
-  const what = value.constructor === Object ? undefined : opaqueObject(value);
+  // Before Node.js 22, the constructor of an iterator is Object too.
+  const what = value.constructor === Object && !(Symbol.iterator in value) ? undefined : opaqueObject(value);
   if (what !== undefined) return { what, path: '' };
   // This loop is several times as fast as one over Object.keys().
   for (const name in value) {
