@@ -30,7 +30,7 @@ export interface Attempt {
   isRepeated?: boolean;
 }
 
-interface StepStory {
+export interface StepStory {
   readonly key: string;
   runs: number;
   readonly returned: unknown[];
@@ -157,11 +157,16 @@ export class StepOracle {
     const before = story.questions.get(name)?.first;
     return (answer) => {
       const step = name.startsWith('fallback') ? story.steps.get(name) : undefined;
-      if (step !== undefined) step.hasFallenBack = true;
+      if (step !== undefined && !step.hasFallenBack) this.fellBack(step);
       if (answer !== undefined) return this.answered(story, name, answer);
       attempt.awaited.add(name);
       if (before !== undefined && !story.isFinished) this.#violated(story, `has lost its answer to ${name}`);
     };
+  }
+
+  /** The handler has caught the step's failure, and its next call shows that this failure is stored. */
+  protected fellBack(step: StepStory): void {
+    step.hasFallenBack = true;
   }
 
   /** The answer was acknowledged, or waitFor() has returned it or has timed out. */

@@ -8,7 +8,7 @@ import { SESSION_MS } from '../../groups/members.ts';
 import { none } from '../../queues/settling.ts';
 import { OrderWorker } from '../../steps/order-worker.ts';
 import { type Order, type Part, QUEUE, someParts, someResults, TOPIC } from '../../steps/orders.ts';
-import { type Attempt, type OrderStory, StepOracle } from '../../steps/step-oracle.ts';
+import { type Attempt, type OrderStory, StepOracle, type StepStory } from '../../steps/step-oracle.ts';
 import { leaveGarbage } from '../../streams/reclaiming.ts';
 import type { TopicRules } from '../lineage.ts';
 import {
@@ -139,6 +139,11 @@ class MovingStepOracle extends StepOracle {
     const step = attempt.story.steps.get(name);
     if (step !== undefined && step.stored === undefined) this.#context.world.journal.note(() => delete step.stored);
     super.stepResolved(attempt, name, result);
+  }
+
+  protected override fellBack(step: StepStory): void {
+    this.#context.world.journal.note(() => delete step.hasFallenBack);
+    super.fellBack(step);
   }
 
   override answered(story: OrderStory, name: string, answer: string): void {
