@@ -1,6 +1,7 @@
 /** The journal of a killed node: the tools read it, and the previous release replays it. */
 import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
+import { LEVEL_MIN } from '../../src/protocol/feature-level.ts';
 import { journaledEntries } from '../../src/tools/crash-lab/files.ts';
 import { replicated } from '../processes/support/replicated.ts';
 import { TestCluster } from '../processes/support/test-cluster.ts';
@@ -12,7 +13,7 @@ test.runIf(hasReleased)(
   'the previous release opens the directory of a killed node, with its journal or after `wal repair`',
   async () => {
     const { executable } = await Released.build();
-    await using cluster = await TestCluster.create();
+    await using cluster = await TestCluster.create({ flags: ['--feature-level-max', `${LEVEL_MIN}`] });
     await using client = await connect(cluster.node('n3').address, { discover: false });
     await client.admin.ensureTopic({ name: 'orders' });
     const node = cluster.node('n1');

@@ -11,7 +11,7 @@
  */
 import { expect } from 'vitest';
 import type { Client } from '../../../src/client/index.ts';
-import { LEVEL_MIN } from '../../../src/protocol/feature-level.ts';
+import { FEATURE_LEVEL, LEVEL_MIN } from '../../../src/protocol/feature-level.ts';
 import { listOf } from '../../support/copies.ts';
 import { Released, type Version } from '../../support/released.ts';
 import { Backups } from './backups.ts';
@@ -65,7 +65,9 @@ async function copiedTopics({ admin }: Client, round: Round): Promise<string[]> 
 async function finish(stored: readonly Stored[], where: string, cluster: NewCluster): Promise<void> {
   const present = stored.filter(({ isCopied }) => isCopied || !cluster.isCopy);
   await Promise.all(present.map(({ title, finish }) => labeled(`${title} in the ${where} cluster`, finish(cluster))));
-  expect((await cluster.client.admin.cluster()).featureLevel, `the level of the ${where} cluster`).toBe(LEVEL_MIN);
+  // Only the restored cluster is new.
+  const level = where === 'restored' ? FEATURE_LEVEL : LEVEL_MIN;
+  expect((await cluster.client.admin.cluster()).featureLevel, `the level of the ${where} cluster`).toBe(level);
 }
 
 export async function runMatrix(version: Version): Promise<void> {
