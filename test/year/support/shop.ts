@@ -1,6 +1,6 @@
 /** An application that uses every feature, with the same work in each round. Every topic has a retention. */
 import { type Client, type Job, json, type Outbox, utf8 } from '../../../src/client/index.ts';
-import { SCHEDULES_TOPIC } from '../../../src/protocol/index.ts';
+import { QUEUES_PER_TOPIC_MAX, SCHEDULES_TOPIC } from '../../../src/protocol/index.ts';
 import type { AgingNode } from './aging-node.ts';
 
 export const HOUR_MS = 3_600_000;
@@ -54,6 +54,11 @@ export class Shop {
     await admin.setUser({ name: 'backend', append: ['events'] });
     for (const name of ['orders', 'orders.dead', 'mails.dead', 'events', 'events.dead', 'payments', 'receipts']) {
       await admin.ensureTopic({ name, retention: FORTNIGHT });
+    }
+    // A topic remembers the ends of a limited number of deleted queues. The weekly visitors alone would not reach it.
+    for (let former = 0; former < QUEUES_PER_TOPIC_MAX; former += 1) {
+      await admin.ensureQueue({ topic: 'events', name: `former-${former}` });
+      await admin.deleteQueue('events', `former-${former}`);
     }
     await admin.ensureTopic({ name: 'mails', streams: true, retention: FORTNIGHT });
     await admin.ensureTopic({ name: 'exports', streams: true, retention: { settled: true } });
