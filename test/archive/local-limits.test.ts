@@ -3,6 +3,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { StoreError } from '../../src/base/store.ts';
 import { type ArchiveSettings, crc32cPortable, encodeRecordBatch } from '../../src/protocol/index.ts';
+import { nameOf } from '../../storage/archive/index.ts';
 import { Log, StorageError } from '../../storage/index.ts';
 import { append } from '../broker/support/records.ts';
 import { ModelDisk } from '../support/model-disk.ts';
@@ -219,5 +220,25 @@ describe('near a full disk', () => {
     // The disk stays full, and that costs the leader no further segment.
     await cluster.time.advance(5_000);
     expect(scene.replica(leader).archive.localOffset).toBeLessThanOrEqual(16);
+  });
+
+  test('a full follower keeps the records of a lost object until they are due on its leader', async () => {
+    const { scene, cluster, leave, freeOn } = await withDisks(KEEPING);
+    const [leader, full] = [scene.leader, scene.followers[0]!];
+    await scene.fill(6, leader);
+    await scene.uploaded();
+    const { owner, objects } = scene.replica(leader).archive;
+    const lost = nameOf(owner, [...objects][0]!);
+    scene.store.objects.delete(lost);
+    leave(full, KEPT_BYTES - KiB);
+    await cluster.time.advance(20_000);
+    // The leader has the records too, but checks their object only when they are due on its own disk.
+    expect(scene.localOffsets).toEqual([0, 0, 0]);
+    expect(scene.failuresOn(full)).toMatchObject([{ step: 'eviction', reason: `memory/${lost} is missing` }]);
+
+    await scene.run('configureTopic', { archive: { localBytes: 1 } }, leader);
+    await scene.evicted(12, [full]);
+    expect(freeOn(full)).toBeGreaterThan(KEPT_BYTES);
+    expect(await scene.read(full)).toEqual(scene.values);
   });
 });
