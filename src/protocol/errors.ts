@@ -201,7 +201,7 @@ export interface ErrorDetails {
   readonly archive?: string;
   /** The topic for which a stalled commit waits. */
   readonly target?: string;
-  /** The topic's partition count, if an append has named a lower one. */
+  /** The topic's partition count, if an append has named a lower one, or a request has to name a partition. */
   readonly partitions?: number;
 }
 

@@ -168,7 +168,8 @@ export const APPEND_WAYS: readonly AppendWay[] = [
     client.topic(PLAIN, utf8).appendBatch(keyed(append)),
   ),
   sdkAppend('producer()', { hasProducers: true }, async (client, append) => {
-    await client.topic(PLAIN, utf8).producer(append.producer).send(keyed(append)[0]!);
+    const options = append.producer && { ...append.producer, replay: true };
+    await client.topic(PLAIN, utf8).producer(options).send(keyed(append)[0]!);
   }),
   sdkAppend('appendLater()', { route: 'appendLater' }, (client, append) =>
     client.topic(PLAIN, utf8).appendLater(keyed(append)[0]!, { afterMs: 1 }),

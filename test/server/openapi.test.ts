@@ -127,7 +127,7 @@ test('every operation responds as documented', async () => {
   };
   for (const use of [useTopics, useQueues, useGroups, useStreams, useDelays, useCopies, useAccess, useNodes])
     await use(call);
-  expect((await client.send('readRecords', { topic, offset: '999' })).json.code).toBe('OUT_OF_RANGE');
+  expect((await client.send('readRecords', { topic, partition: 0, offset: '999' })).json.code).toBe('OUT_OF_RANGE');
   await call('deleteTopic', { topic });
   await call('createTopic', { name: 'related' });
   await call('deleteTopicWithRelated', { topic: 'related' });
@@ -176,14 +176,16 @@ async function useTopics(call: Call): Promise<void> {
     expect(JSON.stringify(await call('listTopics', ignored))).toContain('trimDeleted');
   }
   await call('setPartitions', { topic, partitions: 3, anyOrder: true });
-  const { token } = await call('appendRecords', { topic, records: RECORDS, ...PRODUCER });
-  expect(await call('appendRecords', { topic, records: RECORDS, ...PRODUCER })).toMatchObject({ duplicate: true });
+  const numbered = { topic, partition: 0, records: RECORDS, ...PRODUCER };
+  const { token } = await call('appendRecords', numbered);
+  expect(await call('appendRecords', numbered)).toMatchObject({ duplicate: true });
   const spread = [...'abcdefgh'].map((key) => ({ key, value: key }));
   expect(await call('appendRecords', { topic, records: spread })).toMatchObject({ partition: null });
   expect((await call('readRecords', { topic, token, limit: 3 })).records).toMatchObject(RECORDS);
-  await call('readRecords', { topic, last: 1 });
-  await call('checkCursor', { topic, cursor: (await call('readRecords', { topic, from: 'earliest' })).cursor });
-  await call('readRecords', { topic, until: `${Date.now() + 500}` });
+  await call('readRecords', { topic, partition: 0, last: 1 });
+  const { cursor } = await call('readRecords', { topic, partition: 0, from: 'earliest' });
+  await call('checkCursor', { topic, cursor });
+  await call('readRecords', { topic, partition: 0, until: `${Date.now() + 500}` });
   await call('setRetention', { topic, maxBytes: null, maxRecords: 1_000 });
   await call('configureTopic', { topic, retention: { maxAgeMs: null } });
   await call('holdRetention', { topic, holder: 1, leaseMs: 0 });

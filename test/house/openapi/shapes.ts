@@ -261,7 +261,7 @@ interface Version {
   node_js: string;
 }
 
-interface ErrorResponse extends Omit<ErrorDetails, 'refusedRecords' | 'partitions'> {
+interface ErrorResponse extends Omit<ErrorDetails, 'refusedRecords'> {
   type: string;
   title: string;
   status: number;

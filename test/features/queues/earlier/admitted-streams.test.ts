@@ -113,7 +113,8 @@ test('a duplicate from an outbox replaces no job while it waits for its admissio
   const outbox = client.outbox('orders', { check: () => 'rollback' });
   const prepared = await outbox.prepare({
     topic: mails,
-    ...markedRecord({ name, value: 'duplicate', replace: false }, 'outbox'),
+    // With its time, prepare() would refuse the stored form as a copy of a job.
+    ...markedRecord({ name, value: 'duplicate', replace: false, askedMs: 0 }, 'outbox'),
   });
   const resume = stallAdmission();
   await prepared.commit();

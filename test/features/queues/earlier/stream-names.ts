@@ -15,6 +15,7 @@ import {
 import type { TestBroker } from '../../../../src/testing/index.ts';
 
 export interface MarkedJob extends Pick<JobOptions, 'name' | 'replace' | 'afterMs' | 'priority' | 'maxDeliveries'> {
+  readonly askedMs?: number;
   readonly value: string;
 }
 
@@ -37,11 +38,11 @@ export function markedRecord(
   job: MarkedJob,
   origin: Origin,
 ): { readonly key: string | undefined; readonly value: string; readonly headers: readonly RecordHeader[] } {
-  const { name, value, replace = false, afterMs, priority = 0, maxDeliveries } = job;
+  const { name, value, replace = false, afterMs, priority = 0, maxDeliveries, askedMs = Date.now() } = job;
   const dueMs = afterMs === undefined ? 0 : Date.now() + afterMs;
   const isNamed = name !== undefined;
   if (!hasOptions(job, origin)) return { key: name, value, headers: [jobHeaderOf({ isNamed, dueMs })] };
-  const named = { name, isNameKey: true, isChecked: origin !== 'outbox' || undefined, askedMs: Date.now() } as const;
+  const named = { name, isNameKey: true, isChecked: origin !== 'outbox' || undefined, askedMs } as const;
   const options = { ...named, keepNameMs: 0, replace, dueMs, priority, maxDeliveries };
   const headers = [jobHeaderOf({ isNamed, dueMs: 0 }), optionsHeaderOf(options, TOPIC, Buffer.from(value), crc32c)];
   return { key: name, value, headers };
