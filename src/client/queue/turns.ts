@@ -43,8 +43,8 @@ export class Turns {
   /** Resolves when the turn of this position begins. */
   take(position: number): Promise<void> {
     return new Promise((begin) => {
-      const before = this.#waiting.findLastIndex((turn) => turn.position <= position);
-      this.#waiting.splice(before + 1, 0, { position, begin });
+      const later = this.#waiting.findIndex((turn) => turn.position > position);
+      this.#waiting.splice(later === -1 ? this.#waiting.length : later, 0, { position, begin });
       this.#schedule();
     });
   }

@@ -49,7 +49,7 @@ const URGENT_KEY: Backlog = {
 describe.each([2, 46])('one handler, %i ms away', (roundTripMs) => {
   test.each<[QueueOptions, string, Backlog]>([
     [{}, 'priorities', OWN_KEYS],
-    [{ maxDeliveries: 1 }, 'no options', FEW_KEYS],
+    [{ maxDeliveries: 1, maxCrashes: 5 }, 'no options', FEW_KEYS],
     [{ order: 'key' }, 'priorities', OWN_KEYS],
     [{ order: 'key' }, 'an urgent key', URGENT_KEY],
     [{ order: 'key' }, 'few keys', FEW_KEYS],

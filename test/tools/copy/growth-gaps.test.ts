@@ -9,7 +9,7 @@ import { copy, intercepted, Mirror, Region, until } from '../mirror/support.ts';
 const KEYS = [...'abcdefghijkl'];
 
 async function write(client: Client, value: string): Promise<void> {
-  for (const key of KEYS) await client.topic('orders', utf8).append({ key, value });
+  for (const key of KEYS) await client.topic('orders', utf8).append({ key, value, isNull: value === '' });
 }
 
 async function tailOf(client: Client, partition: number): Promise<number> {
