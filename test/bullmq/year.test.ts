@@ -16,6 +16,11 @@ const SETTLED_WEEK = 18;
 const MIDDLE_WEEK = 35;
 /** Counting rows takes seconds. These weeks are equally far from the worker's last restart. */
 const COUNTED_WEEKS = [31, 35, 47, 51];
+/**
+ * One segment is a sixth of this size, so a week's delay of a trim moves the peak by more than the margin. Its sums
+ * over both periods, which are equally long, show a steady growth just as well.
+ */
+const SUMMED = 'bull.shop.steps: segment bytes';
 const OPTIONS = { connection: {} };
 
 /** The options of each week's jobs, by their names. */
@@ -88,7 +93,10 @@ test('every job runs once, no scheduler ends, and storage stops growing', async 
     if (week <= SETTLED_WEEK) continue;
     const peak = peaks[week <= MIDDLE_WEEK ? 0 : 1];
     const usage = [...(await node.storage()), ...(COUNTED_WEEKS.includes(week) ? node.memory() : [])];
-    for (const [what, amount] of usage) peak.set(what, Math.max(peak.get(what) ?? 0, amount));
+    for (const [what, amount] of usage) {
+      const before = peak.get(what) ?? 0;
+      peak.set(what, what === SUMMED ? before + amount : Math.max(before, amount));
+    }
   }
   const schedulers = (await queue.getJobSchedulers()).filter(({ next = 0 }) => next > Date.now()).map(({ key }) => key);
   await Promise.all([worker.close(), queue.close()]);
