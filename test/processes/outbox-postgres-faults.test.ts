@@ -5,10 +5,10 @@ import { resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
-import { connect, utf8 } from '../../../src/client/index.ts';
-import { eventually } from '../../support/eventually.ts';
-import { HAS_POSTGRES, startPostgres } from '../../support/postgres.ts';
-import { TestCluster } from '../support/test-cluster.ts';
+import { connect, utf8 } from '../../src/client/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { HAS_POSTGRES, startPostgres } from '../support/postgres.ts';
+import { TestCluster } from './support/test-cluster.ts';
 
 const { SCHEMA, postgresOutbox } = await import(pathToFileURL(resolve('docs/examples/outbox-postgres.mjs')).href);
 const FAULTS = ['kill', 'cut', 'slow', 'slow-kill'];
