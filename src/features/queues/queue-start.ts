@@ -42,7 +42,8 @@ function riskOfStart(topic: CatalogTopic, queue: string, partitions: readonly Pa
     return `it would repeat every job of queue "${other.name}", whose handle is ${handle}`;
   }
   // Release 0.11.0 stores no ends, and neither a backup nor a mirror copies them.
-  const wasCopied = timelines.slice(1).some((timeline) => !followsLoss(timeline));
+  // Beside the queues that a copy has brought, another name is a new queue.
+  const wasCopied = queues.length === 0 && timelines.slice(1).some((timeline) => !followsLoss(timeline));
   const mayLackEnd = hasDeletedQueues && (isOnlyQueue || !partitions.some(({ hasAnyEnd }) => hasAnyEnd));
   if ((continues || wasCopied || mayLackEnd) && partitions.some(({ hasEnd, isEmpty }) => !hasEnd && !isEmpty)) {
     const whose = wasCopied ? 'a queue from before the restore or promotion' : 'a deleted queue';
