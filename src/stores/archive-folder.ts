@@ -40,7 +40,7 @@ export class ArchiveFolder extends FolderStore {
   protected override async onMissing(): Promise<void> {
     if (await exists(this.location)) return;
     if (await this.#wasUsed()) {
-      const remedy = 'Mount it again. Only if its objects are lost for good, create an empty folder';
+      const remedy = 'Mount it again. Only if its objects are permanently lost, create an empty folder';
       throw new StoreError('unavailable', `${this.location} is missing, although this node has used it. ${remedy}`);
     }
     const share = dirname(this.location);

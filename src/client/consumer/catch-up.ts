@@ -34,7 +34,7 @@ export class CatchUp {
     this.#parts = parts;
   }
 
-  /** Requests what is still unknown. @throws LogError if a request has failed for good. */
+  /** Requests the partition count and tails that are still unknown. @throws LogError after a permanent failure. */
   isReachedBy(readers: readonly PartitionReader[]): boolean {
     if (this.#failure !== undefined) throw this.#failure;
     if (this.#partitions === 'unknown') {

@@ -42,7 +42,7 @@ export class GrowthGate {
   readonly #passed = new WeakMap<PartitionReader, number>();
   /** The waits at the last check, by waiting partition. */
   #waits: ReadonlyMap<number, GrowthWait & { readonly sinceMs: number }> = new Map();
-  /** For each growth, by its earlier count, the partition that was last found behind. Its readers share the search. */
+  /** The partition that last held back each growth, keyed by the earlier count. All readers share this result. */
   readonly #laggards = new Map<number, number>();
   /** The last metadata. The directory may drop its own copy. */
   #topic: TopicInfo | undefined;

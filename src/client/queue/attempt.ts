@@ -277,7 +277,7 @@ export class Attempt {
     throw this.#miss(wait, turnsBefore);
   }
 
-  /** Until the handler needs it, a lost wait does not count as running, so the attempt can end without it. */
+  /** A wait that has lost a race counts as running only once the handler uses it again. The attempt may end first. */
   async #missWhenNeeded(wait: LostWait, member: Member): Promise<never> {
     for (;;) {
       if (this.#races.hasLost(member)) await this.#races.nextUse(member);

@@ -10,7 +10,7 @@
 /** One step or wait. */
 export interface Member {
   readonly kind: 'step' | 'wait';
-  /** For each use of the promise, the functions that its combinator has passed. An `await` passes none. */
+  /** The callbacks that a combinator has passed at each use of the promise. An `await` passes no callbacks. */
   readonly uses: (readonly unknown[])[];
   onUse?: () => void;
 }

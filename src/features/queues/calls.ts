@@ -61,7 +61,7 @@ export interface JobChange {
   readonly newerThanMs?: number | undefined;
   /** Reopens a postponed job even if it has no answer. */
   readonly isForced?: boolean | undefined;
-  /** With `isForced` and `offset`, makes the job due after this time instead of at once. */
+  /** The delay until the job is due. It applies only with `isForced` and `offset`. */
   readonly afterMs?: number | undefined;
   /** The user who drops the jobs. */
   readonly by?: string | undefined;

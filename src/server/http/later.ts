@@ -33,7 +33,7 @@ export function whenOf({ deliverAfterMs, deliverAtMs }: Fields): Delay | undefin
   return { delayMs, atMs: timeParameter(deliverAtMs, 'deliverAtMs') };
 }
 
-/** With `Logdrive-Routing: key`, the records follow their key to an added partition, even with `partition`. */
+/** The header `Logdrive-Routing: key` lets records follow their key to an added partition, despite `partition`. */
 export function routingOf(headers: IncomingHttpHeaders, { partition }: AppendTarget): string {
   return String(headers['logdrive-routing'] ?? (typeof partition === 'number' ? 'explicit' : 'key'));
 }
