@@ -96,11 +96,17 @@ export function answerOf(
       throw new LogError('INVALID', `${what} ${advice}`, refusedRecords(outcome, { partition }));
     }
     case 'version': {
-      const { actual: version } = outcome;
-      const [name] = streamsIn(batch);
-      if (version === undefined) throw new LogError('VERSION_CONFLICT', `There is no stream ${name}.`);
-      throw new LogError('VERSION_CONFLICT', `Stream ${name} has version ${version}.`, { details: { version } });
+      const { actual: version, at } = outcome;
+      const [name] = streamsIn(batch, at);
+      const what = version === undefined ? `There is no stream ${name}.` : `Stream ${name} has version ${version}.`;
+      const details = { ...(version !== undefined && { version }), ...(at && { records: at.join() }) };
+      throw new LogError('VERSION_CONFLICT', what, { details });
     }
+    case 'other-records':
+      throw new LogError(
+        'INVALID',
+        'With ifVersions, each condition must name a record of a stream, and a retry must repeat the whole batch.',
+      );
     case 'streams-full':
       throw new LogError(
         'STREAMS_FULL',

@@ -31,7 +31,7 @@ export class Cells {
   async read<T>(name: string): Promise<Cell<T>> {
     for (;;) {
       const fold = (): Promise<Folded<T[]>> =>
-        this.#stream<T>(name).fold<T[]>((values, value) => [value, ...values], []);
+        this.#stream<T>(name).fold<T[]>((values, value) => [value, ...values], [], { complete: false });
       const read = await unless(this.#turns.bounded(fold), 'TRIMMED');
       if (read !== undefined) return { name, value: read.state[0], version: read.version, records: read.state.length };
     }

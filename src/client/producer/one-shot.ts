@@ -11,7 +11,7 @@ import { closedError } from '../connection/operation.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
 import type { MergeKind } from './merging.ts';
 import type { SenderHost } from './partition-sender.ts';
-import type { When } from './send-queue.ts';
+import type { SealedBatch, When } from './send-queue.ts';
 import { SlotPool, type Wanted } from './slot-pool.ts';
 
 /**
@@ -23,7 +23,7 @@ const POOLS_MAX = 1_000;
 export interface OneShotOptions {
   readonly signal?: AbortSignal | undefined;
   /** See SealedBatch. */
-  readonly ifVersion?: number | 'new' | undefined;
+  readonly ifVersion?: SealedBatch['ifVersion'];
   readonly placedBy?: number | undefined;
   readonly later?: When | undefined;
   readonly job?: JobOptions | undefined;

@@ -6,22 +6,30 @@
 import type { Offset } from '../../../storage/index.ts';
 import { readBatchHeader } from '../../protocol/index.ts';
 import { mayHaveMarkers } from '../../protocol/marker-search.ts';
+import type { RecordVersion } from '../../protocol/stream-versions.ts';
 import { MARKS } from './index-range.ts';
 import type { StreamIndex } from './stream-index.ts';
 import { visitStreams } from './stream-records.ts';
 
 /**
  * The condition of an append. The stream must have this version, which is the offset of its last record; or be new; or
- * be the stream that began at `began`, with no marker after `marked`.
+ * be the stream that began at `began`, with no marker after `marked`. A list has the versions of several streams.
  */
-export type WantedVersion = Offset | 'new' | { readonly began: Offset; readonly marked?: Offset | undefined };
+export type WantedVersion =
+  | Offset
+  | 'new'
+  | { readonly began: Offset; readonly marked?: Offset | undefined }
+  | readonly RecordVersion[];
 /** `each-new` admits a batch for several streams, if all of them are new. */
 export type AppendCondition = WantedVersion | 'each-new';
 
 export type StreamRefusal =
   /** `at` lists the refused records by their index in the batch. */
   | { readonly kind: 'stream-closed'; readonly at: readonly number[] }
-  | { readonly kind: 'version'; readonly actual: Offset | undefined }
+  /** If the condition is a list, `at` has the record by which it names the stream. */
+  | { readonly kind: 'version'; readonly actual: Offset | undefined; readonly at?: readonly number[] }
+  /** The list of versions names a record that is in no stream, or a part of the batch is in the log already. */
+  | { readonly kind: 'other-records' }
   /** A version is compared for records of one stream only. */
   | { readonly kind: 'many-streams' }
   /** The node has no memory for another stream. `at` lists the records of new streams. */
@@ -71,6 +79,7 @@ export function refusalOf(
   if (wanted === 'each-new') {
     return existing && { refusal: { kind: 'version', actual: existing.version }, by: existing.last };
   }
+  if (isVersionList(wanted)) return conflictIn(streams, batch, logStart, wanted);
   if (name === undefined || isOther) return { refusal: { kind: 'many-streams' }, by: undefined };
   const row = streams.row(name, logStart);
   const actual = row === undefined || row.isDeleted ? undefined : row.version;
@@ -81,6 +90,30 @@ export function refusalOf(
     if (isSame && (wanted.marked === undefined || !streams.isMarkedAfter(name, wanted.marked))) return undefined;
   } else if (actual === (wanted === 'new' ? undefined : wanted)) return undefined;
   return { refusal: { kind: 'version', actual }, by: row?.last };
+}
+
+export function isVersionList(wanted: AppendCondition | undefined): wanted is readonly RecordVersion[] {
+  return Array.isArray(wanted);
+}
+
+/** Compares each version with the stream as it is before the batch. */
+function conflictIn(
+  streams: StreamIndex,
+  batch: Uint8Array,
+  logStart: Offset,
+  wanted: readonly RecordVersion[],
+): Refused | undefined {
+  const first = firstOffsetOf(batch);
+  const keys = new Map<number, Uint8Array>();
+  visitStreams(batch, (offset, key) => void keys.set(offset - first, key));
+  for (const [at, version] of wanted) {
+    const key = keys.get(at);
+    if (key === undefined) return { refusal: { kind: 'other-records' }, by: undefined };
+    const row = streams.row(key, logStart);
+    const actual = row === undefined || row.isDeleted ? undefined : row.version;
+    if (version !== (actual ?? 'new')) return { refusal: { kind: 'version', actual, at: [at] }, by: row?.last };
+  }
+  return undefined;
 }
 
 function nameOf(key: Uint8Array): string {

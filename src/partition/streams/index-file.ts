@@ -216,6 +216,22 @@ export class IndexFile implements FileRange {
     return undefined;
   }
 
+  /** Returns the offsets of the wanted entries of a stream that are not markers, newest first. */
+  async findLastRecords({ a, b }: KeyHash, { after, before, max }: WantedMarkers): Promise<readonly Offset[]> {
+    const row = await this.#row(a >>> 0, b >>> 0);
+    if (row === undefined) return [];
+    const found: Offset[] = [];
+    for (let end = await this.#entryAt(row, before); end > row.start; end -= WORDS_PER_BLOCK) {
+      const start = Math.max(row.start, end - WORDS_PER_BLOCK);
+      for (const word of (await this.#words(start, end - start)).toReversed()) {
+        const offset = offsetOf(word, this.from);
+        if (offset <= after) return found;
+        if (markOf(word) === MARKS.none && found.push(offset) === max) return found;
+      }
+    }
+    return found;
+  }
+
   /** Counts the entries of a stream between two offsets, both excluded, that are not markers. */
   async countRecords({ a, b }: KeyHash, after: Offset, before: Offset): Promise<number> {
     const row = await this.#row(a >>> 0, b >>> 0);

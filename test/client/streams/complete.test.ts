@@ -1,4 +1,4 @@
-/** fold() with `complete`: it returns the state of the whole stream, or fails. */
+/** By default, fold() returns the state of the whole stream, or fails. */
 // @module-tag slow
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { type Client, json, type Stream } from '../../../src/client/index.ts';
@@ -108,12 +108,14 @@ describe('a complete fold of a stream that', () => {
     const broker = await testBroker();
     onTestFinished(() => broker.stop());
     const client = broker.client();
-    await client.admin.createTopic({ name: 'accounts', streams: true, retention: { maxAgeMs: DAY_MS } });
+    await client.admin.createTopic({ name: 'accounts', streams: true });
     const topic = client.topic('accounts', json<number>());
     const account = topic.stream('account');
     await topic.stream('other').append(0);
     const expire = async (): Promise<void> => {
+      await client.admin.setRetention('accounts', { maxAgeMs: DAY_MS });
       await broker.advance(3 * DAY_MS);
+      await client.admin.setRetention('accounts', {});
       const { earliest, offset } = await topic.tail();
       expect(earliest).toBe(offset);
     };
@@ -126,7 +128,7 @@ describe('a complete fold of a stream that', () => {
     const visitor = (await visitorOf(broker)).topic('accounts', json<number>()).stream('account');
     const fold = (stream: Stream<number>): Promise<unknown> =>
       stream
-        .fold((all: number[], value) => [...all, value], [], { complete: true })
+        .fold((all: number[], value) => [...all, value], [])
         .then(
           ({ state }) => state,
           (error: { code: string }) => error.code,
@@ -135,9 +137,24 @@ describe('a complete fold of a stream that', () => {
     await broker.kill('n1');
     await broker.restart();
     expect(await fold(visitor)).toEqual(expected);
-    await account.fold(() => 0, 0);
+    await account.fold(() => 0, 0, { complete: false });
   });
 });
+
+test.for([{ maxAgeMs: DAY_MS }, { maxBytes: 1e9 }, { maxRecords: 1e6 }])(
+  'the retention %j refuses a complete fold until it is removed',
+  async (retention) => {
+    await using broker = await testBroker();
+    const client = broker.client();
+    await client.admin.createTopic({ name: 'accounts', streams: true, retention });
+    const account = client.topic('accounts', json<number>()).stream('a');
+    await account.append(1);
+    await expect(account.fold(() => 1, 0)).rejects.toMatchObject({ code: 'INVALID', retriable: false });
+    expect((await account.fold(() => 1, 0, { complete: false })).state).toBe(1);
+    await broker.client().admin.setRetention('accounts', {});
+    expect((await account.fold(() => 1, 0)).state).toBe(1);
+  },
+);
 
 test('`complete` is a boolean', async () => {
   await using broker = await testBroker();

@@ -153,9 +153,9 @@ describe('a stream', () => {
     });
     expect(await one.info()).toMatchObject({ version: offset, records: 1, earliest: offset });
     const join = () => one.fold((all, value) => all + value, '');
-    expect(await join()).toEqual({ state: 'c', version: offset });
+    expect(await join()).toMatchObject({ state: 'c', version: offset });
     await one.trim(offset! + 1);
-    expect(await join()).toEqual({ state: '', version: offset });
+    expect(await join()).toMatchObject({ state: '', version: offset });
     const { version } = await join();
     await one.append('d', { ifVersion: version });
     expect((await join()).state).toBe('d');

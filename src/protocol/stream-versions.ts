@@ -1,0 +1,68 @@
+/**
+ * The option `ifVersions` of a batch, for clients and HTTP. Each condition names its stream by a record of the batch,
+ * so a caller learns only the versions of streams to which it may append.
+ */
+import { LogError, shown } from './errors.ts';
+import { STREAM_NAME_BYTES_MAX } from './limits.ts';
+
+/** The index of a stream's first record in the batch, and the version that the stream must have. */
+export type RecordVersion = readonly [record: number, version: number | 'new'];
+
+export interface BatchCondition {
+  readonly versions: readonly RecordVersion[];
+  /** The number of streams in the batch, with or without a condition. */
+  readonly streams: number;
+}
+
+const CONDITIONS_MAX = 1_000;
+const NAMES = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+/** @throws LogError INVALID */
+export function batchConditionOf(
+  records: readonly { readonly key?: Uint8Array | undefined }[],
+  ifVersions: unknown,
+): BatchCondition {
+  // A Map has no entries of its own, so it would append without a condition.
+  const isObject = typeof ifVersions === 'object' && ifVersions !== null && !Array.isArray(ifVersions);
+  const entries = isObject ? Object.entries(ifVersions) : [];
+  if (entries.length === 0 || entries.length > CONDITIONS_MAX) {
+    const what = `ifVersions is a plain object with the versions of 1 to ${CONDITIONS_MAX} streams`;
+    throw new LogError('INVALID', `${what}, such as { "order-1": 41, "order-2": "new" }.`);
+  }
+  const firstRecords = new Map<string, number>();
+  for (const [at, { key }] of records.entries()) {
+    const name = streamNameOf(key);
+    if (name === undefined) {
+      throw new LogError('INVALID', `With ifVersions, each key must name a stream, but that of record ${at} does not.`);
+    }
+    if (!firstRecords.has(name)) firstRecords.set(name, at);
+  }
+  const versions = entries.map(([name, version]): RecordVersion => {
+    const record = firstRecords.get(name);
+    if (record === undefined) {
+      throw new LogError('INVALID', `ifVersions names the stream ${shown(name)}, but the batch has no record for it.`);
+    }
+    if (version === 'new' || (Number.isSafeInteger(version) && version >= 0)) return [record, version];
+    throw new LogError('INVALID', `The version of stream ${shown(name)} is an offset or "new", not ${shown(version)}.`);
+  });
+  return { versions: versions.sort(([a], [b]) => a - b), streams: firstRecords.size };
+}
+
+/**
+ * Also refuses names that happen to share a partition, because the same call would fail for other names.
+ * @throws LogError INVALID
+ */
+export function expectTogether({ streams }: BatchCondition, topic: string, partitions: number): void {
+  if (streams === 1 || partitions === 1) return;
+  const what = `Several streams change together only in a topic with one partition, and "${topic}" has ${partitions}.`;
+  throw new LogError('INVALID', `${what} Keep such streams in a topic of their own.`, { details: { topic } });
+}
+
+function streamNameOf(key: Uint8Array | undefined): string | undefined {
+  if (key === undefined || key.length === 0 || key.length > STREAM_NAME_BYTES_MAX) return undefined;
+  try {
+    return NAMES.decode(key);
+  } catch {
+    return undefined;
+  }
+}
