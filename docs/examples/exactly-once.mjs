@@ -7,7 +7,7 @@ import { connect, json } from 'logdrive/client';
 
 /** Returns the version of the output stream, and the input position that belongs to that version. */
 async function checkpoint(output) {
-  const { state, version } = await output.fold((_, { source }) => ({ offset: source + 1 }), 'earliest');
+  const { state, version } = await output.fold((_, { source }) => ({ offset: source + 1 }), 'earliest', { complete: false });
   return { from: state, version };
 }
 

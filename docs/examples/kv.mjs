@@ -11,7 +11,7 @@ export async function replicatedMap(client, name) {
 
   async function read(stream) {
     const step = ({ count }, value) => ({ value, count: count + 1 });
-    const { state, version } = await stream.fold(step, { value: undefined, count: 0 }, { complete: true });
+    const { state, version } = await stream.fold(step, { value: undefined, count: 0 });
     if (state.count > OLD_VALUES_MAX) await stream.trim(version);
     return { value: state.value, version };
   }

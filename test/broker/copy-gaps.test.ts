@@ -116,7 +116,7 @@ test('a stream that the source has closed, lost to retention and started again i
   await client.admin.promoteTopic('runs');
   const stream = client.topic('runs', utf8).stream('s');
   await stream.append('more', { ifVersion: BILLION });
-  expect((await stream.fold((all: string, value) => `${all} ${value}`, '')).state).toBe(' s more');
+  expect((await stream.fold((all: string, value) => `${all} ${value}`, '', { complete: false })).state).toBe(' s more');
 });
 
 test.each([false, true])('a queue passes gaps of billions at once (streams: %s)', async (streams) => {

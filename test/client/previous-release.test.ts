@@ -45,6 +45,15 @@ describe.runIf(hasReleased)('a node of the previous release', () => {
     }
   });
 
+  test('never gets ifVersions, which it would ignore, and serves folds from snapshots', async () => {
+    const mails = (await connectToReleased()).topic('mails', utf8);
+    const appending = mails.appendBatch([{ key: 'a', value }], { ifVersions: { a: 7 } });
+    await expect(appending).rejects.toMatchObject({ code: 'UNSUPPORTED', outcome: 'none' });
+    await mails.appendBatch([{ key: 'a', value }]);
+    const from = await mails.stream('a').fold((count) => count + 1, 0);
+    expect(await mails.stream('a').fold((count) => count + 1, 0, { from })).toMatchObject({ state: 1, version: 0 });
+  });
+
   test('stores no schedule whose time zone is an abbreviation', async () => {
     const { admin } = await connectToReleased();
     const storing = admin.storeSchedule('s', { cron: '@daily', timeZone: 'BST' }, { topic: 'mails', value });

@@ -80,6 +80,11 @@ async def test_records_streams_and_delayed_records_work(node):
         assert (await stream.append(1, if_version="new")).version == await stream.version()
         with fails_with("TIMEOUT"):
             await collect(stream.read(timeout_ms=50))
+        folded = await stream.fold(lambda total, value: total + value, 0)
+        assert (await stream.fold(lambda total, value: total + value, 0, from_=folded)).state == 1
+        assert [record.value async for record in stream.read(last=1, follow=False)] == [1]
+        with fails_with("VERSION_CONFLICT"):
+            await client.append_batch(topic, [2], key=stream.name, if_versions={stream.name: "new"})
         await stream.close()
         assert [(record.key, record.value) async for record in stream.read()] == [(stream.name, 1)]
     with fails_with("CLOSED"):

@@ -1,9 +1,11 @@
 """Streams and their versions."""
 
 import itertools
+import operator
 
 import pytest
 
+from logdrive import Folded, NewRecord
 from support.calls import create_topic, fails_with, values
 from support.processes import DEADLINE
 
@@ -135,3 +137,45 @@ def test_readers_of_the_whole_topic_see_the_kind_of_a_marker(client):
     assert [(record.value, record.marker) for record in client.read(topic, on_undecodable="skip")] == expected
     with client.subscribe(topic, group=topic) as records:
         assert [(record.value, record.marker) for record in itertools.islice(records, 4)] == expected
+
+
+def test_several_streams_change_together(client, topic):
+    shows = create_topic(client, streams=True)
+    records = [NewRecord(1, key="a"), NewRecord(2, key="b")]
+    [ack] = client.append_batch(shows, records, if_versions={"a": "new", "b": "new"})
+    with fails_with("VERSION_CONFLICT"):
+        client.append_batch(shows, records, if_versions={"a": ack.offset, "b": ack.offset})
+    for name, versions in [(shows, {}), (shows, {"c": "new"}), (shows, {"a": True}), (shows, []), (topic, {"a": 0})]:
+        with fails_with("INVALID"):
+            client.append_batch(name, records, if_versions=versions)
+    assert values(client.stream(shows, "a").read(follow=False)) == [1]
+
+
+def test_a_fold_continues_from_a_snapshot(client, topic):
+    stream = client.stream(topic, "sum")
+    assert stream.fold(operator.add, 0) == Folded(0, "new")
+    stream.append_batch([1] * 1_500)
+    ack = stream.append_batch([1] * 1_500)
+    first = stream.fold(operator.add, 0)
+    assert (first.state, first.version) == (3_000, ack.version)
+    stream.append(2)
+    assert stream.fold(operator.add, 0, from_=Folded(10, first.version, first.cursor)).state == 12
+    for bad in [first.cursor, Folded(0, first.version), Folded(0, 1, first.cursor), Folded(0, 1, "x")]:
+        with fails_with("INVALID"):
+            stream.fold(operator.add, 0, from_=bad)
+    with fails_with("VERSION_CONFLICT"):
+        stream.close(if_version=first.version)
+
+
+def test_the_last_records_are_read(client, topic):
+    stream = client.stream(topic, "last")
+    assert values(stream.read(last=2, follow=False)) == []
+    ack = stream.append_batch([1, 2, 3, 4])
+    assert values(stream.read(last=2, before=ack.version)) == [2, 3]
+    assert values(stream.read(last=9, follow=False)) == [1, 2, 3, 4]
+    reader = stream.read(last=1)
+    assert next(reader).value == 4
+    stream.append(5, close=True)
+    assert values(reader) == [5]
+    with fails_with("INVALID"):
+        stream.read(before=1)

@@ -280,6 +280,10 @@ async function useStreams(call: Call): Promise<void> {
   const { version } = await call('appendToStream', { ...stream, records: ONE, 'If-None-Match': '*' });
   await call('appendToStream', { ...stream, records: ONE, 'If-Match': `"${version}"`, idempotent: true, ...PRODUCER });
   await call('readStream', { ...stream, after: version });
+  await call('findLastRecords', { ...stream, count: 1 });
+  await call('foldStream', stream);
+  await call('appendRecords', { ...chats, records: [{ key: 'other', value: 'a' }], ifVersions: { other: 'new' } });
+  await call('markLostRecords', chats);
   await call('trimStream', { ...stream, before: version + 1 });
   await call('closeStream', stream);
   await call('readStream', stream);

@@ -16,7 +16,7 @@ from ._errors import LogError
 from ._jobs import Job, Reject, Retry
 from ._new_jobs import NewJob
 from ._records import EMPTY, NULL, NewRecord, Record
-from ._streams import StreamAck
+from ._streams import Folded, StreamAck
 from ._subscription import Subscription
 from ._topics import Ack, Enqueued
 from ._undecodable import ParkIn
@@ -29,6 +29,7 @@ __all__ = [
     "Batch",
     "Client",
     "Enqueued",
+    "Folded",
     "Job",
     "Later",
     "LogError",

@@ -4,7 +4,7 @@ import contextlib
 import inspect
 import os
 import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor
 from datetime import datetime
 from typing import Any, Literal
@@ -25,7 +25,7 @@ from ._records import Headers, Json, Key, Record
 from ._runners import ExecutorRunner, ThreadRunner, watching_leases
 from ._schedules import ScheduleCalls
 from ._signals import on_stop_signal
-from ._streams import BaseStream, StreamAck, Version
+from ._streams import BaseStream, Folded, State, StreamAck, Version
 from ._subscription import Subscription
 from ._topics import Ack, BaseLater, Enqueued, Topics, delivery_time
 from ._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
@@ -76,6 +76,8 @@ class Stream(BaseStream):
         *,
         after: int | None = None,
         from_: str | None = None,
+        last: int | None = None,
+        before: int | None = None,
         follow: bool = True,
         stop: threading.Event | None = None,
         timeout_ms: float | None = None,
@@ -83,17 +85,39 @@ class Stream(BaseStream):
         """Yield the records after an offset or a saved cursor, then new ones until the stream is closed or deleted.
 
         With `follow=False`, stop at the last record instead of waiting. `stop` and `timeout_ms` work as in
-        `Client.read`.
+        `Client.read`. `last` starts at the last so many records, at most 1,000. With `before` too, the read has the
+        records just below that offset, and ends there.
         """
-        return _Records(self._reader(after, from_, follow, Limits(stop, timeout_ms)))
+        return _Records(self._reader(after, from_, last, before, follow, Limits(stop, timeout_ms)))
+
+    def fold(
+        self,
+        step: Callable[[State, Any], State],
+        initial: State,
+        *,
+        from_: Folded[State] | None = None,
+        complete: bool = True,
+    ) -> Folded[State]:
+        """Reduce the stream's values to one state, and return it with the matching version.
+
+        Args:
+            step: Returns the next state from a state and a value.
+            initial: The state of a stream without records.
+            from_: A snapshot, which is an earlier result. The fold starts at `initial` if the snapshot is outdated.
+            complete: Fail if the topic has a retention limit, or if the stream may have lost records.
+        """
+        fold = self._fold(step, initial, from_, complete)
+        while not fold.is_at_end:
+            fold.apply(run(fold.fetch()))
+        return fold.result
 
     def version(self) -> Version:
         """Return the current version, for `if_version`: the offset of the last record, or "new"."""
         return run(self._version())
 
-    def close(self) -> None:
+    def close(self, *, if_version: int | None = None) -> None:
         """Close the stream: it takes no more records, and its readers end. Fails with NOT_FOUND if it has no record."""
-        run(self._close())
+        run(self._close(if_version))
 
 
 class Client(ScheduleCalls):
@@ -243,12 +267,18 @@ class Client(ScheduleCalls):
         key: Key | None = None,
         headers: Headers | None = None,
         partition: int | None = None,
+        if_versions: Mapping[str, Version] | None = None,
     ) -> list[Ack]:
         """Append many values, and return an `Ack` for each partition that they went to.
 
         A `NewRecord` among the values overrides `key` and `headers`. Each partition gets all of its records or none. If
         one fails after others succeeded, the error's outcome is "unknown", and `details["acks"]` lists the successes.
+
+        With `if_versions`, all records are appended or none, and only if the named streams have these versions. A batch
+        for several streams needs a topic with one partition.
         """
+        if if_versions is not None:
+            return run(self._topics.append_if_versions(topic, values, key, headers, partition, if_versions))
         return run(self._topics.append_batch(topic, values, key, headers, partition))
 
     def append_later(

@@ -55,6 +55,11 @@ interface AppendGuards {
   readonly producer: ProducerTuple | undefined;
 }
 
+interface LastRecords {
+  readonly count: number;
+  readonly before: number | undefined;
+}
+
 interface StreamPage {
   readonly records: readonly ShownRecord[];
   /** `after` of the next read. */
@@ -153,14 +158,16 @@ export async function readOneStream(
   query: Fields,
   signal: AbortSignal,
 ): Promise<{ readonly body: string; readonly cursor: string }> {
-  checkNames(query, ['after', 'from', 'limit', 'waitMs', 'nulls'], 'parameter');
+  checkNames(query, ['after', 'from', 'last', 'before', 'limit', 'waitMs', 'nulls'], 'parameter');
+  const lastRecords = lastRecordsIn(query);
   const wantsNulls = flagOf(query.nulls, 'nulls');
   const show: typeof shownRecord = (record, appendTime) => shownRecord(record, appendTime, wantsNulls, record.isNull);
-  const limit = Math.min(numberOf(query.limit, 'limit', READ_RECORDS_DEFAULT), READ_RECORDS_MAX);
+  const limit = Math.min(numberOf(query.limit ?? query.last, 'limit', READ_RECORDS_DEFAULT), READ_RECORDS_MAX);
   if (limit === 0) throw new LogError('INVALID', 'limit must be at least 1');
   const saved = cursorOf(query, ['after']);
   const partition = await partitionOf(broker, names);
-  const { after, ...from } = startIn(names, partition, saved, query);
+  const start = lastRecords === undefined ? query : await startOfLast(broker, names, lastRecords);
+  const { after, ...from } = startIn(names, partition, saved, start);
   const { topic, stream } = names;
   const where = {
     topic: { name: topic },
@@ -182,7 +189,7 @@ export async function readOneStream(
   const result = await reading.catch((error) => Promise.reject(withResumeCursor(error, saved)));
   onRead(result);
   return await turns.run(undefined, () => {
-    const { isDeleted, ...page } = pageOf(result, after, limit, show);
+    const { isDeleted, ...page } = pageOf(result, after, { limit, before: lastRecords?.before }, show);
     const unmoved = result.batches.length === 0 ? result.nextOffset : result.fromOffset;
     const cursor = cursorAfter(undefined, [
       { partition, offset: page.after === null ? unmoved : page.after + 1, stamp: result },
@@ -192,7 +199,12 @@ export async function readOneStream(
   });
 }
 
-function pageOf(result: ReadResult, after: number | undefined, limit: number, show: typeof shownRecord): StreamPage {
+function pageOf(
+  result: ReadResult,
+  after: number | undefined,
+  { limit, before = Number.POSITIVE_INFINITY }: { readonly limit: number; readonly before: number | undefined },
+  show: typeof shownRecord,
+): StreamPage {
   const records: ShownRecord[] = [];
   let [next, isClosed, isDeleted] = [after, false, false];
   for (const [at, batch] of result.batches.entries()) {
@@ -204,6 +216,7 @@ function pageOf(result: ReadResult, after: number | undefined, limit: number, sh
       throw found;
     }
     for (const record of found) {
+      if (record.offset >= before) return { records, after: next ?? null, isClosed };
       const marker = markerOf(record);
       isClosed = marker === 'close' || (isClosed && marker !== undefined);
       isDeleted = marker === 'delete';
@@ -227,12 +240,14 @@ export async function followStream(
 ): Promise<Readable | undefined> {
   const { broker } = dependencies;
   const { lastEventId } = options;
-  checkNames(query, ['after', 'from', 'idle', 'nulls'], 'parameter');
+  checkNames(query, ['after', 'from', 'last', 'idle', 'nulls'], 'parameter');
+  const lastRecords = lastRecordsIn(query);
   const isResumed = lastEventId !== undefined && lastEventId !== '';
   const saved = cursorOf(query, ['after'], lastEventId);
   const { topic, stream } = names;
   const partition = await partitionOf(broker, names);
-  const { after, ...from } = startIn(names, partition, saved, isResumed ? { after: lastEventId } : query);
+  const start = isResumed ? { after: lastEventId } : lastRecords && (await startOfLast(broker, names, lastRecords));
+  const { after, ...from } = startIn(names, partition, saved, start ?? query);
   const memory = eventsMemory(dependencies);
   let reader: Reader | undefined;
   try {
@@ -245,7 +260,7 @@ export async function followStream(
       return new StreamEvents(
         dependencies,
         [{ partition, reader, memory, next: reader.position, end: Number.POSITIVE_INFINITY }],
-        { ...options, cursor: saved === undefined && query.from === undefined ? undefined : new Map() },
+        { ...options, cursor: (saved ?? query.from ?? lastRecords) === undefined ? undefined : new Map() },
         from.start.kind === 'latest',
       );
     }
@@ -324,6 +339,22 @@ class StreamEvents extends RecordEvents {
   }
 }
 
+/** The parameters `last` and `before`. @throws LogError INVALID */
+function lastRecordsIn({ last, before, after, from }: Fields): LastRecords | undefined {
+  if (last === undefined && before === undefined) return undefined;
+  if (last === undefined) throw new LogError('INVALID', 'before needs last');
+  if ((after ?? from) !== undefined) throw new LogError('INVALID', 'last excludes after and from');
+  const count = numberOf(last, 'last', 0);
+  if (count === 0) throw new LogError('INVALID', 'last must be at least 1');
+  return { count, before: before === undefined ? undefined : numberOf(before, 'before', 0) };
+}
+
+/** Returns the parameters of a read that starts at the first of these records. */
+async function startOfLast(broker: BrokerApi, names: StreamNames, wanted: LastRecords): Promise<Fields> {
+  const { first = 0 } = await broker.run('findLastRecords', { ...names, ...wanted });
+  return first === 0 ? {} : { after: String(first - 1) };
+}
+
 /** Where a read starts. `after` is the last offset that the client has passed. */
 function startIn(
   { topic }: StreamNames,
@@ -346,7 +377,7 @@ async function partitionOf(broker: BrokerApi, { topic, stream }: StreamNames): P
   return partitionOfKey(key, (await broker.findTopic(topic)).partitions);
 }
 
-function keyOf(stream: string): Uint8Array {
+export function keyOf(stream: string): Uint8Array {
   const key = Buffer.from(stream);
   if (key.length >= 1 && key.length <= STREAM_NAME_BYTES_MAX) return key;
   throw new LogError('INVALID', `the name of a stream has 1 to ${STREAM_NAME_BYTES_MAX} bytes, not ${key.length}`);

@@ -70,6 +70,9 @@ test('a stream is read to its end, or for as long as it grows', async () => {
   expect(JSON.parse(line!)).toMatchObject({ topic: 'chats', offset, key: 'run', value: '3' });
 
   expect(await run('read', 'chats', 'run', '--after', String(offset))).toBe('');
+  expect(await run('read', 'chats', 'run', '--last', '1', '--before', String(offset))).toBe('2\n');
+  const stale = ['stream', 'rm', 'chats', 'run', '--if-version', String(offset! - 1), '-s', node.httpUrl!];
+  expect(await logdrive(stale)).toMatchObject({ code: 8 });
   expect(await logdrive(['stream', 'read', 'chats', 'rum', '-s', node.httpUrl!])).toMatchObject({
     code: 7,
     stderr: expect.stringContaining('no stream "rum"'),

@@ -190,3 +190,28 @@ test('ensureTopic() turns the setting on only if it may lower the retention, and
   expect((await ensure({ streamIdleMs: DAY }, { lowerRetention: true })).retention).toEqual(wanted);
   expect((await ensure({ trimDeleted: false }, true)).retention).toEqual({ streamIdleMs: DAY });
 });
+
+test.each(['nothing', 'a trim', 'maxAgeMs', 'maxRecords'])(
+  'folds trust the trimmed log, unless %s has removed records',
+  async (cause) => {
+    const it = await start();
+    expect(await it.pass()).toBeGreaterThan(0);
+    const ann = it.topic.stream('ann');
+    const fold = (name = 'ann') => it.topic.stream(name).fold((all, value) => all + value, '');
+    const { offset } = await ann.append('a');
+    const from = await fold();
+    // Neither a limit that has removed nothing nor a trim without effect is a loss.
+    await it.admin.setRetention(TOPIC, { trimDeleted: true, maxAgeMs: 99 * DAY });
+    await it.admin.setRetention(TOPIC, { trimDeleted: true });
+    await it.admin.trim(TOPIC, 1);
+    expect(await it.pass()).toBe(offset);
+    expect([from.state, (await fold('new')).version]).toEqual(['a', 'new']);
+    if (cause === 'a trim') await it.admin.trim(TOPIC, offset! + 1);
+    else if (cause !== 'nothing') await it.admin.setRetention(TOPIC, { [cause]: cause === 'maxAgeMs' ? DAY : 1 });
+    await it.pass(2);
+    await it.admin.setRetention(TOPIC, { trimDeleted: true });
+    await ann.append('b');
+    if (cause === 'nothing') expect((await fold()).state).toBe('ab');
+    else await expect(fold()).rejects.toMatchObject({ code: 'TRIMMED' });
+  },
+);

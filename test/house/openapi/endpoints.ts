@@ -275,7 +275,7 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
       http: 'GET /v1/topics/:topic/streams/:stream',
       tag: 'streams',
       summary: 'Read a page of records from a stream.',
-      remark: FOLLOWING,
+      remark: `${FOLLOWING} The parameter \`last\` starts at the last so many records, optionally below \`before\`.`,
       permission: 'read',
       parameters: [
         path('topic'),
@@ -286,6 +286,21 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
         FROM,
       ],
       responses: { 200: json(responses.streamPage) },
+    },
+    {
+      name: 'foldStream',
+      http: 'GET /v1/topics/:topic/streams/:stream/fold',
+      tag: 'streams',
+      summary: 'Read a page of the records that make up the state of a stream, optionally after a snapshot.',
+      permission: 'read',
+      parameters: [
+        path('topic'),
+        path('stream'),
+        query('from', TEXT, 'The `cursor` of an earlier fold, whose state the caller has kept.'),
+        query('complete', { type: 'boolean' }, 'With false, the fold accepts a stream that may have lost records.'),
+        query('next', TEXT, 'The `next` of the previous page. It excludes the other parameters.'),
+      ],
+      responses: { 200: json(responses.foldPage) },
     },
   ];
 }

@@ -33,6 +33,7 @@ export interface Responses {
   page: RecordPage;
   streamAppended: Awaited<ReturnType<typeof appendToStream>>;
   streamPage: StreamPage;
+  foldPage: FoldPage;
   taken: TakeResponse;
   version: Version;
   error: ErrorResponse;
@@ -131,6 +132,8 @@ interface Enqueued extends Partial<EnqueuedJob> {
 
 interface AppendRequest {
   records: NewRecord[];
+  /** For an append to a topic: the version that each of these streams must have, as an offset or `new`. */
+  ifVersions?: Record<string, unknown>;
 }
 
 interface StoredRecord extends ShownRecord, Content {}
@@ -169,6 +172,18 @@ interface StreamPage {
   isDeleted?: boolean;
   /** The `from` of the next request. A node of 0.11.0 returns it only to a request with `from`. */
   cursor?: string;
+}
+
+interface FoldPage {
+  records: StoredRecord[];
+  /** On the first page: true if the records follow the snapshot, and false if the state must be built anew. */
+  isResumed?: boolean;
+  /** The version after this page, as an offset or `new`. It is absent if that of the previous page still holds. */
+  version?: unknown;
+  /** The cursor of that version, to save with the state and pass as `from`. */
+  cursor?: string;
+  /** The `next` of the next request. It is absent on the last page. */
+  next?: string;
 }
 
 interface JobLease {

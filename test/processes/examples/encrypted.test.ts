@@ -17,7 +17,7 @@ test('stores no plaintext, and refuses another key or a changed value', async ()
   const key = randomBytes(32);
   const open = (secret: Uint8Array) => client.topic('patients', encryptedJson(secret)).stream('7');
   const values = async (secret: Uint8Array): Promise<unknown[]> =>
-    (await open(secret).fold<unknown[]>((all, value) => [...all, value], [])).state;
+    (await open(secret).fold<unknown[]>((all, value) => [...all, value], [], { complete: false })).state;
 
   await open(key).appendBatch(['peanuts', 'peanuts']);
   expect(await values(key)).toEqual(['peanuts', 'peanuts']);

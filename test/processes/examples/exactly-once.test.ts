@@ -10,7 +10,7 @@ const EXAMPLE = resolve('docs/examples/exactly-once.mjs');
 const IDS = Array.from({ length: 450 }, (_, id) => id);
 
 async function resultsOf(output: Stream<{ readonly result: unknown }>): Promise<unknown[]> {
-  return (await output.fold<unknown[]>((all, { result }) => [...all, result], [])).state;
+  return (await output.fold<unknown[]>((all, { result }) => [...all, result], [], { complete: false })).state;
 }
 
 test('resumes after a crash, and stores one result when several processes compete', async () => {

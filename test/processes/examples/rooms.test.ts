@@ -59,7 +59,8 @@ test('a client whose server is killed keeps its rooms, and misses nothing', asyn
   const { id } = reader;
   const { _pid } = reader as unknown as { readonly _pid: string };
   const session = broker.client().topic('socket.io', json()).stream(`session/${_pid}`);
-  const last = async (): Promise<unknown> => (await session.fold<unknown>((_, value) => value, undefined)).state;
+  const last = async (): Promise<unknown> =>
+    (await session.fold<unknown>((_, value) => value, undefined, { complete: false })).state;
   // The server acknowledges only after it has stored the room.
   expect(await last()).toMatchObject({ rooms: expect.arrayContaining(['kitchen']) });
 

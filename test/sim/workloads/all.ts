@@ -10,6 +10,7 @@ import { LAG_WORKLOADS } from '../lag/workloads.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
 import { REBUILDS } from '../replays/workload.ts';
+import { SEVERAL_STREAMS } from '../streams/accounts.ts';
 import { KAFKA_TRANSFERS } from '../transfers/kafka-workload.ts';
 import { TRANSFERS } from '../transfers/workload.ts';
 import { CROWDED_NODES } from './crowded-nodes.ts';
@@ -40,4 +41,5 @@ export const WORKLOADS: readonly Workload[] = [
   IMPORTS,
   REBUILDS,
   CHANGING_TOPICS,
+  SEVERAL_STREAMS,
 ];

@@ -420,6 +420,20 @@ describe('a topic that has replaced the restored one', () => {
   });
 });
 
+test('a restored topic remembers that its streams have lost records', async () => {
+  await using scene = await Scene.start();
+  await scene.source.admin.createTopic({ name: 'chats', streams: true, retention: { trimDeleted: true } });
+  await scene.source.topic('chats', utf8).stream('ann').appendBatch(['a', 'b']);
+  await scene.source.admin.trim('chats', 1);
+  await scene.save();
+  await scene.restore();
+  const folding = scene.target
+    .topic('chats')
+    .stream('ann')
+    .fold(() => 0, 0);
+  await expect(folding).rejects.toMatchObject({ code: 'TRIMMED' });
+});
+
 test('trimDeleted is held and restored', async () => {
   await using scene = await Scene.start();
   const retention = { trimDeleted: true };

@@ -3,7 +3,7 @@
 import asyncio
 import os
 import weakref
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Literal
 
@@ -19,7 +19,7 @@ from .._queue_setup import QueueSetup, SetupWarnings
 from .._queues import JobRef, OnProgress
 from .._readers import Limits, MissedDeletions, OnMissedDeletions, Reader, ReadLevel, Start, partition_reader
 from .._records import Headers, Json, Key, NewRecord, Record, check_batch
-from .._streams import BaseStream, StreamAck, Version
+from .._streams import BaseStream, Folded, State, StreamAck, Version
 from .._topics import Ack, BaseLater, Enqueued, Topics, delivery_time
 from .._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
 from .._undecodable import OnUndecodable, screen_for
@@ -84,20 +84,36 @@ class Stream(BaseStream):
         *,
         after: int | None = None,
         from_: str | None = None,
+        last: int | None = None,
+        before: int | None = None,
         follow: bool = True,
         stop: asyncio.Event | None = None,
         timeout_ms: float | None = None,
     ) -> AsyncIterator[Record]:
         """Yield the records after an offset or a saved cursor, then new ones until the stream is closed or deleted."""
-        return self._iterate(self._reader(after, from_, follow, Limits(stop, timeout_ms)))
+        return self._iterate(self._reader(after, from_, last, before, follow, Limits(stop, timeout_ms)))
+
+    async def fold(
+        self,
+        step: Callable[[State, Any], State],
+        initial: State,
+        *,
+        from_: Folded[State] | None = None,
+        complete: bool = True,
+    ) -> Folded[State]:
+        """Reduce the stream's values to one state, and return it with the matching version."""
+        fold = self._fold(step, initial, from_, complete)
+        while not fold.is_at_end:
+            fold.apply(await fold.fetch())
+        return fold.result
 
     async def version(self) -> Version:
         """Return the current version, for `if_version`: the offset of the last record, or "new"."""
         return await self._version()
 
-    async def close(self) -> None:
+    async def close(self, *, if_version: int | None = None) -> None:
         """Close the stream: it takes no more records, and its readers end. Fails with NOT_FOUND if it has no record."""
-        await self._close()
+        await self._close(if_version)
 
 
 class Client(ScheduleCalls):
@@ -224,12 +240,15 @@ class Client(ScheduleCalls):
         key: Key | None = None,
         headers: Headers | None = None,
         partition: int | None = None,
+        if_versions: Mapping[str, Version] | None = None,
     ) -> list[Ack]:
         """Append many values, and return an `Ack` for each partition that they went to."""
         check_batch(values)
         values = list(values)
         keys = (item.key if isinstance(item, NewRecord) and item.key is not None else key for item in values)
         async with self._append_slots.hold(topic, keys, partition):
+            if if_versions is not None:
+                return await self._topics.append_if_versions(topic, values, key, headers, partition, if_versions)
             return await self._topics.append_batch(topic, values, key, headers, partition)
 
     async def append_later(

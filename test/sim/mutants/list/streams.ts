@@ -6,6 +6,30 @@ const QUEUE = 'src/partition/replication/append-queue.ts';
 
 export const STREAM_MUTANTS: readonly Mutant[] = [
   {
+    id: 'only-first-version-checked',
+    mistake: 'A leader compares only the first version of a batch for several streams.',
+    edits: [
+      {
+        file: 'src/partition/streams/append-check.ts',
+        from: 'version] of wanted)',
+        to: 'version] of wanted.slice(0, 1))',
+      },
+    ],
+    alone: ['several-streams'],
+  },
+  {
+    id: 'snapshot-outlives-deletion',
+    mistake: 'A fold continues from the snapshot of a stream that was deleted since.',
+    edits: [
+      {
+        file: 'src/protocol/fold-start.ts',
+        from: 'await pageAfter(log, position)',
+        to: 'await log.page({ ...position, seen: undefined })',
+      },
+    ],
+    alone: ['several-streams'],
+  },
+  {
     id: 'streams-checked-as-committed',
     mistake: 'A leader compares the version of an append with committed records alone.',
     edits: [

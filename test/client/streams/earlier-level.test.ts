@@ -1,0 +1,23 @@
+/** The calls on streams that the cluster refuses while it may have nodes of 0.11.0. */
+// @module-tag slow
+import { expect, onTestFinished, test } from 'vitest';
+import { connect, createBroker, utf8 } from '../../../src/index.ts';
+import { LEVEL_MIN } from '../../../src/protocol/feature-level.ts';
+
+test('below their feature level, ifVersions and last are refused, while folds and trims work', async () => {
+  const log = { level: 'silent' } as const;
+  const broker = await createBroker({ storage: 'memory', listen: '127.0.0.1:0', featureLevelMax: LEVEL_MIN, log });
+  onTestFinished(() => broker.stop());
+  await broker.ready();
+  const client = await connect(broker.url!);
+  onTestFinished(() => client.close());
+  await client.admin.createTopic({ name: 'shows', streams: true });
+  const shows = client.topic('shows', utf8);
+  const appending = shows.appendBatch([{ key: 'a', value: 'x' }], { ifVersions: { a: 'new' } });
+  await expect(appending).rejects.toMatchObject({ code: 'UNSUPPORTED', outcome: 'none' });
+  await expect(Array.fromAsync(shows.stream('a').read({ last: 1 }))).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+  expect(await shows.stream('a').fold(() => 1, 0)).toEqual({ state: 0, version: 'new' });
+  await shows.stream('a').append('x');
+  await client.admin.trim('shows', 1);
+  expect((await client.admin.describeTopic('shows')).hasLostRecords).toBeUndefined();
+});
