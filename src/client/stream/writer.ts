@@ -107,7 +107,9 @@ export class WriterOfStream<V, R> implements StreamWriter<V> {
     return sent;
   }
 
-  async close(): Promise<void> {
+  async close(options?: never): Promise<void> {
+    // A caller may expect the `ifVersion` of the stream's close().
+    if (options !== undefined) throw new LogError('INVALID', "A writer's close() takes no options.");
     if (!this.#isClosing) this.#hold(this.#stream.end);
     this.#isClosing = true;
     await this.flush();

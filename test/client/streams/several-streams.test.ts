@@ -92,6 +92,11 @@ test.for(['close', 'trim', 'delete'] as const)('%s() honors ifVersion', async (c
   expect(await stream.info()).not.toMatchObject({ records: 2, isClosed: false });
 });
 
+test("a writer's close() refuses a condition", async () => {
+  const writer = client.topic('shows', utf8).stream('written').writer();
+  await expect(Reflect.apply(writer.close, writer, [{ ifVersion: 1 }])).rejects.toMatchObject({ code: 'INVALID' });
+});
+
 test('the caller needs the permission on each stream', async () => {
   await using own = await testBroker();
   const { admin } = own.client();

@@ -434,6 +434,23 @@ test('a restored topic remembers that its streams have lost records', async () =
   await expect(folding).rejects.toMatchObject({ code: 'TRIMMED' });
 });
 
+test('a fold uses its snapshot after a restore only if the backup has all records of it', async () => {
+  await using scene = await Scene.start();
+  await scene.source.admin.createTopic({ name: 'chats', streams: true });
+  const original = scene.source.topic('chats', utf8).stream('ann');
+  const restored = scene.target.topic('chats', utf8).stream('ann');
+  const step = (all: string, value: string): string => all + value;
+  await original.append('a');
+  const saved = await original.fold(step, 'saved ');
+  await scene.save();
+  await original.append('b');
+  const lost = await original.fold(step, 'lost ');
+  await scene.restore();
+  await restored.appendBatch(['c', 'd']);
+  expect((await restored.fold(step, '', { from: saved })).state).toBe('saved acd');
+  expect((await restored.fold(step, '', { from: lost })).state).toBe('acd');
+});
+
 test('trimDeleted is held and restored', async () => {
   await using scene = await Scene.start();
   const retention = { trimDeleted: true };
