@@ -57,7 +57,7 @@ const UNLISTED: Record<string, string[]> = {
   listTopics: ['settings', 'archive'],
   promoteTopic: ['settings', 'archive'],
   readRecords: ['nulls'],
-  readStream: ['nulls'],
+  readStream: ['before', 'last', 'nulls'],
   takeJobs: ['nulls'],
 };
 

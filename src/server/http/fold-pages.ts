@@ -51,7 +51,10 @@ export async function readFoldPage(
 ): Promise<string> {
   const { broker, turns } = dependencies;
   const isFirst = query.next === undefined;
-  checkNames(query, isFirst ? ['from', 'complete'] : ['next'], 'parameter');
+  checkNames(query, ['from', 'complete', 'next'], 'parameter');
+  if (!isFirst && (query.from ?? query.complete) !== undefined) {
+    throw new LogError('INVALID', 'next excludes from and complete');
+  }
   const isComplete = flagOf(query.complete ?? 'true', 'complete');
   const given = query.next ?? query.from;
   const cursor = given === undefined ? undefined : parseCursor(given);
@@ -115,7 +118,7 @@ function answerOf(
         const details = { topic, earliest: record.offset + 1 };
         throw new LogError('TRIMMED', `Stream "${stream}" was deleted during the fold. Fold it again.`, { details });
       }
-      if (marker === undefined) records.push(shownRecord(record, result.appendTimes?.[at], false, record.isNull));
+      if (marker === undefined) records.push(shownRecord(record, result.appendTimes?.[at], true));
       version = isDeleted ? 'new' : marker === 'clear' ? firstLeftBy(record) - 1 : record.offset;
     }
   }

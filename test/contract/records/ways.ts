@@ -301,6 +301,14 @@ export const WAYS: Readonly<Record<string, Way>> = {
         return (await source.site.json(`GET ${path}`)).records.map(fromJson);
       }),
   },
+  'a fold over HTTP': {
+    ...OF_STREAMS,
+    covers: ['GET /v1/topics/:topic/streams/:stream/fold'],
+    follow: (source) =>
+      eachStream(source, async (name) => {
+        return (await source.site.json(`GET /v1/topics/${source.topic}/streams/${name}/fold`)).records.map(fromJson);
+      }),
+  },
   'the events of a stream': {
     ...OF_STREAMS,
     covers: ['GET /v1/topics/:topic/streams/:stream'],

@@ -185,3 +185,15 @@ test.each(['before', 'after'])('does not empty a copy when a snapshot and its tr
   await us.promote();
   expect(await us.values('orders')).toEqual(['snapshot']);
 });
+
+test('a copy learns that the streams of its source have lost records', async () => {
+  await eu.admin.createTopic({ name: 'chats', streams: true });
+  await eu.append('chats', 'a', 'b');
+  const hasLostRecords = async (): Promise<unknown> => {
+    await copy(eu, us, ['chats']);
+    return (await us.admin.describeTopic('chats')).hasLostRecords;
+  };
+  expect(await hasLostRecords()).toBeUndefined();
+  await eu.admin.trim('chats', 1);
+  expect(await hasLostRecords()).toBe(true);
+});
