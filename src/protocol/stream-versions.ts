@@ -4,9 +4,10 @@
  */
 import { LogError, shown } from './errors.ts';
 import { STREAM_NAME_BYTES_MAX } from './limits.ts';
+import type { ValueTypes } from './values.ts';
 
 /** The index of a stream's first record in the batch, and the version that the stream must have. */
-export type RecordVersion = readonly [record: number, version: number | 'new'];
+export type RecordVersion = ValueTypes['versions'][number];
 
 export interface BatchCondition {
   readonly versions: readonly RecordVersion[];

@@ -95,6 +95,7 @@ const OPERATION_STEPS: Readonly<Record<string, (call: Call, client: Client) => P
     await call('setMirror', { topic, mirror: { source: 'us', clusterId: 'us', topicId: 1, epoch: 1 } });
     await call('importSchedules', { topic, schedules: (await call('exportSchedules')).schedules, hold: true });
     await call('setGrowths', { topic, partitions: 2, growths: [{ from: 1, tails: [0] }] });
+    await call('markLostRecords', { topic });
     await call('promoteTopic', { topic });
     await call('importLater', { topic, partition, later: [{ id, dueMs, batch }] });
   },

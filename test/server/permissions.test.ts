@@ -75,6 +75,7 @@ const FIELDS = {
   partitions: 1,
   replicas: 1,
   before: 0,
+  count: 1,
   to: 'n1',
   id: 'n1',
   peerAddress: '127.0.0.1:1',

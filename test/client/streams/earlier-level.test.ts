@@ -1,8 +1,10 @@
 /** The calls on streams that the cluster refuses while it may have nodes of 0.11.0. */
 // @module-tag slow
+
 import { expect, onTestFinished, test } from 'vitest';
 import { connect, createBroker, utf8 } from '../../../src/index.ts';
 import { LEVEL_MIN } from '../../../src/protocol/feature-level.ts';
+import { listOf } from '../../support/copies.ts';
 
 test('below their feature level, ifVersions and last are refused, while folds and trims work', async () => {
   const log = { level: 'silent' } as const;
@@ -15,7 +17,7 @@ test('below their feature level, ifVersions and last are refused, while folds an
   const shows = client.topic('shows', utf8);
   const appending = shows.appendBatch([{ key: 'a', value: 'x' }], { ifVersions: { a: 'new' } });
   await expect(appending).rejects.toMatchObject({ code: 'UNSUPPORTED', outcome: 'none' });
-  await expect(Array.fromAsync(shows.stream('a').read({ last: 1 }))).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+  await expect(listOf(shows.stream('a').read({ last: 1 }))).rejects.toMatchObject({ code: 'UNSUPPORTED' });
   expect(await shows.stream('a').fold(() => 1, 0)).toEqual({ state: 0, version: 'new' });
   await shows.stream('a').append('x');
   await client.admin.trim('shows', 1);

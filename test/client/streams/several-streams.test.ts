@@ -1,7 +1,7 @@
 /** appendBatch() with `ifVersions`, and the other changes that take a version. */
 // @module-tag slow
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type BatchAppendOptions, type Client, utf8 } from '../../../src/index.ts';
+import { type BatchAppendOptions, type Client, utf8 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 
 let broker: TestBroker;

@@ -1,8 +1,10 @@
 /** fold() from a snapshot, and read() of the last records. */
 // @module-tag slow
+
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type Client, type Folded, type Stream, type StreamReadOptions, utf8 } from '../../../src/index.ts';
+import { type Client, type Folded, type Stream, type StreamReadOptions, utf8 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
+import { listOf } from '../../support/copies.ts';
 
 let broker: TestBroker;
 let client: Client;
@@ -85,7 +87,7 @@ describe('a fold from a snapshot', () => {
 
 describe('the last records', () => {
   const textOf = async (stream: Stream<string>, options: StreamReadOptions): Promise<string> =>
-    (await Array.fromAsync(stream.read(options))).map(({ value }) => value).join('');
+    (await listOf(stream.read(options))).map(({ value }) => value).join('');
 
   test('are read in pages, without markers and without trimmed records', async () => {
     const stream = newStream();

@@ -14,6 +14,7 @@ import { failure, isRefusal, type SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { followCommitted, type LoggedRecord } from '../invariants/logged-records.ts';
 import { Violation } from '../invariants/view.ts';
+import { listOf } from '../queues/settling.ts';
 import type { Workload, WorkloadContext } from '../workloads/workload.ts';
 
 const TOPIC = 'several-streams';
@@ -149,7 +150,7 @@ class Accounts {
   }
 
   async #readLast(account: Stream<Entry>): Promise<void> {
-    const records = await Array.fromAsync(account.read({ last: LAST, follow: false }));
+    const records = await listOf(account.read({ last: LAST, follow: false }));
     const transfers = records.map(({ value }) => value.transfer);
     this.#checks.push(() => {
       const expected = this.#historyAt(records.at(-1)?.offset ?? 'new').slice(-LAST);
