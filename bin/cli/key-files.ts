@@ -1,5 +1,5 @@
 /** Reads public keys in the common formats: a JSON Web Key, a key set, PEM or DER. */
-import { createPublicKey, type JsonWebKey, type KeyObject } from 'node:crypto';
+import { createPublicKey, type KeyObject } from 'node:crypto';
 import { UsageError } from '../../src/base/usage-error.ts';
 import { pemParts } from '../../src/config/pem.ts';
 import { readPemFile } from '../../src/config/text-file.ts';

@@ -1,5 +1,5 @@
 /** The history of a topic in the catalog, and the job ids that come from it. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { findJob, jobIdAt } from '../../src/features/queues/job-ids.ts';
 import { Catalog, type CatalogCommand, type CatalogTopic } from '../../src/machines/index.ts';

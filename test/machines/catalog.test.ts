@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Chunked } from '../../src/base/chunks.ts';
 import { Catalog, type CatalogCommand, commandProblem } from '../../src/machines/catalog/catalog.ts';

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type CommitWaiter, PendingEntries } from '../../src/partition/state/pending-entries.ts';
 import type { LogEntry } from '../../storage/index.ts';

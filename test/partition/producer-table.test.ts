@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/byte-fields.ts';
 import { clusterProducerId, isClusterProducer, isSlotProducer } from '../../src/broker/cluster-producers.ts';

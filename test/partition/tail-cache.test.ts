@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { CacheBudget, cachedBytes, TailCache } from '../../src/partition/state/tail-cache.ts';
 import { entryBytes, type LogEntry } from '../../storage/index.ts';

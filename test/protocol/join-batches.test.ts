@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { crc32cPortable as crc32c, encodeRecordBatch, verifyBatch } from '../../src/protocol/index.ts';
 import { joinBatches } from '../../src/protocol/join-batches.ts';

@@ -1,5 +1,5 @@
 /** A value of an application comes back as it was, or is refused. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { json } from '../../src/client/index.ts';

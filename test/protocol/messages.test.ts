@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { BY_HAND } from '../../src/protocol/hot-messages.ts';
 import { decodeFrame, encodeFrame, type Message, type MessageKind } from '../../src/protocol/index.ts';

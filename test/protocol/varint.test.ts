@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { writeZigzag, zigzagBytes } from '../../src/protocol/varint.ts';
 import { SEED } from './support/fuzz.ts';

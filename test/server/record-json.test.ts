@@ -1,5 +1,5 @@
 /** The JSON that is written straight from batches equals that of decoded records and JSON.stringify(). */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { ReadResult } from '../../src/api/index.ts';
 import {

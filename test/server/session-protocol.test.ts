@@ -1,7 +1,7 @@
 /** What a connection is closed for, with the reason, and which upgrades are refused before there is one. */
 import { type IncomingMessage, request } from 'node:http';
 import { connect, type Socket } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { CLOSE_CODES, encodeFrame, FRAME_BYTES_MAX, SUBPROTOCOL } from '../../src/protocol/index.ts';
 import { closeAll, closeLater } from './support/closing.ts';

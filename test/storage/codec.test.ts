@@ -1,5 +1,5 @@
 /** Checksums, chain and entries: known values, both implementations of CRC-32C, and what a reader refuses. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { crc32c, crc32cPortable } from '../../storage/disk/checksum.ts';
 import { FieldReader, FieldWriter, getU64, putU64 } from '../../storage/disk/fields.ts';

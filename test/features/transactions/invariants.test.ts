@@ -1,5 +1,5 @@
 /** Each assertion of transactions fails on a broken state, and no sequence of commands reaches such a state. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import type { Context } from '../../../src/broker/feature.ts';
 import { Holds } from '../../../src/features/groups/machine/holds.ts';

@@ -1,5 +1,5 @@
 /** Any message the protocol can carry, for properties. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   CHANNEL_MAX,
   ERROR_TABLE,

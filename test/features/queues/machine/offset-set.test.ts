@@ -1,5 +1,5 @@
 // @module-tag slow
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { ByteReader, ByteWriter } from '../../../../src/base/byte-fields.ts';
 import { OffsetSet, offsetsOf, rangesOf } from '../../../../src/features/queues/machine/offset-set.ts';

@@ -1,5 +1,5 @@
 /** The real state machine answers any sequence of requests as the model's home does, and commits the same content. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   COMMAND,
