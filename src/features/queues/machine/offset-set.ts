@@ -30,6 +30,8 @@ export function rangesOf(offsets: readonly number[]): readonly OffsetRange[] {
 }
 
 const CHUNK_OFFSETS = 65_536;
+/** A run of this length contains a wide gap. It is written whole, as part of the chunk in which it begins. */
+const WIDE_RUN_OFFSETS = 2 ** 32;
 const AS_RUNS = 0;
 const AS_BITS = 1;
 /** Approximate size of a run in a snapshot. */
@@ -95,7 +97,7 @@ export class OffsetSet {
 
   /** Like add() for each range, but much faster if many of them ascend between two runs of the set. */
   addAll(ranges: readonly OffsetRange[]): void {
-    for (let at = 0; at < ranges.length; ) {
+    for (let at = 0; at < ranges.length;) {
       const range = ranges[at]!;
       this.add(range);
       at += 1;
@@ -173,12 +175,12 @@ export class OffsetSet {
   *#chunks(base: number): Generator<readonly [chunk: number, runs: readonly OffsetRange[]]> {
     let current: [number, OffsetRange[]] | undefined;
     for (const { first, last } of this.#runs.from(0)) {
-      for (let from = first; from <= last; ) {
+      for (let from = first; from <= last;) {
         const chunk = Math.floor((from - base) / CHUNK_OFFSETS);
         if (current !== undefined && current[0] !== chunk) yield current;
         if (current?.[0] !== chunk) current = [chunk, []];
         const start = base + chunk * CHUNK_OFFSETS;
-        const to = Math.min(last, start + CHUNK_OFFSETS - 1);
+        const to = last - from >= WIDE_RUN_OFFSETS ? last : Math.min(last, start + CHUNK_OFFSETS - 1);
         current[1].push({ first: from - start, last: to - start });
         from = to + 1;
       }
@@ -220,7 +222,8 @@ function readRuns(reader: ByteReader): OffsetRange[] {
   for (let left = reader.varint(); left > 0; left -= 1) {
     const first = at + reader.varint();
     const last = first + reader.varint();
-    if (last >= CHUNK_OFFSETS) throw new MalformedBytes('a run of offsets leaves its chunk');
+    const isWide = last - first >= WIDE_RUN_OFFSETS;
+    if (last >= CHUNK_OFFSETS && !isWide) throw new MalformedBytes('a run of offsets leaves its chunk');
     runs.push({ first, last });
     at = last;
   }
