@@ -3,21 +3,24 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { StoreError } from '../../src/base/store.ts';
 import { type Client, utf8 } from '../../src/client/index.ts';
+import { DESCRIBED_OBJECTS_LEVEL } from '../../src/protocol/feature-level.ts';
 import { History } from '../../src/server/history.ts';
 import { FolderStore } from '../../src/stores/folder-store.ts';
 import { findPartitions, indexOf } from '../../src/tools/archive/contents.ts';
 import { Site } from '../contract/records/site.ts';
 import { logdrive } from '../support/command.ts';
 import { listOf } from '../support/copies.ts';
-import { putObject } from '../tools/archive/support/objects.ts';
+import { CLUSTER_ID, putObject } from '../tools/archive/support/objects.ts';
+import { SEGMENT_BYTES } from './support/cluster.ts';
 import { Archives, fill, idOf, recordsIn, untilEvicted } from './support/copies.ts';
 
-const CLUSTER_ID = 'c'.repeat(32);
 /** Each batch is a block. */
 const LARGE = { valueBytes: 64 * 1024 };
+const FILLER = new Uint8Array(SEGMENT_BYTES / 2);
 let url: string;
 let store: FolderStore;
 
@@ -105,11 +108,118 @@ test('it keeps partitions and offsets, says what it cannot know, and leaves the 
   const { code, out, stderr } = await restore(site);
   expect([code, out.split('\n')[0]]).toEqual([0, 'restored and verified 2 partitions of t']);
   expect([await valuesIn(site), await valuesIn(site, 2)]).toEqual(['4=4 5=5 6=6 7=7 8=8 9=9', '0=p0 1=p1']);
-  expect(stderr).toMatch(/3 partitions.*--partitions.*at 0: 1\..*newest.*were added.*settings.*positions.*Trims/s);
-  expect(await site.client.topic('t', utf8).append({ partition: 0, value: 'new' })).toMatchObject({ offset: 10 });
+  expect(stderr).toMatch(/at 0: 1\..*newest.*last upload.*3 partitions.*positions.*Trims/s);
+  expect((await site.client.topic('t', utf8).append({ partition: 0, value: 'new' })).offset).toBeGreaterThan(2 ** 20);
   expect(contentOf(store.location)).toEqual(before);
   expect((await restore(site, '--as wide --partitions 5')).stderr).toContain('These begin at 0: 1, 3, 4.');
   expect((await site.client.admin.describeTopic('wide')).partitions).toHaveLength(5);
+});
+
+describe('the description in the objects', () => {
+  const inFolders = (): Archives => new Archives((clusterId) => new FolderStore(join(url, clusterId)));
+
+  test('gives the topic its partitions, growths and settings', async () => {
+    inFolders();
+    const lost = await Site.start();
+    const { admin } = lost.client;
+    const retention = { maxAgeMs: 86_400_000, maxRecords: 1_000 };
+    const settings = { 'retention.ms': '86400000', 'local.retention.ms': '3600000', 'segment.ms': '60000' };
+    await admin.run('createTopic', { name: 't', retention, archive: { localMs: 3_600_000 }, kafka: { settings } });
+    await fill(lost.client, 3);
+    await admin.setPartitions('t', 2);
+    await fill(lost.client, 3);
+    await admin.setPartitions('t', 4);
+    for (let batch = 0; batch < 4; batch++) await lost.client.topic('t').append({ partition: 0, value: FILLER });
+    await sleep(10_000);
+    const location = join(url, await idOf(lost.client));
+
+    const site = await Site.start();
+    expect(await restore(site, '', location)).toMatchObject({ code: 0 });
+    const topic = await site.client.admin.describeTopic('t');
+    expect(topic).toMatchObject({ retention, archive: { localMs: 3_600_000 }, kafka: { settings } });
+    expect([topic.partitions.length, topic.growths]).toEqual([4, [{ from: 1, tails: [48] }, { from: 2 }]]);
+
+    expect(await restore(site, '--as u --archive-above 1MiB', location)).toMatchObject({ code: 0 });
+    const beside = await site.client.admin.describeTopic('u');
+    expect([beside.retention, beside.archive]).toEqual([{ maxRecords: 1_000 }, { localBytes: 2 ** 20 }]);
+    expect(beside.kafka).toEqual({ settings: { 'segment.ms': '60000' } });
+  });
+
+  test('is not written below its feature level, and the command then demands --partitions', async () => {
+    inFolders();
+    const lost = await Site.start({ config: { featureLevelMax: DESCRIBED_OBJECTS_LEVEL - 1 } });
+    await lost.client.admin.createTopic({ name: 't', partitions: 2, archive: {} });
+    await fill(lost.client, 3);
+    const location = join(url, await idOf(lost.client));
+    const site = await Site.start();
+    expect((await restore(site, '', location)).stderr).toMatch(/do not say how many partitions.*--partitions/);
+    expect(await topicsIn(site.client)).toEqual([]);
+    expect(await restore(site, '--partitions 2', location)).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining('When partitions were added'),
+    });
+  });
+
+  test('comes from the newest catalog among the objects that are not ignored', async () => {
+    const described = (catalogIndex: number) => ({ catalogIndex, retention: { maxRecords: catalogIndex } });
+    await putObject(store, 0, 2, { described: false });
+    await putObject(store, 2, 4, { described: described(200) });
+    await putObject(store, 4, 6, { described: described(100) });
+    const ignored = await putObject(store, 6, 8, { described: described(300) });
+    const site = await Site.start();
+    const { stderr } = await restore(site, `--without ${ignored}`);
+    expect(stderr).toMatch(/t is not archived, so all its records stay on the disks.*archive\.url/);
+    expect((await site.client.admin.describeTopic('t')).retention).toEqual({ maxRecords: 200 });
+  });
+
+  test('gets a further growth from a higher --partitions, and refuses a lower one', async () => {
+    await putObject(store, 0, 4, { described: { partitions: 2, growths: [{ from: 1, tails: [9] }] } });
+    const site = await Site.start();
+    expect((await restore(site, '--partitions 1')).stderr).toContain('--partitions must be at least 2');
+    expect((await restore(site, '--partitions 4')).code).toBe(0);
+    expect((await site.client.admin.describeTopic('t')).growths).toEqual([{ from: 1, tails: [4] }, { from: 2 }]);
+    await site.client.topic('t', utf8).append({ partition: 3, value: 'new' });
+    const records = await listOf(site.client.topic('t', utf8).subscribe({ from: 'earliest', to: 'tail' }));
+    expect(records.map(({ value }) => value)).toEqual(['0', '1', '2', '3', 'new']);
+  });
+});
+
+test('with --keep-gaps, no single bad response loses a record', async () => {
+  for (const first of [0, 2, 4]) await putObject(store, first, first + 2);
+  const site = await Site.start();
+  const { read } = FolderStore.prototype;
+  let left = 0;
+  const spy = vi.spyOn(FolderStore.prototype, 'read').mockImplementation(async function (
+    this: FolderStore,
+    ...request
+  ) {
+    if (--left !== 0) return await read.apply(this, request);
+    if (request[1] === 0) return new Uint8Array(request[2]);
+    throw new StoreError('missing', 'a proxy has answered with 404');
+  });
+  onTestFinished(() => spy.mockRestore());
+  for (let bad = 1; left <= 0; bad++) {
+    left = bad;
+    expect((await restore(site, `--keep-gaps --as t${bad}`)).code).toBe(0);
+    expect(await valuesIn(site, 0, `t${bad}`), `read ${bad}`).toBe('0=0 1=1 2=2 3=3 4=4 5=5');
+  }
+});
+
+test('unreadable objects of another topic stop it only if that topic may have had the same name', async () => {
+  await putObject(store, 0, 2);
+  const other = { topic: 'other', topicId: 20 };
+  const oldest = await putObject(store, 0, 2, other);
+  const refused = [await putObject(store, 0, 2, { ...other, partition: 1 })];
+  const { read } = FolderStore.prototype;
+  const spy = vi.spyOn(FolderStore.prototype, 'read').mockImplementation(function (this: FolderStore, ...request) {
+    if (refused.includes(request[0])) throw new StoreError('refused', 'the object is in cold storage');
+    return read.apply(this, request);
+  });
+  onTestFinished(() => spy.mockRestore());
+  expect((await restore(undefined)).code).toBe(0);
+  refused.push(oldest);
+  expect((await restore(undefined)).stderr).toMatch(/id 20 cannot be read.*cold storage.*add --topic-id 7/);
+  expect((await restore(undefined, '--topic-id 7')).code).toBe(0);
 });
 
 test('it changes no existing topic, even an empty one', async () => {

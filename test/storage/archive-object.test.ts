@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { encodeArchivedTopic } from '../../src/protocol/archived-topic.ts';
 import { gapBatch } from '../../src/protocol/copied-batch.ts';
 import { crc32cPortable, encodeRecordBatch } from '../../src/protocol/index.ts';
 import {
@@ -11,6 +12,7 @@ import {
   entriesIn,
   INLINE_CODER,
   nameOf,
+  type ObjectHead,
   type ObjectSource,
   parseName,
   pooledCoder,
@@ -22,7 +24,7 @@ import { compactEntry, encodeEntry, entryBytes, isStorageError, type LogEntry } 
 import { compressedBatch, RECORDS } from '../support/compressed-batches.ts';
 import { asBatch, bytesOf } from '../support/storage-fixture.ts';
 
-const HEAD = { topic: 'orders', partition: 3 };
+const HEAD: ObjectHead = { topic: 'orders', partition: 3 };
 const FIRST = 1_000;
 
 interface Part {
@@ -67,14 +69,14 @@ function sourceOf(bytes: Uint8Array): ObjectSource & { reads: number } {
   };
 }
 
-async function written(entries: readonly LogEntry[], coder?: Coder, firstOffset = FIRST) {
+async function written(entries: readonly LogEntry[], coder?: Coder, firstOffset = FIRST, head = HEAD) {
   const { baseOffset, recordCount } = entries.at(-1)!.header;
   const key = { firstOffset, nextOffset: baseOffset + recordCount, generation: 0, id: '0123456789abcdef' };
   const chunks: Uint8Array[] = [];
   const all = (async function* () {
     yield* entries;
   })();
-  const object = await writeObject({ write: async (chunk) => void chunks.push(chunk) }, key, HEAD, all, coder);
+  const object = await writeObject({ write: async (chunk) => void chunks.push(chunk) }, key, head, all, coder);
   return { object, bytes: Buffer.concat(chunks) };
 }
 
@@ -104,14 +106,26 @@ test('a name tells its owner and its offsets, and sorts by them', () => {
   expect(parseName(`${name}.tmp`)).toBeUndefined();
 });
 
-test('the golden object is read, and written again up to the output of Brotli', async () => {
-  const hex = readFileSync(new URL('../golden/storage/archived-object.v1.hex', import.meta.url), 'utf8');
+const TOPIC = {
+  id: 12,
+  partitions: [0, 1, 2, 3],
+  growths: [{ from: 1, tails: [70] }, { from: 2 }, { from: 4 }],
+  retention: { maxBytes: 9_000_000, maxAgeMs: 86_400_000, maxRecords: 5_000 },
+  archive: { localMs: 1_000, localBytes: 2_000, isPaused: false },
+  kafka: { settings: { 'retention.bytes': '9000000', note: 'größer' }, replicationFactor: 2 },
+};
+
+test.each([
+  [1, HEAD],
+  [2, { ...HEAD, description: encodeArchivedTopic(TOPIC, 'c'.repeat(32), 345) }],
+])('the golden object of version %i is read, and written again up to the output of Brotli', async (version, head) => {
+  const hex = readFileSync(new URL(`../golden/storage/archived-object.v${version}.hex`, import.meta.url), 'utf8');
   const golden = Buffer.from(hex.replace(/\s/g, ''), 'hex');
   expect(await read(golden)).toEqual(digests(MIXED));
   const compress = async (): Promise<Uint8Array> => golden.subarray(4, 4 + golden.readUInt32LE(0));
-  const { object, bytes } = await written(MIXED, { ...INLINE_CODER, compress });
+  const { object, bytes } = await written(MIXED, { ...INLINE_CODER, compress }, FIRST, head);
   expect(bytes.toString('hex')).toBe(golden.toString('hex'));
-  expect((await readIndex(sourceOf(golden), 'o', object)).head).toEqual(HEAD);
+  expect((await readIndex(sourceOf(golden), 'o', object)).head).toEqual(head);
 });
 
 test('an object with any altered byte, or without its end, is refused', async () => {
@@ -127,7 +141,7 @@ test('an object with any altered byte, or without its end, is refused', async ()
 
 test('an object of a newer version is refused as such', async () => {
   const { object, bytes } = await written(MIXED);
-  const index = bytes.subarray(-44 - object.indexBytes, -44).fill(2, 0, 1);
+  const index = bytes.subarray(-44 - object.indexBytes, -44).fill(3, 0, 1);
   const digest = await INLINE_CODER.digest(index);
   await expect(readIndex(sourceOf(bytes), 'o', { ...object, digest })).rejects.toMatchObject({ code: 'UNSUPPORTED' });
 });

@@ -4,13 +4,13 @@ import { UsageError } from '../../../src/base/usage-error.ts';
 import { decodeRecords, LogError } from '../../../src/protocol/index.ts';
 import type { FoundPartition } from '../../../src/tools/archive/contents.ts';
 import { batchesOf, offsetNear, titleOf } from '../../../src/tools/archive/reader.ts';
-import { topicIdIn } from '../../../src/tools/archive/topic-survey.ts';
+import { lookUpTopic } from '../../../src/tools/archive/topic-lookup.ts';
 import type { Command, Invocation } from '../../cli/command.ts';
 import { parseStartPosition, type StartPosition } from '../../cli/times.ts';
 import { parseCount } from '../../cli/values.ts';
 import { type ConsumedRecord, FORMAT_FLAGS, formatOf, jsonFormat, jsonFormatOf } from '../consume/record-format.ts';
 import { STORE_FLAGS } from '../snapshot/open-store.ts';
-import { type OpenStore, partitionsIn, TOPIC_ID_FLAG, withStore } from './location.ts';
+import { listingOf, type OpenStore, TOPIC_ID_FLAG, withStore } from './location.ts';
 
 type Start = Exclude<StartPosition, 'latest'>;
 
@@ -72,11 +72,10 @@ async function select(
   partition: number | undefined,
 ): Promise<readonly FoundPartition[]> {
   const topic = invocation.argument('topic');
-  const all = await partitionsIn(store);
-  const id = topicIdIn(all, topic, topicId);
-  const named = all.filter((one) => one.head?.topic === topic && one.topicId === id);
+  const { partitions, nameless } = await lookUpTopic(store, await listingOf(store), { topic, topicId });
+  const named = partitions.filter(({ head }) => head !== undefined);
   const selected = named.filter(({ head }) => (partition ?? head!.partition) === head!.partition);
-  const unreadable = all.find((one) => one.head === undefined && (id ?? one.topicId) === one.topicId);
+  const unreadable = partitions.length === 0 ? nameless[0] : partitions.find(({ head }) => head === undefined);
   if (unreadable !== undefined && (partition === undefined || selected.length === 0)) {
     const remedy = 'Run "logdrive archive verify", and read the other partitions with --partition';
     throw new Error(`All objects of ${titleOf(unreadable)} are damaged, and may belong to ${topic}. ${remedy}.`);

@@ -21,7 +21,7 @@ import { type Column, renderDocument, renderTable } from '../../cli/render.ts';
 import { parseCount } from '../../cli/values.ts';
 import { STORE_FLAGS } from '../snapshot/open-store.ts';
 import { ARCHIVE_FLAGS, archiveSpecOf } from '../topic-archive.ts';
-import { clusterIdOf, partitionsIn, TOPIC_ID_FLAG, withStore } from './location.ts';
+import { clusterIdOf, listingOf, TOPIC_ID_FLAG, withStore } from './location.ts';
 
 interface Row extends OffsetRange {
   readonly partition: number;
@@ -51,7 +51,7 @@ export const archiveRestore: Command = {
     'dry-run': { kind: 'switch', description: "Only show each partition's range and gaps. This needs no cluster." },
     partitions: {
       kind: 'text',
-      description: 'The number of partitions that the topic had. Default: up to the last one with objects.',
+      description: 'The number of partitions that the topic had. Needed only if no object has that number.',
       placeholder: 'N',
     },
     replicas: {
@@ -69,10 +69,7 @@ export const archiveRestore: Command = {
   },
   examples: [
     ['$0 archive restore s3://acme/logdrive/CLUSTER_ID/ orders --dry-run', 'show what the archive has'],
-    [
-      '$0 archive restore s3://acme/logdrive/CLUSTER_ID/ orders --partitions 12 --archive-after 1d',
-      'restore the topic, and archive it again',
-    ],
+    ['$0 archive restore s3://acme/logdrive/CLUSTER_ID/ orders', 'restore the topic with its settings'],
   ],
   run: async (invocation) => {
     const { terminal, output } = invocation;
@@ -82,15 +79,22 @@ export const archiveRestore: Command = {
     const settings = { name, replicas: countIn(invocation, 'replicas', 1), archive: archiveSpecOf(invocation) };
     const selection = { topic, topicId: countIn(invocation, 'topic-id', 0), without: invocation.list('without') };
     await withStore(invocation, async (store) => {
-      const found = await partitionsIn(store);
+      const found = await listingOf(store);
       const clusterId = clusterIdOf(store);
       terminal.progress(`reading the indexes of ${topic}`);
       const survey = await surveyTopic(store, found, selection);
       terminal.clearProgress();
+      const { described } = survey;
       const partitions = survey.partitions.map((surveyed) => rowOf(surveyed, choices));
       for (const object of partitions.flatMap(({ damaged }) => damaged)) terminal.caution(`${object} is unreadable.`);
       const print = (isRestored: boolean, title: string): void => {
-        const document = { topic: name, source: { clusterId, topicId: survey.topicId }, isRestored, partitions };
+        const document = {
+          topic: name,
+          source: { clusterId, topicId: survey.topicId },
+          isRestored,
+          described,
+          partitions,
+        };
         terminal.out.writeText(renderDocument(output, document, () => `${title}\n${renderTable(COLUMNS, partitions)}`));
       };
       if (invocation.isOn('dry-run')) print(false, `${topic} (id ${survey.topicId}) in ${store.location}`);

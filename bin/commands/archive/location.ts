@@ -3,7 +3,12 @@ import { basename, resolve } from 'node:path';
 import { claimsIn } from '../../../src/base/archive-claims.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import { LogError } from '../../../src/protocol/index.ts';
-import { type FoundPartition, findPartitions } from '../../../src/tools/archive/contents.ts';
+import {
+  type FoundPartition,
+  type ListedPartition,
+  listPartitions,
+  withHeads,
+} from '../../../src/tools/archive/contents.ts';
 import type { Flags, Invocation } from '../../cli/command.ts';
 import { openStore } from '../snapshot/open-store.ts';
 
@@ -27,10 +32,15 @@ export async function withStore(invocation: Invocation, use: (store: OpenStore) 
 }
 
 /** Returns no partition only if nodes have claimed the store. @throws UsageError, LogError NOT_FOUND */
-export async function partitionsIn(store: OpenStore): Promise<readonly FoundPartition[]> {
-  const partitions = await findPartitions(store);
+export async function listingOf(store: OpenStore): Promise<readonly ListedPartition[]> {
+  const partitions = await listPartitions(store);
   if (partitions.length === 0 && (await claimsIn(store)).length === 0) throw await noArchive(store, 'archived records');
   return partitions;
+}
+
+/** Like listingOf(), but also reads one index per partition. */
+export async function partitionsIn(store: OpenStore): Promise<readonly FoundPartition[]> {
+  return await withHeads(store, await listingOf(store));
 }
 
 /** Objects do not name their cluster, so only the name of their folder does. @throws UsageError */
@@ -42,7 +52,7 @@ export function clusterIdOf({ location }: OpenStore): string {
 
 /** @throws UsageError, which lists the clusters if the location is their common folder. */
 export async function expectClusterFolder(store: OpenStore): Promise<void> {
-  if (!CLUSTER_ID.test(folderNameOf(store.location))) await partitionsIn(store);
+  if (!CLUSTER_ID.test(folderNameOf(store.location))) await listingOf(store);
   clusterIdOf(store);
 }
 

@@ -18,14 +18,17 @@ import { type Store, type StoredObject, StoreError } from '../../base/store.ts';
 
 export type FoundObject = StoredObject & ObjectOwner & ObjectKey;
 
-export interface FoundPartition extends ObjectOwner {
-  /** The topic's name and the partition's number. Undefined if the index of every object is damaged. */
-  readonly head: ObjectHead | undefined;
+export interface ListedPartition extends ObjectOwner {
   /** The lowest and the highest offsets of the objects. There may be gaps between them. */
   readonly firstOffset: number;
   readonly nextOffset: number;
   /** In the order of their first offsets. */
   readonly objects: readonly FoundObject[];
+}
+
+export interface FoundPartition extends ListedPartition {
+  /** The topic's name and the partition's number. Undefined if the index of every object is damaged. */
+  readonly head: ObjectHead | undefined;
 }
 
 export interface OffsetRange {
@@ -35,17 +38,27 @@ export interface OffsetRange {
 
 /** Lists the store, and reads one index per partition. @throws StoreError */
 export async function findPartitions(store: Store): Promise<readonly FoundPartition[]> {
+  return await withHeads(store, await listPartitions(store));
+}
+
+/** Reads no object. @throws StoreError */
+export async function listPartitions(store: Store): Promise<readonly ListedPartition[]> {
   const found: FoundObject[] = [];
   for await (const stored of store.list()) {
     const key = parseName(stored.name);
     if (key !== undefined) found.push({ ...stored, ...key });
   }
   const groups = groupBy(found, ({ groupId, topicId }) => `${groupId} ${topicId}`);
-  return await mapBounded(groups.values(), async (objects) => {
+  return Array.from(groups.values(), (objects) => {
     const { groupId, topicId, firstOffset } = objects[0]!;
     const nextOffset = objects.reduce((max, object) => Math.max(max, object.nextOffset), 0);
-    return { groupId, topicId, head: await headOf(store, objects), firstOffset, nextOffset, objects };
+    return { groupId, topicId, firstOffset, nextOffset, objects };
   });
+}
+
+/** Reads one index per partition. @throws StoreError; StorageError UNSUPPORTED */
+export function withHeads(store: Store, listed: readonly ListedPartition[]): Promise<readonly FoundPartition[]> {
+  return mapBounded(listed, async (partition) => ({ ...partition, head: await headOf(store, partition.objects) }));
 }
 
 async function headOf(store: Store, objects: readonly FoundObject[]): Promise<ObjectHead | undefined> {
@@ -74,9 +87,13 @@ export function gapsOf(range: OffsetRange, objects: readonly OffsetRange[]): rea
   return end < range.nextOffset ? [...gaps, { firstOffset: end, nextOffset: range.nextOffset }] : gaps;
 }
 
-/** @throws StorageError CORRUPT or UNSUPPORTED, StoreError */
+/**
+ * One bad response does not prove that an object is lost, so a second read decides.
+ * @throws StorageError CORRUPT or UNSUPPORTED, StoreError
+ */
 export async function indexOf(store: Store, { name, bytes }: FoundObject): Promise<ObjectIndex> {
-  return await readIndex(store, name, await readTrailer(store, name, bytes));
+  const read = async (): Promise<ObjectIndex> => await readIndex(store, name, await readTrailer(store, name, bytes));
+  return (await read().catch(unlessLost)) ?? (await read());
 }
 
 /** Whether an error says that an object is damaged, or was deleted after the listing. */

@@ -38,7 +38,7 @@ export async function* batchesOf(
   const { objects } = partition;
   let holding: FoundObject[] = [];
   let [next, appendTimeMs] = [from, 0];
-  for (let at = 0; next < to; ) {
+  for (let at = 0; next < to;) {
     for (; at < objects.length && objects[at]!.firstOffset <= next; at++) holding.push(objects[at]!);
     holding = holding.filter(({ nextOffset }) => nextOffset > next);
     const start = next;
@@ -62,8 +62,28 @@ export async function* batchesOf(
   }
 }
 
-/** Yields the batches of one object from an offset on. @throws StorageError CORRUPT or UNSUPPORTED, StoreError */
+/**
+ * Yields the batches of one object from an offset on. It counts as lost only if two reads fail at the same offset.
+ * @throws StorageError CORRUPT or UNSUPPORTED, StoreError
+ */
 export async function* batchesIn(store: Store, object: FoundObject, from: number): AsyncGenerator<ArchivedBatch> {
+  let next = from;
+  let failedAt: number | undefined;
+  for (;;) {
+    try {
+      for await (const batch of readOnce(store, object, next)) {
+        next = batch.nextOffset;
+        yield batch;
+      }
+      return;
+    } catch (error) {
+      if (!isLost(error) || failedAt === next) throw error;
+      failedAt = next;
+    }
+  }
+}
+
+async function* readOnce(store: Store, object: FoundObject, from: number): AsyncGenerator<ArchivedBatch> {
   const { name, bytes } = object;
   let next = from;
   for await (const [block, stored] of allBlocks(

@@ -1,16 +1,24 @@
 /** What a restore can take from the archive of one topic. This only reads the store, and needs no cluster. */
+import type { ObjectHead, ObjectIndex } from '../../../storage/archive/index.ts';
 import { countOf } from '../../base/format.ts';
 import { mapBounded } from '../../base/map-bounded.ts';
 import type { Store } from '../../base/store.ts';
 import { UsageError } from '../../base/usage-error.ts';
+import { type ArchivedTopic, decodeArchivedTopic, isNewer } from '../../protocol/archived-topic.ts';
 import { LogError } from '../../protocol/index.ts';
 import { type Conflict, findConflicts, type IndexedObject } from './conflicts.ts';
-import { type FoundObject, type FoundPartition, gapsOf, indexOf, type OffsetRange, unlessLost } from './contents.ts';
+import {
+  type FoundObject,
+  type FoundPartition,
+  gapsOf,
+  indexOf,
+  type ListedPartition,
+  type OffsetRange,
+  unlessLost,
+} from './contents.ts';
+import { lookUpTopic, type TopicSelection } from './topic-lookup.ts';
 
-export interface SurveyOptions {
-  readonly topic: string;
-  /** Selects one of several topics that had the name. */
-  readonly topicId?: number | undefined;
+export interface SurveyOptions extends TopicSelection {
   /** The names of the objects to ignore. */
   readonly without: readonly string[];
 }
@@ -32,25 +40,26 @@ export interface TopicSurvey {
   readonly partitions: readonly SurveyedPartition[];
   /** The lowest number of partitions that the topic can have had. */
   readonly partitionsMin: number;
+  /** The newest description in an object that is not ignored. Undefined if all those objects have version 1. */
+  readonly described: ArchivedTopic | undefined;
 }
 
 /**
  * Reads the index of each object of the topic, and the records that several objects have.
- * @param all The partitions of the store.
+ * @param listed The partitions of the store.
  * @throws LogError NOT_FOUND; UsageError if the options select no single topic; StoreError
  */
 export async function surveyTopic(
   store: Store,
-  all: readonly FoundPartition[],
+  listed: readonly ListedPartition[],
   options: SurveyOptions,
 ): Promise<TopicSurvey> {
   const { topic } = options;
-  const topicId = topicIdIn(all, topic, options.topicId);
-  if (topicId === undefined) {
+  const { partitions: logs } = await lookUpTopic(store, listed, options);
+  if (logs.length === 0) {
     const title = options.topicId === undefined ? topic : `${topic} with id ${options.topicId}`;
     throw new LogError('NOT_FOUND', `${store.location} has no records of topic ${title}.`);
   }
-  const logs = all.filter((log) => log.topicId === topicId);
   const without = new Set(options.without);
   const names = new Set(logs.flatMap(({ objects }) => objects.map(({ name }) => name)));
   const unknown = options.without.find((name) => !names.has(name));
@@ -62,23 +71,25 @@ export async function surveyTopic(
     const flags = nameless.map(({ name }) => `\n  --without ${name}`).join('');
     throw new Error(`${what}. Restore the objects in the store, or give up their records with:${flags}`);
   }
-  const partitionsMin = logs.reduce((max, { head }) => Math.max(max, (head?.partition ?? 0) + 1), 0);
+  let described: ArchivedTopic | undefined;
+  const readIndexed = async (object: FoundObject): Promise<IndexedObject> => {
+    const { head, blocks } = await indexOf(store, object);
+    const own = head.description === undefined ? undefined : decodeArchivedTopic(head.description);
+    if (own !== undefined && (described === undefined || isNewer(own, described))) described = own;
+    return indexed(object, blocks);
+  };
+  const count = logs.reduce((max, { head }) => Math.max(max, (head?.partition ?? 0) + 1), 0);
   const partitions: SurveyedPartition[] = [];
-  for (let partition = 0; partition < partitionsMin; partition++) {
+  for (let partition = 0; partition < count; partition++) {
     // A catalog that has lost entries may have given a partition a second log.
     const objects = logs.filter(({ head }) => head?.partition === partition).flatMap(objectsOf);
     objects.sort((a, b) => a.firstOffset - b.firstOffset);
-    if (objects.length > 0) partitions.push(await surveyPartition(store, topic, partition, objects));
+    if (objects.length === 0) continue;
+    const intact = await mapBounded(objects, (object) => readIndexed(object).catch(unlessLost));
+    partitions.push(await surveyPartition(store, { topic, partition }, objects, intact));
   }
-  return { topic, topicId, partitions, partitionsMin };
-}
-
-/** @returns undefined if no such topic has objects. @throws UsageError if several topics have the name. */
-export function topicIdIn(all: readonly FoundPartition[], topic: string, wanted?: number): number | undefined {
-  const named = all.filter(({ head, topicId }) => head?.topic === topic && (wanted ?? topicId) === topicId);
-  const ids = [...new Set(named.map(({ topicId }) => topicId))];
-  if (ids.length > 1) throw new UsageError(`several topics were named ${topic}: add --topic-id ${ids.join(' or ')}`);
-  return ids[0];
+  const partitionsMin = Math.max(count, described?.partitions ?? 0);
+  return { topic, topicId: logs[0]!.topicId, partitions, partitionsMin, described };
 }
 
 /** The size in a log of the records from an offset on. Records that several objects have count once. */
@@ -95,19 +106,18 @@ export function entryBytesFrom({ objects }: SurveyedPartition, from: number): nu
 
 async function surveyPartition(
   store: Store,
-  topic: string,
-  partition: number,
+  head: ObjectHead,
   found: readonly FoundObject[],
+  objects: readonly IndexedObject[],
 ): Promise<SurveyedPartition> {
   const { groupId, topicId, firstOffset } = found[0]!;
   const range = { firstOffset, nextOffset: found.reduce((max, { nextOffset }) => Math.max(max, nextOffset), 0) };
-  const objects = await mapBounded(found, (object) => withIndex(store, object).catch(unlessLost));
   const intact = new Set(objects.map(({ name }) => name));
   return {
     groupId,
     topicId,
-    head: { topic, partition },
-    partition,
+    head,
+    partition: head.partition,
     ...range,
     objects,
     gaps: gapsOf(range, objects),
@@ -116,8 +126,7 @@ async function surveyPartition(
   };
 }
 
-async function withIndex(store: Store, object: FoundObject): Promise<IndexedObject> {
-  const { blocks } = await indexOf(store, object);
+function indexed(object: FoundObject, blocks: ObjectIndex['blocks']): IndexedObject {
   return {
     ...object,
     entryBytes: blocks.reduce((sum, { entryBytes }) => sum + entryBytes, 0),

@@ -10,7 +10,7 @@ import type { Store } from '../../base/store.ts';
 import { UsageError } from '../../base/usage-error.ts';
 import { baseOffsetOf, gapBatch } from '../../protocol/copied-batch.ts';
 import { LogError } from '../../protocol/index.ts';
-import { findPartitions, gapsOf, type OffsetRange } from '../archive/contents.ts';
+import { gapsOf, listPartitions, type OffsetRange, withHeads } from '../archive/contents.ts';
 import { batchesOf } from '../archive/reader.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import type { SavedTopic } from './format.ts';
@@ -71,14 +71,17 @@ export async function findSkipped(
     throw new UsageError(`${what}. Add --archive URL, with the archive.url of cluster ${plan.clusterId}`);
   }
   const store = await openArchive?.(plan.clusterId);
-  const all = store === undefined ? [] : await findPartitions(store);
+  const all = store === undefined ? [] : await listPartitions(store);
   // A wrong URL must not pass for an archive that has lost everything.
   if (store !== undefined && all.length === 0) {
     const how = 'To restore only the records in the backup, replace --archive with --accept-missing';
     throw new LogError('NOT_FOUND', `${store.location} has no archived records. Check the URL. ${how}.`);
   }
+  const ids = new Set(needs.map(({ topic }) => topic.id));
+  const listed = all.filter(({ topicId }) => ids.has(topicId));
+  const logs = store === undefined ? [] : await withHeads(store, listed);
   const located = needs.map((need) => {
-    const found = all.find(({ topicId, head }) => topicId === need.topic.id && head?.partition === need.partition);
+    const found = logs.find(({ topicId, head }) => topicId === need.topic.id && head?.partition === need.partition);
     return { need, found, gaps: gapsOf(need, found?.objects ?? []) };
   });
   const missing = located.flatMap(({ need, gaps }) => gaps.map((gap) => `${nameOf(need)}: ${describeRange(gap)}`));

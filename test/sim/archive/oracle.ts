@@ -28,6 +28,8 @@ export class Committed {
   /** The highest index of a snapshot that any replica has stored. */
   snapshotIndex = 0;
   logStart = 0;
+  /** The log start before the topic was promoted, and its retention began to apply. */
+  copiedStart = 0;
   /** Every value that the log start has had. */
   readonly logStarts: Set<number> = new Set();
   tail = 0;
@@ -114,6 +116,7 @@ export class ArchiveOracle {
     if (group === CATALOG_GROUP) this.#wasTurnedOn ||= this.catalog.topics().some(({ archive }) => archive);
     committed.logStart = state.logStart;
     committed.logStarts.add(state.logStart);
+    if (this.catalog.topicOfGroup(group)?.mirror !== undefined) committed.copiedStart = state.logStart;
     committed.tail = state.highWatermark;
     if (header.kind === 'control') this.#listChanged(group, header.index, state);
     if (header.kind !== 'batch') return;

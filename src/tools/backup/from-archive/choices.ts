@@ -25,9 +25,13 @@ export const CHOICES_AT_DAMAGE: string = listed('Choose one of these, and repeat
 ]);
 
 /** @throws an error that names the choices, if the restore needs another one. */
-export function expectDecided({ topic, partitions, partitionsMin }: TopicSurvey, choices: Choices): void {
+export function expectDecided({ topic, partitions, partitionsMin, described }: TopicSurvey, choices: Choices): void {
+  if (choices.partitions === undefined && described === undefined) {
+    const what = `the objects of ${topic} do not say how many partitions it had, only that it had ${partitionsMin} or more`;
+    throw new UsageError(`${what}. Give the number with --partitions. Another number sends keys to other partitions`);
+  }
   if (choices.partitions !== undefined && choices.partitions < partitionsMin) {
-    const what = `the archive has records of partition ${partitionsMin - 1} of ${topic}`;
+    const what = `the archive shows that ${topic} had a partition ${partitionsMin - 1}`;
     throw new UsageError(`--partitions must be at least ${partitionsMin}, because ${what}`);
   }
   const conflicts = partitions.flatMap(({ partition, conflicts }) =>
@@ -53,19 +57,22 @@ export function startOf({ firstOffset, gaps }: SurveyedPartition, { atGaps }: Ch
 }
 
 /** What only the lost cluster knew. */
-export function unknownsOf({ partitions, partitionsMin }: TopicSurvey, choices: Choices): readonly string[] {
+export function unknownsOf({ partitions, partitionsMin, described }: TopicSurvey, choices: Choices): readonly string[] {
   const count = choices.partitions ?? partitionsMin;
   const archived = new Set(partitions.map(({ partition }) => partition));
   const empty = Array.from({ length: count }, (_, partition) => partition).filter((one) => !archived.has(one));
-  const assumed =
-    `Partitions without objects. The topic gets ${countOf(count, 'partition')}. If it had more, give that number ` +
-    'with --partitions, because another number sends keys to other partitions.';
+  const settings =
+    described === undefined
+      ? [
+          'When partitions were added. A new reader may get the older records of a key after its newer ones.',
+          "The topic's settings, such as its retention.",
+        ]
+      : [`Changes of the topic after its last upload. It had ${countOf(described.partitions, 'partition')} then.`];
   return [
-    ...(choices.partitions === undefined ? [assumed] : []),
     ...(empty.length > 0 ? [`The offsets of partitions without objects. These begin at 0: ${empty.join(', ')}.`] : []),
     'The newest records, which were not uploaded yet. New records reuse their offsets.',
-    'When partitions were added. A new reader may get the older records of a key after its newer ones.',
-    "The topic's settings, such as its retention, and its delayed records and schedules.",
+    ...settings,
+    "The topic's delayed records and schedules.",
     'The positions of consumer groups. Set them before the consumers start.',
     'Trims whose objects were not deleted yet. Those records return, so trim them again.',
   ];

@@ -126,4 +126,18 @@ export const TESTED_ARCHIVE_MUTANTS: readonly TestedMutant[] = [
       { file: 'src/node/archive/claims.ts', from: 'return !this.#isContested && strangers', to: 'return strangers' },
     ],
   },
+  {
+    id: 'archive-restore-guesses-partitions',
+    mistake: 'A restore from the archive ends the topic with the last partition that has an object.',
+    alone: ['archive'],
+    edits: [
+      { file: 'src/tools/archive/topic-survey.ts', from: 'Math.max(count, described?.partitions ?? 0)', to: 'count' },
+    ],
+  },
+  {
+    id: 'archive-restore-forgets-growths',
+    mistake: 'Archived objects do not say where their topic has grown.',
+    test: 'test/archive/restore.test.ts',
+    edits: [{ file: 'src/protocol/archived-topic.ts', from: '({ from }) => from < partitions', to: '() => false' }],
+  },
 ];

@@ -1,5 +1,6 @@
 /** Writes objects as a leader would. Each batch has two records, whose values begin with a mark and their offset. */
 import type { Store } from '../../../../src/base/store.ts';
+import type { ArchivedTopic } from '../../../../src/protocol/archived-topic.ts';
 import { encodeRecordBatch, patchBatch } from '../../../../src/protocol/index.ts';
 import { nameOf, writeObject } from '../../../../storage/archive/index.ts';
 import { crc32c, EMPTY_CHAIN, encodeEntry, type LogEntry } from '../../../../storage/index.ts';
@@ -14,7 +15,11 @@ export interface ObjectPlan {
   readonly startMs?: number;
   /** With 64 KiB, each batch is a block. */
   readonly valueBytes?: number;
+  /** By default, the topic ends with this partition. False writes an object of version 1. */
+  readonly described?: Partial<ArchivedTopic> | false;
 }
+
+export const CLUSTER_ID: string = 'c'.repeat(32);
 
 let written = 0;
 
@@ -39,7 +44,10 @@ export async function putObject(
   const key = { firstOffset, nextOffset, generation, id: (++written).toString(16).padStart(16, '0') };
   const name = nameOf({ groupId, topicId }, key);
   const writer = await store.create(name);
-  await writeObject(writer, key, { topic, partition }, entries());
+  const timelines = [{ clusterId: CLUSTER_ID, number: topicId, firstOffsets: [] }];
+  const usual = { catalogIndex: 1, partitions: partition + 1, growths: [], timelines, retention: {}, archive: {} };
+  const description = plan.described === false ? undefined : JSON.stringify({ ...usual, ...plan.described });
+  await writeObject(writer, key, { topic, partition, description }, entries());
   await writer.commit();
   return name;
 }
