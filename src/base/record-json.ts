@@ -48,6 +48,11 @@ const DELETION = 'to delete a key, send {"key": "...", "value": "", "isNull": tr
  * @throws LogError INVALID, naming the field and never its content.
  */
 export function recordOfJson(json: unknown, headersMax: number = RECORD_HEADERS_MAX): NewRecord {
+  if (typeof json === 'object' && json !== null && 'marker' in json) {
+    const remedy =
+      "run consume with --no-markers to skip deletions, or with --markers to delete the target's streams too";
+    throw new LogError('INVALID', `a record with the field marker is the deletion of a stream; ${remedy}`);
+  }
   const fields = objectOf(json, ACCEPTED_FIELDS, 'a record');
   if (fields.value === null) {
     throw new LogError('INVALID', `value must be a string, not null; ${DELETION}; to store JSON's null, send "null"`);

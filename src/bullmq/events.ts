@@ -70,7 +70,7 @@ export class Events {
     const tail = (await this.#topic.tail(0, { signal })).offset;
     const from = number >= TIME_MS_MIN ? { timestamp: number } : { offset: Math.max(0, Math.min(number - 1, tail)) };
     const partlyRead = number <= tail ? number - 1 : -1;
-    for await (const page of this.#topic.subscribe({ from, onTrimmed: 'earliest', signal }).batches()) {
+    for await (const page of this.#topic.subscribe({ from, onTrimmed: 'earliest', markers: false, signal }).batches()) {
       yield page.records.flatMap(({ offset, value }) =>
         this.#eventsOf(offset, value)
           .map(

@@ -140,6 +140,7 @@ export class RecordFeed {
       onTrimmed: 'earliest',
       // The console shows records, and builds no state from them.
       onMissedDeletions: 'warn',
+      markers: false,
       keepKeyOrder: false,
       signal,
     });

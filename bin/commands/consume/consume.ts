@@ -20,7 +20,15 @@ import { parseCount, parseReadLevels, parseSessionMs } from '../../cli/values.ts
 import { ARCHIVE_TIMEOUT_MS, evictedPartitions, findArchiveProblem } from './archive-problem.ts';
 import { printingCursor } from './cursor.ts';
 import { consumeInGroup } from './in-group.ts';
-import { FORMAT_FLAGS, formatOf, jsonFormat, jsonFormatOf, type RecordFormat, withMarkers } from './record-format.ts';
+import {
+  FORMAT_FLAGS,
+  formatOf,
+  jsonFormat,
+  jsonFormatOf,
+  type RecordFormat,
+  withDeletionNotices,
+  withMarkers,
+} from './record-format.ts';
 import { type Problem, StallDetector, type StallDetectorEnv, type StallDetectorOptions } from './stall-detector.ts';
 
 /** Timeout for requesting the state of the topic while no records arrive. */
@@ -58,7 +66,8 @@ export const consume: Command = {
     ...FORMAT_FLAGS,
     markers: {
       kind: 'switch',
-      description: 'Also print the markers that close, trim or delete streams; --json and %h show their kind.',
+      description:
+        'Print all markers of streams as stored. By default only deletions are shown, and with --no-markers none.',
     },
     'any-order': {
       kind: 'switch',
@@ -108,11 +117,12 @@ async function runConsume(invocation: Invocation): Promise<void> {
   const group = groupOf(invocation);
   const isOneServer = itemsOf(servers).length === 1 && group === undefined;
   const to = endOf(invocation);
-  const markers = invocation.isOn('markers');
+  const markers = invocation.given().markers === undefined ? 'delete' : invocation.isOn('markers');
+  const format = formatOf(invocation);
   const [offset, partition, count] = ['offset', 'partition', 'count'].map((flag) => invocation.text(flag));
   // The flags are parsed before connecting, because an invalid flag must fail at once.
   const plan: Plan = {
-    format: markers ? withMarkers(formatOf(invocation)) : formatOf(invocation),
+    format: markers === 'delete' ? withDeletionNotices(format, invocation.terminal) : withMarkers(format),
     markers,
     keepKeyOrder: !invocation.isOn('any-order'),
     onMissedDeletions: invocation.isOn('ignore-missed-deletions') ? 'warn' : 'error',
@@ -147,7 +157,7 @@ async function runConsume(invocation: Invocation): Promise<void> {
 
 interface Plan {
   readonly format: RecordFormat;
-  readonly markers: boolean;
+  readonly markers: 'delete' | boolean;
   readonly keepKeyOrder: boolean;
   readonly onMissedDeletions: 'warn' | 'error';
   readonly from: ReturnType<typeof parseStartPosition>;

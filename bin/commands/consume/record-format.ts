@@ -9,7 +9,9 @@
 import { withContent } from '../../../src/base/record-json.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import type { LogRecord, TopicInfo } from '../../../src/client/index.ts';
+import { markerIn } from '../../../src/protocol/index.ts';
 import type { Flags, Invocation } from '../../cli/command.ts';
+import type { Terminal } from '../../cli/terminal.ts';
 import { unescapeBytes } from '../../cli/values.ts';
 
 export type ConsumedRecord = LogRecord<Uint8Array>;
@@ -56,9 +58,18 @@ export function jsonFormatOf({ compaction, compactionOptions }: Partial<TopicInf
   return (record, write) => write(jsonLineOf(record, deletesByEmptyValue || record.isNull === true, wantsNulls));
 }
 
-/** Writes a marker as it is stored: with an empty value, and its kind in a header. */
+/** Writes a marker with an empty value. */
 export function withMarkers(format: RecordFormat): RecordFormat {
   return (record, write) => format(record.marker === undefined ? record : { ...record, value: NOTHING }, write);
+}
+
+/** Reports deletions on stderr, because on stdout they could not be told from records with empty values. */
+export function withDeletionNotices(format: RecordFormat, terminal: Pick<Terminal, 'warn'>): RecordFormat {
+  return (record, write) => {
+    if (record.marker === undefined) return format(record, write);
+    const stream = JSON.stringify(Buffer.from(record.key ?? NOTHING).toString());
+    terminal.warn(`logdrive: stream ${stream} was deleted at offset ${record.offset} of partition ${record.partition}`);
+  };
 }
 
 /** The document has the same fields as in the HTTP API, so that a line can be posted there. */
@@ -69,6 +80,8 @@ function jsonLineOf(record: ConsumedRecord, isNull?: boolean, marksHeaders?: boo
     offset: record.offset,
     timestamp: record.timestamp,
     ...(record.appendTime !== undefined && { appendTime: record.appendTime }),
+    // With --markers the kind is in a header, and the line can be appended again.
+    ...(record.marker !== undefined && markerIn(record.headers) === undefined && { marker: record.marker }),
   };
   return Buffer.from(`${JSON.stringify(withContent(place, record, isNull, marksHeaders))}\n`);
 }

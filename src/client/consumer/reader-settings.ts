@@ -1,13 +1,14 @@
 /** Checks the options that every subscription passes on to its readers. */
-import { LogError, shown } from '../../protocol/index.ts';
+import { LogError } from '../../protocol/index.ts';
 import { integer } from '../connection/options.ts';
+import { checkedMarkers } from '../records/decode.ts';
 import type { ReaderOptions } from './partition-reader.ts';
 import { type ReadingOptions, SUBSCRIBE_DEFAULTS } from './subscription.ts';
 
 const BUFFERED_BYTES_MIN = 64 * 1024;
 const BUFFERED_BYTES_MAX = 64 * 1024 * 1024;
 
-export type ReaderSettings = Pick<ReaderOptions, 'windowBytes' | 'onTrimmed' | 'missedDeletions' | 'hasMarkers'>;
+export type ReaderSettings = Pick<ReaderOptions, 'windowBytes' | 'onTrimmed' | 'missedDeletions' | 'markers'>;
 
 /** @param readers The number of readers that share the buffer now. @throws LogError INVALID */
 export function readerSettings(options: ReadingOptions, readers: () => number, group?: string): ReaderSettings {
@@ -19,7 +20,6 @@ export function readerSettings(options: ReadingOptions, readers: () => number, g
   if (onMissedDeletions !== 'warn' && onMissedDeletions !== 'error') {
     throw new LogError('INVALID', "onMissedDeletions is 'warn' or 'error'.");
   }
-  if (typeof markers !== 'boolean') throw new LogError('INVALID', `markers is true or false, not ${shown(markers)}.`);
   const bytes = options.maxBufferedBytes ?? SUBSCRIBE_DEFAULTS.maxBufferedBytes;
   integer('maxBufferedBytes', bytes, BUFFERED_BYTES_MIN, BUFFERED_BYTES_MAX);
   const windowBytes = (): number => Math.max(BUFFERED_BYTES_MIN, Math.floor(bytes / Math.max(1, readers())));
@@ -27,6 +27,6 @@ export function readerSettings(options: ReadingOptions, readers: () => number, g
     windowBytes,
     onTrimmed,
     missedDeletions: { isError: onMissedDeletions === 'error', group, hasWarned: false },
-    hasMarkers: markers,
+    markers: checkedMarkers(markers),
   };
 }

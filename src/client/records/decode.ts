@@ -1,5 +1,13 @@
 /** Decodes checked batches to records of the application. */
-import { type DecodedRecord, jobMarkIn, LogError, markerOf, RecordDecoder } from '../../protocol/index.ts';
+import {
+  type DecodedRecord,
+  jobMarkIn,
+  LogError,
+  MARKER_HEADER,
+  markerOf,
+  RecordDecoder,
+  shown,
+} from '../../protocol/index.ts';
 import type { ReceivedBatch } from '../connection/received-data.ts';
 import { type Decoder, encodesJson } from './codec.ts';
 import { type LogRecord, withAssumedMark } from './record.ts';
@@ -18,13 +26,26 @@ export interface RecordBatch<V, K = Uint8Array> {
   readonly token: string | undefined;
 }
 
+/** Which markers of streams a reader of the whole topic gets: the deletions, all or none. */
+export type Markers = 'delete' | boolean;
+
+/** @throws LogError INVALID */
+export function checkedMarkers(markers: Markers): Markers {
+  if (markers === 'delete' || typeof markers === 'boolean') return markers;
+  throw new LogError('INVALID', `markers is 'delete', true or false, not ${shown(markers)}.`);
+}
+
+/** A deletion without the header that makes it a marker, so that no copy of it can delete another topic's stream. */
+interface Deletion extends DecodedRecord {
+  readonly marker: 'delete';
+}
+
 interface ReadScope {
   /** Records at or after it are omitted. */
   readonly endOffset: number | undefined;
   /** Only this stream is read, also its markers. */
   readonly stream?: string | undefined;
-  /** Whether the markers of all streams are read. */
-  readonly hasMarkers?: boolean;
+  readonly markers?: Markers;
 }
 
 /**
@@ -53,16 +74,25 @@ export class NewRecords {
    * @throws LogError INVALID
    */
   next(max: number = Number.POSITIVE_INFINITY): DecodedRecord[] {
-    const { endOffset = this.#nextOffset, stream, hasMarkers = stream !== undefined } = this.#scope;
-    const isHidden = (record: DecodedRecord): boolean => !hasMarkers && markerOf(record) !== undefined;
+    const { endOffset = this.#nextOffset, stream, markers = stream !== undefined } = this.#scope;
+    const isFiltered = (record: DecodedRecord): boolean => markers !== true && markerOf(record) !== undefined;
+    const filtered = (record: DecodedRecord): readonly (DecodedRecord | Deletion)[] => {
+      if (record.offset >= endOffset) return [];
+      if (!isFiltered(record)) return [record];
+      return markerOf(record) === markers ? [deletionOf(record)] : [];
+    };
     for (;;) {
       const all = this.#decoder.next(max);
       const isToEnd = all.length === 0 || all.at(-1)!.offset < endOffset;
-      if (isToEnd && !all.some(isHidden)) return all;
-      const records = all.filter((record) => record.offset < endOffset && !isHidden(record));
+      if (isToEnd && !all.some(isFiltered)) return all;
+      const records = all.flatMap(filtered);
       if (records.length > 0 || !isToEnd) return records;
     }
   }
+}
+
+function deletionOf(record: DecodedRecord): Deletion {
+  return { ...record, headers: record.headers.filter(({ key }) => key !== MARKER_HEADER), marker: 'delete' };
 }
 
 export interface UndecodableRecord {
@@ -85,7 +115,7 @@ export async function inOrder<T>(values: readonly (T | Promise<T>)[]): Promise<r
  * @throws LogError INVALID that names the record, with the codec's error as cause; or rejects with it.
  */
 export function decodeRecord<V, K>(
-  record: DecodedRecord,
+  record: DecodedRecord | Deletion,
   { appendTime, isEmptyNull }: ReceivedBatch,
   topic: string,
   partition: number,
@@ -100,7 +130,7 @@ export function decodeRecord<V, K>(
     throw notRead({ topic, partition, offset }, codec, cause, ' Its key could not be decoded.');
   }
   try {
-    const marker = markerOf(record);
+    const marker = 'marker' in record ? record.marker : markerOf(record);
     const value =
       marker === undefined
         ? codec.decodeValue(record.value, { topic, partition, offset, timestamp, headers })

@@ -8,6 +8,7 @@ import {
   isBytes,
   JOB_OPTION_NAMES,
   LogError,
+  MARKER_HEADER,
   shown,
   textProblem,
 } from '../../protocol/index.ts';
@@ -149,6 +150,10 @@ export function encodeInto<V, K>(
   encodeContent(scratch, record, codec);
   const { headers } = record;
   const own = headers === undefined || headers === null ? NO_HEADERS : encodeHeaders(headers);
+  // A codec such as text() would turn the missing value of a marker into the empty one that makes it take effect.
+  if (record.value === undefined && scratch.isNull === undefined && own.some(({ key }) => key === MARKER_HEADER)) {
+    throw markerCopied();
+  }
   scratch.ownHeaders = own.length;
   scratch.headers = withTrace(own, settings.baggage);
   scratch.timestampMs = record.timestamp ?? platform.clock.nowMs();
@@ -160,6 +165,7 @@ export function encodeInto<V, K>(
  * @throws LogError INVALID if the codec fails.
  */
 export function encodeContent<V, K>(scratch: RecordScratch, record: NewRecord<V, K>, codec: Encoder<V, K>): void {
+  expectNoMarker(record);
   const { key } = record;
   const isNull = nullMarkOf(record);
   scratch.isNull = isNull === undefined ? undefined : FIELD_CHECKS.flag(isNull, 'isNull');
@@ -177,6 +183,17 @@ export function encodeContent<V, K>(scratch: RecordScratch, record: NewRecord<V,
   if (!(scratch.key === undefined || isBytes(scratch.key))) {
     throw notBytes('key', scratch.key, codec.contentType);
   }
+}
+
+/** Refuses a marker that was read, or a copy of one. @throws LogError INVALID */
+export function expectNoMarker(record: object): void {
+  if ('marker' in record && record.marker !== undefined) throw markerCopied();
+}
+
+function markerCopied(): LogError {
+  const what = 'The record is the marker of a stream, such as its deletion, and cannot be appended again.';
+  const remedy = "Skip records that have `marker`, or call delete() on the target's stream to pass a deletion on.";
+  return new LogError('INVALID', `${what} ${remedy}`);
 }
 
 /** Returns the partition that the caller has chosen. The position of a record that was read is no such choice. */
@@ -253,6 +270,7 @@ function checkFields(record: object): void {
       case 'topic':
       case 'offset':
       case 'appendTime':
+      case 'marker':
         break;
       default:
         throw unknownField(name);

@@ -41,6 +41,7 @@ _UNDECODED: Any = Ellipsis
 _DEPTH_MAX = 100
 #: These would make a copy stand for the original job, or end a stream.
 _UNCOPIED_HEADERS = {"logdrive-job", "logdrive-options", "logdrive-origin", "logdrive-queue", "logdrive.stream"}
+_DELETIONS = {"delete", "trim", "clear"}
 
 
 class _Null(bytes):
@@ -86,6 +87,10 @@ class _RepeatedHeaders(dict[str, str | bytes]):
         original = _RepeatedHeaders(self._rows)
         changed = {name: content for name, content in self.items() if original.get(name) != content}
         return [row for row in self._rows if row["key"] in self and row["key"] not in changed] + _rows_of(changed)
+
+
+class _DeletionHeaders(_RepeatedHeaders):
+    """The headers of a marker that deletes records. In a copy they would delete records of the target's stream."""
 
 
 class Record:
@@ -147,6 +152,11 @@ class Record:
 
         An append that gets this mapping as its `headers` stores all values of such a name.
         """
+        if self.marker in _DELETIONS:
+            return _DeletionHeaders(_header_rows(self))
+        return self._plain_headers()
+
+    def _plain_headers(self) -> Headers:
         headers = self._fields["headers"]
         return headers if isinstance(headers, dict) else _RepeatedHeaders(headers)
 
@@ -157,7 +167,8 @@ class Record:
     @property
     def marker(self) -> Key | None:
         """What a marker does to the stream of its key, such as "close" or "delete". None for any other record."""
-        return None if self.data else self.headers.get("logdrive.stream")
+        kind = self._plain_headers().get("logdrive.stream")
+        return None if kind is None or self.data else kind
 
     @property
     def timestamp(self) -> int:
@@ -222,6 +233,10 @@ def _check_portable(value: Any, depth: int) -> int:
 def encode_record(value: Any, key: Key | None, headers: Headers | None) -> Json:
     """Build the JSON form of a record. Bytes are stored as they are, any other value as JSON."""
     is_binary = isinstance(value, (bytes, bytearray, memoryview))
+    if is_binary and not value and isinstance(headers, _DeletionHeaders) and "logdrive.stream" in headers:
+        what = "The record is a marker that deletes records of its stream, and cannot be appended again."
+        remedy = "Skip records that have a marker, or call delete() on the target's stream to pass a deletion on."
+        raise LogError("INVALID", f"{what} {remedy}")
     fields: Json = {"valueBase64": b64encode(value).decode()} if is_binary else {"value": to_json(value)}
     if is_binary and isinstance(value, (_Null, _Empty)):
         fields["isNull"] = isinstance(value, _Null)
