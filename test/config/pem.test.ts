@@ -1,5 +1,5 @@
 /** Certificates and keys in the forms in which people have them. */
-import { createPrivateKey, generateKeyPairSync, type KeyExportOptions, X509Certificate } from 'node:crypto';
+import { createPrivateKey, generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { certificatesIn, pemTextOf } from '../../src/config/pem.ts';
 import { type TestCertificates, testCertificates } from '../support/certificates.ts';
@@ -43,7 +43,7 @@ test.each([
   ['Ed25519', 'pkcs8', () => generateKeyPairSync('ed25519')],
 ] as const)('a key in DER format is one in PEM: %s, %s', (_, type, generate) => {
   const { privateKey } = generate();
-  const der = privateKey.export({ format: 'der', type } as KeyExportOptions<'der'>);
+  const der = privateKey.export({ format: 'der', type });
   expect(createPrivateKey(pemTextOf(der as Buffer)).equals(privateKey)).toBe(true);
 });
 

@@ -58,9 +58,9 @@ test('a part is hashed over many event-loop ticks', async () => {
   const { update } = Hash.prototype;
   let [tickBytes, tickBytesMax] = [0, 0];
   const spy = vi.spyOn(Hash.prototype, 'update').mockImplementation(function (this: Hash, data, encoding) {
-    tickBytes += data.length;
+    tickBytes += Buffer.byteLength(data);
     tickBytesMax = Math.max(tickBytesMax, tickBytes);
-    setImmediate(() => (tickBytes -= data.length));
+    setImmediate(() => (tickBytes -= Buffer.byteLength(data)));
     return update.call(this, data, encoding);
   });
   onTestFinished(() => spy.mockRestore());

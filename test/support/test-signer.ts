@@ -1,5 +1,5 @@
 /** Signs JSON Web Tokens as issuers do, also with wrong claims and headers. */
-import { generateKeyPairSync, type JsonWebKey, type KeyObject, sign } from 'node:crypto';
+import { generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import type { PublicKey } from '../../src/protocol/index.ts';
 
 type Algorithm = 'EdDSA' | 'ES256' | 'RS256';

@@ -1,6 +1,6 @@
 /** Reads the options of the installed BullMQ from its type declarations, with the compiler. */
 import { join } from 'node:path';
-import { API, type Type, TypeFlags, type UnionType } from 'typescript/unstable/sync';
+import { API, type Type, TypeFlags, type UnionType } from 'typescript/sync';
 
 /** The options whose values belong to other libraries, or are refused or passed on whole. */
 const OPAQUE = /\.(connection|telemetry|parent|defaultJobOptions|jobsAddedMetricAttributes|worker\w+Options|\w+Date)$/;
@@ -10,7 +10,7 @@ export function declaredOptions(): string[] {
   const api = new API({ cwd: import.meta.dirname });
   try {
     const config = join(import.meta.dirname, 'tsconfig.json');
-    const { program, checker } = api.updateSnapshot({ openProjects: [config] }).getProject(config)!;
+    const { program, checker } = api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config)!;
     const file = checker.getSymbolAtLocation(program.getSourceFile(join(import.meta.dirname, 'types.ts'))!)!;
     const pathsOf = (type: Type, path: string): string[] => {
       const members = type.flags & TypeFlags.Union ? (type as UnionType).getTypes() : [type];

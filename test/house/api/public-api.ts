@@ -4,8 +4,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import * as ts from 'typescript/unstable/ast';
-import { API, type Project, SymbolFlags, type Symbol as TsSymbol } from 'typescript/unstable/sync';
+import * as ts from 'typescript/ast';
+import { API, type Project, SymbolFlags, type Symbol as TsSymbol } from 'typescript/sync';
 import { ROOT } from '../sources.ts';
 import { type DocComment, parseDocComment } from './doc-comment.ts';
 
@@ -42,7 +42,7 @@ export function readPublicApi(): readonly Item[] {
   const api = new API({ cwd: ROOT });
   try {
     const config = join(ROOT, 'tsconfig.build.json');
-    return new Reader(api.updateSnapshot({ openProjects: [config] }).getProject(config)!).read();
+    return new Reader(api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config)!).read();
   } finally {
     api.close();
   }
@@ -160,7 +160,10 @@ class Reader {
       : (node.heritageClauses ?? []).flatMap(({ types }) => [...types]);
     // Exported and built-in base types are named. The members of all others are listed with the item's own.
     const bases = heritage
-      .map((base) => ({ base, symbol: this.#resolved(checker.getSymbolAtLocation(base.expression)!) }))
+      .map((base) => {
+        const name = 'expression' in base ? base.expression : base.typeName;
+        return { base, symbol: this.#resolved(checker.getSymbolAtLocation(name)!) };
+      })
       .filter(
         ({ symbol }) =>
           this.#exported.has(symbol) || !(this.#isDocumented(symbol) || symbol.flags & SymbolFlags.TypeAlias),

@@ -1,6 +1,6 @@
 /** Converts the types of shapes.ts to JSON Schema, with the compiler. */
 import { join } from 'node:path';
-import { API, type Checker, SymbolFlags, type Type, TypeFlags, type TypeReference } from 'typescript/unstable/sync';
+import { API, type Checker, SymbolFlags, type Type, TypeFlags, type TypeReference } from 'typescript/sync';
 import { ROOT } from '../sources.ts';
 import type { Requests, Responses, Results } from './shapes.ts';
 
@@ -34,7 +34,7 @@ export function readSchemas(): Schemas {
   const api = new API({ cwd: ROOT });
   try {
     const config = join(ROOT, 'test/house/openapi/tsconfig.json');
-    const { program, checker } = api.updateSnapshot({ openProjects: [config] }).getProject(config)!;
+    const { program, checker } = api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config)!;
     const file = checker.getSymbolAtLocation(program.getSourceFile(join(ROOT, 'test/house/openapi/shapes.ts'))!)!;
     const converter = new Converter(checker);
     const read = <Key extends string>(name: Table): Record<Key, Schema> => {

@@ -121,7 +121,7 @@ export class VirtualNetwork {
       });
     };
     // Only the constructor registers a socket as the owner of a handle, so its marks are copied from a temporary one.
-    const temporary = new Socket({ handle: endpoint, manualStart: true } as SocketConstructorOpts);
+    const temporary = new Socket({ handle: endpoint as never, manualStart: true } as SocketConstructorOpts);
     for (const key of Object.getOwnPropertySymbols(endpoint)) Reflect.set(endpoint, key, socket);
     const asyncId = Object.getOwnPropertySymbols(temporary).find(
       ({ description }) => description === 'async_id_symbol',
@@ -140,7 +140,7 @@ export class VirtualNetwork {
     const endpoint = new Endpoint();
     endpoint.link(addressOf(address, port), client);
     client.link(addressOf(isIPv6(address) ? '::1' : '127.0.0.1', this.#nextPort++), endpoint);
-    const socket = new Socket({ handle: endpoint, allowHalfOpen: server.allowHalfOpen } as SocketConstructorOpts);
+    const socket = new Socket({ handle: endpoint as never, allowHalfOpen: server.allowHalfOpen });
     this.#attach(endpoint, socket);
     server._connections++;
     server.emit('connection', Object.assign(socket, { server, _server: server }));

@@ -21,7 +21,7 @@ export async function connectTo(address: string, ca?: string): Promise<Wire> {
     () => socket.end(),
   );
   socket.setNoDelay(true);
-  socket.on('data', (chunk) => wire.onData(chunk));
+  socket.on('data', (chunk: Buffer) => wire.onData(chunk));
   socket.on('error', () => socket.destroy()).on('close', () => wire.onClose());
   onTestFinished(() => void socket.destroy());
   await once(socket, ca === undefined ? 'connect' : 'secureConnect');
