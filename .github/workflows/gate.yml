@@ -10,4 +10,3 @@ jobs:
     uses: ./.github/workflows/stages.yml
     with:
       tiers: gate
-      node: '24'

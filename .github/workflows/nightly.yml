@@ -1,4 +1,4 @@
-# Runs every stage of .ci/stages. The gate uses Node.js 24, so this uses the oldest supported version.
+# Runs every stage of .ci/stages.
 name: nightly
 on:
   schedule:
@@ -11,7 +11,6 @@ jobs:
     uses: ./.github/workflows/stages.yml
     with:
       tiers: gate|all|advisory
-      node: '20'
 
   # The stage `platforms` has only stand-ins for these machines. Until a job has passed once, its failure is advisory.
   machines:
@@ -26,7 +25,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       - run: npm install
       - run: npx vitest run test/platforms/workflow.long.test.ts
         env:
@@ -52,6 +51,6 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       - run: npm run mutants -- --slice 15 --minutes 15

@@ -16,14 +16,9 @@ jobs:
 
   test:
     needs: version
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 22, 24]
     uses: ./.github/workflows/stages.yml
     with:
       tiers: gate|all
-      node: ${{ matrix.node }}
       scale: '1'
 
   # No job needs this one: a random seed can find an old fault at any time.
@@ -32,7 +27,6 @@ jobs:
     uses: ./.github/workflows/stages.yml
     with:
       tiers: advisory
-      node: '24'
       scale: '1'
 
   packages:
@@ -47,7 +41,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
           registry-url: https://registry.npmjs.org
       # npm compares the repository of a package with that of this run.
       - run: npm pkg set "repository=github:$GITHUB_REPOSITORY"

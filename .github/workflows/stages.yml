@@ -7,10 +7,6 @@ on:
         description: The tiers, separated by |
         type: string
         required: true
-      node:
-        description: The version of Node.js
-        type: string
-        required: true
       scale:
         description: TEST_SCALE
         type: string
@@ -46,7 +42,10 @@ jobs:
           fetch-depth: 0 # tests build the released versions from the history
       - uses: actions/setup-node@v4
         with:
-          node-version: ${{ inputs.node }}
+          node-version: 26
+      - uses: actions/setup-python@v6
+        with:
+          python-version: '3.15'
       - uses: mamba-org/setup-micromamba@v2 # for .ci/install-tools
       # Tests of namespaces and full disks need root.
       - env:
@@ -54,4 +53,4 @@ jobs:
           SCALE: ${{ inputs.scale }}
         run: |
           sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
-          sudo env "PATH=$PATH" TEST_NODE=node "TEST_SCALE=$SCALE" .ci/run "$STAGE"
+          sudo env "PATH=$PATH" "TEST_SCALE=$SCALE" .ci/run "$STAGE"

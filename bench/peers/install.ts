@@ -16,7 +16,6 @@ const VERSIONS = {
   kafka: '4.1.2',
 } as const;
 
-/** These versions support Node.js 20, except for pg-boss and @platformatic/kafka. */
 const PACKAGES: Readonly<Record<string, string>> = {
   '@nats-io/transport-node': '3.4.0',
   '@nats-io/jetstream': '3.4.0',

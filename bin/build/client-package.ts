@@ -29,7 +29,7 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
     absWorkingDir: root,
     bundle: true,
     platform: 'node',
-    target: 'node20.19',
+    target: 'node26',
     external: ['ws', '@node-rs/crc32'],
     // Names are kept for stack traces.
     minify: true,

@@ -1,5 +1,5 @@
 # An image of this checkout: docker build -f docs/deploy/Dockerfile -t logdrive .
-FROM node:24-slim AS build
+FROM node:26-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts
@@ -18,7 +18,7 @@ RUN npm run build \
   && npm prune --omit=dev --ignore-scripts \
   && mv node_modules /package
 
-FROM node:24-slim
+FROM node:26-slim
 COPY --from=build /package /opt/logdrive
 # A new volume gets the owner of its mount point. compose.secure.yaml uses /ca.
 RUN ln -s /opt/logdrive/bin/launch.cjs /usr/local/bin/logdrive \

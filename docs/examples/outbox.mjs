@@ -1,6 +1,5 @@
 /**
  * Orders that are in a database and in two topics, or nowhere, whatever ends when. Kill it at any time, and start it again.
- * The module node:sqlite needs Node.js 22.13.
  */
 import { randomUUID } from 'node:crypto';
 import { DatabaseSync } from 'node:sqlite';

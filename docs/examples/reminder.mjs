@@ -1,6 +1,5 @@
 /**
  * A payment reminder that commits with its order, and is canceled by name when the order is paid.
- * The module node:sqlite needs Node.js 22.13.
  */
 import { DatabaseSync } from 'node:sqlite';
 import { connect } from 'logdrive/client';

@@ -11,10 +11,10 @@ interface Locked {
   readonly engines?: { readonly node?: string };
 }
 
-test.for(['20.19.0', '22.12.0', '24.0.0'])('npm install prints no EBADENGINE warning on Node.js %s', (version) => {
+test('npm install prints no EBADENGINE warning on the oldest supported Node.js', () => {
   const packages = Object.entries<Locked>(JSON.parse(readFileSync('package-lock.json', 'utf8')).packages);
   const refusing = packages.filter(
-    ([, { optional, engines }]) => !optional && !satisfies(version, engines?.node ?? '*'),
+    ([, { optional, engines }]) => !optional && !satisfies('26.0.0', engines?.node ?? '*'),
   );
   expect(refusing.map(([path]) => path)).toEqual([]);
 });

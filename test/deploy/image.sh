@@ -2,7 +2,7 @@
 # Builds docs/deploy/Dockerfile with buildah, and runs a node and its health check in the image. It takes minutes, so CI
 # does not run it. It needs root and the tools of .ci/install-tools.
 #
-# No image is pulled: the base image is a stand-in with Node.js 24 and a few programs of this machine. Only `npm ci`
+# No image is pulled: the base image is a stand-in with Node.js and a few programs of this machine. Only `npm ci`
 # uses the network, with this machine's registry. The commands run in a chroot, without a container runtime.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -19,7 +19,7 @@ container="$(buildah from scratch)"
 root="$(buildah mount "$container")"
 mkdir -p "$root"/{bin,etc,root,usr/bin,usr/local}
 install -d -m 1777 "$root/tmp"
-cp -a "$(dirname "$(readlink -f "$TEST_TOOLS/bin/node24")")"/../{bin,lib} "$root/usr/local"
+cp -a "$(dirname "$(readlink -f "$(command -v node)")")"/../{bin,lib} "$root/usr/local"
 for name in sh env gzip install ln mv sleep tar touch; do cp -L "$(type -P "$name")" "$root/usr/bin"; done
 ln -s /usr/bin/sh "$root/bin/sh"
 ldd "$root"/usr/bin/* "$root/usr/local/bin/node" | grep -oP '(?<=\s)(/usr)?/lib\S+' | sort -u | xargs cp -L --parents -t "$root"

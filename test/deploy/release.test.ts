@@ -97,10 +97,9 @@ test('each stage is a job: the gate for a push, all at night, and no release wai
   expect(stagesOf(jobsOf('release').advisory)).toEqual(searches);
 });
 
-test('the image follows the packages, which follow the tests on every supported Node.js', () => {
+test('the image follows the packages, which follow the tests', () => {
   const { jobs } = parse(readFileSync(WORKFLOW, 'utf8'));
   expect([jobs.test.needs, jobs.packages.needs, jobs.image.needs]).toEqual(['version', 'test', 'packages']);
-  expect(jobs.test.strategy.matrix.node).toEqual([20, 22, 24]);
 });
 
 test('the tag must name the version', async () => {

@@ -69,7 +69,7 @@ function repository(stages = TIERS) {
   };
   const files = { ...FILES, '.ci/stages': stages, '../bin/npm': NPM, 'test/python/run.sh': NPM };
   for (const [path, text] of Object.entries(files)) write(path, text);
-  const base = { PATH: process.env.PATH, HOME: home, TEST_TOOLS: home, TEST_NODE: 'node' };
+  const base = { PATH: process.env.PATH, HOME: home, TEST_TOOLS: home };
   const shell = (line: string) => execFileSync('sh', ['-c', line], { cwd, env: base });
   shell('git init -q 2>&1 && git add -A');
   const run = (words: string[], env = {}) => {
@@ -137,7 +137,6 @@ test('a verdict holds only for the files and settings that it tested', () => {
     shell(undo);
   }
   expect(verdicts({ TEST_SCALE: '1' })).toBe(NONE);
-  expect(verdicts({ TEST_NODE: 'node24' })).toBe(NONE);
   shell('touch dist && git rm -q --cached src/a.ts');
   expect(verdicts()).toBe('ok,ok,ok');
 });

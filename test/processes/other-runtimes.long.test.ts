@@ -140,17 +140,13 @@ test.for(Object.entries(RUNTIMES))('all() in race() ends at its deadline on %s',
   expect(await run(plain, [runtime, ...flags, 'race.mjs'])).toBe('too late');
 });
 
-test.for(Object.keys(RUNTIMES).filter((name) => name.startsWith('node')))(
-  'a node runs on %s',
-  async (node, context) => {
-    skipWithout(context, node);
-    const command = [node, 'node_modules/.bin/logdrive', 'serve', '--bootstrap', '--data-dir', `data-${node}`];
-    const url = await serve(plain, '/readyz', (port) => [...command, '--listen', `127.0.0.1:${port}`]);
-    expect(JSON.parse(await run(plain, [node, 'app.mjs', url, 'chats']))).toEqual(APP_RESULT);
-    expect(await run(plain, [node, '--print', "typeof require('logdrive').createBroker"])).toBe('function');
-    expect(await run('.', [node, 'test/processes/support/buffer-load.mjs'])).toBe('young');
-  },
-);
+test('a node runs from the installed package', async () => {
+  const command = ['node', 'node_modules/.bin/logdrive', 'serve', '--bootstrap', '--data-dir', 'data'];
+  const url = await serve(plain, '/readyz', (port) => [...command, '--listen', `127.0.0.1:${port}`]);
+  expect(JSON.parse(await run(plain, ['node', 'app.mjs', url, 'chats']))).toEqual(APP_RESULT);
+  expect(await run(plain, ['node', '--print', "typeof require('logdrive').createBroker"])).toBe('function');
+  expect(await run('.', ['node', 'test/processes/support/buffer-load.mjs'])).toBe('young');
+});
 
 test.for(Object.entries(INSTALLERS))('%s installs the client and the command line', async ([tool, words], context) => {
   skipWithout(context, tool);
@@ -169,7 +165,8 @@ test.for(Object.entries(INSTALLERS))('%s installs the client and the command lin
   expect(await run(project, [tool, 'logdrive', 'topic', 'list', '--server', server])).toContain('chats');
 });
 
-test.for(['python3.10', 'python3.15'])('both Python clients work on %s', async (python, context) => {
+test('both Python clients work from the installed package', async (context) => {
+  const python = 'python3';
   skipWithout(context, python);
   const { client, port } = await startBroker();
   await client.admin.ensureQueue({ topic: 'orders', name: 'ship', history: true, maxDeliveries: 1 });

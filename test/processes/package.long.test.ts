@@ -80,7 +80,7 @@ function expectMainJob(project: string): void {
     platform: 'node',
     format: 'esm',
     packages: 'external',
-    target: 'node20',
+    target: 'node26',
   });
   const output = run(join(project, 'node_modules/logdrive'), process.execPath, outfile, '300');
   expect(output).toContain('The same bytes came back from every node.');

@@ -8,9 +8,8 @@ flags="$flags --no-memory-reducer --no-allocation-site-pretenuring"
 # Other jobs use the other cores, and later seeds need the code of rare workloads again.
 flags="$flags --single-threaded-gc --no-flush-bytecode --use-largepages=silent"
 
-# Without this flag, every 64 MiB of buffers start a full collection. Node.js 20 lacks it.
-buffers=--external-memory-accounted-in-global-limit
-if "$node" --v8-options | grep -e "$buffers" >/dev/null; then flags="$flags $buffers"; fi
+# Without this flag, every 64 MiB of buffers start a full collection.
+flags="$flags --external-memory-accounted-in-global-limit"
 
 # Each collection frees thousands of small buffers. glibc keeps them for reuse, on huge pages.
 export GLIBC_TUNABLES=glibc.malloc.tcache_count=30000:glibc.malloc.top_pad=67108864:glibc.malloc.hugetlb=1

@@ -52,7 +52,7 @@ async function bundled(): Promise<typeof Simulator> {
       platform: 'node',
       format: 'esm',
       packages: 'external',
-      target: 'node20',
+      target: 'node26',
       logLevel: 'warning',
     });
     return await import(pathToFileURL(outfile).href);

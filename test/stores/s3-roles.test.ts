@@ -21,7 +21,6 @@ import { settingsOf } from './support/settings.ts';
 const ROLE = 'arn:aws:iam::000000000000:role/backup';
 const KEYS = { AccessKeyId: 'ROLEKEY', SecretAccessKey: 'hush', Expiration: '2999-01-01T00:00:00Z' };
 const AS_JSON = JSON.stringify({ Code: 'Success', Version: 1, ...KEYS, Token: 'session', SessionToken: 'session' });
-const CAN_USE_PROXY = process.allowedNodeEnvironmentFlags.has('--use-env-proxy');
 
 const tag = (name: string, content: string): string => `<${name}>${content}</${name}>`;
 const FIELDS = Object.entries({ ...KEYS, SessionToken: 'session' }).map(([name, text]) => tag(name, text));
@@ -125,18 +124,14 @@ test('a refused role is reported with its cause, and closing the store ends a wa
   await failure;
 });
 
-test('with NODE_USE_ENV_PROXY, requests use the proxy, or a warning says that Node.js cannot', async () => {
+test('with NODE_USE_ENV_PROXY, requests use the proxy', async () => {
   const { open, proxy, asked, warnings, bucket, webIdentity } = await setUp();
   const keys = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 's', HTTP_PROXY: proxy };
   await namesOf(open(keys).list());
   await namesOf(open({ ...keys, NODE_USE_ENV_PROXY: '1', NO_PROXY: '127.0.0.1' }).list());
   expect([asked, bucket.requests.length]).toEqual([[], 2]);
   await namesOf(open({ ...webIdentity, HTTP_PROXY: proxy, NODE_USE_ENV_PROXY: '1' }).list());
-  expect([asked, warnings.at(-1)]).toEqual(
-    CAN_USE_PROXY
-      ? [['proxy for sts', 'proxy for the bucket'], undefined]
-      : [['sts'], expect.stringContaining('cannot use a proxy')],
-  );
+  expect([asked, warnings.at(-1)]).toEqual([['proxy for sts', 'proxy for the bucket'], undefined]);
 });
 
 test('no error quotes the password of a proxy that refuses a tunnel', async () => {
@@ -152,6 +147,6 @@ test('no error quotes the password of a proxy that refuses a tunnel', async () =
   for (const keys of [{ AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 's' }, webIdentity]) {
     const error = await namesOf(open({ ...keys, ...route }).list()).catch((failure: unknown) => failure);
     expect.soft(inspect(error, { depth: 9 })).not.toContain('hunter2');
-    if (CAN_USE_PROXY) expect.soft(String(error)).toContain(`via http://${host}: HTTP/1.1 407`);
+    expect.soft(String(error)).toContain(`via http://${host}: HTTP/1.1 407`);
   }
 });

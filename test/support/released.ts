@@ -61,17 +61,7 @@ interface Release {
 }
 
 export type Version =
-  | '0.1.0'
-  | '0.2.0'
-  | '0.3.0'
-  | '0.4.0'
-  | '0.5.0'
-  | '0.6.0'
-  | '0.7.0'
-  | '0.8.0'
-  | '0.9.0'
-  | '0.10.0'
-  | '0.11.0';
+  '0.1.0' | '0.2.0' | '0.3.0' | '0.4.0' | '0.5.0' | '0.6.0' | '0.7.0' | '0.8.0' | '0.9.0' | '0.10.0' | '0.11.0';
 
 const RELEASES: Readonly<Record<Version, Release>> = {
   '0.1.0': {
@@ -257,7 +247,7 @@ async function bundle(sources: string, output: string, { textWidth, modules }: R
     absWorkingDir: sources,
     bundle: true,
     platform: 'node',
-    target: 'node20.19',
+    target: 'node26',
     external: ['@node-rs/crc32', 'bullmq'],
     logLevel: 'error',
   };

@@ -10,10 +10,8 @@ const MiB = 1024 * 1024;
 const MEMORY_GOOD_BYTES = 512 * MiB;
 /** Flushes use up to three threads; reads need at least one more. */
 const THREADS_MIN = 4;
-/** The minimum minor version by major version, as in package.json. Later major versions have no minimum. */
-const NODE_MIN: Readonly<Record<number, number>> = { 20: 19, 22: 12 };
-const NODE_MAJOR_BOUNDED = 22;
-const NODE_TESTED: readonly number[] = [20, 22, 24, 26];
+/** The oldest major version, as in package.json. Newer versions are not tested. */
+const NODE_MAJOR = 26;
 
 /** @param softLimit undefined if it is unknown or unlimited. */
 export function checkOpenFiles({ softLimit }: { readonly softLimit: number | undefined }): Finding {
@@ -68,13 +66,13 @@ export function checkRuntime({
   /** UV_THREADPOOL_SIZE. The command line sets 12 if it is not set. */
   readonly threadPoolSize: number;
 }): Finding[] {
-  const [major = 0, minor = 0] = version.replace(/^v/, '').split('.').map(Number);
-  const isOld = major <= NODE_MAJOR_BOUNDED && minor < (NODE_MIN[major] ?? Infinity);
-  const node = isOld
-    ? failure('node', version, 'logdrive requires 20.19, or 22.12 or later')
-    : NODE_TESTED.includes(major)
-      ? ok('node', version)
-      : warning('node', version, `logdrive is tested on ${NODE_TESTED.join(', ')}`);
+  const major = Number.parseInt(version.slice(1), 10);
+  const node =
+    major < NODE_MAJOR
+      ? failure('node', version, `logdrive requires Node.js ${NODE_MAJOR} or later`)
+      : major === NODE_MAJOR
+        ? ok('node', version)
+        : warning('node', version, `logdrive is tested on Node.js ${NODE_MAJOR}`);
   const found = `UV_THREADPOOL_SIZE ${threadPoolSize}`;
   const threads =
     threadPoolSize < THREADS_MIN

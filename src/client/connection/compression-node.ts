@@ -1,4 +1,4 @@
-/** Compressed batches with the codecs of node:zlib, which has zstd from Node.js 22.15 on. */
+/** Compressed batches with the codecs of node:zlib. */
 import zlib from 'node:zlib';
 import { codecIn, withRecords } from '../../protocol/batch-codec.ts';
 import { BATCH_BYTES_MAX, BATCH_OVERHEAD_BYTES, type Crc32c, LogError } from '../../protocol/index.ts';
@@ -6,26 +6,17 @@ import type { Compress, Compression } from './platform.ts';
 
 type Coder = (bytes: Uint8Array, options: object) => Uint8Array;
 
-interface Zlib {
-  readonly gzipSync: Coder;
-  readonly gunzipSync: Coder;
-  readonly zstdCompressSync?: Coder;
-  readonly zstdDecompressSync?: Coder;
-}
-
 const GZIP = 1;
 const ZSTD = 4;
-const ZSTD_LEVEL_PARAMETER = 100;
-const ZSTD_WINDOW_LOG_PARAMETER = 101;
 /** The fastest level, because compression blocks the application's event loop. */
 const LEVEL = 1;
 /** The window covers the largest batch, because a node decodes a batch twice if it exceeds its window. */
-const ZSTD_PARAMETERS = { [ZSTD_LEVEL_PARAMETER]: LEVEL, [ZSTD_WINDOW_LOG_PARAMETER]: 22 };
+const ZSTD_PARAMETERS = { [zlib.constants.ZSTD_c_compressionLevel]: LEVEL, [zlib.constants.ZSTD_c_windowLog]: 22 };
 /** A node would rarely store a smaller batch compressed. */
 const BATCH_BYTES_MIN = 1024;
 
-export function nodeCompression(crc32c: Crc32c, coders: Zlib = zlib): Compression {
-  const { gzipSync, gunzipSync, zstdCompressSync, zstdDecompressSync } = coders;
+export function nodeCompression(crc32c: Crc32c): Compression {
+  const { gzipSync, gunzipSync, zstdCompressSync, zstdDecompressSync } = zlib;
   const decoders: Record<number, Coder | undefined> = { [GZIP]: gunzipSync, [ZSTD]: zstdDecompressSync };
   const compressor = (codec: number, encode: Coder, options: object): Compress => {
     return (batch) => {
@@ -37,8 +28,8 @@ export function nodeCompression(crc32c: Crc32c, coders: Zlib = zlib): Compressio
   };
   return {
     gzip: compressor(GZIP, gzipSync, { level: LEVEL }),
-    zstd: zstdCompressSync && compressor(ZSTD, zstdCompressSync, { params: ZSTD_PARAMETERS }),
-    codecs: (1 << GZIP) | (zstdDecompressSync === undefined ? 0 : 1 << ZSTD),
+    zstd: compressor(ZSTD, zstdCompressSync, { params: ZSTD_PARAMETERS }),
+    codecs: (1 << GZIP) | (1 << ZSTD),
     expand(batch) {
       const decode = decoders[codecIn(batch)];
       if (decode === undefined) return batch;

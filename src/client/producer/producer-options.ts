@@ -42,7 +42,7 @@ export interface ProducerOptions {
    * so later ones can be stored without them. Not with `id`. Default: false.
    */
   readonly autoResume?: boolean;
-  /** Compresses batches from 1 KiB on. Not in browsers, and `'zstd'` needs Node.js 22.15. Default: `'none'`. */
+  /** Compresses batches from 1 KiB on. Not in browsers. Default: `'none'`. */
   readonly compression?: 'none' | 'gzip' | 'zstd';
 }
 
@@ -142,8 +142,8 @@ export function producerSettings(options: ProducerOptions, codecs?: Compression)
 function compressorOf(name: unknown, codecs: Compression | undefined): Compress | undefined {
   if (name === 'none') return undefined;
   if (name !== 'gzip' && name !== 'zstd') throw new LogError('INVALID', "compression is 'none', 'gzip' or 'zstd'.");
-  if (codecs?.[name] !== undefined) return codecs[name];
-  throw new LogError('UNSUPPORTED', `This runtime lacks the compression '${name}'. Use '${codecs ? 'gzip' : 'none'}'.`);
+  if (codecs !== undefined) return codecs[name];
+  throw new LogError('UNSUPPORTED', `This runtime lacks the compression '${name}'. Use 'none'.`);
 }
 
 /** The id in the protocol, in hex: 16 random bytes, or the first 16 of the SHA-256 of the given name. */

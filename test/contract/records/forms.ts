@@ -25,7 +25,7 @@ const COMPRESS: Readonly<Record<CodecName, (plain: Buffer) => Buffer>> = {
   gzip: (plain) => zlib.gzipSync(plain),
   snappy: (plain) => snappy(plain),
   lz4,
-  zstd: (plain) => (zlib as unknown as { zstdCompressSync: typeof zlib.gzipSync }).zstdCompressSync(plain),
+  zstd: (plain) => zlib.zstdCompressSync(plain),
 };
 
 export function batchOf({ key, value, headers, timestamp = 1_000 }: Content, codec?: CodecName): Buffer {

@@ -1,6 +1,5 @@
 /** The first axis of the table: the kinds of records. */
 import { createHash } from 'node:crypto';
-import zlib from 'node:zlib';
 import type { CodecName } from '../../../src/protocol/decompress.ts';
 import { BATCH_BYTES_MAX, RECORD_BYTES_MAX, RECORD_HEADERS_MAX } from '../../../src/protocol/index.ts';
 
@@ -67,8 +66,7 @@ export const KINDS: Readonly<Record<string, Kind>> = {
   gzip: { codec: 'gzip', fill: COMPRESSIBLE },
   snappy: { codec: 'snappy', fill: COMPRESSIBLE },
   lz4: { codec: 'lz4', fill: COMPRESSIBLE },
-  // Node.js 20 cannot compress it.
-  ...('zstdCompressSync' in zlib && { zstd: { codec: 'zstd', fill: COMPRESSIBLE } }),
+  zstd: { codec: 'zstd', fill: COMPRESSIBLE },
 };
 
 /** @param anyKey The key, unless the kind has its own. */

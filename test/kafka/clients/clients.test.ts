@@ -1,6 +1,5 @@
 /** What every client must be able to do, and what it is told about the features that logdrive lacks. */
 import { hash } from 'node:crypto';
-import zlib from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { utf8 } from '../../../src/client/index.ts';
 import { codecIn } from '../../../src/protocol/batch-codec.ts';
@@ -11,8 +10,7 @@ import { bytesSentOn, type MeteredNode, startMeteredNode } from './metered-node.
 
 /** In the order of their numbers. */
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];
-/** Before Node.js 22.15, a node keeps zstd batches compressed only up to 128 KiB. */
-const COUNT = 'zstdDecompressSync' in zlib ? 200 : 90;
+const COUNT = 200;
 /** The hash keeps the compression ratio in the range in which a node stores a batch compressed. */
 const LINES = Array.from({ length: COUNT }, (_, at) => `key${at} ${`välue${hash('sha512', `${at}`)}`.repeat(10)}`);
 

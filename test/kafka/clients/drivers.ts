@@ -51,7 +51,7 @@ export const CONSUMER_PROTOCOL_CLIENTS: readonly ClientName[] = [
 
 export const HAS_CLIENTS: boolean =
   HAS_KAFKA &&
-  hasTools('node24', 'confluent-py', 'confluent-js', 'platformatic', 'aiokafka') &&
+  hasTools('confluent-py', 'confluent-js', 'platformatic', 'aiokafka') &&
   spawnSync('sh', ['-c', 'command -v kcat && command -v go']).status === 0;
 
 export const IDEMPOTENT: Properties = { 'enable.idempotence': true, acks: -1 };
@@ -74,7 +74,7 @@ const source = (name: string): string => resolve('test/kafka/clients/drivers', n
 const inGo = (name: string): string[] => ['go', '-C', source('go'), 'run', `./${name}`];
 
 export function inNode(tool: string, path: string): string[] {
-  return ['env', `NODE_PATH=${toolPath(tool)}`, 'node24', path];
+  return ['env', `NODE_PATH=${toolPath(tool)}`, process.execPath, path];
 }
 
 export function inPython(tool: string, path: string): string[] {

@@ -11,7 +11,7 @@ test.skipIf(!hasTools('nestjs-kafka'))(
   async () => {
     const guide = await Guide.follow('NestJS');
     const source = `const { readFileSync } = require('node:fs');\n${guide.block('js')}module.exports = options;`;
-    const command = ['node24', 'test/kafka/programs/apps/nestjs.cjs', guide.write('options.cjs', source)];
+    const command = [process.execPath, 'test/kafka/programs/apps/nestjs.cjs', guide.write('options.cjs', source)];
     const app = new Program('NestJS', command, { ...guide.envOf('shop'), NODE_PATH: toolPath('nestjs-kafka') });
 
     app.write(IDS.slice(0, 70));

@@ -20,15 +20,14 @@ export interface Target {
   readonly electionMs?: number;
 }
 
-function underWine(version: number, imitates: readonly string[]): Target {
-  const node = [WINE, join(TOOLS, `win${version}/bin/node.exe`)] as const;
-  return { name: `win${version}`, node, reports: 'win32 x64 native', installFlags: ['--os', 'win32'], imitates };
-}
-
 const STAND_INS: readonly Target[] = [
-  // With Node.js 20, a removed file keeps its name while it is open.
-  underWine(20, ['open-folders', 'scanner', 'ctrl-c']),
-  underWine(24, ['open-folders', 'scanner']),
+  {
+    name: 'windows',
+    node: [WINE, join(TOOLS, 'windows/bin/node.exe')],
+    reports: 'win32 x64 native',
+    installFlags: ['--os', 'win32'],
+    imitates: ['open-folders', 'scanner', 'ctrl-c'],
+  },
   {
     name: 'macos',
     // A shell of macOS starts with this limit of open files.

@@ -1,12 +1,9 @@
-/** A program that uses the installed client, and the runtimes of .ci/tools that run it. */
+/** A program that uses the installed client, and the runtimes that run it. */
 import { readFileSync } from 'node:fs';
 
 /** The arguments of each runtime before the program's name. */
 export const RUNTIMES = {
-  'node20.19': [],
-  'node22.12': [],
-  node24: [],
-  node26: [],
+  node: [],
   bun: ['--no-install'],
   deno: ['run', '--no-lock', '--allow-net', '--allow-env', '--allow-read'],
 } as const;

@@ -1,5 +1,4 @@
 /** Finds the fast paths of the codecs that a runtime cannot take. It also runs as a bundle in other runtimes. */
-import zlib from 'node:zlib';
 import { CODECS, decompress } from '../../../src/protocol/decompress.ts';
 import { newWorkspace } from '../../../src/protocol/fast-loops.ts';
 import { releaseOutput } from '../../../src/protocol/zlib-internals.ts';
@@ -17,7 +16,7 @@ export async function fastPathsIn(): Promise<FastPaths> {
   const missing = newWorkspace(1).loops === undefined ? ['WebAssembly'] : [];
   const large = Buffer.alloc(100_000, PLAIN);
   let isIntact = crc32c(large) === crc32cPortable(large);
-  for (const codec of ['gzip', 'snappy', 'lz4', ...('zstdDecompressSync' in zlib ? ['zstd' as const] : [])] as const) {
+  for (const codec of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
     const expand = (): Uint8Array => decompress(CODECS[codec], FRAMES[codec], 1 << 20);
     const first = expand();
     isIntact &&= PLAIN.equals(first);

@@ -46,6 +46,6 @@ def save_examples(directory):
 
 def run_typescript(source, *arguments):
     """Run a module that imports the support code of the TypeScript tests, and return what it prints."""
-    flags = ["--bundle", "--platform=node", "--format=esm", "--packages=external", "--target=node20"]
+    flags = ["--bundle", "--platform=node", "--format=esm", "--packages=external", "--target=node26"]
     bundle = output_of("node_modules/.bin/esbuild", *flags, "--log-level=error", input=source)
     return output_of("node", "--input-type=module", "-", *arguments, input=bundle).strip()

@@ -57,7 +57,7 @@ export class MutantSimulator {
     const kinds = [...(losses ?? regions ?? []), ...(limits.kinds?.split(',') ?? [])];
     const end = limits.firstSeed + limits.seeds;
     let passed = 0;
-    for (let firstSeed = limits.firstSeed; firstSeed < end; ) {
+    for (let firstSeed = limits.firstSeed; firstSeed < end;) {
       const changed = new SimulatorProcess(bundle);
       const search = { ...mode, kinds, firstSeed, seeds: end - firstSeed, minutes };
       const found = await changed.search(search, () => passed++).finally(() => changed.close());
@@ -97,7 +97,7 @@ export class MutantSimulator {
       bundle: true,
       platform: 'node',
       format: 'esm',
-      target: 'node20',
+      target: 'node26',
       packages: 'external',
       logLevel: 'error',
       plugins: [this.#patching()],

@@ -11,8 +11,6 @@ export interface Sample {
   readonly bytes: Buffer;
 }
 
-const { zstdCompressSync } = zlib as { zstdCompressSync?: typeof zlib.gzipSync };
-
 export function randomBytes(random: Prng, count: number): Buffer {
   return Buffer.from(Array.from({ length: count }, () => random.below(256)));
 }
@@ -72,5 +70,5 @@ export const FORMATS: Readonly<Record<string, (random: Prng) => Sample>> = {
     const blocks = [plain.subarray(0, 300), plain.subarray(300)].map((part) => sized(compress(part)));
     return Buffer.concat([Buffer.from('\x82SNAPPY\0', 'latin1'), int(1), int(1), ...blocks]);
   }),
-  ...(zstdCompressSync && { zstd: by(CODECS.zstd, zstdCompressSync) }),
+  zstd: by(CODECS.zstd, zlib.zstdCompressSync),
 };

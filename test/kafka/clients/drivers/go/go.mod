@@ -1,6 +1,6 @@
 module drivers
 
-go 1.26.8
+go 1.27
 
 require (
 	github.com/Shopify/sarama v1.38.1
