@@ -123,6 +123,13 @@ export class ByteReader {
     return this.#bytes[this.#take(1)]!;
   }
 
+  /** Skips the next byte if it has this value. */
+  skips(byte: number): boolean {
+    const isNext = this.#bytes[this.#at] === byte;
+    if (isNext) this.#at += 1;
+    return isNext;
+  }
+
   u32(): number {
     return this.#u32At(this.#take(4));
   }

@@ -10,13 +10,19 @@ import type { NodeContext } from '../node/index.ts';
 import { entriesIn, type FoundEnd, isOutOfHandles, isStorageError, UnacceptedLoss } from '../partition/index.ts';
 import { type FieldsOf, type LogEndInfo, type LogEndList, LogError } from '../protocol/index.ts';
 
+export interface LogEndParts {
+  onCatalogOpened(): void;
+  /** Raises the cluster's floor of fencing tokens, if the catalog has a leader. */
+  raiseTokenFloor(): Promise<void>;
+}
+
 export class LogEndOperations {
   readonly #context: NodeContext;
-  readonly #onCatalogOpened: () => void;
+  readonly #parts: LogEndParts;
 
-  constructor(context: NodeContext, onCatalogOpened: () => void) {
+  constructor(context: NodeContext, parts: LogEndParts) {
     this.#context = context;
-    this.#onCatalogOpened = onCatalogOpened;
+    this.#parts = parts;
   }
 
   list(): LogEndList {
@@ -51,6 +57,8 @@ export class LogEndOperations {
       const what = `Log ${log} has lost ${end.lostEntries} entries, not ${lostEntries}: list the log ends again.`;
       throw new LogError('VERSION_CONFLICT', what);
     }
+    // The next leader may be a replica that never had the lost entries, and so knows of no loss.
+    if (log !== CATALOG_GROUP && end.state === 'waiting') await this.#parts.raiseTokenFloor();
     try {
       await host.acceptEnd(log);
     } catch (cause) {
@@ -61,7 +69,7 @@ export class LogEndOperations {
     }
     const { state, nextOffset } = end;
     env.logger.warn({ group: log, lostEntries, nextOffset }, 'an administrator has accepted the end of a log');
-    if (log === CATALOG_GROUP && state === 'stopped') this.#onCatalogOpened();
+    if (log === CATALOG_GROUP && state === 'stopped') this.#parts.onCatalogOpened();
     return { node, log, lostEntries };
   }
 

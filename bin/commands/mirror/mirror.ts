@@ -6,8 +6,9 @@ import { type Client, connect, createClient, nodePlatform } from '../../../src/c
 import { itemsOf } from '../../../src/config/text.ts';
 import { isCovered } from '../../../src/protocol/index.ts';
 import { expectLevelMin } from '../../../src/tools/copy/level-check.ts';
+import { PRODUCERS_START_OVER } from '../../../src/tools/copy/start-over.ts';
 import { runMirror } from '../../../src/tools/mirror/mirror.ts';
-import { PROMOTION_NOTICES, type Promoted, promote } from '../../../src/tools/mirror/promotion.ts';
+import { type Promoted, promote } from '../../../src/tools/mirror/promotion.ts';
 import { demotedIn, reinstate, reinstateUnchecked } from '../../../src/tools/mirror/reinstatement.ts';
 import type { Lags } from '../../../src/tools/mirror/session.ts';
 import { readStatus, type StatusRow } from '../../../src/tools/mirror/status.ts';
@@ -291,7 +292,7 @@ function failWith({ terminal }: Invocation, problems: readonly string[]): void {
 function print({ terminal, output }: Invocation, promoted: readonly Promoted[]): void {
   if (promoted.length === 0) throw new UsageError('no topic of these is a copy');
   terminal.out.writeText(renderDocument(output, promoted, () => describe(promoted)));
-  for (const line of PROMOTION_NOTICES) terminal.info(line);
+  terminal.info(PRODUCERS_START_OVER);
 }
 
 function describe(promoted: readonly Promoted[]): string {

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { type Client, nodePlatform } from '../../../src/client/index.ts';
 import { logdriveOk } from '../../support/command.ts';
-import { createJobs, Scene } from '../backup/support/scene.ts';
+import { Scene } from '../backup/support/scene.ts';
 import { copy, listOf, Region } from '../mirror/support.ts';
 
 /** Saves the topics of one region, and restores them in another. */
@@ -18,32 +18,21 @@ async function promote(from: Region, to: Region): Promise<void> {
   await to.promote();
 }
 
-test('a restore into another cluster says that fencing tokens and producer ids start over', async () => {
+test('a restore into another cluster says that producer ids start over', async () => {
   await using scene = await Scene.start();
   await scene.source.admin.createTopic({ name: 'orders' });
   await scene.save();
   await scene.restore();
-  expect(scene.lines.join('\n')).toMatch(/producer ids start over.*\nthe fencing tokens of locks, groups and jobs/);
+  expect(scene.lines.join('\n')).toMatch(/producer ids start over/);
 });
 
-test.each([true, false])('a restore into its own cluster names only the tokens of jobs: %s', async (hasQueue) => {
-  await using scene = await Scene.startOneCluster();
-  if (hasQueue) await createJobs(scene.source, ['mail']);
-  else await scene.source.admin.createTopic({ name: 'orders' });
-  await scene.save();
-  await scene.source.admin.deleteTopic('orders');
-  await scene.restore('backup', { topics: ['orders'] });
-  const lines = scene.lines.filter((line) => line.includes('fencing'));
-  expect(lines).toEqual(hasQueue ? [expect.stringContaining('job.grant')] : []);
-});
-
-test('a promotion says that fencing tokens and producer ids start over', async () => {
+test('a promotion says that producer ids start over', async () => {
   await using eu = await Region.start();
   await using us = await Region.start();
   await eu.admin.createTopic({ name: 'orders' });
   await copy(eu, us, ['orders']);
   const { stderr } = await logdriveOk(['mirror', 'promote', '--to', new URL(us.url).host, '-t', 'orders']);
-  expect(`${stderr}`).toMatch(/fencing tokens .* start over.*\nproducer ids start over/);
+  expect(`${stderr}`).toMatch(/producer ids start over/);
 });
 
 test('a failback names the queues and groups that were deleted after a restore, and keeps them', async () => {

@@ -372,7 +372,7 @@ export class AssignedMembers {
 /** Returns the grant of a partition that a member has owned without a break since a log index. */
 function grantOf(group: Group, id: string, index: number, key: PartitionKey): number | undefined {
   const row = rowOf(group, key);
-  return row?.owner === id && row.grant <= index ? row.grant : undefined;
+  return row?.owner === id && (row.grantedAt ?? row.grant) <= index ? row.grant : undefined;
 }
 
 function without(topicIds: readonly number[], before: readonly number[]): readonly number[] {

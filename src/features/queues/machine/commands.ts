@@ -1,6 +1,18 @@
 /** Byte layouts of the work queue commands. A new command needs a new tag and a feature level. */
 import { MalformedBytes } from '../../../base/byte-fields.ts';
-import { encode, flag, type Layout, list, readWhole, struct, text, union, varint } from '../../../machines/index.ts';
+import {
+  encode,
+  flag,
+  floored,
+  type Layout,
+  list,
+  readWhole,
+  struct,
+  text,
+  union,
+  varint,
+  type WithFloor,
+} from '../../../machines/index.ts';
 import { EXPORTED_STATES, type FinishedJobs, JOB_OUTCOMES } from '../../../protocol/index.ts';
 import { ADMITTED_JOB } from './admission-commands.ts';
 import { FILTERED_LIST } from './enqueues.ts';
@@ -242,11 +254,13 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   ],
 });
 
-export function encodeQueueCommand(command: QueueCommand): Uint8Array {
-  return encode(COMMAND, command);
+const FLOORED = floored(COMMAND);
+
+export function encodeQueueCommand(command: WithFloor<QueueCommand>): Uint8Array {
+  return encode(FLOORED, command);
 }
 
 /** @throws UnsupportedEntry for anything that this version does not write. */
-export function decodeQueueCommand(bytes: Uint8Array): QueueCommand {
-  return readWhole(bytes, 'a command of a work queue', COMMAND.read);
+export function decodeQueueCommand(bytes: Uint8Array): WithFloor<QueueCommand> {
+  return readWhole(bytes, 'a command of a work queue', FLOORED.read);
 }

@@ -7,14 +7,14 @@
  * delivery states. Version 2 adds postponed and dead jobs and their errors, and version 3 the names that jobs wait for.
  * Version 4 adds the duration of leases, the removed and replaced jobs, the order barrier, the dead-letter topic
  * and the outcomes. The cuts follow the barrier. Version 5 adds the queue's feature level, and with it the times at
- * which jobs became due and the late outcomes. The admitted jobs, the state of enqueues.ts and the wide gaps may
- * precede the queues, and the carried jobs may follow them, each under a name that no queue has.
+ * which jobs became due and the late outcomes. The admitted jobs, the state of enqueues.ts, the wide gaps and the
+ * Tokens may precede the queues, and the carried jobs may follow them, each under a name that no queue has.
  *
  * Every version is read, and only the last one is written.
  */
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
-import { UnsupportedEntry } from '../../../machines/index.ts';
+import { FIRST_TOKENS, TOKENS, type Tokens, UnsupportedEntry } from '../../../machines/index.ts';
 import { READY_TIMES_LEVEL } from '../../../protocol/feature-level.ts';
 import type { Admitted } from './admitted.ts';
 import { Carried } from './carried.ts';
@@ -34,6 +34,7 @@ const VERSION_WITH_LEVEL = 5;
 const ADMITTED = '.admitted';
 const ENQUEUES = '.enqueues';
 const GAPS = '.gaps';
+const RAISED_TOKENS = '.tokens';
 const CARRIED = '.carried';
 /** How many open records are encoded or decoded between two yields. */
 const RECORDS_PER_YIELD = 2_000;
@@ -55,6 +56,14 @@ export interface SharedState {
   readonly admitted?: ReturnType<Admitted['freeze']>;
   readonly enqueues?: ReturnType<Enqueues['freeze']>;
   readonly gaps?: readonly OffsetRange[] | undefined;
+  readonly tokens?: Tokens | undefined;
+}
+
+interface DecodedState {
+  readonly queues: Queue[];
+  readonly gaps: readonly OffsetRange[];
+  readonly tokens: Tokens;
+  readonly carried?: Carried;
 }
 
 export function* encodeState(queues: readonly Queue[], shared: SharedState = {}): Chunked<Uint8Array> {
@@ -66,9 +75,9 @@ export function* encodeState(queues: readonly Queue[], shared: SharedState = {})
 export function* writeState(
   writer: ByteWriter,
   queues: readonly Queue[],
-  { carried, admitted, enqueues, gaps }: SharedState,
+  { carried, admitted, enqueues, gaps, tokens }: SharedState,
 ): Chunked<void> {
-  const hasSharedState = (carried ?? admitted ?? enqueues ?? gaps) !== undefined;
+  const hasSharedState = (carried ?? admitted ?? enqueues ?? gaps ?? tokens) !== undefined;
   // The state before the first command.
   if (queues.length === 0 && !hasSharedState) return;
   writer.u8(VERSION_WITH_LEVEL);
@@ -83,6 +92,10 @@ export function* writeState(
   if (gaps !== undefined) {
     writer.text(GAPS);
     RANGES.write(writer, gaps);
+  }
+  if (tokens !== undefined) {
+    writer.text(RAISED_TOKENS);
+    TOKENS.write(writer, tokens);
   }
   for (const queue of queues) {
     writer.text(queue.name);
@@ -116,18 +129,15 @@ export function* writeState(
  * @param enqueues An empty instance too.
  * @throws UnsupportedEntry for a state of a newer version.
  */
-export function* decodeState(
-  bytes: Uint8Array,
-  admitted: Admitted,
-  enqueues: Enqueues,
-): Chunked<{ readonly queues: Queue[]; readonly gaps: readonly OffsetRange[]; readonly carried?: Carried }> {
-  if (bytes.length === 0) return { queues: [], gaps: [] };
+export function* decodeState(bytes: Uint8Array, admitted: Admitted, enqueues: Enqueues): Chunked<DecodedState> {
+  if (bytes.length === 0) return { queues: [], gaps: [], tokens: FIRST_TOKENS };
   const reader = new ByteReader(bytes);
   const version = reader.u8();
   if (version < FIRST_VERSION || version > VERSION_WITH_LEVEL)
     throw new UnsupportedEntry(`a state of work queues of version ${version}`);
   const queues: Queue[] = [];
   let gaps: readonly OffsetRange[] = [];
+  let tokens = FIRST_TOKENS;
   while (!reader.isAtEnd) {
     const name = reader.text();
     if (name === ADMITTED || name === ENQUEUES) {
@@ -138,7 +148,11 @@ export function* decodeState(
       gaps = RANGES.read(reader);
       continue;
     }
-    if (name === CARRIED) return { queues, gaps, carried: yield* Carried.decode(reader) };
+    if (name === RAISED_TOKENS) {
+      tokens = TOKENS.read(reader);
+      continue;
+    }
+    if (name === CARRIED) return { queues, gaps, tokens, carried: yield* Carried.decode(reader) };
     const id = reader.varint();
     const next = reader.varint();
     const queue = Queue.of(name, id, next, yield* OffsetSet.decode(reader, next));
@@ -160,7 +174,7 @@ export function* decodeState(
     }
     queues.push(queue);
   }
-  return { queues, gaps };
+  return { queues, gaps, tokens };
 }
 
 /** What the records that one entry leased to one worker have in common. `worker` is undefined once the lease ends. */

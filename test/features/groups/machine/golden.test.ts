@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { decodeCommand } from '../../../../src/features/groups/machine/commands.ts';
 import { Coordinator, type CoordinatorCommand, encodeCommand } from '../../../../src/features/groups/machine/index.ts';
+import type { WithFloor } from '../../../../src/machines/index.ts';
 import { encodeMachine, restoreMachine } from '../../../machines/support/machine-bytes.ts';
 import { expectStoredState } from '../../support/golden-states.ts';
 
@@ -129,6 +130,11 @@ function applied(commands: readonly Uint8Array[]): Uint8Array {
   return encodeMachine(machine);
 }
 
+const OF_FLOORS: readonly WithFloor<CoordinatorCommand>[] = [
+  { kind: 'join', group: 'nightly', isLock: true, id: 'o3', instance: '', ...consumer, tokenFloor: 2 ** 45 },
+  { kind: 'remove', group: 'nightly', consumers: ['o2'] },
+];
+
 test.each([
   { version: 1, commands: COMMANDS },
   { version: 2, commands: [...COMMANDS, ...OF_EXPIRY] },
@@ -136,6 +142,7 @@ test.each([
   { version: 4, commands: [...COMMANDS, ...OF_TARGETS] },
   { version: 5, commands: [...COMMANDS, ...OF_CLAIMS] },
   { version: 6, commands: [...COMMANDS, ...OF_ASSIGNORS] },
+  { version: 7, commands: [...COMMANDS, ...OF_FLOORS] },
 ])('commands and states of version $version keep their meaning', ({ version, commands }) => {
   const written = commands.map(encodeCommand);
   const lines = [

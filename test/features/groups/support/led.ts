@@ -113,6 +113,7 @@ export class Led {
       topics: this.topics,
       classicExpiryMs: () => 0,
       appliedIndex: () => this.entries,
+      tokenFloor: () => 0,
       removalClock: new RemovalClock(env.clock),
       machine,
       matcher: new SerialQueue(),

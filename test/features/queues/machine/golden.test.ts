@@ -10,6 +10,7 @@ import { decodeQueueCommand } from '../../../../src/features/queues/machine/comm
 import { encodeQueueCommand } from '../../../../src/features/queues/machine/index.ts';
 import { Queues } from '../../../../src/features/queues/machine/queues.ts';
 import type { QueueCommand, Settlement } from '../../../../src/features/queues/machine/types.ts';
+import type { WithFloor } from '../../../../src/machines/index.ts';
 import { encodeMachine } from '../../../machines/support/machine-bytes.ts';
 import { expectStoredState } from '../../support/golden-states.ts';
 
@@ -273,6 +274,12 @@ const UNLEASE_COMMANDS: readonly QueueCommand[] = [
   settle({ kind: 'unlease', isDeferred: true }, 1),
 ];
 
+const FIRST_JOB = [{ first: 0, last: 0, keyHash: 0, after: -1 }];
+const FLOOR_COMMANDS: readonly WithFloor<QueueCommand>[] = [
+  { kind: 'open', queue, next: 0 },
+  { kind: 'take', queue, worker: A, perKey: 0, ranges: FIRST_JOB, tokenFloor: 2 ** 45 },
+];
+
 const DELAY_COMMANDS: readonly QueueCommand[] = [
   { kind: 'open', queue, next: 0 },
   { kind: 'defer', queue, jobs: [0, 1].map((offset) => ({ offset, dueMs: 5_000, keyHash: 0 })) },
@@ -295,6 +302,7 @@ test.each([
   ['v5-unlease', UNLEASE_COMMANDS],
   ['v5-manual', MANUAL_COMMANDS],
   ['v5-delay', DELAY_COMMANDS],
+  ['v5-floor', FLOOR_COMMANDS],
 ])('commands and states of %s keep their meaning', (version, commands) => {
   const path = fileURLToPath(new URL(`../../../golden/machines/queues.${version}.txt`, import.meta.url));
   const written = commands.map(encodeQueueCommand);
