@@ -20,6 +20,7 @@ import {
 } from '../../protocol/index.ts';
 import { expectOnePartition } from '../../protocol/read-defaults.ts';
 import type { Caller, Reader, ReadRequest, ReadResult, SubscribeRequest, TailRequest, TailResult } from '../api.ts';
+import { expectNoLostOffsets } from '../lost-positions.ts';
 import { CatchUpReader, type CatchUpReaders, REMOTE_POLLS_MAX } from './catch-up-reader.ts';
 import { Forwarding } from './forwarding.ts';
 import { KafkaReads } from './kafka-reads.ts';
@@ -89,6 +90,7 @@ export class Fetch {
   async #read(given: ReadRequest, caller: Caller): Promise<ReadResult> {
     const { clock, timers } = this.#parts.env;
     const route = this.#route(given.topic, given.partition, given);
+    if (given.isOldCopy === true) expectNoLostOffsets(route.topic, given.partition);
     const waitMs = Math.min(Math.max(0, given.waitMs), WAIT_MS_MAX);
     const request = { ...given, waitMs, bytesMax: Math.min(given.bytesMax, READ_BYTES_MAX) };
     if (!this.#isReadHere(route, request)) return this.#forwarding.read(route, request, caller);

@@ -17,6 +17,7 @@ import {
   readBatchHeader,
   readDeadLetter,
 } from '../../protocol/index.ts';
+import { lostRangesOf, offsetBefore, offsetsBetween } from '../../protocol/lost-offsets.ts';
 import type { InspectedJob } from './calls.ts';
 import { carriedOfKey, readCarried } from './carried-jobs.ts';
 import type { QueueContext } from './context.ts';
@@ -105,9 +106,10 @@ async function* chunksOf(
   hasJobs: boolean,
 ): AsyncGenerator<Chunk> {
   let { earliest, tail } = await boundsOf(context, source);
+  const lost = lostRangesOf(source.topic, source.partition);
   let span = FIRST_SPAN;
-  for (let before = Math.min(end, tail); before > earliest; ) {
-    const offset = Math.max(earliest, before - span);
+  for (let before = Math.min(end, tail); before > earliest;) {
+    const offset = Math.max(earliest, offsetBefore(lost, before, span));
     const where = { topic: { id: source.topic.id }, partition: source.partition };
     let read: ReadResult;
     try {
@@ -120,7 +122,7 @@ async function* chunksOf(
     const { batches, nextOffset } = read;
     if (nextOffset <= offset) throw new LogError('NOT_YET', `The record at offset ${offset} cannot be read yet.`);
     if (nextOffset < before) {
-      span = Math.ceil((before - offset) / 2);
+      span = Math.ceil(offsetsBetween(lost, offset, before) / 2);
       continue;
     }
     const below = batches.filter((batch) => readBatchHeader(batch).baseOffset < before);
@@ -134,7 +136,7 @@ async function* chunksOf(
     before = from;
     await context.nextTick();
   }
-  for (let before = Math.min(end, earliest); before > 0 && hasJobs; ) {
+  for (let before = Math.min(end, earliest); before > 0 && hasJobs;) {
     const { records, next = -1 } = await readCarried(
       context,
       source.topic,

@@ -8,7 +8,7 @@
  */
 import { LogError } from '../../protocol/index.ts';
 import { type Saving, tailOf } from './plan.ts';
-import type { PlannedRange, SavedPart } from './save-partition.ts';
+import { type PlannedRange, type SavedPart, savedStartOf } from './save-partition.ts';
 
 const ATTEMPTS_MAX = 5;
 
@@ -54,9 +54,8 @@ export async function saveUnarchived(
   save: (from: number) => Promise<SavedPart>,
 ): Promise<SavedPart> {
   const archived = await archivedRangeOf(saving, topic, partition);
-  const { firstOffset = 0, gapEnd = 0 } = saving.writer.check.progressOf(topic, partition) ?? {};
   const earliest = Math.max(range.earliest, archived.earliest);
-  const archivedTo = Math.max(Math.min(archived.nextOffset, range.tail), firstOffset, gapEnd);
+  const archivedTo = savedStartOf(saving.writer, topic, partition, Math.min(archived.nextOffset, range.tail));
   const found = await save(archivedTo);
   // A trim that has passed the end of the list leaves nothing in the archive.
   if (earliest >= archivedTo || found.saved.earliest > archivedTo) return found;

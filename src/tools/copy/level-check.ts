@@ -5,7 +5,7 @@
 import type { Env } from '../../base/env.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Client } from '../../client/index.ts';
-import { LEVEL_MIN } from '../../protocol/feature-level.ts';
+import { LEVEL_MIN, LOST_OFFSETS_LEVEL } from '../../protocol/feature-level.ts';
 import { LogError } from '../../protocol/index.ts';
 import { Lookups } from './lookups.ts';
 import { isRefusal } from './refusal.ts';
@@ -35,6 +35,16 @@ export async function expectLevelMin(
     if (pauses === 0) await awaitCatalog(client, what);
     await sleep(timers, PAUSE_MS);
   }
+}
+
+/** Whether a cluster can skip the offsets of lost records. */
+export async function canSkipOffsets(client: Client): Promise<boolean> {
+  const hasLevel = async (): Promise<boolean> =>
+    ((await client.admin.cluster()).featureLevel ?? 0) >= LOST_OFFSETS_LEVEL;
+  if (await hasLevel()) return true;
+  // The node may lag behind the catalog.
+  await new Lookups(client).run('listTopics', {});
+  return await hasLevel();
 }
 
 /** A node that has just started reports a low level until it has caught up with the catalog. */

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { utf8 } from '../../../src/index.ts';
 import { BATCH_OVERHEAD_BYTES, crc32cPortable, verifyBatch } from '../../../src/protocol/index.ts';
+import { restoreInPlace } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
 import { appendUnmarked } from '../../support/tables.ts';
 import { startNode } from './support/connect.ts';
@@ -41,6 +42,17 @@ test('a consumer that ignores fillers waits at the tail, and misses no record wh
   await client.topic('chats', utf8).append({ key: 'joe', value: 'new' });
   expect(await waiting).toMatchObject({ errorCode: 0, offsets: [6] });
   expect(Math.floor((Date.now() - startMs) / 1_000)).toBe(6);
+});
+
+test('a consumer of lost records gets every new one, without a reset of its offset', async () => {
+  const { client, connect } = await startNode();
+  const wire = await connect();
+  await produce(wire, 'orders', batchOf([{ value: 'kept' }]));
+  await restoreInPlace(client, 'orders');
+  expect(await fetchFrom(wire, 'orders', 3)).toMatchObject({ errorCode: 0, offsets: [] });
+  const { offset } = await client.topic('orders', utf8).append({ value: 'new' });
+  for (const from of [1, 3]) expect(await fetchFrom(wire, 'orders', from)).toMatchObject({ offsets: [offset] });
+  expect(await fetchFrom(wire, 'orders', 0)).toMatchObject({ values: ['kept', 'new'] });
 });
 
 test('a consumer that seeks back from a gap gets the records before it', async () => {

@@ -1,0 +1,155 @@
+/** Backups and mirrors of a topic that has skipped the offsets of lost records. */
+// @module-tag slow
+import { expect, test } from 'vitest';
+import { type Client, type TopicSpec, utf8 } from '../../../src/client/index.ts';
+import { historyOf } from '../../../src/protocol/index.ts';
+import { createCopy, listOf, openWriter, restoreInPlace } from '../../support/copies.ts';
+import { createJobs, Scene, work } from '../backup/support/scene.ts';
+import { Site } from '../backup/support/site.ts';
+import { copy, intercepted, Mirror, Region } from '../mirror/support.ts';
+
+const KINDS: readonly (readonly [string, Omit<TopicSpec, 'name'>])[] = [
+  ['plain', {}],
+  ['compacted', { compaction: {} }],
+  ['stream', { streams: true }],
+];
+
+/** Appends a record for each letter to the topic `log`. @returns the offset of the last one. */
+async function append(client: Client, letters: string): Promise<number> {
+  let offset = 0;
+  for (const value of letters) offset = (await client.topic('log', utf8).append({ key: value, value })).offset!;
+  return offset;
+}
+
+async function recordsOf(client: Client): Promise<readonly (readonly [number, string])[]> {
+  const records = await listOf(client.topic('log', utf8).subscribe({ from: { offset: 0 }, to: 'tail' }));
+  return records.map(({ offset, value }) => [offset, value]);
+}
+
+const lettersOf = async (client: Client): Promise<string> => (await recordsOf(client)).map(([, v]) => v).join('');
+const readFrom = (client: Client, offset: number) => client.topic('log').read({ from: { offset } });
+const forkedAt = (resumeOffset: number) => ({ code: 'STALE_TOKEN', details: { resumeOffset } });
+
+test.for(KINDS)('a %s topic is restored from an old backup, a newer one, and its own', async ([, settings]) => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  const restore = async (name: string): Promise<void> => {
+    await target.admin.deleteTopic('log');
+    await scene.restore(name);
+  };
+  await source.admin.createTopic({ name: 'log', ...settings });
+  await append(source, 'ab');
+  await scene.save('old');
+  await append(source, 'cd');
+  await scene.save('newer');
+  await scene.restore('old');
+  const first = await append(target, 'e');
+  await expect(readFrom(target, 4)).rejects.toMatchObject(forkedAt(2));
+  await restore('newer');
+  await scene.save('idle', { client: target });
+  const second = await append(target, 'f');
+  expect(second).toBeGreaterThan(first);
+  // The reader of "e" has seen neither "c" nor "d", so it must not continue at offset 4.
+  const refusal = await readFrom(target, first + 1).catch((error) => error);
+  expect([refusal.code, refusal.details.resumeOffset]).toEqual(['STALE_TOKEN', undefined]);
+  const summary = await scene.save('own', { client: target });
+  expect(summary.topics).toMatchObject([{ lostRecords: 0, partitions: [{ earliest: 0, records: 5 }] }]);
+  const saved = await recordsOf(target);
+  await append(target, 'g');
+  await restore('own');
+  expect(await recordsOf(target)).toEqual(saved);
+  expect(await append(target, 'h')).toBeGreaterThan(second + 2 ** 20);
+  await expect(readFrom(target, second + 2)).rejects.toMatchObject(forkedAt(second + 1));
+  expect(await lettersOf(target)).toBe('abcdfh');
+  await restore('idle');
+  await expect(readFrom(target, second + 1)).rejects.toMatchObject(forkedAt(4));
+});
+
+test.for(KINDS)('the backup of a %s partition that begins with lost offsets is not trimmed', async ([, settings]) => {
+  await using scene = await Scene.start();
+  await scene.source.admin.createTopic({ name: 'log', ...settings });
+  await restoreInPlace(scene.source, 'log');
+  await append(scene.source, 'ab');
+  await scene.save();
+  await scene.restore();
+  expect(await recordsOf(scene.target)).toEqual(await recordsOf(scene.source));
+});
+
+test('a backup whose plan lacks a timeline keeps the records before it', async () => {
+  await using scene = await Scene.start();
+  const { source } = scene;
+  await source.admin.createTopic({ name: 'log' });
+  await append(source, 'ab');
+  let isRestored = false;
+  const client = intercepted(source, async (method, _, call) => {
+    if (method === 'tail' && !isRestored) {
+      isRestored = true;
+      await restoreInPlace(source, 'log');
+      await append(source, 'c');
+    }
+    return await call();
+  });
+  await scene.save('backup', { client });
+  await scene.restore();
+  expect(await lettersOf(scene.target)).toBe('abc');
+});
+
+test('increments continue across the lost offsets', async () => {
+  await using site = await Site.start();
+  await site.save('a');
+  await restoreInPlace(site.scene.source, 'log');
+  await site.save();
+  for (const value of 'bc') expect((await site.save(value)).topics[0]).not.toHaveProperty('missedRecords');
+  expect(await site.verified()).toEqual(['full', 'increment', 'increment', 'increment']);
+  expect(await site.restored()).toEqual(['a', 'b', 'c']);
+});
+
+test('a queue is restored with its jobs on both sides of the lost offsets', async () => {
+  await using scene = await Scene.start();
+  await createJobs(scene.source, ['a', 'b']);
+  await restoreInPlace(scene.source, 'orders');
+  await scene.source.topic('orders', utf8).append({ value: 'c' });
+  await scene.save();
+  await scene.restore();
+  await scene.target.topic('orders', utf8).append({ value: 'd' });
+  expect((await scene.target.admin.describeQueue('orders', 'mails')).partitions).toMatchObject([{ lag: 4 }]);
+  expect((await work(scene.target, 4)).sort()).toEqual(['a', 'b', 'c', 'd']);
+});
+
+test.for(KINDS)('a lagging mirror of a %s topic is promoted, and fails back', async ([, settings]) => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'log', ...settings });
+  await append(eu.client, 'ab');
+  await copy(eu, us, ['log']);
+  await append(eu.client, 'c');
+  await us.promote();
+  await append(us.client, 'de');
+  await expect(readFrom(us.client, 3)).rejects.toMatchObject(forkedAt(2));
+  await using refused = new Mirror(us, eu);
+  const discarded = await refused.flags();
+  await refused[Symbol.asyncDispose]();
+  await copy(us, eu, ['log'], { discarded });
+  expect(await recordsOf(eu.client)).toEqual(await recordsOf(us.client));
+  await expect(readFrom(eu.client, 3)).rejects.toMatchObject(forkedAt(2));
+  await eu.promote();
+  await append(eu.client, 'f');
+  expect(await lettersOf(eu.client)).toBe('abdef');
+});
+
+test.for(['continued', 'promoted'])('a copy that ends just after the lost offsets is %s', async (how) => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'log' });
+  await append(eu.client, 'a');
+  const resumed = historyOf(await restoreInPlace(eu.client, 'log'), '').at(-1)!.resumesAt!;
+  await createCopy(eu.client, us.client, 'log');
+  const writer = await openWriter(us.client, 'log');
+  await writer.write((await eu.client.topic('log').readBatches()).batches[0]!.bytes);
+  await writer.skipTo(resumed);
+  await writer.settled();
+  writer.close();
+  await append(eu.client, 'b');
+  await (how === 'promoted' ? us.promote() : copy(eu, us, ['log']));
+  expect(await lettersOf(us.client)).toBe(how === 'promoted' ? 'a' : 'ab');
+});
