@@ -9,8 +9,6 @@ import type { Timers } from '../../base/env.ts';
 
 /** The position of a wait that is not over. */
 export const LAST: number = Number.POSITIVE_INFINITY;
-/** A position after all stored outcomes. */
-export const AFTER_STORED: number = Number.MAX_VALUE;
 
 interface Turn {
   readonly position: number;
@@ -25,6 +23,7 @@ export class Turns {
   #isScheduled = false;
   #current: number | undefined;
   #count = 0;
+  #reached = -1;
 
   constructor(timers: Pick<Timers, 'soon'>) {
     this.#timers = timers;
@@ -33,6 +32,16 @@ export class Turns {
   /** How many outcomes have had their turn. */
   get count(): number {
     return this.#count;
+  }
+
+  /** The highest position of an outcome that has had its turn, or -1. */
+  get reached(): number {
+    return this.#reached;
+  }
+
+  /** Whether the running code reacts to a turn, without having awaited anything else. */
+  get isInTurn(): boolean {
+    return this.#current !== undefined;
   }
 
   /** Whether the running code reacts to the errors of waits that are not over, without having awaited anything else. */
@@ -71,7 +80,10 @@ export class Turns {
   #begin(): void {
     if (this.#holds > 0) return;
     this.#current = this.#waiting[0]!.position;
-    if (!this.isLast) this.#count += 1;
+    if (!this.isLast) {
+      this.#count += 1;
+      this.#reached = Math.max(this.#reached, this.#current);
+    }
     for (const turn of this.#waiting.splice(0, this.isLast ? this.#waiting.length : 1)) turn.begin();
   }
 

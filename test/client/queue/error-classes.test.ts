@@ -1,20 +1,24 @@
 /** Handlers that tell the errors of steps apart by what a stored copy lacks, on a real broker in memory. */
 // @module-tag slow
+import { inspect } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import type { Job } from '../../../src/client/index.ts';
+import type { Job, StepOptions } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 
 type Order = Job<number, unknown>;
-type Step = (name: string) => Promise<unknown>;
+type Step = (name: string, options?: StepOptions) => Promise<unknown>;
 type Handler = (step: Step, job: Order) => Promise<unknown>;
 
 class Declined extends Error {
   override name = 'Declined';
   readonly response = new Response(null, { status: 402 });
+
+  isFinal(): boolean {
+    return true;
+  }
 }
 
-const REFUSAL = /copy of the error of step "card", and has skipped the step "wallet".*error\.name/;
 const byClass = (error: unknown): boolean => error instanceof Declined;
 const byName = (error: unknown): boolean => (error as Error).name === 'Declined';
 
@@ -32,7 +36,7 @@ async function scene(failing = ['card']) {
     if (isFirst && failing.includes(name)) throw new Declined(`${name} was declined`);
   };
   const workUntil = async (state: string, handler: Handler): Promise<void> => {
-    const worker = queue.work((job) => handler((name) => job.step(name, () => run(name)), job), {
+    const worker = queue.work((job) => handler((name, options) => job.step(name, () => run(name), options), job), {
       onFailed: (_, error) => failures.push(error),
     });
     await eventually(async () => (await queue.getJob(id))?.state === state, { what: `the job is ${state}` });
@@ -41,13 +45,12 @@ async function scene(failing = ['card']) {
   return { queue, id, effects, failures, workUntil };
 }
 
-function paying(isDeclined: (error: unknown) => boolean, otherwise: Handler = (step) => step('invoice')): Handler {
+/** Acts on the error only after a sleep, so only in a run that gets the copy. */
+function paying(isDeclined: (error: unknown) => boolean, options?: StepOptions): Handler {
   return async (step, job) => {
-    await step('card').catch(async (error) => {
-      await step('audit');
-      await (isDeclined(error) ? step('wallet') : otherwise(step, job));
-    });
+    const declined = await step('card', options).then(() => false, isDeclined);
     await job.sleep('grace', 1_000);
+    await step(declined ? 'cancel' : 'ship');
   };
 }
 
@@ -59,39 +62,67 @@ test("the attempt in which a step throws gets the step's own error", async () =>
   expect([effects, failures]).toEqual([['card', 'wallet'], []]);
 });
 
-test.each<[string, Handler]>([
-  ['another step', paying(byClass)],
-  ['another wait', paying(byClass, (_, job) => job.waitFor('payment'))],
-  ['the next stored call', paying(byClass, async () => undefined)],
-  ['ack()', paying(byClass, (_, job) => job.ack())],
-  ['another step, for a field that is not stored', paying((error) => (error as Declined).response?.status === 402)],
-])('a copy that leads the handler to %s is refused, and the corrected job continues', async (_, handler) => {
+test.each<[string, (error: unknown) => boolean, string]>([
+  ['its class', byClass, '{ errors: [Declined] }'],
+  ['its class after logging it', (error) => inspect(error) !== '' && byClass(error), '{ errors: [Declined] }'],
+  ['its constructor', (error) => (error as Error).constructor === Declined, '{ errors: [Declined] }'],
+  ['a method', (error) => (error as Declined).isFinal?.(), '{ errors: [Declined] }'],
+  ['a field that is not stored', (error) => (error as Declined).response?.status === 402, 'error.response, which'],
+])('a run that asks the copy for %s is refused, and the corrected job continues', async (_, isDeclined, advice) => {
   const { workUntil, queue, effects, failures } = await scene();
-  await workUntil('dead', handler);
-  expect(failures.map(String)).toEqual([expect.stringMatching(REFUSAL)]);
+  await workUntil('dead', paying(isDeclined));
+  expect(failures.map(String)).toEqual([expect.stringContaining(advice)]);
   await queue.redrive();
   await workUntil('completed', paying(byName));
-  expect(effects).toEqual(['card', 'audit', 'wallet']);
+  expect(effects).toEqual(['card', 'cancel']);
 });
 
-test('a copy cannot lead past a fallback that has begun, but has stored nothing', async () => {
-  const { workUntil, effects, failures } = await scene(['card', 'wallet']);
-  await workUntil('dead', (step) => step('card').catch((error) => step(byClass(error) ? 'wallet' : 'invoice')));
-  expect([effects, String(failures.at(-1))]).toEqual([['card', 'wallet'], expect.stringMatching(REFUSAL)]);
+test.each<[string, Handler]>([
+  ['returns', async () => undefined],
+  ['calls ack()', (_, job) => job.ack()],
+  ['catches the refusal', (step) => step('ship').catch(() => undefined)],
+])('a misled run is refused even if it %s', async (_, otherwise) => {
+  const { workUntil, effects } = await scene(['card', 'wallet']);
+  await workUntil('dead', (step, job) =>
+    step('card').catch((error) => (byClass(error) ? step('wallet') : otherwise(step, job))),
+  );
+  expect(effects).toEqual(['card', 'wallet']);
 });
 
-test('a new step waits until a concurrent part has repeated its calls', async () => {
+test.each<[string, (error: unknown) => boolean, StepOptions?]>([
+  ['has a listed class', (error) => byClass(error) && (error as Declined).isFinal(), { errors: [TypeError, Declined] }],
+  ['can be logged', (error) => [inspect(error), String(error)].every((text) => text.includes('card was declined'))],
+  ['is an error', (error) => Error.isError(error)],
+  ['lacks what the error lacks', (error) => !(error as NodeJS.ErrnoException).code && !(error as Error).cause],
+])('the copy %s', async (_, isDeclined, options) => {
+  const { workUntil, effects, failures } = await scene();
+  await workUntil('completed', paying(isDeclined, options));
+  expect([effects, failures]).toEqual([['card', 'cancel'], []]);
+});
+
+test('the causes of the copy get their classes too, and a DOMException needs no option', async () => {
   const { workUntil, effects } = await scene();
+  const thrown = new TypeError('fetch failed', { cause: new DOMException('late', 'TimeoutError') });
   await workUntil('completed', async (step, job) => {
-    const isRetry = effects.length > 0;
-    const pay = async (error: unknown): Promise<void> => {
-      if (error instanceof Error) await Promise.all([step('wallet'), isRetry && step('tip')]);
-    };
-    const mail = (): Promise<unknown> => step('mail').then(() => step('print').then(() => step('file')));
-    await Promise.all([step('card').catch(pay), mail()]);
-    if (!isRetry) await job.retry();
+    const { cause } = await job.step('card', () => Promise.reject<Error>(thrown)).catch((error: Error) => error);
+    await job.sleep('grace', 1_000);
+    await step(cause instanceof DOMException ? cause.name : 'ship');
   });
-  expect(effects.toSorted()).toEqual(['card', 'file', 'mail', 'print', 'tip', 'wallet']);
+  expect(effects).toEqual(['TimeoutError']);
+});
+
+test('a thrown object of a class that is no error cannot be replayed', async () => {
+  const { workUntil, failures } = await scene();
+  await workUntil('dead', (_, job) =>
+    job.step('card', () => Promise.reject(new Response())).catch(() => job.sleep('grace', 1_000)),
+  );
+  expect(failures.map(String)).toEqual([expect.stringContaining('Catch the error inside the step')]);
+});
+
+test.each([{ errors: Declined }, { errors: ['Declined'] }, { error: [Declined] }])('%o is refused', async (options) => {
+  const { workUntil, effects, failures } = await scene();
+  await workUntil('dead', (step) => step('card', options as never));
+  expect([effects, failures[0]]).toEqual([[], expect.objectContaining({ code: 'INVALID' })]);
 });
 
 test('a deployment may change the steps of a handler that tests the name', async () => {

@@ -111,6 +111,14 @@ describe('a caught error', () => {
     expect(failures.map(String)).toEqual([expect.stringMatching(/ship was declined\. It is not retried, because/)]);
   });
 
+  test('that passes a step in `finally` ends the job, because a retry would skip that step', async () => {
+    const { work, step, effects, failures, reaches } = await scene();
+    work((job) => step(job, 'render', { fails: 1 }).finally(() => step(job, 'unlock')));
+    await reaches('dead');
+    expect(effects).toEqual(['render', 'unlock']);
+    expect(failures.map(String)).toEqual([expect.stringContaining('move `try` and `finally` inside one step')]);
+  });
+
   test('of the cluster starts no fallback, because the step has had its effect', async () => {
     const { work, step, effects, reaches } = await scene();
     work((job) =>
