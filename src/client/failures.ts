@@ -19,6 +19,7 @@ export type Failure = Extract<
       | 'check-failed'
       | 'undecodable'
       | 'batch-failed'
+      | 'projection-failed'
       | 'unsaved';
   }
 >;
@@ -83,6 +84,7 @@ function whereOf(failure: Failure): string {
 
 function whatFailed(failure: Failure): string {
   if (failure.kind === 'batch-failed') return `A batch of topic "${failure.topic}" failed in group "${failure.group}"`;
+  if (failure.kind === 'projection-failed') return `Projection "${failure.group}" cannot set up or check its tables`;
   if (failure.kind === 'unsaved') return `A commit of group "${failure.group}" for topic "${failure.topic}" is stalled`;
   if (failure.kind === 'schedule-failed') return `A run of schedule "${failure.schedule}" failed`;
   if (failure.kind === 'check-failed') return `A check of outbox "${failure.outbox}" failed`;

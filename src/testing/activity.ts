@@ -30,8 +30,8 @@ export interface ActivityParts {
   readonly tasks: ClientTasks;
   /** Whether there may be workers that `tasks` does not know. */
   readonly isListening: boolean;
-  /** Whether the running consumer groups count too. */
-  readonly hasGroups: boolean;
+  /** The consumer groups that must run. If it is undefined, no group counts. */
+  readonly groups: readonly string[] | undefined;
   nowMs(): number;
 }
 
@@ -44,7 +44,7 @@ export async function untilIdle(parts: ActivityParts, timeoutMs: number): Promis
   const { clock, timers } = nodePlatform;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   let last: { readonly states: string; readonly isIdle: boolean } | undefined;
-  for (let pauseMs = PAUSE_MS_MIN; ; ) {
+  for (let pauseMs = PAUSE_MS_MIN; ;) {
     const observations = await observe(parts);
     const states = observations.map(({ state }) => state).join('\n');
     const busy = observations.filter(({ isBusy }) => isBusy).map(({ state }) => state);
@@ -64,7 +64,7 @@ export async function untilIdle(parts: ActivityParts, timeoutMs: number): Promis
 async function observe(parts: ActivityParts): Promise<readonly Observation[]> {
   const { topics } = await parts.client.admin.run('listTopics', {});
   const ofTopics = await Promise.all(topics.map(({ name }) => observeTopic(parts, name).catch(unlessDeleted)));
-  const groups = parts.hasGroups ? await observeGroups(parts.client, parts.tasks).catch(unlessGone) : [];
+  const groups = parts.groups ? await observeGroups(parts.client, parts.tasks, parts.groups).catch(unlessGone) : [];
   const ofGroups = groups.map(({ state, isBehind }) => ({ state, isBusy: isBehind, nextDueMs: Infinity }));
   return [...ofTopics.flat(), ...ofGroups, ...(await observeTasks(parts)), ...(await observeStoredSchedules(parts))];
 }

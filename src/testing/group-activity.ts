@@ -1,4 +1,4 @@
-/** Observes how far the running consumer groups have come, for idle({ groups: true }). */
+/** Observes how far the running consumer groups have come, for idle({ groups }). */
 import type { Client } from '../client/index.ts';
 import type { GroupInfo } from '../protocol/index.ts';
 import type { ClientTasks } from './client-tasks.ts';
@@ -12,8 +12,13 @@ export interface GroupState {
 /**
  * The consumers of the broker's own clients report their progress directly, because they save it only every second, or
  * never. Of other consumers, only the saved positions are known.
+ * @param expected The groups that count as behind while they have no consumer.
  */
-export async function observeGroups(client: Client, tasks: ClientTasks): Promise<readonly GroupState[]> {
+export async function observeGroups(
+  client: Client,
+  tasks: ClientTasks,
+  expected: readonly string[],
+): Promise<readonly GroupState[]> {
   const described = new Map<string, GroupInfo>();
   for await (const { group, kind, consumers } of client.admin.listGroups()) {
     if (kind === 'group' && consumers > 0) described.set(group, await client.admin.describeGroup(group));
@@ -28,7 +33,13 @@ export async function observeGroups(client: Client, tasks: ClientTasks): Promise
   const read = new Map(
     [...tasks.consumers, ...foreign].map(({ group, topic }) => [`${topic} ${group}`, { group, topic }]),
   );
-  const states: GroupState[] = [];
+  const running = new Set([...read.values()].map(({ group }) => group));
+  const states: GroupState[] = expected
+    .filter((group) => !running.has(group))
+    .map((group) => ({
+      state: `group "${group}" has no consumer, so it has not started or has ended`,
+      isBehind: true,
+    }));
   for (const { group, topic } of read.values()) {
     states.push(await observeGroup(client, tasks, { group, topic, info: described.get(group) }));
   }

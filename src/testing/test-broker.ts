@@ -25,10 +25,10 @@ export interface IdleOptions {
   /** Time limit of a wait until the broker is idle, in real time. Default: 30000. */
   readonly timeoutMs?: number;
   /**
-   * Also waits until the running consumer groups have handled every acknowledged record, including the records that
-   * their handlers append. Default: false.
+   * Also waits until these consumer groups run, and all running groups have handled every acknowledged record, including
+   * the records that their handlers append. With `true`, no group has to run. Default: false.
    */
-  readonly groups?: boolean;
+  readonly groups?: readonly string[] | boolean;
 }
 
 export interface AdvanceOptions extends IdleOptions {
@@ -204,7 +204,10 @@ class Cluster implements TestBroker {
 
   /** @returns the next due time. */
   #untilIdle({ timeoutMs = IDLE_TIMEOUT_MS, groups = false }: IdleOptions): Promise<number> {
-    if (typeof groups !== 'boolean') throw new LogError('INVALID', `groups is true or false, not ${groups}.`);
+    const expected = typeof groups === 'boolean' ? [] : groups;
+    if (!Array.isArray(expected) || !expected.every((name) => typeof name === 'string')) {
+      throw new LogError('INVALID', `groups is a list of names, true or false, not ${groups}.`);
+    }
     if (!(timeoutMs > 0)) throw new LogError('INVALID', `timeoutMs is a positive number, not ${timeoutMs}.`);
     this.#observer ??= this.client({ auth: { token: '' } });
     return untilIdle(
@@ -213,7 +216,7 @@ class Cluster implements TestBroker {
         nowMs: () => this.#time.nowMs,
         tasks: this.#tasks,
         isListening: this.#isListening,
-        hasGroups: groups,
+        groups: groups === false ? undefined : expected,
       },
       timeoutMs,
     );

@@ -61,6 +61,8 @@ export type ClientEvent =
       readonly attempt: number;
       readonly error: Error;
     }
+  /** A projection could not load or check its cursors, or its setup has thrown. It tries again. */
+  | { readonly kind: 'projection-failed'; readonly group: string; readonly topic: string; readonly error: Error }
   /** A handler of work() has failed, or the value of a record cannot be read. The queue decides what comes next. */
   | {
       readonly kind: 'job-failed';

@@ -2,11 +2,23 @@
  * Collects the promises that the callbacks of forEach() return, for an array and for the arrays that its methods derive
  * from it. They all remain plain arrays: the added methods are not enumerable, so cloning and comparing ignore them.
  */
+import { finishedWork } from '../returned-work.ts';
 
 /** The methods that return a new array. Older runtimes lack some of them. */
 const DERIVING_METHODS = 'concat filter flat flatMap map slice splice toReversed toSorted toSpliced with'
   .split(' ')
   .filter((name) => name in Array.prototype);
+
+/** Calls a handler, and waits for its work, which includes the callbacks that it has passed to forEach() of `records`. */
+export async function finishedWith(records: readonly unknown[], handle: () => unknown): Promise<void> {
+  const callbacks = new ForEachWatch(records);
+  try {
+    await finishedWork(handle());
+    await callbacks.completion();
+  } finally {
+    callbacks.close();
+  }
+}
 
 export class ForEachWatch {
   readonly #started: Promise<unknown>[] = [];

@@ -16,6 +16,8 @@ export interface Seat {
   /** Whether the subscription saves nothing until a member of its group has saved. */
   awaitsSave(): boolean;
   onGroupSaved(): void;
+  /** @param isAwaited See Assignment. */
+  onAwaited(isAwaited: boolean): void;
   /** @param awaited See Assignment. It is undefined if the group has not rebalanced since a subscription joined. */
   onAssignment(partitions: readonly AssignedPartition[], awaited: readonly number[] | undefined): void;
   /** Called when the session has expired, so that other consumers may own its partitions. */

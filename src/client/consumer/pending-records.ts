@@ -22,6 +22,8 @@ export interface BatchSize {
   readonly maxRecords: number;
   /** How long a smaller batch waits for more records, from the arrival of its first one. */
   readonly waitMs: number;
+  /** A batch never ends between records that were appended together, so it can exceed `maxRecords`. */
+  readonly keepsAppends?: boolean;
 }
 
 export class PendingRecords<V, K> implements Taken {
@@ -87,7 +89,8 @@ export class PendingRecords<V, K> implements Taken {
    */
   peek(): RecordBatch<V, K> | Promise<RecordBatch<V, K>> {
     const { topic, codec } = this.#decoding;
-    const count = Math.min(this.#size?.maxRecords ?? this.#count, this.recordsMax);
+    const sizeMax = this.#size?.keepsAppends === true ? undefined : this.#size?.maxRecords;
+    const count = Math.min(sizeMax ?? this.#count, this.recordsMax);
     const sources = this.#records.slice(this.#at, this.#at + count);
     let index = 0;
     const records = sources.map((source) => {
@@ -120,8 +123,12 @@ export class PendingRecords<V, K> implements Taken {
         await passOver({ record, error: result.reason }, this.reader.partition, () => !isDiscarded(this));
         this.#refused.add(record.offset);
       } catch (error) {
-        if (at === 0) throw error;
-        return this.#batchOf(at, kept);
+        const appended = this.#batches.find(({ nextOffset }) => record.offset < nextOffset)!;
+        const end = this.#size?.keepsAppends === true ? appended.fromOffset : record.offset;
+        const count = sources.findIndex(({ offset }) => offset >= end);
+        if (count === 0) throw error;
+        const before = kept.filter(({ offset }) => offset < end);
+        return this.#batchOf(count, before);
       }
     }
     return this.#batchOf(sources.length, kept);

@@ -58,6 +58,9 @@ export class PositionSaver {
   /** Whether this consumer or another one has saved. A group that never saves gets no positions. */
   #hasGroupSaved = false;
   #isStopped = false;
+  #isAwaited = false;
+  /** Whether a save for the waiting callers has yet to begin. */
+  #isHurried = false;
 
   constructor(parts: PositionSaverParts) {
     this.#parts = parts;
@@ -70,6 +73,24 @@ export class PositionSaver {
 
   onGroupSaved(): void {
     this.#hasGroupSaved = true;
+  }
+
+  /** @param isAwaited Whether callers of whenHandled() wait for the positions of the group. */
+  onAwaited(isAwaited: boolean): void {
+    this.#isAwaited = isAwaited && this.#parts.saveMs !== false;
+    this.onHandled();
+  }
+
+  /** Saves at once if callers wait. The records that are handled during a save share the next one. */
+  onHandled(): void {
+    if (!this.#isAwaited || this.#isHurried || this.#isStopped) return;
+    this.#isHurried = true;
+    const save = async (): Promise<void> => {
+      this.#isHurried = false;
+      if (!this.#isStopped) await this.#save(undefined);
+    };
+    // The caller may still move the position in this tick.
+    queueMicrotask(() => this.#saves.run(save).catch((error: LogError) => this.report(error)));
   }
 
   stop(): void {

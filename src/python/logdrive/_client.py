@@ -30,6 +30,7 @@ from ._subscription import Subscription
 from ._topics import Ack, BaseLater, Enqueued, Topics, delivery_time
 from ._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
 from ._undecodable import OnUndecodable, screen_for
+from ._when_handled import DEFAULT_HANDLED_TIMEOUT_MS, when_handled
 from ._work_queue import Queue
 from ._worker import DEFAULT_CONCURRENCY, DEFAULT_JOB_TIMEOUT_MS, Worker
 
@@ -234,6 +235,20 @@ class Client(ScheduleCalls):
         GROUP_IN_USE while a consumer reads one of the partitions. `create=True` accepts a group that does not exist.
         """
         return run(reset_group(self._transport, group, to, topic, partition, dry_run, create))
+
+    def when_handled(
+        self,
+        group: str,
+        token: str | None = None,
+        *,
+        topic: str | None = None,
+        timeout_ms: float = DEFAULT_HANDLED_TIMEOUT_MS,
+    ) -> None:
+        """Wait until a group has handled the record of an ack's `token`, or all records that `topic` has now.
+
+        It fails with TIMEOUT, which says where the group is, or with STALE_TOKEN if the topic has lost the record.
+        """
+        run(when_handled(self._transport, group, token, topic, timeout_ms))
 
     def ensure_queue(self, topic: str, name: str, *, update: bool = False, **settings: Any) -> Json:
         """Create a work queue unless it exists, and return its description.

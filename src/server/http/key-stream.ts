@@ -10,6 +10,7 @@ import {
   checkStreamCursor,
   type DecodedRecord,
   type Fields,
+  formatReadToken,
   LogError,
   lastOffsetOf,
   MARKER_HEADER,
@@ -48,6 +49,8 @@ interface StreamAppended {
   readonly timestamp: number;
   /** The producer had sent this request before. */
   readonly duplicate: boolean;
+  /** The read token of the last record; null if its offset is not remembered. */
+  readonly token: string | null;
 }
 
 interface AppendGuards {
@@ -139,8 +142,9 @@ export async function appendToStream(
   const request = { topic: { name: names.topic }, partition, batch, producer, redirect: false, ifVersion };
   const result = await appendBatch(world, { ...request, sequencedStream: names.stream });
   const version = lastOffsetOf(result) ?? null;
-  const { appendTimeMs: timestamp, isDuplicate: duplicate } = result;
-  return { stream: names.stream, partition, version, count: records.length, timestamp, duplicate };
+  const { appendTimeMs: timestamp, isDuplicate: duplicate, topicId, term } = result;
+  const token = version === null ? null : formatReadToken({ topicId, partition, offset: version, term });
+  return { stream: names.stream, partition, version, count: records.length, timestamp, duplicate, token };
 }
 
 function recordsOf({ isJson, bytes }: { readonly isJson: boolean; readonly bytes: Uint8Array }): readonly NewRecord[] {

@@ -45,6 +45,8 @@ export interface GroupLeaderParts {
   readonly topics: KnownTopics;
   readonly machine: Coordinator;
   readonly failures: ReportedFailures;
+  /** Whether callers wait for the group's positions: see handled-waits.ts. */
+  isAwaited(): boolean;
   /** The running time of this process, as of the last tick. */
   nowMs(): number;
   /** Yields to the event loop, because a new leader rebalances all groups. See onePerTick(). */
@@ -59,6 +61,8 @@ interface Session {
   /** False while `heardMs` is only the start of this leadership. */
   wasHeard: boolean;
   process?: string | undefined;
+  /** Whether the last answer has told the consumer that the group is awaited. */
+  knowsAwaited?: boolean;
   /** See SyncRequest. Each request repeats it, so a new leader learns it too. */
   draining: readonly number[];
   /** When its last long poll ended, until its next request. */
@@ -182,7 +186,9 @@ export class GroupLeader {
     if (this.isKafka) this.#startTimeouts(own.filter(({ isLeaving }) => isLeaving));
     const relayed = this.#progress.answerTo(group, id);
     const progress = relayed.length > 0 && { progress: relayed };
-    return { seen: isPending ? 0 : consumer.changed, rows: own, awaited, ahead, saved, ...progress };
+    session.knowsAwaited = this.#parts.isAwaited();
+    const isAwaited = session.knowsAwaited && { isAwaited: true };
+    return { seen: isPending ? 0 : consumer.changed, rows: own, awaited, ahead, saved, ...progress, ...isAwaited };
   }
 
   /** What an added partition waits for, in its consumer or before it is assigned. */
@@ -343,6 +349,7 @@ export class GroupLeader {
       if (isLock) return (rowOf(group, LOCK)?.owner === id) === (seen === 0);
       // A joining consumer gets its partitions with the first answer.
       if (seen === 0) return this.#assigned?.epoch === group.epoch;
+      if (this.#parts.isAwaited() && session.knowsAwaited !== true) return true;
       const isReportDue = this.#parts.nowMs() - beganMs >= PROGRESS_MS;
       if (isReportDue && this.#progress.awaitedTopicsOf(group, id).length > 0) return true;
       return consumer.changed > seen || awaitsSave.some((topicId) => this.#savedTopics.has(topicId));

@@ -23,6 +23,7 @@ from .._streams import BaseStream, Folded, State, StreamAck, Version
 from .._topics import Ack, BaseLater, Enqueued, Topics, delivery_time
 from .._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
 from .._undecodable import OnUndecodable, screen_for
+from .._when_handled import DEFAULT_HANDLED_TIMEOUT_MS, when_handled
 from .._worker import DEFAULT_CONCURRENCY, DEFAULT_JOB_TIMEOUT_MS, Worker
 from ._handover import Handover
 from ._iterator import Records
@@ -214,6 +215,20 @@ class Client(ScheduleCalls):
     ) -> Json:
         """Move the positions of a group in one topic, to replay or skip records. Stop its consumers first."""
         return await reset_group(self._transport, group, to, topic, partition, dry_run, create)
+
+    async def when_handled(
+        self,
+        group: str,
+        token: str | None = None,
+        *,
+        topic: str | None = None,
+        timeout_ms: float = DEFAULT_HANDLED_TIMEOUT_MS,
+    ) -> None:
+        """Wait until a group has handled the record of an ack's `token`, or all records that `topic` has now.
+
+        It fails with TIMEOUT, which says where the group is, or with STALE_TOKEN if the topic has lost the record.
+        """
+        await when_handled(self._transport, group, token, topic, timeout_ms)
 
     async def ensure_queue(self, topic: str, name: str, *, update: bool = False, **settings: Any) -> Json:
         """Create a work queue unless it exists, and return its description."""

@@ -1,0 +1,315 @@
+/**
+ * A consumer whose cursors commit with its rows, in the application's database.
+ *
+ * Invariant: in every state of the database, the rows reflect exactly the records below its cursors.
+ *
+ *   1. A partition is read from its stored cursor, which the node checks against its log.
+ *   2. A transaction moves the cursor only from the value that this reader has last loaded or committed. Otherwise it
+ *      changes nothing, and the reader returns to step 1. That covers a lost answer to COMMIT, a process that has lost
+ *      the partition without noticing, and a database that went back.
+ *   3. In an added partition, it also requires that the stored cursors have passed the growth. The group's own wait
+ *      does not know of a database that went back.
+ *   4. A periodic check compares the cursors of idle partitions, and moves them past offsets without records.
+ *
+ * The positions of the group only follow. They show the lag, and answer whenHandled().
+ */
+import { sleep } from '../../base/sleep.ts';
+import { keepsLiveRecords } from '../../protocol/fold-start.ts';
+import { formatCursor, LogError, parseCursor, shown, type TopicInfo } from '../../protocol/index.ts';
+import { Backoff } from '../connection/backoff.ts';
+import { closedError } from '../connection/operation.ts';
+import { checkOptions } from '../connection/options.ts';
+import { describeFailure, runSettings } from '../consumer/batch-runner.ts';
+import { finishedWith } from '../consumer/for-each-watch.ts';
+import { ConsumerSubscription } from '../consumer/group-subscription.ts';
+import type { OwnedPartition } from '../consumer/owned-partition.ts';
+import type { ReaderStart } from '../consumer/partition-reader.ts';
+import type { RunningBatch } from '../consumer/subscription.ts';
+import type { SubscriptionHost } from '../consumer/topic-subscription.ts';
+import type { DrainOptions } from '../ending.ts';
+import { asError } from '../queue/failure.ts';
+import type { Decoder } from '../records/codec.ts';
+import { HANDLED_TIMEOUT_MS_MAX, whenHandled } from '../when-handled.ts';
+import { CursorTable, type StoredCursors } from './cursor-table.ts';
+import {
+  PROJECTION_OPTIONS,
+  type ProjectedRecord,
+  type Projection,
+  type ProjectionHandler,
+  type ProjectionOptions,
+} from './projection.ts';
+
+/** What a reader knows of its row since its last seek. A batch from before that seek has an earlier object. */
+interface Place {
+  /** The cursor that the reader has last loaded or committed. It is undefined once the row is known to differ. */
+  cursor: string | undefined;
+  /** The number of transactions in flight. */
+  moves: number;
+}
+
+/** The interval of the periodic check. */
+export const CHECK_MS = 5_000;
+const RETRY = { minDelayMs: 250, maxDelayMs: CHECK_MS, factor: 2 } as const;
+
+export class ClientProjection<V, K, T> implements Projection {
+  readonly done: Promise<void>;
+  readonly #host: SubscriptionHost;
+  readonly #topic: string;
+  readonly #options: ProjectionOptions<T>;
+  readonly #handler: ProjectionHandler<V, K, T>;
+  readonly #table: CursorTable<T>;
+  readonly #consumer: ConsumerSubscription<V, K>;
+  readonly #places = new WeakMap<OwnedPartition, Place>();
+  /** Aborts with the reason for which the projection has ended. */
+  readonly #ended = new AbortController();
+
+  /** @throws LogError INVALID */
+  constructor(
+    host: SubscriptionHost,
+    topic: string,
+    codec: Decoder<V, K>,
+    options: ProjectionOptions<T>,
+    handler: ProjectionHandler<V, K, T>,
+  ) {
+    checkArguments(options, handler);
+    const { group, database, setup, from: _, instance, sessionMs, onUndecodable, ...batches } = options;
+    runSettings(batches);
+    this.#host = host;
+    this.#topic = topic;
+    this.#options = options;
+    this.#handler = handler;
+    const reading = {
+      group,
+      markers: true,
+      onGained: (partitions: readonly number[]) => this.#begin(partitions),
+      ...(instance !== undefined && { instance }),
+      ...(sessionMs !== undefined && { sessionMs }),
+      ...(onUndecodable !== undefined && { onUndecodable }),
+    };
+    this.#consumer = new ConsumerSubscription(host, topic, codec, reading, 'projection');
+    this.#table = new CursorTable(database, group, topic, setup);
+    const checking = this.#checkPeriodically();
+    this.done = this.#consumer
+      .run((batch) => this.#handle(batch), batches)
+      .then(
+        () => this.#ended.abort(closedError('subscription')),
+        (error: unknown) => {
+          this.#ended.abort(explained(error, group, topic));
+          throw this.#ended.signal.reason;
+        },
+      )
+      // The application closes its database next.
+      .finally(() => checking);
+  }
+
+  async caughtUp(): Promise<void> {
+    const { requests, platform } = this.#host;
+    const { signal } = this.#ended;
+    const { group } = this.#options;
+    const topic = this.#topic;
+    try {
+      // The group may have old positions. A node checks this process's own cursors first.
+      await this.#consumer.caughtUp();
+      await whenHandled(requests, platform.clock, group, { topic }, { timeoutMs: HANDLED_TIMEOUT_MS_MAX, signal });
+    } catch (error) {
+      throw signal.aborted ? signal.reason : explained(error, group, topic);
+    }
+  }
+
+  drain(options?: DrainOptions): Promise<void> {
+    return this.#consumer.drain(options);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.drain();
+  }
+
+  /** Holds new partitions back until their cursors are loaded, however long the database is down. */
+  async #begin(partitions: readonly number[]): Promise<void> {
+    const { random, timers } = this.#host.platform;
+    const backoff = new Backoff(random, RETRY);
+    const gained = partitions.map((partition) => this.#consumer.ownedOf(partition)!);
+    const waiting = (): OwnedPartition[] => gained.filter((owned) => isActive(owned) && !this.#places.has(owned));
+    for (let attempt = 1; waiting().length > 0; attempt++) {
+      try {
+        await this.#align(waiting());
+      } catch (error) {
+        const failure = { attempt, ...describeFailure(error, this.#options.reportMessages === true) };
+        for (const owned of waiting()) owned.failure = { offset: owned.saved ?? 0, ...failure };
+        this.#report(error);
+        await sleep(timers, backoff.next(RETRY.minDelayMs), this.#consumer.ending);
+      }
+    }
+  }
+
+  async #handle({ partition, records, nextOffset }: RunningBatch<V, K>): Promise<void> {
+    const owned = this.#consumer.ownedOf(partition)!;
+    const projected = records.filter(({ marker }) => marker === undefined || marker === 'delete');
+    if (await this.#commit(owned, nextOffset, projected as readonly ProjectedRecord<V, K>[])) return;
+    // The seek keeps the batch from counting as handled. If the cursor cannot be loaded, the batch fails.
+    await this.#align([owned]);
+  }
+
+  /** Steps 2 and 3. @returns false if the stored cursor is not the expected one. */
+  async #commit(owned: OwnedPartition, offset: number, records: readonly ProjectedRecord<V, K>[]): Promise<boolean> {
+    const { partition, reader } = owned;
+    const place = this.#places.get(owned)!;
+    const from = place.cursor;
+    if (from === undefined) return false;
+    const to = formatCursor([[partition, { ...reader.cursor!, offset }]]);
+    place.moves += 1;
+    try {
+      const tails = await this.#tailsBefore(partition);
+      const isMoved = await this.#options.database.transaction(async (transaction) => {
+        if (!(await this.#table.move(transaction, partition, from, to))) return false;
+        if (records.length === 0) return true;
+        if (tails.length > 0) this.#expectPassed(partition, tails, await this.#table.read(transaction));
+        await finishedWith(records, () => this.#handler(records, transaction));
+        return true;
+      });
+      place.cursor = isMoved ? to : undefined;
+      return isMoved;
+    } finally {
+      place.moves -= 1;
+    }
+  }
+
+  /** The offsets that the earlier partitions had when this partition was added. */
+  async #tailsBefore(partition: number): Promise<readonly number[]> {
+    if (partition === 0) return [];
+    const { growths = [] } = await this.#host.directory.lookup(this.#topic);
+    return growths.findLast(({ from }) => from <= partition)?.tails ?? [];
+  }
+
+  /** @throws LogError NOT_YET */
+  #expectPassed(partition: number, tails: readonly number[], stored: StoredCursors): void {
+    const behind = tails.findIndex((tail, earlier) => offsetIn(stored, earlier) < tail);
+    if (behind < 0) return;
+    // An accepted loss lowers the tails.
+    this.#host.directory.forget(this.#topic);
+    const what = `Partition ${partition} waits until the database has partition ${behind} up to offset ${tails[behind]}.`;
+    throw new LogError('NOT_YET', what);
+  }
+
+  /** Step 1, for those of the partitions whose readers do not know their stored cursors. */
+  async #align(partitions: readonly OwnedPartition[]): Promise<void> {
+    const expected = partitions.map((owned) => this.#places.get(owned)?.cursor);
+    const stored = await this.#table.load(partitions.map(({ partition }) => partition));
+    const isAstray = (owned: OwnedPartition, at: number): boolean => {
+      const { cursor, moves = 0 } = this.#places.get(owned) ?? {};
+      // A reader that has committed meanwhile has had a later look at its row.
+      return cursor === undefined || (moves === 0 && cursor === expected[at] && cursor !== stored.get(owned.partition));
+    };
+    if (!partitions.some(isAstray)) return;
+    const starts = await this.#startsOf(stored);
+    for (const owned of partitions.filter(isAstray)) {
+      try {
+        this.#consumer.restart(owned, starts(owned.partition));
+        this.#places.set(owned, { cursor: stored.get(owned.partition), moves: 0 });
+      } catch (error) {
+        this.#consumer.fail(error as LogError);
+        throw error;
+      }
+    }
+  }
+
+  /** Returns a function that finds the start of a partition, and throws if the projection cannot continue. */
+  async #startsOf(stored: StoredCursors): Promise<(partition: number) => ReaderStart> {
+    const describe = (): Promise<TopicInfo> =>
+      this.#host.requests.run('describeTopic', { topic: this.#topic, linearizable: true });
+    const topic = await describe();
+    const isTrimmed = topic.partitions.some(({ earliest }) => earliest > 0);
+    // Only a catalog that is newer than the trim tells whether the trim has removed live records.
+    const isWhole = isTrimmed && keepsLiveRecords(topic) && keepsLiveRecords(await describe());
+    return (partition) => {
+      const missing = [...stored.keys()].find((each) => each >= topic.partitions.length && offsetIn(stored, each) > 0);
+      if (missing !== undefined) {
+        const details = { topic: topic.name, partition: missing };
+        throw new LogError('STALE_TOKEN', `Topic "${topic.name}" has no partition ${missing}.`, { details });
+      }
+      const cursor = stored.get(partition)!;
+      if (cursor !== '') return { kind: 'offset', ...parseCursor(cursor).get(partition)! };
+      if (this.#options.from === 'earliest') return { kind: 'earliest' };
+      return { kind: 'offset', offset: isWhole ? topic.partitions[partition]!.earliest : 0 };
+    };
+  }
+
+  /** Step 4. */
+  async #checkPeriodically(): Promise<void> {
+    const { ending } = this.#consumer;
+    for (;;) {
+      await sleep(this.#host.platform.timers, CHECK_MS, ending);
+      if (ending.aborted) return;
+      await this.#check().catch((error: unknown) => this.#report(error));
+    }
+  }
+
+  async #check(): Promise<void> {
+    const begun = this.#consumer.partitions
+      .map((partition) => this.#consumer.ownedOf(partition)!)
+      .filter((owned) => isActive(owned) && this.#places.has(owned));
+    if (begun.length > 0) await this.#align(begun);
+    for (const owned of begun) {
+      const { cursor, moves } = this.#places.get(owned)!;
+      const reached = owned.reader.cursor?.offset;
+      if (!isActive(owned) || cursor === undefined || moves > 0 || reached === undefined) continue;
+      if (reached > (cursor === '' ? -1 : offsetOf(cursor, owned.partition))) await this.#commit(owned, reached, []);
+    }
+  }
+
+  #report(thrown: unknown): void {
+    if (this.#consumer.ending.aborted) return;
+    const { group } = this.#options;
+    this.#host.failures.report({ kind: 'projection-failed', group, topic: this.#topic, error: asError(thrown) });
+  }
+}
+
+/** @throws LogError INVALID */
+function checkArguments<T>(options: ProjectionOptions<T>, handler: unknown): void {
+  checkOptions('project()', options, PROJECTION_OPTIONS);
+  const { database, setup, from } = options;
+  const refuse = (what: string, given: unknown): never => {
+    throw new LogError('INVALID', `project() needs ${what}, not ${shown(given)}.`);
+  };
+  if (typeof database?.transaction !== 'function' || typeof database.query !== 'function') {
+    refuse('a database such as postgres(pool) or sqlite(db)', database);
+  }
+  if (typeof handler !== 'function') refuse('a function as its handler', handler);
+  if (setup !== undefined && typeof setup !== 'function') refuse('a function as its setup', setup);
+  if (from !== undefined && from !== 'earliest') refuse("'earliest' as its from", from);
+}
+
+function isActive({ signal, isClosing }: OwnedPartition): boolean {
+  return !signal.aborted && !isClosing;
+}
+
+function offsetOf(cursor: string, partition: number): number {
+  return parseCursor(cursor).get(partition)!.offset;
+}
+
+function offsetIn(stored: StoredCursors, partition: number): number {
+  const cursor = stored.get(partition) ?? '';
+  return cursor === '' ? 0 : offsetOf(cursor, partition);
+}
+
+/** Replaces the advice of a reader's error, because a projection cannot resume at another offset. */
+function explained(error: unknown, group: string, topic: string): unknown {
+  if (!LogError.is(error)) return error;
+  const rebuild = 'Rebuild it with a new group and new tables';
+  const stopped = (why: string): LogError => {
+    const details = { ...error.details, group };
+    return new LogError(error.code, `Projection "${group}" has stopped, because ${why}`, { details, cause: error });
+  };
+  switch (error.code) {
+    case 'TRIMMED':
+      return stopped(
+        `topic "${topic}" has lost records that the projection has not handled. Restore them from a backup. ` +
+          `To go on without them, use a new group, new tables and from: 'earliest'.`,
+      );
+    case 'STALE_TOKEN':
+    case 'OUT_OF_RANGE':
+      return stopped(`its rows reflect records that topic "${topic}" does not have, as after a restore. ${rebuild}.`);
+    default:
+      return error;
+  }
+}
