@@ -2,8 +2,10 @@
  * Describes what the deletion of a topic would destroy, for the prompts of the command line and the console. Whatever
  * cannot be read is reported as unknown, never as nothing.
  */
+
 import { countOf } from '../base/format.ts';
 import { LogError, sumOfCounts, type TopicInfo } from '../protocol/index.ts';
+import { recordsIn } from '../protocol/topics.ts';
 import type { Admin } from './admin.ts';
 
 const GROUPS_AT_ONCE = 16;
@@ -75,8 +77,8 @@ async function queueLines(admin: Admin, topic: string, signal: AbortSignal): Pro
   return lines;
 }
 
-function storedIn({ state, earliest, tail }: TopicInfo['partitions'][number]): number | undefined {
-  return state === 'ok' ? tail - earliest : undefined;
+function storedIn(partition: TopicInfo['partitions'][number]): number | undefined {
+  return partition.state === 'ok' ? recordsIn(partition) : undefined;
 }
 
 function amount(counts: readonly (number | undefined)[], noun: string): string {

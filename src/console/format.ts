@@ -1,5 +1,7 @@
 /** Formats numbers, sizes and times. */
+
 import type { TopicInfo } from '../client/browser.ts';
+import { recordsIn as recordsInPartition } from '../protocol/topics.ts';
 
 const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 
@@ -45,9 +47,9 @@ export function hasAllOffsets({ partitions }: TopicInfo): boolean {
   return partitions.every(({ state }) => state === 'ok');
 }
 
-/** The number of retained offsets of a topic. A compacted topic has fewer records. */
+/** The number of retained offsets of a topic that are not lost. A compacted topic has fewer records. */
 export function recordsIn({ partitions }: TopicInfo): number {
-  return partitions.reduce((sum, { earliest, tail }) => sum + tail - earliest, 0);
+  return partitions.reduce((sum, partition) => sum + recordsInPartition(partition), 0);
 }
 
 export function size(bytes: number): string {

@@ -3,6 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { LogError, type TopicSpec } from '../../src/client/index.ts';
 import { hasRecords, type Page, placeAtTail, readPage } from '../../src/console/record-history.ts';
 import { testBroker } from '../../src/testing/index.ts';
+import { skipOffsets } from '../support/wide-gap.ts';
 
 const MiB = 1024 * 1024;
 const { signal } = new AbortController();
@@ -27,7 +28,7 @@ async function setUp(spec: Omit<TopicSpec, 'name'>) {
     while (pages.at(-1)!.older.some(hasRecords)) pages.push(await readPage(topic, pages.at(-1)!.older, signal));
     return pages;
   };
-  return { admin: client.admin, topic, appended, append, tails, readAll };
+  return { client, admin: client.admin, topic, appended, append, tails, readAll };
 }
 
 function idsIn(...pages: Page[]): string[] {
@@ -43,6 +44,24 @@ test('pages list every record once, newest first, across busy, quiet and empty p
   expect(idsIn(...pages)).toEqual(appended);
   expect(pages.map(({ records }) => records.length)).toEqual([100, 100, 100, 43]);
   expect(pages.some(({ isPartial }) => isPartial)).toBe(false);
+});
+
+test('pages reach across the gaps of restores', async () => {
+  const { client, appended, append, readAll } = await setUp({ partitions: 3 });
+  await append(0, 130);
+  await append(2, 1, 200_000);
+  await append(2, 1, 200_000);
+  await skipOffsets(client, 't');
+  for (const partition of [0, 1, 2]) await append(partition, 1);
+  await skipOffsets(client, 't');
+  await append(0, 99);
+  const pages = await readAll();
+  expect(idsIn(...pages)).toEqual(appended);
+  expect(pages.map(({ records, failures }) => [records.length, failures.size])).toEqual([
+    [100, 0],
+    [100, 0],
+    [34, 0],
+  ]);
 });
 
 test('a window that has larger records than expected loses none of them', async () => {

@@ -3,8 +3,10 @@
  * the age of the oldest entry that it lacks. Both come from the header of that entry, so they survive a change of
  * leader. Measuring sends no message and gives the core no input, so an idle partition stays quiescent.
  */
+
 import { type EntryHeader, isStorageError, type Log } from '../../../storage/index.ts';
 import type { Clock } from '../../base/env.ts';
+import { offsetsBetween } from '../../protocol/lost-offsets.ts';
 import type { LogIndex, NodeId, Raft } from '../../raft/index.ts';
 import type { Reads } from '../reads.ts';
 import type { TailCache } from '../state/tail-cache.ts';
@@ -21,7 +23,7 @@ export interface FollowerLagParts {
   readonly raft: Raft;
   readonly log: Log;
   readonly cache: TailCache;
-  readonly reads: Pick<Reads, 'tail'>;
+  readonly reads: Pick<Reads, 'tail' | 'lost'>;
   readonly clock: Pick<Clock, 'nowMs'>;
 }
 
@@ -57,7 +59,7 @@ export class FollowerLag {
     const { index, baseOffset = reads.tail, appendTimeMs = log.lastAppendTimeMs } = position ?? {};
     return {
       node,
-      records: Math.max(0, reads.tail - baseOffset),
+      records: offsetsBetween(reads.lost, baseOffset, reads.tail),
       lagMs: Math.max(0, Math.floor(clock.nowMs() - appendTimeMs)),
       isLowerBound: isUnanswered || index !== missing,
     };

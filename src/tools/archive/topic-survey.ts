@@ -1,4 +1,5 @@
 /** What a restore can take from the archive of one topic. This only reads the store, and needs no cluster. */
+
 import type { ObjectHead, ObjectIndex } from '../../../storage/archive/index.ts';
 import { countOf } from '../../base/format.ts';
 import { mapBounded } from '../../base/map-bounded.ts';
@@ -6,6 +7,7 @@ import type { Store } from '../../base/store.ts';
 import { UsageError } from '../../base/usage-error.ts';
 import { type ArchivedTopic, decodeArchivedTopic, isNewer } from '../../protocol/archived-topic.ts';
 import { LogError } from '../../protocol/index.ts';
+import { type LostRange, lostRangesOf, offsetsBetween } from '../../protocol/lost-offsets.ts';
 import { type Conflict, findConflicts, type IndexedObject } from './conflicts.ts';
 import {
   type FoundObject,
@@ -31,6 +33,8 @@ export interface SurveyedPartition extends FoundPartition {
   /** The names of the objects whose index is damaged, or that were deleted after the listing. */
   readonly damaged: readonly string[];
   readonly conflicts: readonly Conflict[];
+  /** The offsets that the topic has skipped after a possible loss. Objects cover these, so they are no gaps. */
+  readonly lost: readonly LostRange[];
 }
 
 export interface TopicSurvey {
@@ -79,26 +83,28 @@ export async function surveyTopic(
     return indexed(object, blocks);
   };
   const count = logs.reduce((max, { head }) => Math.max(max, (head?.partition ?? 0) + 1), 0);
-  const partitions: SurveyedPartition[] = [];
+  const surveyed: Omit<SurveyedPartition, 'lost'>[] = [];
   for (let partition = 0; partition < count; partition++) {
     // A catalog that has lost entries may have given a partition a second log.
     const objects = logs.filter(({ head }) => head?.partition === partition).flatMap(objectsOf);
     objects.sort((a, b) => a.firstOffset - b.firstOffset);
     if (objects.length === 0) continue;
     const intact = await mapBounded(objects, (object) => readIndexed(object).catch(unlessLost));
-    partitions.push(await surveyPartition(store, { topic, partition }, objects, intact));
+    surveyed.push(await surveyPartition(store, { topic, partition }, objects, intact));
   }
+  const partitions = surveyed.map((one) => ({ ...one, lost: lostRangesOf(described, one.partition) }));
   const partitionsMin = Math.max(count, described?.partitions ?? 0);
   return { topic, topicId: logs[0]!.topicId, partitions, partitionsMin, described };
 }
 
 /** The size in a log of the records from an offset on. Records that several objects have count once. */
-export function entryBytesFrom({ objects }: SurveyedPartition, from: number): number {
+export function entryBytesFrom({ objects, lost }: SurveyedPartition, from: number): number {
   let bytes = 0;
   let next = from;
   for (const { firstOffset, nextOffset, entryBytes } of objects) {
     if (nextOffset <= next) continue;
-    bytes += (entryBytes * (nextOffset - Math.max(next, firstOffset))) / (nextOffset - firstOffset);
+    const wanted = offsetsBetween(lost, Math.max(next, firstOffset), nextOffset);
+    if (wanted > 0) bytes += (entryBytes * wanted) / offsetsBetween(lost, firstOffset, nextOffset);
     next = nextOffset;
   }
   return Math.ceil(bytes);
@@ -109,7 +115,7 @@ async function surveyPartition(
   head: ObjectHead,
   found: readonly FoundObject[],
   objects: readonly IndexedObject[],
-): Promise<SurveyedPartition> {
+): Promise<Omit<SurveyedPartition, 'lost'>> {
   const { groupId, topicId, firstOffset } = found[0]!;
   const range = { firstOffset, nextOffset: found.reduce((max, { nextOffset }) => Math.max(max, nextOffset), 0) };
   const intact = new Set(objects.map(({ name }) => name));

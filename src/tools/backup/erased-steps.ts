@@ -6,7 +6,9 @@
  * no such marker lies between the planned tail and a tail that is read after the gap. Otherwise the next export begins
  * after that marker, which the saved steps then include. Only the gaps that are met after that export matter again.
  */
+
 import { LogError } from '../../protocol/index.ts';
+import { lostRangesOf, offsetsBetween } from '../../protocol/lost-offsets.ts';
 import { ownerOfSteps } from '../copy/steps.ts';
 import { exportAgain, type Saving } from './plan.ts';
 import type { CompactedPart } from './save-compacted.ts';
@@ -36,7 +38,8 @@ export class ErasedSteps {
     if (endsAtTails !== true || withoutMajority || this.#overtaken.has(topic)) return;
     const isFirst = this.#checked.size < this.#checked.add(`${topic}/${partition}`).size;
     const { records = 0, isThinned = false, firstOffset = tail } = writer.check.progressOf(topic, partition) ?? {};
-    const hasGaps = isThinned || records < tail - Math.min(saved.earliest, firstOffset);
+    const lost = lostRangesOf(writer.plan.topics[topic], partition);
+    const hasGaps = isThinned || records < offsetsBetween(lost, Math.min(saved.earliest, firstOffset), tail);
     // An earlier attempt may have ended between a gap and its check.
     if (!hasMetGaps && !(this.#isResumed && isFirst && hasGaps)) return;
     const { offset: tailNow } = await client.topic(name).tail(partition);
