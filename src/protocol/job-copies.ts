@@ -13,8 +13,17 @@ export interface AdmissionExport {
   readonly head?: string | undefined;
   /** The spans that are not empty. */
   readonly spans: readonly AdmissionSpan[];
+  /** On the first page of a partition that remembers deleted queues. */
+  readonly ends?: readonly QueueEnd[] | undefined;
   /** `from` of the next page. Absent on the last page. */
   readonly next?: number | undefined;
+}
+
+/** Where the next queue with the name of a deleted queue starts in a partition. */
+export interface QueueEnd {
+  readonly queue: string;
+  /** The first offset after the jobs of the deleted queue. */
+  readonly next: number;
 }
 
 /** Records of waiting jobs that retention may have passed. A parcel never gains a record. */

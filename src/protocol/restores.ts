@@ -40,11 +40,6 @@ export function isBeingRestored(topic: Marked): boolean {
   return isClosedForRestore(topic) || (topic.mirror?.source === UNNAMED_BACKUP && topic.mirror.isPromoted !== true);
 }
 
-/** Whether the topic was restored under another name. Only such a topic keeps its mark. */
-export function isRestoredBeside(topic: Marked): boolean {
-  return hasRestoreMark(topic) && topic.mirror!.isPromoted === true;
-}
-
 /** The clients of every release retry after this error. */
 export function beingRestored(topic: string, remedy = 'delete the topic'): LogError {
   const advice = `If that restore has died, repeat it with the same backup, or ${remedy}.`;

@@ -38,9 +38,12 @@ export async function expectLevelMin(
 }
 
 /** Whether a cluster can skip the offsets of lost records. */
-export async function canSkipOffsets(client: Client): Promise<boolean> {
-  const hasLevel = async (): Promise<boolean> =>
-    ((await client.admin.cluster()).featureLevel ?? 0) >= LOST_OFFSETS_LEVEL;
+export function canSkipOffsets(client: Client): Promise<boolean> {
+  return hasFeatureLevel(client, LOST_OFFSETS_LEVEL);
+}
+
+export async function hasFeatureLevel(client: Client, level: number): Promise<boolean> {
+  const hasLevel = async (): Promise<boolean> => ((await client.admin.cluster()).featureLevel ?? 0) >= level;
   if (await hasLevel()) return true;
   // The node may lag behind the catalog.
   await new Lookups(client).run('listTopics', {});

@@ -12,6 +12,7 @@ import type { AdmissionExport, AdmissionSpan } from '../../protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import type { ExportContext, ImportContext } from './feature-state.ts';
 import type { ItemId, StateItem } from './items.ts';
+import { endsItem } from './queue-ends.ts';
 import { QUEUES } from './queue-items.ts';
 
 /** No key of a queue's items begins with a slash. */
@@ -28,7 +29,10 @@ export function isAdmission({ feature, key }: ItemId): boolean {
   return feature === QUEUES && key.startsWith(KEY_PREFIX);
 }
 
-/** @param onFound Called before the first item is written, unless the partition has no job options. */
+/**
+ * Also exports the ends of deleted queues, which come with the first page.
+ * @param onFound Called before the first item of options is written, unless the partition has no job options.
+ */
 export async function exportAdmission(
   { client, write }: ExportContext,
   topic: string,
@@ -42,7 +46,8 @@ export async function exportAdmission(
   };
   let page = await read();
   // The head of the first page is older than all spans.
-  const { head } = page;
+  const { head, ends } = page;
+  if (ends !== undefined) await write([endsItem(topic, partition, ends)]);
   if (head === undefined) return;
   await onFound();
   for (; ; page = await read(page.next)) {

@@ -3,11 +3,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../../src/broker/topics.ts';
-import { type QueueOptions, Reject } from '../../../src/client/index.ts';
+import { type Client, type QueueOptions, Reject, utf8 } from '../../../src/client/index.ts';
 import { QueueEnds } from '../../../src/features/queues/leader/queue-ends.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { Scene } from '../../tools/backup/support/scene.ts';
+import { copy, Region } from '../../tools/mirror/support.ts';
 
 const REFUSED = { code: 'INVALID', message: expect.stringContaining("from: 'latest'") };
 
@@ -123,7 +124,7 @@ test('a queue of a new name starts at the first record', async () => {
   expect(await client.topic('mails').queue('audit').counts()).toMatchObject({ waiting: 4 });
 });
 
-test.each(['mails', 'send'])('queue %s needs `from` after a restore, which lacks its end', async (name) => {
+test.each(['mails', 'send'])('queue %s needs `from` after a restore of a topic without queues', async (name) => {
   await using backup = await Scene.start();
   const { source, target } = backup;
   const spec = { topic: 'mails', name };
@@ -136,6 +137,51 @@ test.each(['mails', 'send'])('queue %s needs `from` after a restore, which lacks
   await expect(target.admin.ensureQueue(spec)).rejects.toMatchObject(REFUSED);
   await target.admin.ensureQueue({ ...spec, from: 'latest' });
   await target.admin.ensureQueue(spec);
+});
+
+describe('on a copy of a topic with another queue', () => {
+  const spec = { topic: 'mails', name: 'send' };
+
+  async function deleteBetweenJobs(client: Client): Promise<void> {
+    const { admin } = client;
+    const append = (value: string): Promise<unknown> =>
+      Promise.all([0, 1].map((partition) => client.topic('mails', utf8).append({ value, partition })));
+    await admin.createTopic({ name: 'mails', partitions: 2 });
+    for (const name of ['send', 'audit']) await admin.ensureQueue({ topic: 'mails', name });
+    await append('purged');
+    await admin.deleteQueue('mails', 'send');
+    await append('new');
+  }
+
+  async function jobsOf(client: Client, name: string): Promise<readonly unknown[]> {
+    const ran: string[] = [];
+    await client.admin.ensureQueue({ ...spec, name });
+    const worker = client
+      .topic('mails', utf8)
+      .queue(name)
+      .work(({ value }) => void ran.push(value));
+    await sleep(3_000);
+    await worker.drain();
+    return ran.sort();
+  }
+
+  test('a queue continues after its deleted predecessor once the topic is restored', async () => {
+    await using backup = await Scene.start();
+    await deleteBetweenJobs(backup.source);
+    await backup.save();
+    await backup.restore();
+    expect(await jobsOf(backup.target, 'send')).toEqual(['new', 'new']);
+    expect(await jobsOf(backup.target, 'other')).toEqual(['new', 'new', 'purged', 'purged']);
+  });
+
+  test('a queue continues after its deleted predecessor once the mirror is promoted', async () => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await deleteBetweenJobs(eu.client);
+    await copy(eu, us, ['mails']);
+    await us.promote();
+    expect(await jobsOf(us.client, 'send')).toEqual(['new', 'new']);
+  });
 });
 
 test('client.queue() needs `from` beside a queue of another name', async () => {

@@ -3,15 +3,16 @@
  * no job of the deleted queue, and misses no job that was enqueued after the deletion.
  *
  * An end is the start of an empty archive, so snapshots contain it, and it holds back no retention. The next deletion
- * of that name replaces it, and a partition keeps the newest ENDS_MAX. A copy keeps none, because its deletions are
- * those of an import. queue-start.ts refuses a queue whose start is unknown.
+ * of that name replaces it, and a partition keeps the newest ENDS_MAX. A copy imports the ends of its source, and
+ * stores none for its own deletions, which are those of an import. queue-start.ts refuses a queue whose start is
+ * unknown.
  *
  * Crash argument: the end is committed before its queue is closed, so a leader that finds the deleted queue finds its
  * end too, or stores one. That leader takes the tail at its election, because it has started no job of the queue.
  */
 import { expectAppended } from '../../../broker/leader-requests.ts';
 import type { TopicLog } from '../../../node/index.ts';
-import { QUEUES_PER_TOPIC_MAX } from '../../../protocol/index.ts';
+import { QUEUES_PER_TOPIC_MAX, type QueueEnd } from '../../../protocol/index.ts';
 import { END_PREFIX, encodeQueueCommand, type Queue, type QueueCommand, type Queues } from '../machine/index.ts';
 
 const ENDS_MAX = QUEUES_PER_TOPIC_MAX;
@@ -38,6 +39,19 @@ export class QueueEnds {
     return this.#all().length === 0;
   }
 
+  /** The ends of the queues that have not been created again, oldest first. */
+  list(): readonly QueueEnd[] {
+    return this.#all()
+      .toSorted((a, b) => a.id - b.id)
+      .map(({ name, next }) => ({ queue: name.slice(END_PREFIX.length), next }))
+      .filter(({ queue }) => this.#machine.get(queue) === undefined);
+  }
+
+  /** Skips the end if a queue has its name, because store() would take it for the end of that queue. */
+  async import({ queue, next }: QueueEnd): Promise<void> {
+    if (this.#machine.get(queue) === undefined) await this.#replace(queue, Math.min(next, this.#log.reads.tail));
+  }
+
   /** Reports that a queue has begun to dispatch jobs. */
   onStarted(name: string): void {
     this.#stoppedAt.delete(name);
@@ -56,16 +70,8 @@ export class QueueEnds {
 
   /** Stores the end of a deleted queue, unless that has been done. */
   async store({ name, id }: Queue): Promise<void> {
-    const queue = END_PREFIX + name;
-    if ((this.#machine.get(queue)?.id ?? 0) <= id) {
-      const others = this.#all().filter((other) => other.name !== queue);
-      const oldest = others.sort((a, b) => b.id - a.id).slice(ENDS_MAX - 1);
-      const next = this.#stoppedAt.get(name) ?? this.#tailAtElection;
-      await Promise.all([
-        ...oldest.map((other) => this.#propose({ kind: 'close', queue: other.name })),
-        this.forget(name),
-        this.#propose({ kind: 'open', queue, next }),
-      ]);
+    if ((this.#machine.get(END_PREFIX + name)?.id ?? 0) <= id) {
+      await this.#replace(name, this.#stoppedAt.get(name) ?? this.#tailAtElection);
     }
     this.#stoppedAt.delete(name);
   }
@@ -77,6 +83,17 @@ export class QueueEnds {
 
   async forget(name: string): Promise<void> {
     if (this.get(name) !== undefined) await this.#propose({ kind: 'close', queue: END_PREFIX + name });
+  }
+
+  async #replace(name: string, next: number): Promise<void> {
+    const queue = END_PREFIX + name;
+    const others = this.#all().filter((other) => other.name !== queue);
+    const oldest = others.sort((a, b) => b.id - a.id).slice(ENDS_MAX - 1);
+    await Promise.all([
+      ...oldest.map((other) => this.#propose({ kind: 'close', queue: other.name })),
+      this.forget(name),
+      this.#propose({ kind: 'open', queue, next }),
+    ]);
   }
 
   #all(): readonly Queue[] {

@@ -14,7 +14,7 @@ import type { PartitionLeader } from '../partition-leader.ts';
 const LISTED_MAX = 10_000;
 
 export async function admissionPage(
-  { admission, log }: PartitionLeader,
+  { admission, ends, log }: PartitionLeader,
   from: number,
 ): Promise<AnswerOf<'export-admission', QueueCalls>> {
   const head = from === 0 ? await admission.exportHead() : undefined;
@@ -22,18 +22,20 @@ export async function admissionPage(
   await expectLeading(log);
   const { pages, next } = admission.exportPages(from);
   const spans = pages.map(({ first, bytes }) => ({ first, bytes: base64Of(bytes) }));
-  return { page: { head: head && base64Of(head), spans, next } };
+  const listed = from === 0 ? ends.list() : [];
+  return { page: { head: head && base64Of(head), spans, next, ...(listed.length > 0 && { ends: listed }) } };
 }
 
 export async function storeAdmission(
   context: QueueContext,
   leader: PartitionLeader,
-  { head, spans }: CallOf<'import-admission', QueueCalls>['admission'],
+  { head, spans, ends }: CallOf<'import-admission', QueueCalls>['admission'],
 ): Promise<object> {
   expectImporting(context, leader);
   if (head !== undefined) await leader.admission.importHead(Buffer.from(head, 'base64'));
-  else if (spans.length === 0) await leader.admission.importWithoutHead();
+  else if (spans.length === 0 && ends === undefined) await leader.admission.importWithoutHead();
   if (spans.length > 0) await leader.admission.importPages(spans.map(({ bytes }) => Buffer.from(bytes, 'base64')));
+  for (const end of ends ?? []) await leader.ends.import(end);
   return {};
 }
 
