@@ -12,8 +12,8 @@ import { History } from '../../src/server/history.ts';
 import { FolderStore } from '../../src/stores/folder-store.ts';
 import { findPartitions, indexOf } from '../../src/tools/archive/contents.ts';
 import { Site } from '../contract/records/site.ts';
-import { logdrive } from '../support/command.ts';
-import { listOf } from '../support/copies.ts';
+import { logdrive, logdriveOk } from '../support/command.ts';
+import { listOf, restoreInPlace } from '../support/copies.ts';
 import { CLUSTER_ID, putObject } from '../tools/archive/support/objects.ts';
 import { SEGMENT_BYTES } from './support/cluster.ts';
 import { Archives, fill, idOf, recordsIn, untilEvicted } from './support/copies.ts';
@@ -97,6 +97,31 @@ test("a cluster's history is archived again, on a new timeline, and its cursors 
     code: 'STALE_TOKEN',
     details: { resumeOffset: ends[0] },
   });
+});
+
+test('a topic with lost offsets is restored from its archive, also by a backup that skips it', async () => {
+  new Archives((clusterId) => new FolderStore(join(url, clusterId)));
+  const lost = await Site.start();
+  await lost.client.admin.createTopic({ name: 't', partitions: 2, archive: {} });
+  await fill(lost.client, 4);
+  await restoreInPlace(lost.client, 't');
+  await fill(lost.client, 12);
+  const backup = join(url, 'backup');
+  await logdriveOk(['snapshot', 'save', backup, '--skip-archived', '-s', lost.broker.url!]);
+  await lost.client.admin.setArchive('t', { isPaused: true });
+  const { partitions } = await lost.client.admin.describeTopic('t');
+  const ends = partitions.map(({ archived }) => archived!.nextOffset);
+  expect(Math.min(...ends)).toBeGreaterThan(2 ** 20);
+  const all = await recordsIn(lost.client);
+  const location = join(url, await idOf(lost.client));
+
+  const site = await Site.start();
+  const { code, stderr } = await restore(site, '', location);
+  expect(code, stderr).toBe(0);
+  expect(await recordsIn(site.client)).toEqual(all.map((some, at) => some.filter((r) => parseInt(r, 10) < ends[at]!)));
+  await site.client.admin.deleteTopic('t');
+  await logdriveOk(['snapshot', 'restore', backup, '--archive', url, '-s', site.broker.url!]);
+  expect(await recordsIn(site.client)).toEqual(all);
 });
 
 test('it keeps partitions and offsets, says what it cannot know, and leaves the source unchanged', async () => {

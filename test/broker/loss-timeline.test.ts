@@ -13,6 +13,9 @@ import { batchOf, type SimCluster } from './support/sim-cluster.ts';
 
 afterEach(crashAll);
 
+/** The simulated clock is before 2026, so a partition that keeps one record resumes here. */
+const RESUMED = 1 + 2 ** 32;
+
 async function changeEnd(cluster: SimCluster, change: (bytes: Buffer) => Buffer, id = 'n1'): Promise<void> {
   const path = (await segmentsOf(cluster, id, '/data/logs/0000000001')).at(-1)!;
   await putFile(cluster, id, path, change(Buffer.from(await fileBytes(cluster, id, path))));
@@ -87,6 +90,37 @@ test('the log stays closed until the catalog has a leader, also across a restart
   await start(cluster, ...THREE);
   await append(cluster, 'n1', 'new');
   expect(await forksOf(cluster)).toEqual([1]);
+  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', `${RESUMED}:new`]);
+});
+
+test('the choice to keep the offsets survives a restart, and does not outlast its loss', async () => {
+  const cluster = await damaged(THREE);
+  await acceptEnd(cluster.node('n1').disk, '/data', 1, true);
+  await start(cluster, 'n1');
+  await cluster.stop('n1');
+  await start(cluster, ...THREE);
+  await append(cluster, 'n1', 'doomed');
+  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:doomed']);
+  await cluster.stop('n1');
+  await lose(cluster, 'n1', 'doomed');
+  await start(cluster, 'n1');
+  await append(cluster, 'n1', 'new');
+  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', `${RESUMED}:new`]);
+});
+
+test('below level 17, a loss is accepted only if the offsets may be kept', async () => {
+  const cluster = await damaged(['n1'], { featureLevelMax: 16 });
+  await start(cluster, 'n1');
+  const { logs } = await cluster.wait(cluster.broker('n1').run('listLogEnds', {}));
+  const end = { node: 'n1', log: 1, lostEntries: logs[0]!.lostEntries };
+  const accept = (keepOffsets: boolean) =>
+    cluster.wait(cluster.broker('n1').run('acceptLogEnd', { ...end, keepOffsets }));
+  await expect(accept(false)).rejects.toMatchObject({
+    code: 'UNSUPPORTED',
+    message: expect.stringContaining('keepOffsets'),
+  });
+  await accept(true);
+  await append(cluster, 'n1', 'new');
   expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:new']);
 });
 
@@ -125,13 +159,13 @@ test('calls that wait for the log to open use the ids of the new timeline', asyn
   const enqueued = cluster.broker('n1').append({ ...request, batch: batchOf(['new']) });
   await start(cluster, 'n2');
   const { timelines } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }));
-  expect((await cluster.wait(enqueued)).jobId).toBe(`${timelines!.at(-1)!.number}-0-1`);
+  expect((await cluster.wait(enqueued)).jobId).toBe(`${timelines!.at(-1)!.number}-0-${RESUMED}`);
   expect((await cluster.wait(result)).code).toBe('INVALID');
 });
 
 test('a worker before 0.4.0 gets the answers to its own ids, which lookups refuse', async () => {
   const cluster = await damaged(['n1']);
-  await acceptEnd(cluster.node('n1').disk, '/data', 1);
+  await acceptEnd(cluster.node('n1').disk, '/data', 1, true);
   await start(cluster, 'n1');
   const broker = cluster.broker('n1');
   const place = { topic: 't', queue: 'q' };
@@ -160,7 +194,7 @@ test('a node that has missed the timeline names it in the reads that it forwards
   await append(cluster, 'n1', 'new');
   const request = { topic: { name: 't' }, partition: 0, bytesMax: 1, waitMs: 0, level: 'linearizable' } as const;
   const readOn = (id: string) => cluster.wait(cluster.broker(id).read({ ...request, start: { kind: 'latest' } }));
-  expect(await readOn(lagging)).toMatchObject({ tail: 2, lineage: (await readOn('n1')).lineage });
+  expect(await readOn(lagging)).toMatchObject({ tail: RESUMED + 1, lineage: (await readOn('n1')).lineage });
   expect([await forksOf(cluster), await forksOf(cluster, lagging)]).toEqual([[1], []]);
 });
 
@@ -173,7 +207,7 @@ test('a cursor notices the fork after exactly the records before it are trimmed'
   const seen = seenIn(await cluster.wait(cluster.broker('n1').read(request)));
   await cluster.stop('n1');
   await changeEnd(cluster, (bytes) => bytes.fill(0, bytes.indexOf('paid')));
-  await acceptEnd(cluster.node('n1').disk, '/data', 1);
+  await acceptEnd(cluster.node('n1').disk, '/data', 1, true);
   await start(cluster, 'n1');
   await append(cluster, 'n1', 'new');
   await cluster.wait(cluster.broker('n1').run('takeSnapshot', { topic: 't', partition: 0 }));

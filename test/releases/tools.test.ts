@@ -6,7 +6,7 @@ import { runCommand } from '../../bin/run-command.ts';
 import { connect, utf8 } from '../../src/client/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
-import { listOf } from '../support/copies.ts';
+import { listOf, restoreInPlace } from '../support/copies.ts';
 import { hasReleased, PREVIOUS, Released } from '../support/released.ts';
 import { DAY_MS } from '../tools/backup/support/scene.ts';
 import { copy, Region } from '../tools/mirror/support.ts';
@@ -54,7 +54,10 @@ describe.runIf(hasReleased).each(['backup', 'repository/'])('a %s', (name) => {
       await fillAll(source);
       const path = join(newFolder(), name);
       await logdriveOk(['snapshot', 'save', path, '-s', source.url], { run: await commandLineOf(sides.saver) });
-      await logdriveOk(['snapshot', 'restore', path, '-s', target.url], { run: await commandLineOf(sides.restorer) });
+      const keep = sides.restorer === 'today' && sides.target === PREVIOUS ? ['--keep-offsets'] : [];
+      await logdriveOk(['snapshot', 'restore', path, '-s', target.url, ...keep], {
+        run: await commandLineOf(sides.restorer),
+      });
       await expectFilled(target.client);
       await expectJobAndGrowth(target);
     },
@@ -73,6 +76,38 @@ test.runIf(hasReleased).for([
   await expectBasics(target.client);
   expect(await target.delayedIds('orders')).toEqual(await source.delayedIds('orders'));
   await expectJobAndGrowth(target);
+});
+
+test.runIf(hasReleased)('the previous release cannot save a topic with lost offsets, but can promote one', async () => {
+  await using source = await startRegion('today');
+  await using target = await startRegion('today');
+  await source.admin.createTopic({ name: 'orders' });
+  await source.append('orders', 'a');
+  await restoreInPlace(source.client, 'orders');
+  await source.append('orders', 'b');
+  const run = await commandLineOf(PREVIOUS);
+  const path = join(newFolder(), 'backup');
+  const { stderr } = await logdrive(['snapshot', 'save', path, '-s', source.url], { run });
+  expect([stderr, existsSync(path)]).toEqual([expect.stringContaining('Upgrade the command'), false]);
+  await copy(source, target, ['orders']);
+  await logdriveOk(['mirror', 'promote', '--to', target.url, '-t', 'orders'], { run });
+  expect(await target.values('orders')).toEqual(['a', 'b']);
+});
+
+test.runIf(hasReleased)('a restore or promotion in the previous release needs --keep-offsets', async () => {
+  await using source = await startRegion('today');
+  await using target = await startRegion(PREVIOUS);
+  await source.admin.createTopic({ name: 'orders' });
+  const path = join(newFolder(), 'backup');
+  await logdriveOk(['snapshot', 'save', path, '-s', source.url]);
+  const restore = await logdrive(['snapshot', 'restore', path, '-s', target.url]);
+  expect(await listOf(target.admin.listTopics())).toEqual([]);
+  await copy(source, target, ['orders']);
+  const promotion = await logdrive(['mirror', 'promote', '--to', target.url, '-t', 'orders']);
+  expect(await target.admin.describeTopic('orders')).not.toHaveProperty('isPromoting');
+  for (const { code, stderr } of [restore, promotion]) {
+    expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining('--keep-offsets') });
+  }
 });
 
 test.runIf(hasReleased)('the client refuses a node of 0.10.0, and names the step', async () => {

@@ -6,6 +6,7 @@ import { type Client, connect, createClient, nodePlatform } from '../../../src/c
 import { itemsOf } from '../../../src/config/text.ts';
 import { isCovered } from '../../../src/protocol/index.ts';
 import { expectLevelMin } from '../../../src/tools/copy/level-check.ts';
+import { planOffsets } from '../../../src/tools/copy/new-offsets.ts';
 import { PRODUCERS_START_OVER } from '../../../src/tools/copy/start-over.ts';
 import { runMirror } from '../../../src/tools/mirror/mirror.ts';
 import { type Promoted, promote } from '../../../src/tools/mirror/promotion.ts';
@@ -16,6 +17,7 @@ import { type SwitchParts, switchOver } from '../../../src/tools/mirror/switch.t
 import { INTERVALS } from '../../../src/tools/mirror/timing.ts';
 import { CLIENT_FLAGS, type Command, type Flags, type Invocation } from '../../cli/command.ts';
 import { EXIT_OTHER, ExitError } from '../../cli/exit.ts';
+import { KEEP_OFFSETS_FLAGS } from '../../cli/keep-offsets.ts';
 import { failIfOmitted } from '../../cli/omissions.ts';
 import { requestTimeoutMs, securityOf } from '../../cli/open-client.ts';
 import { type Column, renderDocument, renderList } from '../../cli/render.ts';
@@ -189,13 +191,16 @@ export const mirrorStatus: Command = {
 };
 
 export const mirrorPromote: Command = {
-  flags: { ...TO_FLAGS, topic: TOPIC_FLAG },
+  flags: { ...TO_FLAGS, topic: TOPIC_FLAG, ...KEEP_OFFSETS_FLAGS },
   examples: [["$0 mirror promote --to us.example:4437 -t 'orders*'", 'let applications write to these copies']],
   run: (invocation) =>
     withCluster(invocation, 'to', (target) =>
-      failIfOmitted(invocation, async (omit) =>
-        print(invocation, await promote({ ...partsOf(invocation, target), omit })),
-      ),
+      failIfOmitted(invocation, async (omit) => {
+        const keepOffsets = invocation.isOn('keep-offsets');
+        const parts = { ...partsOf(invocation, target), omit, keepsOffsets: () => keepOffsets };
+        invocation.terminal.info(await planOffsets(target, keepOffsets));
+        print(invocation, await promote(parts));
+      }),
     ),
 };
 

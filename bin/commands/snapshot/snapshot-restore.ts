@@ -8,7 +8,9 @@ import { type RestoreOptions, restoreBackup } from '../../../src/tools/backup/re
 import type { ArchiveOptions } from '../../../src/tools/backup/skipped-records.ts';
 import { describeSummary, TOPIC_FLAG } from '../../../src/tools/backup/summary.ts';
 import { expectLevelMin } from '../../../src/tools/copy/level-check.ts';
+import { planOffsets } from '../../../src/tools/copy/new-offsets.ts';
 import { CLIENT_FLAGS, type Command } from '../../cli/command.ts';
+import { KEEP_OFFSETS_FLAGS } from '../../cli/keep-offsets.ts';
 import { failIfOmitted } from '../../cli/omissions.ts';
 import { withClient } from '../../cli/open-client.ts';
 import { renderDocument } from '../../cli/render.ts';
@@ -36,6 +38,7 @@ export const snapshotRestore: Command = {
       kind: 'switch',
       description: `Leave out the users and issuers of a repository. With --topic, only \`${USERS}\` selects them.`,
     },
+    ...KEEP_OFFSETS_FLAGS,
     ...ARCHIVE_FLAGS,
     ...STORE_FLAGS,
   },
@@ -52,7 +55,14 @@ export const snapshotRestore: Command = {
     const { terminal, output } = invocation;
     const count = invocation.text('replicas');
     const replicas = count === undefined ? undefined : parseCount('--replicas', count, 1);
-    const options = { topics: invocation.list('topic'), as: invocation.text('as'), replicas, report: terminal };
+    const keepOffsets = invocation.isOn('keep-offsets');
+    const options = {
+      topics: invocation.list('topic'),
+      as: invocation.text('as'),
+      replicas,
+      keepOffsets,
+      report: terminal,
+    };
     const print = (summary: object, text: string): void =>
       terminal.out.writeText(renderDocument(output, summary, () => `restored and verified from ${text}`));
     const asRestore = (
@@ -61,6 +71,7 @@ export const snapshotRestore: Command = {
       withArchive(invocation, (archive) => {
         const restoreWith = async (client: Client): Promise<void> => {
           await expectLevelMin(nodePlatform, client, 'cluster');
+          terminal.info(await planOffsets(client, keepOffsets));
           await failIfOmitted(invocation, (omit) => use(client, { ...archive, omit }));
         };
         return withClient(invocation, restoreWith, { clientId: RESTORE_CLIENT_ID });

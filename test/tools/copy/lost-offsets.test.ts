@@ -1,12 +1,14 @@
 /** Backups and mirrors of a topic that has skipped the offsets of lost records. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { type Client, type TopicSpec, utf8 } from '../../../src/client/index.ts';
-import { historyOf } from '../../../src/protocol/index.ts';
+import { type Client, nodePlatform, type TopicSpec, utf8 } from '../../../src/client/index.ts';
+import { historyOf, LOSS_NUMBER_MIN, NEVER } from '../../../src/protocol/index.ts';
+import { switchOver } from '../../../src/tools/mirror/switch.ts';
+import { logdriveOk } from '../../support/command.ts';
 import { createCopy, listOf, openWriter, restoreInPlace } from '../../support/copies.ts';
 import { createJobs, Scene, work } from '../backup/support/scene.ts';
 import { Site } from '../backup/support/site.ts';
-import { copy, intercepted, Mirror, Region } from '../mirror/support.ts';
+import { copy, intercepted, Mirror, QUICK, Region } from '../mirror/support.ts';
 
 const KINDS: readonly (readonly [string, Omit<TopicSpec, 'name'>])[] = [
   ['plain', {}],
@@ -152,4 +154,40 @@ test.for(['continued', 'promoted'])('a copy that ends just after the lost offset
   await append(eu.client, 'b');
   await (how === 'promoted' ? us.promote() : copy(eu, us, ['log']));
   expect(await lettersOf(us.client)).toBe(how === 'promoted' ? 'a' : 'ab');
+});
+
+test.for([
+  [[], '64 bits', true],
+  [['--keep-offsets'], 'continue at the present offsets', false],
+] as const)(
+  'with the flags %j, a restore and a promotion say what becomes of the offsets',
+  async ([flags, text, skips]) => {
+    await using scene = await Scene.start();
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await scene.source.admin.createTopic({ name: 'log' });
+    await scene.save();
+    const restore = await logdriveOk(['snapshot', 'restore', scene.pathOf('backup'), '-s', eu.url, ...flags]);
+    const restored = await append(eu.client, 'a');
+    await copy(eu, us, ['log']);
+    const promotion = await logdriveOk(['mirror', 'promote', '--to', us.url, '-t', 'log', ...flags]);
+    for (const { stderr } of [restore, promotion]) expect(stderr).toContain(text);
+    expect([restored > 0, (await append(us.client, 'b')) > restored + 1]).toEqual([skips, skips]);
+  },
+);
+
+test('a switch keeps the offsets, also in the partitions that an earlier loss has spared', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  const mirror = { source: 'lost', clusterId: 'lost', topicId: 900, epoch: 1 };
+  const loss = { clusterId: 'lost', number: LOSS_NUMBER_MIN, firstOffsets: [NEVER, 0], resumesAt: 2 ** 40 };
+  const timelines = [{ clusterId: 'lost', number: 900, firstOffsets: [] }, loss];
+  await eu.admin.createTopic({ name: 'log', partitions: 2, mirror, timelines });
+  await eu.admin.promoteTopic('log', { keepOffsets: true, forgetSource: true });
+  await eu.append('log', 'a');
+  await using _ = new Mirror(eu, us);
+  const parts = { env: nodePlatform, intervals: QUICK, source: eu.client, target: us.client, topics: ['*'] };
+  await switchOver({ ...parts, timeoutMs: 30_000, log: () => {}, warn: () => {} });
+  const appended = [0, 1].map((partition) => us.client.topic('log', utf8).append({ value: 'b', partition }));
+  expect(await Promise.all(appended)).toMatchObject([{ offset: 1 }, { offset: 2 ** 40 }]);
 });

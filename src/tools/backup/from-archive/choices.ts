@@ -70,7 +70,7 @@ export function unknownsOf({ partitions, partitionsMin, described }: TopicSurvey
       : [`Changes of the topic after its last upload. It had ${countOf(described.partitions, 'partition')} then.`];
   return [
     ...(empty.length > 0 ? [`The offsets of partitions without objects. These begin at 0: ${empty.join(', ')}.`] : []),
-    'The newest records, which were not uploaded yet. New records reuse their offsets.',
+    'The newest records, which were not uploaded yet.',
     ...settings,
     "The topic's delayed records and schedules.",
     'The positions of consumer groups. Set them before the consumers start.',
