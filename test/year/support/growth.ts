@@ -15,6 +15,8 @@ const CAPPED = [
   'ReadCache.#order',
   // PACK_ENTRIES_MIN verdicts in each shard, which forgets the expired ones at its next lookup.
   'Shard.#unpacked',
+  // Four times `limits.cacheBytesMax`, at 512 bytes or more for each row.
+  'StreamPages.#order',
   // `limits.cacheBytesMax`.
   'TailCache.#entries',
   // COMPACT_AT points in each log.
