@@ -9,10 +9,12 @@
  */
 import { expectEmptyIfNull } from '../protocol/empty-values.ts';
 import {
+  DELETING_MARKERS,
   FIELD_CHECKS,
   type Fields,
   integerOf,
   LogError,
+  markerIn,
   type NewRecord,
   objectOf,
   RECORD_HEADERS_MAX,
@@ -48,11 +50,7 @@ const DELETION = 'to delete a key, send {"key": "...", "value": "", "isNull": tr
  * @throws LogError INVALID, naming the field and never its content.
  */
 export function recordOfJson(json: unknown, headersMax: number = RECORD_HEADERS_MAX): NewRecord {
-  if (typeof json === 'object' && json !== null && 'marker' in json) {
-    const remedy =
-      "run consume with --no-markers to skip deletions, or with --markers to delete the target's streams too";
-    throw new LogError('INVALID', `a record with the field marker is the deletion of a stream; ${remedy}`);
-  }
+  if (typeof json === 'object' && json !== null && 'marker' in json) throw deletionCopied();
   const fields = objectOf(json, ACCEPTED_FIELDS, 'a record');
   if (fields.value === null) {
     throw new LogError('INVALID', `value must be a string, not null; ${DELETION}; to store JSON's null, send "null"`);
@@ -66,15 +64,25 @@ export function recordOfJson(json: unknown, headersMax: number = RECORD_HEADERS_
     throw new LogError('INVALID', `a new record cannot have the field partition; ${remedy}`);
   }
   const earliestMs = offset === undefined ? 0 : Number.MIN_SAFE_INTEGER;
+  // A record that was read may come from Kafka, which has no limit on headers.
+  const headers = headersOf(fields.headers, offset === undefined ? headersMax : Number.POSITIVE_INFINITY);
+  if (offset !== undefined && value.length === 0 && DELETING_MARKERS.includes(markerIn(headers) ?? '')) {
+    throw deletionCopied();
+  }
   return {
     value,
     ...(offset !== undefined && { offset }),
     key: bytesOf(fields, 'key'),
-    // A record that was read may come from Kafka, which has no limit on headers.
-    headers: headersOf(fields.headers, offset === undefined ? headersMax : Number.POSITIVE_INFINITY),
+    headers,
     ...(fields.isNull !== undefined && { isNull: FIELD_CHECKS.flag(fields.isNull, 'isNull') }),
     ...(fields.timestamp !== undefined && { timestampMs: integerOf(fields.timestamp, 'timestamp', earliestMs) }),
   };
+}
+
+function deletionCopied(): LogError {
+  const what = 'a record that was read is a marker that deletes records of its stream, and cannot be appended again';
+  const remedy = "skip it, as consume does with --no-markers, or delete the target's stream to pass the deletion on";
+  return new LogError('INVALID', `${what}; ${remedy}`);
 }
 
 /**

@@ -1,9 +1,12 @@
 /** Streams: the records of a topic with one key. */
-import type { DecodedHeader, DecodedRecord } from './records.ts';
+import type { DecodedRecord, RecordHeader } from './records.ts';
 import type { MissingPartition } from './topics.ts';
 
 /** The header of a marker: a record without a value that says what becomes of its stream. */
 export const MARKER_HEADER = 'logdrive.stream';
+
+/** The markers that delete records. */
+export const DELETING_MARKERS: readonly string[] = ['delete', 'trim', 'clear'];
 
 /** What a marker does; undefined: the record is none. */
 export function markerOf({ value, headers }: Pick<DecodedRecord, 'value' | 'headers'>): string | undefined {
@@ -11,7 +14,7 @@ export function markerOf({ value, headers }: Pick<DecodedRecord, 'value' | 'head
 }
 
 /** Like markerOf(), for a record that is known to have no value. */
-export function markerIn(headers: readonly DecodedHeader[]): string | undefined {
+export function markerIn(headers: readonly RecordHeader[]): string | undefined {
   if (headers.length === 0) return undefined;
   const marker = headers.find(({ key }) => key === MARKER_HEADER);
   return marker && new TextDecoder().decode(marker.value);
@@ -24,6 +27,9 @@ export function markerIn(headers: readonly DecodedHeader[]): string | undefined 
 export const TRIM_HEADER = 'before';
 /** The header of a trim marker that preserves StreamEnds.origin. Releases up to 0.3.0 neither write nor read it. */
 export const STREAM_ORIGIN_HEADER = 'stream-origin';
+
+/** The header of a close marker with which a conditional deletion has begun: the version that the deletion wanted. */
+export const DELETING_HEADER = 'deleting';
 
 /** The first offset that a trim marker leaves; 0 if its header is missing or is not an offset. */
 export function firstLeftBy({ headers }: Pick<DecodedRecord, 'headers'>): number {

@@ -132,11 +132,25 @@ def test_readers_of_the_whole_topic_see_the_kind_of_a_marker(client):
     stream = client.stream(topic, "chat")
     stream.append_batch(["a", b""])
     stream.close()
-    client.request("DELETE", f"/v1/topics/{topic}/streams/chat")
+    stream.delete()
     expected = [("a", None), (None, None), (None, "close"), (None, "delete")]
     assert [(record.value, record.marker) for record in client.read(topic, on_undecodable="skip")] == expected
     with client.subscribe(topic, group=topic) as records:
         assert [(record.value, record.marker) for record in itertools.islice(records, 4)] == expected
+
+
+def test_a_copy_of_a_deletion_is_refused(client):
+    topic = create_topic(client, streams=True)
+    stream = client.stream(topic, "chat")
+    version = stream.append("a").version
+    with fails_with("VERSION_CONFLICT"):
+        stream.delete(if_version=version + 1)
+    stream.delete(if_version=version)
+    deletion = list(client.read(topic))[-1]
+    assert deletion.headers == {"logdrive.stream": "delete"}
+    for headers in (deletion.headers, deletion.headers | {"hop": "1"}):
+        with fails_with("INVALID"):
+            client.append(topic, deletion.data, key=deletion.key, headers=headers)
 
 
 def test_several_streams_change_together(client, topic):

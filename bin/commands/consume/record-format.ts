@@ -80,7 +80,7 @@ function jsonLineOf(record: ConsumedRecord, isNull?: boolean, marksHeaders?: boo
     offset: record.offset,
     timestamp: record.timestamp,
     ...(record.appendTime !== undefined && { appendTime: record.appendTime }),
-    // With --markers the kind is in a header, and the line can be appended again.
+    // With --markers the kind is in a header.
     ...(record.marker !== undefined && markerIn(record.headers) === undefined && { marker: record.marker }),
   };
   return Buffer.from(`${JSON.stringify(withContent(place, record, isNull, marksHeaders))}\n`);

@@ -8,6 +8,7 @@ import { bufferOf } from '../../protocol/compressed-batch.ts';
 import {
   checkProducedBatch,
   DEAD_LETTER_HEADER,
+  DELETING_MARKERS,
   type DecodedRecord,
   decodeRecords,
   encodeRecordBatch,
@@ -20,8 +21,6 @@ import {
 } from '../../protocol/index.ts';
 import { mayHaveReservedPrefix, RESERVED_PREFIX } from '../../protocol/reserved-prefix.ts';
 
-/** These markers are reserved in every topic, because it may get streams later. */
-const DELETIONS = ['delete', 'trim', 'clear'];
 const OF_QUEUES = [DEAD_LETTER_HEADER, ORIGIN_HEADER, QUEUE_HEADER];
 
 export interface HeaderRules {
@@ -66,6 +65,7 @@ function mayHaveReserved(batch: Uint8Array): boolean {
 function isReservedMarker(record: DecodedRecord, hasStreams: boolean): boolean {
   const marker = markerOf(record);
   if (marker === undefined) return false;
-  if (!hasStreams) return DELETIONS.includes(marker);
+  // These markers are reserved in every topic, because it may get streams later.
+  if (!hasStreams) return DELETING_MARKERS.includes(marker);
   return marker !== 'close' || record.headers.some(({ key }) => key === GONE_HEADER);
 }

@@ -1,4 +1,5 @@
 /** The calls to the leader of a partition of `.later` about delayed records. A target is named by its Raft group. */
+import { WAITING_KINDS, type Waiting } from '../../broker/waiting-records.ts';
 import {
   CALL_CHECKS,
   type CallTable,
@@ -55,6 +56,7 @@ interface Types {
   readonly resolution: { readonly targets: readonly number[]; readonly isDropped: boolean };
   readonly discardedBatch: Pick<LaterInfo, 'id' | 'partition' | 'dueMs'> & { readonly target: number };
   readonly position: Due;
+  readonly waiting: Waiting;
 }
 
 const ROWS = {
@@ -102,6 +104,14 @@ const ROWS = {
     form: 'discard',
     fields: { groupId: 'count', source: 'count', discard: 'discardedBatch[]' },
     answer: {},
+    isRepeatable: true,
+  },
+  // `waitingFor` names streams, and `targets` has the Raft groups of their topic, in the order of its partitions.
+  'find-waiting': {
+    method: 'later',
+    form: 'waitingFor',
+    fields: { groupId: 'count', source: 'count', targets: 'count[]', waitingFor: 'text[]', isCanceling: 'flag' },
+    answer: { waiting: 'waiting[]' },
     isRepeatable: true,
   },
   // With `hasBatches`, the record batches follow the answer. `trouble` has the stall reason of each target, or ''.
@@ -170,4 +180,5 @@ export const LATER_CALLS: LaterCalls = defineCalls<typeof ROWS, Types>(ROWS, {
   resolution: having<Types['resolution']>({ targets: listOf(isCount), isDropped: isFlag }),
   discardedBatch: having<Types['discardedBatch']>({ id: isText, partition: isCount, dueMs: isCount, target: isCount }),
   position,
+  waiting: having<Waiting>({ stream: isText, kind: (kind) => WAITING_KINDS.some((one) => one === kind), id: isText }),
 });

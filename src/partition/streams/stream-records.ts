@@ -69,6 +69,18 @@ export function endsStreams(bytes: Uint8Array): boolean {
   return mayHaveMarkers(bytes) && splitBatches(bytes).every(hasOnlyEnds);
 }
 
+/** Returns the names of the streams that the markers of a batch or bundle delete. */
+export function deletedStreamsIn(bytes: Uint8Array): readonly string[] {
+  if (!mayHaveMarkers(bytes)) return [];
+  const names = new Set<string>();
+  for (const batch of splitBatches(bytes)) {
+    visitStreams(batch, (_offset, key, mark) => {
+      if (mark === MARKS.delete) names.add(Buffer.from(key).toString());
+    });
+  }
+  return [...names];
+}
+
 function hasOnlyEnds(batch: Uint8Array): boolean {
   let markers = 0;
   visitStreams(batch, (_offset, _key, mark) => {

@@ -120,6 +120,10 @@ class Stream(BaseStream):
         """Close the stream: it takes no more records, and its readers end. Fails with NOT_FOUND if it has no record."""
         run(self._close(if_version))
 
+    def delete(self, *, if_version: int | None = None) -> None:
+        """Delete the stream's records, also delayed ones, and free its name. Fails with NOT_FOUND if it has none."""
+        run(self._delete(if_version))
+
 
 class Client(ScheduleCalls):
     """A client of one cluster. It connects on first use, and may be shared by threads and across `fork()`.

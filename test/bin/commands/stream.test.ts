@@ -1,5 +1,7 @@
 /** `logdrive stream`. */
+
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { recordOfJson } from '../../../src/base/record-json.ts';
 import { type Client, connect, utf8 } from '../../../src/client/index.ts';
 import { closeAll } from '../../server/support/closing.ts';
 import { node, startNode } from '../../server/support/real-node.ts';
@@ -148,4 +150,18 @@ test.each([['-e'], ['--group', 'index', '-n', '2']])('consume %s --markers print
   await chat.delete();
   const words = ['consume', name, ...flags, '--markers', '-f', '%k %S %h\\n', '-s', node.httpUrl!];
   expect((await logdriveOk(words)).stdout.toString()).toBe('ann 5 \nann 0 logdrive.stream=delete\n');
+});
+
+test('consume reports a deletion by default, in a form that produce refuses', async () => {
+  await client.admin.createTopic({ name: 'erased', streams: true });
+  const chat = client.topic('erased', utf8).stream('ann');
+  await chat.append('hello');
+  await chat.delete();
+  const consume = (...flags: string[]) => logdriveOk(['consume', 'erased', '-e', ...flags, '-s', node.httpUrl!]);
+  const [raw, json, without] = await Promise.all([consume(), consume('--json'), consume('--json', '--no-markers')]);
+  expect([raw.stdout.toString(), raw.stderr]).toEqual(['hello\n', expect.stringContaining('"ann" was deleted')]);
+  expect(without.stdout.toString()).not.toContain('delete');
+  const deletion = JSON.parse(json.stdout.toString().split('\n')[1]!);
+  expect([deletion.key, deletion.marker, deletion.headers]).toEqual(['ann', 'delete', {}]);
+  expect(() => recordOfJson(deletion)).toThrow('--no-markers');
 });

@@ -11,6 +11,7 @@ import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
 import { REBUILDS } from '../replays/workload.ts';
 import { SEVERAL_STREAMS } from '../streams/accounts.ts';
+import { ERASURE } from '../streams/erasure.ts';
 import { KAFKA_TRANSFERS } from '../transfers/kafka-workload.ts';
 import { TRANSFERS } from '../transfers/workload.ts';
 import { CROWDED_NODES } from './crowded-nodes.ts';
@@ -42,4 +43,5 @@ export const WORKLOADS: readonly Workload[] = [
   REBUILDS,
   CHANGING_TOPICS,
   SEVERAL_STREAMS,
+  ERASURE,
 ];

@@ -116,6 +116,10 @@ class Stream(BaseStream):
         """Close the stream: it takes no more records, and its readers end. Fails with NOT_FOUND if it has no record."""
         await self._close(if_version)
 
+    async def delete(self, *, if_version: int | None = None) -> None:
+        """Delete the stream's records, also delayed ones, and free its name. Fails with NOT_FOUND if it has none."""
+        await self._delete(if_version)
+
 
 class Client(ScheduleCalls):
     """A client of one cluster. It connects on first use, and then belongs to that event loop.

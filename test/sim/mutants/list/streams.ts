@@ -30,6 +30,30 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
     alone: ['several-streams'],
   },
   {
+    id: 'deletion-misses-new-timers',
+    mistake: 'The index of waiting keys misses the delayed records that were accepted after it was built.',
+    edits: [
+      {
+        file: 'src/features/later/leader.ts',
+        from: 'this.#appends.delete(appended);\n      this.#keys.onAppended(bucketAt(dueMs));',
+        to: 'this.#appends.delete(appended);',
+      },
+    ],
+    alone: ['erasure'],
+  },
+  {
+    id: 'deletion-passes-outbox',
+    mistake: 'A stream is deleted while an open outbox transaction has a record for it.',
+    edits: [
+      {
+        file: 'src/features/later/delayed-records.ts',
+        from: 'await this.outboxes.findWaiting(groupId, wanted);',
+        to: '',
+      },
+    ],
+    alone: ['erasure'],
+  },
+  {
     id: 'streams-checked-as-committed',
     mistake: 'A leader compares the version of an append with committed records alone.',
     edits: [
