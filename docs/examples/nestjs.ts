@@ -13,6 +13,11 @@ const TOPICS = ['orders', 'payments', 'shipments'];
 
 @Injectable()
 class Database extends Pool {
+  constructor() {
+    // Without time limits, a handler would wait forever for a silent server.
+    super({ connectionTimeoutMillis: 10_000, query_timeout: 20_000 });
+  }
+
   async onModuleInit() {
     this.on('error', (error) => Logger.warn(`An idle database connection broke: ${error.message}`));
     await this.query(`

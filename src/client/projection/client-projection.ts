@@ -18,7 +18,7 @@ import { keepsLiveRecords } from '../../protocol/fold-start.ts';
 import { formatCursor, LogError, parseCursor, shown, type TopicInfo } from '../../protocol/index.ts';
 import { Backoff } from '../connection/backoff.ts';
 import { closedError } from '../connection/operation.ts';
-import { checkOptions } from '../connection/options.ts';
+import { checkOptions, integer } from '../connection/options.ts';
 import { describeFailure, runSettings } from '../consumer/batch-runner.ts';
 import { finishedWith } from '../consumer/for-each-watch.ts';
 import { ConsumerSubscription } from '../consumer/group-subscription.ts';
@@ -31,6 +31,7 @@ import { asError } from '../queue/failure.ts';
 import type { Decoder } from '../records/codec.ts';
 import { HANDLED_TIMEOUT_MS_MAX, whenHandled } from '../when-handled.ts';
 import { CursorTable, type StoredCursors } from './cursor-table.ts';
+import { type ProjectionDatabase, withTimeLimit } from './databases.ts';
 import {
   PROJECTION_OPTIONS,
   type ProjectedRecord,
@@ -49,6 +50,8 @@ interface Place {
 
 /** The interval of the periodic check. */
 export const CHECK_MS = 5_000;
+const TIMEOUT_MS_DEFAULT = 30_000;
+const TIMEOUT_MS_MAX = 86_400_000;
 const RETRY = { minDelayMs: 250, maxDelayMs: CHECK_MS, factor: 2 } as const;
 
 export class ClientProjection<V, K, T> implements Projection {
@@ -57,6 +60,7 @@ export class ClientProjection<V, K, T> implements Projection {
   readonly #topic: string;
   readonly #options: ProjectionOptions<T>;
   readonly #handler: ProjectionHandler<V, K, T>;
+  readonly #database: ProjectionDatabase<T>;
   readonly #table: CursorTable<T>;
   readonly #consumer: ConsumerSubscription<V, K>;
   readonly #places = new WeakMap<OwnedPartition, Place>();
@@ -72,8 +76,10 @@ export class ClientProjection<V, K, T> implements Projection {
     handler: ProjectionHandler<V, K, T>,
   ) {
     checkArguments(options, handler);
-    const { group, database, setup, from: _, instance, sessionMs, onUndecodable, ...batches } = options;
+    const { group, database, setup, from: _, timeoutMs, instance, sessionMs, onUndecodable, ...batches } = options;
     runSettings(batches);
+    const limitMs = integer('timeoutMs', timeoutMs ?? TIMEOUT_MS_DEFAULT, 1, TIMEOUT_MS_MAX);
+    this.#database = withTimeLimit(database, host.platform.timers, limitMs);
     this.#host = host;
     this.#topic = topic;
     this.#options = options;
@@ -87,7 +93,7 @@ export class ClientProjection<V, K, T> implements Projection {
       ...(onUndecodable !== undefined && { onUndecodable }),
     };
     this.#consumer = new ConsumerSubscription(host, topic, codec, reading, 'projection');
-    this.#table = new CursorTable(database, group, topic, setup);
+    this.#table = new CursorTable(this.#database, group, topic, setup);
     const checking = this.#checkPeriodically();
     this.done = this.#consumer
       .run((batch) => this.#handle(batch), batches)
@@ -160,7 +166,7 @@ export class ClientProjection<V, K, T> implements Projection {
     place.moves += 1;
     try {
       const tails = await this.#tailsBefore(partition);
-      const isMoved = await this.#options.database.transaction(async (transaction) => {
+      const isMoved = await this.#database.transaction(async (transaction) => {
         if (!(await this.#table.move(transaction, partition, from, to))) return false;
         if (records.length === 0) return true;
         if (tails.length > 0) this.#expectPassed(partition, tails, await this.#table.read(transaction));

@@ -1,14 +1,23 @@
 /** The databases in which a projection can keep its cursors. The client depends on none of their packages. */
+import type { Timers } from '../../base/env.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
+import { withDeadline } from '../../base/waits.ts';
 import { LogError } from '../../protocol/index.ts';
-import { checkOptions, integer } from '../connection/options.ts';
+import { onAbort } from '../connection/on-abort.ts';
 
 /** A database with PostgreSQL's or SQLite's SQL. `T` is its handle for a transaction. */
 export interface ProjectionDatabase<T> {
   /** Commits if `work` resolves, and rolls back otherwise. It must reject unless the commit has succeeded. */
-  transaction<R>(work: (transaction: T) => Promise<R>): Promise<R>;
+  transaction<R>(work: (transaction: T) => Promise<R>, limit?: TransactionLimit): Promise<R>;
   /** Runs a statement without parameters, and returns its rows. */
   query(transaction: T, sql: string): Promise<readonly object[]> | readonly object[];
+}
+
+/** When the projection stops waiting for a transaction. A later commit does no harm. */
+export interface TransactionLimit {
+  readonly timeoutMs: number;
+  /** Aborts after `timeoutMs`. The database should then free the transaction's connection and locks. */
+  readonly signal: AbortSignal;
 }
 
 /** The part of a client of the package `pg` that a projection uses. */
@@ -26,11 +35,6 @@ export interface PostgresPool<C> {
   connect(callback: never): unknown;
 }
 
-export interface PostgresOptions {
-  /** The time limit of a transaction in ms, after which it is rolled back and tried again. Default: 30000. */
-  readonly timeoutMs?: number | undefined;
-}
-
 /** The part of a connection of `node:sqlite` that a projection uses. */
 export interface SqliteConnection {
   readonly isTransaction?: boolean;
@@ -38,74 +42,47 @@ export interface SqliteConnection {
   prepare(sql: string): { all(): readonly unknown[] };
 }
 
-const TIMEOUT_MS_DEFAULT = 30_000;
-const TIMEOUT_MS_MAX = 86_400_000;
-
 /** Keeps a projection in PostgreSQL, through a pool of the package `pg`. */
-export function postgres<C extends PostgresClient>(
-  pool: PostgresPool<C>,
-  options: PostgresOptions = {},
-): ProjectionDatabase<C> {
+export function postgres<C extends PostgresClient>(pool: PostgresPool<C>): ProjectionDatabase<C> {
   if (typeof pool?.connect !== 'function' || typeof pool.totalCount !== 'number') {
     throw new LogError('INVALID', 'postgres() needs a Pool of the package pg. A single Client cannot reconnect.');
   }
-  checkOptions('postgres()', options, { timeoutMs: true });
-  const timeoutMs = integer('timeoutMs', options.timeoutMs ?? TIMEOUT_MS_DEFAULT, 1, TIMEOUT_MS_MAX);
   return {
     query: async (client, sql) => (await client.query(sql)).rows,
-    async transaction(work) {
-      const { promise: late, reject } = Promise.withResolvers<never>();
-      const timer = setTimeout(() => reject(tooSlow(timeoutMs)), timeoutMs);
+    async transaction(work, limit) {
+      const client = await pool.connect();
+      // A lost connection also fails the next statement. Without a listener, it would end the process.
+      client.on('error', ignore);
+      let isReleased = false;
+      // Closing the connection rolls back, and fails the statements that the handler still sends.
+      const close = (): void => {
+        if (!isReleased) client.release(true);
+        isReleased = true;
+      };
+      const stopWatching = limit && onAbort(limit.signal, close);
       try {
-        return await inTransaction(await connect(pool, late), work, late, timeoutMs);
+        limit?.signal.throwIfAborted();
+        // The server ends the transaction of a process that hangs or is cut off, whose locks would stop its successor.
+        await client.query(
+          limit ? `BEGIN; SET LOCAL idle_in_transaction_session_timeout = ${limit.timeoutMs}` : 'BEGIN',
+        );
+        const result = await work(client);
+        // After an error that the handler has caught, COMMIT rolls back without failing.
+        if ((await client.query('COMMIT')).command !== 'COMMIT') {
+          throw new Error('PostgreSQL rolled the transaction back, because a statement had failed. Use a savepoint.');
+        }
+        limit?.signal.throwIfAborted();
+        client.off('error', ignore);
+        client.release();
+        return result;
+      } catch (error) {
+        close();
+        throw error;
       } finally {
-        clearTimeout(timer);
+        stopWatching?.();
       }
     },
   };
-}
-
-async function connect<C extends PostgresClient>(pool: PostgresPool<C>, late: Promise<never>): Promise<C> {
-  const connecting = pool.connect();
-  try {
-    return await Promise.race([connecting, late]);
-  } catch (error) {
-    connecting.then((client) => client.release(), ignore);
-    throw error;
-  }
-}
-
-async function inTransaction<C extends PostgresClient, R>(
-  client: C,
-  work: (client: C) => Promise<R>,
-  late: Promise<never>,
-  timeoutMs: number,
-): Promise<R> {
-  const run = async (): Promise<R> => {
-    // The server ends the transaction of a process that hangs or is cut off, whose locks would stop its successor.
-    await client.query(`BEGIN; SET LOCAL idle_in_transaction_session_timeout = ${timeoutMs}`);
-    const result = await work(client);
-    // After an error that the handler has caught, COMMIT rolls back without failing.
-    if ((await client.query('COMMIT')).command === 'COMMIT') return result;
-    throw new Error('PostgreSQL rolled the transaction back, because a statement had failed. Use a savepoint.');
-  };
-  // A lost connection also fails the next statement. Without a listener, it would end the process.
-  client.on('error', ignore);
-  try {
-    const result = await Promise.race([run(), late]);
-    client.off('error', ignore);
-    client.release();
-    return result;
-  } catch (error) {
-    // Closing the connection rolls back, and fails the statements that the handler still sends.
-    client.release(true);
-    throw error;
-  }
-}
-
-function tooSlow(timeoutMs: number): LogError {
-  const what = `A transaction in PostgreSQL took over ${timeoutMs} ms.`;
-  return new LogError('TIMEOUT', `${what} If the database works, lower maxRecords, or raise timeoutMs of postgres().`);
 }
 
 function ignore(): void {}
@@ -125,8 +102,9 @@ export function sqlite<D extends SqliteConnection>(db: D): ProjectionDatabase<D>
   TURNS.set(db, turns);
   return {
     query: (_, sql) => db.prepare(sql).all() as readonly object[],
-    transaction: (work) =>
+    transaction: (work, limit) =>
       turns.run(async () => {
+        limit?.signal.throwIfAborted();
         db.exec('BEGIN IMMEDIATE');
         try {
           const result = await work(db);
@@ -138,5 +116,24 @@ export function sqlite<D extends SqliteConnection>(db: D): ProjectionDatabase<D>
           throw error;
         }
       }),
+  };
+}
+
+/** Gives each transaction a time limit, because a database whose host hangs may never answer. */
+export function withTimeLimit<T>(
+  database: ProjectionDatabase<T>,
+  timers: Timers,
+  timeoutMs: number,
+): ProjectionDatabase<T> {
+  return {
+    query: (transaction, sql) => database.query(transaction, sql),
+    transaction(work) {
+      const late = new AbortController();
+      return withDeadline(timers, timeoutMs, database.transaction(work, { timeoutMs, signal: late.signal }), () => {
+        const remedy = 'If the database works, lower maxRecords or raise timeoutMs.';
+        late.abort(new LogError('TIMEOUT', `A transaction of the projection took over ${timeoutMs} ms. ${remedy}`));
+        return late.signal.reason;
+      });
+    },
   };
 }

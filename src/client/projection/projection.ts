@@ -17,6 +17,8 @@ export interface ProjectionOptions<T>
   readonly setup?: (transaction: T) => unknown;
   /** Lets a new projection start although the topic has lost its first records. Without it, that fails. */
   readonly from?: 'earliest';
+  /** The time limit of a transaction in ms, after which its batch is tried again. Default: 30000. */
+  readonly timeoutMs?: number;
 }
 
 export const PROJECTION_OPTIONS: OptionNames<ProjectionOptions<unknown>> = {
@@ -24,6 +26,7 @@ export const PROJECTION_OPTIONS: OptionNames<ProjectionOptions<unknown>> = {
   database: true,
   setup: true,
   from: true,
+  timeoutMs: true,
   instance: true,
   sessionMs: true,
   onUndecodable: true,

@@ -182,6 +182,21 @@ test('it waits for a database that is down at the start, and tells the group', a
   it.expectExact();
 });
 
+test('a transaction that hangs fails after its time limit, and its late commit changes nothing', async () => {
+  const it = await start();
+  let delayMs = 0;
+  const database = it.through((run) => sleep(delayMs).then(run));
+  const projection = it.project({ database, timeoutMs: 1_000 });
+  await projection.caughtUp();
+  delayMs = 3_000;
+  await it.write(1);
+  delayMs = 0;
+  await it.admin.whenHandled("ann's", { topic: 'accounts' }, { timeoutMs: 2_000 });
+  await sleep(3_000);
+  it.expectExact();
+  expect(it.warnings()).toEqual([expect.stringContaining('took over 1000 ms')]);
+});
+
 test('drain() does not wait for a database that is down', async () => {
   const it = await start();
   const projection = it.project({ database: it.through(() => Promise.reject(new Error('connection refused'))) });

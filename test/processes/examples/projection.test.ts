@@ -1,5 +1,5 @@
-/** Processes of docs/examples/projection.mjs, which the guide docs/projections.md describes. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+/** Processes of docs/examples/projection.mjs. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Database from 'libsql';
@@ -16,9 +16,9 @@ test('the table equals the model through kills, bad records, added partitions an
   const dir = mkdtempSync(join(tmpdir(), 'logdrive-projection-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const [program, DATABASE] = [join(dir, 'projection.mjs'), join(dir, 'ledger.db')];
-  // The first call of a process with KILLED ends it after its rows, and before its position.
+  // The first call of a process with KILLED ends it after its rows, and before their commit.
   const kill = "if (process.env.KILLED) process.kill(process.pid, 'SIGKILL');";
-  writeFileSync(program, sqliteExample('projection.mjs').replace('db.prepare(`REPLACE', `${kill} $&`));
+  writeFileSync(program, sqliteExample('projection.mjs').replace('records.forEach(apply)', `{ $&; ${kill} }`));
   const broker = await testBroker({ nodes: 3, listen: true });
   onTestFinished(() => broker.stop());
   const client = broker.client();
@@ -75,11 +75,4 @@ test('the table equals the model through kills, bad records, added partitions an
   await append(1, 1);
   await expectModel();
   expect(query('SELECT * FROM balances_v2_rejected')).toMatchObject([{ partition: 0, offset: 1_201 }]);
-});
-
-test('the guide quotes the example, and has at most 1,200 words', () => {
-  const guide = readFileSync('docs/projections.md', 'utf8');
-  const [quoted] = /^ {3}function store.*?^ {3}\}$/ms.exec(guide)!;
-  expect(readFileSync('docs/examples/projection.mjs', 'utf8')).toContain(quoted.replaceAll(/^ {3}/gm, ''));
-  expect(guide.split(/\s+/).length).toBeLessThanOrEqual(1_200);
 });

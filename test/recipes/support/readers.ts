@@ -5,6 +5,7 @@ import { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { json, LogError, type Position } from '../../../src/client/index.ts';
+import { ModelDatabase, type ModelTransaction } from '../../support/model-database.ts';
 import {
   consumeNext,
   eventSourceOf,
@@ -202,26 +203,9 @@ export const READERS: readonly Recipe[] = [
   },
   {
     ...GROUP,
-    name: 'sink-postgres.mjs: positions in a database',
+    name: 'sink-postgres.mjs: project()',
     delivery: 'once',
-    run: (app) => follow(app, programOf('sink-postgres.mjs'), { pg: { Pool: poolOf(app) } }),
-  },
-  {
-    ...READER,
-    name: 'projections.md: the position commits with the rows',
-    delivery: 'once',
-    async run({ orders, disk, work, store }) {
-      const positionOf = (partition: number): number => (disk.get(`position ${partition}`) as number) ?? 0;
-      function onGained(partitions: readonly number[]): void {
-        for (const partition of partitions) subscription.seek({ offset: positionOf(partition) }, partition);
-      }
-      const subscription = orders.subscribe({ group: 'balances', instance: 'only', onGained });
-      await subscription.run(async ({ partition, records, nextOffset }) => {
-        await work(valuesOf(records));
-        store(valuesOf(records.filter(({ offset }) => offset >= positionOf(partition))));
-        disk.set(`position ${partition}`, Math.max(positionOf(partition), nextOffset));
-      });
-    },
+    run: (app) => follow(app, programOf('sink-postgres.mjs'), postgresOf(app)),
   },
   {
     ...GROUP,
@@ -385,22 +369,21 @@ function resetGroup(app: App): Promise<unknown> {
   return succeeded(start(app, 'group reset warehouse -t orders --to earliest --create'));
 }
 
-/** Does what the statements of sink-postgres.mjs do. A test in test/processes runs the real statements. */
-function poolOf(app: App): object {
-  return class {
+/** Replaces the database of sink-postgres.mjs. A test in test/processes runs the example against PostgreSQL. */
+function postgresOf(app: App): object {
+  const model = app.disk.getOrInsertComputed('database', () => new ModelDatabase()) as ModelDatabase<Order>;
+  const database = model.connect({ step: () => app.work([]), onCommit: (rows) => app.store(rows) });
+  async function query(this: ModelTransaction<Order>, _sql: string, [inserted = '[]']: string[] = []): Promise<void> {
+    this.rows.push(...JSON.parse(inserted));
+    await app.work(this.rows);
+  }
+  const transaction: typeof database.transaction = (work) =>
+    database.transaction((each) => work(Object.assign(each, { query })));
+  class Pool {
     on(): void {}
     end(): void {}
-    async query(sql: string, [partition, nextOffset = 0, rows = '[]']: [number?, number?, string?] = []) {
-      const sales: (Order & { offset: number })[] = JSON.parse(rows);
-      await app.work(sales);
-      const stored = app.disk.get(`position ${partition}`) as number | undefined;
-      if (sql.includes('INSERT INTO sales ')) {
-        app.store(sales.filter(({ offset }) => offset >= (stored ?? 0)));
-        app.disk.set(`position ${partition}`, Math.max(stored ?? 0, nextOffset));
-      }
-      return { rows: stored === undefined ? [] : [{ next_offset: stored }] };
-    }
-  };
+  }
+  return { pg: { Pool }, postgres: () => ({ ...database, transaction }) };
 }
 
 async function followEvents(app: App, from: string): Promise<void> {
