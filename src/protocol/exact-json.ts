@@ -1,36 +1,41 @@
 /**
  * JSON in which every integer keeps its digits. An integer whose digits a number would change is read as a bigint, and
- * a bigint is written as its digits. Any other value takes the platform's parser and serializer alone. Their hooks for
- * the source text of numbers need Node.js 22.
+ * a bigint is written as its digits. A reviver or replacer is several times as slow, so only such values get one.
  */
+import { LogError } from './errors.ts';
 
 /** Converting a longer integer takes too long, so it overflows like 1e999. Python has the same limit. */
 export const INTEGER_DIGITS_MAX = 4300;
 /** The parser accepts values that are nested more deeply than a recursive function can follow. */
 const DEPTH_MAX = 100;
 
-/** An escape sequence, a quote, or a long number. A pattern for a whole string could overflow the stack. */
-const TOKEN = /\\.|"|-?\d[\d.eE+-]{15,}/g;
-const INTEGER = new RegExp(`^-?\\d{1,${INTEGER_DIGITS_MAX}}$`);
-/** An empty string that is not a key. */
-const EMPTY_STRING = /(?<!\\)""(?!:)/g;
+const LONG_DIGITS = /\d{16}/;
+const LONG_INTEGER = new RegExp(`^-?\\d{16,${INTEGER_DIGITS_MAX}}$`);
 
 type Replacer = (name: string, value: unknown) => unknown;
 
-/** Like JSON.parse(). @throws SyntaxError */
+/** Like JSON.parse(). @throws SyntaxError, or the error of withExactIntegers(). */
 export function parseExact(text: string): unknown {
   return withExactIntegers(JSON.parse(text), text);
 }
 
-/** Replaces the integers that parsing has rounded with bigints, in place. @param value The parsed `text`. */
+/**
+ * Returns the value with bigints for the integers that parsing has rounded.
+ * @param value The parsed `text`.
+ * @throws LogError INVALID if the value may have such an integer, and is too deeply nested for a reviver.
+ */
 export function withExactIntegers(value: unknown, text: string): unknown {
-  if (!mayBeRounded(value, 0)) return value;
-  let isInString = false;
-  const quoted = text.replace(TOKEN, (token) => {
-    if (token === '"') isInString = !isInString;
-    return !isInString && INTEGER.test(token) && String(Number(token)) !== token ? `"${token}"` : token;
-  });
-  return quoted.length === text.length ? value : merged(value, JSON.parse(quoted));
+  if (!mayBeRounded(value, 0) || !LONG_DIGITS.test(text)) return value;
+  try {
+    return JSON.parse(text, exactInteger);
+  } catch (cause) {
+    if (!(cause instanceof RangeError)) throw cause;
+    throw new LogError('INVALID', 'The JSON is nested too deeply to read its long integers exactly.', { cause });
+  }
+}
+
+function exactInteger(_: string, value: unknown, { source }: { readonly source?: string }): unknown {
+  return typeof value === 'number' && LONG_INTEGER.test(source!) && String(value) !== source ? BigInt(source!) : value;
 }
 
 /** Like JSON.stringify(). @throws TypeError for a circular reference. */
@@ -38,22 +43,13 @@ export function stringifyExact(value: unknown, replacer?: Replacer, indent?: num
   try {
     return JSON.stringify(value, replacer, indent);
   } catch {
+    const withDigits: Replacer = (name, given) => {
+      const part = replacer === undefined ? given : replacer(name, given);
+      return typeof part === 'bigint' ? JSON.rawJSON(String(part)) : part;
+    };
     // If the cause was not a bigint, this throws the error again.
-    return stringifyBigints(value, replacer, indent);
+    return JSON.stringify(value, withDigits, indent);
   }
-}
-
-/** Writes an empty string for each bigint, and then replaces the empty strings in the order in which they were met. */
-function stringifyBigints(value: unknown, replacer: Replacer | undefined, indent: number | undefined): string {
-  const literals: string[] = [];
-  const replace: Replacer = (name, given) => {
-    const part = replacer === undefined ? given : replacer(name, given);
-    if (typeof part !== 'bigint' && part !== '') return part;
-    literals.push(part === '' ? '""' : String(part));
-    return '';
-  };
-  let next = 0;
-  return JSON.stringify(value, replace, indent).replace(EMPTY_STRING, () => literals[next++]!);
 }
 
 /** Searching the parsed value takes less time than searching its text. The compiler inlines this function. */
@@ -65,23 +61,21 @@ function mayBeRounded(value: unknown, depth: number): boolean {
 function mayHaveRoundedPart(value: object, depth: number): boolean {
   if (depth > DEPTH_MAX) return true;
   if (Array.isArray(value)) {
-    for (let at = 0; at < value.length; at++) if (mayBeRounded(value[at], depth)) return true;
+    // An index in brackets would make V8 convert each array of numbers to an array of objects.
+    for (let at = leadingSafeNumbers(value); at < value.length; at++)
+      if (mayBeRounded(value.at(at), depth)) return true;
   } else {
     for (const name in value) if (mayBeRounded((value as Record<string, unknown>)[name], depth)) return true;
   }
   return false;
 }
 
-/** @param quoted The same value, with a string in place of each rounded integer. It may have any depth. */
-function merged(value: unknown, quoted: unknown): unknown {
-  const root = { value };
-  const pending: [Record<string, unknown>, Record<string, unknown>][] = [[root, { value: quoted }]];
-  for (const [parts, quotedParts] of pending) {
-    for (const [name, part] of Object.entries(parts)) {
-      const other = quotedParts[name];
-      if (typeof part === 'number' && typeof other === 'string') parts[name] = BigInt(other);
-      else if (typeof part === 'object' && part !== null) pending.push([part as typeof parts, other as typeof parts]);
-    }
+/** Counts the items that a search may skip. The loop is fastest while V8 has seen it only with arrays of numbers. */
+export function leadingSafeNumbers(items: readonly unknown[]): number {
+  if (typeof items.at(0) !== 'number' || typeof items.at(-1) !== 'number') return 0;
+  for (let at = 0; at < items.length; at++) {
+    const item = items[at];
+    if (!(typeof item === 'number' && Math.abs(item) <= Number.MAX_SAFE_INTEGER)) return at;
   }
-  return root.value;
+  return items.length;
 }

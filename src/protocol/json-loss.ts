@@ -1,6 +1,6 @@
 /** Finds the parts of an application's value that JSON.stringify() would silently replace with `{}` or null. */
 import { LogError, shown } from './errors.ts';
-import { INTEGER_DIGITS_MAX, stringifyExact } from './exact-json.ts';
+import { INTEGER_DIGITS_MAX, leadingSafeNumbers, stringifyExact } from './exact-json.ts';
 
 /** The contents of these objects are not in their enumerable fields, even if they have some. */
 const OPAQUE_KINDS: ReadonlySet<string> = new Set(['Map', 'Set', 'Promise']);
@@ -60,8 +60,7 @@ function lossOfPrimitive(value: unknown): Loss | undefined {
 
 function lossInObject(value: object): Loss | undefined {
   if (Array.isArray(value)) return lossInArray(value);
-  // Before Node.js 22, the constructor of an iterator is Object too.
-  const what = value.constructor === Object && !(Symbol.iterator in value) ? undefined : opaqueObject(value);
+  const what = value.constructor === Object ? undefined : opaqueObject(value);
   if (what !== undefined) return { what, path: '' };
   // This loop is several times as fast as one over Object.keys().
   for (const name in value) {
@@ -74,8 +73,9 @@ function lossInObject(value: object): Loss | undefined {
 }
 
 function lossInArray(items: readonly unknown[]): Loss | undefined {
-  for (let at = 0; at < items.length; at++) {
-    const item = items[at];
+  for (let at = leadingSafeNumbers(items); at < items.length; at++) {
+    // An index in brackets would make V8 convert each array of numbers to an array of objects.
+    const item = items.at(at);
     if (isPlainScalar(item)) continue;
     if (typeof item === 'function' || typeof item === 'symbol') return { what: `a ${typeof item}`, path: `[${at}]` };
     const loss = lossIn(item, at);

@@ -116,16 +116,18 @@ test('toJSON(), undefined and class instances follow the rules of JSON', () => {
 test('only an integer whose digits would change becomes a bigint', () => {
   const same = '[9007199254740992, 1234567890123456800, 0.12345678901234567891, 1e300, "\\":9007199254740993"]';
   expect(parseExact(same)).toStrictEqual(JSON.parse(same));
+  expect(parseExact('[1, 0.5, 9007199254740993, ""]')).toStrictEqual([1, 0.5, 9007199254740993n, '']);
   expect(parseExact('-9007199254740993')).toBe(-9007199254740993n);
   expect(Object.entries(parseExact('{"__proto__":9007199254740993}') as object)).toEqual([
     ['__proto__', 9007199254740993n],
   ]);
 });
 
-test('a deeply nested value is parsed without recursion', () => {
-  let value = parseExact(`${'['.repeat(50_000)}9007199254740993${']'.repeat(50_000)}`);
-  while (Array.isArray(value)) [value] = value;
-  expect(value).toBe(9007199254740993n);
+test('a deeply nested value is exact, or refused if it is too deep for that', () => {
+  const nested = (depth: number, leaf: string): string => '['.repeat(depth) + leaf + ']'.repeat(depth);
+  expect(stringifyExact(parseExact(nested(200, '9007199254740993')))).toBe(nested(200, '9007199254740993'));
+  expect(parseExact(nested(50_000, '7'))).toHaveLength(1);
+  expect(() => parseExact(nested(50_000, '9007199254740993'))).toThrow('nested too deeply');
 });
 
 test('a schema checks a bigint as its readers get it', () => {
