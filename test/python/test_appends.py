@@ -122,6 +122,17 @@ def test_a_value_that_javascript_cannot_parse_is_refused(client, value):
     assert client.append(topic, "next").offset == 0
 
 
+@pytest.mark.parametrize("key", [1, -7, 1.5, 1e-07, 1e22, True, False, None], ids=ascii)
+def test_keys_that_json_would_merge_are_refused(client, key):
+    text = json.dumps(key)
+    for value in ({key: "a", text: "b"}, [{"deep": {text: "a", "other": 0, key: "b"}}]):
+        with fails_with("INVALID"):
+            client.append("any", value)
+        with fails_with("INVALID"):
+            _records.portable_copy(value)
+    assert _records.portable_copy({"other": {key: "a"}, text: "b"}) == {"other": {text: "a"}, text: "b"}
+
+
 def test_a_circular_value_is_refused(client):
     value = []
     value.append(value)

@@ -3,6 +3,7 @@
 import copy
 import json
 import math
+import re
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
@@ -35,6 +36,8 @@ def _create_encoder() -> Callable[[Any, int], Iterable[str]]:
 _encode = _create_encoder()
 #: Parses one value at an index, and returns it with its end. It raises StopIteration if no value begins there.
 _scan = make_scanner(json.JSONDecoder())  # type: ignore[arg-type]
+#: A later key of an object that may have been a number, a boolean or None.
+_CONVERTED_KEY = re.compile(r',"(?:[-0-9][-+.e0-9]*|true|false|null)":')
 #: No JSON value, and unlike object() it survives pickling.
 _UNDECODED: Any = Ellipsis
 #: A deeper value could exhaust the stack later, when it is pickled or encoded as part of a request.
@@ -193,11 +196,19 @@ def undecoded(record: Record) -> Record:
 
 
 def to_json(value: Any) -> str:
-    """Serialize a value, refusing what JavaScript cannot parse, such as NaN."""
+    """Serialize a value, refusing what JavaScript cannot parse, such as NaN, and keys that JSON would merge."""
     try:
-        return "".join(_encode(value, 0))
+        text = "".join(_encode(value, 0))
+        if _CONVERTED_KEY.search(text):
+            json.loads(text, object_pairs_hook=_check_distinct_keys)
     except (TypeError, ValueError, RecursionError) as error:
         raise LogError("INVALID", f"The value cannot be written as JSON: {error}.") from error
+    return text
+
+
+def _check_distinct_keys(pairs: list[tuple[str, Any]]) -> None:
+    if len(dict(pairs)) < len(pairs):
+        raise ValueError("two keys of a dict have the same text, as 1 and '1' do. Use only strings as keys")
 
 
 def to_json_bytes(value: Any) -> bytes:
