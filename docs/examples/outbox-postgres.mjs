@@ -1,5 +1,5 @@
 /**
- * An outbox for PostgreSQL, with a pool of the npm package `pg`.
+ * An outbox for PostgreSQL, with a pool of the npm package `pg`, version 8.12 or later.
  *
  * The first row for a ref is its verdict. A transaction inserts 'commit' before its work, and a check inserts 'rollback'.
  * The primary key lets only one of them succeed. So whichever COMMIT stores the work also stores the verdict, and no
@@ -9,23 +9,45 @@ export const SCHEMA = `CREATE TABLE IF NOT EXISTS outbox_verdicts (
   ref text PRIMARY KEY, verdict text NOT NULL, decided_at timestamptz NOT NULL DEFAULT now())`;
 
 const ROLLED_BACK = 'The transaction was rolled back by its own work.';
+const ENDED = 'The transaction has ended, so await each query inside its work.';
+const IN_FAILED_TRANSACTION = '25P02';
 
 /**
- * After a ROLLBACK, further statements would commit without the verdict. Returns a function that ends the watch.
- * A read-only session would stop them too, but PgBouncer would pass that setting on to its other clients.
+ * After a ROLLBACK, further statements would commit without the verdict. So the work gets a `query()` that sends one
+ * statement at a time, and that checks the verdict before it continues after a rollback or an error.
  */
-function closeAfterRollback(connection) {
-  const wire = connection.connection;
-  const onCommand = ({ text }) => text === 'COMMIT' && unwatch();
-  const onReady = ({ status }) => {
-    const isInTransaction = status !== 'I';
-    if (isInTransaction) return;
-    wire.stream.destroy();
-    connection.query = () => Promise.reject(new Error(ROLLED_BACK));
+function guarded(connection, ref) {
+  let isSuspect = false;
+  let last = Promise.resolve();
+  async function expectVerdict() {
+    const { rows } = await connection.query('SELECT verdict FROM outbox_verdicts WHERE ref = $1', [ref]);
+    if (rows[0]?.verdict !== 'commit') throw new Error(ROLLED_BACK);
+  }
+  async function send(query, values) {
+    // A transaction that has failed accepts nothing but a rollback.
+    const unlessFailed = (error) => error.code === IN_FAILED_TRANSACTION || Promise.reject(error);
+    if (isSuspect) await expectVerdict().catch(unlessFailed);
+    isSuspect = true;
+    // In the extended mode, PostgreSQL refuses a string with several statements.
+    const config = { ...(typeof query === 'string' ? { text: query } : query), queryMode: 'extended' };
+    const result = await connection.query(config, values);
+    isSuspect = result.command === 'ROLLBACK';
+    return result;
+  }
+  function inOrder(run) {
+    const result = last.then(run);
+    last = result.catch(() => undefined);
+    return result;
+  }
+  let isEnded = false;
+  return {
+    db: { query: (query, values) => (isEnded ? Promise.reject(new Error(ENDED)) : inOrder(() => send(query, values))) },
+    /** Refuses further queries, waits for the others, and checks the verdict. */
+    end() {
+      isEnded = true;
+      return inOrder(expectVerdict);
+    },
   };
-  const unwatch = () => wire.off('commandComplete', onCommand).off('readyForQuery', onReady);
-  wire.on('commandComplete', onCommand).prependListener('readyForQuery', onReady);
-  return unwatch;
 }
 
 export function postgresOutbox(client, pool, name, options = {}) {
@@ -53,11 +75,9 @@ export function postgresOutbox(client, pool, name, options = {}) {
         [ref],
       );
       if (rowCount === 0) throw new Error('The transaction waited longer than checkAfterMs for its connection.');
-      const unwatch = closeAfterRollback(connection);
-      result = await work(connection);
-      const { rows } = await connection.query('SELECT verdict FROM outbox_verdicts WHERE ref = $1', [ref]);
-      if (rows[0]?.verdict !== 'commit') throw new Error(ROLLED_BACK);
-      unwatch();
+      const { db, end } = guarded(connection, ref);
+      result = await work(db);
+      await end();
       isCommitting = true;
       await connection.query('COMMIT');
       connection.off('error', ignore).release();
@@ -71,7 +91,7 @@ export function postgresOutbox(client, pool, name, options = {}) {
 
   const outbox = client.outbox(name, { ...options, check });
   return {
-    /** Runs `work(connection)` in a transaction, and appends the records if and only if that commits. */
+    /** Runs `work(db)` in a transaction, and appends the records if and only if that commits. */
     transaction: (records, work) => outbox.transaction(records, (ref) => inTransaction(ref, work)),
     stop: () => outbox.stop(),
   };

@@ -7,7 +7,7 @@ import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { type Connection, HAS_POSTGRES, type Pool, type Postgres, startPostgres } from '../../support/postgres.ts';
 
-type Work = (connection: Connection) => Promise<unknown>;
+type Work = (connection: Pick<Connection, 'query'>) => Promise<unknown>;
 
 const { SCHEMA, postgresOutbox } = await import(pathToFileURL(resolve('docs/examples/outbox-postgres.mjs')).href);
 const CHECK_AFTER_MS = 3_600_000;
@@ -93,23 +93,36 @@ describe.skipIf(!HAS_POSTGRES)('the outbox for PostgreSQL', () => {
       const meanwhile: Work = (connection) => connection.query(statement);
       await expect(place('b', { meanwhile })).rejects.toThrow('rolled back by its own work');
     }
-    await place('c', { meanwhile: (connection) => connection.query('SAVEPOINT part; ROLLBACK TO part') });
+    const recover: Work = (connection) =>
+      Promise.allSettled(['SAVEPOINT part', 'SELECT 1 / 0', 'ROLLBACK TO part'].map((text) => connection.query(text)));
+    await place('c', { meanwhile: recover });
     await expectOrders('a', 'c');
   });
 
   test('appends the record if its work commits and then throws', async () => {
     const meanwhile: Work = (connection) =>
-      connection.query('BEGIN; COMMIT').then(() => Promise.reject(new Error('a later step')));
+      connection.query('COMMIT').then(() => Promise.reject(new Error('a later step')));
     await expect(place('a', { meanwhile })).rejects.toThrow('a later step');
     await expectOrders('a');
   });
 
-  test('stores nothing that its work writes after a ROLLBACK', async () => {
-    const meanwhile: Work = async (connection) => {
-      await connection.query('ROLLBACK');
-      await connection.query(`INSERT INTO orders VALUES ('a')`);
-    };
+  const INSERT = `INSERT INTO orders VALUES ('b')`;
+  const DEFERRED = 'CREATE TEMP TABLE pairs (id int UNIQUE INITIALLY DEFERRED)';
+
+  test.each([
+    ['a ROLLBACK', ['ROLLBACK', INSERT]],
+    ['ROLLBACK AND CHAIN', ['ROLLBACK AND CHAIN', INSERT, 'COMMIT']],
+    ['a COMMIT of a failed transaction', ['SELECT 1 / 0', 'COMMIT', INSERT]],
+    ['a COMMIT that fails', [DEFERRED, 'INSERT INTO pairs VALUES (1), (1)', 'COMMIT', INSERT]],
+  ])('stores nothing that its work writes after %s', async (_, statements) => {
+    const meanwhile: Work = (connection) => Promise.allSettled(statements.map((text) => connection.query(text)));
     await expect(place('a', { meanwhile })).rejects.toThrow('rolled back by its own work');
+    await expectOrders();
+  });
+
+  test('refuses several statements in one string', async () => {
+    const meanwhile: Work = (connection) => connection.query(`ROLLBACK; ${INSERT}`);
+    await expect(place('a', { meanwhile })).rejects.toThrow('multiple commands');
     await expectOrders();
   });
 
@@ -118,7 +131,7 @@ describe.skipIf(!HAS_POSTGRES)('the outbox for PostgreSQL', () => {
     const events = own.events()[Symbol.asyncIterator]();
     const meanwhile = async (): Promise<void> => {
       await broker.advance(CHECK_AFTER_MS + 10_000);
-      for (let event = await events.next(); event.value.kind !== 'check-failed'; ) event = await events.next();
+      for (let event = await events.next(); event.value.kind !== 'check-failed';) event = await events.next();
     };
     await place('a', { own, meanwhile });
     await expectOrders('a');
