@@ -2,13 +2,16 @@
  * Moves the positions of a group in one topic. A position moves only if it is still the one that the result reports,
  * and only while no consumer of the group reads the partition. All positions move in one step.
  */
+
 import {
   FIELD_CHECKS,
   type GroupInfo,
   LogError,
   type MissingPartition,
+  type PartitionInfo,
   type PositionUpdate,
 } from '../protocol/index.ts';
+import { type LostRange, offsetsBetween } from '../protocol/lost-offsets.ts';
 import { checkOptions, type OptionNames } from './connection/options.ts';
 import { checkedCount, type StartAt, wireStartAt } from './connection/start-at.ts';
 
@@ -58,7 +61,7 @@ export type Locate = (
 /** The calls that a reset makes. */
 export interface ResetParts {
   describeGroup(): Promise<GroupInfo>;
-  partitionsOf(topic: string): Promise<number>;
+  partitionsOf(topic: string): Promise<readonly PartitionInfo[]>;
   locate(topic: string, partition: number): ReturnType<Locate>;
   save(positions: readonly PositionUpdate[]): Promise<void>;
 }
@@ -82,16 +85,16 @@ export async function resetGroup(parts: ResetParts, name: string, options: Reset
   const isPartial = isOn('partial');
   const group = await groupOf(parts, name, isOn('create'));
   const topic = options.topic ?? onlyTopicOf(group);
-  const count = await parts.partitionsOf(topic);
+  const stored = await parts.partitionsOf(topic);
   const only = options.partition === undefined ? undefined : checkedCount(options.partition, 'A partition');
-  const wanted = only === undefined ? Array.from({ length: count }, (_, partition) => partition) : [only];
+  const wanted = only === undefined ? stored.map(({ partition }) => partition) : [only];
   expectUnread(group, topic, wanted);
   const missing: MissingPartition[] = [];
   // The partitions are read concurrently, because each one without a leader costs a request timeout.
   const found = await Promise.all(
     wanted.map(async (partition): Promise<readonly PositionMove[]> => {
       try {
-        return [await moveOf(parts, group, topic, partition)];
+        return [await moveOf(parts, group, { topic, partition }, stored[partition]?.lostOffsets ?? [])];
       } catch (error) {
         if (!isPartial || !LogError.is(error) || !error.retriable) throw error;
         missing.push({ partition, reason: error.message });
@@ -135,11 +138,16 @@ function expectUnread({ group, partitions }: GroupInfo, topic: string, wanted: r
   });
 }
 
-async function moveOf(parts: ResetParts, group: GroupInfo, topic: string, partition: number): Promise<PositionMove> {
+async function moveOf(
+  parts: ResetParts,
+  group: GroupInfo,
+  { topic, partition }: { readonly topic: string; readonly partition: number },
+  lost: readonly LostRange[],
+): Promise<PositionMove> {
   const { offset: to, earliest } = await parts.locate(topic, partition);
   const from = group.partitions.find((row) => row.topic === topic && row.partition === partition)?.next;
   if (from === undefined) return { partition, from, to, repeated: undefined, skipped: undefined };
   // Retention may have deleted records since the position was saved.
   const next = Math.max(from, earliest);
-  return { partition, from, to, repeated: Math.max(0, next - to), skipped: Math.max(0, to - next) };
+  return { partition, from, to, repeated: offsetsBetween(lost, to, next), skipped: offsetsBetween(lost, next, to) };
 }

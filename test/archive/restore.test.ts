@@ -3,7 +3,6 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { StoreError } from '../../src/base/store.ts';
 import { type Client, utf8 } from '../../src/client/index.ts';
@@ -14,6 +13,7 @@ import { findPartitions, indexOf } from '../../src/tools/archive/contents.ts';
 import { Site } from '../contract/records/site.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { listOf, restoreInPlace } from '../support/copies.ts';
+import { eventually } from '../support/eventually.ts';
 import { CLUSTER_ID, putObject } from '../tools/archive/support/objects.ts';
 import { SEGMENT_BYTES } from './support/cluster.ts';
 import { Archives, fill, idOf, recordsIn, untilEvicted } from './support/copies.ts';
@@ -153,9 +153,11 @@ describe('the description in the objects', () => {
     await fill(lost.client, 3);
     await admin.setPartitions('t', 2);
     await fill(lost.client, 3);
+    await eventually(async () => (await admin.describeTopic('t')).growths![0]!.tails, { what: 'the tails' });
     await admin.setPartitions('t', 4);
     for (let batch = 0; batch < 4; batch++) await lost.client.topic('t').append({ partition: 0, value: FILLER });
-    await sleep(10_000);
+    const isUploaded = async () => (await admin.describeTopic('t')).partitions[0]!.archived!.nextOffset > 48;
+    await eventually(isUploaded, { what: 'an upload after the growth' });
     const location = join(url, await idOf(lost.client));
 
     const site = await Site.start();
