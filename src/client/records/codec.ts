@@ -48,9 +48,9 @@ const DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 /** Skips a byte order mark, which Windows programs write before JSON. */
 const JSON_DECODER = new TextDecoder('utf-8', { fatal: true });
 
-const SCRATCH = new Uint8Array(128 * 1024);
+const SCRATCH = new Uint8Array(3 * 64);
 
-/** encode() alone takes longer, because it first measures the text. A UTF-16 code unit takes at most three bytes. */
+/** V8 keeps a copy of up to 64 bytes on its heap, unlike the result of encode(). A code unit takes up to 3 bytes. */
 function bytesOfText(text: string): Uint8Array {
   if (3 * text.length > SCRATCH.length) return ENCODER.encode(text);
   return SCRATCH.slice(0, ENCODER.encodeInto(text, SCRATCH).written);
