@@ -32,6 +32,27 @@ export function expectWriter(topic: CatalogTopic, mirrorEpoch?: number): void {
   expectEpoch(topic, mirrorEpoch);
 }
 
+/** The append times that the batches of a request get. Only a copy with the mark `hasTimes` keeps those of its source. */
+export function keptTimesOf(
+  topic: CatalogTopic,
+  { appendTimes }: Pick<AppendRequest, 'appendTimes'>,
+): readonly number[] | undefined {
+  return mirrorOf(topic)?.hasTimes === true ? appendTimes : undefined;
+}
+
+/** @param batches The number of batches in the request. @throws LogError INVALID */
+export function expectTimes(
+  topic: CatalogTopic,
+  { mirrorEpoch, appendTimes }: Pick<AppendRequest, 'mirrorEpoch' | 'appendTimes'>,
+  batches: number,
+): void {
+  if (mirrorEpoch === undefined && (appendTimes?.length ?? 0) > 0)
+    throw new LogError('INVALID', 'appendTimes needs mirrorEpoch.');
+  if (mirrorOf(topic)?.hasTimes !== true || appendTimes?.length === batches) return;
+  const what = `Topic "${topic.name}" keeps the append times of its source, so appendTimes needs one for each batch.`;
+  throw new LogError('INVALID', `${what} Copy it with logdrive 0.12.0 or later.`, { details: { topic: topic.name } });
+}
+
 /** @throws LogError PRODUCER_FENCED if the topic is a copy with another epoch. */
 export function expectEpoch(topic: CatalogTopic, mirrorEpoch: number): void {
   const { epoch = mirrorEpoch } = mirrorOf(topic) ?? {};

@@ -76,7 +76,12 @@ export class Packing {
     const packable = new Set(partition.packable());
     if (packable.size === 0) return undefined;
     const segments = partition.segments();
-    const times = this.#segmentTimes.of(partition, segments, env.clock);
+    const times = this.#segmentTimes.of(
+      partition,
+      this.#parts.host.catalog.topicOfGroup(partition.groupId),
+      segments,
+      env.clock,
+    );
     const beforeMs = env.clock.nowMs() - afterMs;
     return segments.find(({ lastIndex }, at) => packable.has(lastIndex) && times[at]!.lastAppendTimeMs <= beforeMs)
       ?.lastIndex;

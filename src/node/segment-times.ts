@@ -3,8 +3,11 @@
  * clock that was years ahead, all later records have its time, and would be kept for years. So a time in the future is
  * replaced by the moment at which this node first saw the segment with records, or sealed. After a restart it begins
  * again, and keeps records longer, never shorter.
+ *
+ * The time between a recovery point and its restore is no age (copied-times.ts), so earlier times are moved past it.
  */
 import type { Clock } from '../base/env.ts';
+import { ageStartOf, pausesOf, type TopicTimes } from '../protocol/copied-times.ts';
 import type { SegmentView } from './retention.ts';
 import { Sightings } from './sightings.ts';
 
@@ -20,7 +23,23 @@ export class SegmentTimes {
   /** Only partitions with times in the future have any sightings. */
   readonly #seen = new WeakMap<object, Seen>();
 
-  of(partition: object, segments: readonly SegmentView[], clock: Clock): readonly SegmentView[] {
+  of(
+    partition: object,
+    topic: TopicTimes | undefined,
+    segments: readonly SegmentView[],
+    clock: Clock,
+  ): readonly SegmentView[] {
+    const past = this.#withoutFuture(partition, segments, clock);
+    const pauses = pausesOf(topic, clock.nowMs());
+    if (pauses.length === 0) return past;
+    return past.map((segment) => ({
+      ...segment,
+      firstAppendTimeMs: ageStartOf(pauses, segment.firstAppendTimeMs),
+      lastAppendTimeMs: ageStartOf(pauses, segment.lastAppendTimeMs),
+    }));
+  }
+
+  #withoutFuture(partition: object, segments: readonly SegmentView[], clock: Clock): readonly SegmentView[] {
     const nowMs = clock.nowMs();
     if ((segments.at(-1)?.lastAppendTimeMs ?? 0) <= nowMs) {
       this.#seen.delete(partition);

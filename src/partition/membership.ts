@@ -1,6 +1,5 @@
 /** The voters and learners of a partition, and the first entry of a change; the drive loop writes the second. */
 import { ENTRY_HEADER_BYTES, encodeEntry, type Log } from '../../storage/index.ts';
-import type { Clock } from '../base/env.ts';
 import type { Membership, MembershipTarget, ProposeMembershipResult, Raft } from '../raft/index.ts';
 import type { Drive } from './replication/drive.ts';
 import { encodeMembershipEntry } from './state/control.ts';
@@ -8,15 +7,15 @@ import type { PartitionState } from './state/partition-state.ts';
 
 /** The result of starting a membership change. A refusal carries the reason of the Raft core. */
 export type MembershipChange =
-  | { readonly kind: 'begun' }
-  | Extract<ProposeMembershipResult, { readonly kind: 'refused' }>;
+  { readonly kind: 'begun' } | Extract<ProposeMembershipResult, { readonly kind: 'refused' }>;
 
 export interface PartitionMembershipParts {
   readonly raft: Raft;
   readonly log: Log;
   readonly state: Pick<PartitionState, 'membership'>;
   readonly drive: Drive;
-  readonly clock: Clock;
+  /** The present, or 0 to repeat the last append time. */
+  nowMs(): number;
   /** The membership of a log that has no membership entry yet. */
   readonly initial: Membership;
   isClosed(): boolean;
@@ -68,7 +67,7 @@ export class PartitionMembership {
    * `committed`, on this replica or on the next leader. It is safe to repeat the call.
    */
   change(target: MembershipTarget): MembershipChange {
-    const { raft, log, drive, clock, isClosed } = this.#parts;
+    const { raft, log, drive, nowMs, isClosed } = this.#parts;
     if (isClosed()) return { kind: 'refused', reason: 'not-leader' };
     // The core decides which membership the entry holds; this is the largest it can be.
     const largest = encodeMembershipEntry({
@@ -86,7 +85,7 @@ export class PartitionMembership {
           term,
           baseOffset: log.nextOffset,
           recordCount: 0,
-          appendTimeMs: Math.max(clock.nowMs(), log.lastAppendTimeMs),
+          appendTimeMs: Math.max(nowMs(), log.lastAppendTimeMs),
           producer: undefined,
           payload: encodeMembershipEntry({ membership, birth: undefined }),
         },

@@ -49,8 +49,16 @@ const PRODUCER: Part<ProducerTuple> = {
 
 const append: ByHand<AppendMessage> = {
   members: ['requestId', 'topic', 'partition', 'producer', 'redirect', 'timeoutMs', 'placedBy', 'isCompared'],
-  hasOthers: ({ ifVersion, ifVersions, isAnywhere, mirrorEpoch, job, isJobList, isMerged, plainBytes }) =>
-    (ifVersion ?? ifVersions ?? isAnywhere ?? mirrorEpoch ?? job ?? isJobList ?? isMerged ?? plainBytes) !== undefined,
+  hasOthers: ({ ifVersion, ifVersions, isAnywhere, mirrorEpoch, job, isJobList, isMerged, plainBytes, appendTimes }) =>
+    (appendTimes ??
+      ifVersion ??
+      ifVersions ??
+      isAnywhere ??
+      mirrorEpoch ??
+      job ??
+      isJobList ??
+      isMerged ??
+      plainBytes) !== undefined,
   write(writer, { requestId, topic, partition, producer, redirect, timeoutMs }) {
     const { name, id } = checkedTopic(topic);
     if (requestId !== 0) writer.tag(0x08).uint64(requestId);

@@ -135,7 +135,10 @@ test('objects with times in the future are as old as their first sighting, also 
   let [list, logStart] = [ObjectList.EMPTY, 0];
   for (let nowMs = 0; nowMs < 1_000; nowMs++) {
     list = list.with(row(nowMs, nowMs + 1, { lastAppendTimeMs: 1e12 }), logStart);
-    const seen = times.of(partition, list.spans(nowMs + 1, 0), { nowMs: () => nowMs, monotonicMs: () => nowMs });
+    const seen = times.of(partition, undefined, list.spans(nowMs + 1, 0), {
+      nowMs: () => nowMs,
+      monotonicMs: () => nowMs,
+    });
     logStart = Math.max(logStart, trimTarget(seen, { ...NO_LIMITS, maxAgeMs: 300 }, nowMs));
     list = list.trimmed(logStart);
   }

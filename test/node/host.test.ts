@@ -18,6 +18,7 @@ const EVENTS: HostEvents = {
   onStatus: () => undefined,
   onApplied: () => undefined,
   onLostAcks: () => undefined,
+  onLateCopy: () => undefined,
   hasCatalogLeader: () => Promise.resolve(false),
   onAwake: () => undefined,
   onRejoining: () => undefined,

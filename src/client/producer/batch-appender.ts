@@ -66,19 +66,20 @@ export class BatchAppender {
    * Appends one batch, and resolves with its first offset. Batches are appended in call order, and a failed one leaves
    * no gap.
    * @param bytes A record batch, or for a copy a bundle of them. It must not change before the promise settles.
+   * @param appendTimes For a copy: when its source appended each of these batches, or 0 for a gap.
    */
-  async append(bytes: Uint8Array, recordCount: number): Promise<number> {
+  async append(bytes: Uint8Array, recordCount: number, appendTimes?: readonly number[]): Promise<number> {
     this.#host.checkOpen();
     this.#calls++;
     try {
-      return await this.#submit(bytes, recordCount);
+      return await this.#submit(bytes, recordCount, appendTimes);
     } finally {
       this.#calls--;
       this.#changes.notify();
     }
   }
 
-  #submit(bytes: Uint8Array, recordCount: number): Promise<number> {
+  #submit(bytes: Uint8Array, recordCount: number, appendTimes: readonly number[] | undefined): Promise<number> {
     return new Promise((resolve, reject) => {
       const mirrorEpoch = this.#mirrorEpoch;
       const onAck = ({ baseOffset }: AckMessage): void => {
@@ -87,7 +88,7 @@ export class BatchAppender {
         if (offset !== undefined) resolve(offset);
         else reject(new LogError('INTERNAL', 'The batch was appended, but its offset is not known any more.'));
       };
-      this.#sender.submit({ bytes, recordCount, isAnywhere: true, mirrorEpoch, onAck, onFailure: reject });
+      this.#sender.submit({ bytes, recordCount, isAnywhere: true, mirrorEpoch, appendTimes, onAck, onFailure: reject });
     });
   }
 

@@ -71,10 +71,11 @@ export class LocalLimits {
   rulesOf(partition: Partition, aheadMs = 0): EvictionRules {
     const { env, host, isPeerFull, settingsOf } = this.#parts;
     const { localMs, localBytes } = settingsOf(partition) ?? {};
-    // Old records get new append times in a copy, so waiting for `localMs` would keep its whole history on the disk.
-    const isCopy = mirrorOf(host.catalog.topicOfGroup(partition.groupId) ?? {}) !== undefined;
+    // If old records get new append times in a copy, waiting for `localMs` would keep its whole history on the disk.
+    const mirror = mirrorOf(host.catalog.topicOfGroup(partition.groupId) ?? {});
+    const lacksTimes = mirror !== undefined && mirror.hasTimes !== true;
     const limits = {
-      maxAgeMs: isCopy && localMs !== undefined ? 1 : localMs,
+      maxAgeMs: lacksTimes && localMs !== undefined ? 1 : localMs,
       maxBytes: localBytes,
       maxRecords: undefined,
     };
@@ -188,7 +189,13 @@ export class LocalLimits {
   }
 
   #segmentsOf(partition: Partition): readonly SegmentView[] {
-    return this.#segmentTimes.of(partition, partition.segments(), this.#parts.env.clock);
+    const { env, host } = this.#parts;
+    return this.#segmentTimes.of(
+      partition,
+      host.catalog.topicOfGroup(partition.groupId),
+      partition.segments(),
+      env.clock,
+    );
   }
 }
 

@@ -115,8 +115,8 @@ function endsToCompare(
 }
 
 function isSameKind(before: SavedTopic, now: SavedTopic, clusterId: string): boolean {
-  const kindOf = ({ name, streams, streamsFrom, compaction, compactionEpoch }: SavedTopic): string =>
-    JSON.stringify([name, streams, streamsFrom, compaction?.tombstoneRetentionMs, compactionEpoch]);
+  const kindOf = ({ name, streams, streamsFrom, compaction, compactionEpoch, hasTimes }: SavedTopic): string =>
+    JSON.stringify([name, streams, streamsFrom, compaction?.tombstoneRetentionMs, compactionEpoch, hasTimes]);
   if (kindOf(before) !== kindOf(now) || now.partitions.length < before.partitions.length) return false;
   return isSameTimeline(historyOf(before, clusterId).at(-1)!, historyOf(now, clusterId).at(-1)!);
 }

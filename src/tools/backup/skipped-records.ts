@@ -13,6 +13,7 @@ import { LogError } from '../../protocol/index.ts';
 import { gapsOf, listPartitions, type OffsetRange, withHeads } from '../archive/contents.ts';
 import { batchesOf } from '../archive/reader.ts';
 import { concurrently } from '../copy/concurrently.ts';
+import type { SourceBatch } from '../copy/copy-writer.ts';
 import type { SavedTopic } from './format.ts';
 import type { WholeBackup } from './reader.ts';
 import type { Report } from './summary.ts';
@@ -30,7 +31,7 @@ export interface SkippedRecords {
   /** The first offset of the batch with that record. */
   readonly firstOffset: number;
   /** The batches that end after an offset. @throws ArchiveGap, StoreError */
-  batches(from: number): AsyncIterable<Uint8Array>;
+  batches(from: number): AsyncIterable<SourceBatch>;
 }
 
 /** The skipped records by the index of the topic in the plan, and by partition. */
@@ -105,19 +106,19 @@ async function recordsOf(
   read: (from: number) => ReturnType<typeof batchesOf> | [],
 ): Promise<SkippedRecords> {
   const { term: termMax = Number.POSITIVE_INFINITY } = need.topic.partitions[need.partition]!;
-  async function* batches(from: number): AsyncGenerator<Uint8Array> {
-    for await (const { batch, firstOffset, nextOffset, term } of read(Math.max(from, earliest))) {
+  async function* batches(from: number): AsyncGenerator<SourceBatch> {
+    for await (const { batch, firstOffset, nextOffset, term, appendTimeMs } of read(Math.max(from, earliest))) {
       // Terms do not repeat after an accepted loss or a rollback of volumes (docs/raft.md).
       if (term > termMax || nextOffset > need.nextOffset) {
         const what = `The archive has other records of ${nameOf(need)} from offset ${firstOffset} on than the backup`;
         throw new LogError('STALE_TOKEN', `${what} has skipped: the cluster lost those later. Use a newer backup.`);
       }
       // The copy of a topic may have batches that only stand for a gap.
-      if (batch.length > GAP_BYTES) yield batch;
+      if (batch.length > GAP_BYTES) yield { bytes: batch, appendTime: appendTimeMs };
     }
   }
-  for await (const batch of batches(earliest)) {
-    return { earliest, firstOffset: Math.min(earliest, baseOffsetOf(batch)), batches };
+  for await (const { bytes } of batches(earliest)) {
+    return { earliest, firstOffset: Math.min(earliest, baseOffsetOf(bytes)), batches };
   }
   return { earliest, firstOffset: earliest, batches };
 }

@@ -5,7 +5,7 @@
 import type { Env } from '../../base/env.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Client } from '../../client/index.ts';
-import { LEVEL_MIN, LOST_OFFSETS_LEVEL } from '../../protocol/feature-level.ts';
+import { COPIED_TIMES_LEVEL, LEVEL_MIN, LOST_OFFSETS_LEVEL } from '../../protocol/feature-level.ts';
 import { LogError } from '../../protocol/index.ts';
 import { Lookups } from './lookups.ts';
 import { isRefusal } from './refusal.ts';
@@ -40,6 +40,11 @@ export async function expectLevelMin(
 /** Whether a cluster can skip the offsets of lost records. */
 export function canSkipOffsets(client: Client): Promise<boolean> {
   return hasFeatureLevel(client, LOST_OFFSETS_LEVEL);
+}
+
+/** Whether the copies in a cluster can keep the append times of their sources. */
+export function canKeepTimes(client: Client): Promise<boolean> {
+  return hasFeatureLevel(client, COPIED_TIMES_LEVEL);
 }
 
 export async function hasFeatureLevel(client: Client, level: number): Promise<boolean> {

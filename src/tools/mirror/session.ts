@@ -4,6 +4,7 @@ import { Semaphore } from '../../../storage/index.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Client } from '../../client/index.ts';
 import { isCovered, LogError } from '../../protocol/index.ts';
+import { canKeepTimes } from '../copy/level-check.ts';
 import { convertAll, lastReport } from './legacy-state.ts';
 import { recoveryPointOf } from './recovery-point.ts';
 import { Round } from './round.ts';
@@ -64,7 +65,12 @@ export class Session implements Lags {
   #warnings: ReadonlySet<string> = new Set();
   #isRepeatingChecks = false;
 
-  private constructor(parts: SessionParts, { sourceId, targetId, epoch }: SessionIds, held: AbortSignal) {
+  private constructor(
+    parts: SessionParts,
+    { sourceId, targetId, epoch }: SessionIds,
+    held: AbortSignal,
+    hasTimes: boolean,
+  ) {
     const { source, target, sourceName } = parts;
     this.#signal = AbortSignal.any([held, this.#failed.signal]);
     // The loop of each topic listens while it pauses.
@@ -77,7 +83,7 @@ export class Session implements Lags {
         // The end of a session makes its last requests fail.
         if (!this.#signal.aborted) parts.log(line);
       },
-      mark: { source: sourceName, clusterId: sourceId, epoch },
+      mark: { source: sourceName, clusterId: sourceId, epoch, ...(hasTimes && { hasTimes }) },
       state: new MirrorState(rows, sourceId),
       receipts: new MirrorState(stateRows(source), targetId),
       slots: { reads: new Semaphore(READS_MAX), checks: new Semaphore(CHECKS_MAX) },
@@ -94,7 +100,7 @@ export class Session implements Lags {
 
   /** @param held Aborts when the mirror is stopped or has lost its lock. */
   static async open(parts: SessionParts, ids: SessionIds, held: AbortSignal): Promise<Session> {
-    const session = new Session(parts, ids, held);
+    const session = new Session(parts, ids, held, await canKeepTimes(parts.target));
     await session.#parts.state.rows.refresh();
     await convertAll(session.#parts.state);
     return session;

@@ -48,8 +48,12 @@ async function keptBy(broker: TestBroker): Promise<number> {
 /** Retention removes whole segments, so a copy in one segment would keep its records with any limit. */
 function sealAfterEachBatch({ admin }: Region): Disposable {
   const { write } = CopyWriter.prototype;
-  return vi.spyOn(CopyWriter.prototype, 'write').mockImplementation(async function (this: CopyWriter, batch) {
-    await write.call(this, batch);
+  return vi.spyOn(CopyWriter.prototype, 'write').mockImplementation(async function (
+    this: CopyWriter,
+    batch,
+    appendTime,
+  ) {
+    await write.call(this, batch, appendTime);
     await this.settled();
     await admin.snapshot('orders', 0);
   });

@@ -1,0 +1,25 @@
+/** What the tools tell a cluster about the append times of a copy. See protocol/copied-times.ts. */
+import type { MirrorMark, Timeline } from '../../client/index.ts';
+import { withoutTimes } from '../../protocol/copied-times.ts';
+
+const TIMES_NOT_KEPT =
+  'the append times of the records are not kept, so earlier times cannot be read, and retention by age counts from now';
+
+/** The history that a copy with this mark gets from its source. */
+export function historyFor(
+  { hasTimes }: Pick<MirrorMark, 'hasTimes'>,
+  history: readonly Timeline[],
+): readonly Timeline[] {
+  return hasTimes === true ? history : withoutTimes(history);
+}
+
+/** Tells the operator if a restored topic has got new append times. */
+export function timesNoticeOf({
+  name,
+  mirror,
+}: {
+  readonly name: string;
+  readonly mirror?: MirrorMark | undefined;
+}): readonly string[] {
+  return mirror?.hasTimes === true ? [] : [`${name}: ${TIMES_NOT_KEPT}`];
+}
