@@ -145,6 +145,8 @@ export function testRegressions(seeds: readonly RegressionSeed[]): void {
 
 /** Faults and operations. */
 const EFFECTS = [
+  'gap after records',
+  'gap before all records',
   'kills',
   'power cuts',
   'crash-at-call',

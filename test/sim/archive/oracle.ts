@@ -57,7 +57,6 @@ export class ArchiveOracle {
   readonly #parts: OracleParts;
   readonly #logged = new LoggedRecords();
   readonly #groups = new Map<number, Committed>();
-  #catalog: Catalog | undefined;
   #wasTurnedOn = false;
 
   constructor(parts: OracleParts) {
@@ -72,10 +71,8 @@ export class ArchiveOracle {
     this.invariants = [this.#logged.invariant, own];
   }
 
-  /** The view decodes the catalog at each use, so it is kept until the next entry is applied. */
   get catalog(): Catalog {
-    this.#catalog ??= this.#parts.view().catalog;
-    return this.#catalog;
+    return this.#parts.view().catalog;
   }
 
   of(group: number): Committed {
@@ -108,7 +105,6 @@ export class ArchiveOracle {
   }
 
   #applied(group: number, header: EntryHeader, state: PartitionState): void {
-    if (group === CATALOG_GROUP) this.#catalog = undefined;
     const committed = this.of(group);
     if (header.index <= committed.appliedIndex) return;
     committed.appliedIndex = header.index;

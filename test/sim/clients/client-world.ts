@@ -1,4 +1,5 @@
 /** What simulated clients share: process, client library, randomness, and the history for the history checker. */
+
 import { createHash } from 'node:crypto';
 import { type Client, createClient } from '../../../src/client/client.ts';
 import type { Platform } from '../../../src/client/connection/platform.ts';
@@ -6,6 +7,7 @@ import { crc32cPortable, LogError } from '../../../src/protocol/index.ts';
 import { RESTORE_CLIENT_ID } from '../../../src/protocol/restores.ts';
 import type { Answer, Recorder } from '../../../src/tools/crash-lab/history/index.ts';
 import { Prng } from '../../raft/support/prng.ts';
+import type { View } from '../invariants/view.ts';
 import type { SimCluster } from '../world/cluster.ts';
 import type { SimProcess } from '../world/process.ts';
 
@@ -18,6 +20,7 @@ export interface SimTopic {
 
 export interface ClientWorld {
   readonly cluster: SimCluster;
+  readonly view: View;
   readonly recorder: Recorder;
   /** In a run on slow disks, how long a request may take. */
   readonly slowRequestMs?: number | undefined;
@@ -77,7 +80,7 @@ export class SimClient {
   /** Waits until the condition holds, for `ms` at most. */
   async waitFor(condition: () => boolean, ms: number): Promise<void> {
     const { scheduler } = this.process;
-    for (const endMs = scheduler.nowMs + ms; !condition() && scheduler.nowMs < endMs; ) await this.sleep(50);
+    for (const endMs = scheduler.nowMs + ms; !condition() && scheduler.nowMs < endMs;) await this.sleep(50);
   }
 
   /** Counts one operation of a client as an event of the run. */

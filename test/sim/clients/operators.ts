@@ -32,7 +32,8 @@ async function doOnce(it: SimClient, topic: string, operation: Operation): Promi
       await admin.transferLeader(topic, 0, random.pick([...world.cluster.nodes.keys()]));
     } else {
       const { earliest, offset: tail } = await it.sdk.topic(topic).tail();
-      const before = earliest + random.below(Math.max(1, tail - earliest - 20));
+      const gaps = world.view.gapsOf(topic, 0);
+      const before = gaps.positionIn(earliest, tail, (count) => random.below(Math.max(1, count - 20)));
       op = world.recorder.begin({ kind: 'trim', client: it.name, partition: topic, before });
       await admin.trim(topic, before);
       world.recorder.end(op, { kind: 'done' });
@@ -84,7 +85,7 @@ export async function addPartitions(it: SimClient): Promise<void> {
     world.done['partition added'] = (world.done['partition added'] ?? 0) + 1;
   }
   // Any node answers, from a catalog that may be behind; in the end all of them know every partition.
-  for (let found = 0; found < most; ) {
+  for (let found = 0; found < most;) {
     await it.sleep(200);
     found = await admin.describeTopic(name).then(
       ({ partitions }) => partitions.length,

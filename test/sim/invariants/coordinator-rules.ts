@@ -1,6 +1,8 @@
 /** The rules of the coordinator, checked after each command on each of its replicas. */
+
 import { decodeCommand } from '../../../src/features/groups/machine/commands.ts';
 import type { CoordinatorCommand, GroupPartition, PartitionKey } from '../../../src/features/groups/machine/types.ts';
+import { tokenAt } from '../../../src/machines/index.ts';
 import { crc32c } from '../../../storage/index.ts';
 import { atOnce } from '../../partition/support/state-bytes.ts';
 import { type CoordinatorRows, rowsOf } from '../world/observer.ts';
@@ -37,7 +39,8 @@ export function coordinatorsKeepTheirRules(): Invariant {
         throw new Violation(`group ${id}: "${name}" has two consumers with one instance: ${instances}`);
       }
       for (const key of new Set([...before.partitions.keys(), ...after.partitions.keys()])) {
-        const change = { key, index, command, old: before.partitions.get(key), row: after.partitions.get(key) };
+        const token = tokenAt(machine.tokens, index);
+        const change = { key, token, command, old: before.partitions.get(key), row: after.partitions.get(key) };
         if (change.old === change.row) continue;
         const problem = ownerProblem(change, before, after) ?? positionProblem(change);
         if (problem === undefined) continue;
@@ -51,21 +54,21 @@ export function coordinatorsKeepTheirRules(): Invariant {
 interface Change {
   /** Group, topic id and partition. */
   readonly key: string;
-  readonly index: number;
+  readonly token: number;
   readonly command: CoordinatorCommand;
   readonly old: GroupPartition | undefined;
   readonly row: GroupPartition | undefined;
 }
 
 function ownerProblem(change: Change, before: CoordinatorRows, after: CoordinatorRows): string | undefined {
-  const { key, index, old, row } = change;
+  const { key, token, old, row } = change;
   const group = key.slice(0, key.lastIndexOf(' '));
   const owner = row?.owner;
   for (const id of [owner, row?.wanted]) {
     if (id !== undefined && !after.consumers.has(`${group} ${id}`)) return `${id} is no consumer of the group`;
   }
   if (owner === old?.owner && row?.grant === old?.grant) return undefined;
-  if (owner !== undefined && row?.grant !== index) return 'the grant of a new owner is not the index of its entry';
+  if (owner !== undefined && row?.grant !== token) return 'the grant of a new owner is not the token of its entry';
   return old?.owner === undefined || mayLose(change, group, old.owner, before)
     ? undefined
     : `${old.owner} has not lost the partition`;

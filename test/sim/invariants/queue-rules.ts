@@ -5,6 +5,7 @@ import { isAck } from '../../../src/features/queues/machine/index.ts';
 import { type OffsetRange, offsetsOf } from '../../../src/features/queues/machine/offset-set.ts';
 import { PARKED_GRANT, type Queue } from '../../../src/features/queues/machine/queue.ts';
 import type { DeliveryState, OpenRecord, QueueCommand } from '../../../src/features/queues/machine/types.ts';
+import { tokenAt } from '../../../src/machines/index.ts';
 import { crc32c } from '../../../storage/index.ts';
 import { atOnce } from '../../partition/support/state-bytes.ts';
 import type { QueueStep } from '../world/observer.ts';
@@ -35,6 +36,11 @@ export type QueueChange = QueueCommand | { readonly kind: 'trim'; readonly logSt
 
 export function changeOf({ change }: QueueStep): QueueChange {
   return change instanceof Uint8Array ? decodeQueueCommand(change) : { kind: 'trim', ...change };
+}
+
+/** The grant of the leases that a step begins. */
+export function tokenOf({ machine, index }: QueueStep): number {
+  return tokenAt(machine.tokens, index);
 }
 
 /** Records that are given and not settled, also those that wait for their time. */
@@ -71,7 +77,7 @@ export function queuesKeepTheirRules(): Invariant {
           (before?.id !== queue.id
             ? undefined
             : (givenProblem(before, queue, change) ??
-              recordProblem(before, queue, change, step.index) ??
+              recordProblem(before, queue, change, tokenOf(step)) ??
               lotProblem(before, queue, change)));
         if (problem === undefined) continue;
         throw new Violation(`group ${id}: ${problem}: by ${JSON.stringify(change)} at ${step.index}`);
@@ -128,7 +134,7 @@ function givenCount({ next, ahead }: Queue): number {
   return ahead.runs().reduce((sum, { first, last }) => sum + last - first + 1, next);
 }
 
-function recordProblem(before: Queue, queue: Queue, change: QueueChange, index: number): string | undefined {
+function recordProblem(before: Queue, queue: Queue, change: QueueChange, token: number): string | undefined {
   const [open, openBefore] = [openIn(queue), openIn(before)];
   for (const [offset, record] of open) {
     const old = openBefore.get(offset);
@@ -142,8 +148,8 @@ function recordProblem(before: Queue, queue: Queue, change: QueueChange, index: 
       old === undefined
         ? before.isDispatched(offset)
           ? 'is settled, and was given out again'
-          : newRecordProblem(record, change, firstGrantOf(queue, change, index))
-        : changedRecordProblem(offset, old, record, change, index);
+          : newRecordProblem(record, change, firstGrantOf(queue, change, token))
+        : changedRecordProblem(offset, old, record, change, token);
     if (problem !== undefined) return `${offset} ${problem}: ${JSON.stringify(old)} became ${JSON.stringify(record)}`;
   }
   for (const [offset, record] of openBefore) {
@@ -154,12 +160,12 @@ function recordProblem(before: Queue, queue: Queue, change: QueueChange, index: 
   return undefined;
 }
 
-function firstGrantOf({ id }: Queue, { kind }: QueueChange, index: number): number {
-  return kind === 'park' ? PARKED_GRANT : DEFERRING.includes(kind) ? id : index;
+function firstGrantOf({ id }: Queue, { kind }: QueueChange, token: number): number {
+  return kind === 'park' ? PARKED_GRANT : DEFERRING.includes(kind) ? id : token;
 }
 
-function newRecordProblem({ grant, worker }: OpenRecord, change: QueueChange, index: number): string | undefined {
-  if (grant !== index) return 'has the grant of another entry';
+function newRecordProblem({ grant, worker }: OpenRecord, change: QueueChange, token: number): string | undefined {
+  if (grant !== token) return 'has the grant of another entry';
   return worker === (change.kind === 'take' ? change.worker : undefined) ? undefined : 'has another worker';
 }
 
@@ -168,11 +174,11 @@ function changedRecordProblem(
   old: OpenRecord,
   { grant, worker, deliveries }: OpenRecord,
   change: QueueChange,
-  index: number,
+  token: number,
 ): string | undefined {
   if (change.kind === 'take') {
     if (old.worker !== undefined || old.reason !== undefined) return 'was taken from its holder';
-    if (grant !== index || grant <= old.grant) return 'has a grant that does not rise';
+    if (grant !== token || grant <= old.grant) return 'has a grant that does not rise';
     return worker === change.worker && deliveries === old.deliveries + 1 ? undefined : 'was given out wrongly';
   }
   if (change.kind === 'settle' && change.settlement.kind === 'unlease') {

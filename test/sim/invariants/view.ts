@@ -2,17 +2,22 @@
  * The state of the cluster as the invariants see it: each replica, and each group as the sum of its replicas. The
  * events of the observer (test/sim/world/observer.ts) update it.
  */
+
+import { jobSourceOf } from '../../../src/features/queues/job-ids.ts';
 import { CATALOG_GROUP, Catalog } from '../../../src/machines/catalog/catalog.ts';
 import type { CompactionRun } from '../../../src/partition/compactor.ts';
 import type { CompactionOutcome, ReadIndexOutcome } from '../../../src/partition/index.ts';
 import type { Partition } from '../../../src/partition/partition.ts';
 import { PartitionState } from '../../../src/partition/state/partition-state.ts';
 import type { ProducerTable } from '../../../src/partition/state/producer-table.ts';
+import { jobIdOf } from '../../../src/protocol/index.ts';
+import { lostRangesOf } from '../../../src/protocol/lost-offsets.ts';
 import type { InstallSnapshot, Membership, Message } from '../../../src/raft/index.ts';
 import type { RaftState } from '../../../src/raft/state.ts';
 import type { ChainSum, EntryHeader, HardState, LogEntry, Snapshot } from '../../../storage/index.ts';
 import { sameChain } from '../../../storage/index.ts';
 import { atOnce, encodeState } from '../../partition/support/state-bytes.ts';
+import { Gaps } from '../gaps/gaps.ts';
 import type { AnsweredAppend, CoordinatorStep, Observed, ObserverEvents, QueueStep } from '../world/observer.ts';
 
 export interface ReplicaView {
@@ -58,12 +63,10 @@ export interface GroupView {
   commitTerm: number;
   /** The term of each committed entry. */
   readonly committedTerms: Map<number, number>;
+  gaps(): Gaps;
 }
 
-/** A broken safety promise. It ends the run. */
-export class Violation extends Error {
-  override readonly name = 'Violation';
-}
+export { Violation } from './violation.ts';
 
 /** One rule. Its methods are called after the view was updated, and throw a Violation. */
 export interface Invariant {
@@ -158,6 +161,10 @@ export class View implements ObserverEvents {
   readonly reducedGroups: Set<number> = new Set();
   /** The state of the catalog on the replica that has applied most of it. */
   #catalog: PartitionState | undefined;
+  /** A copy of that state, with the index at which it was made. */
+  #decoded: { readonly state?: PartitionState; readonly index?: number; readonly catalog: Catalog } = {
+    catalog: new Catalog(),
+  };
   /** The methods to call for each event, because most invariants need only one or two kinds. */
   readonly #rules: Rules;
   readonly #onViolation: (error: unknown) => void;
@@ -176,6 +183,7 @@ export class View implements ObserverEvents {
   readonly #everForged = new Set<string>();
   readonly forgeries: { taken: number; rebuilt: number } = { taken: 0, rebuilt: 0 };
   onForgedEntry: (node: string) => void = () => undefined;
+  mayPropose: (replica: Observed) => boolean = () => true;
   /** Called for each partition that is opened on a node. */
   onPartition: (node: string, partition: Partition) => void = () => undefined;
 
@@ -187,11 +195,21 @@ export class View implements ObserverEvents {
 
   /** The catalog after the last applied command. */
   get catalog(): Catalog {
-    const catalog = new Catalog();
-    if (this.#catalog !== undefined) {
-      atOnce(new PartitionState(catalog).decode(encodeState(this.#catalog))).restoreMachine?.();
+    const state = this.#catalog;
+    if (state !== undefined && (state !== this.#decoded.state || state.appliedIndex !== this.#decoded.index)) {
+      const catalog = new Catalog();
+      atOnce(new PartitionState(catalog).decode(encodeState(state))).restoreMachine?.();
+      this.#decoded = { state, index: state.appliedIndex, catalog };
     }
-    return catalog;
+    return this.#decoded.catalog;
+  }
+
+  gapsOf(topic: string, partition: number): Gaps {
+    return new Gaps(lostRangesOf(this.catalog.topic(topic), partition));
+  }
+
+  jobIdAt(topic: string, partition: number, offset: number): string {
+    return jobIdOf({ offset, headers: [] }, jobSourceOf(this.catalog.topic(topic)!, partition));
   }
 
   /** The machine was removed with everything that was durable on it. */
@@ -468,7 +486,9 @@ export class View implements ObserverEvents {
   #group(id: number): GroupView {
     let group = this.groups.get(id);
     if (group === undefined) {
-      group = { id, replicas: new Map(), damaged: new Set(), commit: 0, commitTerm: 0, committedTerms: new Map() };
+      const gaps = (): Gaps => new Gaps(this.catalog.lostRangesOf(id));
+      const committed = { commit: 0, commitTerm: 0, committedTerms: new Map() };
+      group = { id, replicas: new Map(), damaged: new Set(), ...committed, gaps };
       if (!this.#deleted.has(id)) this.groups.set(id, group);
     }
     return group;

@@ -58,7 +58,7 @@ export async function useQueue(
   await settle();
   await retry(it, [], () => admin.redriveQueue(JOBS_TOPIC, QUEUE));
   // A redrive that has timed out may still take effect, and a late retry may become due, while the workers drain.
-  for (let isQuiet = false; !isQuiet; ) {
+  for (let isQuiet = false; !isQuiet;) {
     const { sentBack, late } = oracle;
     await settle();
     await members.drain();
@@ -103,7 +103,8 @@ async function trim(it: SimClient): Promise<void> {
     const partition = random.below(PARTITIONS);
     const tail = await sdk.topic(JOBS_TOPIC).tail(partition).catch(none);
     if (tail === undefined) continue;
-    const before = tail.earliest + random.below(1 + Math.floor((tail.offset - tail.earliest) / 2));
+    const gaps = world.view.gapsOf(JOBS_TOPIC, partition);
+    const before = gaps.positionIn(tail.earliest, tail.offset, (count) => random.below(1 + Math.floor(count / 2)));
     await sdk.admin.trim(JOBS_TOPIC, before, partition).catch(none);
   }
 }

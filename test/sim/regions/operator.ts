@@ -304,7 +304,7 @@ export class Operator {
     const world = this.#world;
     this.#say(`the recovery point is ${world.nowMs - recoveryMs} ms ago`);
     if (!world.plan.has('old-mirror')) this.#stopMirror();
-    const lost = await this.#lineage.moveTo(this.#standby, this.#topics, recoveryMs);
+    const lost = await this.#lineage.moveTo(this.#standby, this.#topics, recoveryMs, recovery.isSwitch);
     [this.#active, this.#standby] = [this.#standby, this.#active];
     this.#stranded = new Stranded();
     for (const [topic, records] of lost) {

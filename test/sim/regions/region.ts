@@ -1,5 +1,5 @@
 /** One of the two clusters, with the invariants that watch its replicas. */
-import { CATALOG_GROUP, type Catalog } from '../../../src/machines/catalog/catalog.ts';
+import type { Catalog } from '../../../src/machines/catalog/catalog.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import { Archive } from '../archive/archive.ts';
 import { DamageReports } from '../damage-reports.ts';
@@ -7,7 +7,7 @@ import { lineText } from '../end/describe-cluster.ts';
 import { Harm } from '../faults/harm.ts';
 import { allInvariants } from '../invariants/all.ts';
 import { recoveryIsFaithful } from '../invariants/recovery-is-faithful.ts';
-import { type Invariant, View } from '../invariants/view.ts';
+import { View } from '../invariants/view.ts';
 import { type ClusterSettings, SimCluster } from '../world/cluster.ts';
 import { type CommittedPartition, CommittedRecords } from './committed-records.ts';
 import { tornBundles } from './torn-bundles.ts';
@@ -20,18 +20,13 @@ export class Region {
   readonly harm: Harm;
   readonly archive: Archive | undefined;
   readonly #committed: CommittedRecords;
-  /** The view decodes the catalog at each use, so it is kept until the next entry is applied. */
-  #catalog: Catalog | undefined;
 
   constructor(world: World, random: Prng, settings: ClusterSettings & { readonly name: string }) {
     const fail = (error: unknown): void => world.fail(error);
     this.name = settings.name;
     this.#committed = new CommittedRecords(world.scheduler);
-    const applied: Invariant['applied'] = ({ id }) => {
-      if (id === CATALOG_GROUP) this.#catalog = undefined;
-    };
     const recovery = recoveryIsFaithful((node) => this.cluster.node(node).faults);
-    const watchers = [...this.#committed.invariants, { applied }, tornBundles(world, this)];
+    const watchers = [...this.#committed.invariants, tornBundles(world, this)];
     this.archive =
       world.plan.archive &&
       new Archive({
@@ -80,8 +75,7 @@ export class Region {
   }
 
   topic(name: string): ReturnType<Catalog['topic']> {
-    this.#catalog ??= this.view.catalog;
-    return this.#catalog.topic(name);
+    return this.view.catalog.topic(name);
   }
 
   partitionsOf(topic: string): readonly CommittedPartition[] {

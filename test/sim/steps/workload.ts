@@ -4,7 +4,7 @@
  * to finish.
  */
 import { json } from '../../../src/client/records/codec.ts';
-import { jobIdOf, LogError, stepsTopicOf } from '../../../src/protocol/index.ts';
+import { LogError, stepsTopicOf } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members, SESSION_MS } from '../groups/members.ts';
@@ -58,10 +58,7 @@ class Shop {
     const it = this.#it;
     const { random, sdk } = it;
     const partitions = random.pick([1, 1, 2]);
-    let topicId = 0;
-    await retry(it, [], async () => {
-      topicId = Number((await sdk.admin.ensureTopic({ name: TOPIC, partitions })).id);
-    });
+    await retry(it, [], () => sdk.admin.ensureTopic({ name: TOPIC, partitions }));
     await retry(it, [], () => sdk.admin.ensureQueue({ topic: TOPIC, name: QUEUE, steps: true, ...SETTINGS }));
     const results = someResults(random);
     const members = new Members({
@@ -73,7 +70,7 @@ class Shop {
     members.startAll();
     await Promise.all([
       members.disturbUntilHealed(),
-      this.#order(topicId, partitions),
+      this.#order(partitions),
       ...PEOPLE.map((person) => this.#answerSome(person)),
       random.chance(0.5) && this.#passTime(),
       random.chance(0.6) && this.#shortenRetention(),
@@ -91,7 +88,7 @@ class Shop {
     return this.#oracle.unfinished.some(({ id }) => stream.split('/')[1] === id);
   }
 
-  async #order(topicId: number, partitions: number): Promise<void> {
+  async #order(partitions: number): Promise<void> {
     const it = this.#it;
     const { random, sdk, world } = it;
     const kinds = [...someParts(random), ...TIMED.filter((part) => part === 'timeout' || random.chance(0.5))];
@@ -100,7 +97,7 @@ class Shop {
       const [value, partition] = [{ name: `order ${made}`, parts }, random.below(partitions)];
       it.countOperation();
       const { offset } = (await sdk.topic(TOPIC, json<Order>()).append({ value, partition }).catch(none)) ?? {};
-      if (offset !== undefined) this.#oracle.storyOf(jobIdOf({ offset, headers: [] }, { topicId, partition }), value);
+      if (offset !== undefined) this.#oracle.storyOf(world.view.jobIdAt(TOPIC, partition, offset), value);
       await it.sleep(random.below(600));
     }
   }
@@ -136,7 +133,7 @@ class Shop {
     const it = this.#it;
     const { random, sdk, world, process } = it;
     // The last round begins when the faults have ended, so that nothing else explains a delivery.
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       isLast = world.isHealed;
       await it.sleep(random.below(1_000));
       const jobs = await listOf(sdk.admin.listJobs(TOPIC, QUEUE, { state: 'postponed' })).catch(none);

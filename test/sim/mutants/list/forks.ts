@@ -15,6 +15,12 @@ const LOSS_TEST = 'test/broker/loss-timeline.test.ts';
 
 export const FORK_MUTANTS: readonly Mutant[] = [
   {
+    id: 'loss-reuses-offsets',
+    mistake: 'After an accepted loss, new records get the offsets of lost ones.',
+    edits: [{ file: TIMELINE, from: 'const resumesAt = skips ?', to: 'const resumesAt = false ?' }],
+    losses: ['forks'],
+  },
+  {
     id: 'terms-repeat',
     mistake: 'Volumes that were set back repeat the terms that they have forgotten.',
     edits: [{ file: ELECTION, from: 'options.freshTerm?.() ?? 0', to: '0' }],
