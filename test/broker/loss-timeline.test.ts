@@ -219,3 +219,21 @@ test('a cursor notices the fork after exactly the records before it are trimmed'
   const reading = cluster.wait(cluster.broker('n1').read({ ...request, seen }));
   await expect(reading).rejects.toMatchObject({ code: 'STALE_TOKEN', details: { resumeOffset: 1 } });
 });
+
+test('a cursor in a gap learns of an earlier fork that only the terms show', async () => {
+  const cluster = await started(['n1']);
+  await cluster.createTopic('t', { replicas: 1 });
+  await append(cluster, 'n1', 'early');
+  const request = { topic: { name: 't' }, partition: 0, bytesMax: 1, waitMs: 0, level: 'any' } as const;
+  const seen = seenIn(await cluster.wait(cluster.broker('n1').read({ ...request, start: { kind: 'earliest' } })));
+  await cluster.stop('n1');
+  await start(cluster, 'n1');
+  for (const value of ['second', 'paid']) await append(cluster, 'n1', value);
+  await cluster.stop('n1');
+  await lose(cluster, 'n1', 'paid');
+  await start(cluster, 'n1');
+  await append(cluster, 'n1', 'new');
+  // This reader had passed three records of the first term, before the volume was set back to the first of them.
+  const reading = cluster.wait(cluster.broker('n1').read({ ...request, start: { kind: 'offset', offset: 3 }, seen }));
+  await expect(reading).rejects.toMatchObject({ code: 'STALE_TOKEN', details: { resumeOffset: 1 } });
+});

@@ -93,6 +93,13 @@ describe('the active segment is sealed', () => {
     expect(isSealDue(active!, { ...rules, retention: { ...NONE, maxBytes: 1 } })).toBe(false);
   });
 
+  test('not because a trim has passed the offsets that a restore has given up', () => {
+    const segment = { ...active!, nextOffset: 2 ** 40 + 10 };
+    const rules = { retention: NONE, nowMs: 2_800_001, lost: [{ from: 1, to: 2 ** 40 }] };
+    expect(isSealDue(segment, { ...rules, logStart: 2 ** 40 + 1 })).toBe(false);
+    expect(isSealDue(segment, { ...rules, logStart: 2 ** 40 + 6 })).toBe(true);
+  });
+
   test('never for its age when nothing in it can be read: an idle topic would seal forever', () => {
     expect(isSealDue(active!, { logStart: 10, retention: aged, nowMs: 1e12 })).toBe(false);
     const empty = { ...active!, nextOffset: active!.firstOffset };

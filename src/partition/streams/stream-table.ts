@@ -58,15 +58,15 @@ const GROWTH = 1.5;
 const HIGH_BITS = 21;
 const [USED, CLOSED, DELETED] = [1 << 31, 1 << 30, 1 << 29];
 const TWO_32 = 2 ** 32;
-/** Marks a distance that does not fit: the first record is found by a search from the start of the log. */
-const FAR = TWO_32 - 1;
-
-const NO_ROWS = new Int32Array(0);
 
 interface Part {
   rows: Int32Array;
+  /** The high word of each row's distance. A part gets it with its first stream that spans a wide gap. */
+  far: Uint32Array | undefined;
   size: number;
 }
+
+const NO_PART: Part = { rows: new Int32Array(0), far: undefined, size: 0 };
 
 export class StreamTable {
   readonly #parts: (Part | undefined)[] = Array.from({ length: PARTS }, () => undefined);
@@ -83,7 +83,7 @@ export class StreamTable {
   }
 
   get bytes(): number {
-    return this.#parts.reduce((sum, part) => sum + (part?.rows.byteLength ?? 0), 0);
+    return this.#parts.reduce((sum, part) => sum + (part?.rows.byteLength ?? 0) + (part?.far?.byteLength ?? 0), 0);
   }
 
   /** @returns whether there is such a stream; then `into` has its row. */
@@ -92,7 +92,7 @@ export class StreamTable {
     if (part === undefined) return false;
     const at = find(part.rows, a, b);
     if (part.rows[at + 3] === 0) return false;
-    read(part.rows, at, into);
+    read(part, at, into);
     return true;
   }
 
@@ -100,7 +100,7 @@ export class StreamTable {
     const slot = a & (PARTS - 1);
     let part = this.#parts[slot];
     if (part === undefined) {
-      part = { rows: new Int32Array(ROWS_MIN * WORDS), size: 0 };
+      part = { rows: new Int32Array(ROWS_MIN * WORDS), far: undefined, size: 0 };
       this.#parts[slot] = part;
     }
     let at = find(part.rows, a, b);
@@ -119,7 +119,9 @@ export class StreamTable {
     rows[at + 1] = b;
     rows[at + 2] = last | 0;
     rows[at + 3] = USED | (isClosed ? CLOSED : 0) | (isDeleted ? DELETED : 0) | Math.floor(last / TWO_32);
-    rows[at + 4] = Math.min(last - first, FAR) | 0;
+    rows[at + 4] = (last - first) | 0;
+    if (last - first >= TWO_32) part.far ??= new Uint32Array(rows.length / WORDS);
+    if (part.far !== undefined) part.far[at / WORDS] = (last - first) / TWO_32;
   }
 
   delete({ a, b }: KeyHash): void {
@@ -137,6 +139,7 @@ export class StreamTable {
       const isBetween = free <= at ? home > free && home <= at : home > free || home <= at;
       if (isBetween) continue;
       rows.copyWithin(free, at, at + WORDS);
+      if (part.far !== undefined) part.far[free / WORDS] = part.far[at / WORDS]!;
       free = at;
     }
     rows.fill(0, free, free + WORDS);
@@ -156,13 +159,13 @@ export class StreamTable {
       const { rows } = part;
       for (let at = 0; at < rows.length; at += WORDS) {
         if (rows[at + 3] === 0) continue;
-        read(rows, at, row);
+        read(part, at, row);
         if (row.last >= offset || isKept(row, { a: rows[at]!, b: rows[at + 1]! })) left.push(at);
         else if (row.isDeleted) this.#deleted -= 1;
       }
       if (left.length === part.size) continue;
       this.#size -= part.size - left.length;
-      this.#parts[slot] = left.length === 0 ? undefined : rebuilt(rows, left);
+      this.#parts[slot] = left.length === 0 ? undefined : rebuilt(part, left);
     }
   }
 
@@ -171,10 +174,11 @@ export class StreamTable {
     const row = newRow();
     for (let slot = 0; slot < PARTS && this.#size > 0; slot += 1) {
       if (slot % PARTS_PER_CHUNK === 0) yield;
-      const { rows } = this.#parts[slot] ?? { rows: NO_ROWS };
+      const part = this.#parts[slot] ?? NO_PART;
+      const { rows } = part;
       for (let at = 0; at < rows.length; at += WORDS) {
         if (rows[at + 3] === 0) continue;
-        read(rows, at, row);
+        read(part, at, row);
         visit(row, { a: rows[at]!, b: rows[at + 1]! });
       }
     }
@@ -189,10 +193,11 @@ export class StreamTable {
     const found: number[] = [];
     for (let slot = 0; slot < PARTS && found.length < max; slot += 1) {
       if (slot % PARTS_PER_CHUNK === 0) yield;
-      const { rows } = this.#parts[slot] ?? { rows: NO_ROWS };
+      const part = this.#parts[slot] ?? NO_PART;
+      const { rows } = part;
       for (let at = 0; at < rows.length && found.length < max; at += WORDS) {
         if (rows[at + 3] === 0) continue;
-        read(rows, at, row);
+        read(part, at, row);
         if (row.last >= from && row.last < before && !row.isDeleted) found.push(row.last);
       }
     }
@@ -209,10 +214,11 @@ export class StreamTable {
     const found = new NewestRecords(max);
     for (let slot = 0; slot < PARTS; slot += 1) {
       if (slot % PARTS_PER_CHUNK === 0 && slot > 0) yield;
-      const { rows } = this.#parts[slot] ?? { rows: NO_ROWS };
+      const part = this.#parts[slot] ?? NO_PART;
+      const { rows } = part;
       for (let at = 0; at < rows.length; at += WORDS) {
         if (rows[at + 3] === 0) continue;
-        read(rows, at, row);
+        read(part, at, row);
         if (row.last < found.least || !settle(row) || row.last >= before || row.isDeleted) continue;
         found.add({ a: rows[at]!, b: rows[at + 1]!, last: row.last });
       }
@@ -225,12 +231,12 @@ export function newRow(): StreamRow {
   return { last: 0, first: 0, isClosed: false, isDeleted: false };
 }
 
-function read(rows: Int32Array, at: number, into: StreamRow): void {
+function read({ rows, far }: Part, at: number, into: StreamRow): void {
   const flags = rows[at + 3]!;
   const last = (flags & ((1 << HIGH_BITS) - 1)) * TWO_32 + (rows[at + 2]! >>> 0);
-  const distance = rows[at + 4]! >>> 0;
+  const distance = (far === undefined ? 0 : far[at / WORDS]! * TWO_32) + (rows[at + 4]! >>> 0);
   into.last = last;
-  into.first = distance === FAR ? 0 : last - distance;
+  into.first = last - distance;
   into.isClosed = (flags & CLOSED) !== 0;
   into.isDeleted = (flags & DELETED) !== 0;
 }
@@ -258,16 +264,18 @@ function grow(part: Part): void {
   const { rows } = part;
   const used: number[] = [];
   for (let at = 0; at < rows.length; at += WORDS) if (rows[at + 3] !== 0) used.push(at);
-  part.rows = rebuilt(rows, used).rows;
+  Object.assign(part, rebuilt(part, used));
 }
 
 /** Copies the rows at these positions into a new part, with room for more. */
-function rebuilt(rows: Int32Array, used: readonly number[]): Part {
+function rebuilt({ rows, far }: Part, used: readonly number[]): Part {
   const made = new Int32Array(Math.max(ROWS_MIN, Math.ceil((used.length / LOAD_MAX) * GROWTH)) * WORDS);
+  const madeFar = far && new Uint32Array(made.length / WORDS);
   for (const at of used) {
     // Copying a subarray is many times slower.
     const to = find(made, rows[at]!, rows[at + 1]!);
     for (let word = 0; word < WORDS; word += 1) made[to + word] = rows[at + word]!;
+    if (madeFar !== undefined) madeFar[to / WORDS] = far![at / WORDS]!;
   }
-  return { rows: made, size: used.length };
+  return { rows: made, far: madeFar, size: used.length };
 }

@@ -39,8 +39,6 @@ export class Trims {
    * The committed trims. In a row, `last` is the offset of the marker, and `first` is the first offset that it keeps.
    */
   readonly #table = new StreamTable();
-  /** The first kept offset by hash, where its distance to the marker does not fit into the table. */
-  readonly #far = new Map<string, Offset>();
   /** The uncommitted trims, in order. */
   #pending: Trim[] = [];
 
@@ -69,14 +67,11 @@ export class Trims {
     const { offset: last, first } = trim;
     if (first < this.firstOf(trim)) return;
     this.#table.set(trim, { last, first, isClosed: false, isDeleted: false });
-    if (this.#row(trim)!.first === first) this.#far.delete(nameOf(trim));
-    else this.#far.set(nameOf(trim), first);
   }
 
   /** Returns the offset below which the records of a stream are hidden. */
   firstOf(hash: KeyHash): Offset {
-    const far = this.#far.size === 0 ? undefined : this.#far.get(nameOf(hash));
-    return far ?? this.#row(hash)?.first ?? 0;
+    return this.#row(hash)?.first ?? 0;
   }
 
   /** Returns the offset of a stream's last committed trim, if there is one. */
@@ -87,8 +82,7 @@ export class Trims {
   /** The lowest offset, from `from` on, at which a committed trim lets a stream begin. Infinity if there is none. */
   *lowestFirst(from: Offset, counts: (hash: KeyHash, marker: Offset) => boolean): Chunked<Offset> {
     let lowest = Number.POSITIVE_INFINITY;
-    yield* this.#table.forEach(({ last }, hash) => {
-      const first = this.firstOf(hash);
+    yield* this.#table.forEach(({ first, last }, hash) => {
       if (from <= first && first < lowest && counts(hash, last)) lowest = first;
     });
     return lowest;
@@ -108,20 +102,10 @@ export class Trims {
    */
   *deleteBelow(offset: Offset, isKept: (hash: KeyHash) => boolean = () => false): Chunked<void> {
     yield* this.#table.deleteBelow(offset, (_, hash) => isKept(hash));
-    for (const name of this.#far.keys()) if (!this.#table.get(hashOf(name), newRow())) this.#far.delete(name);
   }
 
   #row(hash: KeyHash): { readonly last: Offset; readonly first: Offset } | undefined {
     const row = newRow();
     return this.#table.get(hash, row) ? row : undefined;
   }
-}
-
-function nameOf({ a, b }: KeyHash): string {
-  return `${a}/${b}`;
-}
-
-function hashOf(name: string): KeyHash {
-  const [a, b] = name.split('/').map(Number) as [number, number];
-  return { a, b };
 }

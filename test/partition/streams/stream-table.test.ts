@@ -48,7 +48,12 @@ describe('the table', () => {
         model.delete(key);
       } else {
         const last = below(2) * 2 ** 40 + step;
-        const value = { last, first: last - below(1_000), isClosed: below(2) === 0, isDeleted: below(5) === 0 };
+        const value = {
+          last,
+          first: last - below(1_000) - below(2) * below(256) * 2 ** 32,
+          isClosed: below(2) === 0,
+          isDeleted: below(5) === 0,
+        };
         if (value.first < 0) value.first = 0;
         table.set(text(key), value);
         model.set(key, value);
@@ -60,6 +65,7 @@ describe('the table', () => {
     expect(table.live).toBe(live.length);
     Array.from(table.deleteBelow(2 ** 40));
     expect(table.live).toBe(live.filter(({ last }) => last >= 2 ** 40).length);
+    for (const [key, value] of model) if (value.last >= 2 ** 40) expect(read(table, text(key))).toEqual(value);
   });
 
   test('uses at most 50 bytes per stream', { tags: 'slow' }, () => {

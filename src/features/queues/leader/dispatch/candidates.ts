@@ -5,8 +5,10 @@
  * Jobs with a priority above 0 wait in PriorityTiers instead, and precede all others. Next come the *unstarted* jobs,
  * which have had their turn in vain. They keep their place, so that prefetching does not change the order.
  */
+
 import { type Due, DueQueue } from '../../../../base/due-queue.ts';
 import { Fifo } from '../../../../base/fifo.ts';
+import { type LostRange, offsetsBetween } from '../../../../protocol/lost-offsets.ts';
 import {
   isFree,
   type OffsetRange,
@@ -32,6 +34,7 @@ export interface CandidatesParts {
   found(nonJobs: readonly OffsetRange[]): void;
   /** Whether the partition admits job options. Without them, a delayed job is like a retry that holds no key. */
   readonly hasOptions?: () => boolean;
+  readonly lost?: () => readonly LostRange[];
 }
 
 /** Decides whether a worker gets a job. If not, the caller is responsible for the job. */
@@ -276,7 +279,7 @@ export class Candidates {
 
   /** The number of records below `tail` that takeNew() has not reached in log order. */
   countNew(tail: number): number {
-    return Math.max(0, tail - this.#from());
+    return offsetsBetween(this.#parts.lost?.() ?? [], this.#from(), tail);
   }
 
   protected isDue(nowMs: number): boolean {

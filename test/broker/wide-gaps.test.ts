@@ -1,0 +1,60 @@
+/** The state that a partition derives from its log stays right across the offsets that a restore has given up. */
+// @module-tag slow
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { type Client, utf8 } from '../../src/client/index.ts';
+import { IndexFiles } from '../../src/partition/streams/index-files.ts';
+import { type TestBroker, testBroker } from '../../src/testing/index.ts';
+import { listOf, restoreInPlace } from '../support/copies.ts';
+
+let broker: TestBroker;
+let client: Client;
+
+beforeAll(async () => {
+  broker = await testBroker();
+  client = broker.client();
+});
+afterAll(() => broker.stop());
+
+async function append(name: string, value: string): Promise<void> {
+  await client.topic(name, utf8).append({ key: 'ann', value });
+}
+
+async function valuesOfAnn(name: string): Promise<readonly string[]> {
+  const records = await listOf(client.topic(name, utf8).stream('ann').read({ follow: false }));
+  return records.map(({ value }) => value);
+}
+
+test('a stream that continues after a gap does not get its deleted records back', async () => {
+  await client.admin.createTopic({ name: 'chats', streams: true });
+  await append('chats', 'deleted');
+  await client.topic('chats').stream('ann').delete();
+  await append('chats', 'before');
+  await restoreInPlace(client, 'chats');
+  await append('chats', 'after');
+  expect(await valuesOfAnn('chats')).toEqual(['before', 'after']);
+});
+
+test('a topic gets its streams although it skips a gap while its index is built', async () => {
+  await client.admin.createTopic({ name: 'switched' });
+  await append('switched', 'before');
+  await restoreInPlace(client, 'switched');
+  const { open } = IndexFiles;
+  const spy = vi.spyOn(IndexFiles, 'open').mockImplementationOnce(async (...args) => {
+    await append('switched', 'after');
+    return await open(...args);
+  });
+  onTestFinished(() => spy.mockRestore());
+  await client.admin.enableStreams('switched');
+  expect(await valuesOfAnn('switched')).toEqual(['before', 'after']);
+});
+
+test('a reader that passes a gap in a compacted topic has missed no deletion', async () => {
+  await client.admin.createTopic({ name: 'prices', compaction: {} });
+  await append('prices', 'read');
+  await append('prices', 'before');
+  await restoreInPlace(client, 'prices');
+  await append('prices', 'after');
+  const options = { from: { offset: 1 }, to: 'tail', onMissedDeletions: 'error' } as const;
+  const records = await listOf(client.topic('prices', utf8).subscribe(options));
+  expect(records.map(({ value }) => value)).toEqual(['before', 'after']);
+});
