@@ -51,16 +51,18 @@ async function acceptEnds(invocation: Invocation, { admin }: Client, only: numbe
   if (hasCatalog) terminal.warn(CATALOG_WARNING);
   if (logs.some(({ log }) => log !== CATALOG_LOG)) terminal.warn(JOBS_WARNING);
   const keepOffsets = invocation.isOn('keep-offsets');
-  if (logs.some(({ state, topic }) => state === 'stopped' && topic !== undefined)) {
-    // Unlike planOffsets(), this must not wait for the catalog, which may lack a leader.
-    const { featureLevel = 0 } = await admin.cluster();
-    if (!keepOffsets && featureLevel < LOST_OFFSETS_LEVEL) throw cannotSkip('--keep-offsets');
+  // Unlike planOffsets(), this must not wait for the catalog, which may lack a leader.
+  const startsTimeline = logs.some(({ state, topic }) => state === 'stopped' && topic !== undefined);
+  const canSkip = startsTimeline && ((await admin.cluster()).featureLevel ?? 0) >= LOST_OFFSETS_LEVEL;
+  if (startsTimeline) {
+    if (!keepOffsets && !canSkip) throw cannotSkip('--keep-offsets');
     terminal.info(`in a stopped partition, ${keepOffsets ? OFFSETS_CONTINUE : OFFSETS_SKIP}`);
   }
   if (logs.length === 0 || invocation.isOn('dry-run')) return;
   if (!invocation.isOn('yes')) await confirm(invocation, node);
   for (const { log, lostEntries } of logs) {
-    await admin.acceptLogEnd({ node, log, lostEntries, keepOffsets });
+    // A node of 0.11.0 refuses the field.
+    await admin.acceptLogEnd({ node, log, lostEntries, ...(canSkip && { keepOffsets }) });
     terminal.info(`accepted the end of log ${log} on ${node}`);
   }
   if (hasCatalog) terminal.info('other logs may only open now: run this command again to check them');

@@ -36,6 +36,6 @@ export function expectTrimNotLost(catalog: Catalog, groupId: number, before: num
  */
 export function expectNoLostOffsets(topic: CatalogTopic, partition: number): void {
   if (lostRangesOf(topic, partition).length === 0) return;
-  const what = `Topic "${topic.name}" skips the offsets of lost records, so the logdrive command of 0.11.0 cannot copy it.`;
+  const what = `Topic "${topic.name}" skips the offsets of lost records, so the command of 0.11.0 cannot copy it.`;
   throw new LogError('UNSUPPORTED', `${what} Upgrade the command.`, { details: { topic: topic.name, partition } });
 }

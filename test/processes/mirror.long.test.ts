@@ -55,7 +55,7 @@ test('the copy of a killed cluster is complete up to the offset that its promoti
   const [{ partitions }] = JSON.parse((await logdriveOk(words)).stdout.toString());
   const { copied } = partitions[0];
   const found = new Map<number, string>();
-  for (let offset = 0; offset < copied; ) {
+  for (let offset = 0; offset < copied;) {
     const page = await target.topic('orders', utf8).read({ from: { offset } });
     for (const record of page.records) found.set(record.offset, record.value);
     offset = page.nextOffset;
@@ -63,7 +63,7 @@ test('the copy of a killed cluster is complete up to the offset that its promoti
   const expected = [...acked].filter(([offset]) => offset < copied);
   expect(expected.length).toBeGreaterThan(1_000);
   expect(expected.filter(([offset, value]) => found.get(offset) !== value)).toEqual([]);
-  expect((await target.topic('orders', utf8).append({ value: 'next' })).offset).toBe(found.size);
+  expect((await target.topic('orders', utf8).append({ value: 'next' })).offset).toBeGreaterThan(2 ** 32);
   // Also without its source.
   mirror.process.kill('SIGTERM');
   const { code, stderr } = await mirror.finished();

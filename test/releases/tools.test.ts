@@ -108,6 +108,7 @@ test.runIf(hasReleased)('a restore or promotion in the previous release needs --
   for (const { code, stderr } of [restore, promotion]) {
     expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining('--keep-offsets') });
   }
+  await logdriveOk(['mirror', 'promote', '--to', target.url, '-t', 'orders', '--keep-offsets']);
 });
 
 test.runIf(hasReleased)('the client refuses a node of 0.10.0, and names the step', async () => {

@@ -108,8 +108,7 @@ export const archiveRestore: Command = {
       if (invocation.isOn('dry-run')) return;
       const restoreWith = async (client: Client): Promise<void> => {
         await expectLevelMin(nodePlatform, client, 'cluster');
-        const keepOffsets = invocation.isOn('keep-offsets');
-        terminal.info(await planOffsets(client, keepOffsets));
+        const keepOffsets = await planOffsets(client, invocation.isOn('keep-offsets'), terminal);
         if ((await client.admin.cluster()).clusterId === clusterId) terminal.caution(OWN_ARCHIVE);
         await restoreArchive({
           ...choices,

@@ -196,9 +196,8 @@ export const mirrorPromote: Command = {
   run: (invocation) =>
     withCluster(invocation, 'to', (target) =>
       failIfOmitted(invocation, async (omit) => {
-        const keepOffsets = invocation.isOn('keep-offsets');
+        const keepOffsets = await planOffsets(target, invocation.isOn('keep-offsets'), invocation.terminal);
         const parts = { ...partsOf(invocation, target), omit, keepsOffsets: () => keepOffsets };
-        invocation.terminal.info(await planOffsets(target, keepOffsets));
         print(invocation, await promote(parts));
       }),
     ),

@@ -55,24 +55,17 @@ export const snapshotRestore: Command = {
     const { terminal, output } = invocation;
     const count = invocation.text('replicas');
     const replicas = count === undefined ? undefined : parseCount('--replicas', count, 1);
-    const keepOffsets = invocation.isOn('keep-offsets');
-    const options = {
-      topics: invocation.list('topic'),
-      as: invocation.text('as'),
-      replicas,
-      keepOffsets,
-      report: terminal,
-    };
+    const options = { topics: invocation.list('topic'), as: invocation.text('as'), replicas, report: terminal };
     const print = (summary: object, text: string): void =>
       terminal.out.writeText(renderDocument(output, summary, () => `restored and verified from ${text}`));
     const asRestore = (
-      use: (client: Client, parts: ArchiveOptions & Pick<RestoreOptions, 'omit'>) => Promise<void>,
+      use: (client: Client, parts: ArchiveOptions & Pick<RestoreOptions, 'omit' | 'keepOffsets'>) => Promise<void>,
     ): Promise<void> =>
       withArchive(invocation, (archive) => {
         const restoreWith = async (client: Client): Promise<void> => {
           await expectLevelMin(nodePlatform, client, 'cluster');
-          terminal.info(await planOffsets(client, keepOffsets));
-          await failIfOmitted(invocation, (omit) => use(client, { ...archive, omit }));
+          const keepOffsets = await planOffsets(client, invocation.isOn('keep-offsets'), terminal);
+          await failIfOmitted(invocation, (omit) => use(client, { ...archive, omit, keepOffsets }));
         };
         return withClient(invocation, restoreWith, { clientId: RESTORE_CLIENT_ID });
       });

@@ -10,12 +10,17 @@ export const OFFSETS_CONTINUE: string =
   'new records will continue at the present offsets, so a reader of a lost record notices the loss only with a cursor';
 
 /**
- * A node of 0.11.0 would ignore the request to skip, so the command has to check the level itself.
- * @returns the line to print before anything changes.
+ * Decides and reports the offsets before anything changes.
+ * @returns the field `keepOffsets` of the promotions. A node of 0.11.0 refuses that field, and never skips.
  * @throws LogError UNSUPPORTED
  */
-export async function planOffsets(client: Client, keepOffsets: boolean): Promise<string> {
-  if (keepOffsets) return OFFSETS_CONTINUE;
-  if (!(await canSkipOffsets(client))) throw cannotSkip('--keep-offsets');
-  return OFFSETS_SKIP;
+export async function planOffsets(
+  client: Client,
+  isKept: boolean,
+  report: { info(line: string): void },
+): Promise<boolean | undefined> {
+  const canSkip = await canSkipOffsets(client);
+  if (!isKept && !canSkip) throw cannotSkip('--keep-offsets');
+  report.info(isKept ? OFFSETS_CONTINUE : OFFSETS_SKIP);
+  return canSkip ? isKept : undefined;
 }

@@ -125,8 +125,10 @@ describe('a queue', () => {
     await importAt('prepare', scene, items);
     await promote(scene, items);
     await lettersWritten(scene.target);
-    expect(await jobsIn(scene.target)).toMatchObject([{ state: 'dead', error: 'down', deadLetter: { offset: 0 } }]);
-    expect((await scene.target.topic('orders.dead', utf8).read()).records).toMatchObject([{ value: 'a' }]);
+    const { records } = await scene.target.topic('orders.dead', utf8).read();
+    expect(records).toMatchObject([{ value: 'a' }]);
+    const deadLetter = { offset: records[0]!.offset };
+    expect(await jobsIn(scene.target)).toMatchObject([{ state: 'dead', error: 'down', deadLetter }]);
   });
 
   test('keeps the failed attempts of its jobs, once, even if the import is repeated', async () => {
