@@ -46,6 +46,7 @@ const OPERATION_STEPS: Readonly<Record<string, (call: Call, client: Client) => P
     for (const group of ['midway', 'done']) {
       for (const name of ['describeGroup', 'describeGroupDetails', 'exportGroup']) await call(name, { group });
     }
+    await call('awaitHandled', { group: 'done', topic });
     await call('listGroups');
     const [group, consumer] = ['midway', 'c'];
     await call('savePositions', { group, positions: [{ topic, partition: 0, next: 1 }] });

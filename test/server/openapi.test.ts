@@ -262,6 +262,7 @@ async function useGroups(call: Call): Promise<void> {
   await call('commitBatch', { group, consumer, ...batch, records: [{ topic: 'receipts', value: 'paid' }] });
   await call('setGroup', { group, expiresAfterMs: null });
   for (const owner of ['first', 'second']) await call('acquireLock', { lock: 'report', owner });
+  await call('awaitHandled', { group, topic });
   await call('describeGroup', { group });
   await call('describeGroupDetails', { group });
   await call('importGroupTargets', { group, targets: ['invoices'] });

@@ -270,6 +270,20 @@ function expectAnswer(permission: Permission, user: string, code: string, fields
   else expect(code, user).toBe(isHidden ? 'TOPIC_NOT_FOUND' : 'FORBIDDEN');
 }
 
+test.each([
+  ['member', 'done'],
+  ['monitor', 'done'],
+  ['own', 'FORBIDDEN'],
+  ['names', 'TOPIC_NOT_FOUND'],
+  ['read', 'FORBIDDEN'],
+])('a wait for a group needs a right on the group and on the whole topic: %s gets %s', async (user, code) => {
+  const { id } = await node.broker!.run('describeTopic', { topic: 'orders' });
+  for (const target of [{ topic: 'orders' }, { token: `${id}.0.0.1` }]) {
+    const fields = { group: 'billing', ...target };
+    expect(await request(user, { kind: 'operation', name: 'awaitHandled', fields })).toBe(code);
+  }
+});
+
 test('a worker finds its queue without the right to create it', async () => {
   const fields = { topic: 'orders', queue: 'jobs' };
   const find = (user: string): Promise<string> => request(user, { kind: 'operation', name: 'createQueue', fields });
@@ -282,7 +296,10 @@ test('a worker finds its queue without the right to create it', async () => {
 
 describe.each(Object.entries(OPERATIONS) as [OperationName, OperationRow][])('%s', (name, { permission, fields }) => {
   // These name no stream, and reach only the streams on which the caller has the permission.
-  const named = name === 'listStreams' || name === 'cancelLater' ? { ...fields, stream: 'text' as const } : fields;
+  const isOnStreams = name === 'listStreams' || name === 'cancelLater';
+  // The optional topic of awaitHandled has a test of its own.
+  const given = name === 'awaitHandled' ? { group: fields.group! } : fields;
+  const named = isOnStreams ? { ...fields, stream: 'text' as const } : given;
   test.each(Object.keys(USERS))('by a user with the right: %s', async (user) => {
     const body = { kind: 'operation', name, fields: fieldsOf(name) } as const;
     expectAnswer(permission, user, await overHttp(name, user), named);

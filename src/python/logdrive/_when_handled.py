@@ -33,6 +33,6 @@ async def when_handled(
     partition, position = behind["partition"], behind.get("next")
     what = f'Group "{group}" has not reached offset {behind["end"]} of partition {partition} within {timeout_ms} ms.'
     where = "has not begun it" if position is None else f"is at offset {position}"
-    why = f"Its consumer {where}: see `logdrive group info`." if behind["isOwned"] else "No consumer reads that partition."
+    why = f"Its consumer {where}: see `logdrive group info`." if behind["isOwned"] else "No consumer reads it."
     details = {"group": group, "partition": partition} | ({} if position is None else {"offset": position})
     raise LogError("TIMEOUT", f"{what} {why}", details=details, outcome="none", retriable=True)

@@ -71,6 +71,11 @@ export const SECTIONS: readonly Section[] = [
     items: 'Topic.stream',
   },
   {
+    title: 'Projecting into a database',
+    introduction: 'A [projection](event-sourcing.md#the-table) keeps tables in step with a topic.',
+    items: 'Topic.project postgres sqlite',
+  },
+  {
     title: 'Schedules, locks and outboxes',
     introduction:
       'Run code on a [schedule](schedules.md), elect one owner with a lock, or append together with a database transaction through an [outbox](outbox.md).',
@@ -99,7 +104,7 @@ export const SECTIONS: readonly Section[] = [
   {
     title: 'Managing consumer groups',
     introduction: 'A group is created when its first consumer subscribes.',
-    items: admin('listGroups describeGroup resetGroup savePositions setGroup deleteGroup'),
+    items: admin('listGroups describeGroup whenHandled resetGroup savePositions setGroup deleteGroup'),
   },
   {
     title: 'Managing the cluster',

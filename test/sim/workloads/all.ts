@@ -8,6 +8,7 @@ import { CHANGING_TOPICS } from '../kafka/changing-topics.ts';
 import { KAFKA } from '../kafka/workload.ts';
 import { LAG_WORKLOADS } from '../lag/workloads.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
+import { PROJECTIONS } from '../projections/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
 import { REBUILDS } from '../replays/workload.ts';
 import { SEVERAL_STREAMS } from '../streams/accounts.ts';
@@ -43,5 +44,6 @@ export const WORKLOADS: readonly Workload[] = [
   REBUILDS,
   CHANGING_TOPICS,
   SEVERAL_STREAMS,
+  PROJECTIONS,
   ERASURE,
 ];

@@ -1,0 +1,43 @@
+/** The wait for a group after its topic has accepted the loss of a record. */
+// @module-tag slow
+import { afterEach, expect, test } from 'vitest';
+import { formatReadToken } from '../../src/protocol/index.ts';
+import { acceptEnd } from '../../storage/index.ts';
+import { started } from './support/clients.ts';
+import { crashAll } from './support/endings.ts';
+import { fileBytes, putFile, segmentsOf } from './support/files.ts';
+import { append } from './support/records.ts';
+
+afterEach(crashAll);
+
+test('the token of a lost record is refused, and a position from before the loss passes no new record', async () => {
+  const cluster = await started(['n1']);
+  await cluster.createTopic('t', { replicas: 1 });
+  async function write(value: string) {
+    const { topicId, baseOffset, term } = await append(cluster, 'n1', value);
+    return { topicId, partition: 0, offset: baseOffset!, term };
+  }
+  const [kept, lost] = [await write('early'), await write('paid')];
+  await cluster.stop('n1');
+  const path = (await segmentsOf(cluster, 'n1', '/data/logs/0000000001')).at(-1)!;
+  const bytes = Buffer.from(await fileBytes(cluster, 'n1', path));
+  await putFile(cluster, 'n1', path, bytes.fill(0, bytes.indexOf('paid')));
+  await acceptEnd(cluster.node('n1').disk, '/data', 1);
+  await cluster.start('n1');
+  await cluster.time.advance(4_000);
+  const fresh = await write('new');
+
+  const api = cluster.broker('n1');
+  const save = (group: string, term: number) =>
+    cluster.wait(
+      api.run('savePositions', { group, positions: [{ topic: 't', partition: 0, next: fresh.offset + 1, term }] }),
+    );
+  const ask = (group: string, token: typeof kept) =>
+    cluster.wait(api.run('awaitHandled', { group, token: formatReadToken(token) }).catch(({ code }) => code));
+  await save('current', fresh.term);
+  for (const token of [kept, fresh]) expect(await ask('current', token)).toEqual({ isHandled: true });
+  expect(await ask('current', lost)).toBe('STALE_TOKEN');
+  // A recovery that keeps its offsets leaves such a position behind.
+  await save('stale', lost.term);
+  expect(await ask('stale', fresh)).toMatchObject({ isHandled: false });
+});
