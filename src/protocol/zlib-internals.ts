@@ -12,7 +12,7 @@ export interface Inflated {
   readonly engine: zlib.Zlib;
 }
 
-export type InflateOptions = zlib.ZlibOptions & { readonly chunkSize: number };
+export type InflateOptions = Pick<zlib.ZlibOptions, 'maxOutputLength' | 'info'> & { readonly chunkSize: number };
 
 interface Internals {
   _outBuffer?: Buffer | undefined;
@@ -32,7 +32,7 @@ let scratch = Buffer.alloc(0);
  * @returns undefined if the engine has unknown fields.
  */
 export function inflateIntoScratch(
-  create: (options: zlib.ZlibOptions) => zlib.Zlib,
+  create: (options: InflateOptions) => zlib.Zlib,
   bytes: Buffer,
   options: InflateOptions,
 ): Inflated | undefined {

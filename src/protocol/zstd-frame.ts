@@ -1,10 +1,9 @@
 /** Reads the headers of a zstd frame and of its blocks (RFC 8878), because decoders ignore what follows a frame. */
 const MAGIC = 0xfd2fb528;
-const SKIPPABLE_MAGIC = 0x184d2a50;
 const FLAGS = { dictionary: 0x03, checksum: 0x04, singleSegment: 0x20 } as const;
 const BLOCK_KINDS = { repeated: 1, compressed: 2 } as const;
 const BLOCK_HEADER_BYTES = 3;
-export const BLOCK_BYTES_MAX: number = 128 * 1024;
+const BLOCK_BYTES_MAX = 128 * 1024;
 const WINDOW_AT = 5;
 
 export interface ZstdFrame {
@@ -12,7 +11,6 @@ export interface ZstdFrame {
   readonly windowBytes: number | undefined;
   /** The size of the output, if the frame declares it. */
   readonly contentBytes: number | undefined;
-  readonly outputBytesMax: number;
 }
 
 /** Returns undefined unless the bytes are exactly one frame, without a dictionary. */
@@ -25,25 +23,18 @@ export function zstdFrameOf(bytes: Buffer): ZstdFrame | undefined {
   const sizeAt = WINDOW_AT + (hasWindow ? 1 : 0);
   const sizeBytes = [hasWindow ? 0 : 1, 2, 4, 8][flags >> 6]!;
   const end = bytes.length - (flags & FLAGS.checksum ? 4 : 0);
-  let outputBytesMax = 0;
-  for (let at = sizeAt + sizeBytes; at + BLOCK_HEADER_BYTES <= end; ) {
+  for (let at = sizeAt + sizeBytes; at + BLOCK_HEADER_BYTES <= end;) {
     const header = bytes.readUIntLE(at, BLOCK_HEADER_BYTES);
     const [isLast, kind, size] = [header & 1, (header >> 1) & 3, header >> 3];
     if (size > Math.min(BLOCK_BYTES_MAX, windowBytes ?? BLOCK_BYTES_MAX)) return undefined;
     // Only streaming decoders skip such a block.
     if (size === 0 && kind === BLOCK_KINDS.compressed) return undefined;
     at += BLOCK_HEADER_BYTES + (kind === BLOCK_KINDS.repeated ? 1 : size);
-    outputBytesMax += kind === BLOCK_KINDS.compressed ? BLOCK_BYTES_MAX : size;
     if (!isLast) continue;
     const contentBytes = contentBytesIn(bytes.subarray(sizeAt, sizeAt + sizeBytes));
-    return at === end ? { windowBytes, contentBytes, outputBytesMax } : undefined;
+    return at === end ? { windowBytes, contentBytes } : undefined;
   }
   return undefined;
-}
-
-/** Whether the bytes begin with the magic number of a frame, or of a skippable frame. */
-export function beginsFrame(bytes: Buffer): boolean {
-  return bytes.length >= 4 && (bytes.readUInt32LE() === MAGIC || bytes.readUInt32LE() >>> 4 === SKIPPABLE_MAGIC >>> 4);
 }
 
 /** Copies a frame that has a window, and enlarges the window to at least `windowBytes`. */

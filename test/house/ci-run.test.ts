@@ -192,8 +192,8 @@ test('a computing stage runs at a low priority beside a waiting one, and a measu
     [ $TEST_STAGE != virtual ] || { sleep 0.5; echo "virtual-ends-at-$(nice)" >> ../ran; exit 1; }`;
   const { code, stdout, ran } = run([], { DURING });
   expect(ran.slice(2)).toEqual(['virtual-ends-at-19', 'scenarios']);
-  // Four of the passes are the checks of the installation.
-  expect({ code, last: stdout.split('\n').at(-2) }).toEqual({ code: 1, last: '7 passed, 1 failed' });
+  // Three of the passes are the checks of the installation.
+  expect({ code, last: stdout.split('\n').at(-2) }).toEqual({ code: 1, last: '6 passed, 1 failed' });
 });
 
 test('the first stage ends before the others begin, and keeps its priority', () => {

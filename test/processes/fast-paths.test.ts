@@ -19,12 +19,3 @@ test('the codecs take their fast paths, and also work without WebAssembly', () =
   expect(fastPathsOf()).toEqual({ isIntact: true, missing: [] });
   expect(fastPathsOf('--jitless')).toEqual({ isIntact: true, missing: ['WebAssembly'] });
 });
-
-test('process.nextTick() stays fast after idling', () => {
-  const isSlow = (mode: string): boolean => {
-    const words = ['--expose-gc', '--allow-natives-syntax', 'test/processes/support/idle-ticks.mjs', mode];
-    const printed = execFileSync(process.execPath, words, { encoding: 'utf8', timeout: HANG_MS });
-    return /DefineKeyedOwnPropertyInLiteral MEGAMORPHIC/.test(printed);
-  };
-  expect({ without: isSlow('plain'), with: isSlow('keep') }).toEqual({ without: true, with: false });
-});

@@ -1,25 +1,11 @@
 /** Which compressed data may be passed on to the decoders of consumers. */
 
-import zlib, { gzipSync } from 'node:zlib';
-import { buildSync } from 'esbuild';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { CodecName } from '../../src/protocol/decompress.ts';
-import * as native from '../../src/protocol/decompress.ts';
+import { gzipSync } from 'node:zlib';
+import { describe, expect, test, vi } from 'vitest';
+import { CODECS, type CodecName, decompress } from '../../src/protocol/decompress.ts';
 import { xxhash32 } from '../../src/protocol/xxhash32.ts';
 import { int, sized } from '../server/kafka/support/wire.ts';
 import { CODEC_NAMES, FRAMES, PLAIN } from '../support/compressed-batches.ts';
-
-const { CODECS, decompress, hasZstd, loadZstd } = withoutNativeZstd();
-
-/** A private copy of the decoders, as on Node.js 20. Mocking a module would affect the worker's other test files. */
-function withoutNativeZstd(): typeof native & { loadZstd(): Promise<void> } {
-  const contents = "export * from './src/protocol/decompress.ts'; export * from './src/server/zstd-decoder.ts';";
-  const stdin = { contents, resolveDir: process.cwd() };
-  const { outputFiles } = buildSync({ stdin, bundle: true, platform: 'node', write: false });
-  const module = { exports: undefined as never };
-  new Function('module', 'require', outputFiles[0]!.text)(module, () => ({ ...zlib, zstdDecompressSync: undefined }));
-  return module.exports;
-}
 
 const joined = (...parts: Uint8Array[]) => Buffer.concat(parts);
 const littleEndian = (value: number) => int(value | 0).reverse();
@@ -45,33 +31,20 @@ const EMPTY_ZSTD = Buffer.from('28b52ffd2000010000', 'hex');
 /** Two blocks that each repeat a byte 1,000 times. */
 const zstdRuns = (window: string) => Buffer.from(`28b52ffd00${window}421f0007431f0007`, 'hex');
 
-async function isPortable(codec: CodecName, bytes: Buffer): Promise<boolean> {
-  await loadZstd();
+function isPortable(codec: CodecName, bytes: Buffer): boolean {
   const onNonPortable = vi.fn();
   decompress(CODECS[codec], bytes, 1 << 20, onNonPortable);
   return onNonPortable.mock.calls.length === 0;
 }
 
-describe('the bundled decoder of zstd', () => {
-  test("loads without the application's fetch()", async () => {
-    const mock = vi.spyOn(globalThis, 'fetch').mockRejectedValue(new Error('mocked'));
-    onTestFinished(() => mock.mockRestore());
-    expect(hasZstd()).toBe(false);
-    await loadZstd();
-    expect([hasZstd(), fetch, mock.mock.calls]).toEqual([true, mock, []]);
-  });
-
-  test('refuses a frame of 16 GiB and a cut frame, and works afterward', async () => {
-    await loadZstd();
+describe('zstd', () => {
+  test('refuses a frame of 16 GiB and a cut frame, and works afterward', () => {
     const bomb = Buffer.from(`28b52ffd0058${'02001007'.repeat(2 ** 17)}03001007`, 'hex');
     expect(() => decompress(CODECS.zstd, bomb, 1 << 22)).toThrow('decompresses to more than');
     expect(() => decompress(CODECS.zstd, FRAMES.zstd.subarray(0, -2), 1 << 22)).toThrow('cannot be decompressed');
     expect(PLAIN.equals(decompress(CODECS.zstd, FRAMES.zstd, 1 << 22))).toBe(true);
   });
-});
 
-// The slow tests run on a version of Node.js that has this decoder.
-describe.runIf('zstdDecompressSync' in zlib)('the zstd decoder of Node.js', { tags: 'slow' }, () => {
   /** Four blocks that each repeat another byte 1,000 times. */
   const RUNS = '421f0001421f0002421f0003421f0004';
 
@@ -82,21 +55,13 @@ describe.runIf('zstdDecompressSync' in zlib)('the zstd decoder of Node.js', { ta
     ['a wrong size before an empty last block', `805800000100${RUNS}010000`, false],
     ['an empty compressed block', `0058${RUNS}050000`, false],
     ['a copy from beyond its window', `0000${RUNS}450000000154000b00af0d`, false],
-  ])('finds a frame with %s usual only if the bundled decoder agrees', async (_, hex, expected) => {
-    const [frame, onNonPortable] = [Buffer.from(`28b52ffd${hex}`, 'hex'), vi.fn()];
-    const plain = native.decompress(CODECS.zstd, frame, 1 << 20, onNonPortable);
-    const agrees = await loadZstd()
-      .then(() => Buffer.compare(plain, decompress(CODECS.zstd, frame, 1 << 20)) === 0)
-      .catch(() => false);
-    expect({ agrees, isPortable: onNonPortable.mock.calls.length === 0 }).toEqual({
-      agrees: expected,
-      isPortable: expected,
-    });
+  ])('checks whether a frame with %s is usual', (_, hex, expected) => {
+    expect(isPortable('zstd', Buffer.from(`28b52ffd${hex}`, 'hex'))).toBe(expected);
   });
 });
 
-test.each(CODEC_NAMES)('a frame of %s is usual, and needs room for its whole output', async (codec) => {
-  expect(await isPortable(codec, FRAMES[codec])).toBe(true);
+test.each(CODEC_NAMES)('a frame of %s is usual, and needs room for its whole output', (codec) => {
+  expect(isPortable(codec, FRAMES[codec])).toBe(true);
   expect(PLAIN.equals(decompress(CODECS[codec], FRAMES[codec], PLAIN.length))).toBe(true);
   expect(() => decompress(CODECS[codec], FRAMES[codec], PLAIN.length - 1)).toThrow('decompresses to more than');
 });
@@ -106,8 +71,8 @@ test.each<[CodecName, string, Buffer]>([
   ['lz4', "Java's header", lz4(JAVA, LITERALS, [0x13, 7, 1, 0, ...LITERALS])],
   ['lz4', 'large blocks', lz4([0x60, 0x70], LONG_RUN)],
   ['zstd', 'repeated bytes', zstdRuns('08')],
-])('%s with %s is usual', async (codec, _, bytes) => {
-  expect(await isPortable(codec, bytes)).toBe(true);
+])('%s with %s is usual', (codec, _, bytes) => {
+  expect(isPortable(codec, bytes)).toBe(true);
 });
 
 test.each<[CodecName, string, Buffer]>([
@@ -133,18 +98,13 @@ test.each<[CodecName, string, Buffer]>([
   ['lz4', 'a last token that announces a copy', lz4(JAVA, [0x51, 1, 2, 3, 4, 5])],
   ['zstd', 'a second frame', joined(FRAMES.zstd, EMPTY_ZSTD)],
   ['zstd', 'a window of 256 MiB', withByte(FRAMES.zstd, 5, 0x90)],
-  ['zstd', 'a window that this decoder does not check', zstdRuns('00')],
-  ['zstd', 'a block that expands beyond 128 KiB', Buffer.from('28b52ffd0058421f00074d0000000154000234ffff04', 'hex')],
-])('%s with %s is expanded, and unusual', async (codec, _, bytes) => {
-  expect(await isPortable(codec, bytes)).toBe(false);
+])('%s with %s is expanded, and unusual', (codec, _, bytes) => {
+  expect(isPortable(codec, bytes)).toBe(false);
 });
 
-test('every decoder of zstd reads all frames, skips skippable ones, and limits their output together', async () => {
-  await loadZstd();
+test('zstd reads all frames, skips skippable ones, and limits their output together', () => {
   const skippable = Buffer.from('5a2a4d1802000000ffff', 'hex');
   const frames = joined(skippable, FRAMES.zstd, EMPTY_ZSTD, skippable, FRAMES.zstd);
-  for (const read of [decompress, ...(native.hasZstd() ? [native.decompress] : [])]) {
-    expect(joined(PLAIN, PLAIN).equals(read(CODECS.zstd, frames, 2 * PLAIN.length))).toBe(true);
-    expect(() => read(CODECS.zstd, frames, 2 * PLAIN.length - 1)).toThrow(/decompress/);
-  }
+  expect(joined(PLAIN, PLAIN).equals(decompress(CODECS.zstd, frames, 2 * PLAIN.length))).toBe(true);
+  expect(() => decompress(CODECS.zstd, frames, 2 * PLAIN.length - 1)).toThrow(/decompress/);
 });

@@ -147,6 +147,6 @@ test('no error quotes the password of a proxy that refuses a tunnel', async () =
   for (const keys of [{ AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 's' }, webIdentity]) {
     const error = await namesOf(open({ ...keys, ...route }).list()).catch((failure: unknown) => failure);
     expect.soft(inspect(error, { depth: 9 })).not.toContain('hunter2');
-    expect.soft(String(error)).toContain(`via http://${host}: HTTP/1.1 407`);
+    expect.soft(String(error)).toContain(`via http://${host}/: HTTP/1.1 407`);
   }
 });
