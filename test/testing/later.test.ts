@@ -86,7 +86,7 @@ describe('records for later', () => {
     await orders.appendLater({ key: 'k', value: '', headers: { 'logdrive.stream': 'delete' } }, { afterMs: 1_000 });
     await orders.appendLater({ value: 'b' }, { afterMs: 1_000 });
     await broker.advance(5_000);
-    expect([await valuesOf(client), (await orders.tail()).offset]).toEqual([['b'], 2]);
+    expect([await valuesOf(client), (await orders.tail()).offset]).toEqual([[undefined, 'b'], 2]);
   });
 
   test('wait for days, while the log forgets what was sent', async () => {

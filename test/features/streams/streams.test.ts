@@ -1,5 +1,6 @@
 /** Streams through the broker, on simulated nodes: the records of one key, by themselves. */
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Streams } from '../../../src/features/streams/index.ts';
 import { Reads } from '../../../src/partition/reads.ts';
 import {
   crc32cPortable,
@@ -61,7 +62,7 @@ class Chats {
   async read(stream: string, on = 'n1', from = 0): Promise<string[]> {
     const where = { topic: { name: 'chats' }, partition: 0, stream, bytesMax: 300, waitMs: 0, level: 'linearizable' };
     const values: string[] = [];
-    for (let offset = from; ; ) {
+    for (let offset = from; ;) {
       const start = { kind: 'offset', offset } as const;
       const result = await this.cluster.wait(this.cluster.broker(on).read({ ...where, start, level: 'linearizable' }));
       for (const batch of result.batches) {
@@ -368,7 +369,7 @@ describe('the streams of a topic', () => {
     }
     const listPages = async (max: number, onPage: (next: string | undefined) => unknown = () => undefined) => {
       const listed: string[] = [];
-      for (let after: string | undefined; ; ) {
+      for (let after: string | undefined; ;) {
         const page = await cluster.wait(broker.run('listStreams', { topic: 'rooms', max, after }));
         listed.push(...page.streams.map(({ stream }) => stream));
         after = page.next;
@@ -571,9 +572,13 @@ test('a stream that is deleted while it is closed can be recreated', async () =>
   const { cluster } = chats;
   await cluster.wait(chats.append([['a', '1']]));
   const a = { topic: 'chats', stream: 'a' };
-  const deleted = cluster.broker('n3').run('deleteStream', a);
+  const mark = vi.spyOn(Streams.prototype, 'mark');
+  onTestFinished(() => mark.mockRestore());
+  mark.mockImplementationOnce(async function (this: Streams, ...closing) {
+    await this.deleteStream(a);
+    return await this.mark(...closing);
+  });
   const closed = failure(cluster.wait(cluster.broker('n3').run('closeStream', a)));
-  await cluster.wait(deleted);
   expect(await closed).toMatchObject({ code: 'NOT_FOUND' });
   await cluster.wait(chats.append([['a', '2']], 'new'));
   expect(await chats.read('a')).toEqual(['2']);

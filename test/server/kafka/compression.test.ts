@@ -27,7 +27,8 @@ const ALL_VALUES = CODEC_NAMES.flatMap(() => VALUES);
 const GZIP = { attributes: CODECS.gzip, transform: gzipSync };
 
 const valuesOf = (records: readonly { value: unknown }[]) => records.map(({ value }) => value);
-const valuesIn = async (client: Client) => valuesOf((await client.topic('orders', utf8).read()).records);
+const valuesIn = async (client: Client) =>
+  valuesOf((await client.topic('orders', utf8).read({ markers: false })).records);
 
 async function fetched(wire: Wire, version = 12): Promise<readonly Uint8Array[]> {
   return splitBatches((await wire.ask('Fetch', fetchRequest('orders', 0), version)).responses[0].partitions[0].records);

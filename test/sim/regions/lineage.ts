@@ -195,7 +195,7 @@ async function readTopic({ sdk }: SimClient, name: string): Promise<readonly Rea
     const { earliest, offset: tail } = await topic.tail(partition);
     const records = new Map<number, { readonly key: string | undefined; readonly value: string }>();
     for (let offset = earliest; offset < tail;) {
-      const page = await topic.read({ partition, from: { offset } });
+      const page = await topic.read({ partition, from: { offset }, markers: false });
       for (const { offset: at, key, value } of page.records) if (at < tail) records.set(at, { key, value });
       offset = page.nextOffset;
     }

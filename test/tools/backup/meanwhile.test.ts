@@ -31,7 +31,7 @@ async function interrupt(scene: Scene, topics: readonly string[] = []): Promise<
 }
 
 async function valuesIn(client: Client, partition = 0): Promise<string[]> {
-  return (await client.topic('orders', utf8).read({ partition })).records.map(({ value }) => value);
+  return (await client.topic('orders', utf8).read({ partition, markers: false })).records.map(({ value }) => value);
 }
 
 async function redriven(client: Client, count: number): Promise<string[]> {

@@ -78,7 +78,7 @@ export class Site implements AsyncDisposable {
 }
 
 export async function valuesOf(client: Client, topic: string): Promise<string[]> {
-  const records = client.topic(topic, utf8).subscribe({ from: 'earliest', to: 'tail' });
+  const records = client.topic(topic, utf8).subscribe({ from: 'earliest', to: 'tail', markers: false });
   return (await listOf(records)).map(({ value }) => value);
 }
 
