@@ -22,6 +22,7 @@ import {
   type ReadToken,
   type WantedLevel,
 } from '../protocol/index.ts';
+import { EPOCH_LIMIT } from '../protocol/read-token.ts';
 import type { NodeContext } from './context.ts';
 import { NO_LEADER_RETRY_MS, type Route } from './routes.ts';
 import { waitApplied, waitPast } from './waits.ts';
@@ -48,8 +49,6 @@ interface ReachedLevel {
 const RETRY_MS = 20;
 /** The longest wait for the catalog's leader, and for this node to catch up with it. */
 const CATALOG_WAIT_MS = 1_000;
-/** Leader epochs in record batches, and the tokens made from them, have only the lower 31 bits of a term. */
-const EPOCH_LIMIT = 0x8000_0000;
 
 export class ReadLevels {
   readonly #parts: ReadLevelsParts;

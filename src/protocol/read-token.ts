@@ -12,6 +12,8 @@ import type { ReadToken } from './messages.ts';
 
 const TOKEN = /^(\d{1,16})\.(\d{1,10})\.(\d{1,16})\.(\d{1,16})$/;
 const PARTITION_MAX = 0xffff_ffff;
+/** Leader epochs in record batches, and the tokens made from them, have only the lower 31 bits of a term. */
+export const EPOCH_LIMIT = 0x8000_0000;
 
 export function formatReadToken({ topicId, partition, offset, term }: ReadToken): string {
   return `${topicId}.${partition}.${offset}.${term}`;

@@ -2,7 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from logdrive.aio import connect
+from logdrive import aio
 from support.calls import create_topic, fails_with
 from support.processes import DEADLINE
 
@@ -29,7 +29,7 @@ def test_a_caller_waits_for_its_record_and_for_the_whole_topic(client):
 async def test_a_timeout_and_bad_arguments_are_explained(node, client):
     topic = create_topic(client)
     token = client.append(topic, 1).token
-    async with connect(node.servers) as waiter:
+    async with aio.Client(node.servers) as waiter:
         with fails_with("TIMEOUT", "none"):
             await waiter.when_handled(topic, token, timeout_ms=1)
         for arguments in ({}, {"token": token, "topic": topic}, {"token": "7"}, {"token": token, "timeout_ms": -1}):

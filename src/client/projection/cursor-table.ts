@@ -2,6 +2,7 @@
  * The rows of one projection in the table `logdrive_cursors`: one for each partition that it has begun. The row of
  * partition 0 commits with the application's setup. Only the application deletes rows, together with its tables.
  */
+import { LogError } from '../../protocol/index.ts';
 import { finishedWork } from '../returned-work.ts';
 import type { ProjectionDatabase } from './databases.ts';
 
@@ -57,11 +58,12 @@ export class CursorTable<T> {
       await database.query(transaction, `CREATE TABLE IF NOT EXISTS ${TABLE} (${COLUMNS})`);
     try {
       return await read();
-    } catch {
+    } catch (error) {
+      if (LogError.is(error) && error.code === 'TIMEOUT') throw error;
       // The creation also fails if another process creates the table at the same time.
       const [created] = await Promise.allSettled([database.transaction(create)]);
-      return await read().catch((error: unknown) => {
-        throw created.status === 'rejected' ? created.reason : error;
+      return await read().catch((again: unknown) => {
+        throw created.status === 'rejected' ? created.reason : again;
       });
     }
   }

@@ -8,6 +8,7 @@ import assert from 'node:assert/strict';
 import type { Timers } from '../../base/env.ts';
 import type { Handled } from '../../protocol/groups.ts';
 import { LogError } from '../../protocol/index.ts';
+import { EPOCH_LIMIT } from '../../protocol/read-token.ts';
 import { type Coordinator, rowOf } from './machine/index.ts';
 import type { HandledRequest } from './requests.ts';
 
@@ -28,9 +29,7 @@ interface AwaitedGroup {
 /** How long a group stays awaited after a wait has begun, so that the next caller need not wake its consumers. */
 const AWAITED_MS = 10_000;
 /** The limit on the callers and awaited groups of one partition of the coordinator. */
-export const WAITS_MAX = 20_000;
-/** A term from a record batch has only its lower 31 bits. */
-const EPOCH_LIMIT = 0x8000_0000;
+const WAITS_MAX = 20_000;
 
 export class HandledWaits {
   readonly #parts: HandledWaitsParts;

@@ -24,7 +24,15 @@ async def when_handled(
         left_ms = max(0, math.ceil((end - time.monotonic()) * 1000))
         wait_ms = min(left_ms, _POLL_MS_MAX)
         path = route("groups", check_text("group", group), "handled", **target, waitMs=wait_ms)
-        result = await transport.send(Request("GET", path, wait_ms=wait_ms, cutoff=end + _RESPONSE))
+        request = Request("GET", path, wait_ms=wait_ms, cutoff=end + _RESPONSE)
+        try:
+            result = await transport.send(request)
+        except LogError as error:
+            # A long wait outlasts the time limit of one request.
+            if not error.retriable or time.monotonic() >= end:
+                raise
+            await transport.pause_after(error, request)
+            continue
         if result["isHandled"]:
             return
         if wait_ms == left_ms:
