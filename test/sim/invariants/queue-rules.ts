@@ -203,6 +203,10 @@ function changedRecordProblem(
     const isWoken = old.worker === undefined && worker === undefined && deliveries === old.deliveries;
     return isWoken && isIn(offset, change.ranges) ? undefined : 'was woken wrongly';
   }
+  if (change.kind === 'delay') {
+    const isIdle = old.worker === undefined && worker === undefined && deliveries === old.deliveries;
+    return isIdle && offset === change.offset ? undefined : 'was delayed wrongly';
+  }
   if (change.kind === 'lose' || change.kind === 'lost' || (change.kind === 'expire' && isIn(offset, change.ranges)))
     return change.worker === old.worker ? undefined : 'was lost by another worker';
   const isSettled = change.kind === 'settle' && change.grant === grant && isIn(offset, change.ranges);

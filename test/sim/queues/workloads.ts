@@ -4,6 +4,7 @@ import { STORED_SCHEDULES } from '../schedules/stored-workload.ts';
 import { SCHEDULES } from '../schedules/workload.ts';
 import { STEPS } from '../steps/workload.ts';
 import type { Workload } from '../workloads/workload.ts';
+import { CHANGED_DELAYS } from './changed-delays.ts';
 import { COMPLETED_JOBS } from './completed-jobs.ts';
 import { CROWDED_QUEUE } from './crowded-queue.ts';
 import { DELETED_QUEUES } from './deleted-queues.ts';
@@ -21,6 +22,7 @@ import { ON_CALL } from './on-call.ts';
 import { PRIORITIES } from './priorities.ts';
 import { QUEUE_EXPIRY } from './queue-expiry.ts';
 import { QUEUE_SETTINGS } from './queue-settings.ts';
+import { RECREATED_QUEUES } from './recreated-queues.ts';
 import { REDRIVES } from './redrives.ts';
 import { SLOW_RATES } from './slow-rates.ts';
 import { WORKER_CONTROLS } from './worker-controls.ts';
@@ -52,4 +54,6 @@ export const JOB_WORKLOADS: readonly Workload[] = [
   DROPPED_TOPICS,
   JOB_ORDER,
   MANUAL_TAKES,
+  RECREATED_QUEUES,
+  CHANGED_DELAYS,
 ];
