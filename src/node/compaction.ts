@@ -11,6 +11,7 @@
 
 import { sleep } from '../base/sleep.ts';
 import { ask, type Gossip } from '../cluster/index.ts';
+import { type CatalogTopic, isReadOnly } from '../machines/index.ts';
 import {
   type CompactionOutcome,
   type CompactionPolicy,
@@ -18,6 +19,7 @@ import {
   KeyMap,
   type Partition,
 } from '../partition/index.ts';
+import { appendTimeOf, pausesOf } from '../protocol/copied-times.ts';
 import { type CompactionSettings, LogError } from '../protocol/index.ts';
 import type { NodeContext } from './context.ts';
 import {
@@ -256,9 +258,11 @@ export class CompactionDriver {
     readonly policy: Policy;
     readonly compaction: CompactionSettings | undefined;
   }> {
-    const { host, lagMsMax, eraseMs } = this.#parts;
-    for (const { compaction, streams, partitions } of host.catalog.topics()) {
+    const { env, host, lagMsMax, eraseMs } = this.#parts;
+    for (const topic of host.catalog.topics()) {
+      const { compaction, streams, partitions } = topic;
       if (compaction === undefined && streams !== true) continue;
+      const times = timesOf(topic, Math.floor(env.clock.nowMs()));
       for (const { groupId } of partitions) {
         const partition = host.get(groupId);
         if (partition === undefined || this.#isStopped) continue;
@@ -267,9 +271,17 @@ export class CompactionDriver {
         yield {
           partition,
           compaction,
-          policy: { tombstoneRetentionMs: 0, lagMsMax, eraseMs, ...compaction },
+          policy: { tombstoneRetentionMs: 0, lagMsMax, eraseMs, ...compaction, ...times },
         };
       }
     }
   }
+}
+
+/** The part of a policy that follows from the append times that a copy keeps. See copied-times.ts. */
+function timesOf(topic: CatalogTopic, nowMs: number): Pick<CompactionPolicy, 'stoppedUntilMs' | 'minLagMs'> {
+  const stoppedUntilMs = isReadOnly(topic) ? nowMs : topic.writableAtMs;
+  const { minLagMs } = topic.compaction ?? {};
+  if (minLagMs === undefined) return { stoppedUntilMs };
+  return { stoppedUntilMs, minLagMs: nowMs - appendTimeOf(pausesOf(topic, nowMs), nowMs - minLagMs) };
 }

@@ -56,6 +56,8 @@ export interface CompactionPolicy extends CompactionOptions {
   readonly tombstoneRetentionMs: number;
   /** A pass is due when a record has waited this long for one. Absent: the age of records does not matter. */
   readonly lagMsMax?: number;
+  /** Entries up to this time may repeat an old append time, because the clock of a copy stands still. */
+  readonly stoppedUntilMs?: number | undefined;
 }
 
 export interface CompactionRun extends PassRun {
@@ -188,7 +190,8 @@ export class Compactor {
 
   /** Records the latest progress of all replicas as a milestone, and returns the milestones. */
   #expiry(policy: CompactionPolicy, nowMs: number): Expiry {
-    const { compactedByAll: before, compactedAtMs: atMs } = this.#state;
+    const { compactedByAll: before, compactedAtMs } = this.#state;
+    const atMs = Math.max(compactedAtMs, policy.stoppedUntilMs ?? 0);
     if (before > (this.#milestones.at(-1)?.before ?? 0)) {
       const periodOf = (ms: number): number => Math.floor(ms / (policy.tombstoneRetentionMs * MILESTONE_SHARE));
       const earlier = this.#milestones.filter((milestone) => periodOf(milestone.atMs) !== periodOf(atMs));

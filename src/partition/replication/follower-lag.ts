@@ -25,6 +25,8 @@ export interface FollowerLagParts {
   readonly cache: TailCache;
   readonly reads: Pick<Reads, 'tail' | 'lost'>;
   readonly clock: Pick<Clock, 'nowMs'>;
+  /** Entries may then have the times of a source, so a lag counts from when the entry was first found missing. */
+  isClockStopped(): boolean;
 }
 
 type Position = Pick<EntryHeader, 'index' | 'baseOffset' | 'appendTimeMs'>;
@@ -61,20 +63,21 @@ export class FollowerLag {
       node,
       records: offsetsBetween(reads.lost, baseOffset, reads.tail),
       lagMs: Math.max(0, Math.floor(clock.nowMs() - appendTimeMs)),
-      isLowerBound: isUnanswered || index !== missing,
+      isLowerBound: isUnanswered || index !== missing || this.#parts.isClockStopped(),
     };
   }
 
   /** Returns undefined if the entry is trimmed or unreadable. Replication reports the cause when it needs the entry. */
   async #positionOf(node: NodeId, index: LogIndex): Promise<Position | undefined> {
-    const { log, cache } = this.#parts;
+    const { log, cache, clock, isClockStopped } = this.#parts;
     const known = this.#found?.get(node);
     if (known?.index === index) return known;
     try {
       const { header } = cache.get(index) ?? (await log.read(index, 1))[0]!;
       this.#found ??= new Map();
-      this.#found.set(node, header);
-      return header;
+      const found = isClockStopped() ? { ...header, appendTimeMs: clock.nowMs() } : header;
+      this.#found.set(node, found);
+      return found;
     } catch (error) {
       if (isStorageError(error)) return undefined;
       throw error;

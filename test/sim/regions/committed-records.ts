@@ -8,6 +8,7 @@ export interface Committed extends LoggedRecord {
   readonly partition: number;
   /** When the first replica applied it. No client was told of it earlier. */
   readonly atMs: number;
+  readonly appendTimeMs: number;
   readonly producerEpoch: number | undefined;
   /** The first offset of its partition at that time. */
   readonly logStart: number;
@@ -38,10 +39,15 @@ export class CommittedRecords {
 
   constructor(scheduler: Scheduler) {
     const logged = new LoggedRecords();
-    const applied: Invariant['applied'] = ({ id }, { index, term, producer }, state) => {
+    const applied: Invariant['applied'] = ({ id }, { index, term, producer, appendTimeMs }, state) => {
       const { records = [], trims = [], earliest = 0, appliedIndex = 0 } = this.#groups.get(id) ?? {};
       if (index <= appliedIndex) return;
-      const stamp = { atMs: trueTimeMs(scheduler), producerEpoch: producer?.epoch, logStart: state.logStart };
+      const stamp = {
+        atMs: trueTimeMs(scheduler),
+        appendTimeMs,
+        producerEpoch: producer?.epoch,
+        logStart: state.logStart,
+      };
       records.push(...logged.of(id, index, term).map((record) => ({ ...record, ...stamp })));
       if (state.logStart > earliest) trims.push({ before: state.logStart, atMs: stamp.atMs });
       this.#groups.set(id, {

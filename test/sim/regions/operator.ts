@@ -16,6 +16,7 @@ import { retry } from '../clients/operators.ts';
 import { APPLICATIONS } from './applications/all.ts';
 import type { Application, Fork } from './applications/application.ts';
 import { JobLedger } from './applications/job-ledger.ts';
+import { checkCopiedTimes } from './copied-times.ts';
 import { Deployment } from './deployment.ts';
 import { Lineage, type TopicRules } from './lineage.ts';
 import { type Restore, restoreAll } from './live-restore.ts';
@@ -45,6 +46,8 @@ export class Operator {
   readonly #repository: Repository;
   readonly #applications: ReadonlyMap<string, Application>;
   readonly #topics: readonly TopicRules[];
+  /** The regions in which applications have created or used topics. */
+  readonly #used = new Set<Region>();
   #active: Region;
   #standby: Region;
   #deployment: Deployment | undefined;
@@ -97,6 +100,7 @@ export class Operator {
   }
 
   async #setUp(region: Region): Promise<void> {
+    this.#used.add(region);
     await this.#start(region);
     await this.#world.command(region, 'setup', async (it) => {
       await it.sdk.admin.ensureTopic({ name: DRILL_TOPIC });
@@ -108,6 +112,7 @@ export class Operator {
   async #createMisfit(): Promise<void> {
     const { random } = this.#world;
     const spec = { name: random.pick(this.#topics).name, partitions: MISFIT_PARTITIONS, streams: random.chance(0.7) };
+    this.#used.add(this.#standby);
     await this.#start(this.#standby);
     await this.#world.command(this.#standby, 'setup', ({ sdk }) => sdk.admin.ensureTopic(spec));
   }
@@ -304,6 +309,9 @@ export class Operator {
     const world = this.#world;
     this.#say(`the recovery point is ${world.nowMs - recoveryMs} ms ago`);
     if (!world.plan.has('old-mirror')) this.#stopMirror();
+    const isNew = this.#used.size === 1;
+    this.#used.add(this.#standby);
+    for (const { name } of this.#topics) checkCopiedTimes(world, this.#lineage, this.#standby, name, isNew);
     const lost = await this.#lineage.moveTo(this.#standby, this.#topics, recoveryMs, recovery.isSwitch);
     [this.#active, this.#standby] = [this.#standby, this.#active];
     this.#stranded = new Stranded();

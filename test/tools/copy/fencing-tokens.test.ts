@@ -38,7 +38,7 @@ test('tokens rise through a restore into another cluster, and through a second o
   await scene.restore();
   for (let round = 0; round < 3; round += 1) await tokensOf(scene.target);
   const restored = await tokensOf(scene.target);
-  await scene.target.admin.deleteTopic('orders');
+  for (const name of ['orders', 'orders.dead']) await scene.target.admin.deleteTopic(name);
   await scene.restore();
   expectRising(before, restored, await tokensOf(scene.target));
   expect(scene.lines.join()).not.toContain('fencing');

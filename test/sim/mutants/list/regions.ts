@@ -8,6 +8,24 @@ const SWITCH = 'src/tools/mirror/switch.ts';
 
 export const REGION_MUTANTS: readonly Mutant[] = [
   {
+    id: 'tokens-start-over',
+    mistake: 'A promotion or restore leaves the floor of fencing tokens where it is.',
+    edits: [{ file: 'src/broker/promotion.ts', from: 'await raiseTokenFloor(parts).catch(failAsUnknown);', to: '' }],
+    regions: ['locks'],
+  },
+  {
+    id: 'copy-takes-own-time',
+    mistake: 'The leader of a copy gives each batch the present time instead of that of its source.',
+    edits: [{ file: QUEUE, from: 'append.appendTimes?.at(-1 - following)', to: 'undefined' }],
+    regions: ['groups'],
+  },
+  {
+    id: 'copy-clock-runs',
+    mistake: 'The entries between the batches of a copy get the present time, so later batches cannot keep theirs.',
+    edits: [{ file: 'src/node/host.ts', from: '() => this.catalog.isClockStopped(groupId)', to: '() => false' }],
+    regions: ['groups'],
+  },
+  {
     id: 'bundle-acked-early',
     mistake: 'A bundle of copied batches is acknowledged when its first batch is committed.',
     edits: [{ file: QUEUE, from: 'index === last ? waiterFor', to: 'index === first ? waiterFor' }],

@@ -6,6 +6,7 @@ import { Campaigns } from './campaigns.ts';
 import { Chats } from './chats.ts';
 import { Digests } from './digests.ts';
 import { Feeds } from './feeds.ts';
+import { Leaders } from './leaders.ts';
 import { Mails } from './mails.ts';
 import { namedJobs } from './named-jobs.ts';
 import { Profiles } from './profiles.ts';
@@ -38,4 +39,5 @@ export const APPLICATIONS: Readonly<Record<string, (context: ApplicationContext)
   'extreme-sizes': (context) => new Scans(context),
   archive: (context) => new Archiving(context),
   rebuilds: (context) => new Warehouse(context),
+  locks: (context) => new Leaders(context),
 };
