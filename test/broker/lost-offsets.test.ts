@@ -3,8 +3,9 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, type TopicSpec, utf8 } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
-import { listOf, restoreInPlace } from '../support/copies.ts';
+import { listOf } from '../support/copies.ts';
 import { eventually } from '../support/eventually.ts';
+import { skipOffsets } from '../support/wide-gap.ts';
 
 /** Each topic keeps the records below this offset. */
 const FORK = 2;
@@ -30,7 +31,7 @@ async function append(name: string, ...values: readonly string[]): Promise<numbe
 async function restored(spec: TopicSpec): Promise<void> {
   await client.admin.createTopic(spec);
   await append(spec.name, 'a', 'b');
-  await restoreInPlace(client, spec.name);
+  await skipOffsets(client, spec.name);
 }
 
 async function valuesFrom(name: string, from: { offset: number } | { last: number }): Promise<readonly string[]> {
@@ -112,7 +113,7 @@ test('a Durable Stream refuses the offset of a lost record, and continues at the
   };
   const kept = await send('PUT', 'a');
   const lost = kept.replace(/\d+$/, (digits) => `${Number(digits) + 1}`.padStart(digits.length, '0'));
-  await restoreInPlace(client, 'streams');
+  await skipOffsets(client, 'streams');
   const next = await send('POST', 'b');
   expect([next, lost, kept].toSorted()).toEqual([kept, lost, next]);
   const refusal = await http(`${url}?offset=${lost}`);

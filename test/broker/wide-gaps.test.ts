@@ -4,7 +4,8 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { type Client, utf8 } from '../../src/client/index.ts';
 import { IndexFiles } from '../../src/partition/streams/index-files.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
-import { listOf, restoreInPlace } from '../support/copies.ts';
+import { listOf } from '../support/copies.ts';
+import { skipOffsets } from '../support/wide-gap.ts';
 
 let broker: TestBroker;
 let client: Client;
@@ -29,7 +30,7 @@ test('a stream that continues after a gap does not get its deleted records back'
   await append('chats', 'deleted');
   await client.topic('chats').stream('ann').delete();
   await append('chats', 'before');
-  await restoreInPlace(client, 'chats');
+  await skipOffsets(client, 'chats');
   await append('chats', 'after');
   expect(await valuesOfAnn('chats')).toEqual(['before', 'after']);
 });
@@ -37,7 +38,7 @@ test('a stream that continues after a gap does not get its deleted records back'
 test('a topic gets its streams although it skips a gap while its index is built', async () => {
   await client.admin.createTopic({ name: 'switched' });
   await append('switched', 'before');
-  await restoreInPlace(client, 'switched');
+  await skipOffsets(client, 'switched');
   const { open } = IndexFiles;
   const spy = vi.spyOn(IndexFiles, 'open').mockImplementationOnce(async (...args) => {
     await append('switched', 'after');
@@ -52,7 +53,7 @@ test('a reader that passes a gap in a compacted topic has missed no deletion', a
   await client.admin.createTopic({ name: 'prices', compaction: {} });
   await append('prices', 'read');
   await append('prices', 'before');
-  await restoreInPlace(client, 'prices');
+  await skipOffsets(client, 'prices');
   await append('prices', 'after');
   const options = { from: { offset: 1 }, to: 'tail', onMissedDeletions: 'error' } as const;
   const records = await listOf(client.topic('prices', utf8).subscribe(options));

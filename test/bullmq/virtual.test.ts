@@ -7,7 +7,8 @@ import { Events } from '../../src/bullmq/events.ts';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
 import { topicOf } from '../../src/bullmq/names.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
-import { listOf, restoreInPlace } from '../support/copies.ts';
+import { listOf } from '../support/copies.ts';
+import { skipOffsets } from '../support/wide-gap.ts';
 import { Application, HOUR_MS, namesOf, TOKEN, until } from './scenarios/application.ts';
 import { MANAGING } from './scenarios/managing.ts';
 import { RESCHEDULING } from './scenarios/rescheduling.ts';
@@ -41,7 +42,7 @@ test('trimEvents() counts no lost offsets', async () => {
   };
   await add();
   await add();
-  await restoreInPlace(client, name);
+  await skipOffsets(client, name);
   await add();
   const count = async () => (await listOf(client.topic(name).subscribe({ from: 'earliest', to: 'tail' }))).length;
   const all = await count();

@@ -40,11 +40,3 @@ export async function listOf<T>(items: AsyncIterable<T>): Promise<readonly T[]> 
   for await (const item of items) list.push(item);
   return list;
 }
-
-/** Starts a timeline at the tails of a topic, as the restore of a backup that ends there would. */
-export async function restoreInPlace({ admin }: Client, name: string): Promise<TopicInfo> {
-  const [topic, { clusterId }] = await Promise.all([admin.describeTopic(name), admin.cluster()]);
-  const mirror = { source: 'source.example', clusterId: clusterId!, topicId: topic.id, epoch: EPOCH };
-  await admin.setMirror(name, mirror, { again: true, timelines: historyOf(topic, clusterId!) });
-  return await admin.promoteTopic(name, { forgetSource: true });
-}

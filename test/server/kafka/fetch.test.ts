@@ -4,9 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { utf8 } from '../../../src/index.ts';
 import { BATCH_OVERHEAD_BYTES, crc32cPortable, verifyBatch } from '../../../src/protocol/index.ts';
-import { restoreInPlace } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
 import { appendUnmarked } from '../../support/tables.ts';
+import { skipOffsets } from '../../support/wide-gap.ts';
 import { startNode } from './support/connect.ts';
 import { batchOf, consumed, fetchFrom, fetchRequest, produce } from './support/requests.ts';
 
@@ -48,7 +48,7 @@ test('a consumer of lost records gets every new one, without a reset of its offs
   const { client, connect } = await startNode();
   const wire = await connect();
   await produce(wire, 'orders', batchOf([{ value: 'kept' }]));
-  await restoreInPlace(client, 'orders');
+  await skipOffsets(client, 'orders');
   expect(await fetchFrom(wire, 'orders', 3)).toMatchObject({ errorCode: 0, offsets: [] });
   const { offset } = await client.topic('orders', utf8).append({ value: 'new' });
   for (const from of [1, 3]) expect(await fetchFrom(wire, 'orders', from)).toMatchObject({ offsets: [offset] });

@@ -2,10 +2,11 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { type Client, nodePlatform, type TopicSpec, utf8 } from '../../../src/client/index.ts';
-import { historyOf, LOSS_NUMBER_MIN, NEVER } from '../../../src/protocol/index.ts';
+import { LOSS_NUMBER_MIN, NEVER } from '../../../src/protocol/index.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
 import { logdriveOk } from '../../support/command.ts';
-import { createCopy, listOf, openWriter, restoreInPlace } from '../../support/copies.ts';
+import { createCopy, listOf, openWriter } from '../../support/copies.ts';
+import { skipOffsets } from '../../support/wide-gap.ts';
 import { createJobs, Scene, work } from '../backup/support/scene.ts';
 import { Site } from '../backup/support/site.ts';
 import { copy, intercepted, Mirror, QUICK, Region } from '../mirror/support.ts';
@@ -70,7 +71,7 @@ test.for(KINDS)('a %s topic is restored from an old backup, a newer one, and its
 test.for(KINDS)('the backup of a %s partition that begins with lost offsets is not trimmed', async ([, settings]) => {
   await using scene = await Scene.start();
   await scene.source.admin.createTopic({ name: 'log', ...settings });
-  await restoreInPlace(scene.source, 'log');
+  await skipOffsets(scene.source, 'log');
   await append(scene.source, 'ab');
   await scene.save();
   await scene.restore();
@@ -86,7 +87,7 @@ test('a backup whose plan lacks a timeline keeps the records before it', async (
   const client = intercepted(source, async (method, _, call) => {
     if (method === 'tail' && !isRestored) {
       isRestored = true;
-      await restoreInPlace(source, 'log');
+      await skipOffsets(source, 'log');
       await append(source, 'c');
     }
     return await call();
@@ -99,7 +100,7 @@ test('a backup whose plan lacks a timeline keeps the records before it', async (
 test('increments continue across the lost offsets', async () => {
   await using site = await Site.start();
   await site.save('a');
-  await restoreInPlace(site.scene.source, 'log');
+  await skipOffsets(site.scene.source, 'log');
   await site.save();
   for (const value of 'bc') expect((await site.save(value)).topics[0]).not.toHaveProperty('missedRecords');
   expect(await site.verified()).toEqual(['full', 'increment', 'increment', 'increment']);
@@ -109,7 +110,7 @@ test('increments continue across the lost offsets', async () => {
 test('a queue is restored with its jobs on both sides of the lost offsets', async () => {
   await using scene = await Scene.start();
   await createJobs(scene.source, ['a', 'b']);
-  await restoreInPlace(scene.source, 'orders');
+  await skipOffsets(scene.source, 'orders');
   await scene.source.topic('orders', utf8).append({ value: 'c' });
   await scene.save();
   await scene.restore();
@@ -144,7 +145,7 @@ test.for(['continued', 'promoted'])('a copy that ends just after the lost offset
   await using us = await Region.start();
   await eu.admin.createTopic({ name: 'log' });
   await append(eu.client, 'a');
-  const resumed = historyOf(await restoreInPlace(eu.client, 'log'), '').at(-1)!.resumesAt!;
+  const resumed = await skipOffsets(eu.client, 'log');
   await createCopy(eu.client, us.client, 'log');
   const writer = await openWriter(us.client, 'log');
   await writer.write((await eu.client.topic('log').readBatches()).batches[0]!.bytes);
