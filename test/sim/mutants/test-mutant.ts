@@ -73,6 +73,8 @@ export class MutantTester {
         root: this.#root,
         config: false,
         watch: false,
+        // The cache on disk would keep a mutated module, because its file is unchanged.
+        fsModuleCache: false,
         reporters: [{}],
         setupFiles: isVirtual ? ['test/support/virtual-time.ts'] : [],
         bail: 1,
