@@ -71,7 +71,7 @@ describe('a plain backup', () => {
     archives.away.clear();
     expect(firstIn(await saving)).not.toHaveProperty('archivedTo');
     expect(scene.lines.filter((line) => line.includes('t/0 is read again'))).toHaveLength(1);
-    expect(versionOf(scene)).toBe(6);
+    expect(versionOf(scene)).toBe(9);
     await scene.restore();
     expect(await recordsIn(scene.target)).toEqual(await recordsIn(scene.source));
     expect((await scene.target.admin.describeTopic('t')).archive).toEqual({ localMs: 1 });
@@ -104,7 +104,7 @@ describe('a backup that skips the archived records', () => {
     const [records, lostId] = [await recordsIn(source), await idOf(source)];
     const saved = await scene.save('backup', { client: source, ...SKIP });
     expect(saved.bytes).toBeLessThan(4 * SEGMENT_BYTES);
-    expect([firstIn(saved).earliest, saved.topics[0]!.lostRecords, versionOf(scene)]).toEqual([11, 0, 8]);
+    expect([firstIn(saved).earliest, saved.topics[0]!.lostRecords, versionOf(scene)]).toEqual([11, 0, 9]);
     await lost.stop();
     const objects = new Map(archives.folderOf(lostId).objects);
 
@@ -380,7 +380,7 @@ test('the commands save, inspect and restore with a folder as the archive', asyn
   const depends = `This backup depends on the archive. Restore it with --archive ARCHIVE_URL/${id}/`;
   const save = (to: string) => logdriveOk(['snapshot', 'save', to, '--skip-archived', '-s', eu.url!]);
   for (const to of [file, repository]) expect(`${(await save(to)).stdout}`).toContain(depends);
-  expect((await save('-')).stdout.readUInt32LE(8)).toBe(8);
+  expect((await save('-')).stdout.readUInt32LE(8)).toBe(9);
   expect(`${(await logdriveOk(['snapshot', 'inspect', file])).stdout}`).toContain(depends);
   await eu.stop();
   const restore = (...words: string[]) => logdrive(['snapshot', 'restore', ...words, '-s', us.url!]);
