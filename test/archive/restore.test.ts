@@ -222,7 +222,7 @@ test('with --keep-gaps, no single bad response loses a record', async () => {
     ...request
   ) {
     if (--left !== 0) return await read.apply(this, request);
-    if (request[1] === 0) return new Uint8Array(request[2]);
+    if (request[1] === 0) return Buffer.alloc(request[2]);
     throw new StoreError('missing', 'a proxy has answered with 404');
   });
   onTestFinished(() => spy.mockRestore());

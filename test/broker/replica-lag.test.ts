@@ -63,7 +63,7 @@ test('the lag counts the records that a follower has not stored, and the age of 
 test('the lag leaves out the offsets that a restore has skipped', async () => {
   const { cluster } = await threeNodes(1);
   await cluster.append();
-  await skipOffsets({ admin: cluster }, 't');
+  await skipOffsets({ admin: { run: (name, fields) => cluster.run(name, fields) } }, 't');
   await cluster.stop('n3');
   for (let i = 0; i < 2; i++) await cluster.append();
   expect((await cluster.run('replicaLag', { topic: 't' })).followers).toMatchObject([{ node: 'n3', records: 2 }]);
