@@ -27,6 +27,8 @@ const PACKAGES: Readonly<Record<string, string>> = {
   ioredis: '5.11.1',
   'pg-boss': '12.40.0',
   '@durable-streams/server': '0.3.7',
+  '@event-driven-io/emmett': '0.42.0',
+  '@event-driven-io/emmett-postgresql': '0.42.0',
 };
 
 const ETCD_MAIN = `package main

@@ -13,6 +13,7 @@ import { cold } from './cold.ts';
 import { consume } from './consume.ts';
 import { delays } from './delays.ts';
 import { durableStreams } from './durable-streams.ts';
+import { eventStore } from './event-store.ts';
 import { failover } from './failover.ts';
 import { failures } from './failures.ts';
 import { fanout } from './fanout.ts';
@@ -105,5 +106,6 @@ export const SCENARIOS: readonly Scenario[] = [
   pipelines,
   jobList,
   bullmq,
+  eventStore,
   kafka,
 ];

@@ -5,15 +5,16 @@ import { CacheBudget, TailCache } from '../../../src/partition/state/tail-cache.
 import { PageBuilder } from '../../../src/partition/streams/page-builder.ts';
 import { pageKey, StreamPages } from '../../../src/partition/streams/stream-pages.ts';
 import {
-  type BatchRecord,
   crc32cPortable,
   decodeRecords,
   encodeRecordBatch,
   MARKER_HEADER,
+  type NewRecord,
   markerOf,
   patchBatch,
   TRIM_HEADER,
 } from '../../../src/protocol/index.ts';
+
 import { type File, type LogEntry, MemoryDisk, type OpenMode } from '../../../storage/index.ts';
 import { WrappedDisk, WrappedFile } from '../../support/wrapped-disk.ts';
 import { entriesAfter, follow } from '../support/entries.ts';
@@ -23,10 +24,10 @@ const MIB = 1024 * 1024;
 /** The tail cache holds no entry of `filler()`, and the cache of pages takes pages of up to 2 KiB. */
 const CACHE_BYTES = 4_096;
 
-const event = (key: string, value: string): BatchRecord => ({ key: Buffer.from(key), value: Buffer.from(value) });
-const filler = (): BatchRecord => event('filler', '.'.repeat(CACHE_BYTES));
+const event = (key: string, value: string): NewRecord => ({ key: Buffer.from(key), value: Buffer.from(value) });
+const filler = (): NewRecord => event('filler', '.'.repeat(CACHE_BYTES));
 
-function marker(key: string, what: string, before?: number): BatchRecord {
+function marker(key: string, what: string, before?: number): NewRecord {
   const first = before === undefined ? [] : [{ key: TRIM_HEADER, value: Buffer.from(`${before}`) }];
   return { ...event(key, ''), headers: [{ key: MARKER_HEADER, value: Buffer.from(what) }, ...first] };
 }
@@ -59,7 +60,7 @@ class Store {
   }
 
   /** Commits one entry for each item. */
-  async append(...batches: readonly (BatchRecord | BatchRecord[])[]): Promise<void> {
+  async append(...batches: readonly (NewRecord | NewRecord[])[]): Promise<void> {
     const entries = this.#entriesOf(batches);
     this.replica.feed(entries, { commit: entries.at(-1)!.header.index, ...(this.#last && { previous: this.#last }) });
     this.#last = entries.at(-1);
@@ -67,13 +68,13 @@ class Store {
   }
 
   /** Adds entries that the next append() replaces, in a new term. */
-  async appendUncommitted(...batches: readonly BatchRecord[]): Promise<void> {
+  async appendUncommitted(...batches: readonly NewRecord[]): Promise<void> {
     this.replica.feed(this.#entriesOf(batches), { commit: this.#last!.header.index, previous: this.#last! });
     this.#term += 1;
     await this.replica.settle(10);
   }
 
-  #entriesOf(batches: readonly (BatchRecord | BatchRecord[])[]): LogEntry[] {
+  #entriesOf(batches: readonly (NewRecord | NewRecord[])[]): LogEntry[] {
     let last = this.#last;
     return batches.map((batch) => {
       const records = [batch].flat();
@@ -193,7 +194,8 @@ describe('a cached page', () => {
   test('is dropped when records are erased', async () => {
     await using store = await withCachedPage();
     await store.append(marker('b', 'delete'));
-    const run = { policy: { eraseMs: 0 }, nowMs: 1e6, map: new KeyMap(24 * 1024), pace: async () => undefined };
+    const policy = { eraseMs: 0, tombstoneRetentionMs: 0 };
+    const run = { policy, nowMs: 1e6, map: new KeyMap(24 * 1024), pace: async () => undefined };
     expect(await store.replica.wait(store.replica.partition.cleaner.run(run))).toMatchObject({ kind: 'done' });
     store.reads = 0;
     expect([await store.values('a'), await store.values('b')]).toEqual([['1', '2', '3'], ['delete']]);

@@ -65,6 +65,30 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: 'stream-page-outlives-deletion',
+    mistake: 'The cached page of a stream is served after a deletion or trim has moved the start of that stream.',
+    edits: [
+      {
+        file: 'src/partition/streams/page-builder.ts',
+        from: 'pageKey(name, Math.max(offset, first))',
+        to: 'pageKey(name, offset > first ? offset : 0)',
+      },
+    ],
+    alone: ['streams'],
+  },
+  {
+    id: 'gathered-batch-overreaches',
+    mistake: 'A batch that was gathered from disk is also taken for the offset after it.',
+    edits: [
+      {
+        file: 'src/partition/streams/disk-batches.ts',
+        from: 'wanted[at]! < read.nextOffset',
+        to: 'wanted[at]! <= read.nextOffset',
+      },
+    ],
+    alone: ['streams'],
+  },
+  {
     id: 'stream-part-missed',
     mistake: 'A read of a batch in parts skips a part that follows another one.',
     edits: [
