@@ -33,7 +33,7 @@ export class CompressedTopic {
     await retry(it, [], () => sdk.admin.ensureTopic({ name: COMPRESSED_TOPIC }));
     const streamOf = (name: string) => sdk.topic(COMPRESSED_TOPIC, utf8).stream(name);
     const whole = (): Records =>
-      random.pick([sdk, plainReader.sdk]).topic(COMPRESSED_TOPIC, utf8).subscribe({ to: 'tail' });
+      random.pick([sdk, plainReader.sdk]).topic(COMPRESSED_TOPIC, utf8).subscribe({ to: 'tail', markers: false });
     for (let round = random.pick([3, 10, 40]); round > 0 && !world.isOver; round--) {
       await this.#write(it, round);
       if (random.chance(0.3)) await orUndefined(this.#expectAcked(whole(), ''));
