@@ -49,14 +49,20 @@ describe('zstd', () => {
   const RUNS = '421f0001421f0002421f0003421f0004';
 
   test.each([
-    ['its size in two bytes', `4058a00e${RUNS}010000`, true],
-    ['its size in eight bytes', `c058a00f000000000000${RUNS}010000`, true],
-    ['more output than its window', `0000${RUNS}010000`, true],
-    ['a wrong size before an empty last block', `805800000100${RUNS}010000`, false],
-    ['an empty compressed block', `0058${RUNS}050000`, false],
-    ['a copy from beyond its window', `0000${RUNS}450000000154000b00af0d`, false],
-  ])('checks whether a frame with %s is usual', (_, hex, expected) => {
-    expect(isPortable('zstd', Buffer.from(`28b52ffd${hex}`, 'hex'))).toBe(expected);
+    ['its size in two bytes', `4058a00e${RUNS}010000`],
+    ['its size in eight bytes', `c058a00f000000000000${RUNS}010000`],
+    ['more output than its window', `0000${RUNS}010000`],
+  ])('finds a frame with %s usual', (_, hex) => {
+    expect(isPortable('zstd', Buffer.from(`28b52ffd${hex}`, 'hex'))).toBe(true);
+  });
+
+  test.each([
+    ['a wrong size before an empty last block', `805800000100${RUNS}010000`],
+    ['an empty compressed block', `0058${RUNS}050000`],
+    ['a copy from beyond its window', `0000${RUNS}450000000154000b00af0d`],
+    ['a window of 256 MiB', `0090${RUNS}010000`],
+  ])('refuses a frame with %s', (_, hex) => {
+    expect(() => isPortable('zstd', Buffer.from(`28b52ffd${hex}`, 'hex'))).toThrow('cannot be decompressed');
   });
 });
 
@@ -97,7 +103,6 @@ test.each<[CodecName, string, Buffer]>([
   ['lz4', 'a copy in its last twelve bytes', lz4(JAVA, [0x12, 7, 1, 0, ...LITERALS])],
   ['lz4', 'a last token that announces a copy', lz4(JAVA, [0x51, 1, 2, 3, 4, 5])],
   ['zstd', 'a second frame', joined(FRAMES.zstd, EMPTY_ZSTD)],
-  ['zstd', 'a window of 256 MiB', withByte(FRAMES.zstd, 5, 0x90)],
 ])('%s with %s is expanded, and unusual', (codec, _, bytes) => {
   expect(isPortable(codec, bytes)).toBe(false);
 });

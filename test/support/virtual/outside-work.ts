@@ -1,4 +1,5 @@
 /** Detects work that ends in real time: file operations, module loading, and jobs of the thread pool. */
+import files from 'node:fs/promises';
 import type { Transform } from 'node:stream';
 import { createGzip } from 'node:zlib';
 
@@ -22,10 +23,13 @@ export function watchOutsideWork(): () => boolean {
   ]);
   // fetch() compiles its HTTP parser on first use.
   const isCompiling = watchPromises(Reflect.get(globalThis, 'WebAssembly'), ['compile', 'instantiate']);
+  // Each of these calls is one job of the thread pool, which Node.js does not list as a request.
+  const isUsingFile = watchPromises(files, ['appendFile', 'readFile', 'writeFile']);
   const isCompressing = watchZlib();
   return () =>
     process._getActiveRequests().length > 0 ||
     internals.__vitest_worker__.resolvingModules.size > 0 ||
+    isUsingFile() ||
     isEncrypting() ||
     isCompiling() ||
     isCompressing();
