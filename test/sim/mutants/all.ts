@@ -30,6 +30,7 @@ import { NAME_MUTANTS, TESTED_NAME_MUTANTS } from './list/names.ts';
 import { OPEN_JOB_MUTANTS, TESTED_OPEN_JOB_MUTANTS } from './list/open-jobs.ts';
 import { OPTION_MUTANTS, TESTED_OPTION_MUTANTS } from './list/options.ts';
 import { PARTITION_MUTANTS } from './list/partition.ts';
+import { PROJECTION_MUTANTS, TESTED_PROJECTION_MUTANTS } from './list/projections.ts';
 import { PROVEN_LOSS_MUTANTS, TESTED_PROVEN_LOSS_MUTANTS } from './list/proven-loss.ts';
 import { QUEUE_MUTANTS, TESTED_QUEUE_MUTANTS } from './list/queues.ts';
 import { RAFT_MUTANTS } from './list/raft.ts';
@@ -53,6 +54,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_BALANCING_MUTANTS,
 
   ...TESTED_GROUP_MUTANTS,
+  ...TESTED_PROJECTION_MUTANTS,
   ...TESTED_CATALOG_MUTANTS,
   ...TESTED_LOG_END_MUTANTS,
   ...TESTED_JOURNAL_MUTANTS,
@@ -104,6 +106,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...COMPACTION_MUTANTS,
   ...DIVERGENCE_MUTANTS,
   ...GROUP_MUTANTS,
+  ...PROJECTION_MUTANTS,
   ...KAFKA_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...KAFKA_TRANSACTION_MUTANTS,
