@@ -157,8 +157,11 @@ export class Fetch {
     if (result.batches.length > 0 || leftMs <= 0) return result;
     const { stream, signal } = request;
     let from = result.fromOffset;
-    // A compaction gap may extend to the tail, so the wait starts after it.
-    if (stream === undefined) await waitPast(timers, source.partition, result.nextOffset, leftMs, signal);
+    // A compaction gap may extend to the tail, so the wait starts after it. Lost offsets are committed before the next
+    // record, and must not end the wait either.
+    const { lost } = source.partition.reads;
+    const awaited = lost.find((range) => range.from === result.nextOffset)?.to ?? result.nextOffset;
+    if (stream === undefined) await waitPast(timers, source.partition, awaited, leftMs, signal);
     else from = await waitForStream(timers, source.partition, stream, result.nextOffset, leftMs, signal);
     // This throws if the topic was deleted during the wait, instead of returning an empty result.
     const later = this.#replicas.refresh(source);
