@@ -1,6 +1,6 @@
 /**
- * Emmett on PostgreSQL. Its consumer takes batches of 1,000 events without pauses. The interval at which an idle consumer
- * polls cannot be changed.
+ * Emmett on PostgreSQL. Its consumer takes batches of 1,000 events without pauses. The interval at which an idle
+ * consumer polls cannot be changed.
  */
 import type { PeersDir } from '../peers/peers-dir.ts';
 import { type Area, addToRow, countItems, type EventStore, type ItemAdded, itemAdded, type SqlPool } from './store.ts';
@@ -10,7 +10,7 @@ export const EMMETT_PACKAGES = ['@event-driven-io/emmett', '@event-driven-io/emm
 const FILLED_PER_STATEMENT = 500;
 /** Without statistics from this many events, the function that appends keeps the query plans for empty tables. */
 const ANALYZED_AFTER = 1_500;
-/** Calls the function with which Emmett appends, once for each name. Its client would take minutes to fill the store. */
+/** Calls the function with which Emmett appends, once for each name. Its client would take minutes for them. */
 const APPEND_EACH = `
   SELECT count(*) FROM unnest($1::text[]) AS name, LATERAL emt_append_to_stream(
     ARRAY[gen_random_uuid()::text], ARRAY[$2::jsonb], ARRAY['{}'::jsonb], ARRAY['1'], ARRAY['ItemAdded'], ARRAY['E'],

@@ -31,8 +31,10 @@ export function entriesIn({ view, from, to, start }: SkimWindow): SkimmedEntry[]
     }
     const nextOffset = fieldAt(view, at, 'nextOffset');
     if (nextOffset === undefined) break;
-    entries.push({ index: start.index + entries.length, position: start.position + at - from, nextOffset });
-    at += storedBytesAt(view, at);
+    const position = start.position + at - from;
+    const size = storedBytesAt(view, at);
+    entries.push({ index: start.index + entries.length, position, nextOffset, end: position + size });
+    at += size;
   }
   return entries;
 }

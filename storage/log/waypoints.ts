@@ -7,7 +7,7 @@ import type { ByteCount, LogIndex, Offset } from '../types.ts';
 import type { Mark } from './index-table.ts';
 
 export const WAYPOINT_EVERY_BYTES: ByteCount = 4 * 1024;
-/** The number of marks with waypoints in all logs of the process. They take about 2 MiB, and cover 256 MiB. */
+/** The number of marks with waypoints in all logs of the process. They take about 3 MiB, and cover 256 MiB. */
 const MARKS_MAX = 4_096;
 
 /** The start of an entry. */
@@ -19,9 +19,20 @@ export interface Waypoint {
 /** An entry and the offset after its records. */
 export interface SkimmedEntry extends Waypoint {
   readonly nextOffset: Offset;
+  /** The position after the entry. */
+  readonly end: ByteCount;
 }
 
-/** The waypoints of each mark, oldest first. Each is three numbers: next offset, index and position. */
+/** The entries from `start` up to the position `end`. */
+export interface Span {
+  readonly start: Waypoint;
+  readonly end: ByteCount;
+}
+
+/** The numbers of a waypoint, in the order of the fields of SkimmedEntry. */
+const [INDEX, POSITION, NEXT_OFFSET, END, NUMBERS] = [0, 1, 2, 3, 4];
+
+/** The waypoints of each mark, oldest first. */
 const KNOWN = new Map<Mark, { readonly owner: Waypoints; readonly numbers: readonly number[] }>();
 
 /** The waypoints of one log. The log takes a new instance when its layout changes. */
@@ -30,8 +41,8 @@ export class Waypoints {
   remember(mark: Mark, entries: readonly SkimmedEntry[]): void {
     const numbers: number[] = [];
     for (const entry of entries) {
-      const isDue = entry.position >= (numbers.at(-1) ?? -WAYPOINT_EVERY_BYTES) + WAYPOINT_EVERY_BYTES;
-      if (isDue || entry === entries.at(-1)) numbers.push(entry.nextOffset, entry.index, entry.position);
+      const isDue = numbers.length === 0 || entry.position >= numbers.at(POSITION - NUMBERS)! + WAYPOINT_EVERY_BYTES;
+      if (isDue || entry === entries.at(-1)) numbers.push(entry.index, entry.position, entry.nextOffset, entry.end);
     }
     KNOWN.delete(mark);
     KNOWN.set(mark, { owner: this, numbers });
@@ -39,15 +50,20 @@ export class Waypoints {
   }
 
   /**
-   * Returns the last waypoint before the first entry whose next offset is at least `least`, or the mark if that is its
-   * entry. Returns undefined if the waypoints do not reach so far.
+   * Returns a span with the entries of the offsets from `first` to `last`. It begins with an earlier entry, or at the
+   * mark. Returns undefined if the waypoints do not reach so far.
    */
-  before(mark: Mark, least: Offset): Waypoint | undefined {
+  around(mark: Mark, first: Offset, last: Offset): Span | undefined {
     const known = KNOWN.get(mark);
     if (known?.owner !== this) return undefined;
     const { numbers } = known;
-    for (let at = 0; at < numbers.length; at += 3) {
-      if (numbers[at]! >= least) return at <= 3 ? mark : { index: numbers[at - 2]!, position: numbers[at - 1]! };
+    let before = 0;
+    for (let at = 0; at < numbers.length; at += NUMBERS) {
+      const nextOffset = numbers[at + NEXT_OFFSET]!;
+      if (nextOffset <= first) before = at;
+      if (nextOffset <= last) continue;
+      const start = before === 0 ? mark : { index: numbers[before + INDEX]!, position: numbers[before + POSITION]! };
+      return { start, end: numbers[at + END]! };
     }
     return undefined;
   }

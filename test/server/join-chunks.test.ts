@@ -16,3 +16,13 @@ test.each([
   expect(Buffer.concat(joined).equals(Buffer.concat(chunks))).toBe(true);
   for (const chunk of chunks.filter(({ length }) => length >= 2_048)) expect(joined).toContain(chunk);
 });
+
+test('many neighbors in one buffer become one view, unlike those of another buffer at the next position', () => {
+  const [page, other] = [new Uint8Array(20_000).fill(1), new Uint8Array(20_000).fill(2)];
+  const neighbors = Array.from({ length: 100 }, (_, at) => page.subarray(100 * at, 100 * (at + 1)));
+  const chunks = [new Uint8Array(5), ...neighbors, other.subarray(10_000, 10_100), page.subarray(15_000, 15_100)];
+  const joined = joinSmallChunks(chunks);
+  expect(joined.map(({ length }) => length)).toEqual([5, 10_000, 200]);
+  expect(joined[1]!.buffer).toBe(page.buffer);
+  expect(Buffer.concat(joined).equals(Buffer.concat(chunks))).toBe(true);
+});

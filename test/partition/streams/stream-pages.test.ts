@@ -9,8 +9,8 @@ import {
   decodeRecords,
   encodeRecordBatch,
   MARKER_HEADER,
-  type NewRecord,
   markerOf,
+  type NewRecord,
   patchBatch,
   TRIM_HEADER,
 } from '../../../src/protocol/index.ts';
