@@ -161,7 +161,7 @@ class Reader {
     // Exported and built-in base types are named. The members of all others are listed with the item's own.
     const bases = heritage
       .map((base) => {
-        const name = 'expression' in base ? base.expression : base.typeName;
+        const name = ts.isExpressionWithTypeArguments(base) ? base.expression : base.typeName;
         return { base, symbol: this.#resolved(checker.getSymbolAtLocation(name)!) };
       })
       .filter(

@@ -1,7 +1,7 @@
 /** Detects work that ends in real time: file operations, module loading, and jobs of the thread pool. */
 import files from 'node:fs/promises';
 import type { Transform } from 'node:stream';
-import { createGzip } from 'node:zlib';
+import zlib from 'node:zlib';
 
 /** Undocumented state of Node.js and vitest. virtual-time.test.ts fails if its meaning changes. */
 interface Internals {
@@ -25,14 +25,16 @@ export function watchOutsideWork(): () => boolean {
   const isCompiling = watchPromises(Reflect.get(globalThis, 'WebAssembly'), ['compile', 'instantiate']);
   // Each of these calls is one job of the thread pool, which Node.js does not list as a request.
   const isUsingFile = watchPromises(files, ['appendFile', 'readFile', 'writeFile']);
-  const isCompressing = watchZlib();
+  const isCompressing = watchCallbacks(zlib, ['brotliCompress', 'brotliDecompress', 'gunzip', 'gzip']);
+  const isStreamingZlib = watchZlibStreams();
   return () =>
     process._getActiveRequests().length > 0 ||
     internals.__vitest_worker__.resolvingModules.size > 0 ||
     isUsingFile() ||
     isEncrypting() ||
     isCompiling() ||
-    isCompressing();
+    isCompressing() ||
+    isStreamingZlib();
 }
 
 /** Also delivers the results in the order of the calls, whichever thread finishes first. */
@@ -51,10 +53,26 @@ function watchPromises(owner: object, methods: readonly string[]): () => boolean
   return () => pending > 0;
 }
 
-function watchZlib(): () => boolean {
+function watchCallbacks(owner: object, methods: readonly string[]): () => boolean {
+  let pending = 0;
+  for (const method of methods) {
+    const real = Reflect.get(owner, method) as (...args: unknown[]) => void;
+    Reflect.set(owner, method, (...args: unknown[]) => {
+      const callback = args.pop() as (...results: unknown[]) => void;
+      real(...args, (...results: unknown[]) => {
+        pending--;
+        callback(...results);
+      });
+      pending++;
+    });
+  }
+  return () => pending > 0;
+}
+
+function watchZlibStreams(): () => boolean {
   const busy = new Set<Transform>();
   // The common base class of the gzip, deflate and Brotli streams.
-  const base = Object.getPrototypeOf(Object.getPrototypeOf(Object.getPrototypeOf(createGzip()))) as Transform;
+  const base = Object.getPrototypeOf(Object.getPrototypeOf(Object.getPrototypeOf(zlib.createGzip()))) as Transform;
   const transform = base._transform;
   base._transform = function (chunk, encoding, done) {
     busy.add(this);
