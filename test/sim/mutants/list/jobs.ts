@@ -75,10 +75,18 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    id: 'any-miss-blocks-the-job',
-    mistake: 'In `Promise.any()`, a `waitFor()` without an answer makes the job wait although the other one has one.',
-    edits: [{ file: 'src/client/queue/attempt.ts', from: 'if (hasLost) return wait;', to: '' }],
-    alone: ['steps'],
+    id: 'recreated-queue-ignores-end',
+    mistake: 'A queue that is created again starts at the first record.',
+    edits: [
+      { file: 'src/features/queues/leader/partition-leader.ts', from: 'Math.max(end, earliest)', to: 'earliest' },
+    ],
+    alone: ['recreated-queues'],
+  },
+  {
+    id: 'changed-delay-not-stored',
+    mistake: 'The state machine reports a changed delay, but keeps the old due time.',
+    edits: [{ file: 'src/features/queues/machine/queue.ts', from: '{ ...row, timeMs: dueMs }', to: 'row' }],
+    alone: ['changed-delays'],
   },
   {
     id: 'answer-ends-any-delay',

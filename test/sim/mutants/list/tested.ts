@@ -264,4 +264,30 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     test: 'test/broker/tail-delivery.test.ts',
     edits: [{ file: 'src/api/guarded-reader.ts', from: ' || !this.#mayShare()', to: '' }],
   },
+  {
+    id: 'race-decided-again',
+    mistake: 'Each attempt decides a race between an answer and a sleep by itself.',
+    edits: [
+      { file: 'src/client/queue/waits.ts', from: 'stored?.ends.get(keyOfCall(call)) ?? answeredMs', to: 'answeredMs' },
+    ],
+    test: 'test/client/queue/branches.test.ts',
+  },
+  {
+    id: 'any-miss-blocks-the-job',
+    mistake: 'In `Promise.any()`, a `waitFor()` without an answer makes the job wait although the other one has one.',
+    edits: [{ file: 'src/client/queue/attempt.ts', from: 'if (hasLost) return wait;', to: '' }],
+    test: 'test/client/queue/branches.test.ts',
+  },
+  {
+    id: 'timer-loses-to-stored-step',
+    mistake: 'A timer that has beaten a step loses to the stored result of that step in the next attempt.',
+    edits: [{ file: 'src/client/queue/attempt.ts', from: 'await this.#lateCalls.before(position);', to: '' }],
+    test: 'test/client/queue/branches.test.ts',
+  },
+  {
+    id: 'copy-denies-its-class',
+    mistake: 'The stored copy of an error answers `instanceof` for its lost class with false, and the job continues.',
+    edits: [{ file: 'src/client/queue/error-copy.ts', from: 'if (!isBeingLogged) onUse();', to: '' }],
+    test: 'test/client/queue/branches.test.ts',
+  },
 ];

@@ -10,11 +10,6 @@ export const WAIT_MUTANTS: readonly Mutant[] = [
     edits: [{ file: WAITS, from: 'await this.#store.timeOut(name)', to: "('timed-out' as const)" }],
   },
   {
-    id: 'race-decided-again',
-    mistake: 'Each attempt decides a race between an answer and a sleep by itself.',
-    edits: [{ file: WAITS, from: 'stored?.ends.get(keyOfCall(call)) ?? answeredMs', to: 'answeredMs' }],
-  },
-  {
     id: 'deadline-ignored-by-leader',
     mistake: 'A job that sleeps stays postponed after its deadline.',
     edits: [
