@@ -4,8 +4,7 @@
  */
 
 import { countOf } from '../base/format.ts';
-import { LogError, sumOfCounts, type TopicInfo } from '../protocol/index.ts';
-import { recordsIn } from '../protocol/topics.ts';
+import { LogError, recordsIn, sumOfCounts, type TopicInfo } from '../protocol/index.ts';
 import type { Admin } from './admin.ts';
 
 const GROUPS_AT_ONCE = 16;

@@ -1,7 +1,7 @@
 /** Formats numbers, sizes and times. */
 
 import type { TopicInfo } from '../client/browser.ts';
-import { recordsIn as recordsInPartition } from '../protocol/topics.ts';
+import { recordsIn as recordsInPartition } from '../client/record-counts.ts';
 
 const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 
