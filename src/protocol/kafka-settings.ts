@@ -34,7 +34,7 @@ const POLICIES = {
 const CREATE_TIME = {
   ...TEXT,
   pattern: /^CreateTime$/,
-  expected: 'CreateTime. With LogAppendTime, a restore or mirror would change every timestamp',
+  expected: 'CreateTime, because records keep the timestamps of their producers',
 };
 const LONG_MAX = '9223372036854775807';
 

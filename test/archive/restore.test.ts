@@ -94,6 +94,8 @@ test("a cluster's history is archived again, on a new timeline, and its cursors 
   expect(topic.mirror).toBeUndefined();
   const continued = await site.client.topic('t').read({ partition: 0, from: early.cursor });
   expect(continued.records[0]!.offset).toBe(early.nextOffset);
+  const again = await site.client.topic('t').read({ partition: 0, from: { timestamp: 1 }, maxRecords: 5 });
+  expect(again.records.map(({ appendTime }) => appendTime)).toEqual(early.records.map(({ appendTime }) => appendTime));
   await expect(site.client.topic('t').read({ partition: 0, from: late.cursor })).rejects.toMatchObject({
     code: 'STALE_TOKEN',
     details: { resumeOffset: ends[0] },

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { runCommand } from '../../bin/run-command.ts';
 import { connect, utf8 } from '../../src/client/index.ts';
+import { FEATURE_LEVEL, LEVEL_MIN } from '../../src/protocol/feature-level.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { listOf } from '../support/copies.ts';
@@ -26,7 +27,7 @@ async function startRegion(side: Side): Promise<Region> {
 const REMINDER = { name: 'reminder', key: 'ann', value: 'pay', afterMs: DAY_MS, priority: 1 };
 
 /** Adds a named job with options, and a topic that lists a growth. */
-async function fillAll({ client }: Region): Promise<void> {
+async function fillAll({ client }: Pick<Region, 'client'>): Promise<void> {
   await fill(client);
   await (await client.queue('reminders')).enqueue(REMINDER);
   await client.admin.createTopic({ name: 'grown' });
@@ -45,7 +46,6 @@ describe.runIf(hasReleased).each(['backup', 'repository/'])('a %s', (name) => {
   test.for([
     { source: PREVIOUS, saver: 'today', restorer: 'today', target: 'today' },
     { source: 'today', saver: 'today', restorer: 'today', target: PREVIOUS },
-    { source: 'today', saver: 'today', restorer: PREVIOUS, target: PREVIOUS },
     { source: 'today', saver: PREVIOUS, restorer: PREVIOUS, target: 'today' },
   ] as const)(
     'goes from a node of $source through tools of $saver and $restorer to a node of $target',
@@ -61,6 +61,27 @@ describe.runIf(hasReleased).each(['backup', 'repository/'])('a %s', (name) => {
       });
       await expectFilled(target.client);
       await expectJobAndGrowth(target);
+    },
+  );
+
+  test.for([LEVEL_MIN, FEATURE_LEVEL])(
+    'of a cluster at level %i is restored or refused by the previous release',
+    async (level) => {
+      await using source = await startNode('today', newFolder(), { featureLevelMax: level });
+      await using target = await startRegion(PREVIOUS);
+      await fillAll(source);
+      const path = join(newFolder(), name);
+      await source.command('snapshot', 'save', path);
+      const run = await commandLineOf(PREVIOUS);
+      const { code, stderr } = await logdrive(['snapshot', 'restore', path, '-s', target.url], { run });
+      if (level === LEVEL_MIN) {
+        expect(code, stderr).toBe(0);
+        await expectFilled(target.client);
+        await expectJobAndGrowth(target);
+      } else {
+        expect(stderr).toContain('backup format version 9 is not supported');
+        expect(await listOf(target.admin.listTopics())).toEqual([]);
+      }
     },
   );
 });
@@ -93,6 +114,7 @@ test.runIf(hasReleased)('the previous release cannot save a topic with lost offs
   await copy(source, target, ['orders']);
   await logdriveOk(['mirror', 'promote', '--to', target.url, '-t', 'orders'], { run });
   expect(await target.values('orders')).toEqual(['a', 'b']);
+  expect((await target.admin.describeTopic('orders')).timelines!.at(-1)).toMatchObject({ hasTimes: true });
 });
 
 test.runIf(hasReleased)('a restore or promotion in the previous release needs --keep-offsets', async () => {

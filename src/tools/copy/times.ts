@@ -1,5 +1,5 @@
 /** What the tools tell a cluster about the append times of a copy. See protocol/copied-times.ts. */
-import type { MirrorMark, Timeline } from '../../client/index.ts';
+import type { MirrorMark, Timeline, TopicInfo } from '../../client/index.ts';
 import { withoutTimes } from '../../protocol/copied-times.ts';
 
 const TIMES_NOT_KEPT =
@@ -14,12 +14,6 @@ export function historyFor(
 }
 
 /** Tells the operator if a restored topic has got new append times. */
-export function timesNoticeOf({
-  name,
-  mirror,
-}: {
-  readonly name: string;
-  readonly mirror?: MirrorMark | undefined;
-}): readonly string[] {
-  return mirror?.hasTimes === true ? [] : [`${name}: ${TIMES_NOT_KEPT}`];
+export function timesNoticeOf({ name, keepsTimes }: TopicInfo): readonly string[] {
+  return keepsTimes === true ? [] : [`${name}: ${TIMES_NOT_KEPT}`];
 }

@@ -8,7 +8,7 @@ import { eventually } from '../../support/eventually.ts';
 import { appendUnmarked } from '../../support/tables.ts';
 import { skipOffsets } from '../../support/wide-gap.ts';
 import { startNode } from './support/connect.ts';
-import { batchOf, consumed, fetchFrom, fetchRequest, produce } from './support/requests.ts';
+import { batchOf, consumed, fetchFrom, fetchRequest, produce, searchRequest } from './support/requests.ts';
 
 /** The topic `chats` has three records, and then three markers. */
 async function closedStreams() {
@@ -53,6 +53,20 @@ test('a consumer of lost records gets every new one, without a reset of its offs
   const { offset } = await client.topic('orders', utf8).append({ value: 'new' });
   for (const from of [1, 3]) expect(await fetchFrom(wire, 'orders', from)).toMatchObject({ offsets: [offset] });
   expect(await fetchFrom(wire, 'orders', 0)).toMatchObject({ values: ['kept', 'new'] });
+});
+
+test('a search by time uses the timestamps of the records, also if a restore has not kept their append times', async () => {
+  const { client, connect } = await startNode();
+  const wire = await connect();
+  const append = async (timestamp: number) =>
+    (await client.topic('orders', utf8).append({ value: 'v', timestamp })).offset;
+  const offsets = [await append(1_000), await append(2_000)];
+  await restoreInPlace(client, 'orders');
+  offsets.push(await append(3_000));
+  for (const [at, timeMs] of [500, 1_500, 2_500].entries()) {
+    const [found] = (await wire.ask('ListOffsets', searchRequest('orders', timeMs))).topics[0].partitions;
+    expect(found).toMatchObject({ errorCode: 0, offset: offsets[at] });
+  }
 });
 
 test('a consumer that seeks back from a gap gets the records before it', async () => {

@@ -5,7 +5,7 @@
  *
  * - A cursor may miss a fork without a timeline in another log, or once exactly the records before it are trimmed.
  * - A cursor or copy may miss a rollback if wrong clocks let the log reuse its term.
- * - Job ids may repeat after a fork without a timeline, and fencing tokens after any fork of their log.
+ * - Job ids may repeat after a fork without a timeline, and fencing tokens after a rollback or with wrong clocks.
  */
 
 import type { BrokerApi } from '../../../src/api/index.ts';
@@ -129,7 +129,7 @@ export class Names {
   }
 
   /** After an exempt fork. */
-  forget(names: readonly string[] = this.all): void {
-    for (const name of names) this.#things.delete(name);
+  forget(): void {
+    this.#things.clear();
   }
 }

@@ -4,7 +4,6 @@
  * positions.
  */
 import { CATALOG_GROUP } from '../../../src/machines/index.ts';
-import { crc32cPortable } from '../../../src/protocol/index.ts';
 import { orUndefined, type SimClient } from '../clients/client-world.ts';
 import { type FaultWorld, jumpClock } from '../faults/fault.ts';
 import { NETWORK_FAULTS } from '../faults/network-faults.ts';
@@ -13,7 +12,7 @@ import { HOUR_MS, MINUTE_MS } from '../workloads/skip-time.ts';
 import { archiveRecords, attachStore } from './archive.ts';
 import { loseCatalogEnd, WITNESSED_MS } from './catalog-loss.ts';
 import { Backups, type Copy, JobMirror, Mirror } from './copies.ts';
-import { type Damage, destroyAcceptableEnd, tearEnd } from './damage.ts';
+import { destroyAcceptableEnd, tearEnd } from './damage.ts';
 import { HEARTBEAT, Names, PartitionHistory } from './fork-oracle.ts';
 import { JOBS, Jobs } from './jobs.ts';
 import { Operator } from './operator.ts';
@@ -205,19 +204,13 @@ export class Forks {
     await this.#recover(forkOf);
   }
 
-  /** A token is the index of an entry, and may repeat only if a majority of the lock's replicas has lost that entry. */
   #loseLocks(): void {
     const { cluster, plan } = this.#world;
     const first = this.#places.length + (this.#jobs === undefined ? 1 : 2);
-    const lockLog = first + (crc32cPortable(Buffer.from(LOCK)) % COORDINATOR_GROUPS);
-    const damages: (Damage | undefined)[] = [];
     for (const node of cluster.nodes.values())
       for (let log = first; log < first + COORDINATOR_GROUPS; log += 1)
-        if (plan.random.chance(0.5)) damages.push(destroyAcceptableEnd(node, log, plan.random));
+        if (plan.random.chance(0.5)) destroyAcceptableEnd(node, log, plan.random);
         else tearEnd(node, log);
-    const lostCopies = (token: string): number =>
-      damages.filter((damage) => damage?.log === lockLog && damage.kept < Number(token)).length;
-    this.#tokens.forget(this.#tokens.all.filter((token) => lostCopies(token) > cluster.nodes.size / 2));
   }
 
   /** The nodes restart after the snapshots, so that the discarded history has terms which the volumes do not know. */
@@ -298,6 +291,8 @@ export class Forks {
   #setClocks(): void {
     const { cluster, plan } = this.#world;
     if (!plan.has('wrong-clocks')) return;
+    // Tokens continue at the clock after a loss.
+    this.#tokens.forget();
     for (const node of cluster.nodes.values()) jumpClock(cluster, node, plan.random.pick(CLOCK_ERRORS_MS));
   }
 

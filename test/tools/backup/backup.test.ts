@@ -149,10 +149,12 @@ describe('a damaged backup', () => {
   test('of a newer version is rejected with that version', async () => {
     const path = await written(WHOLE);
     const bytes = readFileSync(path);
-    bytes.writeUInt32LE(9, 8);
+    bytes.writeUInt32LE(10, 8);
     bytes.writeUInt32LE(crc32c(bytes.subarray(0, 12)), 12);
     writeFileSync(path, bytes);
-    expect(await errorOf(path)).toBe(':0: backup format version 9 is not supported; the latest supported version is 8');
+    expect(await errorOf(path)).toBe(
+      ':0: backup format version 10 is not supported; the latest supported version is 9',
+    );
   });
 
   test('with missing or reordered blocks is rejected', async () => {

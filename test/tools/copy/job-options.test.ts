@@ -164,7 +164,7 @@ describe('a backup', () => {
     await using scene = await Scene.start();
     const check = await fill(scene.eu, scene.source);
     await scene.save();
-    expect(versionOf(scene)).toBe(6);
+    expect(versionOf(scene)).toBe(9);
     await scene.restore();
     await check(scene.us, scene.target);
   });

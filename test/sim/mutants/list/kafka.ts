@@ -101,7 +101,7 @@ export const KAFKA_MUTANTS: readonly Mutant[] = [
     'kafka-old-epoch-commits',
     'A late commit is accepted for a partition that has left its member and come back.',
     MEMBERS,
-    'row?.owner === id && row.grant <= index',
+    'row?.owner === id && (row.grantedAt ?? row.grant) <= index',
     'row?.owner === id',
   ),
   consumerMutant(
