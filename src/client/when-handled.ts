@@ -1,7 +1,6 @@
 /** Serves admin.whenHandled() with long polls, and says where the group is when the time is up. */
 import type { Clock } from '../base/env.ts';
-import type { Handled } from '../protocol/groups.ts';
-import { LogError, parseReadToken, WAIT_MS_MAX } from '../protocol/index.ts';
+import { type Handled, LogError, parseReadToken, WAIT_MS_MAX } from '../protocol/index.ts';
 import { checkOptions, integer } from './connection/options.ts';
 import type { Requests } from './connection/requests.ts';
 

@@ -15,6 +15,7 @@ import { type AnswerOf, ask, type CallOf, type CallSender } from '../cluster/ind
 import { CATALOG_GROUP } from '../machines/index.ts';
 import { ArchiveAway, type Replica } from '../partition/index.ts';
 import {
+  EPOCH_LIMIT,
   isReadToken,
   LogError,
   READ_LEVEL_MS,
@@ -22,7 +23,6 @@ import {
   type ReadToken,
   type WantedLevel,
 } from '../protocol/index.ts';
-import { EPOCH_LIMIT } from '../protocol/read-token.ts';
 import type { NodeContext } from './context.ts';
 import { NO_LEADER_RETRY_MS, type Route } from './routes.ts';
 import { waitApplied, waitPast } from './waits.ts';

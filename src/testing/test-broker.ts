@@ -25,8 +25,8 @@ export interface IdleOptions {
   /** Time limit of a wait until the broker is idle, in real time. Default: 30000. */
   readonly timeoutMs?: number;
   /**
-   * Also waits until these consumer groups run, and all running groups have handled every acknowledged record, including
-   * the records that their handlers append. With `true`, no group has to run. Default: false.
+   * Also waits until these consumer groups run, and all running groups have handled every acknowledged record,
+   * including the records that their handlers append. With `true`, no group has to run. Default: false.
    */
   readonly groups?: readonly string[] | boolean;
 }

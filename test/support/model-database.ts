@@ -1,6 +1,6 @@
 /**
- * A database for projections whose processes can die at any step. SQLite runs the statements on the cursors. Transactions
- * are optimistic instead of holding locks: a commit fails if one of its writes would now have another result.
+ * A database for projections whose processes can die at any step. SQLite runs the statements on the cursors.
+ * Transactions hold no locks: a commit fails if one of its writes would now have another result.
  */
 import { DatabaseSync } from 'node:sqlite';
 import type { ProjectionDatabase } from '../../src/client/index.ts';

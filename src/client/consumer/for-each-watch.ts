@@ -9,7 +9,7 @@ const DERIVING_METHODS = 'concat filter flat flatMap map slice splice toReversed
   .split(' ')
   .filter((name) => name in Array.prototype);
 
-/** Calls a handler, and waits for its work, which includes the callbacks that it has passed to forEach() of `records`. */
+/** Calls a handler, and waits for its work, including the callbacks that it has passed to forEach() of `records`. */
 export async function finishedWith(records: readonly unknown[], handle: () => unknown): Promise<void> {
   const callbacks = new ForEachWatch(records);
   try {

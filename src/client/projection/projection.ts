@@ -9,7 +9,7 @@ import type { ProjectionDatabase } from './databases.ts';
 export interface ProjectionOptions<T>
   extends Pick<GroupSubscribeOptions, 'instance' | 'sessionMs' | 'onUndecodable'>,
     Omit<RunOptions, 'exactlyOnce'> {
-  /** The name of the projection, of its consumer group and of its cursors. A rebuild takes a new name and new tables. */
+  /** Names the projection, its consumer group and its cursors. A rebuild takes a new name and new tables. */
   readonly group: string;
   /** The database of the projection's tables, such as `postgres(pool)` or `sqlite(db)`. */
   readonly database: ProjectionDatabase<T>;

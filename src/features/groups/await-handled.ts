@@ -5,9 +5,9 @@ import { expectLevel } from '../../broker/feature-level.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import { HANDLED_WAITS_LEVEL } from '../../protocol/feature-level.ts';
-import type { Handled } from '../../protocol/groups.ts';
 import {
   type FieldsOf,
+  type Handled,
   LogError,
   mayHaveLoss,
   parseReadToken,

@@ -6,9 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import type { Timers } from '../../base/env.ts';
-import type { Handled } from '../../protocol/groups.ts';
-import { LogError } from '../../protocol/index.ts';
-import { EPOCH_LIMIT } from '../../protocol/read-token.ts';
+import { EPOCH_LIMIT, type Handled, LogError } from '../../protocol/index.ts';
 import { type Coordinator, rowOf } from './machine/index.ts';
 import type { HandledRequest } from './requests.ts';
 

@@ -30,6 +30,7 @@ test('a consumer sets again when its group expires, once the group may have expi
     progress: { report: () => [], onRelayed: () => undefined },
     awaitsSave: () => false,
     onGroupSaved: () => undefined,
+    onAwaited: () => undefined,
     onAssignment: () => undefined,
     onSessionLost: () => void events.push('lost'),
     onFailure: (error: LogError) => void events.push(error.code),

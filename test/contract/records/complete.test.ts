@@ -41,6 +41,7 @@ const OMITTED: Readonly<Record<string, readonly string[]>> = {
     ...words('listSchedules describeSchedule pauseSchedule resumeSchedule runSchedule importSchedules'),
     ...commandsOf('schedule', 'info'),
   ],
+  'passes the records of subscription.run() unchanged to its handler': ['topic.project()'],
   'passes its records unchanged to outbox.prepare()': ['outbox.transaction()'],
   'gives only the bytes of a value to another program': ['webhook()', 'logdrive webhook', 'logdrive queue work'],
   'is Durable Streams, which has bytes instead of records, and a conformance suite of its own': words(
