@@ -4,7 +4,8 @@
  */
 
 import { countOf } from '../base/format.ts';
-import { LogError, recordsIn, sumOfCounts, type TopicInfo } from '../protocol/index.ts';
+import { LogError, sumOfCounts, type TopicInfo } from '../protocol/index.ts';
+import { recordsIn } from '../protocol/lost-offsets.ts';
 import type { Admin } from './admin.ts';
 
 const GROUPS_AT_ONCE = 16;
