@@ -7,7 +7,8 @@ import { BATCH_OVERHEAD_BYTES, crc32cPortable, verifyBatch } from '../../../src/
 import { eventually } from '../../support/eventually.ts';
 import { appendUnmarked } from '../../support/tables.ts';
 import { skipOffsets } from '../../support/wide-gap.ts';
-import { startNode } from './support/connect.ts';
+import { coordinates, startNode } from './support/connect.ts';
+import { Member } from './support/member.ts';
 import { batchOf, consumed, fetchFrom, fetchRequest, produce, searchRequest } from './support/requests.ts';
 
 /** The topic `chats` has three records, and then three markers. */
@@ -67,6 +68,15 @@ test('a search by time uses the timestamps of the records, also if a restore has
     const [found] = (await wire.ask('ListOffsets', searchRequest('orders', timeMs))).topics[0].partitions;
     expect(found).toMatchObject({ errorCode: 0, offset: offsets[at] });
   }
+});
+
+test('a member of the consumer protocol commits after a restore has raised the fencing tokens', async () => {
+  const { client, connect } = await startNode();
+  await restoreInPlace(client, 'orders');
+  const wire = await connect();
+  await coordinates(wire, 'billing');
+  const member = await new Member(wire, 'ann').settle();
+  expect(await member.commit(0, 0)).toBe(0);
 });
 
 test('a consumer that seeks back from a gap gets the records before it', async () => {

@@ -36,8 +36,8 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: QUEUE,
-        from: 'const appendTimeMs = Math.max(clock.nowMs(), log.lastAppendTimeMs);',
-        to: 'const appendTimeMs = clock.nowMs();',
+        from: 'Math.max(appendTimeMs, this.#timeOf(append, last - index, appendTimeMs) ?? nowMs)',
+        to: 'nowMs',
       },
     ],
   },
