@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Python client into a fresh virtual environment, then runs ruff, mypy and its tests. Arguments go to pytest.
 # The packages of requirements.txt are kept with the other pinned tools, once for each version of Python.
-# It needs Python 3.10 or newer ($PYTHON) and `npm install`. The last line is `N passed, N failed`.
+# It needs Python 3.15 or newer ($PYTHON) and `npm install`. The last line is `N passed, N failed`.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -35,7 +35,7 @@ check() {
 }
 check ruff check
 check ruff format --check
-check mypy --strict --python-version 3.10 --cache-dir "$kept/mypy-cache" src/python/logdrive
+check mypy --strict --cache-dir "$kept/mypy-cache" src/python/logdrive
 
 echo '> pytest'
 code=0

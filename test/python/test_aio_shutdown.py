@@ -86,7 +86,7 @@ async def cancel_task_group(client, work, began):
 
 
 SHUTDOWNS = [cancel_and_wait, cancel_gather, time_out, close_client, return_from_main, cancel_all_tasks]
-SHUTDOWNS += [exit_in_callback, cancel_anyio_scope, *([cancel_task_group] if sys.version_info >= (3, 11) else [])]
+SHUTDOWNS += [exit_in_callback, cancel_anyio_scope, cancel_task_group]
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ import os
 import pickle
 import random
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -302,7 +302,7 @@ def test_a_delayed_record_arrives_once_although_its_response_was_lost(client, pr
 def test_a_delayed_record_can_be_canceled(request, cluster):
     with request.getfixturevalue(cluster).client() as client:
         topic = create_topic(client)
-        due = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(days=1)
+        due = datetime.now(UTC).replace(microsecond=0) + timedelta(days=1)
         later = client.append_later(topic, "tomorrow", at=due)
         assert later.due_ms == due.timestamp() * 1000
         assert later.cancel() is True

@@ -232,7 +232,7 @@ def test_a_halved_batch_has_fresh_values(client):
         (lambda _batch: 1 / 0, "division by zero"),
         (lambda _batch: asyncio.sleep(0), "Use logdrive.aio"),
         (lambda _batch: [(each for each in ())], "its work was not done"),
-        (lambda batch: map(batch.append, ["any"], [1]), "INVALID: .* of type map"),
+        (lambda batch: map(batch.append, ["any"], [1], strict=False), "INVALID: .* of type map"),
         (lambda _batch: [[[Future()]]], "INVALID: .* of type Future"),
         (lambda batch: batch.append("missing", 1), "TOPIC_NOT_FOUND: Output record 2: "),
         (lambda batch: batch.append("any", {1}), "INVALID: Output record 2: "),

@@ -4,7 +4,7 @@ import contextlib
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from unittest import mock
 
 import pytest
@@ -196,7 +196,7 @@ def test_a_stopped_group_is_reset_to_a_place_in_its_only_topic(client):
             client.reset_group(topic, "earliest")
     move = {"partition": 0, "from": 3, "to": 0, "repeated": 3, "skipped": 0}
     assert client.reset_group(topic, "earliest", dry_run=True)["partitions"] == [move]
-    epoch = datetime.fromtimestamp(0, timezone.utc)
+    epoch = datetime.fromtimestamp(0, UTC)
     for to, position in [(1, 1), ("latest", 3), (epoch, 0), (datetime.now() + timedelta(days=1), 3)]:
         client.reset_group(topic, to)
         assert [row["next"] for row in partitions_of(client, topic)] == [position]

@@ -1,11 +1,9 @@
 """How unusual results and exceptions of a handler settle its job."""
 
 import asyncio
-import builtins
 import json
 import logging
 import pickle
-import sys
 import threading
 from concurrent.futures import Future
 from multiprocessing.pool import ThreadPool
@@ -94,14 +92,12 @@ def test_retry_survives_pickling():
     assert (type(copy), str(copy), copy.after_ms) == (Retry, "busy", 1_500)
 
 
-if sys.version_info >= (3, 11):
+def test_a_group_of_nothing_but_decisions_is_a_decision():
+    def settle_group(*members):
+        group = ExceptionGroup("outer", [ExceptionGroup("inner", members)])
+        settlement = settle(lambda _: throw(group))
+        return settlement["how"], settlement.get("afterMs")
 
-    def test_a_group_of_nothing_but_decisions_is_a_decision():
-        def settle_group(*members):
-            group = builtins.ExceptionGroup("outer", [builtins.ExceptionGroup("inner", members)])
-            settlement = settle(lambda _: throw(group))
-            return settlement["how"], settlement.get("afterMs")
-
-        assert settle_group(Retry(after_ms=1), Reject()) == ("reject", None)
-        assert settle_group(Retry(after_ms=1), Retry(after_ms=2)) == ("retry", 2)
-        assert settle_group(Reject(), KeyError()) == ("retry", None)
+    assert settle_group(Retry(after_ms=1), Reject()) == ("reject", None)
+    assert settle_group(Retry(after_ms=1), Retry(after_ms=2)) == ("retry", 2)
+    assert settle_group(Reject(), KeyError()) == ("retry", None)

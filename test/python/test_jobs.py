@@ -5,7 +5,7 @@ import inspect
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 
 import pytest
 
@@ -86,7 +86,7 @@ def plain_queue(client, partitions=1):
 @pytest.mark.parametrize("key", ["ada", b"\xff"])
 def test_all_options_combine_and_a_name_is_found_with_its_key(either, key):
     topic = plain_queue(either, partitions=3)
-    at = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(days=400)
+    at = datetime.now(UTC).replace(microsecond=0) + timedelta(days=400)
     options = {"name": "mail", "keep_name_ms": HOUR, "priority": 3, "max_deliveries": 2, "backoff_ms": [5_000]}
     job = either.enqueue(topic, 1, key=key, at=at, **options).id
     assert either.enqueue(topic, 2, key=key, name="mail") == Enqueued(job, False)

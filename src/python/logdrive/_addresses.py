@@ -25,7 +25,7 @@ class Address(NamedTuple):
     path_prefix: str
 
     @classmethod
-    def parse(cls, server: str, *, prefer_tls: bool) -> "Address":
+    def parse(cls, server: str, *, prefer_tls: bool) -> Address:
         """Parse `host:port` or a URL. Without a scheme, `prefer_tls` decides, except for this machine."""
         # The message does not quote the address, which might contain a password.
         invalid = LogError(

@@ -4,7 +4,7 @@ import math
 import time
 from collections import deque
 from dataclasses import dataclass
-from typing import Generic, NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from ._errors import check_range, milliseconds
 from ._records import Record
@@ -27,11 +27,8 @@ class _Revocable(Protocol):
     is_revoked: bool
 
 
-Claim = TypeVar("Claim", bound=_Revocable)
-
-
 @dataclass(slots=True)
-class Page(Generic[Claim]):
+class Page[Claim: _Revocable]:
     claim: Claim
     #: The records that have not been delivered yet.
     records: deque[Record]
@@ -41,14 +38,14 @@ class Page(Generic[Claim]):
 
 
 @dataclass(slots=True)
-class _Waiting(Generic[Claim]):
+class _Waiting[Claim: _Revocable]:
     page: Page[Claim]
     #: The monotonic times at which the wait ends for the first record, and for those of the latest page.
     due: float
     last_due: float
 
 
-class Batches(Generic[Claim]):
+class Batches[Claim: _Revocable]:
     """The records that have arrived and are not delivered yet. Add a page only when no batch is due."""
 
     def __init__(self, size: BatchSize) -> None:

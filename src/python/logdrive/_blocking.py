@@ -4,14 +4,14 @@ import threading
 import time
 from collections.abc import Coroutine
 from queue import Empty, SimpleQueue
-from typing import Any, Generic
+from typing import Any
 
 from ._addresses import Address, Trust
 from ._connections import ConnectionPool
-from ._runtime import Mailbox, Pool, T, Task
+from ._runtime import Mailbox, Pool, Task
 
 
-def run(work: Coroutine[Any, Any, T]) -> T:
+def run[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that awaits only the blocking runtime, and therefore never suspends."""
     try:
         work.send(None)
@@ -21,7 +21,7 @@ def run(work: Coroutine[Any, Any, T]) -> T:
     raise RuntimeError("A coroutine of the synchronous client was suspended.")
 
 
-class _Mailbox(Generic[T]):
+class _Mailbox[T]:
     def __init__(self) -> None:
         # Unlike other queues, this one may be filled from a signal handler.
         self._items: SimpleQueue[T] = SimpleQueue()

@@ -25,7 +25,7 @@ from ._records import Headers, Json, Key, Record
 from ._runners import ExecutorRunner, ThreadRunner, watching_leases
 from ._schedules import ScheduleCalls
 from ._signals import on_stop_signal
-from ._streams import BaseStream, Folded, State, StreamAck, Version
+from ._streams import BaseStream, Folded, StreamAck, Version
 from ._subscription import Subscription
 from ._topics import Ack, BaseLater, Enqueued, Topics, delivery_time
 from ._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
@@ -91,7 +91,7 @@ class Stream(BaseStream):
         """
         return _Records(self._reader(after, from_, last, before, follow, Limits(stop, timeout_ms)))
 
-    def fold(
+    def fold[State](
         self,
         step: Callable[[State, Any], State],
         initial: State,
@@ -151,7 +151,7 @@ class Client(ScheduleCalls):
         self._setup_warnings = SetupWarnings(self._transport)
         self._topics = Topics(self._transport, self._producers)
 
-    def __enter__(self) -> "Client":
+    def __enter__(self) -> Client:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -116,7 +116,7 @@ def _logging_failure(name: str, job: Job) -> Iterator[None]:
     """A listener's SystemExit or CancelledError must end neither the event loop nor the task of the listeners."""
     try:
         yield
-    except (KeyboardInterrupt, GeneratorExit):
+    except KeyboardInterrupt, GeneratorExit:
         raise
     except BaseException:
         logger.exception("%s failed for job %s of %s.", name, job.id, job.topic)

@@ -1,6 +1,5 @@
 """Jobs, and how the end of a handler becomes a settlement."""
 
-import builtins
 import contextlib
 import inspect
 import threading
@@ -10,7 +9,7 @@ from concurrent.futures import Future
 from dataclasses import dataclass
 from multiprocessing.pool import AsyncResult
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from ._errors import LogError, check_range, milliseconds
 from ._new_jobs import PRIORITY_MAX
@@ -161,20 +160,17 @@ class Job(Record):
 
 Handler = Callable[[Job], object]
 #: The argument of a handler: a job, or the batch of a subscription.
-_Input = TypeVar("_Input")
-WaitFor = Callable[[_Input, object], Awaitable[object]]
+type WaitFor[Input] = Callable[[Input, object], Awaitable[object]]
 
 #: Besides awaitables, these results stand for work that is not done yet.
 _DEFERRED = (Future, AsyncResult, GeneratorType, AsyncGeneratorType)
 _PLAIN = frozenset((type(None), bool, int, float, str, bytes))
 #: Deferred work is found inside this many levels of collections. A result may be large, or contain itself.
 _NESTING_MAX = 2
-#: Python 3.10 has no exception groups.
-_GROUP: Any = getattr(builtins, "BaseExceptionGroup", ())
 
 
-async def call_handler(
-    handler: Callable[[_Input], object], given: _Input, wait_for: WaitFor[_Input]
+async def call_handler[Input](
+    handler: Callable[[Input], object], given: Input, wait_for: WaitFor[Input]
 ) -> tuple[object, BaseException | None]:
     """Call a handler, and wait for the deferred work that it returns. Return the result, or the exception of either."""
     try:
@@ -187,7 +183,7 @@ def _is_deferred(value: object) -> bool:
     return type(value) not in _PLAIN and (isinstance(value, _DEFERRED) or inspect.isawaitable(value))
 
 
-async def _resolve(given: _Input, value: object, wait_for: WaitFor[_Input], depth: int) -> object:
+async def _resolve[Input](given: Input, value: object, wait_for: WaitFor[Input], depth: int) -> object:
     """Replace deferred work with its result, also inside collections."""
     if _is_deferred(value):
         result = await wait_for(given, value)
@@ -274,7 +270,7 @@ def _wishes_of(retry: Retry) -> Json:
 
 def _decision_in(error: Any) -> Reject | Retry | None:
     """Return the handler's decision. In a group of nothing but decisions, `Reject` wins, and then the longest delay."""
-    if not isinstance(error, _GROUP):
+    if not isinstance(error, BaseExceptionGroup):
         return error if isinstance(error, (Reject, Retry)) else None
     decisions = [_decision_in(member) for member in error.exceptions]
     if None in decisions:

@@ -32,7 +32,7 @@ class _Producer:
     #: The total length in seconds of the client's pauses before this producer's last append.
     pauses: float = 0.0
 
-    def diverged(self, pauses: float) -> "_Producer":
+    def diverged(self, pauses: float) -> _Producer:
         """Return a successor whose numbers no clone uses.
 
         Each id needs a row in the partition, so only the first pause, which is the usual time of a snapshot, gets a new

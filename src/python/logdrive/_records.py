@@ -28,7 +28,7 @@ def _create_encoder() -> Callable[[Any, int], Iterable[str]]:
         accelerator: Callable[[Any, int], Iterable[str]] = vars(json.encoder)["c_make_encoder"](
             None, encoder.default, json.encoder.encode_basestring, None, ":", ",", False, False, False
         )
-    except (KeyError, TypeError):
+    except KeyError, TypeError:
         return lambda value, _indent: encoder.iterencode(value)
     return accelerator
 
@@ -77,7 +77,7 @@ class _RepeatedHeaders(dict[str, str | bytes]):
         super().__init__((row["key"], _get_content(row, "value")) for row in rows)
         self._rows = rows
 
-    def copy(self) -> "_RepeatedHeaders":
+    def copy(self) -> _RepeatedHeaders:
         return copy.copy(self)
 
     def __or__(self, other: Any) -> Any:
@@ -126,7 +126,7 @@ class Record:
             text = self._fields.get("value", "")
             try:
                 value, end = _scan(text, 0)
-            except (StopIteration, ValueError):
+            except StopIteration, ValueError:
                 end = -1
             self._value = value if end == len(text) else self._parse_data()
         return self._value

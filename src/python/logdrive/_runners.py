@@ -154,7 +154,7 @@ class ExecutorRunner:
 
     def kill(self) -> None:
         """Kill a pool's processes. One that holds the GIL would not notice the end of its parent."""
-        # The public kill_workers() needs Python 3.14, and takes a lock that a signal handler must not wait for.
+        # The public kill_workers() takes a lock that a signal handler must not wait for.
         for process in list((getattr(self._executor, "_processes", None) or {}).values()):
             with contextlib.suppress(ProcessLookupError, ValueError):
                 process.kill()

@@ -5,11 +5,9 @@ the synchronous client blocks instead, so they run to their end without an event
 """
 
 from collections.abc import Coroutine, Mapping
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol
 
 from ._addresses import Address, Dialer, Trust
-
-T = TypeVar("T")
 
 
 class Attempt(NamedTuple):
@@ -42,7 +40,7 @@ class Pool(Protocol):
     async def close(self) -> None: ...
 
 
-class Mailbox(Protocol[T]):
+class Mailbox[T](Protocol):
     def put(self, item: T) -> None: ...
 
     async def get(self, timeout: float | None = None) -> T | None:

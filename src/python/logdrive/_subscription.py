@@ -5,7 +5,7 @@ import contextlib
 from collections.abc import Callable, Generator, Iterator
 from concurrent.futures import Future
 from multiprocessing.pool import AsyncResult
-from typing import Any, TypeVar
+from typing import Any
 
 from ._batch_runner import Batch, BatchRunner
 from ._batches import BatchSize, batch_size
@@ -13,8 +13,6 @@ from ._blocking import run
 from ._jobs import unfinished
 from ._member import Member, failed_earlier
 from ._records import Record
-
-_Item = TypeVar("_Item")
 
 
 class Subscription:
@@ -27,7 +25,7 @@ class Subscription:
     def __init__(self, member: Member) -> None:
         self._member = member
 
-    def __enter__(self) -> "Subscription":
+    def __enter__(self) -> Subscription:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -64,7 +62,7 @@ class Subscription:
             for records in batches:
                 run(runner.handle(records))
 
-    def _items(self, size: BatchSize | None) -> Generator[Any, None, None]:
+    def _items(self, size: BatchSize | None) -> Generator[Any]:
         self._member.join(size)
         # An unfinished iterator is closed too late in the interpreter's shutdown to wait for a thread.
         atexit.register(self.close)
@@ -92,14 +90,14 @@ async def _wait_for(_batch: Batch, result: object) -> object:
     raise unfinished(result)
 
 
-class _Loop(Iterator[_Item]):
+class _Loop[Item](Iterator[Item]):
     """Unlike its generator, this does not report a normal end after an exception."""
 
-    def __init__(self, items: Generator[_Item, None, None]) -> None:
+    def __init__(self, items: Generator[Item]) -> None:
         self._items = items
         self._has_failed = False
 
-    def __next__(self) -> _Item:
+    def __next__(self) -> Item:
         try:
             return next(self._items)
         except StopIteration:

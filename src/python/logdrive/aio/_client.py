@@ -19,7 +19,7 @@ from .._queue_setup import QueueSetup, SetupWarnings
 from .._queues import JobRef, OnProgress
 from .._readers import Limits, MissedDeletions, OnMissedDeletions, Reader, ReadLevel, Start, partition_reader
 from .._records import Headers, Json, Key, NewRecord, Record, check_batch
-from .._streams import BaseStream, Folded, State, StreamAck, Version
+from .._streams import BaseStream, Folded, StreamAck, Version
 from .._topics import Ack, BaseLater, Enqueued, Topics, delivery_time
 from .._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
 from .._undecodable import OnUndecodable, screen_for
@@ -94,7 +94,7 @@ class Stream(BaseStream):
         """Yield the records after an offset or a saved cursor, then new ones until the stream is closed or deleted."""
         return self._iterate(self._reader(after, from_, last, before, follow, Limits(stop, timeout_ms)))
 
-    async def fold(
+    async def fold[State](
         self,
         step: Callable[[State, Any], State],
         initial: State,
@@ -148,7 +148,7 @@ class Client(ScheduleCalls):
         self._consumers: weakref.WeakSet[Subscription | Supervisor] = weakref.WeakSet()
         self._reads: weakref.WeakSet[Records] = weakref.WeakSet()
 
-    async def __aenter__(self) -> "Client":
+    async def __aenter__(self) -> Client:
         return self
 
     async def __aexit__(self, *_: object) -> None:

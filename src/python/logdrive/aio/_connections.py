@@ -41,7 +41,7 @@ class SessionPool:
         self._in_flight[session] += 1
         try:
             return await self._send(session, attempt)
-        except (aiohttp.ClientError, OSError, asyncio.TimeoutError) as error:
+        except (TimeoutError, aiohttp.ClientError, OSError) as error:
             # A network that has silently dropped this connection has probably dropped the others.
             if session is self._current:
                 self._current = None

@@ -61,7 +61,7 @@ class Records(AsyncIterator[Record]):
         try:
             records = await self._reader.next_records()
             self._page = None if records is None else iter(records)
-        except (KeyboardInterrupt, SystemExit):
+        except KeyboardInterrupt, SystemExit:
             self._reader.was_interrupted = True
             raise
         except Exception as error:

@@ -45,7 +45,7 @@ class _SharedLimits(Limits):
         else:
             try:
                 await asyncio.wait_for(self._polls.acquire(), self._deadline - time.monotonic())
-            except asyncio.TimeoutError:
+            except TimeoutError:
                 raise self._timeout("result") from None
         try:
             yield

@@ -4,10 +4,10 @@ import asyncio
 import inspect
 from collections import deque
 from collections.abc import Coroutine
-from typing import Any, Generic
+from typing import Any
 
 from .._addresses import Address, Trust
-from .._runtime import Mailbox, Pool, T, Task
+from .._runtime import Mailbox, Pool, Task
 from ._connections import SessionPool
 
 #: The event loop keeps only weak references to its tasks.
@@ -21,8 +21,8 @@ def start_task(name: str, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]
     return task
 
 
-class _Mailbox(Generic[T]):
-    """Unlike `wait_for(queue.get())` before Python 3.12, this loses neither an item nor a cancellation."""
+class _Mailbox[T]:
+    """A timeout loses neither an item nor a cancellation."""
 
     def __init__(self) -> None:
         self._items: deque[T] = deque()

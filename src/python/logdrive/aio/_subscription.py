@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from .._batch_runner import Batch, BatchRunner
 from .._batches import BatchSize, batch_size
@@ -12,8 +12,6 @@ from .._member import Member, failed_earlier
 from .._records import Record
 from ._handover import Handover
 from ._tasks import wait_for_result
-
-_Item = TypeVar("_Item")
 
 
 class Subscription:
@@ -39,7 +37,7 @@ class Subscription:
         self._was_wait_canceled = False
         self._has_failed = False
 
-    async def __aenter__(self) -> "Subscription":
+    async def __aenter__(self) -> Subscription:
         self._is_in_block = True
         return self
 
@@ -155,7 +153,7 @@ class Subscription:
         raise StopAsyncIteration
 
 
-class _Loop(AsyncIterator[_Item]):
+class _Loop[Item](AsyncIterator[Item]):
     """One loop over a subscription. As with a generator, it has ended when nothing refers to it."""
 
     def __init__(self, subscription: Subscription, size: BatchSize | None) -> None:
@@ -167,11 +165,11 @@ class _Loop(AsyncIterator[_Item]):
         with contextlib.suppress(RuntimeError):
             self._owner = asyncio.current_task()
 
-    async def __anext__(self) -> _Item:
+    async def __anext__(self) -> Item:
         if self._number is None:
             self._number = self._subscription._begin_loop(self._owner, self._size)
         try:
-            item: _Item = await self._subscription._next()
+            item: Item = await self._subscription._next()
             return item
         finally:
             # The traceback of a cancellation must not keep the loop alive.

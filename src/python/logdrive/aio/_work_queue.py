@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 class Queue:
     """A work queue and its topic, from `Client.queue`. The client's calls of the same names describe the arguments."""
 
-    def __init__(self, client: "Client", name: str, setup: QueueSetup) -> None:
+    def __init__(self, client: Client, name: str, setup: QueueSetup) -> None:
         self.name = name
         self._setup = setup
         self._client = client
