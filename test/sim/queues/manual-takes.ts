@@ -12,7 +12,7 @@ import { JOB_DELAY_MS_MAX } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members, SESSION_MS, type Work } from '../groups/members.ts';
-import { changeOf, firstSteps } from '../invariants/queue-rules.ts';
+import { changeOf, firstSteps, tokenOf } from '../invariants/queue-rules.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';
 import { repeat } from '../regions/applications/application.ts';
 import type { Workload, WorkloadContext, WorkloadRun } from '../workloads/workload.ts';
@@ -96,7 +96,7 @@ class Transcripts implements WorkloadRun {
     if (change.kind !== 'take' && change.kind !== 'settle') return;
     for (const offset of offsetsOf(change.ranges)) {
       const [story, before] = [this.#storyAt(offset), step.before.get(QUEUE)!.find(offset)];
-      if (change.kind === 'take') story.expected.set(step.index, { ...story.counts });
+      if (change.kind === 'take') story.expected.set(tokenOf(step), { ...story.counts });
       if (change.kind === 'take' || before?.grant !== change.grant || before.reason !== undefined) continue;
       const { kind } = change.settlement;
       if (['ack', 'complete', 'refuse', 'discard'].includes(kind)) story.end = story.asked.get(change.grant) as End;

@@ -8,7 +8,7 @@ import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { TOLERATED_DRIFT, TOLERATED_RATIO } from '../faults/process-faults.ts';
 import { Members, SESSION_MS, type Work } from '../groups/members.ts';
-import { changeOf, firstSteps } from '../invariants/queue-rules.ts';
+import { changeOf, firstSteps, tokenOf } from '../invariants/queue-rules.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';
 import type { Workload, WorkloadContext, WorkloadRun } from '../workloads/workload.ts';
 import type { QueueStep } from '../world/observer.ts';
@@ -100,7 +100,7 @@ class Crawls implements WorkloadRun {
   #applied(group: number, step: QueueStep): void {
     const change = changeOf(step);
     for (const offset of change.kind === 'take' ? offsetsOf(change.ranges) : [])
-      this.#leasedMs.set(`${group} ${offset} ${step.index}`, step.timeMs);
+      this.#leasedMs.set(`${group} ${offset} ${tokenOf(step)}`, step.timeMs);
   }
 
   #started(own: SimClient, key: string | undefined, leasedMs: number): void {
