@@ -1,13 +1,17 @@
 /** The Access screen: users with their tokens, token issuers, and the audit log. */
+
 import type { JSX } from 'preact';
 import { useEffect, useMemo } from 'preact/hooks';
 import { textIn } from '../base/record-json.ts';
 import { type Client, type IssuerSettings, LogError, type Rights, type UserInfo } from '../client/browser.ts';
+import { Action } from './action.tsx';
 import { dateTime } from './format.ts';
-import { usePolled } from './polled.ts';
+import { changed } from './outcome.tsx';
+import { usePolled } from './query.ts';
 import { RecordFeed } from './record-feed.ts';
 import type { Session } from './session.ts';
-import { Action, Alert, Facts, Heading, Table } from './ui.tsx';
+import { Table } from './table.tsx';
+import { Alert, Facts, Heading } from './ui.tsx';
 
 const AGAIN_MS = 10_000;
 const AUDIT_TOPIC = '.audit';
@@ -36,7 +40,8 @@ function rightsText(rights: Rights): string {
 
 function All({ client }: Pick<Session, 'client'>): JSX.Element {
   const { admin } = client;
-  const { value, problem, refresh } = usePolled(
+  const { value, problem } = usePolled(
+    ['access'],
     async (signal) => {
       const users: UserInfo[] = [];
       const issuers: IssuerSettings[] = [];
@@ -45,13 +50,14 @@ function All({ client }: Pick<Session, 'client'>): JSX.Element {
       return { users, issuers };
     },
     AGAIN_MS,
-    [client],
   );
   return (
     <>
       <Alert text={problem} />
       <Table
         label="Users"
+        rowKey={({ name }) => name}
+        problem={problem}
         rows={value?.users}
         empty="There are no users. The setting auth.anonymous gives clients either full access or none."
         columns={[
@@ -67,9 +73,10 @@ function All({ client }: Pick<Session, 'client'>): JSX.Element {
                   {usedAtMs == null ? 'not used since the nodes started' : `last used ${dateTime(usedAtMs)}`}{' '}
                   <Action
                     label="Delete"
-                    isDestructive
-                    question={`Programs that use token ${id} of ${name} are logged out immediately.`}
-                    run={() => admin.deleteToken(name, id).then(refresh)}
+                    plan={async () => ({
+                      effect: `Programs that use token ${id} of ${name} are logged out immediately.`,
+                      run: () => admin.deleteToken(name, id).then(() => changed(`Deleted token ${id} of ${name}.`)),
+                    })}
                   />
                 </div>
               )),
@@ -78,6 +85,8 @@ function All({ client }: Pick<Session, 'client'>): JSX.Element {
       />
       <Table
         label="Token issuers"
+        rowKey={({ name }) => name}
+        problem={problem}
         rows={value?.issuers}
         empty="There are no token issuers."
         columns={[
@@ -92,7 +101,7 @@ function All({ client }: Pick<Session, 'client'>): JSX.Element {
 }
 
 function Audit({ client }: Pick<Session, 'client'>): JSX.Element {
-  const { value: isRecorded, problem } = usePolled((signal) => hasAudit(client, signal), AGAIN_MS, [client]);
+  const { value: isRecorded, problem } = usePolled(['has audit'], (signal) => hasAudit(client, signal), AGAIN_MS);
   return (
     <section class="card">
       <h2>Audit log</h2>

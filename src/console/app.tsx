@@ -1,8 +1,9 @@
 /** The frame around the screens: navigation, connection status, and global keyboard shortcuts. */
+
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import type { CallerInfo } from '../client/browser.ts';
 import { Access } from './access.tsx';
+import { closeDialog, DialogHost, openDialog } from './dialog.tsx';
 import { zone } from './format.ts';
 import { Groups } from './groups.tsx';
 import { Jump } from './jump.tsx';
@@ -10,14 +11,15 @@ import { keysNow, useKeys } from './keys.ts';
 import { Login } from './login.tsx';
 import { Nodes } from './nodes.tsx';
 import { Outboxes } from './outboxes.tsx';
+import { OutcomeNotice } from './outcome.tsx';
 import { Overview } from './overview.tsx';
-import { usePolled } from './polled.ts';
+import { usePolled } from './query.ts';
 import { Queues } from './queues.tsx';
 import { linkTo, route } from './route.ts';
 import { Schedules } from './schedules.tsx';
 import { connection, loginReason, logOut, lostAtMs, type Session } from './session.ts';
 import { Topics } from './topics.tsx';
-import { Action, Alert, Dialog, Heading } from './ui.tsx';
+import { Alert, Heading } from './ui.tsx';
 
 interface Screen {
   readonly title: string;
@@ -54,17 +56,17 @@ const CALLER_MS = 10_000;
 const NOT_KNOWN_YET: CallerInfo = { name: '', kind: 'anonymous', monitor: true };
 
 function Frame({ client }: Pick<Session, 'client'>): JSX.Element {
-  const asked = usePolled((signal) => client.admin.whoami({ signal }), CALLER_MS, [client]);
+  const asked = usePolled(['whoami'], (signal) => client.admin.whoami({ signal }), CALLER_MS);
   const { value: caller = NOT_KNOWN_YET } = asked;
   const now = { client, caller };
-  const [dialog, setDialog] = useState<'jump' | 'keys'>();
+  const jump = (): void => openDialog('Jump to', <Jump {...now} screens={SCREENS} />);
+  const listKeys = (): void => openDialog('Keyboard shortcuts', <Shortcuts />);
   const [at = ''] = route.value.path;
   const screen = SCREENS.find((one) => one.at === at);
   useKeys([
-    { key: '/', what: 'jump to a screen, topic, group or queue', run: () => setDialog('jump') },
-    { key: '?', what: 'list the shortcuts', run: () => setDialog('keys') },
+    { key: '/', what: 'jump to a screen, topic, group or queue', run: jump },
+    { key: '?', what: 'list the shortcuts', run: listKeys },
   ]);
-  const close = (): void => setDialog(undefined);
   return (
     <>
       <nav class="screens" aria-label="Screens">
@@ -76,40 +78,48 @@ function Frame({ client }: Pick<Session, 'client'>): JSX.Element {
         ))}
         <span class="quiet">Times are in UTC{zone()}</span>
       </nav>
-      <main>
+      <main tabIndex={-1} class={lostAtMs.value === undefined ? '' : 'stale'}>
         <div class="top">
-          <button type="button" onClick={() => setDialog('jump')}>
+          <button type="button" onClick={jump}>
             Jump to… <kbd>/</kbd>
           </button>
-          <button type="button" class="shortcuts" aria-label="Keyboard shortcuts" onClick={() => setDialog('keys')}>
+          <button type="button" class="shortcuts" aria-label="Keyboard shortcuts" onClick={listKeys}>
             <kbd>?</kbd>
           </button>
           <span>{caller.name}</span>
-          {caller.kind !== 'anonymous' && <Action label="Log out" run={logOut} />}
+          {caller.kind !== 'anonymous' && (
+            <button type="button" onClick={logOut}>
+              Log out
+            </button>
+          )}
         </div>
         <Connection client={client} />
         {screen === undefined && <Heading title="Page not found" />}
         {(at === '' || asked.value !== undefined) && screen?.show(now)}
         {asked.value === undefined && <Alert text={asked.problem} />}
       </main>
-      {dialog === 'jump' && <Jump {...now} screens={SCREENS} onClose={close} />}
-      {dialog === 'keys' && (
-        <Dialog title="Keyboard shortcuts" onClose={close}>
-          <dl class="facts">
-            {keysNow().map(({ key, what }) => (
-              <div key={key}>
-                <dt>
-                  <kbd>{key === ' ' ? 'space' : key}</kbd>
-                </dt>
-                <dd>{what}</dd>
-              </div>
-            ))}
-          </dl>
-          <button type="button" onClick={close}>
-            Close
-          </button>
-        </Dialog>
-      )}
+      <OutcomeNotice />
+      <DialogHost />
+    </>
+  );
+}
+
+function Shortcuts(): JSX.Element {
+  return (
+    <>
+      <dl class="facts">
+        {keysNow().map(({ key, what }) => (
+          <div key={key}>
+            <dt>
+              <kbd>{key === ' ' ? 'space' : key}</kbd>
+            </dt>
+            <dd>{what}</dd>
+          </div>
+        ))}
+      </dl>
+      <button type="button" onClick={closeDialog}>
+        Close
+      </button>
     </>
   );
 }

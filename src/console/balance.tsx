@@ -1,9 +1,13 @@
 /** Balancing on the Nodes screen: the preview of a run, and the moves in progress. */
+
 import type { JSX } from 'preact';
 import type { BalancePlan, BalanceStatus, Client } from '../client/browser.ts';
+import { Action } from './action.tsx';
 import { count, counted, duration, size } from './format.ts';
-import { usePolled } from './polled.ts';
-import { Action, Alert, type Column, Table } from './ui.tsx';
+import { changed } from './outcome.tsx';
+import { usePolled } from './query.ts';
+import { type Column, Table } from './table.tsx';
+import { Alert } from './ui.tsx';
 
 /** The poll interval of the preview is long, because a plan can cost a node seconds of CPU time. */
 const PLAN_AGAIN_MS = 60_000;
@@ -13,24 +17,23 @@ type PlannedNode = BalancePlan['nodes'][number];
 interface BalanceProps {
   readonly client: Client;
   readonly status: BalanceStatus;
-  readonly refresh: () => void;
 }
 
-export function BalanceActions({ client, status, refresh }: BalanceProps): JSX.Element {
+export function BalanceActions({ client, status }: BalanceProps): JSX.Element {
   const { admin } = client;
   return (
     <div class="buttons">
       <Action
         label="Balance"
-        isDisabled={status.isRunning}
+        obstacle={status.isRunning ? 'A run is in progress.' : undefined}
         question={<Preview client={client} />}
-        run={() => admin.startBalance().then(refresh)}
+        run={() => admin.startBalance().then(() => changed('Balancing has started.'))}
       />
       {!status.isDone && (
         <Action
           label="Stop"
           question="Completed moves are kept and the others are canceled, except moves off a removed or emptied node."
-          run={() => admin.stopBalance().then(refresh)}
+          run={() => admin.stopBalance().then(() => changed('Balancing has been stopped.'))}
         />
       )}
     </div>
@@ -49,11 +52,23 @@ const PLAN_COLUMNS: readonly Column<PlannedNode>[] = [
 ];
 
 function Preview({ client }: Pick<BalanceProps, 'client'>): JSX.Element {
-  const { value: plan, problem } = usePolled((signal) => client.admin.planBalance({ signal }), PLAN_AGAIN_MS, [client]);
+  const { value: plan, problem } = usePolled(
+    ['balance plan'],
+    (signal) => client.admin.planBalance({ signal }),
+    PLAN_AGAIN_MS,
+    { isDetail: true },
+  );
   if (problem !== undefined) return <Alert text={problem} />;
   return (
     <>
-      <Table label="Before and after" columns={PLAN_COLUMNS} rows={plan?.nodes} empty="There are no nodes." />
+      <Table
+        label="Before and after"
+        rowKey={({ node }) => node}
+        problem={problem}
+        columns={PLAN_COLUMNS}
+        rows={plan?.nodes}
+        empty="There are no nodes."
+      />
       {plan && <p>{summaryOf(plan)}</p>}
     </>
   );
@@ -77,7 +92,7 @@ const MOVE_COLUMNS: readonly Column<BalanceStatus['moves'][number]>[] = [
   },
 ];
 
-export function Moves({ status }: Pick<BalanceProps, 'status'>): JSX.Element {
+export function Moves({ status, problem }: { status: BalanceStatus; problem: string | undefined }): JSX.Element {
   const { isRunning, movesLeft, bytesLeft, bytesPerSecond, waitsFor, moves } = status;
   const left =
     movesLeft == null || bytesLeft == null ? '' : `: ${counted(movesLeft, 'move')} and ${size(bytesLeft)} left`;
@@ -86,7 +101,14 @@ export function Moves({ status }: Pick<BalanceProps, 'status'>): JSX.Element {
     <>
       <p>{`${isRunning ? 'Balancing' : 'Moving replicas'}${left}${rate}.`}</p>
       <Alert text={waitsFor && `Waiting: ${waitsFor}`} />
-      <Table label="Moves" columns={MOVE_COLUMNS} rows={moves} empty="No move is in progress." />
+      <Table
+        label="Moves"
+        rowKey={({ topic, partition }) => `${topic}/${partition}`}
+        problem={problem}
+        columns={MOVE_COLUMNS}
+        rows={moves}
+        empty="No move is in progress."
+      />
     </>
   );
 }

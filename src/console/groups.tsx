@@ -1,17 +1,21 @@
 /** The Groups screen: consumer groups with their members, positions and lag. */
+
 import pLimit from 'p-limit';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { GroupInfo, PositionUpdate, StartAt } from '../client/browser.ts';
+import type { GroupInfo } from '../client/browser.ts';
+import { Action, type Entered, type Plan } from './action.tsx';
 import { Chart } from './chart.tsx';
 import { count, counted, duration } from './format.ts';
 import { GroupFailures } from './group-failures.tsx';
-import { useList, usePolled } from './polled.ts';
-import { may } from './rights.ts';
+import { changed } from './outcome.tsx';
+import { useList, usePolled } from './query.ts';
+import { may, maySeeAll } from './rights.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
 import { startOf } from './start-place.ts';
-import { Action, Alert, Heading, hasText, NameFilter, State, Table, Time } from './ui.tsx';
+import { Table } from './table.tsx';
+import { Alert, Heading, hasText, NameFilter, State, Time } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
 /** The time span of the lag chart, whose samples are collected only while the page is open. */
@@ -24,9 +28,9 @@ export function Groups(now: Session): JSX.Element {
   return name === undefined ? <List {...now} /> : <Group key={name} {...now} name={name} />;
 }
 
-function List({ client }: Session): JSX.Element {
+function List({ client, caller }: Session): JSX.Element {
   const [text, setText] = useState('');
-  const { value, problem } = useList((signal) => client.admin.listGroups({ signal }), [client]);
+  const { value, problem } = useList(['groups'], (signal) => client.admin.listGroups({ signal }));
   return (
     <>
       <Heading title="Groups">
@@ -35,8 +39,13 @@ function List({ client }: Session): JSX.Element {
       <Alert text={problem} />
       <Table
         label="Consumer groups and locks"
+        rowKey={({ group }) => group}
+        problem={problem}
+        filter={text}
         rows={value?.filter(({ group }) => hasText(group, text))}
-        empty={text === '' ? 'There are no consumer groups yet.' : 'No group matches the filter.'}
+        empty={
+          maySeeAll(caller) ? 'There are no consumer groups yet.' : 'There are no consumer groups that you may see.'
+        }
         columns={[
           { title: 'Name', cell: ({ group }) => <a href={linkTo(['groups', group])}>{group}</a> },
           { title: 'Kind', cell: ({ kind }) => kind },
@@ -58,9 +67,10 @@ function List({ client }: Session): JSX.Element {
 /** The list of groups has no lag, so each visible row loads its own. The rows take turns to spread the load. */
 function LagCell({ client, group }: Pick<Session, 'client'> & { group: string }): JSX.Element {
   const { value, problem } = usePolled(
+    ['group lag', group],
     (signal) => limitLagRequests(() => client.admin.describeGroup(group, { details: true, signal })),
     LIST_LAG_MS,
-    [client, group],
+    { isDetail: true },
   );
   if (problem !== undefined) return <span title={problem}>unknown</span>;
   if (value === undefined) return <span class="quiet">…</span>;
@@ -90,10 +100,10 @@ function oldest({ partitions }: GroupInfo): string {
 }
 
 function Group({ client, caller, name }: Session & { name: string }): JSX.Element {
-  const { value, problem, refresh } = usePolled(
+  const { value, problem } = usePolled(
+    ['group', name],
     (signal) => client.admin.describeGroup(name, { details: true, signal }),
     AGAIN_MS,
-    [client, name],
   );
   const [lags, setLags] = useState<readonly Lag[]>([]);
   useEffect(() => {
@@ -119,6 +129,8 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
       )}
       <Table
         label="Members"
+        rowKey={({ consumer }) => consumer}
+        problem={problem}
         rows={value?.consumers}
         empty="The group has no members."
         columns={[
@@ -139,6 +151,8 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
       {value?.kind === 'group' && (
         <Table
           label="Partitions"
+          rowKey={({ topic, partition }) => `${topic}/${partition}`}
+          problem={problem}
           rows={value.partitions}
           empty="The group has no positions in topics that you may see."
           columns={[
@@ -164,16 +178,23 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
       {value && mayUse && (
         <p class="buttons">
           {topics.map((topic) => (
-            <Move key={topic} client={client} group={value} topic={topic} refresh={refresh} />
+            <Move key={topic} client={client} group={value} topic={topic} />
           ))}
           {value.kind === 'group' && (
             <Action
               label="Delete group"
-              question={`This deletes ${counted(value.partitions.filter(({ next }) => next != null).length, 'saved position')}. Consumers that rejoin start as a new group.`}
-              typed={name}
-              run={async () => {
-                await client.admin.deleteGroup(name);
-                goTo(['groups']);
+              plan={async (_, signal) => {
+                const { partitions } = await client.admin.describeGroup(name, { signal });
+                const positions = counted(partitions.filter(({ next }) => next != null).length, 'saved position');
+                return {
+                  effect: `This deletes ${positions}. Consumers that rejoin start as a new group.`,
+                  typed: name,
+                  run: async () => {
+                    await client.admin.deleteGroup(name);
+                    goTo(['groups']);
+                    return changed(`Deleted the group ${name}.`);
+                  },
+                };
               }}
             />
           )}
@@ -221,52 +242,37 @@ function inSteps(lags: readonly Lag[]): readonly (number | null)[] {
 interface MoveProps extends Pick<Session, 'client'> {
   readonly group: GroupInfo;
   readonly topic: string;
-  readonly refresh: () => void;
 }
 
 /** Previews a reset of positions. Saving it fails if the positions have changed since the preview. */
-function Move({ client, group, topic, refresh }: MoveProps): JSX.Element {
-  const [planned, setPlanned] = useState<readonly PositionUpdate[]>();
-  const plan = async (to: StartAt): Promise<readonly PositionUpdate[]> => {
-    const { partitions } = await client.admin.resetGroup(group.group, { topic, to, dryRun: true });
-    return partitions.map(({ partition, from = null, to: next }) => ({ topic, partition, next, ifWas: from }));
+function Move({ client: { admin }, group, topic }: MoveProps): JSX.Element {
+  const plan = async ({ to = '' }: Entered, signal: AbortSignal): Promise<Plan> => {
+    const { partitions } = await admin.resetGroup(group.group, { topic, to: startOf(to), dryRun: true, signal });
+    const planned = partitions.map(({ partition, from = null, to: next }) => ({ topic, partition, next, ifWas: from }));
+    return {
+      effect: (
+        <ul>
+          {planned.map(({ partition, next, ifWas }) => (
+            <li key={partition}>
+              Partition {partition}: from {ifWas == null ? 'none' : count(ifWas)} to {count(next)}
+            </li>
+          ))}
+        </ul>
+      ),
+      run: () =>
+        admin
+          .savePositions(group.group, planned)
+          .then(() => changed(`Saved ${counted(planned.length, 'position')} in ${topic}.`)),
+    };
   };
-  if (planned === undefined) {
-    return (
-      <Action
-        label={`Reset positions in ${topic}`}
-        isDisabled={group.consumers.length > 0}
-        question="The next step previews the new positions. The group must have no members during the reset."
-        fields={[
-          { name: 'to', label: 'To: earliest, latest, an offset, or a time', value: 'earliest', isRequired: true },
-        ]}
-        run={async ({ to = '' }) => setPlanned(await plan(startOf(to)))}
-      />
-    );
-  }
   return (
-    <section class="card">
-      <h2>New positions in {topic}</h2>
-      <ul>
-        {planned.map(({ partition, next, ifWas }) => (
-          <li key={partition}>
-            Partition {partition}: from {ifWas == null ? 'none' : count(ifWas)} to {count(next)}
-          </li>
-        ))}
-      </ul>
-      <p class="buttons">
-        <Action
-          label="Save positions"
-          run={async () => {
-            await client.admin.savePositions(group.group, planned);
-            setPlanned(undefined);
-            refresh();
-          }}
-        />
-        <button type="button" onClick={() => setPlanned(undefined)}>
-          Cancel
-        </button>
-      </p>
-    </section>
+    <Action
+      label={`Reset positions in ${topic}`}
+      obstacle={group.consumers.length > 0 ? 'Stop the group’s consumers first.' : undefined}
+      fields={[
+        { name: 'to', label: 'To: earliest, latest, an offset, or a time', value: 'earliest', isRequired: true },
+      ]}
+      plan={plan}
+    />
   );
 }

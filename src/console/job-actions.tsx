@@ -4,11 +4,12 @@ import pLimit from 'p-limit';
 import type { JSX } from 'preact';
 import { parseExact } from '../base/json-text.ts';
 import type { JobDetails } from '../client/browser.ts';
+import { Action, type Entered } from './action.tsx';
 import { isFinished } from './job-state.ts';
-import { usePolled } from './polled.ts';
+import { changed, type Outcome, unchanged } from './outcome.tsx';
+import { usePolled } from './query.ts';
 import { may, mayRetry } from './rights.ts';
 import type { Session } from './session.ts';
-import { Action, type Entered } from './ui.tsx';
 
 /** How far a sleeping job's due time may be from its deadline, because workers postpone by a relative delay. */
 const SLEEP_SLACK_MS = 10_000;
@@ -25,42 +26,39 @@ export interface JobRef {
 
 interface JobActionsProps extends Session, Omit<JobRef, 'id'> {
   readonly job: JobDetails;
-  readonly onChanged: () => void;
 }
 
 /** The actions for a row of the postponed jobs, which does not say what its job waits for. */
 export function PostponedActions(props: JobActionsProps): JSX.Element {
   const { client, topic, queue, job } = props;
   const { value } = usePolled(
+    ['postponed job', topic, queue, job.job, job.dueMs, job.error],
     (signal) => limitDetailRequests(() => client.admin.getJob(topic, queue, job.job, { signal })),
     DETAILS_AGAIN_MS,
-    [client, job.job, job.dueMs, job.error],
+    { isDetail: true },
   );
   return <JobActions {...props} job={value?.job === job.job ? { ...value, state: job.state } : job} />;
 }
 
-export function JobActions({ client, caller, topic, queue, job, onChanged }: JobActionsProps): JSX.Element {
+export function JobActions({ client, caller, topic, queue, job }: JobActionsProps): JSX.Element {
   const { admin } = client;
   const { job: id, state, waitsFor } = job;
   const mayWork = may(caller, 'work', topic);
-  /** Refreshes the screen, and fails if the job had left its state before the request arrived. */
-  const expectChange = (changed: number | boolean): void => {
-    onChanged();
-    if (!changed) throw new Error(`Job ${id} is no longer ${state}, so nothing was changed.`);
-  };
-  // A dead job that somebody else has retried meanwhile is kept. The other states change by themselves.
-  const dropped = state === 'dead' ? { job: id, state } : { job: id };
-  const answer = async ({ name = '', value = '' }: Entered): Promise<void> => {
+  const outcomeOf =
+    (verb: string) =>
+    (hasChanged: number | boolean): Outcome =>
+      hasChanged ? changed(`${verb} job ${id}.`) : unchanged(`Job ${id} is no longer ${state}.`);
+  const answer = async ({ name = '', value = '' }: Entered): Promise<Outcome> => {
     await client.admin.run('answerJob', { topic, queue, job: id, name, value: parseAnswer(value) });
-    onChanged();
+    return changed(`Answered “${name}” of job ${id}.`);
   };
   return (
     <>
       {state === 'dead' && mayRetry(caller, topic) && (
-        <Action label="Retry" run={() => admin.redriveQueue(topic, queue, { job: id }).then(expectChange)} />
+        <Action label="Retry" run={() => admin.redriveQueue(topic, queue, { job: id }).then(outcomeOf('Retried'))} />
       )}
       {waitsFor?.kind === 'time' && mayWork && !isSleeping(job) && (
-        <Action label="Run now" run={() => admin.runJob(topic, queue, id).then(expectChange)} />
+        <Action label="Run now" run={() => admin.runJob(topic, queue, id).then(outcomeOf('Ended the delay of'))} />
       )}
       {waitsFor?.kind === 'answer' && mayWork && (
         <Action
@@ -76,9 +74,10 @@ export function JobActions({ client, caller, topic, queue, job, onChanged }: Job
       {!isFinished(state) && mayWork && (
         <Action
           label="Drop"
-          isDestructive
-          question={`This drops 1 job, ${id}. No worker will receive it again. It cannot be undone.`}
-          run={() => admin.dropJobs(topic, queue, dropped).then(expectChange)}
+          plan={async () => ({
+            effect: `This drops 1 ${state} job, ${id}. No worker will receive it again. It cannot be undone.`,
+            run: () => admin.dropJobs(topic, queue, { job: id, state }).then(outcomeOf('Dropped')),
+          })}
         />
       )}
     </>

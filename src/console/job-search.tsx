@@ -1,14 +1,16 @@
 /** Finds the jobs of a queue by id, name or key. */
+
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type ListedJob, LogError } from '../client/browser.ts';
 import { counted } from './format.ts';
 import type { JobRef } from './job-actions.tsx';
 import { jobColumns } from './jobs.tsx';
-import { usePolled } from './polled.ts';
+import { usePolled } from './query.ts';
 import { goTo, linkTo } from './route.ts';
 import { noteError, type Session, textOf } from './session.ts';
-import { Alert, State, Table } from './ui.tsx';
+import { Table } from './table.tsx';
+import { Alert, State } from './ui.tsx';
 
 type QueueRef = Omit<JobRef, 'id'>;
 
@@ -56,6 +58,7 @@ const WITHOUT_NAME = ['NOT_FOUND', 'INVALID'];
 /** Redirects to the job with this name, which needs no scan, or else to the search for it as a key. */
 export function JobOfName({ client, topic, queue, name }: Session & QueueRef & { name: string }): JSX.Element {
   const { value: link, problem } = usePolled(
+    ['job of name', topic, queue, name],
     async (signal) => {
       try {
         const { job } = await client.admin.getJob(topic, queue, { name }, { signal });
@@ -66,7 +69,6 @@ export function JobOfName({ client, topic, queue, name }: Session & QueueRef & {
       }
     },
     RETRY_MS,
-    [client],
   );
   useEffect(() => {
     if (link !== undefined) location.replace(link);
@@ -117,6 +119,8 @@ export function JobsOfKey({ client, topic, queue, jobKey }: Session & QueueRef &
       {jobs.length > 0 && (
         <Table
           label="Jobs of the key"
+          rowKey={({ job }) => job}
+          problem={problem}
           rows={jobs}
           empty=""
           columns={[id!, { title: 'State', cell: ({ state }) => <State name={state} /> }, ...rest]}

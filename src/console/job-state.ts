@@ -2,7 +2,7 @@
 import type { JobDetails, ListedJob } from '../client/browser.ts';
 
 /** Whether a job in this state has left its queue. */
-export function isFinished(state: string): boolean {
+export function isFinished(state: string): state is 'completed' | 'dropped' | 'finished' {
   return state === 'completed' || state === 'dropped' || state === 'finished';
 }
 

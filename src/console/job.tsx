@@ -7,7 +7,7 @@ import { JobActions, type JobRef } from './job-actions.tsx';
 import { Failures, Timeline } from './job-history.tsx';
 import { Progress, Result } from './job-output.tsx';
 import { hasAttemptCount, isFinished, ownKeyOf } from './job-state.ts';
-import { usePolled } from './polled.ts';
+import { usePolled } from './query.ts';
 import { bestView, shownAs } from './record-text.ts';
 import { may } from './rights.ts';
 import { linkTo } from './route.ts';
@@ -28,14 +28,10 @@ const VALUE_CHARS_MAX = 20_000;
 
 export function Job({ topic, queue, id, ...now }: Session & JobRef): JSX.Element {
   const { admin } = now.client;
-  const {
-    value: job,
-    problem,
-    refresh,
-  } = usePolled(
+  const { value: job, problem } = usePolled(
+    ['job', topic, queue, id],
     (signal) => admin.getJob(topic, queue, id, { signal }),
     ({ state }) => POLL_MS[state],
-    [admin],
   );
   const link = new URL(linkTo(['queues', topic, queue, id]), `${location.origin}${location.pathname}`).href;
   return (
@@ -66,7 +62,7 @@ export function Job({ topic, queue, id, ...now }: Session & JobRef): JSX.Element
             {summaryOf(job)}
           </p>
           <div class="buttons">
-            <JobActions {...now} topic={topic} queue={queue} job={job} onChanged={refresh} />
+            <JobActions {...now} topic={topic} queue={queue} job={job} />
             <Copy label="Copy link" text={() => link} />
             {job.record?.encoding === 'utf8' && job.record.key && (
               <a href={linkTo(['queues', topic, queue], { key: job.record.key })}>

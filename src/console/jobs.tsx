@@ -1,14 +1,18 @@
 /** The jobs of a work queue in one state. Dead jobs can be retried or dropped individually or by error. */
+
 import type { JSX } from 'preact';
 import type { JobInfo, JobState, ListedJob } from '../client/browser.ts';
+import { Action } from './action.tsx';
 import { count, counted, duration } from './format.ts';
 import { JobActions, PostponedActions } from './job-actions.tsx';
+import { planDrop, planRetry } from './job-plans.tsx';
 import { hasAttemptCount, ownKeyOf } from './job-state.ts';
-import { useRows } from './polled.ts';
+import { useRows } from './query.ts';
 import { may, mayRetry } from './rights.ts';
 import { linkTo, replaceQuery, route } from './route.ts';
 import type { Session } from './session.ts';
-import { Action, Alert, type Column, State, Table, Time } from './ui.tsx';
+import { type Column, Table } from './table.tsx';
+import { Alert, State, Time } from './ui.tsx';
 
 /** The number of error buttons is limited, because an error that contains an id is unique to its job. */
 const REASONS_MAX = 8;
@@ -17,70 +21,41 @@ interface JobsProps extends Session {
   readonly topic: string;
   readonly name: string;
   readonly state: JobState;
-  /** The number of jobs in this state, in the partitions that responded. */
-  readonly total: number;
-  readonly onChanged: () => void;
 }
 
-export function Jobs({ topic, name, state, total, onChanged, ...now }: JobsProps): JSX.Element {
+export function Jobs({ topic, name, state, ...now }: JobsProps): JSX.Element {
   const { admin } = now.client;
-  const { value, problem, refresh, more } = useRows(
-    (signal) => admin.listJobs(topic, name, { state, signal }),
-    [admin, topic, name, state],
+  const { value, problem, more } = useRows(['jobs', topic, name, state], (signal) =>
+    admin.listJobs(topic, name, { state, signal }),
   );
   const isDead = state === 'dead';
   const Actions = state === 'postponed' ? PostponedActions : JobActions;
   const reason = route.value.query.get('reason') ?? '';
-  const jobs = reason === '' ? value : value?.filter(({ error }) => error?.includes(reason));
+  const jobs = reason === '' ? value : value?.filter(({ error }) => error === reason);
 
   const mayDrop = may(now.caller, 'work', topic);
-  const done = (): void => {
-    refresh();
-    onChanged();
-  };
-  const chosen = reason === '' ? {} : { reason };
-  const listed = jobs?.length ?? 0;
-  // The queue counts jobs by state only, so the count for one error is exact only if the whole list is loaded.
-  const isExact = problem === undefined && (more === undefined || (reason === '' && total >= listed));
-  const affected = more !== undefined && reason === '' ? Math.max(total, listed) : listed;
-  const amount = `${isExact ? '' : 'at least '}${counted(affected, `${state} job`)}`;
-  const which =
-    reason === '' ? (
-      amount
-    ) : (
-      <>
-        {amount} whose error contains “<bdi>{reason}</bdi>”
-      </>
-    );
+  const selection = { admin, topic, queue: name, state, error: reason || undefined };
   const loaded = more === undefined ? '' : ` of the first ${count(value?.length ?? 0)}`;
   return (
     <>
       <Alert text={problem} />
       {isDead && value && <Reasons jobs={value} current={reason} loaded={loaded} />}
-      {listed > 0 && (
+      {value !== undefined && value.length > 0 && (
         <p class="buttons">
           {isDead && mayRetry(now.caller, topic) && (
-            <Action
-              label="Retry all"
-              question={<>This delivers {which} to the workers again.</>}
-              run={() => admin.redriveQueue(topic, name, chosen).then(done)}
-            />
+            <Action label="Retry all" plan={(_, signal) => planRetry(selection, signal)} />
           )}
-          {mayDrop && (
-            <Action
-              label="Drop all"
-              isDestructive
-              question={<>This drops {which}, and any that join them before you confirm. It cannot be undone.</>}
-              run={() => admin.dropJobs(topic, name, { state, ...chosen }).then(done)}
-            />
-          )}
+          {mayDrop && <Action label="Drop all" plan={(_, signal) => planDrop(selection, signal)} />}
         </p>
       )}
       <Table
         label={`Jobs: ${state}`}
+        rowKey={({ job }) => job}
+        problem={problem}
+        filter={reason}
         rows={jobs}
         more={more}
-        empty={reason === '' ? `There are no ${state} jobs.` : `No job${loaded} has this error.`}
+        empty={`There are no ${state} jobs.`}
         columns={[
           ...jobColumns<JobInfo>(topic, name, state),
           ...(TIME_COLUMNS[state] ?? []),
@@ -88,7 +63,7 @@ export function Jobs({ topic, name, state, total, onChanged, ...now }: JobsProps
             title: 'Actions',
             cell: (job) => (
               <span class="buttons">
-                <Actions {...now} topic={topic} queue={name} job={job} onChanged={done} />
+                <Actions {...now} topic={topic} queue={name} job={job} />
               </span>
             ),
           },
@@ -104,9 +79,8 @@ export function FinishedJobs({
   topic,
   name,
 }: Pick<JobsProps, 'client' | 'topic' | 'name'>): JSX.Element {
-  const { value, problem, more } = useRows(
-    (signal) => admin.listJobs(topic, name, { state: 'finished', signal }),
-    [admin, topic, name],
+  const { value, problem, more } = useRows(['jobs', topic, name, 'finished'], (signal) =>
+    admin.listJobs(topic, name, { state: 'finished', signal }),
   );
   const [id, ...rest] = jobColumns<ListedJob>(topic, name, 'finished');
   return (
@@ -114,6 +88,8 @@ export function FinishedJobs({
       <Alert text={problem} />
       <Table
         label="Jobs: finished"
+        rowKey={({ job }) => job}
+        problem={problem}
         rows={value}
         more={more}
         empty="The history has no finished jobs."
@@ -180,24 +156,24 @@ interface ReasonsProps {
   readonly loaded: string;
 }
 
-/** Buttons that filter dead jobs by their most common errors. As on the node, an error matches by substring. */
+/** Buttons that filter dead jobs by their most common errors. */
 function Reasons({ jobs, current, loaded }: ReasonsProps): JSX.Element | null {
   const counts = new Map<string, number>();
   for (const { error = '' } of jobs) counts.set(error, (counts.get(error) ?? 0) + 1);
   counts.delete('');
   const reasons = [...counts].sort(([, a], [, b]) => b - a).slice(0, REASONS_MAX);
-  if (reasons.length === 0) return null;
+  if (reasons.length === 0 && current === '') return null;
   const choose = (reason: string): void => replaceQuery({ state: 'dead', reason });
   return (
     <p class="buttons reasons">
       <button type="button" aria-pressed={current === ''} onClick={() => choose('')}>
         All errors
       </button>
-      {reasons.map(([reason]) => (
+      {reasons.map(([reason, total]) => (
         <button key={reason} type="button" aria-pressed={reason === current} onClick={() => choose(reason)}>
           <bdi>{reason}</bdi>{' '}
           <span class="quiet nowrap">
-            {counted(jobs.filter(({ error }) => error?.includes(reason)).length, 'job')}
+            {counted(total, 'job')}
             {loaded}
           </span>
         </button>

@@ -1,11 +1,13 @@
 /** Finds a screen, a topic, a consumer group or a work queue by a part of its name. */
+
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { closeDialog } from './dialog.tsx';
 import { useOverview } from './overview.tsx';
-import { useList } from './polled.ts';
+import { useList } from './query.ts';
 import { goTo } from './route.ts';
 import type { Session } from './session.ts';
-import { Alert, Dialog } from './ui.tsx';
+import { Alert } from './ui.tsx';
 
 interface Target {
   readonly kind: string;
@@ -18,15 +20,14 @@ const QUEUES_MS = 60_000;
 
 interface JumpProps extends Session {
   readonly screens: readonly { readonly title: string; readonly at: string }[];
-  readonly onClose: () => void;
 }
 
-export function Jump({ screens, onClose, ...now }: JumpProps): JSX.Element {
+export function Jump({ screens, ...now }: JumpProps): JSX.Element {
   const { client } = now;
   const [text, setText] = useState('');
   // The lists load separately, so that the failure of one does not hide the others.
-  const topics = useList((signal) => client.admin.listTopics({ signal }), [client]);
-  const groups = useList((signal) => client.admin.listGroups({ signal }), [client]);
+  const topics = useList(['topics'], (signal) => client.admin.listTopics({ signal }));
+  const groups = useList(['groups'], (signal) => client.admin.listGroups({ signal }));
   const overview = useOverview(now, 0, QUEUES_MS);
   const named: readonly Target[] = [
     ...(topics.value ?? []).map(({ name }) => ({ kind: 'topic', name, path: ['topics', name] })),
@@ -43,11 +44,11 @@ export function Jump({ screens, onClose, ...now }: JumpProps): JSX.Element {
     (a, b) => Number(b.name.toLowerCase().startsWith(wanted)) - Number(a.name.toLowerCase().startsWith(wanted)),
   );
   const go = ({ path }: Target): void => {
-    onClose();
+    closeDialog();
     goTo(path);
   };
   return (
-    <Dialog title="Jump to" onClose={onClose}>
+    <>
       <form
         onSubmit={(event) => {
           event.preventDefault();
@@ -70,6 +71,6 @@ export function Jump({ screens, onClose, ...now }: JumpProps): JSX.Element {
         ))}
       </ul>
       {found.length > SHOWN_MAX && <p class="quiet">{found.length - SHOWN_MAX} more: type more of the name.</p>}
-    </Dialog>
+    </>
   );
 }

@@ -1,12 +1,16 @@
 /** The delayed records of one topic. */
+
 import type { JSX } from 'preact';
 import type { TopicInfo } from '../client/browser.ts';
+import { Action } from './action.tsx';
 import { count, counted } from './format.ts';
-import { usePolled, useRows } from './polled.ts';
+import { changed, unchanged } from './outcome.tsx';
+import { usePolled, useRows } from './query.ts';
 import { may } from './rights.ts';
 import { linkTo } from './route.ts';
 import type { Session } from './session.ts';
-import { Action, Alert, Table, Time } from './ui.tsx';
+import { Table } from './table.tsx';
+import { Alert, Time } from './ui.tsx';
 
 /** Counting means listing, so it stops here. */
 const COUNTED_MAX = 1_000;
@@ -15,6 +19,7 @@ const COUNT_AGAIN_MS = 15_000;
 /** Says how many delayed records a topic has. Its queues do not count them as jobs yet. */
 export function DelayedCount({ client: { admin }, topic }: Session & { topic: string }): JSX.Element {
   const { value, problem } = usePolled(
+    ['delayed count', topic],
     async (signal) => {
       let total = 0;
       for await (const { records } of admin.listLater(topic, { signal })) {
@@ -24,7 +29,6 @@ export function DelayedCount({ client: { admin }, topic }: Session & { topic: st
       return total;
     },
     COUNT_AGAIN_MS,
-    [admin, topic],
   );
   if (problem !== undefined) return <Alert text={`Delayed records cannot be counted: ${problem}`} />;
   // The line is always there, so that a late response does not move the buttons below it.
@@ -37,15 +41,16 @@ export function DelayedCount({ client: { admin }, topic }: Session & { topic: st
 }
 
 export function Later({ client: { admin }, caller, topic: { name } }: Session & { topic: TopicInfo }): JSX.Element {
-  const { value, problem, refresh, more } = useRows(
-    (signal) => admin.listLater(name, { destinations: true, signal }),
-    [admin, name],
+  const { value, problem, more } = useRows(['delayed', name], (signal) =>
+    admin.listLater(name, { destinations: true, signal }),
   );
   return (
     <>
       <Alert text={problem} />
       <Table
         label="Delayed records"
+        rowKey={({ id }) => id}
+        problem={problem}
         rows={value}
         more={more}
         empty="There are no delayed records."
@@ -61,9 +66,13 @@ export function Later({ client: { admin }, caller, topic: { name } }: Session & 
               may(caller, 'append', name) && (
                 <Action
                   label="Cancel delivery"
-                  isDestructive
-                  question={`${counted(records, 'delayed record')} will not be appended. This cannot be undone.`}
-                  run={() => admin.cancelLater(name, id).then(refresh)}
+                  plan={async () => ({
+                    effect: `${counted(records, 'delayed record')} will not be appended. This cannot be undone.`,
+                    run: async () =>
+                      (await admin.cancelLater(name, id))
+                        ? changed(`Canceled ${counted(records, 'delayed record')}.`)
+                        : unchanged('It is too late: the delivery has begun, or was canceled before.'),
+                  })}
                 />
               ),
           },

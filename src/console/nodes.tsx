@@ -1,28 +1,31 @@
 /** The Nodes screen: each node with its health checks, resources and certificate. */
+
 import type { JSX } from 'preact';
 import { describeLag } from '../base/replica-text.ts';
 import type { BalanceStatus, ClusterInfo, Overview, ReplicaLagList } from '../client/browser.ts';
+import { Action } from './action.tsx';
 import { BalanceActions, Moves } from './balance.tsx';
 import { count, counted, dateTime, duration, short, size } from './format.ts';
 import { failedAppends, NodeStatus } from './node-status.tsx';
+import { changed } from './outcome.tsx';
 import { useOverview } from './overview.tsx';
-import { usePolled } from './polled.ts';
+import { usePolled } from './query.ts';
 import { useReplicaLag } from './replica-lag.ts';
 import { maySeeAll } from './rights.ts';
 import type { Session } from './session.ts';
-import { Action, Alert, Facts, Heading } from './ui.tsx';
+import { Alert, Facts, Heading } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
 const WHILE_MOVING_MS = 1_000;
 
 export function Nodes(now: Session): JSX.Element {
   const { client, caller } = now;
-  const cluster = usePolled((signal) => client.admin.cluster({ signal }), AGAIN_MS, [client]);
+  const cluster = usePolled(['cluster'], (signal) => client.admin.cluster({ signal }), AGAIN_MS);
   const overview = useOverview(now, 1, AGAIN_MS);
   const balance = usePolled(
+    ['balance', maySeeAll(caller)],
     async (signal) => (maySeeAll(caller) ? await client.admin.describeBalance({ signal }) : undefined),
     (status) => (status?.isDone === false ? WHILE_MOVING_MS : AGAIN_MS),
-    [client],
   );
   const lag = useReplicaLag(now);
   const status = balance.value;
@@ -35,12 +38,10 @@ export function Nodes(now: Session): JSX.Element {
             Cluster {clusterId}, feature level {featureLevel}, catalog leader {catalogLeader ?? 'none'}
           </p>
         )}
-        {status && caller.admin === true && (
-          <BalanceActions client={client} status={status} refresh={balance.refresh} />
-        )}
+        {status && caller.admin === true && <BalanceActions client={client} status={status} />}
       </Heading>
       <Alert text={cluster.problem ?? overview.problem ?? balance.problem} />
-      {status?.isDone === false && <Moves status={status} />}
+      {status?.isDone === false && <Moves status={status} problem={balance.problem} />}
       {!maySeeAll(caller) && <p class="quiet">Health checks and metrics require the “monitor” permission.</p>}
       <div class="cards wide">
         {nodes.map((node) => (
@@ -58,7 +59,15 @@ export function Nodes(now: Session): JSX.Element {
                   {...(node.state !== 'drained' && {
                     question: `All leaderships of ${node.id} move to other nodes, so that it can be stopped.`,
                   })}
-                  run={() => client.admin.drainNode(node.id, node.state !== 'drained').then(cluster.refresh)}
+                  run={() =>
+                    client.admin
+                      .drainNode(node.id, node.state !== 'drained')
+                      .then(() =>
+                        changed(
+                          `Node ${node.id} ${node.state === 'drained' ? 'may lead partitions again' : 'is giving up its leaderships'}.`,
+                        ),
+                      )
+                  }
                 />
               )
             }

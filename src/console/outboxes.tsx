@@ -1,39 +1,60 @@
 /** The Outboxes screen: prepared transactions that have no verdict yet, which an operator can commit or roll back. */
+
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { PreparedInfo } from '../client/browser.ts';
+import { DELIVERY_WAIT_MS_MAX, type Delivery } from '../protocol/outbox.ts';
+import { Action } from './action.tsx';
 import { count, counted } from './format.ts';
-import { usePolled } from './polled.ts';
-import { may } from './rights.ts';
+import { changed, type Outcome, unchanged } from './outcome.tsx';
+import { usePolled } from './query.ts';
+import { may, maySeeAll } from './rights.ts';
 import type { Session } from './session.ts';
-import { Action, Alert, Heading, hasText, NameFilter, Table, Time } from './ui.tsx';
+import { Table } from './table.tsx';
+import { Alert, Heading, hasText, NameFilter, Time } from './ui.tsx';
 
 const POLL_MS = 5_000;
 /** A node lists at most this many transactions per partition of `.later`. */
 const LISTED_MAX = 1_000;
 
+const COMMITS: Readonly<Record<Delivery, (name: string) => Outcome>> = {
+  delivered: (name) => changed(`Committed ${name}. Its records are in their topics.`),
+  pending: (name) => changed(`Committed ${name}. The arrival of its records is not confirmed yet.`),
+  dropped: (name) =>
+    changed(`Committed ${name}, but records were dropped, because their topic was deleted or their stream is closed.`),
+  repeated: (name) => unchanged(`Another attempt of ${name} was committed before, so no record was appended.`),
+};
+
 export function Outboxes({ client: { admin }, caller }: Session): JSX.Element {
   const [text, setText] = useState('');
-  const {
-    value: list,
-    problem,
-    refresh,
-  } = usePolled((signal) => admin.run('listPrepared', { partial: true }, { signal }), POLL_MS, [admin]);
+  const { value: list, problem } = usePolled(
+    ['prepared'],
+    (signal) => admin.run('listPrepared', { partial: true }, { signal }),
+    POLL_MS,
+  );
   const missing = list?.missing?.[0];
-  // An empty list that is not complete must not read as "no transaction is waiting".
-  const value = missing !== undefined && list?.prepared.length === 0 ? undefined : list?.prepared;
+  const value = list?.prepared;
   const decision = ({ outbox, id, ref, records }: PreparedInfo, verdict: 'commit' | 'rollback'): JSX.Element => (
     <Action
       label={verdict === 'commit' ? 'Commit' : 'Roll back'}
-      isDestructive
-      question={
-        <>
-          This {verdict === 'commit' ? 'appends' : 'discards'} the {counted(records, 'record')} of{' '}
-          <strong>{ref || id}</strong>. Check first that its database transaction{' '}
-          {verdict === 'commit' ? 'has committed' : 'has failed'}: a verdict cannot be undone.
-        </>
-      }
-      run={() => admin.decidePrepared(outbox, id, verdict).then(refresh)}
+      plan={async () => ({
+        effect: (
+          <>
+            This {verdict === 'commit' ? 'appends' : 'discards'} the {counted(records, 'record')} of{' '}
+            <strong>{ref || id}</strong>. Check first that its database transaction{' '}
+            {verdict === 'commit' ? 'has committed' : 'has failed'}: a verdict cannot be undone.
+          </>
+        ),
+        run: async () => {
+          const { delivery = 'pending' } = await admin.run('decide', {
+            outbox,
+            id,
+            verdict,
+            ...(verdict === 'commit' && { waitMs: DELIVERY_WAIT_MS_MAX }),
+          });
+          return verdict === 'commit' ? COMMITS[delivery](ref || id) : changed(`Rolled back ${ref || id}.`);
+        },
+      })}
     />
   );
   return (
@@ -45,8 +66,15 @@ export function Outboxes({ client: { admin }, caller }: Session): JSX.Element {
       {value !== undefined && value.length > 0 && <p class="quiet">{summaryOf(value)}</p>}
       <Table
         label="Undecided transactions"
+        rowKey={({ outbox, id }) => `${outbox}/${id}`}
+        problem={problem ?? missing?.reason}
+        filter={text}
         rows={value?.filter(({ outbox, ref, id }) => hasText(`${outbox} ${ref} ${id}`, text))}
-        empty={text === '' ? 'No transaction is waiting for a verdict.' : 'No listed transaction matches the filter.'}
+        empty={
+          maySeeAll(caller)
+            ? 'No transaction is waiting for a verdict.'
+            : 'No transaction that you may see is waiting for a verdict.'
+        }
         columns={[
           { title: 'Outbox', cell: ({ outbox }) => outbox },
           { title: 'Ref', cell: ({ ref, id }) => <span title={`ID ${id}`}>{ref || id}</span> },

@@ -1,15 +1,17 @@
 /** The Overview screen: the cluster's health, problems and load. */
+
 import type { JSX } from 'preact';
 import type { ClusterInfo, Overview as OverviewAnswer } from '../client/browser.ts';
 import { Chart } from './chart.tsx';
 import { count, counted, duration, rate, short, size } from './format.ts';
 import { failedAppends, NodeStatus } from './node-status.tsx';
-import { type Polled, usePolled } from './polled.ts';
+import { type Polled, usePolled } from './query.ts';
 import { maySeeAll } from './rights.ts';
 import { linkTo } from './route.ts';
 import { merged } from './series.ts';
 import type { Session } from './session.ts';
-import { Alert, Facts, Heading, Table } from './ui.tsx';
+import { Table } from './table.tsx';
+import { Alert, Facts, Heading } from './ui.tsx';
 
 type Problem = OverviewAnswer['problems'][number];
 
@@ -21,17 +23,18 @@ const SIGNS = { error: '✖', warning: '▲', note: '○' } as const;
 
 export function useOverview({ client, caller }: Session, points: number, everyMs: number): Polled<OverviewAnswer> {
   const isAllowed = maySeeAll(caller);
-  return usePolled(async (signal) => (isAllowed ? await client.admin.overview({ points, signal }) : NOTHING), everyMs, [
-    client,
-    isAllowed,
-  ]);
+  return usePolled(
+    ['overview', points, isAllowed],
+    async (signal) => (isAllowed ? await client.admin.overview({ points, signal }) : NOTHING),
+    everyMs,
+  );
 }
 
 const NOTHING: OverviewAnswer = { problems: [], nodes: [], topics: [], queues: [] };
 
 export function Overview(now: Session): JSX.Element {
   const { client, caller } = now;
-  const cluster = usePolled((signal) => client.admin.cluster({ signal }), STATE_MS, [client]);
+  const cluster = usePolled(['cluster'], (signal) => client.admin.cluster({ signal }), STATE_MS);
   const state = useOverview(now, 0, STATE_MS);
   const charts = useOverview(now, POINTS, CHARTS_MS).value?.nodes ?? [];
   const { problems = [], topics } = state.value ?? {};
@@ -70,6 +73,8 @@ export function Overview(now: Session): JSX.Element {
           </div>
           <Table
             label="Busiest topics"
+            rowKey={({ topic }) => topic}
+            problem={state.problem}
             rows={topics}
             empty="There are no topics yet. Create one under Topics."
             columns={[

@@ -1,19 +1,23 @@
 /** The Queues screen: the list of work queues, and the page of one queue with its jobs. */
+
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { readableRate } from '../base/rates.ts';
 import type { JobState, QueueInfo, QueueSettings } from '../client/browser.ts';
+import { Action, type Plan } from './action.tsx';
 import { capitalized, count, counted, duration, short } from './format.ts';
 import { Job } from './job.tsx';
 import { JobFinder, JobOfName, JobsOfKey } from './job-search.tsx';
 import { FinishedJobs, Jobs } from './jobs.tsx';
 import { DelayedCount } from './later.tsx';
+import { changed } from './outcome.tsx';
 import { useOverview } from './overview.tsx';
-import { usePolled } from './polled.ts';
+import { usePolled } from './query.ts';
 import { may, maySeeAll } from './rights.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
-import { Action, Alert, Facts, Heading, hasText, NameFilter, Table, Tabs } from './ui.tsx';
+import { Table } from './table.tsx';
+import { Alert, Facts, Heading, hasText, NameFilter, Tabs } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
 /** A node sends this in place of a dead-letter topic that the user may not know. */
@@ -44,12 +48,11 @@ function List(now: Session): JSX.Element {
       {maySeeAll(now.caller) ? (
         <Table
           label="Work queues"
+          rowKey={({ topic, queue }) => `${topic}/${queue}`}
+          problem={problem ?? gap?.text}
+          filter={text}
           rows={value?.queues.filter(({ topic, queue }) => hasText(`${topic} ${queue}`, text))}
-          empty={
-            gap
-              ? 'No queue was reported.'
-              : 'There are no work queues. Create one with ensureQueue() or logdrive queue create.'
-          }
+          empty="There are no work queues. Create one with ensureQueue() or logdrive queue create."
           columns={[
             { title: 'Queue', cell: ({ topic, queue }) => <a href={linkTo(['queues', topic, queue])}>{queue}</a> },
             { title: 'Topic', cell: ({ topic }) => <a href={linkTo(['topics', topic])}>{topic}</a> },
@@ -78,10 +81,10 @@ interface QueueProps extends Session {
 
 function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
   const { client, caller } = now;
-  const { value, problem, refresh } = usePolled(
+  const { value, problem } = usePolled(
+    ['queue', topic, name],
     (signal) => client.admin.describeQueue(topic, name, { partial: true, completed: true, signal }),
     AGAIN_MS,
-    [client],
   );
   // Only the first response chooses the tab, so that it does not change under the user's pointer.
   const opening = useMemo(() => value && openingTab(value), [value === undefined]);
@@ -94,8 +97,7 @@ function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
     if (jobName !== null) return <JobOfName key={jobName} {...now} topic={topic} queue={name} name={jobName} />;
     if (key !== null) return <JobsOfKey key={key} {...now} topic={topic} queue={name} jobKey={key} />;
     if (state !== undefined && state !== 'finished') {
-      const total = value ? jobsIn(value, state) : 0;
-      return <Jobs key={state} {...now} topic={topic} name={name} state={state} total={total} onChanged={refresh} />;
+      return <Jobs key={state} {...now} topic={topic} name={name} state={state} />;
     }
     if (value === undefined) return <p class="quiet loading">Loading…</p>;
     if (value.history === true) return <FinishedJobs client={client} topic={topic} name={name} />;
@@ -116,7 +118,13 @@ function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
         {value && mayManage && (
           <Action
             label={value.paused === true ? 'Resume' : 'Pause'}
-            run={() => client.admin.setQueue(topic, name, { paused: value.paused !== true }).then(refresh)}
+            run={() =>
+              client.admin
+                .setQueue(topic, name, { paused: value.paused !== true })
+                .then(({ paused }) =>
+                  changed(`The queue ${name} is ${paused === true ? 'paused' : 'delivering jobs'}.`),
+                )
+            }
           />
         )}
       </Heading>
@@ -136,22 +144,36 @@ function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
       {value && <Numbers queue={value} />}
       {value && mayManage && (
         <p>
-          <Action
-            label="Delete queue"
-            question={`This deletes the queue and its ${isPartial ? 'at least ' : ''}${counted(
-              STATES.reduce((sum, one) => sum + jobsIn(value, one), 0),
-              'job',
-            )}. The topic keeps its records.`}
-            typed={name}
-            run={async () => {
-              await client.admin.deleteQueue(topic, name);
-              goTo(['topics', topic, 'queues']);
-            }}
-          />
+          <Action label="Delete queue" plan={(_, signal) => planDeletion(client, topic, name, signal)} />
         </p>
       )}
     </>
   );
+}
+
+async function planDeletion(
+  { admin }: Session['client'],
+  topic: string,
+  name: string,
+  signal: AbortSignal,
+): Promise<Plan> {
+  const queue = await admin.describeQueue(topic, name, { partial: true, signal });
+  const jobs = counted(
+    STATES.reduce((sum, state) => sum + jobsIn(queue, state), 0),
+    'job',
+  );
+  const unknown = queue.missing?.length
+    ? ` The jobs of ${counted(queue.missing.length, 'partition')} could not be counted, and are deleted too.`
+    : '';
+  return {
+    effect: `This deletes the queue and its ${jobs}.${unknown} The topic keeps its records.`,
+    typed: name,
+    run: async () => {
+      await admin.deleteQueue(topic, name);
+      goTo(['topics', topic, 'queues']);
+      return changed(`Deleted the queue ${name}.`);
+    },
+  };
 }
 
 function openingTab(queue: QueueInfo): (typeof TABS)[number] {

@@ -1,6 +1,6 @@
 /** Polls the lag of followers. */
 import type { ReplicaLagList } from '../client/browser.ts';
-import { usePolled } from './polled.ts';
+import { usePolled } from './query.ts';
 import { maySeeAll } from './rights.ts';
 import type { Session } from './session.ts';
 
@@ -12,9 +12,9 @@ export function useReplicaLag(
   topic?: string,
 ): ReplicaLagList | undefined {
   const { value, problem } = usePolled(
+    ['replica lag', topic, maySeeAll(caller)],
     async (signal) => (maySeeAll(caller) ? await client.admin.replicaLag({ topic, signal }) : undefined),
     AGAIN_MS,
-    [client, topic],
   );
   return problem === undefined ? value : undefined;
 }

@@ -1,19 +1,23 @@
 /** The Schedules screen: each schedule with its status and runs, and the errors of those that fail. */
+
 import type { JSX } from 'preact';
 import type { ScheduleInfo } from '../client/browser.ts';
+import { Action } from './action.tsx';
 import { ErrorDetails } from './error-details.tsx';
 import { count } from './format.ts';
-import { useList } from './polled.ts';
+import { changed } from './outcome.tsx';
+import { useList } from './query.ts';
 import { may } from './rights.ts';
 import type { Session } from './session.ts';
 import { StoredSchedules, TIME_COLUMNS } from './stored-schedules.tsx';
-import { Action, Alert, Heading, State, Table, Time } from './ui.tsx';
+import { Table } from './table.tsx';
+import { Alert, Heading, State, Time } from './ui.tsx';
 
 const ERRORS_MAX = 20;
 
 export function Schedules(session: Session): JSX.Element {
   const { client, caller } = session;
-  const { value, problem, refresh } = useList(() => client.schedules(), [client]);
+  const { value, problem } = useList(['schedules'], () => client.schedules());
   // Schedules that need attention come first, so that a long list does not hide them.
   const rows = value && [...value].sort((a, b) => Number(needsAttention(b)) - Number(needsAttention(a)));
   const failed = (rows ?? []).filter(({ error }) => error !== undefined).slice(0, ERRORS_MAX);
@@ -23,6 +27,8 @@ export function Schedules(session: Session): JSX.Element {
       <Alert text={problem} />
       <Table
         label="Schedules"
+        rowKey={({ name }) => name}
+        problem={problem}
         rows={rows}
         empty="No application runs a schedule. Create one with client.schedule()."
         columns={[
@@ -43,7 +49,15 @@ export function Schedules(session: Session): JSX.Element {
                         ? `This attempts the due run of ${row.name} now.`
                         : `This adds one run of ${row.name} to the scheduled ones.`
                     }
-                    run={() => client.runSchedule(row.name).then(refresh)}
+                    run={() =>
+                      client
+                        .runSchedule(row.name)
+                        .then(() =>
+                          changed(
+                            `Requested a run of ${row.name}. It starts when a process of the schedule takes it up.`,
+                          ),
+                        )
+                    }
                   />
                 </span>
               ),

@@ -1,12 +1,16 @@
 /** The schedules that the cluster runs itself, on the Schedules screen. */
+
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ScheduleInfo, StoredSchedule } from '../client/browser.ts';
+import { Action } from './action.tsx';
 import { count, duration } from './format.ts';
-import { useRows } from './polled.ts';
+import { changed } from './outcome.tsx';
+import { useRows } from './query.ts';
 import { may, mayOnStream } from './rights.ts';
 import type { Session } from './session.ts';
-import { Action, Alert, type Column, State, Table, Time } from './ui.tsx';
+import { type Column, Table } from './table.tsx';
+import { Alert, State, Time } from './ui.tsx';
 
 /** The columns that both kinds of schedules have. */
 export const TIME_COLUMNS: readonly Column<ScheduleInfo | StoredSchedule>[] = [
@@ -32,27 +36,42 @@ export const TIME_COLUMNS: readonly Column<ScheduleInfo | StoredSchedule>[] = [
 
 export function StoredSchedules({ client, caller }: Session): JSX.Element {
   const [prefix, setPrefix] = useState('');
-  const { value, problem, refresh, more } = useRows(
-    (signal) => client.admin.listSchedules({ prefix, signal }),
-    [client, prefix],
+  const { value, problem, more } = useRows(['stored schedules', prefix], (signal) =>
+    client.admin.listSchedules({ prefix, signal }),
   );
   const { admin } = client;
   const mayChange = ({ name, topic, record, status }: StoredSchedule): boolean =>
     status !== 'standby' &&
     may(caller, 'names', name) &&
     (may(caller, 'manage', topic) || mayOnStream(caller, 'append', topic, record?.key ?? ''));
-  const action = (label: string, run: () => Promise<unknown>, question?: string): JSX.Element => (
-    <Action key={label} label={label} {...(question && { question })} run={() => run().then(refresh)} />
-  );
   const actions = ({ name, status }: StoredSchedule): JSX.Element => (
     <span class="buttons">
-      {status === 'paused'
-        ? action('Resume', () => admin.resumeSchedule(name))
-        : status !== 'finished' && [
-            action('Run now', () => client.runSchedule(name), `This starts a run of ${name} now.`),
-            action('Pause', () => admin.pauseSchedule(name)),
-          ]}
-      {action('Delete', () => admin.deleteSchedule(name), `This deletes the schedule ${name}.`)}
+      {status === 'paused' && (
+        <Action
+          label="Resume"
+          run={() => admin.resumeSchedule(name).then(() => changed(`Resumed the schedule ${name}.`))}
+        />
+      )}
+      {status !== 'paused' && status !== 'finished' && (
+        <>
+          <Action
+            label="Run now"
+            question={`This starts a run of ${name} now.`}
+            run={() => client.runSchedule(name).then(() => changed(`Requested a run of ${name}.`))}
+          />
+          <Action
+            label="Pause"
+            run={() => admin.pauseSchedule(name).then(() => changed(`Paused the schedule ${name}.`))}
+          />
+        </>
+      )}
+      <Action
+        label="Delete"
+        plan={async () => ({
+          effect: `This deletes the schedule ${name}. It cannot be undone.`,
+          run: () => admin.deleteSchedule(name).then(() => changed(`Deleted the schedule ${name}.`)),
+        })}
+      />
     </span>
   );
   return (
@@ -67,6 +86,9 @@ export function StoredSchedules({ client, caller }: Session): JSX.Element {
       <Alert text={problem} />
       <Table
         label="Stored schedules"
+        rowKey={({ name }) => name}
+        problem={problem}
+        filter={prefix}
         rows={value}
         more={more}
         empty="None found. Store one with logdrive schedule store."

@@ -1,23 +1,26 @@
 /** The Groups tab of a topic: the consumer groups that read it, and their lag in it. */
+
 import type { JSX } from 'preact';
 import type { GroupInfo, TopicInfo } from '../client/browser.ts';
 import { counted } from './format.ts';
 import { GroupFailures } from './group-failures.tsx';
 import { lagOf, TotalLag } from './groups.tsx';
-import { useDetails, useList } from './polled.ts';
+import { type Detail, useDetails, useList } from './query.ts';
 import { maySeeAll } from './rights.ts';
 import { linkTo } from './route.ts';
 import type { Session } from './session.ts';
-import { Alert, Table, Time } from './ui.tsx';
+import { Table } from './table.tsx';
+import { Alert, Time } from './ui.tsx';
 
 export function TopicGroups({ client, caller, topic }: Session & { topic: TopicInfo }): JSX.Element {
-  const { value, problem } = useList((signal) => client.admin.listGroups({ signal }), [client]);
+  const { value, problem } = useList(['groups'], (signal) => client.admin.listGroups({ signal }));
   // The list does not name the topics of a group, so every group is described.
   const names = value?.filter(({ kind }) => kind === 'group').map(({ group }) => group) ?? [];
-  const details = useDetails(
+  const details: ReadonlyMap<string, Detail<GroupInfo | undefined>> = useDetails(
+    ['groups of topic', topic.name],
     names,
     async (name, signal) => partIn(topic.name, await client.admin.describeGroup(name, { details: true, signal })),
-    [client, topic.name],
+    (name) => details.get(name)?.value !== undefined,
   );
   const groups = names.flatMap((name) => details.get(name)?.value ?? []);
   const pending = names.filter((name) => !details.has(name)).length;
@@ -33,6 +36,8 @@ export function TopicGroups({ client, caller, topic }: Session & { topic: TopicI
       )}
       <Table
         label="Consumer groups of the topic"
+        rowKey={({ group }) => group}
+        problem={problem}
         rows={value && groups}
         empty={isWhole ? 'No consumer group reads this topic.' : 'No consumer group of this topic was found.'}
         columns={[

@@ -1,19 +1,23 @@
 /** The page of one topic: records, partitions, groups, streams, queues, delayed records and settings. */
+
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { describeFollowers } from '../base/replica-text.ts';
 import type { TopicInfo } from '../client/browser.ts';
+import { Action, type Plan } from './action.tsx';
 import { capitalized, count, counted, kept, size, visible } from './format.ts';
 import { Later } from './later.tsx';
-import { useList, usePolled, useRows } from './polled.ts';
+import { changed } from './outcome.tsx';
+import { useList, usePolled, useRows } from './query.ts';
 import { Records } from './records.tsx';
 import { useReplicaLag } from './replica-lag.ts';
 import { may, mayOnStream } from './rights.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
+import { type Column, Table } from './table.tsx';
 import { TopicGroups } from './topic-groups.tsx';
 import { TopicSettings } from './topic-settings.tsx';
-import { Action, Alert, type Column, Heading, Table, Tabs, Time } from './ui.tsx';
+import { Alert, Heading, Tabs, Time } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
 const PARTS = ['records', 'partitions', 'groups', 'streams', 'queues', 'later', 'settings'] as const;
@@ -25,16 +29,17 @@ const ARCHIVE_COLUMNS: readonly Column<TopicInfo['partitions'][number]>[] = [
 
 interface PartProps extends Session {
   readonly topic: TopicInfo;
-  readonly refresh: () => void;
+  /** Why `topic` may be stale. */
+  readonly problem: string | undefined;
 }
 
 export function Topic({ name, ...now }: Session & { name: string }): JSX.Element {
   const { client, caller } = now;
-  const {
-    value: topic,
-    problem,
-    refresh,
-  } = usePolled((signal) => client.admin.describeTopic(name, { signal }), AGAIN_MS, [client, name]);
+  const { value: topic, problem } = usePolled(
+    ['topic', name],
+    (signal) => client.admin.describeTopic(name, { signal }),
+    AGAIN_MS,
+  );
   const first = topic?.streams === true && !may(caller, 'read', name) ? 'streams' : 'records';
   const part = PARTS.find((one) => one === route.value.path[2]) ?? first;
   const parts = PARTS.filter((one) => one !== 'streams' || topic?.streams === true);
@@ -58,7 +63,7 @@ export function Topic({ name, ...now }: Session & { name: string }): JSX.Element
         }))}
       />
       <Alert text={problem} />
-      {topic && <Part {...now} topic={topic} refresh={refresh} part={part} />}
+      {topic && <Part {...now} topic={topic} problem={problem} part={part} />}
     </>
   );
 }
@@ -83,23 +88,26 @@ function Append({ client, name, isCompacted }: Session & { name: string; isCompa
         { name: 'value', label: 'Value', type: 'long text' },
         ...(isCompacted ? [{ name: 'isNull', label: 'Delete the key', type: 'checkbox' } as const] : []),
       ]}
-      run={({ key = '', value = '', isNull }) =>
-        client.topic(name).append({
+      run={async ({ key = '', value = '', isNull }) => {
+        const { partition } = await client.topic(name).append({
           value: text.encode(value),
           ...(key !== '' && { key: text.encode(key) }),
           ...(isCompacted && { isNull: isNull === 'on' }),
-        })
-      }
+        });
+        return changed(`Appended the record to partition ${partition} of ${name}.`);
+      }}
     />
   );
 }
 
-function Partitions({ client, caller, topic, refresh }: PartProps): JSX.Element {
+function Partitions({ client, caller, topic, problem }: PartProps): JSX.Element {
   const mayManage = may(caller, 'manage', topic.name);
   const lag = useReplicaLag({ client, caller }, topic.name);
   return (
     <Table
       label="Partitions"
+      rowKey={({ partition }) => partition}
+      problem={problem}
       rows={topic.partitions}
       empty="There are no partitions."
       columns={[
@@ -139,7 +147,11 @@ function Partitions({ client, caller, topic, refresh }: PartProps): JSX.Element 
                     <Action
                       key={node}
                       label={`to ${node}`}
-                      run={() => client.admin.transferLeader(topic.name, partition, node).then(refresh)}
+                      run={() =>
+                        client.admin
+                          .transferLeader(topic.name, partition, node)
+                          .then(() => changed(`Transferred the leadership of partition ${partition} to ${node}.`))
+                      }
                     />
                   ))}
               </span>
@@ -152,9 +164,8 @@ function Partitions({ client, caller, topic, refresh }: PartProps): JSX.Element 
 
 function Streams({ client, caller, topic }: PartProps): JSX.Element {
   const [name, setName] = useState('');
-  const { value, problem, refresh, more } = useRows(
-    (signal) => client.admin.listStreams(topic.name, { signal }),
-    [client, topic.name],
+  const { value, problem, more } = useRows(['streams', topic.name], (signal) =>
+    client.admin.listStreams(topic.name, { signal }),
   );
   const streamOf = (name: string) => client.topic(topic.name).stream(name);
   return (
@@ -175,6 +186,8 @@ function Streams({ client, caller, topic }: PartProps): JSX.Element {
       <Alert text={problem} />
       <Table
         label="Streams, most recently written first"
+        rowKey={({ stream }) => stream}
+        problem={problem}
         rows={value}
         more={more}
         empty="There are no streams."
@@ -193,18 +206,17 @@ function Streams({ client, caller, topic }: PartProps): JSX.Element {
                 {!isClosed && mayOnStream(caller, 'append', topic.name, stream) && (
                   <Action
                     label="Close"
-                    isDestructive
-                    question="The stream will accept no more records. This cannot be undone."
-                    run={() => streamOf(stream).close().then(refresh)}
+                    plan={async () => ({
+                      effect: `The stream ${visible(stream)} will accept no more records. This cannot be undone.`,
+                      run: () =>
+                        streamOf(stream)
+                          .close()
+                          .then(() => changed(`Closed the stream ${visible(stream)}.`)),
+                    })}
                   />
                 )}
                 {mayOnStream(caller, 'manage', topic.name, stream) && (
-                  <Action
-                    label="Delete"
-                    isDestructive
-                    question={<StreamDeletion client={client} topic={topic.name} stream={stream} />}
-                    run={() => streamOf(stream).delete().then(refresh)}
-                  />
+                  <Action label="Delete" plan={() => planStreamDeletion(client, topic.name, stream)} />
                 )}
               </span>
             ),
@@ -215,29 +227,25 @@ function Streams({ client, caller, topic }: PartProps): JSX.Element {
   );
 }
 
-interface StreamDeletionProps extends Pick<Session, 'client'> {
-  readonly topic: string;
-  readonly stream: string;
-}
-
-/** The question before a stream is deleted. It loads the record count, which the list of streams does not have. */
-function StreamDeletion({ client, topic, stream }: StreamDeletionProps): JSX.Element {
-  const { value } = usePolled(() => client.topic(topic).stream(stream).info(), AGAIN_MS, [client]);
-  return (
-    <>
-      This deletes the stream <strong>{visible(stream)}</strong> and{' '}
-      {value === undefined ? 'all its records' : `its ${counted(value.records, 'record')}`}. It cannot be undone.
-    </>
-  );
+async function planStreamDeletion(client: Session['client'], topic: string, name: string): Promise<Plan> {
+  const stream = client.topic(topic).stream(name);
+  const { records } = await stream.info();
+  const what = `the stream ${visible(name)} and its ${counted(records, 'record')}`;
+  return {
+    effect: `This deletes ${what}. It cannot be undone.`,
+    run: () => stream.delete().then(() => changed(`Deleted ${what}.`)),
+  };
 }
 
 function Queues({ client, topic: { name } }: PartProps): JSX.Element {
-  const { value, problem } = useList((signal) => client.admin.listQueues(name, { signal }), [client, name]);
+  const { value, problem } = useList(['queues', name], (signal) => client.admin.listQueues(name, { signal }));
   return (
     <>
       <Alert text={problem} />
       <Table
         label="Queues"
+        rowKey={(row) => row.name}
+        problem={problem}
         rows={value}
         empty="The topic has no work queues. Create one with ensureQueue() or logdrive queue create."
         columns={[

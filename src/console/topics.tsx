@@ -1,13 +1,18 @@
 /** The Topics screen: all topics on which the caller has a permission. */
+
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import type { TopicInfo } from '../client/browser.ts';
+import { Action } from './action.tsx';
 import { count, hasAllOffsets, kept, recordsIn, size } from './format.ts';
-import { useDetails, useList } from './polled.ts';
+import { changed } from './outcome.tsx';
+import { useDetails, useList } from './query.ts';
+import { maySeeAll } from './rights.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
+import { type Column, Table } from './table.tsx';
 import { Topic } from './topic.tsx';
-import { Action, Alert, type Column, Heading, hasText, NameFilter, Table } from './ui.tsx';
+import { Alert, Heading, hasText, NameFilter } from './ui.tsx';
 
 export function Topics(now: Session): JSX.Element {
   const [, name] = route.value.path;
@@ -16,13 +21,15 @@ export function Topics(now: Session): JSX.Element {
 
 function List({ client, caller }: Session): JSX.Element {
   const [text, setText] = useState('');
-  const { value, problem, refresh } = useList((signal) => client.admin.listTopics({ signal }), [client]);
+  const { value, problem } = useList(['topics'], (signal) => client.admin.listTopics({ signal }));
   const rows = value?.filter(({ name }) => hasText(name, text));
   // The list has no sizes, and only the offsets of one node's replicas.
+  const shown = useRef<readonly TopicInfo[]>([]);
   const details = useDetails(
+    ['topic totals'],
     value?.map(({ name }) => name) ?? [],
     (name, signal) => client.admin.describeTopic(name, { signal }).then(totalsOf),
-    [client],
+    (name) => shown.current.some((topic) => topic.name === name),
   );
   const hasArchives = value?.some(({ archive }) => archive != null) === true;
   const recordsOf = (topic: TopicInfo) => totalsOf(topic).records ?? details.get(topic.name)?.value?.records;
@@ -40,14 +47,20 @@ function List({ client, caller }: Session): JSX.Element {
   return (
     <>
       <Heading title="Topics">
-        {(caller.admin === true || (caller.manage ?? []).length > 0) && <Create client={client} refresh={refresh} />}
+        {(caller.admin === true || (caller.manage ?? []).length > 0) && <Create client={client} />}
         <NameFilter text={text} onText={setText} />
       </Heading>
       <Alert text={problem} />
       <Table
         label="Topics"
+        rowKey={({ name }) => name}
+        problem={problem}
+        filter={text}
+        onShown={(topics) => {
+          shown.current = topics;
+        }}
         rows={rows}
-        empty={text === '' ? 'There are no topics yet.' : 'No topic matches the filter.'}
+        empty={maySeeAll(caller) ? 'There are no topics yet.' : 'There are no topics that you may see.'}
         columns={[
           {
             title: 'Topic',
@@ -84,7 +97,7 @@ function totalsOf(topic: TopicInfo): { readonly records: number | undefined; rea
   };
 }
 
-function Create({ client, refresh }: Pick<Session, 'client'> & { refresh: () => void }): JSX.Element {
+function Create({ client }: Pick<Session, 'client'>): JSX.Element {
   return (
     <Action
       label="Create topic"
@@ -95,8 +108,8 @@ function Create({ client, refresh }: Pick<Session, 'client'> & { refresh: () => 
       ]}
       run={async ({ name = '', partitions, streams }) => {
         await client.admin.createTopic({ name, partitions: Number(partitions || 1), streams: streams === 'on' });
-        refresh();
         goTo(['topics', name]);
+        return changed(`Created the topic ${name}.`);
       }}
     />
   );
