@@ -80,15 +80,17 @@ export const eventStore: Scenario = defineScenario({
 
     context.log('filling both stores');
     const active = Math.ceil(carts / 2);
+    const warmUp = { kind: 'commands', callers: CALLERS, carts: active, least: active } as const;
     await Promise.all(
       Object.values(sides).map(async (run) => {
         await run({ kind: 'fill' });
-        await run({ kind: 'commands', callers: CALLERS, carts: active, least: active });
+        await run(warmUp);
       }),
     );
     for (const load of cachedLoads(active)) await compare(load);
     await cluster.nodes[0]!.end();
     cluster = await BenchCluster.start(context, { nodes: 1, ports, flags: SMALL_CACHE });
+    await onLogdrive(warmUp);
     for (const load of uncachedLoads(carts)) await compare(load);
     return {
       durability: durabilityOf(1, context.machine.fileSystem),
