@@ -236,6 +236,8 @@ function maySettle(before: Queue, offset: number, { grant, reason, worker }: Ope
       return (
         change.jobs.some((job) => job.offset > offset && job.claim === 'replace') && (worker ?? reason) === undefined
       );
+    case 'recover':
+      return change.disputed.includes(offset) && (worker ?? reason) === undefined;
     case 'uncarry':
       return offset < change.before && reason === undefined;
     case 'carry':

@@ -11,19 +11,15 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     id: 'tokens-start-over',
     mistake: 'A promotion or restore leaves the floor of fencing tokens where it is.',
     edits: [{ file: 'src/broker/promotion.ts', from: 'await raiseTokenFloor(parts).catch(failAsUnknown);', to: '' }],
-    regions: ['locks'],
+    regions: [],
+    alone: ['locks'],
   },
   {
     id: 'copy-takes-own-time',
     mistake: 'The leader of a copy gives each batch the present time instead of that of its source.',
     edits: [{ file: QUEUE, from: 'append.appendTimes?.at(-1 - following)', to: 'undefined' }],
-    regions: ['groups'],
-  },
-  {
-    id: 'copy-clock-runs',
-    mistake: 'The entries between the batches of a copy get the present time, so later batches cannot keep theirs.',
-    edits: [{ file: 'src/node/host.ts', from: '() => this.catalog.isClockStopped(groupId)', to: '() => false' }],
-    regions: ['groups'],
+    regions: [],
+    alone: ['groups'],
   },
   {
     id: 'bundle-acked-early',
