@@ -1,5 +1,6 @@
 """Waiting until a consumer group has handled records."""
 
+import asyncio
 from concurrent.futures import ThreadPoolExecutor
 
 from logdrive import aio
@@ -26,12 +27,16 @@ def test_a_caller_waits_for_its_record_and_for_the_whole_topic(client):
         consuming.result()
 
 
-async def test_a_timeout_and_bad_arguments_are_explained(node, client):
+def test_a_timeout_and_bad_arguments_are_explained_with_asyncio(node, client):
     topic = create_topic(client)
     token = client.append(topic, 1).token
-    async with aio.Client(node.servers) as waiter:
-        with fails_with("TIMEOUT", "none"):
-            await waiter.when_handled(topic, token, timeout_ms=1)
-        for arguments in ({}, {"token": token, "topic": topic}, {"token": "7"}, {"token": token, "timeout_ms": -1}):
-            with fails_with("INVALID"):
-                await waiter.when_handled(topic, **arguments)
+
+    async def wait(**arguments):
+        async with aio.Client(node.servers) as waiter:
+            await waiter.when_handled(topic, **arguments)
+
+    with fails_with("TIMEOUT", "none"):
+        asyncio.run(wait(token=token, timeout_ms=1))
+    for arguments in ({}, {"token": token, "topic": topic}, {"token": "7"}, {"token": token, "timeout_ms": -1}):
+        with fails_with("INVALID"):
+            asyncio.run(wait(**arguments))

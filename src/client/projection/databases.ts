@@ -30,7 +30,6 @@ export interface PostgresClient {
 
 /** A pool of the package `pg`. Both overloads are listed, because TypeScript infers from the last one otherwise. */
 export interface PostgresPool<C> {
-  readonly totalCount: number;
   connect(): Promise<C>;
   connect(callback: never): unknown;
 }
@@ -44,7 +43,7 @@ export interface SqliteConnection {
 
 /** Keeps a projection in PostgreSQL, through a pool of the package `pg`. */
 export function postgres<C extends PostgresClient>(pool: PostgresPool<C>): ProjectionDatabase<C> {
-  if (typeof pool?.connect !== 'function' || typeof pool.totalCount !== 'number') {
+  if (typeof pool?.connect !== 'function' || 'connectionParameters' in pool) {
     throw new LogError('INVALID', 'postgres() needs a Pool of the package pg. A single Client cannot reconnect.');
   }
   return {

@@ -340,7 +340,7 @@ test('bad arguments are refused before the projection joins its group', async ()
   const accounts = it.broker.client().topic('accounts', json());
   expect(() => accounts.project({ group: 'a', database: sqlite(it.db) }, undefined as never)).toThrow(invalid);
   expect(() => sqlite('file.db' as never)).toThrow(invalid);
-  expect(() => postgres({ connect: () => {} } as never)).toThrow(invalid);
+  expect(() => postgres({ connect: () => {}, connectionParameters: {} } as never)).toThrow(invalid);
   await sleep(1_000);
   expect(await Array.fromAsync(it.admin.listGroups())).toEqual([]);
 });
