@@ -62,7 +62,7 @@ test('a search by time uses the timestamps of the records, also if a restore has
   const append = async (timestamp: number) =>
     (await client.topic('orders', utf8).append({ value: 'v', timestamp })).offset;
   const offsets = [await append(1_000), await append(2_000)];
-  await restoreInPlace(client, 'orders');
+  await skipOffsets(client, 'orders');
   offsets.push(await append(3_000));
   for (const [at, timeMs] of [500, 1_500, 2_500].entries()) {
     const [found] = (await wire.ask('ListOffsets', searchRequest('orders', timeMs))).topics[0].partitions;
@@ -72,7 +72,7 @@ test('a search by time uses the timestamps of the records, also if a restore has
 
 test('a member of the consumer protocol commits after a restore has raised the fencing tokens', async () => {
   const { client, connect } = await startNode();
-  await restoreInPlace(client, 'orders');
+  await skipOffsets(client, 'orders');
   const wire = await connect();
   await coordinates(wire, 'billing');
   const member = await new Member(wire, 'ann').settle();

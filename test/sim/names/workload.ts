@@ -42,7 +42,7 @@ export const NAMED_JOBS: Workload = {
           ?.partitions.find(({ groupId }) => groupId === id) ?? {};
       if (partition === undefined) return;
       for (const record of added)
-        records.push({ ...record, partition, atMs: nowMs(), producerEpoch: undefined, logStart });
+        records.push({ ...record, partition, atMs: nowMs(), appendTimeMs: 0, producerEpoch: undefined, logStart });
     };
     const report = (kind: string, text: string): void => fail(new Violation(`${kind} in named-jobs: ${text}`));
     const notices = new Notices(
