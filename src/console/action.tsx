@@ -5,7 +5,7 @@
  * be undone is a `plan`, so it can run only after the user has seen what it affects.
  */
 import type { ComponentChildren, JSX } from 'preact';
-import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { closeDialog, isDialogBusy, openDialog } from './dialog.tsx';
 import { failed, lastOutcome, type Outcome } from './outcome.tsx';
 import { refresh } from './query.ts';
@@ -130,7 +130,11 @@ function Question({ label, question, fields = [], run, plan: makePlan }: ActionP
     setStep({ name: 'running', plan });
     isDialogBusy.value = true;
     const { outcome, hasFailed } = await carryOut(action);
-    if (closed.signal.aborted) return;
+    if (closed.signal.aborted) {
+// The action has opened another dialog.
+lastOutcome.value = outcome;
+return;
+}
     isDialogBusy.value = false;
     if (hasFailed) {
       // The input is kept, and a plan is counted again, because a part of it may have been carried out.
@@ -140,7 +144,7 @@ function Question({ label, question, fields = [], run, plan: makePlan }: ActionP
     }
     lastOutcome.value = outcome;
     // The screen renders first, so that the focus does not return to a row that is about to disappear.
-    setTimeout(closeDialog);
+    setTimeout(() => closed.signal.aborted || closeDialog());
   };
   const isWaiting = step.name === 'counting' || step.name === 'running';
   const isBlocked = isWaiting || (plan !== undefined && (plan.run === undefined || text !== (plan.typed ?? '')));
@@ -153,7 +157,7 @@ function Question({ label, question, fields = [], run, plan: makePlan }: ActionP
     else if (plan?.run !== undefined) void perform(plan.run);
     else void count(entered);
   };
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (countsAtOnce) void count({});
     return () => closed.abort();
   }, []);

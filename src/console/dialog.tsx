@@ -25,6 +25,7 @@ export function openDialog(title: string, content: JSX.Element): void {
   const control = document.activeElement as HTMLElement | null;
   const returnsTo = [control, control?.closest<HTMLElement>('.scroll'), document.querySelector('main')];
   opened.value = { id: ++lastId, title, content, returnsTo };
+  isDialogBusy.value = false;
 }
 
 export function closeDialog(): void {

@@ -1,6 +1,6 @@
 /** Plans the retry or the drop of many jobs. A plan lists its jobs, and then changes only those. */
 
-import pLimit from 'p-limit';
+import { type JobSelection, selectJobs } from '../client/job-selection.ts';
 import type { JSX } from 'preact';
 import type { Admin, JobState } from '../client/browser.ts';
 import type { Plan } from './action.tsx';
@@ -16,59 +16,44 @@ interface Selection {
   readonly error: string | undefined;
 }
 
-const limitRequests = pLimit(16);
-
 export async function planRetry(selection: Selection, signal: AbortSignal): Promise<Plan> {
-  const { admin, topic, queue } = selection;
-  const ids = await idsOf(selection, signal);
-  const run = () => changeEach('Retried', selection, ids, (job) => admin.redriveQueue(topic, queue, { job }));
+  const { admin, topic, queue, state, error } = selection;
+  const selected = await selectJobs(admin, topic, queue, { state, ...(error !== undefined && { error }), signal });
+  const { jobs } = selected;
+  const run = async () => outcomeOf('Retried', state, jobs, await admin.redriveQueue(topic, queue, { jobs }));
   return {
-    effect: <>This delivers {described(selection, ids)} to the workers again.</>,
-    run: ids.length === 0 ? undefined : run,
+    effect: <>This delivers {described(selection, jobs)} to the workers again.{leftOut(selected)}</>,
+    run: jobs.length === 0 ? undefined : run,
     isHarmless: true,
   };
 }
 
 export async function planDrop(selection: Selection, signal: AbortSignal): Promise<Plan> {
-  const { admin, topic, queue, state } = selection;
-  const ids = await idsOf(selection, signal);
-  const run = () => changeEach('Dropped', selection, ids, (job) => admin.dropJobs(topic, queue, { job, state }));
+  const { admin, topic, queue, state, error } = selection;
+  const selected = await selectJobs(admin, topic, queue, { state, ...(error !== undefined && { error }), signal });
+  const { jobs } = selected;
+  const run = async () => outcomeOf('Dropped', state, jobs, await admin.dropJobs(topic, queue, { jobs, state }));
   return {
-    effect: <>This drops {described(selection, ids)}. It cannot be undone.</>,
-    run: ids.length === 0 ? undefined : run,
+    effect: <>This drops {described(selection, jobs)}. It cannot be undone.{leftOut(selected)}</>,
+    run: jobs.length === 0 ? undefined : run,
   };
 }
 
-async function idsOf({ admin, topic, queue, state, error }: Selection, signal: AbortSignal): Promise<string[]> {
-  const ids: string[] = [];
-  for await (const job of admin.listJobs(topic, queue, { state, signal })) {
-    if (error === undefined || job.error === error) ids.push(job.job);
-  }
-  return ids;
-}
-
-function described({ state, error }: Selection, ids: readonly string[]): JSX.Element {
+function described({ state, error }: Selection, jobs: readonly string[]): JSX.Element {
   return (
     <>
-      {counted(ids.length, `${state} job`)}
-      {error !== undefined && (
-        <>
-          {' '}
-          whose error is “<bdi>{error}</bdi>”
-        </>
-      )}
+      {counted(jobs.length, `${state} job`)}
+      {error !== undefined && <> whose error is “<bdi>{error}</bdi>”</>}
     </>
   );
 }
 
-async function changeEach(
-  verb: string,
-  { state }: Selection,
-  ids: readonly string[],
-  change: (id: string) => Promise<number>,
-): Promise<Outcome> {
-  const total = (await limitRequests.map(ids, change)).reduce((sum, one) => sum + one, 0);
+function leftOut({ undecided }: JobSelection): JSX.Element | false {
+  return undecided > 0 && (<p>It leaves out {counted(undecided, 'job')} whose error is no longer listed. The flag <code>--error</code> of the command line also searches their dead letters.</p>);
+}
+
+function outcomeOf(verb: string, state: JobState, jobs: readonly string[], total: number): Outcome {
   if (total === 0) return unchanged(`The jobs are no longer ${state}.`);
-  const others = total < ids.length ? ` The other ${count(ids.length - total)} had left that state.` : '';
+  const others = total < jobs.length ? ` The other ${count(jobs.length - total)} had left that state.` : '';
   return changed(`${verb} ${counted(total, `${state} job`)}.${others}`);
 }

@@ -1,5 +1,6 @@
 /** `logdrive queue jobs | redrive | drop | clean | answer`: single jobs of a work queue, and its dead letters. */
 
+import { confirmDrop } from './confirm-drop.ts';
 import { countOf, formatAge } from '../../../src/base/format.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import { type JobFilter, utf8 } from '../../../src/client/index.ts';
@@ -17,6 +18,7 @@ const LISTED_MAX = 100;
 const FILTER_FLAGS: Flags = {
   count: { kind: 'text', short: 'n', description: 'At most N jobs, oldest first. Default: all.', placeholder: 'N' },
   job: { kind: 'text', description: 'Only the job with this id, as `queue jobs` shows it.', placeholder: 'ID' },
+  error: { kind: 'text', description: 'Only jobs whose last error is exactly this text.', placeholder: 'TEXT' },
   reason: { kind: 'text', description: 'Only jobs whose last error contains this text.', placeholder: 'TEXT' },
   'older-than': {
     kind: 'text',
@@ -61,8 +63,10 @@ function filterOf(invocation: Invocation): JobFilter {
   const [count, job, reason, older, newer] = ['count', 'job', 'reason', 'older-than', 'newer-than'].map((flag) =>
     invocation.text(flag),
   );
+  const error = invocation.text('error');
   return {
     ...(count !== undefined && { count: parseCount('--count', count, 1) }),
+...(error !== undefined && { error }),
     ...(job !== undefined && { job }),
     ...(reason !== undefined && { reason }),
     ...(older !== undefined && { olderThanMs: parseDurationMs('--older-than', older) }),
@@ -147,7 +151,7 @@ export const queueRedrive: Command = {
   },
   examples: [
     ['$0 queue redrive orders mails', 'retry all dead jobs'],
-    ['$0 queue redrive orders mails --reason timeout --newer-than 1h', 'retry the jobs that failed in an outage'],
+    ['$0 queue redrive orders mails --error timeout --newer-than 1h', 'retry the jobs that failed in an outage'],
   ],
   run: async (invocation) => {
     const [topic, queue] = namesOf(invocation);
@@ -177,6 +181,7 @@ export const queueDrop: Command = {
     name: { kind: 'text', description: 'Only the job that was enqueued with this name.', placeholder: 'NAME' },
     ...KEY_OF_NAME_FLAGS,
     ...FILTER_FLAGS,
+    yes: { kind: 'switch', short: 'y', description: 'Drop all jobs that match, without counting them first.' },
   },
   examples: [
     ['$0 queue drop orders mails --job 12-0-1042', 'cancel one job, even if it is running'],
@@ -188,8 +193,9 @@ export const queueDrop: Command = {
     const name = jobNameOf(invocation, '--name', invocation.text('name'));
     if ((state ?? filter.job ?? name) === undefined) throw new UsageError('--name, --job or --state is missing');
     await withClient(invocation, async (client) => {
+      const isBulk = state !== undefined && (filter.job ?? name) === undefined;
       const records = await client.admin.dropJobs(topic, queue, {
-        ...filter,
+        ...(isBulk ? await confirmDrop(invocation, client, { ...filter, state }) : filter),
         ...(state !== undefined && { state }),
         ...name,
       });

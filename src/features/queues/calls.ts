@@ -55,6 +55,8 @@ export interface JobChange {
   readonly offset?: number | undefined;
   /** Only jobs whose dead letter is in this Raft group, and at this offset if one is given. */
   readonly copy?: { readonly group: number; readonly offset?: number | undefined } | undefined;
+  /** Only jobs whose whole error is this string. */
+  readonly error?: string | undefined;
   /** Only jobs whose error contains this string. */
   readonly reason?: string | undefined;
   readonly olderThanMs?: number | undefined;

@@ -71,8 +71,9 @@ export async function changeJobs(parts: JobChangeParts, wanted: JobChange): Prom
     const isWanted = current !== undefined && (state === undefined || state === current);
     const isChanged = max > 0 && isWanted && (await matches(parts, wanted, describe(view(), offset, current)));
     if (!isChanged) return { records: 0, state: current };
-    // Only a search for a reason reads the dead letter.
-    const changed = wanted.reason === undefined ? parts.change([offset]) : changeIfStill(parts, current, [offset]);
+    // Only a search for an error reads the dead letter.
+    const isSearch = (wanted.error ?? wanted.reason) !== undefined;
+const changed = isSearch ? changeIfStill(parts, current, [offset]) : parts.change([offset]);
     return { records: await changed, state: current };
   }
   checkAgeFilter(wanted, state);
@@ -116,7 +117,7 @@ export function checkAgeFilter(filter: AgeFilter, state: string | undefined): vo
 }
 
 async function matches({ view, reasonIn }: JobChangeParts, wanted: JobChange, job: PartitionJob): Promise<boolean> {
-  const { copy, reason, olderThanMs = 0, newerThanMs = Number.POSITIVE_INFINITY } = wanted;
+  const { copy, error, reason, olderThanMs = 0, newerThanMs = Number.POSITIVE_INFINITY } = wanted;
   if (hasAgeFilter(wanted)) {
     // The time of death is recorded when the dead letter has been written.
     if (job.deadSinceMs === undefined) return false;
@@ -126,9 +127,11 @@ async function matches({ view, reasonIn }: JobChangeParts, wanted: JobChange, jo
   if (copy !== undefined && (copy.group !== job.copy?.group || (copy.offset ?? job.copy.offset) !== job.copy.offset)) {
     return false;
   }
-  if (reason === undefined || job.error?.includes(reason) === true) return true;
+  if ((error ?? reason) === undefined) return true;
+  const isMatch = (text: string | undefined): boolean => text !== undefined && text === (error ?? text) && text.includes(reason ?? '');
+  if (isMatch(job.error)) return true;
   // The queue keeps the start of recent errors only. The dead letter has the whole text.
   const mayBeTruncated = job.state === 'dead' && (job.error?.length ?? 0) >= ERROR_CHARS_MAX - 1;
   if (job.copy === undefined || (job.error !== undefined && !mayBeTruncated)) return false;
-  return (await reasonIn(job.copy))?.includes(reason) === true;
+  return isMatch(await reasonIn(job.copy));
 }

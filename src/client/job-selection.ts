@@ -1,0 +1,49 @@
+/** Lists the jobs that a drop or a redrive would select, so that a person can confirm exactly those. */
+
+import type { JobState } from '../protocol/index.ts';
+import type { Admin, JobFilter } from './admin.ts';
+
+export interface SelectionOptions extends Omit<JobFilter, 'job' | 'jobs'> {
+  readonly state: JobState;
+  readonly signal?: AbortSignal;
+}
+
+export interface JobSelection {
+  readonly jobs: readonly string[];
+  /** How many of these jobs have each error. A job without one counts under the empty string. */
+  readonly errors: ReadonlyMap<string, number>;
+  /** How many dead jobs were left out because the list lacks their error, or its end. */
+  readonly undecided: number;
+}
+
+/** A list marks an error that it has truncated with this character. */
+const CUT = '…';
+
+/** @throws LogError NO_LEADER if a partition does not answer, because the count would not be exact. */
+export async function selectJobs(
+  admin: Admin,
+  topic: string,
+  queue: string,
+  { state, error: whole, reason: part, olderThanMs, newerThanMs, count, signal }: SelectionOptions,
+): Promise<JobSelection> {
+  const jobs: string[] = [];
+  const errors = new Map<string, number>();
+  let undecided = 0;
+  for await (const { job, error = '', deadSinceMs } of admin.listJobs(topic, queue, { state, signal })) {
+    if (jobs.length === count) break;
+    if ((olderThanMs ?? newerThanMs) !== undefined) {
+      if (deadSinceMs === undefined) continue;
+      const ageMs = Math.max(0, Date.now() - deadSinceMs);
+      if (ageMs < (olderThanMs ?? 0) || ageMs > (newerThanMs ?? ageMs)) continue;
+    }
+    if (error === (whole ?? error) && error.includes(part ?? '')) {
+      jobs.push(job);
+      errors.set(error, (errors.get(error) ?? 0) + 1);
+    } else if (state === 'dead' && mayContinueAs(error, whole)) undecided += 1;
+  }
+  return { jobs, errors, undecided };
+}
+
+function mayContinueAs(listed: string, whole: string | undefined): boolean {
+  return listed === '' || (listed.endsWith(CUT) && (whole?.startsWith(listed.slice(0, -1)) ?? true));
+}
