@@ -58,36 +58,6 @@ function nullForUndefined(_: string, value: unknown): unknown {
   return value === undefined ? null : value;
 }
 
-const UNITS: readonly (readonly [string, number])[] = [
-  ['d', 86_400_000],
-  ['h', 3_600_000],
-  ['m', 60_000],
-  ['s', 1_000],
-];
-
-/** An exact duration, as flags take it: 90s, 10m, 1500ms. */
-export function formatDuration(ms: number): string {
-  const unit = UNITS.find(([, size]) => ms >= size && ms % size === 0);
-  return unit === undefined ? `${ms}ms` : `${ms / unit[1]}${unit[0]}`;
-}
-
-const SIZES: readonly (readonly [string, number])[] = [
-  ['TiB', 2 ** 40],
-  ['TB', 1e12],
-  ['GiB', 2 ** 30],
-  ['GB', 1e9],
-  ['MiB', 2 ** 20],
-  ['MB', 1e6],
-  ['KiB', 2 ** 10],
-  ['kB', 1e3],
-];
-
-/** An exact size: 10GiB, 500MB, 1234 bytes. */
-export function formatSize(bytes: number): string {
-  const unit = SIZES.find(([, size]) => bytes >= size && bytes % size === 0);
-  return unit === undefined ? `${bytes} bytes` : `${bytes / unit[1]}${unit[0]}`;
-}
-
 /** Megabytes (10^6 bytes) per second. */
 export function formatRate(bytes: number, elapsedMs: number): string {
   return `${(bytes / 1e3 / Math.max(elapsedMs, 1)).toFixed(1)} MB/s`;

@@ -3,6 +3,7 @@
  * the flag, the value and the accepted forms.
  */
 
+import { formatDuration } from '../../src/base/format.ts';
 import { UsageError } from '../../src/base/usage-error.ts';
 import { durationMs, sizeBytes } from '../../src/config/text.ts';
 import {
@@ -13,7 +14,6 @@ import {
   SESSION_MS_MAX,
   SESSION_MS_MIN,
 } from '../../src/protocol/index.ts';
-import { formatDuration } from './render.ts';
 
 /** Parses digits, also grouped as this program prints them: 1504 and 1,504. Returns NaN for other text. */
 export function wholeNumber(text: string): number {

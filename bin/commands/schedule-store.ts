@@ -1,6 +1,6 @@
 /** `logdrive schedule store | pause | resume | resume-restored`: schedules that the cluster runs itself. */
 
-import { countOf } from '../../src/base/format.ts';
+import { countOf, formatDuration } from '../../src/base/format.ts';
 import { parseJson } from '../../src/base/json.ts';
 import { UsageError } from '../../src/base/usage-error.ts';
 import type { Client, StoredSchedule } from '../../src/client/index.ts';
@@ -8,7 +8,7 @@ import { LogError, STORED_RECORD_BYTES_MAX } from '../../src/protocol/index.ts';
 import { ifSet, reportChanges, type Settings } from '../cli/changes.ts';
 import { CLIENT_FLAGS, type Command, type Flags, type Invocation } from '../cli/command.ts';
 import { withClient } from '../cli/open-client.ts';
-import { formatDuration, renderDocument } from '../cli/render.ts';
+import { renderDocument } from '../cli/render.ts';
 import { parseCount, parseDurationMs, parseHeader } from '../cli/values.ts';
 import { JOB_FLAGS, jobPlanOf } from './produce/enqueue.ts';
 import { describeSchedule, findStored, isRefusal } from './schedule.ts';

@@ -1,12 +1,14 @@
 /** The compaction of a topic in `logdrive topic create | info | set`. */
+
+import { formatDuration } from '../../src/base/format.ts';
 import { UsageError } from '../../src/base/usage-error.ts';
 import type { Client, CompactionChange, TopicInfo, TopicSpec } from '../../src/client/index.ts';
+import { type Loss, previewCompaction } from '../../src/client/loss-preview.ts';
 import { checkedFields } from '../../src/protocol/index.ts';
 import { ifSet, reportChanges, type Settings } from '../cli/changes.ts';
 import type { Flags, Invocation } from '../cli/command.ts';
-import { formatDuration } from '../cli/render.ts';
 import { parseDurationMs } from '../cli/values.ts';
-import { confirmChange } from './topic-checks.ts';
+import { confirmChange, confirmLoss, showLoss } from './topic-checks.ts';
 
 export const COMPACTION_FLAGS: Flags = {
   compact: { kind: 'switch', description: 'Keep only the latest record of each key. Every new record needs a key.' },
@@ -65,6 +67,7 @@ function expectCompactFlag(invocation: Invocation): void {
  */
 export async function confirmCompaction(
   invocation: Invocation,
+  client: Client,
   topic: TopicInfo,
   compaction: CompactionChange,
   keepsRetention: boolean,
@@ -72,7 +75,8 @@ export async function confirmCompaction(
   const { name, retention } = topic;
   if (invocation.isOn('streams')) throw new UsageError('a topic has streams or compaction, not both');
   checkedFields('configureTopic', { topic: name, compaction });
-  if (topic.compaction !== undefined) return;
+  const preview = (): Promise<Loss> => previewCompaction(client, topic, compaction);
+  if (topic.compaction !== undefined) return await confirmLoss(invocation, name, preview);
   expectCompactFlag(invocation);
   if (topic.archive !== undefined) throw new UsageError(`${name} is archived, so it cannot be compacted`);
   if (keepsRetention && (retention.maxAgeMs ?? retention.maxBytes ?? retention.maxRecords) !== undefined) {
@@ -82,6 +86,7 @@ export async function confirmCompaction(
   if (!invocation.isOn('yes') && invocation.process.stdin.isTTY !== true) {
     throw new UsageError(`standard input is not a terminal: compacting ${name} requires --yes`);
   }
+  await showLoss(invocation, preview);
   const question = `Delete all but the latest record of each key in ${invocation.terminal.bold(name)}, from now on?`;
   await confirmChange(invocation, name, question);
 }

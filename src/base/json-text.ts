@@ -1,10 +1,29 @@
 /** What JSON.parse() does not report about a text: where its syntax error is, and its exact integers. */
+import { LogError, parseExact } from '../protocol/index.ts';
+
 export { parseExact, stringifyExact } from '../protocol/index.ts';
 
 const SPACE = /[ \t\r\n]+/y;
 const SCALAR = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 /** Unescaped characters, or one escape sequence. A pattern for a whole string could overflow the stack. */
 const STRING_PART = /[ !#-[\]-\uffff]+|\\(?:["\\/bfnrt]|u[\da-fA-F]{4})/y;
+
+/**
+ * Parses JSON that a person has typed, and that must arrive unchanged.
+ * @throws SyntaxError, or LogError INVALID for a number that parsing would change, such as 1e999.
+ */
+export function parseLossless(text: string): unknown {
+  const digitsOf = (number: string): string => number.replace(/e.*|\D/gi, '').replace(/^0+|0+$/g, '');
+  JSON.parse(text, (_: string, value: unknown, { source = '' }: { readonly source?: string } = {}) => {
+    // parseExact() keeps the digits of integers.
+    if (typeof value !== 'number' || /^-?\d+$/.test(source) || digitsOf(source) === digitsOf(String(value))) return;
+    throw new LogError(
+      'INVALID',
+      `The number ${source} would arrive as ${JSON.stringify(value)}. Send it as a string.`,
+    );
+  });
+  return parseExact(text);
+}
 
 /** Locates the error in invalid JSON. The parser's own messages often lack a position, and quote the input. */
 export function describeSyntaxError(text: string): string {

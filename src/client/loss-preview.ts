@@ -4,9 +4,16 @@
  */
 
 import { countOf, formatBytes, groupDigits } from '../base/format.ts';
-import { amountKept, type CompactionChange, LogError, type RetentionSpec, type TopicInfo } from '../protocol/index.ts';
+import {
+  amountKept,
+  type CompactionChange,
+  LogError,
+  TOMBSTONE_RETENTION_MS_DEFAULT,
+  type TopicInfo,
+} from '../protocol/index.ts';
 import type { Client } from './client.ts';
-import { lostRangesOf, offsetsBetween, recordsIn } from './record-counts.ts';
+import { offsetsBetween, recordsIn } from './record-counts.ts';
+import type { RetentionSpec } from './topic-spec.ts';
 
 export interface Loss {
   /** Complete sentences. */
@@ -73,7 +80,7 @@ export async function previewCompaction(
       const part = `${groupDigits(replaced)} of ${countOf(stored, 'record')}`;
       if (replaced > 0) lines.push(`${part} will be deleted, because a later record has the same key.`);
     }
-    if (tombstoneMs !== undefined && (nextTombstoneMs ?? 0) < tombstoneMs) {
+    if (tombstoneMs !== undefined && (nextTombstoneMs ?? TOMBSTONE_RETENTION_MS_DEFAULT) < tombstoneMs) {
       lines.push('Tombstones may be deleted sooner. A reader that falls further behind than that misses deletions.');
     }
     return lines;
@@ -86,7 +93,10 @@ async function orUnknown(count: () => Promise<readonly string[]>): Promise<Loss>
     return lines.length === 0 ? HARMLESS : { lines, isHarmless: false };
   } catch (error) {
     if (!LogError.is(error)) throw error;
-    return { lines: [`This change may delete records, and their number is unknown. ${error.message}`], isHarmless: false };
+    return {
+      lines: [`This change may delete records, and their number is unknown. ${error.message}`],
+      isHarmless: false,
+    };
   }
 }
 
@@ -105,14 +115,16 @@ async function beyondLimits(
     return Math.min(tail, records[0]?.offset ?? tail);
   };
   for (const partition of topic.partitions) {
-    const byAge = maxAgeMs === undefined ? 0 : await startOf(partition, { timestamp: Math.max(0, Date.now() - maxAgeMs) });
+    const byAge =
+      maxAgeMs === undefined ? 0 : await startOf(partition, { timestamp: Math.max(0, Date.now() - maxAgeMs) });
     const byCount = maxRecords === undefined ? 0 : await startOf(partition, { last: maxRecords });
     starts.push(Math.max(partition.earliest, byAge, byCount));
   }
   let lost = 0;
   let keys = 0;
   if (topic.compaction === undefined) {
-    for (const [at, one] of topic.partitions.entries()) lost += offsetsBetween(lostRangesOf(topic, at), one.earliest, starts[at]!);
+    for (const [at, one] of topic.partitions.entries())
+      lost += offsetsBetween(one.lostOffsets ?? [], one.earliest, starts[at]!);
   } else {
     // The offsets of a compacted topic have holes, so its records are read.
     const losesValue = (state: KeyState | undefined, start: number): number =>
@@ -138,7 +150,9 @@ function beyondSize({ partitions, archive }: TopicInfo, maxBytes: number): reado
   }
   // Records can be both on the disks and in the archive.
   const amount = `${archive === undefined ? 'The' : 'Up to the'} oldest ${formatBytes(excess)}`;
-  return excess === 0 ? [] : [`${amount} are beyond the new limit on size, and will be deleted even if they are unfinished jobs.`];
+  return excess === 0
+    ? []
+    : [`${amount} are beyond the new limit on size, and will be deleted even if they are unfinished jobs.`];
 }
 
 async function idleStreams(
@@ -184,9 +198,14 @@ async function scan(
     const latest = new Map<string, KeyState>();
     for (let offset = earliest; offset < tail;) {
       if (bytes > SCAN_BYTES_MAX) {
-        throw new LogError('TOO_LARGE', `The topic has up to ${countOf(offsets, 'record')}, too many to read for a preview.`);
+        throw new LogError(
+          'TOO_LARGE',
+          `The topic has up to ${countOf(offsets, 'record')}, too many to read for a preview.`,
+        );
       }
-      const page = await client.topic(topic.name).read({ partition, from: { offset }, to: { offset: tail }, ...RAW, signal });
+      const page = await client
+        .topic(topic.name)
+        .read({ partition, from: { offset }, to: { offset: tail }, ...RAW, signal });
       if (page.nextOffset === offset) throw new LogError('NOT_YET', `Partition ${partition} is behind.`);
       for (const { key, value, isNull, offset, appendTime, timestamp } of page.records) {
         const isDeleted = isNull === true || (!keepsEmpty && value.length === 0);

@@ -131,10 +131,10 @@ function Question({ label, question, fields = [], run, plan: makePlan }: ActionP
     isDialogBusy.value = true;
     const { outcome, hasFailed } = await carryOut(action);
     if (closed.signal.aborted) {
-// The action has opened another dialog.
-lastOutcome.value = outcome;
-return;
-}
+      // The action has opened another dialog.
+      lastOutcome.value = outcome;
+      return;
+    }
     isDialogBusy.value = false;
     if (hasFailed) {
       // The input is kept, and a plan is counted again, because a part of it may have been carried out.

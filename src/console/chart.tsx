@@ -1,6 +1,8 @@
 /** A line chart of the last minutes. The SVG stretches to the width of its card, so the labels are HTML beside it. */
+
 import type { JSX } from 'preact';
 import { dateTime } from './format.ts';
+import { lostAtMs } from './session.ts';
 
 const WIDTH = 1_000;
 const HEIGHT = 100;
@@ -15,21 +17,27 @@ export interface ChartProps {
   /** The longest time span that the chart shows. */
   readonly minutes: number;
   readonly format: (value: number) => string;
+  /** Why the samples may be stale. */
+  readonly problem: string | undefined;
 }
 
-export function Chart({ title, values, stepMs, minutes, format }: ChartProps): JSX.Element {
+export function Chart({ title, values, stepMs, minutes, format, problem }: ChartProps): JSX.Element {
   // A node that has just started has a short history.
   const shownMinutes = Math.min(minutes, Math.max(MINUTES_MIN, Math.ceil((values.length * stepMs) / 60_000)));
   const spanMs = 60_000 * shownMinutes;
-  const known = values.flatMap((value, at) =>
-    value === null ? [] : [{ value, ageMs: (values.length - 1 - at) * stepMs }],
-  );
-  const most = roundedUp(Math.max(...known.map(({ value }) => value), 0));
-  const points = known.map(({ value, ageMs }) => {
-    return `${(WIDTH * (1 - ageMs / spanMs)).toFixed(1)},${(HEIGHT * (1 - value / most)).toFixed(1)}`;
-  });
-  const latest = known.at(-1);
-  const now = latest === undefined ? 'no values yet' : `now ${format(latest.value)}`;
+  const most = roundedUp(Math.max(...values.map((value) => value ?? 0), 0));
+  // The line breaks at each unknown sample. A single point is drawn as a zero-length line with round caps.
+  const line = values
+    .map((value, at) => {
+      if (value === null) return '';
+      const ageMs = (values.length - 1 - at) * stepMs;
+      const point = `${(WIDTH * (1 - ageMs / spanMs)).toFixed(1)},${(HEIGHT * (1 - value / most)).toFixed(1)}`;
+      return values[at - 1] == null ? `M${point}h0` : `L${point}`;
+    })
+    .join('');
+  const latest = values.at(-1);
+  const current = latest == null ? 'no current value' : `now ${format(latest)}`;
+  const now = problem === undefined && lostAtMs.value === undefined ? current : 'out of date';
   const nowMs = Date.now();
   return (
     <section class="card">
@@ -49,8 +57,7 @@ export function Chart({ title, values, stepMs, minutes, format }: ChartProps): J
           {[0, HEIGHT / 2, HEIGHT].map((y) => (
             <path key={y} class="grid" d={`M0,${y}H${WIDTH}`} />
           ))}
-          {/* A single point is drawn as a zero-length line with round caps. */}
-          {points.length > 0 && <path class="line" d={`M${points.join('L')}h0`} />}
+          {line !== '' && <path class="line" d={line} />}
         </svg>
         <div class="times">
           {[1, 0.5, 0].map((part) => (

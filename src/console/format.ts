@@ -1,5 +1,6 @@
 /** Formats numbers, sizes and times. */
 
+import { formatDuration, formatSize } from '../base/format.ts';
 import type { TopicInfo } from '../client/browser.ts';
 import { recordsIn as recordsInPartition } from '../client/record-counts.ts';
 
@@ -52,6 +53,7 @@ export function recordsIn({ partitions }: TopicInfo): number {
   return partitions.reduce((sum, partition) => sum + recordsInPartition(partition), 0);
 }
 
+/** Rounds a measured size. A setting takes formatSize(), which is exact. */
 export function size(bytes: number): string {
   const power = bytes < 1 ? 0 : Math.min(UNITS.length - 1, Math.floor(Math.log10(bytes) / 3));
   return `${short(bytes / 1_000 ** power)} ${UNITS[power]}`;
@@ -61,7 +63,7 @@ export function rate(bytesPerSecond: number): string {
   return `${size(bytesPerSecond)}/s`;
 }
 
-/** Formats a duration in a single unit. */
+/** Rounds a measured duration. A setting takes formatDuration(), which is exact. */
 export function duration(ms: number): string {
   const seconds = ms / 1_000;
   if (seconds < 1) return `${short(ms)} ms`;
@@ -70,6 +72,9 @@ export function duration(ms: number): string {
   if (seconds < 172_800) return `${short(seconds / 3_600)} h`;
   return `${count(seconds / 86_400)} days`;
 }
+
+/** The format is created at its first use, because a browser is slow to load Intl. */
+let offsetFormat: Intl.DateTimeFormat | undefined;
 
 const two = (value: number, digits = 2): string => String(value).padStart(digits, '0');
 
@@ -92,6 +97,14 @@ export function dateTime(ms: number): string {
   return `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())} ${time(ms).slice(0, 8)}`;
 }
 
+/** Formats a time with the offset from UTC that applied then, which tells apart the hour that a clock change repeats. */
+export function zonedTime(ms: number): string {
+  const at = new Date(ms);
+  if (Number.isNaN(at.getTime())) return `${ms} ms`;
+  offsetFormat ??= new Intl.DateTimeFormat('en', { timeZoneName: 'longOffset' });
+  return `${dateTime(ms)} ${offsetFormat.formatToParts(at).find(({ type }) => type === 'timeZoneName')!.value}`;
+}
+
 /** Formats a time, with its date unless that is today. */
 export function timeOrDate(ms: number): string {
   return dateTime(ms).slice(0, 10) === dateTime(Date.now()).slice(0, 10) ? time(ms) : dateTime(ms).slice(2);
@@ -103,10 +116,10 @@ export function kept({ retention, compaction }: Pick<TopicInfo, 'retention' | 'c
   const parts = [
     ...(compaction == null ? [] : ['latest record per key']),
     ...(settled === true ? ['until settled by all queues'] : []),
-    ...(maxAgeMs == null ? [] : [duration(maxAgeMs)]),
-    ...(maxBytes == null ? [] : [`${size(maxBytes)} per partition`]),
+    ...(maxAgeMs == null ? [] : [formatDuration(maxAgeMs)]),
+    ...(maxBytes == null ? [] : [`${formatSize(maxBytes)} per partition`]),
     ...(maxRecords == null ? [] : [`${count(maxRecords)} records per partition`]),
-    ...(streamIdleMs == null ? [] : [`streams until idle for ${duration(streamIdleMs)}`]),
+    ...(streamIdleMs == null ? [] : [`streams until idle for ${formatDuration(streamIdleMs)}`]),
     ...(trimDeleted === true ? ['deleted streams are trimmed'] : []),
   ];
   return parts.length === 0 ? 'unlimited' : parts.join(', ');

@@ -23,8 +23,8 @@ export function GroupFailures({ caller, groups }: { caller: CallerInfo; groups: 
         <section class="card" aria-label="Failing partitions">
           <h2 class="bad">Failing partitions</h2>
           <ul class="problems">
-            {rows.slice(0, FAILURES_MAX).map(({ group, topic, partition, failure, command }, at) => (
-              <li key={at}>
+            {rows.slice(0, FAILURES_MAX).map(({ group, topic, partition, failure, command }) => (
+              <li key={`${group}/${topic}/${partition}`}>
                 Group {group}, partition {partition} of {topic}: {describeFailure(failure)}{' '}
                 <a
                   class="nowrap"

@@ -3,6 +3,7 @@
 import pLimit from 'p-limit';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { formatDuration } from '../base/format.ts';
 import type { GroupInfo } from '../client/browser.ts';
 import { Action, type Entered, type Plan } from './action.tsx';
 import { Chart } from './chart.tsx';
@@ -119,13 +120,20 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
       <Heading title={name}>
         <p>
           {hasPositions && behind(lagOf(value)) + oldest(value)}
-          {value?.expiresAfterMs != null && `, deleted after ${duration(value.expiresAfterMs)} of inactivity`}
+          {value?.expiresAfterMs != null && `, deleted after ${formatDuration(value.expiresAfterMs)} of inactivity`}
         </p>
       </Heading>
       <Alert text={problem} />
       {value && <GroupFailures caller={caller} groups={[value]} />}
       {hasPositions && (
-        <Chart title="Lag in records" values={inSteps(lags)} stepMs={AGAIN_MS} minutes={MINUTES} format={count} />
+        <Chart
+          title="Lag in records"
+          values={inSteps(lags)}
+          stepMs={AGAIN_MS}
+          minutes={MINUTES}
+          problem={problem}
+          format={count}
+        />
       )}
       <Table
         label="Members"

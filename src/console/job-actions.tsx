@@ -2,7 +2,7 @@
 
 import pLimit from 'p-limit';
 import type { JSX } from 'preact';
-import { parseExact } from '../base/json-text.ts';
+import { parseLossless } from '../base/json-text.ts';
 import type { JobDetails } from '../client/browser.ts';
 import { Action, type Entered } from './action.tsx';
 import { isFinished } from './job-state.ts';
@@ -91,8 +91,9 @@ function isSleeping({ steps = [], dueMs = 0 }: JobDetails): boolean {
 
 function parseAnswer(text: string): unknown {
   try {
-    return parseExact(text);
+    return parseLossless(text);
   } catch (cause) {
+    if (!(cause instanceof SyntaxError)) throw cause;
     throw new Error('The value must be JSON. Text needs double quotes.', { cause });
   }
 }

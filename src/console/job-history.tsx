@@ -52,6 +52,7 @@ export function Timeline({ job, topic }: { job: JobDetails; topic: string }): JS
       <h2>Timeline</h2>
       <ol class="timeline">
         {eventsOf(job).map(({ timeMs, text, tone, detail }, at) => (
+          // biome-ignore lint/suspicious/noArrayIndexKey: Events have no id, and their rows have no controls.
           <li key={at} data-tone={tone}>
             <span class="quiet">
               <Time ms={timeMs} />

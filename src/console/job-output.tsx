@@ -3,10 +3,7 @@
 import type { JSX } from 'preact';
 import { stringifyExact } from '../base/json-text.ts';
 import type { JobDetails } from '../client/browser.ts';
-import { shownAs } from './record-text.ts';
-
-/** Indentation can make a deeply nested result far longer than its 16 KiB. */
-const CHARS_MAX = 200_000;
+import { Excerpt } from './excerpt.tsx';
 
 export function Progress({ job: { progress, state } }: { job: JobDetails }): JSX.Element | null {
   if (progress === undefined) return null;
@@ -39,9 +36,5 @@ export function Result({ job: { outcome, result, resultOmitted } }: { job: JobDe
 }
 
 function Json({ label, value }: { label: string; value: unknown }): JSX.Element {
-  return (
-    <section class="value" aria-label={label} tabIndex={0}>
-      <pre>{shownAs('JSON', new TextEncoder().encode(stringifyExact(value)), CHARS_MAX)}</pre>
-    </section>
-  );
+  return <Excerpt label={label} view="JSON" bytes={new TextEncoder().encode(stringifyExact(value))} />;
 }

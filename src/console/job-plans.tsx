@@ -1,8 +1,8 @@
 /** Plans the retry or the drop of many jobs. A plan lists its jobs, and then changes only those. */
 
-import { type JobSelection, selectJobs } from '../client/job-selection.ts';
 import type { JSX } from 'preact';
 import type { Admin, JobState } from '../client/browser.ts';
+import { type JobSelection, selectJobs } from '../client/job-selection.ts';
 import type { Plan } from './action.tsx';
 import { count, counted } from './format.ts';
 import { changed, type Outcome, unchanged } from './outcome.tsx';
@@ -22,7 +22,11 @@ export async function planRetry(selection: Selection, signal: AbortSignal): Prom
   const { jobs } = selected;
   const run = async () => outcomeOf('Retried', state, jobs, await admin.redriveQueue(topic, queue, { jobs }));
   return {
-    effect: <>This delivers {described(selection, jobs)} to the workers again.{leftOut(selected)}</>,
+    effect: (
+      <>
+        This delivers {described(selection, jobs)} to the workers again.{leftOut(selected)}
+      </>
+    ),
     run: jobs.length === 0 ? undefined : run,
     isHarmless: true,
   };
@@ -34,7 +38,11 @@ export async function planDrop(selection: Selection, signal: AbortSignal): Promi
   const { jobs } = selected;
   const run = async () => outcomeOf('Dropped', state, jobs, await admin.dropJobs(topic, queue, { jobs, state }));
   return {
-    effect: <>This drops {described(selection, jobs)}. It cannot be undone.{leftOut(selected)}</>,
+    effect: (
+      <>
+        This drops {described(selection, jobs)}. It cannot be undone.{leftOut(selected)}
+      </>
+    ),
     run: jobs.length === 0 ? undefined : run,
   };
 }
@@ -43,13 +51,25 @@ function described({ state, error }: Selection, jobs: readonly string[]): JSX.El
   return (
     <>
       {counted(jobs.length, `${state} job`)}
-      {error !== undefined && <> whose error is “<bdi>{error}</bdi>”</>}
+      {error !== undefined && (
+        <>
+          {' '}
+          whose error is “<bdi>{error}</bdi>”
+        </>
+      )}
     </>
   );
 }
 
 function leftOut({ undecided }: JobSelection): JSX.Element | false {
-  return undecided > 0 && (<p>It leaves out {counted(undecided, 'job')} whose error is no longer listed. The flag <code>--error</code> of the command line also searches their dead letters.</p>);
+  return (
+    undecided > 0 && (
+      <p>
+        It leaves out {counted(undecided, 'job')} whose error is no longer listed. The flag <code>--error</code> of the
+        command line also searches their dead letters.
+      </p>
+    )
+  );
 }
 
 function outcomeOf(verb: string, state: JobState, jobs: readonly string[], total: number): Outcome {

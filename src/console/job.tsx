@@ -1,14 +1,16 @@
 /** The page of one job: its state, what it waits for, its history and its record, with the actions on it. */
+
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
+import { formatDuration } from '../base/format.ts';
 import type { JobDetails } from '../client/browser.ts';
-import { count, counted, dateTime, duration, size } from './format.ts';
+import { Excerpt } from './excerpt.tsx';
+import { count, counted, dateTime, size } from './format.ts';
 import { JobActions, type JobRef } from './job-actions.tsx';
 import { Failures, Timeline } from './job-history.tsx';
 import { Progress, Result } from './job-output.tsx';
 import { hasAttemptCount, isFinished, ownKeyOf } from './job-state.ts';
 import { usePolled } from './query.ts';
-import { bestView, shownAs } from './record-text.ts';
 import { may } from './rights.ts';
 import { linkTo } from './route.ts';
 import type { Session } from './session.ts';
@@ -24,7 +26,6 @@ const POLL_MS: Readonly<Record<JobDetails['state'], number>> = {
   dropped: 30_000,
   finished: 30_000,
 };
-const VALUE_CHARS_MAX = 20_000;
 
 export function Job({ topic, queue, id, ...now }: Session & JobRef): JSX.Element {
   const { admin } = now.client;
@@ -134,7 +135,7 @@ function Details({ job, topic, mayRead }: { job: JobDetails; topic: string; mayR
           ['Created', <Time key="created" ms={record?.timestampMs} />],
           ...(hasAttemptCount(job) ? [['Attempts used', count(deliveries)] as const] : []),
           ...(maxDeliveries == null ? [] : [['Attempts allowed', count(maxDeliveries)] as const]),
-          ...(backoffMs == null ? [] : [['Backoff', backoffMs.map(duration).join(', ')] as const]),
+          ...(backoffMs == null ? [] : [['Backoff', backoffMs.map(formatDuration).join(', ')] as const]),
           ...(priority == null ? [] : [['Priority', count(priority)] as const]),
           ...(isFinished(state) ? [] : [['Last worker', worker ?? '–'] as const]),
           [
@@ -161,26 +162,23 @@ function Details({ job, topic, mayRead }: { job: JobDetails; topic: string; mayR
 
 function Value({ record }: { record: NonNullable<JobDetails['record']> }): JSX.Element {
   const { encoding, value, valueBytes, isCut } = record;
-  const text = useMemo(() => {
-    const bytes =
+  const bytes = useMemo(
+    () =>
       encoding === 'utf8'
         ? new TextEncoder().encode(value)
-        : Uint8Array.from(atob(value), (char) => char.charCodeAt(0));
-    return shownAs(bestView(bytes), bytes, VALUE_CHARS_MAX);
-  }, [encoding, value]);
-  const mayBeCut = isCut === true || valueBytes > VALUE_CHARS_MAX || text.length > VALUE_CHARS_MAX;
+        : Uint8Array.from(atob(value), (char) => char.charCodeAt(0)),
+    [encoding, value],
+  );
   return (
     <section class="card">
       <h2>
         Value{' '}
         <span class="quiet">
           {size(valueBytes)}
-          {mayBeCut && ', may be truncated: see the record'}
+          {isCut === true && `, truncated to ${size(bytes.length)}: the record has the rest`}
         </span>
       </h2>
-      <section class="value" aria-label="Value" tabIndex={0}>
-        <pre>{text}</pre>
-      </section>
+      <Excerpt label="Value" bytes={bytes} />
     </section>
   );
 }

@@ -36,7 +36,8 @@ export function Overview(now: Session): JSX.Element {
   const { client, caller } = now;
   const cluster = usePolled(['cluster'], (signal) => client.admin.cluster({ signal }), STATE_MS);
   const state = useOverview(now, 0, STATE_MS);
-  const charts = useOverview(now, POINTS, CHARTS_MS).value?.nodes ?? [];
+  const history = useOverview(now, POINTS, CHARTS_MS);
+  const charts = history.value?.nodes ?? [];
   const { problems = [], topics } = state.value ?? {};
   const isWhole = maySeeAll(caller);
   return (
@@ -61,6 +62,7 @@ export function Overview(now: Session): JSX.Element {
               values={merged(charts, 'appendedBytesPerSecond', (a, b) => a + b)}
               stepMs={POINT_MS}
               minutes={60}
+              problem={history.problem}
               format={rate}
             />
             <Chart
@@ -68,6 +70,7 @@ export function Overview(now: Session): JSX.Element {
               values={merged(charts, 'appendP99Ms', Math.max)}
               stepMs={POINT_MS}
               minutes={60}
+              problem={history.problem}
               format={short}
             />
           </div>
@@ -112,7 +115,7 @@ function Health({ cluster, problems }: HealthProps): JSX.Element {
   const rest = {
     bad: ', and there are errors.',
     fair: ', and there are warnings.',
-    good: problems === undefined ? '.' : ', and there are no problems.',
+    good: problems === undefined || problems.length > 0 ? '.' : ', and there are no problems.',
   };
   return (
     <p class={`health ${state}`} role="status">

@@ -2,6 +2,7 @@
 
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
+import { formatDuration } from '../base/format.ts';
 import { readableRate } from '../base/rates.ts';
 import type { JobState, QueueInfo, QueueSettings } from '../client/browser.ts';
 import { Action, type Plan } from './action.tsx';
@@ -247,7 +248,7 @@ function settingRows(queue: QueueSettings): Record<ListedSetting, readonly [stri
     retries: ['Attempts count per', queue.retries ?? 'job'],
     maxCrashes: ['Max. crashes', queue.maxCrashes == null ? 'count as attempts' : count(queue.maxCrashes)],
     backoffMs: ['Backoff', backoff(queue)],
-    holdMs: ['Lease', duration(queue.holdMs)],
+    holdMs: ['Lease', formatDuration(queue.holdMs)],
     order: ['Order', order == null ? 'none' : 'by key'],
     share: ['Fair share', queue.share == null ? 'none' : 'by key'],
     ratePerSecond: ['Rate limit', rate(queue.ratePerSecond)],
@@ -255,14 +256,14 @@ function settingRows(queue: QueueSettings): Record<ListedSetting, readonly [stri
     concurrency: ['Concurrency', running(queue.concurrency)],
     perKey: ['Concurrency per key', running(order == null ? queue.perKey : 1)],
     history: ['History', queue.history === true ? 'on' : 'off'],
-    expiresAfterMs: ['Expires when idle', expiresAfterMs == null ? 'never' : `after ${duration(expiresAfterMs)}`],
+    expiresAfterMs: ['Expires when idle', expiresAfterMs == null ? 'never' : `after ${formatDuration(expiresAfterMs)}`],
     deadLetters: ['Dead letters', deadLetterTopic(queue.deadLetters)],
   };
 }
 
 function backoff({ backoffMs, jitterPercent }: QueueSettings): string {
   if (backoffMs.length === 0) return 'none';
-  const delays = backoffMs.map(duration).join(', ');
+  const delays = backoffMs.map(formatDuration).join(', ');
   return jitterPercent ? `${delays}; ${jitterPercent}% jitter` : delays;
 }
 

@@ -26,13 +26,13 @@ function isReadable(bytes: Uint8Array): boolean {
   return !bytes.subarray(0, PREVIEW_BYTES).some((byte) => byte < 7);
 }
 
-/** Formats the start of a key or value for a table cell. */
+/** Formats the start of a key or value for a table cell. An ellipsis marks a cut. */
 export function preview(bytes: Uint8Array | undefined): string {
   if (bytes === undefined) return '–';
   const part = bytes.subarray(0, PREVIEW_BYTES);
   const text = part.length < bytes.length ? textInStart(part) : textIn(part);
-  if (text !== undefined && isReadable(part)) return text;
-  return `${counted(bytes.length, 'byte')}: ${hexOf(part.subarray(0, HEX_BYTES))}`;
+  if (text !== undefined && isReadable(part)) return part.length < bytes.length ? `${text}…` : text;
+  return `${counted(bytes.length, 'byte')}: ${hexOf(part.subarray(0, HEX_BYTES))}${bytes.length > HEX_BYTES ? ' …' : ''}`;
 }
 
 function hexOf(bytes: Uint8Array): string {
@@ -101,6 +101,17 @@ export function shownAs(view: View, bytes: Uint8Array, charsMax?: number): strin
   }
   if (view === 'Hex') return hexDump(bytes.subarray(0, charsMax && charsMax / HEX_CHARS_PER_BYTE));
   return LOOSE.decode(bytes.subarray(0, charsMax));
+}
+
+/** Formats the start of a value, and says whether there is more. */
+export function excerptOf(
+  view: View,
+  bytes: Uint8Array,
+  charsMax: number,
+): { readonly text: string; readonly isCut: boolean } {
+  const text = shownAs(view, bytes, charsMax);
+  // Each view has its own measure of length.
+  return { text, isCut: text !== shownAs(view, bytes, 2 * charsMax) };
 }
 
 /** The view that fits a value best. */

@@ -1,16 +1,17 @@
 /** One record as JSON, text or hex, with its headers. */
+
 import type { JSX } from 'preact';
-import { useMemo, useState } from 'preact/hooks';
-import { dateTime, size } from './format.ts';
+import { useState } from 'preact/hooks';
+import { Excerpt } from './excerpt.tsx';
+import { size, zonedTime } from './format.ts';
 import { bestView, type Entry, preview, shownAs, type View } from './record-text.ts';
 import { linkTo } from './route.ts';
 import { save } from './save.ts';
 import { Copy, Facts } from './ui.tsx';
 
 const VIEWS: readonly View[] = ['JSON', 'Text', 'Hex'];
-/** How many characters of a value are shown initially and on request. Megabytes of text freeze a browser. */
-const CHARS_FEW = 20_000;
-const CHARS_MANY = 200_000;
+/** How many characters of a key or a header are shown initially. */
+const FIELD_CHARS = 1_000;
 
 interface RecordViewProps {
   readonly record: Entry;
@@ -27,16 +28,34 @@ export function Preview({
   isNull?: boolean | undefined;
 }): JSX.Element {
   if (isNull === true) return <span class="badge state fair">null</span>;
-  return bytes?.length === 0 ? <span class="badge quiet">empty</span> : <span>{preview(bytes)}</span>;
+  return bytes?.length === 0 ? (
+    <span class="badge quiet">empty</span>
+  ) : (
+    <span>{preview(bytes).replaceAll('\n', '↵')}</span>
+  );
+}
+
+/** A key or a header. One that a preview would cut gets an excerpt of its own. */
+function Whole({
+  label,
+  bytes,
+  isNull,
+}: {
+  label: string;
+  bytes: Uint8Array | undefined;
+  isNull?: boolean | undefined;
+}): JSX.Element {
+  if (bytes === undefined || bytes.length === 0) return <Preview bytes={bytes} isNull={isNull} />;
+  const text = preview(bytes);
+  if (!text.endsWith('…')) return <span>{text}</span>;
+  return (
+    <Excerpt label={label} bytes={bytes} view={bestView(bytes) === 'Hex' ? 'Hex' : 'Text'} charsMax={FIELD_CHARS} />
+  );
 }
 
 export function RecordView({ record, stream }: RecordViewProps): JSX.Element {
   const { offset, partition, topic, timestamp, appendTime, key, value, headers } = record;
   const [view, setView] = useState<View>(() => bestView(value));
-  const [charsMax, setCharsMax] = useState(CHARS_FEW);
-  const isCut = value.length > charsMax;
-  const text = useMemo(() => shownAs(view, value, charsMax), [view, value, charsMax]);
-  const sized = `${size(value.length)}${isCut ? ' (truncated)' : ''}`;
   const link = linkTo(['topics', topic, 'records'], { partition: String(partition), from: String(offset), stream });
   return (
     <section class="card record" aria-label={`Record ${offset}`}>
@@ -54,21 +73,20 @@ export function RecordView({ record, stream }: RecordViewProps): JSX.Element {
       <Facts
         rows={[
           ['Partition', partition],
-          ['Appended', dateTime(appendTime ?? timestamp)],
-          ['Key', <Preview key="key" bytes={key} />],
-          ['Value', value.length > 0 ? sized : <Preview bytes={value} isNull={record.isNull} />],
-          ...headers.map((header) => [header.key, <Preview key="header" bytes={header.value} />] as const),
+          ['Appended', zonedTime(appendTime ?? timestamp)],
+          ['Key', <Whole key="key" label="Key" bytes={key} />],
+          ['Value', value.length > 0 ? size(value.length) : <Preview bytes={value} isNull={record.isNull} />],
+          ...headers.map(
+            (header) =>
+              [
+                header.key,
+                <Whole key="header" label={`Header ${header.key}`} isNull={header.isNull} bytes={header.value} />,
+              ] as const,
+          ),
         ]}
       />
-      <section class="value" aria-label="Value" tabIndex={0}>
-        <pre class={view === 'Hex' ? 'hex' : ''}>{text}</pre>
-      </section>
+      <Excerpt label="Value" bytes={value} view={view} />
       <p class="buttons">
-        {isCut && charsMax < CHARS_MANY && (
-          <button type="button" onClick={() => setCharsMax(CHARS_MANY)}>
-            Show more
-          </button>
-        )}
         <button
           type="button"
           onClick={() => save(`${topic}-${partition}-${offset}`, [value as Uint8Array<ArrayBuffer>])}

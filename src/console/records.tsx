@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { TopicInfo } from '../client/browser.ts';
 import { describeFilter, filterOf } from './filter.ts';
-import { count, counted, dateTime, partitionList, timeOrDate } from './format.ts';
+import { count, counted, partitionList, timeOrDate, zonedTime } from './format.ts';
 import { useKeys } from './keys.ts';
 import { RecordFeed } from './record-feed.ts';
 import { hasRecords, PAGE_RECORDS, type Place, placeAtTail } from './record-history.ts';
@@ -171,8 +171,8 @@ function Controls({ given, partitions, mayReadAll, change, search, feed }: Contr
               onChange={({ currentTarget }) => change({ partition: currentTarget.value })}
             >
               <option>{ALL}</option>
-              {Array.from({ length: partitions }, (_, at) => (
-                <option key={at}>{at}</option>
+              {[...Array(partitions).keys()].map((partition) => (
+                <option key={partition}>{partition}</option>
               ))}
             </select>
           </label>
@@ -363,11 +363,14 @@ function Feed({ feed, stream, hasPartitions, toOlder, toNewer }: FeedProps): JSX
               </tr>
             </thead>
             <tbody>
-              {shown.map((record, at) => {
+              {shown.map((record) => {
                 const isCurrent = record === current;
-                // Rows are keyed by index, so that arriving records change only text nodes.
                 return (
-                  <tr key={at} class={isCurrent ? 'chosen' : ''} ref={isCurrent ? row : null}>
+                  <tr
+                    key={`${record.partition}/${record.offset}`}
+                    class={isCurrent ? 'chosen' : ''}
+                    ref={isCurrent ? row : null}
+                  >
                     <td>
                       <button
                         type="button"
@@ -378,7 +381,7 @@ function Feed({ feed, stream, hasPartitions, toOlder, toNewer }: FeedProps): JSX
                         {hasPartitions ? `${record.partition}/${record.offset}` : record.offset}
                       </button>
                     </td>
-                    <td title={dateTime(record.timestamp)}>{timeOrDate(record.timestamp)}</td>
+                    <td title={zonedTime(record.timestamp)}>{timeOrDate(record.timestamp)}</td>
                     <td>
                       <Preview bytes={record.key} />
                     </td>

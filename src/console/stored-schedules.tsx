@@ -2,9 +2,10 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { formatDuration } from '../base/format.ts';
 import type { ScheduleInfo, StoredSchedule } from '../client/browser.ts';
 import { Action } from './action.tsx';
-import { count, duration } from './format.ts';
+import { count } from './format.ts';
 import { changed } from './outcome.tsx';
 import { useRows } from './query.ts';
 import { may, mayOnStream } from './rights.ts';
@@ -16,7 +17,8 @@ import { Alert, State, Time } from './ui.tsx';
 export const TIME_COLUMNS: readonly Column<ScheduleInfo | StoredSchedule>[] = [
   {
     title: 'Timing',
-    cell: ({ cron, everyMs, timeZone }) => (cron == null ? `every ${duration(everyMs ?? 0)}` : `${cron} ${timeZone}`),
+    cell: ({ cron, everyMs, timeZone }) =>
+      cron == null ? `every ${formatDuration(everyMs ?? 0)}` : `${cron} ${timeZone}`,
   },
   { title: 'Last run', cell: ({ lastMs }) => <Time ms={lastMs} /> },
   {

@@ -1,7 +1,7 @@
 /** Components that all screens share. Data from the cluster is always rendered as text nodes. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { dateTime, escapeBidi } from './format.ts';
+import { dateTime, escapeBidi, zonedTime } from './format.ts';
 
 export function Heading({ title, children }: { title: string; children?: ComponentChildren }): JSX.Element {
   useEffect(() => {
@@ -46,7 +46,11 @@ export function Alert({
 
 /** A date and time that does not wrap, or a dash if there is none. */
 export function Time({ ms }: { ms: number | null | undefined }): JSX.Element {
-  return <span class="nowrap">{ms == null ? '–' : dateTime(ms)}</span>;
+  return (
+    <span class="nowrap" title={ms == null ? undefined : zonedTime(ms)}>
+      {ms == null ? '–' : dateTime(ms)}
+    </span>
+  );
 }
 
 const TONES: Readonly<Record<string, string>> = {
@@ -67,7 +71,8 @@ export function Facts({ rows }: { rows: readonly (readonly [string, ComponentChi
   return (
     <dl class="facts">
       {rows.map(([name, value], at) => (
-        <div key={at}>
+        // biome-ignore lint/suspicious/noArrayIndexKey: A record can have several headers with one name.
+        <div key={`${at} ${name}`}>
           <dt>{name}</dt>
           <dd>{value}</dd>
         </div>

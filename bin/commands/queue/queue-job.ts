@@ -1,7 +1,7 @@
 /** `logdrive queue job | result | run`: one job of a work queue. */
 import { escapeControls, escapeForTerminal } from '../../../src/base/control-characters.ts';
 import { formatError } from '../../../src/base/error-info.ts';
-import { countOf, formatBytes } from '../../../src/base/format.ts';
+import { countOf, formatBytes, formatDuration } from '../../../src/base/format.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import { utf8 } from '../../../src/client/index.ts';
 import {
@@ -18,7 +18,7 @@ import { CLIENT_FLAGS, type Command } from '../../cli/command.ts';
 import { jobDetailsDocument } from '../../cli/documents.ts';
 import { EXIT_OTHER, ExitError } from '../../cli/exit.ts';
 import { withClient } from '../../cli/open-client.ts';
-import { type Column, formatDuration, renderDocument, renderTable } from '../../cli/render.ts';
+import { type Column, renderDocument, renderTable } from '../../cli/render.ts';
 import { jobNameOf, KEY_OF_NAME_FLAGS } from './job-name.ts';
 import { namesOf } from './queue.ts';
 

@@ -1,15 +1,16 @@
 /** `logdrive queue jobs | redrive | drop | clean | answer`: single jobs of a work queue, and its dead letters. */
 
-import { confirmDrop } from './confirm-drop.ts';
 import { countOf, formatAge } from '../../../src/base/format.ts';
+import { parseLossless } from '../../../src/base/json-text.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import { type JobFilter, utf8 } from '../../../src/client/index.ts';
-import { isFinishedState, JOB_STATES, type JobState, type ListedJob, parseExact } from '../../../src/protocol/index.ts';
+import { isFinishedState, JOB_STATES, type JobState, type ListedJob } from '../../../src/protocol/index.ts';
 import { CLIENT_FLAGS, type Command, type Flags, type Invocation } from '../../cli/command.ts';
 import { jobDocument } from '../../cli/documents.ts';
 import { withClient } from '../../cli/open-client.ts';
 import { type Column, renderDocument, renderList } from '../../cli/render.ts';
 import { parseCount, parseDurationMs } from '../../cli/values.ts';
+import { confirmDrop } from './confirm-drop.ts';
 import { jobNameOf, KEY_OF_NAME_FLAGS } from './job-name.ts';
 import { namesOf } from './queue.ts';
 
@@ -66,7 +67,7 @@ function filterOf(invocation: Invocation): JobFilter {
   const error = invocation.text('error');
   return {
     ...(count !== undefined && { count: parseCount('--count', count, 1) }),
-...(error !== undefined && { error }),
+    ...(error !== undefined && { error }),
     ...(job !== undefined && { job }),
     ...(reason !== undefined && { reason }),
     ...(older !== undefined && { olderThanMs: parseDurationMs('--older-than', older) }),
@@ -262,8 +263,9 @@ export const queueAnswer: Command = {
 
 function jsonOf(text: string): unknown {
   try {
-    return parseExact(text);
-  } catch {
+    return parseLossless(text);
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
     throw new UsageError(`<value> must be JSON, such as true, 5 or '"text"'`);
   }
 }

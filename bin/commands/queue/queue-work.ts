@@ -3,6 +3,7 @@
  * input. Its exit code says what becomes of the job.
  */
 
+import { formatDuration } from '../../../src/base/format.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import { type Client, type Job, Reject } from '../../../src/client/index.ts';
 import { ChildProgram, isSignalled } from '../../cli/child-program.ts';
@@ -14,7 +15,6 @@ import {
   JOB_ID_VARIABLE,
 } from '../../cli/command.ts';
 import { withClient } from '../../cli/open-client.ts';
-import { formatDuration } from '../../cli/render.ts';
 import { parseCount, parseTimeoutMs } from '../../cli/values.ts';
 import { jsonFormat } from '../consume/record-format.ts';
 import { workUntilSignal } from './work-until-signal.ts';

@@ -1,6 +1,6 @@
 /** `logdrive queue create | set | ls | info | resolve | rm`. */
 
-import { countOf, groupDigits } from '../../../src/base/format.ts';
+import { countOf, formatDuration, groupDigits } from '../../../src/base/format.ts';
 import { readableRate } from '../../../src/base/rates.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import type { Client, QueueChanges } from '../../../src/client/index.ts';
@@ -20,7 +20,7 @@ import { CLIENT_FLAGS, type Command, type Flags, type Invocation } from '../../c
 import { queueDocument, queueSettingsDocument } from '../../cli/documents.ts';
 import { ExitError, exitCodeOf } from '../../cli/exit.ts';
 import { withClient } from '../../cli/open-client.ts';
-import { type Column, formatDuration, renderDocument, renderList, renderTable } from '../../cli/render.ts';
+import { type Column, renderDocument, renderList, renderTable } from '../../cli/render.ts';
 import { parseCount, parseDurationMs, parseRate, parseSessionMs } from '../../cli/values.ts';
 
 const durationsOf = (durations: readonly number[]): string => durations.map(formatDuration).join(',');

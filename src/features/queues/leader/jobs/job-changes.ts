@@ -73,7 +73,7 @@ export async function changeJobs(parts: JobChangeParts, wanted: JobChange): Prom
     if (!isChanged) return { records: 0, state: current };
     // Only a search for an error reads the dead letter.
     const isSearch = (wanted.error ?? wanted.reason) !== undefined;
-const changed = isSearch ? changeIfStill(parts, current, [offset]) : parts.change([offset]);
+    const changed = isSearch ? changeIfStill(parts, current, [offset]) : parts.change([offset]);
     return { records: await changed, state: current };
   }
   checkAgeFilter(wanted, state);
@@ -128,7 +128,8 @@ async function matches({ view, reasonIn }: JobChangeParts, wanted: JobChange, jo
     return false;
   }
   if ((error ?? reason) === undefined) return true;
-  const isMatch = (text: string | undefined): boolean => text !== undefined && text === (error ?? text) && text.includes(reason ?? '');
+  const isMatch = (text: string | undefined): boolean =>
+    text !== undefined && text === (error ?? text) && text.includes(reason ?? '');
   if (isMatch(job.error)) return true;
   // The queue keeps the start of recent errors only. The dead letter has the whole text.
   const mayBeTruncated = job.state === 'dead' && (job.error?.length ?? 0) >= ERROR_CHARS_MAX - 1;
