@@ -72,7 +72,8 @@ export async function previewCompaction(
   return await orUnknown(async () => {
     const lines: string[] = [];
     if (tombstoneMs === undefined || lagMs < lagBeforeMs) {
-      const untilMs = Date.now() - lagMs;
+      // Without a lag, the count does not depend on this machine's clock.
+      const untilMs = lagMs === 0 ? Number.POSITIVE_INFINITY : Date.now() - lagMs;
       let replaced = 0;
       const stored = await scan(client, topic, signal, (_, earlier) => {
         if (earlier !== undefined && earlier.timeMs <= untilMs) replaced += 1;

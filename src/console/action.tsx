@@ -143,7 +143,7 @@ function Question({ label, question, fields = [], run, plan: makePlan }: ActionP
       return;
     }
     lastOutcome.value = outcome;
-    // The screen renders first, so that the focus does not return to a row that is about to disappear.
+    // The table lets go of its rows first, so that the focus does not return to a row that is about to disappear.
     setTimeout(() => closed.signal.aborted || closeDialog());
   };
   const isWaiting = step.name === 'counting' || step.name === 'running';

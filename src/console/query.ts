@@ -55,6 +55,8 @@ queries.mount();
 export async function refresh(): Promise<void> {
   const fresh = queries.invalidateQueries({ predicate: ({ meta }) => meta?.isDetail !== true });
   await Promise.race([fresh, new Promise((resolve) => setTimeout(resolve, OVERDUE_MS))]);
+  // Components learn of a response in the next task.
+  await new Promise((resolve) => setTimeout(resolve));
 }
 
 /** @param everyMs The pause between two requests. No request is repeated while the page is hidden. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { count, duration, short, size } from '../../src/console/format.ts';
+import { count, duration, kept, short, size } from '../../src/console/format.ts';
 
 const NUMBERS = [
   0, 0.04, 0.5, 1, 2.5, 7.891, 12.34, 99.95, 100, 999.4, 999.6, 1_000, 1_234.5, 65_535, 1e6, 123_456_789,
@@ -14,7 +14,13 @@ test('numbers look as Intl shows them in English', () => {
   expect(short(0.000_000_04)).toBe('0');
 });
 
-test('sizes and times have a unit that fits', () => {
+test('measured sizes and times are rounded to a unit that fits', () => {
   expect([0, 999, 1_500, 32e6, 9.01e15].map(size)).toEqual(['0 B', '999 B', '1.5 kB', '32 MB', '9.01 PB']);
   expect([0.4, 1_500, 300_000, 9e6, 3 * 864e5].map(duration)).toEqual(['0.4 ms', '2 s', '5 min', '2.5 h', '3 days']);
+});
+
+test('a retention is not rounded', () => {
+  expect(kept({ retention: { maxAgeMs: 60 * 3_600_000, maxBytes: 1_234_567 } })).toBe(
+    '60h, 1234567 bytes per partition',
+  );
 });

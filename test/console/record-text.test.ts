@@ -5,6 +5,7 @@ import { recordOfJson } from '../../src/base/record-json.ts';
 import {
   bestView,
   type Entry,
+  excerptOf,
   hexDump,
   indentedJson,
   ndjsonOf,
@@ -67,7 +68,7 @@ test('a value is shown as what it is', () => {
   );
   expect(preview(undefined)).toBe('–');
   // The cut falls into a character.
-  expect(preview(bytes(`${'a'.repeat(239)}é`))).toMatch(/^a{239}/);
+  expect(preview(bytes(`${'a'.repeat(239)}é`))).toMatch(/^a{239}…$/);
   expect(preview(Uint8Array.of(0xff, 1, 2, 3, 4))).toBe('5 bytes: ff 01 02 03 04');
   // Invalid UTF-8 at the end of a whole value is binary, and so is an encoded number.
   expect(preview(Uint8Array.of(0x61, 0xff))).toBe('2 bytes: 61 ff');
@@ -98,4 +99,15 @@ test.for([true, false])('a saved record without bytes keeps isNull: %s', (isNull
   expect(ndjsonOf({ ...record, isNull } as Entry)).toBe(
     `{"topic":"t","partition":0,"offset":7,"timestamp":1,"value":"","isNull":${isNull}}`,
   );
+});
+
+test('an excerpt says that it is cut, in every view', () => {
+  const value = bytes(JSON.stringify(Array(10).fill('abc')));
+  const cuts = (charsMax: number) =>
+    (['JSON', 'Text', 'Hex'] as const).map((view) => excerptOf(view, value, charsMax).isCut);
+  expect([cuts(20), cuts(100), cuts(1_000)]).toEqual([
+    [true, true, true],
+    [false, false, true],
+    [false, false, false],
+  ]);
 });

@@ -225,8 +225,9 @@ describe.skipIf(executablePath === undefined)('the console for the users of a lo
     const page = await open('topics/prices/settings');
     const dialog = page.getByRole('dialog');
     await page.getByRole('button', { name: 'Enable compaction' }).click();
-    await dialog.getByText('The retention (7 days) also deletes the latest record of a key').waitFor();
     await dialog.getByLabel('Minimum compaction lag').fill('2');
+    await dialog.getByRole('button', { name: 'Preview' }).click();
+    await dialog.getByText('The retention (7d) also deletes the latest record of a key').waitFor();
     await dialog.getByLabel('to confirm').fill('prices');
     await expectUsable(page);
     await dialog.getByRole('button', { name: 'Enable compaction' }).click();
@@ -236,8 +237,9 @@ describe.skipIf(executablePath === undefined)('the console for the users of a lo
     await client.admin.setCompaction('prices', { tombstoneRetentionMs: 5_000 });
     await dialog.getByLabel('Minimum compaction lag').fill('');
     await dialog.getByLabel('Maximum compaction lag').fill('3');
+    await dialog.getByRole('button', { name: 'Preview' }).click();
     await dialog.getByRole('button', { name: 'Change compaction' }).click();
-    await page.getByText('3 h', { exact: true }).waitFor();
+    await page.getByText('3h', { exact: true }).waitFor();
     const { compaction, compactionOptions } = await client.admin.describeTopic('prices');
     expect({ ...compaction, ...compactionOptions }).toEqual({
       tombstoneRetentionMs: 5_000,
@@ -260,9 +262,11 @@ describe.skipIf(executablePath === undefined)('the console for the users of a lo
     const dialog = page.getByRole('dialog');
     await page.getByRole('button', { name: 'Add partitions' }).click();
     await dialog.getByLabel('Total partitions').fill('3');
+    await dialog.getByRole('button', { name: 'Preview' }).click();
     await dialog.getByRole('button', { name: 'Add partitions' }).click();
     await dialog.getByText('3 is not a multiple of the 2 partitions').waitFor();
     await dialog.getByLabel('Total partitions').fill('4');
+    await dialog.getByRole('button', { name: 'Preview' }).click();
     await dialog.getByRole('button', { name: 'Add partitions' }).click();
     await dialog.waitFor({ state: 'detached' });
     expect((await client.admin.describeTopic('growing')).partitions).toHaveLength(4);

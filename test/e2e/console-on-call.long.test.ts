@@ -122,7 +122,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     expect(await jobsOf('many', 'dead')).toHaveLength(130);
     await page.getByRole('button', { name: /^no address/ }).click();
     await page.getByRole('button', { name: 'Drop all' }).click();
-    await page.getByRole('dialog').getByText('This drops at least 100 dead jobs whose error contains').waitFor();
+    await page.getByRole('dialog').getByText('This drops 130 dead jobs whose error is').waitFor();
   });
 
   /** Sends what a browser sends for the second click of a double click. */
@@ -169,7 +169,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await page.getByRole('link', { name: first! }).waitFor({ state: 'detached' });
     const dialog = page.getByRole('dialog');
     await dialog.getByRole('button', { name: 'Drop' }).click();
-    await dialog.getByText(`Job ${first} is no longer dead`).waitFor();
+    await page.getByText(`Job ${first} is no longer dead`).waitFor();
     expect([await jobsOf('shared', 'waiting'), await jobsOf('shared', 'dead')]).toEqual([[first], [second]]);
   });
 
@@ -379,7 +379,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     const page = await open('queues/reminders/work');
     await page.getByRole('region', { name: 'Jobs: postponed' }).getByRole('cell', { name: '3 days' }).waitFor();
     await page.getByText('Delayed records, not yet jobs: 2', { exact: true }).waitFor();
-    await page.getByText('1 s, 10 s, 60 s, 10 min; 20% jitter').waitFor();
+    await page.getByText('1s, 10s, 1m, 10m; 20% jitter').waitFor();
     await expectUsable(page);
 
     await client.admin.runJob('reminders', 'work', (await jobsOf('reminders', 'postponed'))[0]!);

@@ -169,16 +169,15 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     const rows = page.getByRole('region', { name: 'Jobs: dead' }).locator('tbody tr');
     await rows.nth(2).waitFor();
     await worker.drain();
-    await page.getByRole('button', { name: /^timeout 2 jobs/ }).click();
-    await rows.nth(2).waitFor({ state: 'detached' });
-    expect(await rows.count()).toBe(2);
+    await page.getByRole('button', { name: /^timeout 1 job/ }).click();
+    await rows.nth(1).waitFor({ state: 'detached' });
     await page.getByRole('button', { name: 'Drop all' }).click();
-    await page.getByRole('dialog').getByText('2 dead jobs whose error contains “timeout”').waitFor();
+    await page.getByRole('dialog').getByText('1 dead job whose error is “timeout”').waitFor();
     await page.getByRole('dialog').getByRole('button', { name: 'Drop all' }).click();
-    await page.getByText('No job has this error.').waitFor();
+    await page.getByText('Nothing matches the filter.').waitFor();
     await page.getByRole('button', { name: 'All errors' }).click();
     await rows.getByText('busy').waitFor();
-    expect(await rows.count()).toBe(1);
+    expect(await rows.count()).toBe(2);
   });
 
   test('a question stays about its row while the list changes', async () => {
@@ -251,7 +250,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.keyboard.press('Enter');
     await focus('Delete topic');
     await page.keyboard.press('Enter');
-    await page.getByRole('dialog').waitFor();
+    await page.getByLabel('to confirm').waitFor();
     await page.keyboard.type('by-keys');
     await page.keyboard.press('Enter');
     await page.getByRole('heading', { name: 'Topics' }).waitFor();

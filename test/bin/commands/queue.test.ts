@@ -1,9 +1,9 @@
 /** `logdrive queue`: settings, single jobs and dead letters. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { connect, utf8 } from '../../../src/client/index.ts';
+import { connect, Reject, utf8 } from '../../../src/client/index.ts';
 import { closeAll } from '../../server/support/closing.ts';
 import { node, startNode } from '../../server/support/real-node.ts';
-import { type Finished, logdrive, logdriveOk } from '../../support/command.ts';
+import { Command, type Finished, logdrive, logdriveOk } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
 
 beforeAll(async () => {
@@ -174,4 +174,43 @@ test('jobs escapes the control characters of an error', { tags: 'slow' }, async 
   }
   const { stdout } = await logdriveOk(['queue', 'jobs', 'builds', 'run', '-s', node.httpUrl!]);
   expect(stdout.toString()).toContain('failed:\\u000a\\u001b[31m2 tests');
+});
+
+test('drop counts its jobs first, and does not take a part of an error for the whole', { tags: 'slow' }, async () => {
+  await using client = await connect(node.httpUrl!);
+  await client.admin.createTopic({ name: 'calls' });
+  await client.admin.ensureQueue({ topic: 'calls', name: 'ring' });
+  const calls = client.topic('calls', utf8);
+  const worker = calls.queue('ring').work(({ value }) => Promise.reject(new Reject(value)), { onFailed: () => {} });
+  const dead = async () => (await client.admin.describeQueue('calls', 'ring')).partitions[0]!.dead;
+  await calls.appendBatch(['timeout', 'db lock timeout', 'busy'].map((value) => ({ value })));
+  await eventually(async () => (await dead()) === 3, { what: 'the dead jobs' });
+  const drop = ['drop', 'calls', 'ring', '--state', 'dead'];
+  expect(await queue(...drop, '--reason', 'timeout')).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('matches 2 different errors'),
+  });
+  expect(await resultOf(...drop, '--error', 'timeout')).toMatchObject({ records: 1 });
+
+  const command = new Command(['queue', ...drop, '-s', node.httpUrl!]);
+  Object.assign(command.process.stdin, { isTTY: true });
+  await eventually(() => command.stderr.includes('Drop 2 dead jobs?'), { what: 'the prompt' });
+  await calls.append({ value: 'later' });
+  await eventually(async () => (await dead()) === 3, { what: 'the later job' });
+  command.process.stdin.end('ring\n');
+  expect(await command.finished()).toMatchObject({ code: 0 });
+  expect(await dead()).toBe(1);
+  await worker.drain();
+});
+
+test('topic set asks on a terminal before a lower retention deletes records', { tags: 'slow' }, async () => {
+  await using client = await connect(node.httpUrl!);
+  await client.admin.createTopic({ name: 'kept' });
+  await client.topic('kept', utf8).appendBatch([{ value: 'a' }, { value: 'b' }, { value: 'c' }]);
+  const command = new Command(['topic', 'set', 'kept', '--retention-records', '1', '-s', node.httpUrl!]);
+  Object.assign(command.process.stdin, { isTTY: true });
+  await eventually(() => /2 of 3 records.*Type the name/s.test(command.stderr), { what: 'the prompt' });
+  command.process.stdin.end('no\n');
+  expect(await command.finished()).toMatchObject({ code: 2 });
+  expect((await client.admin.describeTopic('kept')).retention.maxRecords).toBeUndefined();
 });
