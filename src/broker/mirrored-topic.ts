@@ -32,7 +32,7 @@ export function expectWriter(topic: CatalogTopic, mirrorEpoch?: number): void {
   expectEpoch(topic, mirrorEpoch);
 }
 
-/** The append times that the batches of a request get. Only a copy with the mark `hasTimes` keeps those of its source. */
+/** The append times of a request's batches. Only a copy with the mark `hasTimes` keeps the times of its source. */
 export function keptTimesOf(
   topic: CatalogTopic,
   { appendTimes }: Pick<AppendRequest, 'appendTimes'>,

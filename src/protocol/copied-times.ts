@@ -41,7 +41,7 @@ export function ageStartOf(pauses: readonly Period[], appendTimeMs: number): num
   );
 }
 
-/** The inverse of ageStartOf(): the age of a record counts from before `timeMs` if it was appended before the result. */
+/** The inverse of ageStartOf(): a record's age counts from before `timeMs` if it was appended before the result. */
 export function appendTimeOf(pauses: readonly Period[], timeMs: number): number {
   const before = (ms: number, { fromMs, untilMs }: Period): number => (ms <= untilMs ? ms - (untilMs - fromMs) : ms);
   return Math.max(0, pauses.reduceRight(before, timeMs));

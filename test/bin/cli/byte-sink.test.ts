@@ -72,6 +72,6 @@ describe('ByteSink', () => {
     sink.escapesControls = false;
     sink.writeText('b\u001b[2J\n');
     await sink.flushed();
-    expect(String(stream.read())).toBe('a\\u001b[2J\nb\u001b[2J\n');
+    expect(String(stream.read(stream.readableLength))).toBe('a\\u001b[2J\nb\u001b[2J\n');
   });
 });

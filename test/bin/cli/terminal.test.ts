@@ -8,7 +8,7 @@ function terminal(options: Partial<TerminalOptions> & { readonly isTTY?: boolean
   const stderr = Object.assign(new PassThrough(), { isTTY, columns: 20 });
   const out = new ByteSink(new PassThrough(), () => undefined);
   const made = new Terminal(out, stderr, { isColoured: true, isQuiet: false, isVerbose: false, ...rest });
-  return { terminal: made, stderr, output: () => String(stderr.read() ?? '') };
+  return { terminal: made, stderr, output: () => String(stderr.read(stderr.readableLength) ?? '') };
 }
 
 describe('Terminal', () => {
