@@ -73,6 +73,14 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    id: 'archive-restore-guesses-partitions',
+    mistake: 'A restore from the archive ends the topic with the last partition that has an object.',
+    alone: ['archive'],
+    edits: [
+      { file: 'src/tools/archive/topic-survey.ts', from: 'Math.max(count, described?.partitions ?? 0)', to: 'count' },
+    ],
+  },
 ];
 
 export const TESTED_ARCHIVE_MUTANTS: readonly TestedMutant[] = [
@@ -124,14 +132,6 @@ export const TESTED_ARCHIVE_MUTANTS: readonly TestedMutant[] = [
     test: 'test/archive/sweeping.test.ts',
     edits: [
       { file: 'src/node/archive/claims.ts', from: 'return !this.#isContested && strangers', to: 'return strangers' },
-    ],
-  },
-  {
-    id: 'archive-restore-guesses-partitions',
-    mistake: 'A restore from the archive ends the topic with the last partition that has an object.',
-    alone: ['archive'],
-    edits: [
-      { file: 'src/tools/archive/topic-survey.ts', from: 'Math.max(count, described?.partitions ?? 0)', to: 'count' },
     ],
   },
   {
