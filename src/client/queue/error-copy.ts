@@ -3,7 +3,7 @@
  * the same answers as the error, or reports the question: it is stored with a list of the classes and members that it
  * lacks, and reports each use of those.
  *
- * The language does not reveal which class an `instanceof` asks for, so `instanceof Error` is reported too.
+ * What loggers ask is stored, and is not reported: `instanceof Error`, `constructor.name` and the enumerable fields.
  */
 import { captureError } from '../../base/error-info.ts';
 import { isErrorObject } from '../../protocol/index.ts';
@@ -20,15 +20,27 @@ export interface ErrorCopy {
 interface Loss {
   /** The names that lead from `error` to the member. */
   readonly path: readonly string[];
-  readonly class?: { readonly name: string; readonly members: readonly string[] };
+  readonly class?: LostClass;
+}
+
+interface LostClass {
+  readonly name: string;
+  readonly members: readonly string[];
 }
 
 /** @param use What the handler has asked for, and what it can do instead. */
-type OnUse = (use: string) => void;
+type OnUse = (use: string) => Retract;
+/** Withdraws the report of a use that has turned out to be harmless. */
+type Retract = () => void;
 
 /** A larger error keeps only what a dead letter keeps of it. */
 const ERROR_BYTES_MAX = 64 * 1024;
 const INSPECT = Symbol.for('nodejs.util.inspect.custom');
+/** A logger may check that `constructor` is a function before it reads `constructor.name`. */
+const READS_PER_NAME = 2;
+
+/** The copies that admitAsError() has got. Undefined until Error has the hook. */
+let admitted: WeakSet<object> | undefined;
 
 export function copyOfThrown(thrown: unknown): ErrorCopy {
   try {
@@ -88,33 +100,74 @@ export function restoreThrown({ error, losses }: ErrorCopy, classes: readonly Er
     const matches = [...new Set([DOMException, ...classes])].filter((each) => each.name === lost.name);
     const use =
       `the class of ${shown}, which is not stored. Name the class, as in job.step(name, run, { errors: ` +
-      `[${lost.name}] }), or use only ${shown}.name, ${shown}.code and Error.isError()`;
-    const prototype = matches.length === 1 ? matches[0]!.prototype : standIn(copy, lost.members, () => onUse(use));
+      `[${lost.name}] }), or use only ${shown}.name, ${shown}.code and instanceof Error`;
+    const prototype = matches.length === 1 ? matches[0]!.prototype : standIn(copy, lost, () => onUse(use));
     Object.setPrototypeOf(copy, prototype);
   }
   return error.cause;
 }
 
 /** A prototype that reports `instanceof`, and each read of the members of the missing class. */
-function standIn(copy: object, members: readonly string[], onUse: () => void): object {
+function standIn(copy: object, lost: LostClass, onUse: () => Retract): object {
   const prototype = Object.create(Object.getPrototypeOf(copy));
-  for (const name of ['constructor', ...members]) watchMember(prototype, name, onUse);
-  // console.log() reads this member, asks whether the error is an Object, and then calls the member.
-  let isBeingLogged = false;
+  for (const name of lost.members) watchMember(prototype, name, onUse);
+  watchConstructor(prototype, lost.name, onUse);
+  admitAsError(copy);
+  // The format `%s` walks the prototypes up to the owner of toString().
+  Object.defineProperty(prototype, 'toString', { value: copy.toString, configurable: true, writable: true });
+  // Both console.log() and a `for...in` loop walk the prototypes, and each announces that walk.
+  let isWalkHarmless = false;
   Object.defineProperty(prototype, INSPECT, {
     get() {
-      isBeingLogged = true;
+      isWalkHarmless = true;
       return (): unknown => {
-        isBeingLogged = false;
+        isWalkHarmless = false;
         return Reflect.get(copy, 'stack');
       };
     },
   });
-  const getPrototypeOf = (): object => {
-    if (!isBeingLogged) onUse();
-    return Object.getPrototypeOf(prototype);
+  return new Proxy(prototype, {
+    ownKeys() {
+      isWalkHarmless = true;
+      return Reflect.ownKeys(prototype);
+    },
+    getPrototypeOf() {
+      if (!isWalkHarmless) onUse();
+      isWalkHarmless = false;
+      return Object.getPrototypeOf(prototype);
+    },
+  });
+}
+
+/** Reports each read of `constructor`, unless it only leads to the name of the class, which is stored. */
+function watchConstructor(prototype: object, name: string, onUse: () => Retract): void {
+  const reads: Retract[] = [];
+  const readName = (): string => {
+    for (const retract of reads.splice(-READS_PER_NAME)) retract();
+    return name;
   };
-  return new Proxy(prototype, { getPrototypeOf });
+  Object.defineProperty(prototype, 'constructor', {
+    configurable: true,
+    value: Object.defineProperty(class {}, 'name', { get: readName }),
+  });
+  watchMember(prototype, 'constructor', () => reads.push(onUse()));
+}
+
+/**
+ * Lets `copy instanceof Error` be true without a report. A prototype cannot tell which class an `instanceof` asks for,
+ * so the first copy adds a hook to Error. The hook changes no answer. If Error is frozen, that test is reported too.
+ */
+function admitAsError(copy: object): void {
+  if (admitted === undefined) {
+    const copies = new WeakSet<object>();
+    const ordinary = Error[Symbol.hasInstance];
+    function hasInstance(this: unknown, value: unknown): boolean {
+      return (this === Error && copies.has(value as object)) || ordinary.call(this, value);
+    }
+    Reflect.defineProperty(Error, Symbol.hasInstance, { value: hasInstance, configurable: true, writable: true });
+    admitted = copies;
+  }
+  admitted.add(copy);
 }
 
 function watchMember(owner: object, name: string, onUse: () => void): void {

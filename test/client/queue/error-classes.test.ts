@@ -1,6 +1,7 @@
 /** Handlers that tell the errors of steps apart by what a stored copy lacks, on a real broker in memory. */
 // @module-tag slow
-import { inspect } from 'node:util';
+import { format, inspect } from 'node:util';
+import { pino } from 'pino';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Job, StepOptions } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
@@ -20,7 +21,18 @@ class Declined extends Error {
 }
 
 const byClass = (error: unknown): boolean => error instanceof Declined;
+const byConstructor = (error: unknown): boolean => (error as Error).constructor === Declined;
 const byName = (error: unknown): boolean => (error as Error).name === 'Declined';
+
+/** Whether each usual way to log the error shows its message. */
+function isLogged(error: unknown): boolean {
+  const lines = [inspect(error), String(error), format('%s', error), format('%o', error), format('Failed', { error })];
+  const logger = pino({}, { write: (line) => void lines.push(line) });
+  logger.error(error);
+  logger.error({ err: error }, 'Failed');
+  logger.error(new Error('Failed', { cause: error }));
+  return lines.every((line) => line.includes('card was declined')) && lines.at(-2)!.includes('"type":"Declined"');
+}
 
 /** @param failing The steps that throw in their first execution. */
 async function scene(failing = ['card']) {
@@ -64,8 +76,10 @@ test("the attempt in which a step throws gets the step's own error", async () =>
 
 test.each<[string, (error: unknown) => boolean, string]>([
   ['its class', byClass, '{ errors: [Declined] }'],
-  ['its class after logging it', (error) => inspect(error) !== '' && byClass(error), '{ errors: [Declined] }'],
-  ['its constructor', (error) => (error as Error).constructor === Declined, '{ errors: [Declined] }'],
+  ['its class after logging it', (error) => isLogged(error) && byClass(error), '{ errors: [Declined] }'],
+  ['its class before logging it', (error) => [byClass(error), isLogged(error)][0]!, '{ errors: [Declined] }'],
+  ['its constructor before logging it', (error) => [byConstructor(error), isLogged(error)][0]!, '[Declined]'],
+  ['its constructor', byConstructor, '{ errors: [Declined] }'],
   ['a method', (error) => (error as Declined).isFinal?.(), '{ errors: [Declined] }'],
   ['a field that is not stored', (error) => (error as Declined).response?.status === 402, 'error.response, which'],
 ])('a run that asks the copy for %s is refused, and the corrected job continues', async (_, isDeclined, advice) => {
@@ -91,8 +105,9 @@ test.each<[string, Handler]>([
 
 test.each<[string, (error: unknown) => boolean, StepOptions?]>([
   ['has a listed class', (error) => byClass(error) && (error as Declined).isFinal(), { errors: [TypeError, Declined] }],
-  ['can be logged', (error) => [inspect(error), String(error)].every((text) => text.includes('card was declined'))],
-  ['is an error', (error) => Error.isError(error)],
+  ['can be logged', isLogged],
+  ['is an error', (error) => Error.isError(error) && error instanceof Error && !({} instanceof Error)],
+  ['has the name of its class', (error) => (error as Error).constructor.name === 'Declined'],
   ['lacks what the error lacks', (error) => !(error as NodeJS.ErrnoException).code && !(error as Error).cause],
 ])('the copy %s', async (_, isDeclined, options) => {
   const { workUntil, effects, failures } = await scene();
