@@ -12,6 +12,9 @@
  * in the database prevents that commit (docs/outbox.md). After any other check, a process that is still alive prepares
  * the records again as a new attempt, which is open until it has a verdict of its own. All attempts have one ref, so
  * the cluster appends at most one of them. Their ids are consecutive, so repeated calls find the same attempts.
+ *
+ * A process that knows that its transaction still runs also renews the attempt, like a lease. It prepares the next
+ * attempt before it rolls back the last, so a crash always leaves an open attempt whose check is still to come.
  */
 import { type Delivery, LogError } from '../protocol/index.ts';
 
@@ -52,20 +55,27 @@ export class PreparedAttempts {
     return this.#requests.rollback(this.#idOf(this.#latest));
   }
 
+  /** Replaces the latest attempt, which postpones the check. */
+  async renew(): Promise<void> {
+    const attempt = this.#latest;
+    await this.prepareAgain(attempt);
+    await this.#requests.rollback(this.#idOf(attempt)).catch(unlessDecided);
+  }
+
   /** Prepares the attempt that follows the given one. */
   async prepareAgain(attempt: number = this.#latest): Promise<void> {
-    try {
-      await this.#requests.prepare(this.#idOf(attempt + 1));
-    } catch (error) {
-      // An earlier call has prepared this attempt, and it already has a verdict.
-      if (!isDecided(error)) throw error;
-    }
+    // An earlier call may have prepared this attempt, and it may already have a verdict.
+    await this.#requests.prepare(this.#idOf(attempt + 1)).catch(unlessDecided);
     this.#latest = Math.max(this.#latest, attempt + 1);
   }
 
   #idOf(attempt: number): string {
     return attempt === 0 ? this.#firstId : `${this.#firstId}-${attempt}`;
   }
+}
+
+function unlessDecided(error: unknown): void {
+  if (!isDecided(error)) throw error;
 }
 
 function isDecided(error: unknown): boolean {

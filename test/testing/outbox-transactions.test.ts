@@ -1,5 +1,6 @@
 /** An outbox keeps the records of a committed transaction that is slow, fails to report, or reuses a ref. */
 // @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type Client, type Outbox, utf8 } from '../../src/client/index.ts';
 import { createBroker } from '../../src/index.ts';
@@ -90,6 +91,31 @@ test('transaction() rejects if it cannot send its verdict, and a check may have 
   const own = broker.client();
   const call = own.outbox('checkout', { check }).transaction(ORDER, () => untilChecked().then(() => own.close()));
   await expect(call).rejects.toMatchObject({ outcome: 'unknown', message: expect.stringContaining('has committed') });
+});
+
+test.each([true, false])('a check follows a slow transaction whose process dies (committed: %s)', async (commits) => {
+  const own = broker.client();
+  const died = Promise.withResolvers<void>();
+  void own
+    .outbox('checkout', { check })
+    .transaction(ORDER, async (ref) => {
+      await sleep(2 * SLOW_MS);
+      expect(await client.admin.listPrepared()).toHaveLength(1);
+      if (commits) database.add(ref);
+      await own.close().then(died.resolve);
+      await new Promise(() => undefined);
+    })
+    .catch(died.reject);
+  await died.promise;
+  await expectValues(...(commits ? ['created'] : []));
+});
+
+test('a slow transaction is not checked while it runs, and leaves no open attempt', async () => {
+  const checked: string[] = [];
+  const slow = client.outbox('slow', { check: (ref) => (checked.push(ref) ? 'rollback' : 'commit') });
+  expect(await slow.transaction(ORDER, () => sleep(2 * SLOW_MS))).toMatchObject({ delivery: 'delivered' });
+  expect([checked, await client.admin.listPrepared()]).toEqual([[], []]);
+  await expectValues('created');
 });
 
 test('transaction() runs no work for records that are refused, and prepares nothing without work', async () => {
