@@ -8,9 +8,13 @@ import { LogError } from './errors.ts';
 export const INTEGER_DIGITS_MAX = 4300;
 /** The parser accepts values that are nested more deeply than a recursive function can follow. */
 const DEPTH_MAX = 100;
+/** Searching the text is faster than searching the value, unless the text is long and has no long array. */
+const LONG_TEXT_CHARS = 1024;
+const FEW_ITEMS = 8;
 
-const LONG_DIGITS = /\d{16}/;
-const LONG_INTEGER = new RegExp(`^-?\\d{16,${INTEGER_DIGITS_MAX}}$`);
+/** A number keeps every integer with fewer digits. */
+const LONG_DIGITS = 16;
+const LONG_INTEGER = new RegExp(`^-?\\d{${LONG_DIGITS},${INTEGER_DIGITS_MAX}}$`);
 
 type Replacer = (name: string, value: unknown) => unknown;
 
@@ -25,7 +29,8 @@ export function parseExact(text: string): unknown {
  * @throws LogError INVALID if the value may have such an integer, and is too deeply nested for a reviver.
  */
 export function withExactIntegers(value: unknown, text: string): unknown {
-  if (!mayBeRounded(value, 0) || !LONG_DIGITS.test(text)) return value;
+  if (text.length > LONG_TEXT_CHARS && !mayBeRounded(value, 0, FEW_ITEMS)) return value;
+  if (!hasDigitRun(text, LONG_DIGITS) || !mayBeRounded(value, 0, Number.POSITIVE_INFINITY)) return value;
   try {
     return JSON.parse(text, exactInteger);
   } catch (cause) {
@@ -52,20 +57,34 @@ export function stringifyExact(value: unknown, replacer?: Replacer, indent?: num
   }
 }
 
-/** Searching the parsed value takes less time than searching its text. The compiler inlines this function. */
-function mayBeRounded(value: unknown, depth: number): boolean {
-  if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER;
-  return typeof value === 'object' && value !== null && mayHaveRoundedPart(value, depth + 1);
+/** Whether the text has this many digits in a row. Unlike a regular expression, it skips most characters. */
+export function hasDigitRun(text: string, count: number): boolean {
+  for (let last = count - 1; last < text.length; last += count) {
+    const first = last - count + 1;
+    while (isDigit(text.charCodeAt(last))) if (last-- === first) return true;
+  }
+  return false;
 }
 
-function mayHaveRoundedPart(value: object, depth: number): boolean {
+function isDigit(code: number): boolean {
+  return code >= 0x30 && code <= 0x39;
+}
+
+/** @param itemsMax A longer array is not searched, and so may be rounded. */
+function mayBeRounded(value: unknown, depth: number, itemsMax: number): boolean {
+  if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER;
+  return typeof value === 'object' && value !== null && mayHaveRoundedPart(value, depth + 1, itemsMax);
+}
+
+function mayHaveRoundedPart(value: object, depth: number, itemsMax: number): boolean {
   if (depth > DEPTH_MAX) return true;
   if (Array.isArray(value)) {
+    if (value.length > itemsMax) return true;
     // An index in brackets would make V8 convert each array of numbers to an array of objects.
     for (let at = leadingSafeNumbers(value); at < value.length; at++)
-      if (mayBeRounded(value.at(at), depth)) return true;
+      if (mayBeRounded(value.at(at), depth, itemsMax)) return true;
   } else {
-    for (const name in value) if (mayBeRounded((value as Record<string, unknown>)[name], depth)) return true;
+    for (const name in value) if (mayBeRounded((value as Record<string, unknown>)[name], depth, itemsMax)) return true;
   }
   return false;
 }

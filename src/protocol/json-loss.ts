@@ -1,9 +1,12 @@
 /** Finds the parts of an application's value that JSON.stringify() would silently replace with `{}` or null. */
 import { LogError, shown } from './errors.ts';
-import { INTEGER_DIGITS_MAX, leadingSafeNumbers, stringifyExact } from './exact-json.ts';
+import { hasDigitRun, INTEGER_DIGITS_MAX, leadingSafeNumbers, stringifyExact } from './exact-json.ts';
 
 /** The contents of these objects are not in their enumerable fields, even if they have some. */
 const OPAQUE_KINDS: ReadonlySet<string> = new Set(['Map', 'Set', 'Promise']);
+
+/** For shorter text, the search of the value is faster than that of the text. */
+const SEARCHED_CHARS_MIN = 256;
 
 /** A part of a value that JSON cannot represent. */
 interface Loss {
@@ -20,7 +23,7 @@ export function losslessJson(value: unknown): string {
   // This comes first, because it refuses circular references.
   const text: string | undefined = stringifyExact(value);
   if (text === undefined) throw new TypeError(`there is no JSON for ${shown(value)}.`);
-  const loss = lossIn(value, '');
+  const loss = isFlatNumbers(value, text) ? undefined : lossIn(value, '');
   if (loss === undefined) return text;
   throw new TypeError(`value${loss.path} is ${loss.what}, which JSON cannot represent. Convert it to plain data.`);
 }
@@ -33,6 +36,18 @@ export function checkedJson(value: unknown, subject: string): string {
     const reason = cause instanceof Error ? cause.message : shown(cause);
     throw new LogError('INVALID', `${subject} must be JSON: ${reason}`, { cause });
   }
+}
+
+/**
+ * Recognizes long lists of numbers by their text, which is faster than visiting each number. A lost part leaves null,
+ * an object or an overlong integer in the text. The sample only spares other text the search.
+ */
+function isFlatNumbers(value: unknown, text: string): boolean {
+  if (text.length < SEARCHED_CHARS_MIN || text.includes('{', 1)) return false;
+  const middle = text.length >> 1;
+  if (!/\d/.test(text.slice(middle, middle + 4))) return false;
+  const isPlain = text[0] === '[' || (value?.constructor === Object && !('toJSON' in (value as object)));
+  return isPlain && !text.includes('null') && !hasDigitRun(text, INTEGER_DIGITS_MAX + 1);
 }
 
 /** @param name The argument of toJSON(). */

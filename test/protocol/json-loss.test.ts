@@ -97,6 +97,27 @@ test('a step returns every type that it can store, and refuses the others', () =
   );
 });
 
+test('a long list of numbers hides no loss', () => {
+  const numbers = Array.from({ length: 2_000 }, (_, at) => at);
+  for (const part of [Number.NaN, new Set(), new Date(Number.NaN), () => 1, Uint8Array.of(1), 10n ** 4_300n]) {
+    expect(() => losslessJson([...numbers, part])).toThrow('value[2000] is');
+    expect(() => losslessJson({ list: [...numbers, part] })).toThrow('value.list[2000] is');
+  }
+  const bytes = Uint8Array.from(numbers);
+  for (const whole of [bytes, { toJSON: () => bytes }]) expect(() => losslessJson(whole)).toThrow('Uint8Array');
+});
+
+test('a long integer is found at any place in a long or short text', () => {
+  const id = 2n ** 53n + 1n;
+  fc.assert(
+    fc.property(fc.nat(2_000), fc.nat(20), (chars, items) => {
+      const value = { text: 'x'.repeat(chars), list: [...Array(items).fill(12), id] };
+      expect(parseExact(losslessJson(value))).toEqual(value);
+    }),
+    SEEDED,
+  );
+});
+
 test('a refusal names the path', () => {
   expect(() => losslessJson({ mails: [{ to: new Set(['ada']) }] })).toThrow('value.mails[0].to is an instance of Set');
   expect(() => losslessJson([10n ** 4300n])).toThrow('value[0] is an integer of over 4300 digits');

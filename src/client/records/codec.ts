@@ -48,14 +48,6 @@ const DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 /** Skips a byte order mark, which Windows programs write before JSON. */
 const JSON_DECODER = new TextDecoder('utf-8', { fatal: true });
 
-const SCRATCH = new Uint8Array(3 * 64);
-
-/** V8 keeps a copy of up to 64 bytes on its heap, unlike the result of encode(). A code unit takes up to 3 bytes. */
-function bytesOfText(text: string): Uint8Array {
-  if (3 * text.length > SCRATCH.length) return ENCODER.encode(text);
-  return SCRATCH.slice(0, ENCODER.encodeInto(text, SCRATCH).written);
-}
-
 /** The default codec, which passes values and keys through as bytes. */
 export const bytes: Codec<Uint8Array, Uint8Array> = {
   contentType: 'application/octet-stream',
@@ -121,7 +113,7 @@ export function encodesJson(codec: object): boolean {
 
 const JSON_CODEC: Codec<unknown, string> = {
   contentType: 'application/json',
-  encodeValue: (value) => bytesOfText(losslessJson(value)),
+  encodeValue: (value) => ENCODER.encode(losslessJson(value)),
   decodeValue(value) {
     try {
       return value.length === 0 ? undefined : parseExact(JSON_DECODER.decode(value));
