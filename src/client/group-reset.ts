@@ -21,7 +21,7 @@ export interface ResetGroupOptions {
   readonly to: StartAt;
   /** The topic whose positions move. Default: the group's only topic. */
   readonly topic?: string | undefined;
-  /** Default: all partitions. */
+  /** Default: all partitions. An offset other than 0 needs it, unless the topic has only one partition. */
   readonly partition?: number | undefined;
   /** Returns the moves, and changes nothing. Default: false. */
   readonly dryRun?: boolean | undefined;
@@ -79,7 +79,7 @@ const OPTIONS: OptionNames<ResetGroupOptions> = {
 export async function resetGroup(parts: ResetParts, name: string, options: ResetGroupOptions): Promise<GroupReset> {
   checkOptions('resetGroup()', options, OPTIONS);
   if (options.to === undefined) throw new LogError('INVALID', "resetGroup() needs to, such as { to: 'earliest' }.");
-  wireStartAt(options.to);
+  const start = wireStartAt(options.to);
   const isOn = (flag: 'dryRun' | 'create' | 'partial'): boolean => FIELD_CHECKS.flag(options[flag] ?? false, flag);
   const dryRun = isOn('dryRun');
   const isPartial = isOn('partial');
@@ -88,6 +88,10 @@ export async function resetGroup(parts: ResetParts, name: string, options: Reset
   const stored = await parts.partitionsOf(topic);
   const only = options.partition === undefined ? undefined : checkedCount(options.partition, 'A partition');
   const wanted = only === undefined ? stored.map(({ partition }) => partition) : [only];
+  if (start.kind === 'offset' && start.offset > 0 && wanted.length > 1) {
+    const what = `An offset belongs to one partition, and topic "${topic}" has ${wanted.length}.`;
+    throw new LogError('INVALID', `${what} Name the partition whose position moves.`, { details: { topic } });
+  }
   expectUnread(group, topic, wanted);
   const missing: MissingPartition[] = [];
   // The partitions are read concurrently, because each one without a leader costs a request timeout.

@@ -208,6 +208,13 @@ def test_a_stopped_group_is_reset_to_a_place_in_its_only_topic(client):
     assert client.reset_group(f"{topic}-new", "latest", topic=topic, create=True)["partitions"][0]["from"] is None
 
 
+def test_a_reset_to_an_offset_needs_its_partition(client):
+    topic = create_topic(client, partitions=2)
+    with fails_with("INVALID"):
+        client.reset_group(topic, 1, topic=topic, create=True)
+    assert len(client.reset_group(topic, 0, topic=topic, create=True)["partitions"]) == 2
+
+
 def test_a_reset_does_not_count_the_offsets_that_a_restore_has_skipped(client):
     mirror = {"source": "elsewhere", "clusterId": "e" * 32, "topicId": 1, "epoch": 1}
     timelines = [{"clusterId": "e" * 32, "number": 1, "firstOffsets": []}]

@@ -28,6 +28,9 @@ async def reset_group(
     rows = {row["partition"]: row for row in all_rows if row["topic"] == topic}
     described = await transport.send(Request("GET", route("topics", topic)))
     wanted = range(len(described["partitions"])) if partition is None else [partition]
+    if isinstance(to, int) and to > 0 and len(wanted) > 1:
+        message = f'An offset belongs to one partition, and topic "{topic}" has {len(wanted)}.'
+        raise LogError("INVALID", f"{message} Name the partition whose position moves.", details={"topic": topic})
     if owners := sorted({rows[each]["owner"] for each in wanted if rows.get(each, {}).get("owner")}):
         message = f'Consumers of "{group}" read topic "{topic}": {", ".join(owners)}.'
         message += " A consumer that has not drained, or that has an instance, counts until its session ends."

@@ -185,7 +185,8 @@ test.each([
   [['reset', 'known', '-t', 'missing', '--to', 'latest'], 7, 'TOPIC_NOT_FOUND'],
   [['reset', 'known', '-t', '../x', '--to', 'latest'], 2, 'INVALID'],
   [['reset', 'known', '-t', TOPIC, '-p', '3', '--to', 'latest'], 7, 'PARTITION_NOT_FOUND'],
-  [['reset', 'known', '-t', TOPIC, '--to', '51'], 7, 'OUT_OF_RANGE'],
+  [['reset', 'known', '-t', TOPIC, '-p', '1', '--to', '51'], 7, 'OUT_OF_RANGE'],
+  [['reset', 'known', '-t', TOPIC, '--to', '8'], 2, 'INVALID'],
   [['reset', 'known', '-t', TOPIC, '--to', 'yesterday'], 2, 'INVALID'],
   [['reset', 'known', '-t', TOPIC], 2, 'INVALID'],
 ])('%j is refused, and moves nothing', async (words, exitCode, code) => {

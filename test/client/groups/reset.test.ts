@@ -47,7 +47,8 @@ test('it guesses no topic, and names what is wrong', async () => {
   expect(await refusalOf('billing', { to: 'earliest' })).toMatch(/^INVALID.*topics orders, refunds/);
   expect(await refusalOf('billing', { topic: 'orders' })).toMatch(/^INVALID.*needs to/);
   expect(await refusalOf('billing', { topic: 'orders', to: 'earliest', dryRun: 'yes' })).toMatch(/^INVALID: dryRun/);
-  expect(await refusalOf('billing', { topic: 'orders', to: { offset: 9 } })).toMatch(/^OUT_OF_RANGE/);
+  expect(await refusalOf('billing', { topic: 'orders', partition: 0, to: { offset: 9 } })).toMatch(/^OUT_OF_RANGE/);
+  expect(await refusalOf('billing', { topic: 'orders', to: { offset: 1 } })).toMatch(/^INVALID.*Name the partition/);
   expect(await refusalOf('new', { topic: 'orders', to: 'latest' })).toMatch(/^GROUP_NOT_FOUND/);
   expect(await refusalOf('new', { to: 'latest', create: true })).toMatch(/^INVALID.*no positions/);
   expect(await positions()).toEqual([3, 3, 0]);
