@@ -98,6 +98,11 @@ test('a page follows its own conversation and writes to it, and to nothing else'
   const listed: string[] = [];
   for await (const { stream } of client.admin.listStreams('talks')) listed.push(stream);
   expect(listed).toEqual(['u42~a/b%2F*']);
+  const starting = async ({ admin }: typeof client, prefix: string): Promise<readonly string[]> =>
+    (await Array.fromAsync(admin.listStreams('talks', { prefix }))).map(({ stream }) => stream);
+  expect(await starting(client, 'u4')).toEqual(listed);
+  expect(await starting(client, 'u43')).toEqual([]);
+  expect(await starting(await clientWith({ read: ['talks'] }), 'u43')).toEqual(['u43~a']);
   const followed = async (): Promise<void> => {
     for await (const { value } of foreign.read()) expect(value).toBeUndefined();
   };

@@ -88,6 +88,7 @@ export const queueJobs: Command = {
       description: 'Only the jobs of this key, newest first, also completed ones.',
       placeholder: 'KEY',
     },
+    name: { kind: 'text', description: 'Only the jobs with this name, whatever their key is.', placeholder: 'NAME' },
     count: {
       kind: 'text',
       short: 'n',
@@ -111,14 +112,16 @@ export const queueJobs: Command = {
     const skip = skipped === undefined ? undefined : parseCount('--skip', skipped);
     const newest = invocation.given().newest === undefined ? undefined : invocation.isOn('newest');
     const isSorted = (newest ?? skip) !== undefined;
-    if (key !== undefined && (values || isSorted))
-      throw new UsageError('--key cannot be combined with --values, --newest or --skip');
+    const name = invocation.text('name');
+    const isSearch = (key ?? name) !== undefined;
+    if (isSearch && (values || isSorted))
+      throw new UsageError('--key and --name cannot be combined with --values, --newest or --skip');
     if (state === undefined && isSorted) throw new UsageError('--newest and --skip need --state');
     const max = parseCount('--count', invocation.text('count')!, 1);
     await withClient(invocation, async (client) => {
       const jobs: ListedJob[] = [];
       const list = (): AsyncIterable<ListedJob> => {
-        if (key !== undefined) return client.admin.findJobs(topic, queue, key);
+        if (isSearch) return client.admin.findJobs(topic, queue, { name, key });
         return client.admin.listJobs(topic, queue, { state, values, newest, skip, count: max });
       };
       for await (const job of list()) {

@@ -76,7 +76,7 @@ export interface JobChange {
 
 /** Selects carried jobs: those at these offsets, or those with a key hash below an offset, newest first. */
 export type CarriedQuery =
-  { readonly offsets: readonly number[] } | { readonly keyHash: number; readonly before: number };
+  { readonly offsets: readonly number[] } | { readonly keyHash?: number | undefined; readonly before: number };
 
 /** Selects `max` rows of a list in one partition, after it has skipped some. Without `max`, it only counts. */
 interface RankQuery {

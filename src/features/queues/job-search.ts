@@ -1,11 +1,13 @@
 /**
- * Finds the jobs of a key, on any node. There is no index, so it reads the partitions backward, beginning with the one
- * that the key hashes to. Its carried jobs follow each partition. The dead-letter topic comes last, for other jobs
- * whose records are trimmed or erased.
+ * Finds the jobs with a key, a name or both, on any node. There is no index, so it reads the partitions backward,
+ * beginning with the one that the key or else the name hashes to. Its carried jobs follow each partition. The
+ * dead-letter topic comes last, for other jobs whose records are trimmed or erased.
  */
 import type { ReadResult } from '../../broker/api.ts';
+import { expectLevel } from '../../broker/feature-level.ts';
 import { recordsOf } from '../../broker/stored-records.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
+import { NAME_SEARCH_LEVEL } from '../../protocol/feature-level.ts';
 import {
   type DecodedRecord,
   type FieldsOf,
@@ -16,14 +18,17 @@ import {
   partitionOfKey,
   readBatchHeader,
   readDeadLetter,
+  routingKeyOf,
 } from '../../protocol/index.ts';
 import { lostRangesOf, offsetBefore, offsetsBetween } from '../../protocol/lost-offsets.ts';
 import type { InspectedJob } from './calls.ts';
 import { carriedOfKey, readCarried } from './carried-jobs.ts';
 import type { QueueContext } from './context.ts';
+import { recordIn } from './dead-letters/index.ts';
 import { inspectJobs, isJobOf } from './job-details.ts';
 import { findJob } from './job-ids.ts';
-import { keyField, placedJob, readLog, summaryOf, visitRecords } from './job-records.ts';
+import { placedJob, readLog, recordFields, summaryOf, visitRecords } from './job-records.ts';
+import { storedOptionsOf } from './leader/options/named-records.ts';
 import { expectQueue } from './settings.ts';
 
 /** How long one request searches. */
@@ -39,7 +44,14 @@ interface Source {
   readonly partition: number;
 }
 
-/** The records with the key among those from `from` up to the previous chunk, newest first. */
+/** Selects the records of one source. */
+interface Wanted {
+  /** Undefined if any key will do. */
+  readonly key: Buffer | undefined;
+  readonly hasName: (record: DecodedRecord) => boolean;
+}
+
+/** The wanted records among those from `from` up to the previous chunk, newest first. */
 interface Chunk {
   readonly from: number;
   readonly records: readonly DecodedRecord[];
@@ -47,13 +59,16 @@ interface Chunk {
 
 export async function findJobs(context: QueueContext, fields: FieldsOf<'findJobs'>): Promise<FoundJobs> {
   const { env, host, routes } = context;
-  const { queue, after } = fields;
+  const { queue, after, name } = fields;
   const topic = routes.topic({ name: fields.topic });
   const { deadLetters } = expectQueue(topic, queue);
-  const key = Buffer.from(fields.key);
+  const key = fields.key === undefined ? undefined : Buffer.from(fields.key);
+  const routingKey = routingKeyOf({ key, name });
+  if (routingKey === undefined) throw new LogError('INVALID', 'A search needs the key or the name of a job, or both.');
+  if (key === undefined) expectLevel(host.catalog, NAME_SEARCH_LEVEL, 'Searching for a name without its key');
   const max = Math.min(fields.max ?? FOUND_DEFAULT, FOUND_MAX);
   const letters = deadLetters === false ? undefined : host.catalog.topic(deadLetters);
-  const sources = [...sourcesOf(topic, key), ...(letters === undefined ? [] : sourcesOf(letters, key))];
+  const sources = [...sourcesOf(topic, routingKey), ...(letters === undefined ? [] : sourcesOf(letters, routingKey))];
   const untilMs = env.clock.monotonicMs() + SEARCH_MS;
   const jobs: ListedJob[] = [];
   let { at, before } = parseCursor(after, sources.length);
@@ -61,11 +76,13 @@ export async function findJobs(context: QueueContext, fields: FieldsOf<'findJobs
   try {
     for (; at < sources.length; at += 1, before = NUMBER_MAX) {
       const source = sources[at]!;
-      const jobsOf = source.topic === topic ? jobsOfRecords : jobsOfLetters;
-      for await (const { from, records } of chunksOf(context, source, key, before, source.topic === topic)) {
+      const hasJobs = source.topic === topic;
+      const jobsOf = hasJobs ? jobsOfRecords : jobsOfLetters;
+      const hasName = (record: DecodedRecord): boolean =>
+        name === undefined || storedOptionsOf(topic, hasJobs ? record : originalOf(record))?.name === name;
+      for await (const { from, records } of chunksOf(context, source, { key, hasName }, before, hasJobs)) {
         const chosen = records.slice(0, max - jobs.length);
-        const found = await jobsOf(context, topic, queue, source, chosen);
-        jobs.push(...found.map((job) => ({ ...job, ...keyField(key) })));
+        jobs.push(...(await jobsOf(context, topic, queue, source, chosen)));
         const isPartial = chosen.length < records.length;
         before = isPartial ? chosen.at(-1)!.offset : from;
         if (isPartial || jobs.length === max || env.clock.monotonicMs() >= untilMs) return page();
@@ -101,10 +118,11 @@ function parseCursor(after: string | undefined, sources: number): { readonly at:
 async function* chunksOf(
   context: QueueContext,
   source: Source,
-  key: Buffer,
+  wanted: Wanted,
   end: number,
   hasJobs: boolean,
 ): AsyncGenerator<Chunk> {
+  const { key, hasName } = wanted;
   let { earliest, tail } = await boundsOf(context, source);
   const lost = lostRangesOf(source.topic, source.partition);
   let span = FIRST_SPAN;
@@ -130,7 +148,7 @@ async function* chunksOf(
       earliest,
       Math.min(offset, ...below.slice(0, 1).map((one) => readBatchHeader(one).baseOffset)),
     );
-    const records = below.flatMap((batch) => recordsWithKey(batch, key));
+    const records = below.flatMap((batch) => wantedIn(batch, wanted));
     yield { from, records: records.filter((record) => from <= record.offset && record.offset < before).reverse() };
     if (below.reduce((sum, { length }) => sum + length, 0) < READ_BYTES / 2) span *= 2;
     before = from;
@@ -144,7 +162,8 @@ async function* chunksOf(
       carriedOfKey(key, before),
     );
     before = next + 1;
-    yield { from: before, records: records.filter((record) => record.key !== undefined && key.equals(record.key)) };
+    const ofKey = records.filter((record) => key === undefined || (record.key !== undefined && key.equals(record.key)));
+    yield { from: before, records: ofKey.filter(hasName) };
   }
 }
 
@@ -152,13 +171,20 @@ function boundsOf(context: QueueContext, { topic, partition }: Source): Promise<
   return readLog(context, { topic: { id: topic.id }, partition, start: { kind: 'latest' }, bytesMax: 1 });
 }
 
-function recordsWithKey(batch: Uint8Array, key: Buffer): readonly DecodedRecord[] {
+function wantedIn(batch: Uint8Array, { key, hasName }: Wanted): readonly DecodedRecord[] {
   const offsets: number[] = [];
   visitRecords(batch, (record) => {
-    if (record.keyBytes === key.length && key.equals(record.key!)) offsets.push(record.offset);
+    // Only a record with headers can have a name.
+    const mayMatch = key ? record.keyBytes === key.length && key.equals(record.key!) : record.headers.length > 0;
+    if (mayMatch) offsets.push(record.offset);
   });
   const records = offsets.length === 0 ? undefined : recordsOf(batch);
-  return offsets.flatMap((offset) => records?.get(offset) ?? []);
+  return offsets.flatMap((offset) => records?.get(offset) ?? []).filter(hasName);
+}
+
+/** The record in a dead letter. A letter that lacks it still has its key. */
+function originalOf(letter: DecodedRecord): DecodedRecord {
+  return recordIn(letter) ?? { ...letter, headers: [] };
 }
 
 async function jobsOfRecords(
@@ -170,7 +196,8 @@ async function jobsOfRecords(
 ): Promise<readonly ListedJob[]> {
   const offsets = records.filter((record) => isJobOf(topic, queue, record)).map(({ offset }) => offset);
   const jobs = offsets.length === 0 ? [] : await inspectJobs(context, topic, partition, queue, offsets);
-  return jobs.map((job) => listed(context, topic, partition, job));
+  const byOffset = new Map(records.map((record) => [record.offset, record]));
+  return jobs.map((job) => listed(context, topic, partition, job, byOffset.get(job.offset)!));
 }
 
 /** Returns the jobs that have only these dead letters left. The others were found through their records. */
@@ -186,16 +213,16 @@ async function jobsOfLetters(
     const about = readDeadLetter(letter);
     return (about?.topic === topic.name && findJob(context.host.catalog, topic, about.origin)) || [];
   });
-  const letterOffsets = new Set(letters.map(({ offset }) => offset));
+  const byOffset = new Map(letters.map((letter) => [letter.offset, letter]));
   const found: ListedJob[] = [];
   for (const partition of new Set(positions.map((position) => position.partition))) {
     const rows = positions.filter((position) => position.partition === partition);
     const offsets = [...new Set(rows.map(({ offset }) => offset))];
     for (const job of await inspectJobs(context, topic, partition, queue, offsets)) {
       // A job that has died several times has several dead letters, of which it names the last.
-      const isNamed = job.copy?.group === groupId && letterOffsets.has(job.copy.offset);
-      if (isNamed && !(await hasRecord(context, { topic, partition }, job.offset)))
-        found.push(listed(context, topic, partition, job));
+      const letter = job.copy?.group === groupId ? byOffset.get(job.copy.offset) : undefined;
+      if (letter !== undefined && !(await hasRecord(context, { topic, partition }, job.offset)))
+        found.push(listed(context, topic, partition, job, originalOf(letter)));
     }
   }
   return found;
@@ -212,6 +239,12 @@ async function hasRecord(context: QueueContext, { topic, partition }: Source, of
   }
 }
 
-function listed(context: QueueContext, topic: CatalogTopic, partition: number, inspected: InspectedJob): ListedJob {
-  return placedJob(context, topic, partition, summaryOf(inspected));
+function listed(
+  context: QueueContext,
+  topic: CatalogTopic,
+  partition: number,
+  inspected: InspectedJob,
+  record: DecodedRecord,
+): ListedJob {
+  return { ...placedJob(context, topic, partition, summaryOf(inspected)), ...recordFields(topic, record) };
 }

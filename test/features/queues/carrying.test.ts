@@ -68,6 +68,23 @@ async function mailer({ retention = WEEK, queue: settings, nodes, streams }: Set
   return { broker, client, admin, mails, done, state, work, add, pass, expire, wake };
 }
 
+test('a search by name finds carried jobs whose offsets are far apart, and dead jobs without a record', async () => {
+  const it = await mailer();
+  const add = async (value: string, key: string): Promise<string> =>
+    (await it.mails.enqueue({ value, key, name: 'welcome' })).id;
+  const first = await add('sleep', 'ada');
+  await it.mails.appendBatch(Array.from({ length: 4_100 }, () => ({ value: 'plain' })));
+  const [second, dead] = [await add('sleep', 'bob'), await add('fail', 'eve')];
+  await it.add('sleep', 'unnamed');
+  await it.expire();
+  const found = await listOf(it.admin.findJobs('mails', 'send', { name: 'welcome' }));
+  expect(found.map(({ job, name, key }) => `${key} ${name} ${job}`).sort()).toEqual([
+    `ada welcome ${first}`,
+    `bob welcome ${second}`,
+    `eve welcome ${dead}`,
+  ]);
+});
+
 test.each([
   ['age', WEEK],
   ['`settled`', { settled: true }],

@@ -1,7 +1,7 @@
 /** One job as on-call sees it: getJob(), findJobs(), runJob(), and the keys and counts of lists. */
 // @module-tag slow
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { type Admin, type Client, type Job, Reject, utf8 } from '../../../src/client/index.ts';
+import { type Admin, type Client, type Job, type JobSearch, Reject, utf8 } from '../../../src/client/index.ts';
 import { JOB_STATES, type JobDetails, type Rights } from '../../../src/protocol/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
@@ -221,6 +221,19 @@ describe('findJobs()', () => {
     const wanted = Array.from({ length: 1_500 }, (_, at) => 1_499 - at).filter((at) => at % 7 === 0);
     expect(await find('wanted')).toEqual(wanted.map((offset) => `${topicId}-0-${offset} waiting`));
     expect((await get({ key: 'other-1' })).offset).toBe(1);
+  });
+
+  test('finds jobs by any combination of name and key', async () => {
+    await admin.setPartitions('orders', 3, { anyOrder: true });
+    for (const job of [{ name: 'a', key: 'x' }, { name: 'a', key: 'y' }, { name: 'a' }, { name: 'b', key: 'a' }, {}])
+      await orders().enqueue({ value: 'a book', ...job });
+    const found = async (search: JobSearch): Promise<readonly string[]> =>
+      (await listOf(admin.findJobs('orders', 'ship', search))).map(({ name, key = '-' }) => `${name} ${key}`).sort();
+    expect(await found({ name: 'a' })).toEqual(['a -', 'a x', 'a y']);
+    expect(await found({ name: 'a', key: 'y' })).toEqual(['a y']);
+    expect(await found({ name: 'b', key: 'y' })).toEqual([]);
+    expect(await found({ key: 'a' })).toEqual(['b a']);
+    await expect(found({})).rejects.toMatchObject({ code: 'INVALID' });
   });
 
   test('searches partitions that the key does not hash to, and refuses a cursor from before they were added', async () => {

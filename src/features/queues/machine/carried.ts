@@ -80,6 +80,21 @@ export class Carried implements CarriedJobs {
     return [...found].sort((a, b) => a - b);
   }
 
+  /** The offsets of the newest jobs below an offset, ascending. They share a bucket, and are empty only at the end. */
+  newestBelow(before: number): readonly number[] {
+    for (const bucket of [...this.#buckets.keys()].sort((a, b) => b - a)) {
+      const start = bucket * BUCKET_OFFSETS;
+      if (start >= before) continue;
+      const end = Math.min(before, start + BUCKET_OFFSETS);
+      const inRange = ({ offsets }: Parcel): number[] => [
+        ...offsets.subarray(countBelow(offsets, start), countBelow(offsets, end)),
+      ];
+      const found = new Set(this.#buckets.get(bucket)!.flatMap(inRange));
+      if (found.size > 0) return [...found].sort((a, b) => a - b);
+    }
+    return [];
+  }
+
   /** @param parcel Its id is above all others. */
   add(parcel: Parcel): void {
     this.#parcels = [...this.#parcels, parcel];
