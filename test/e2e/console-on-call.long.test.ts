@@ -433,7 +433,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await expectUsable(page);
     await row.getByRole('button', { name: 'Delete' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
-    await page.getByText('None found.').waitFor();
+    await page.getByText('Nothing matches the filter.').waitFor();
   });
 
   test('commits one transaction of an outbox and rolls back another', async () => {

@@ -50,7 +50,7 @@ export async function coordinating(client: Client): Promise<void> {
 
 export async function redriving(client: Client): Promise<void> {
   for await (const job of client.admin.listJobs('orders', 'payments', { state: 'dead' })) console.log(job);
-  await client.admin.redriveQueue('orders', 'payments', { reason: 'timeout' });
+  await client.admin.redriveQueue('orders', 'payments', { error: 'timeout' });
 }
 
 export async function embedding(): Promise<void> {
