@@ -1,6 +1,6 @@
 /** Refuses a position that only a lost record can have led to. See protocol/lost-offsets.ts. */
 import type { Catalog, CatalogTopic } from '../machines/index.ts';
-import { forked, LogError } from '../protocol/index.ts';
+import { forked, LogError, timelinesOf } from '../protocol/index.ts';
 import { lostRangeAt, lostRangesOf, SKIPPED_MIN } from '../protocol/lost-offsets.ts';
 
 /** How many records the first timeline can have lost. The offsets of a timeline that has skipped are further away. */
@@ -15,7 +15,8 @@ const FIRST_LOSS_MAX = 2 ** 31;
 export function expectNotLost(topic: CatalogTopic, partition: number, position: number, isOfThisHistory = false): void {
   const range = lostRangeAt(lostRangesOf(topic, partition), position);
   if (range === undefined) return;
-  const resumed = topic.timelines!.flatMap(({ resumesAt = Infinity }) => (resumesAt <= position ? [resumesAt] : []));
+  const timelines = timelinesOf(topic.timelines!, partition);
+  const resumed = timelines.flatMap(({ resumesAt = Infinity }) => (resumesAt <= position ? [resumesAt] : []));
   const isNear = position - Math.max(range.from, ...resumed) < (resumed.length === 0 ? FIRST_LOSS_MAX : SKIPPED_MIN);
   if (isOfThisHistory || isNear) throw forked(topic.name, partition, position, range.from);
   const what =

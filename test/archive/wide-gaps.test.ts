@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
+import { historyOf, LOSS_NUMBER_MIN, NEVER } from '../../src/protocol/index.ts';
 import { FolderStore } from '../../src/stores/folder-store.ts';
 import { Site } from '../contract/records/site.ts';
 import { searchRequest } from '../server/kafka/support/requests.ts';
@@ -102,4 +103,34 @@ test('a limit on records keeps archived records before the gap, and a trim beyon
   await admin.trim('t', resumesAt + 2, 0);
   expect((await recordsIn(site.client))[0]).toEqual(records[0]!.slice(RECORDS + 2));
   expect((await firstPartition()).archived!.objects).toBeLessThan(objects - 2);
+});
+
+test('a restore brings back readable records that the cluster had lost after their upload', async () => {
+  const { client } = await Site.start();
+  const { admin } = client;
+  const topic = await admin.createTopic({ name: 't', partitions: 2, archive: { localBytes: 1 } });
+  await fill(client, SEGMENTS);
+  const records = await recordsIn(client);
+  const { nextOffset } = (await admin.describeTopic('t')).partitions[0]!.archived!;
+  // Partition 0 accepts the loss of uploaded records, and only partition 1 uploads an object afterward.
+  const clusterId = await idOf(client);
+  const loss = { clusterId, number: LOSS_NUMBER_MIN, firstOffsets: [2, NEVER], resumesAt: 2 ** 40 };
+  const mirror = { source: 'elsewhere', clusterId: 'e'.repeat(32), topicId: topic.id, epoch: 1 };
+  await admin.setMirror('t', mirror, { timelines: [...historyOf(topic, clusterId), loss], again: true });
+  await admin.promoteTopic('t', { forgetSource: true, keepOffsets: true });
+  await client.topic('t').append({ partition: 1, value: Buffer.from('new') });
+  await admin.snapshot('t', 1);
+  const isUploaded = async () => (await admin.describeTopic('t')).partitions[1]!.archived!.nextOffset > RECORDS;
+  await eventually(isUploaded, { what: 'the upload' });
+
+  const target = await Site.start();
+  expect(await run('archive', 'restore', join(url, clusterId), 't', '-s', target.broker.url!)).toMatchObject({
+    code: 0,
+  });
+  expect((await recordsIn(target.client))[0]!.slice(0, nextOffset)).toEqual(records[0]!.slice(0, nextOffset));
+  const read = (offset: number) => target.client.topic('t').read({ partition: 0, from: { offset } });
+  expect((await read(3)).records[0]).toMatchObject({ offset: 3 });
+  // This reader has undone the records that are back now, so it must not continue after them.
+  const refusal = await read(2 ** 40 + 1).catch((error) => error);
+  expect([refusal.code, refusal.details.resumeOffset]).toEqual(['STALE_TOKEN', undefined]);
 });

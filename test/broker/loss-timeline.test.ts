@@ -237,3 +237,20 @@ test('a cursor in a gap learns of an earlier fork that only the terms show', asy
   const reading = cluster.wait(cluster.broker('n1').read({ ...request, start: { kind: 'offset', offset: 3 }, seen }));
   await expect(reading).rejects.toMatchObject({ code: 'STALE_TOKEN', details: { resumeOffset: 1 } });
 });
+
+test('losses in several partitions do not push each other ahead of the clock', async () => {
+  const cluster = await started(['n1']);
+  await cluster.createTopic('t', { partitions: 2 });
+  const partitions = [0, 1];
+  for (const at of partitions) for (const value of ['early', 'paid']) await append(cluster, 'n1', value, 't', at);
+  await cluster.stop('n1');
+  for (const at of partitions) {
+    const path = (await segmentsOf(cluster, 'n1', `/data/logs/000000000${at + 1}`)).at(-1)!;
+    const bytes = Buffer.from(await fileBytes(cluster, 'n1', path));
+    await putFile(cluster, 'n1', path, bytes.fill(0, bytes.indexOf('paid')));
+    await acceptEnd(cluster.node('n1').disk, '/data', at + 1);
+    await start(cluster, 'n1');
+    expect(await append(cluster, 'n1', 'new', 't', at)).toMatchObject({ baseOffset: RESUMED });
+    await cluster.stop('n1');
+  }
+});

@@ -6,7 +6,7 @@ import { mapBounded } from '../../base/map-bounded.ts';
 import type { Store } from '../../base/store.ts';
 import { UsageError } from '../../base/usage-error.ts';
 import { type ArchivedTopic, decodeArchivedTopic, isNewer } from '../../protocol/archived-topic.ts';
-import { LogError } from '../../protocol/index.ts';
+import { LogError, NEVER, type Timeline } from '../../protocol/index.ts';
 import { type LostRange, lostRangesOf, offsetsBetween } from '../../protocol/lost-offsets.ts';
 import { type Conflict, findConflicts, type IndexedObject } from './conflicts.ts';
 import {
@@ -92,9 +92,24 @@ export async function surveyTopic(
     const intact = await mapBounded(objects, (object) => readIndexed(object).catch(unlessLost));
     surveyed.push(await surveyPartition(store, { topic, partition }, objects, intact));
   }
+  described &&= { ...described, timelines: described.timelines.map((one) => withoutUndoneLosses(one, surveyed)) };
   const partitions = surveyed.map((one) => ({ ...one, lost: lostRangesOf(described, one.partition) }));
   const partitionsMin = Math.max(count, described?.partitions ?? 0);
   return { topic, topicId: logs[0]!.topicId, partitions, partitionsMin, described };
+}
+
+/**
+ * An accepted loss may have taken records that were already uploaded. A restore from their objects returns to the
+ * history before that loss. With the timeline of the loss, nodes would refuse every read from one of those records.
+ */
+function withoutUndoneLosses(timeline: Timeline, surveyed: readonly Omit<SurveyedPartition, 'lost'>[]): Timeline {
+  const { firstOffsets, resumesAt = 0 } = timeline;
+  const isUndone = (first: number, at: number): boolean =>
+    surveyed.some(
+      ({ partition, objects }) =>
+        partition === at && objects.some(({ nextOffset }) => first < nextOffset && nextOffset < resumesAt),
+    );
+  return { ...timeline, firstOffsets: firstOffsets.map((first, at) => (isUndone(first, at) ? NEVER : first)) };
 }
 
 /** The size in a log of the records from an offset on. Records that several objects have count once. */

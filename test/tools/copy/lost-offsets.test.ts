@@ -2,10 +2,10 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { type Client, nodePlatform, type TopicSpec, utf8 } from '../../../src/client/index.ts';
-import { LOSS_NUMBER_MIN, NEVER } from '../../../src/protocol/index.ts';
+import { LOSS_NUMBER_MIN, NEVER, TIMELINES_MAX, type Timeline } from '../../../src/protocol/index.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
 import { logdriveOk } from '../../support/command.ts';
-import { createCopy, listOf, openWriter } from '../../support/copies.ts';
+import { createCopy, EPOCH, listOf, openWriter } from '../../support/copies.ts';
 import { skipOffsets } from '../../support/wide-gap.ts';
 import { createJobs, Scene, work } from '../backup/support/scene.ts';
 import { Site } from '../backup/support/site.ts';
@@ -180,15 +180,96 @@ test.for([
 test('a switch keeps the offsets, also in the partitions that an earlier loss has spared', async () => {
   await using eu = await Region.start();
   await using us = await Region.start();
-  const mirror = { source: 'lost', clusterId: 'lost', topicId: 900, epoch: 1 };
-  const loss = { clusterId: 'lost', number: LOSS_NUMBER_MIN, firstOffsets: [NEVER, 0], resumesAt: 2 ** 40 };
-  const timelines = [{ clusterId: 'lost', number: 900, firstOffsets: [] }, loss];
-  await eu.admin.createTopic({ name: 'log', partitions: 2, mirror, timelines });
-  await eu.admin.promoteTopic('log', { keepOffsets: true, forgetSource: true });
+  await createAfter(eu.client, [{ firstOffsets: [NEVER, 0], resumesAt: 2 ** 40 }], 2);
   await eu.append('log', 'a');
   await using _ = new Mirror(eu, us);
   const parts = { env: nodePlatform, intervals: QUICK, source: eu.client, target: us.client, topics: ['*'] };
   await switchOver({ ...parts, timeoutMs: 30_000, log: () => {}, warn: () => {} });
   const appended = [0, 1].map((partition) => us.client.topic('log', utf8).append({ value: 'b', partition }));
   expect(await Promise.all(appended)).toMatchObject([{ offset: 1 }, { offset: 2 ** 40 }]);
+});
+
+/** Creates the topic `log` with the timelines that accepted losses would have left. */
+async function createAfter({ admin }: Client, losses: readonly Partial<Timeline>[], partitions: number): Promise<void> {
+  const mirror = { source: 'lost', clusterId: 'lost', topicId: 900, epoch: 1 };
+  const first = { clusterId: 'lost', number: 900, firstOffsets: [] };
+  const timelines = [first, ...losses.map((loss, at) => ({ ...first, number: LOSS_NUMBER_MIN + at, ...loss }))];
+  await admin.createTopic({ name: 'log', partitions, mirror, timelines });
+  await admin.promoteTopic('log', { keepOffsets: true, forgetSource: true });
+}
+
+test('a later partition skips the offsets of every loss, whichever was accepted first', async () => {
+  await using eu = await Region.start();
+  const losses = [
+    { firstOffsets: [0, NEVER], resumesAt: 2 ** 41 },
+    { firstOffsets: [NEVER, 0], resumesAt: 2 ** 40 },
+  ];
+  await createAfter(eu.client, losses, 2);
+  await eu.admin.setPartitions('log', 3);
+  expect(await eu.client.topic('log', utf8).append({ value: 'a', partition: 2 })).toMatchObject({ offset: 2 ** 41 });
+});
+
+test('a backup keeps the records before lost offsets that are older than a full history', async () => {
+  await using scene = await Scene.start();
+  const { source } = scene;
+  await source.admin.createTopic({ name: 'log' });
+  await append(source, 'a');
+  await skipOffsets(source, 'log');
+  await append(source, 'b');
+  for (let count = 0; count < TIMELINES_MAX; count += 1) await skipOffsets(source, 'log');
+  await scene.save();
+  await scene.restore();
+  expect(await lettersOf(scene.target)).toBe('ab');
+});
+
+test.for(KINDS)('a %s partition whose gap was committed without its batch is read and copied', async ([, settings]) => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await using scene = await Scene.start();
+  await scene.source.admin.createTopic({ name: 'log', ...settings });
+  await append(scene.source, 'a');
+  const resumed = await skipOffsets(scene.source, 'log');
+  await createCopy(scene.source, eu.client, 'log');
+  const writer = await openWriter(eu.client, 'log');
+  await writer.write((await scene.source.topic('log').readBatches()).batches[0]!.bytes);
+  await writer.skipTo(resumed);
+  await writer.settled();
+  writer.close();
+  await eu.admin.promoteTopic('log', { keepOffsets: true, forgetSource: true });
+  expect(await listOf(eu.client.topic('log', utf8).subscribe({ from: { last: 1 }, to: 'tail' }))).toHaveLength(1);
+  await scene.save('backup', { client: eu.client });
+  await scene.restore();
+  await using _ = new Mirror(eu, us);
+  const parts = { env: nodePlatform, intervals: QUICK, source: eu.client, target: us.client, topics: ['*'] };
+  await switchOver({ ...parts, timeoutMs: 30_000, log: () => {}, warn: () => {} });
+  expect(await append(us.client, 'b')).toBe(resumed);
+  await append(scene.target, 'c');
+  expect([await lettersOf(us.client), await lettersOf(scene.target)]).toEqual(['ab', 'ac']);
+});
+
+test('streams that began among the lost records work after the promotion, and in its copies', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await using scene = await Scene.start();
+  await eu.admin.createTopic({ name: 'log' });
+  await append(eu.client, 'ab');
+  const mirror = { source: 'eu', clusterId: 'eu', topicId: 900, epoch: EPOCH };
+  const timelines = [{ clusterId: 'eu', number: 900, firstOffsets: [] }];
+  await us.admin.createTopic({ name: 'log', streams: true, streamsFrom: [2], mirror, timelines });
+  const writer = await openWriter(us.client, 'log');
+  await writer.write((await eu.client.topic('log').readBatches()).batches[0]!.bytes);
+  await writer.settled();
+  writer.close();
+  await us.admin.promoteTopic('log');
+  expect((await us.admin.describeTopic('log')).partitions).toMatchObject([{ tail: 1, streamsFrom: 2 }]);
+  await us.client.topic('log', utf8).stream('c').append('c', { ifVersion: 'new' });
+  await scene.save('backup', { client: us.client });
+  await scene.restore();
+  await eu.admin.deleteTopic('log');
+  await copy(us, eu, ['log']);
+  for (const client of [us.client, eu.client, scene.target]) {
+    expect(await lettersOf(client)).toBe('ac');
+    const stream = client.topic('log', utf8).stream('c');
+    expect((await stream.fold((all, value) => all + value, '')).state).toBe('c');
+  }
 });
