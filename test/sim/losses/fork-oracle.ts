@@ -1,11 +1,12 @@
 /**
  * The oracle of runs with forks: no position names two things. A position is an offset (offsets.ts), a cursor, the
- * end of a copy, a job id or a fencing token. The exemptions are the limits in docs/cursors.md and
+ * end of a copy or a job id. Fencing tokens increase (forks.ts). The exemptions are the limits in docs/cursors.md and
  * docs/troubleshooting.md:
  *
  * - A cursor may miss a fork without a timeline in another log, or once exactly the records before it are trimmed.
  * - A cursor or copy may miss a rollback if wrong clocks let the log reuse its term.
- * - Job ids may repeat after a fork without a timeline, and fencing tokens after a rollback or with wrong clocks.
+ * - Job ids may repeat after a fork without a timeline. Fencing tokens may go back after a rollback or with wrong
+ *   clocks.
  */
 
 import type { BrokerApi } from '../../../src/api/index.ts';
@@ -109,7 +110,7 @@ function refusalOf(error: unknown): string {
   return error.code === 'STALE_TOKEN' ? `forks at ${error.details.resumeOffset}` : `fails with ${error.code}`;
 }
 
-/** Job ids or fencing tokens, and what each one names. */
+/** Job ids, and what each one names. */
 export class Names {
   readonly #kind: string;
   readonly #things = new Map<string, string>();

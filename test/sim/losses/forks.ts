@@ -8,12 +8,13 @@ import { orUndefined, type SimClient } from '../clients/client-world.ts';
 import { type FaultWorld, jumpClock } from '../faults/fault.ts';
 import { NETWORK_FAULTS } from '../faults/network-faults.ts';
 import { SESSION_MS } from '../groups/members.ts';
+import { Violation } from '../invariants/view.ts';
 import { HOUR_MS, MINUTE_MS } from '../workloads/skip-time.ts';
 import { archiveRecords, attachStore } from './archive.ts';
 import { loseCatalogEnd, WITNESSED_MS } from './catalog-loss.ts';
 import { Backups, type Copy, JobMirror, Mirror } from './copies.ts';
 import { destroyAcceptableEnd, tearEnd } from './damage.ts';
-import { HEARTBEAT, Names, PartitionHistory } from './fork-oracle.ts';
+import { HEARTBEAT, PartitionHistory } from './fork-oracle.ts';
 import { JOBS, Jobs } from './jobs.ts';
 import { Operator } from './operator.ts';
 import { type Place, Records } from './records.ts';
@@ -39,7 +40,8 @@ export class Forks {
   readonly #histories: readonly PartitionHistory[];
   readonly #jobs: Jobs | undefined;
   readonly #lockOwner: SimClient | undefined;
-  readonly #tokens = new Names('fencing token');
+  /** The token of the latest grant of the lock, or 0 after an exempt fault. */
+  #token = 0;
   readonly #copy: Copy | undefined;
   readonly #jobMirror: JobMirror | undefined;
   /** The tails and the numbers of records before the last fork. */
@@ -169,7 +171,8 @@ export class Forks {
     const client = this.#lockOwner?.sdk;
     if (client === undefined) return;
     const lock = await this.#world.until('the lock', () => orUndefined(client.lock(LOCK, { sessionMs: SESSION_MS })));
-    this.#tokens.note(String(lock.token), `the grant at ${this.#world.scheduler.nowMs} ms`);
+    if (lock.token <= this.#token) throw new Violation(`the fencing token ${lock.token} follows ${this.#token}`);
+    this.#token = lock.token;
     await orUndefined(lock.release());
   }
 
@@ -234,7 +237,7 @@ export class Forks {
       cluster.restoreOldDisk(id, disk);
       cluster.boot(id);
     }
-    this.#tokens.forget();
+    this.#token = 0;
     const discarded = world.elections.slice(kept);
     await this.#recover(() => 'terms');
     const reused = discarded.filter(({ log, term }) => world.hasReusedTerm(log, term, kept + discarded.length));
@@ -292,7 +295,7 @@ export class Forks {
     const { cluster, plan } = this.#world;
     if (!plan.has('wrong-clocks')) return;
     // Tokens continue at the clock after a loss.
-    this.#tokens.forget();
+    this.#token = 0;
     for (const node of cluster.nodes.values()) jumpClock(cluster, node, plan.random.pick(CLOCK_ERRORS_MS));
   }
 
