@@ -1,6 +1,7 @@
 /** The time between a recovery point and its restore is no age, for every rule that removes old records. */
 import { expect, test } from 'vitest';
-import { type Client, type TopicSpec, utf8 } from '../../../src/client/index.ts';
+import { type Client, nodePlatform, type TopicSpec, utf8 } from '../../../src/client/index.ts';
+import { setDemotion } from '../../../src/tools/copy/demotion.ts';
 import { HOUR_MS, intercepted } from '../mirror/support.ts';
 import { DAY_MS, listOf, Scene } from './support/scene.ts';
 
@@ -23,6 +24,12 @@ async function keysIn(client: Client, topic = 'log'): Promise<string> {
   return records.map(({ key }) => key).join('');
 }
 
+/** The streams of a topic that has streams, and otherwise its records. */
+async function leftIn(client: Client, { streams }: Pick<TopicSpec, 'streams'>): Promise<readonly unknown[]> {
+  if (streams === true) return (await client.admin.run('listStreams', { topic: 'log' })).streams;
+  return (await client.topic('log').read({ from: 'earliest' })).records;
+}
+
 const LIMITS: readonly (readonly [string, Omit<TopicSpec, 'name'>])[] = [
   ['maxAgeMs', { retention: { maxAgeMs: DAY_MS } }],
   ['maxAgeMs with streams', { streams: true, retention: { maxAgeMs: DAY_MS } }],
@@ -37,10 +44,37 @@ test.each(LIMITS)('%s keeps the restored records for the rest of their time', as
   await pass(scene, 20);
   expect(await keysIn(scene.target)).toBe('a');
   await pass(scene, 20);
-  const { streams } = spec.streams
-    ? await scene.target.admin.run('listStreams', { topic: 'log' })
-    : { streams: undefined };
-  expect(streams ?? (await scene.target.topic('log').read({ from: 'earliest' })).records).toEqual([]);
+  expect(await leftIn(scene.target, spec)).toEqual([]);
+});
+
+test.each(LIMITS)('%s keeps the restored records of a topic whose retention was suspended', async (_, spec) => {
+  await using scene = await Scene.start();
+  const topic = await scene.source.admin.createTopic({ name: 'log', partitions: 2, ...spec });
+  await scene.source.topic('log', utf8).append({ key: 'a', value: 'old' });
+  await setDemotion(scene.source, topic, { reason: 'switch', clusterId: 'elsewhere' });
+  await scene.eu.advance(LATER_MS / 2);
+  const clock = { ...nodePlatform.clock, nowMs: () => Date.now() + LATER_MS / 2 };
+  await scene.save('backup', { env: { ...nodePlatform, clock } });
+  await scene.us.advance(LATER_MS);
+  await scene.restore();
+  await pass(scene, 20);
+  expect(await keysIn(scene.target)).toBe('a');
+  await pass(scene, 20);
+  expect(await leftIn(scene.target, spec)).toEqual([]);
+});
+
+test('the pause of a second restore begins after that of the first, though the topic was idle', async () => {
+  await using scene = await Scene.start();
+  await scene.source.admin.createTopic({ name: 'log', retention: { maxAgeMs: DAY_MS } });
+  await scene.source.topic('log', utf8).append({ key: 'a', value: 'old' });
+  await restoreLater(scene);
+  const clock = { ...nodePlatform.clock, nowMs: () => Date.now() + LATER_MS + HOUR_MS };
+  await scene.save('second', { client: scene.target, env: { ...nodePlatform, clock } });
+  await scene.target.admin.deleteTopic('log');
+  await scene.us.advance(LATER_MS);
+  await scene.restore('second');
+  const [, first, second] = (await scene.target.admin.describeTopic('log')).timelines!;
+  expect(second!.paused!.fromMs).toBeGreaterThanOrEqual(first!.paused!.untilMs);
 });
 
 test.each(LIMITS)('a topic under another name does not get %s', async (_, spec) => {
