@@ -27,7 +27,7 @@ async function keysIn(client: Client, topic = 'log'): Promise<string> {
 /** The streams of a topic that has streams, and otherwise its records. */
 async function leftIn(client: Client, { streams }: Pick<TopicSpec, 'streams'>): Promise<readonly unknown[]> {
   if (streams === true) return (await client.admin.run('listStreams', { topic: 'log' })).streams;
-  return (await client.topic('log').read({ from: 'earliest' })).records;
+  return await listOf(client.topic('log').subscribe({ from: 'earliest', to: 'tail' }));
 }
 
 const LIMITS: readonly (readonly [string, Omit<TopicSpec, 'name'>])[] = [
