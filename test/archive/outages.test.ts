@@ -39,6 +39,7 @@ const OPERATION_STEPS: Readonly<Record<string, (call: Call, client: Client) => P
       await call(name);
     for (const name of ['describeBalance', 'stopBalance']) await call(name);
     await call('upgradeCluster', { level });
+    await call('raiseFencingTokens', {});
     await call('canStop', { nodes: [nodes[0].id] });
   },
 

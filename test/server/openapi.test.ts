@@ -384,6 +384,7 @@ async function useNodes(call: Call): Promise<void> {
     );
   for (const name of ['livez', 'startupz', 'readyz', 'metrics', 'version', 'clusterTime', 'upgradeCluster'])
     await call(name);
+  await call('raiseFencingTokens');
   await call('replicaLag', { topic });
   await call('canStop', { nodes: ['n2', 'n3'] });
   const [from] = (await call('createTopic', { name: 'single', replicas: 1 })).partitions[0].replicas;

@@ -44,6 +44,20 @@ test('tokens rise through a restore into another cluster, and through a second o
   expect(scene.lines.join()).not.toContain('fencing');
 });
 
+test('tokens rise through the restore of a cluster that has served only locks', async () => {
+  await using scene = await Scene.start();
+  const tokenOf = async (client: Client): Promise<readonly number[]> => {
+    const lock = await client.lock('billing');
+    await lock.release();
+    return [lock.token];
+  };
+  await scene.save();
+  await tokenOf(scene.source);
+  const before = await tokenOf(scene.source);
+  await scene.restore();
+  expectRising(before, await tokenOf(scene.target));
+});
+
 test('tokens rise through a promotion and a failback, and a held lock keeps its token', async () => {
   await using eu = await Region.start();
   await using us = await Region.start();
