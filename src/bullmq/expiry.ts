@@ -2,10 +2,11 @@
  * Keeps the retention of a queue's topics from removing what BullMQ would keep.
  * The `jobId` of a completed job outlasts its data, until the application removes the job.
  */
-import type { Admin } from '../client/index.ts';
+import { type Admin, type Client, type Stream, utf8 } from '../client/index.ts';
+import { keepStreamOf } from '../protocol/index.ts';
 import { unless } from './errors.ts';
 import { DURATION_MS_MAX, durationOf } from './numbers.ts';
-import { DAY_MS } from './timing.ts';
+import { DAY_MS, HOUR_MS, monotonicMs } from './timing.ts';
 
 /** The retention with which client.queue() creates a dead-letter topic. */
 export const LETTERS_MS: number = 30 * DAY_MS;
@@ -19,10 +20,21 @@ export class Expiry {
   readonly #topic: string;
   /** The retention that each kind of job is known to have at least. */
   readonly #keptMs = { completed: 0, dead: 0 };
+  readonly #keepStream: Stream<string>;
+  /** The monotonic time at which that stream was last known to exist. */
+  #markedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(admin: Admin, topic: string) {
-    this.#admin = admin;
+  constructor(client: Client, topic: string) {
+    this.#admin = client.admin;
     this.#topic = topic;
+    this.#keepStream = client.topic(`${topic}.steps`, utf8).stream(keepStreamOf(topic));
+  }
+
+  /** Has the nodes keep completed jobs until they are removed. Repeated hourly, because 0.11.0 expires the stream. */
+  async keepCompleted(): Promise<void> {
+    if (monotonicMs() - this.#markedMs < HOUR_MS) return;
+    await unless(this.#keepStream.append('{}', { ifVersion: 'new' }), 'VERSION_CONFLICT');
+    this.#markedMs = monotonicMs();
   }
 
   /** Lifts the default retention of failed jobs. Any other retention is the choice of an operator, and stays. */

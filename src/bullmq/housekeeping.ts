@@ -1,13 +1,11 @@
-/** About once an hour, one of a queue's processes bounds TOPIC.state and TOPIC.dead, and extends the retention. */
+/** About once an hour, one of a queue's processes bounds TOPIC.state and TOPIC.dead. */
 
 import { mapBounded } from '../base/map-bounded.ts';
 import type { LogRecord } from '../client/index.ts';
 import { CLAIMS, sweepClaim } from './claims.ts';
 import { LETTERS_MS } from './expiry.ts';
 import { isFinished, statusOf } from './lookup.ts';
-import { KEPT_COUNT } from './retention.ts';
 import { reviveScheduler, SCHEDULERS } from './schedulers.ts';
-import { collect } from './sequences.ts';
 import type { Store } from './store.ts';
 import { DAY_MS, HOUR_MS } from './timing.ts';
 
@@ -27,7 +25,6 @@ async function visit(store: Store): Promise<void> {
   const last = await cells.read<number>(LAST_VISIT);
   if (Math.abs(nowMs - (last.value ?? 0)) < HOUR_MS || !(await cells.swap(last, nowMs))) return;
   if (last.value === undefined) return;
-  await keepCountedJobs(store);
   await mapBounded(cells.list(), async ({ stream: name, writtenAtMs }) => {
     if (name.startsWith(CLAIMS) && !(await sweepClaim(store, name.slice(CLAIMS.length)))) return;
     if (name.startsWith(SCHEDULERS)) await reviveScheduler(store, name.slice(SCHEDULERS.length));
@@ -35,19 +32,6 @@ async function visit(store: Store): Promise<void> {
     if (cell.value !== undefined && (cell.records > 1 || nowMs - writtenAtMs > DAY_MS)) await cells.rewrite(cell);
   });
   await trimLetters(store);
-}
-
-/** Keeps the retention at twice the age of the oldest job that a count keeps, so a busy queue needs no longer one. */
-async function keepCountedJobs({ cells, queue, expiry }: Store): Promise<void> {
-  const count = await cells.get<number>(KEPT_COUNT);
-  if (!count) return;
-  const kept = Math.min(count, (await queue.counts()).completed ?? 0);
-  if (kept === 0) return;
-  const page = { state: 'completed', values: true, newest: true, skip: kept - 1, count: 1 } as const;
-  const [oldest] = await collect(queue.listJobs(page));
-  if (oldest?.finishedMs === undefined) return;
-  const waitedMs = oldest.finishedMs - (oldest.value?.timestamp ?? oldest.finishedMs);
-  await expiry.keep('completed', 2 * (Date.now() - oldest.finishedMs), waitedMs);
 }
 
 /** Trims the old dead letters up to the first whose job is still failed, or is being retried. */

@@ -18,7 +18,6 @@ import {
   statusOf,
 } from './lookup.ts';
 import { NOTICES } from './notices.ts';
-import { KEPT_COUNT } from './retention.ts';
 import { isCurrentRun, listSchedulers, reviveScheduler, SCHEDULERS } from './schedulers.ts';
 import { flushStore, type Store } from './store.ts';
 
@@ -84,7 +83,7 @@ export async function obliterate(store: Store, force: boolean): Promise<void> {
   await flushStore(store);
   await mapBounded(cells.list(), async ({ stream }) => {
     if (stream === NOTICES) await store.notices.change(() => ({ meta: {} }));
-    else if (stream !== HOLD && stream !== KEPT_COUNT) await cells.update(stream, () => undefined);
+    else if (stream !== HOLD) await cells.update(stream, () => undefined);
   });
   for (const state of ['running', 'postponed', 'waiting', 'dead'] as const)
     await queue.dropJobs({ state, freeName: true });

@@ -49,8 +49,6 @@ interface RetentionParts {
   readonly expiry: Expiry;
 }
 
-/** The cell with the latest count of `removeOnComplete`. Housekeeping keeps that many jobs from expiring. */
-export const KEPT_COUNT = 'kept-count';
 const DELAY_MS = 1_000;
 /** Limits the search for the job of a rule, which may have been removed. The next job with a rule catches up. */
 const SEARCHED_MAX = 20_000;
@@ -74,8 +72,6 @@ export class Retention {
   readonly #due = new Map<Finished, Rules>();
   /** The monotonic time at which the ids of expired jobs were last freed. */
   #freedMs = Number.NEGATIVE_INFINITY;
-  /** The count that this process has last stored in the cell KEPT_COUNT. */
-  #storedCount = 0;
 
   constructor({ admin, topic, queue, cells, journals, expiry }: RetentionParts, report: Report) {
     this.#admin = admin;
@@ -129,13 +125,8 @@ export class Retention {
       if (Number.isFinite(rules.expiredMs)) await this.#applyAges(state, rules.expiredMs);
       if (rules.counts.size > 0) await this.#applyCounts(state, rules);
       await this.#expiry.keep(state, rules.ageMs, rules.waitedMs);
-      if (state === 'completed' && rules.counts.size > 0) await this.#storeCount(lowestOf(rules.counts));
+      if (state === 'completed' && rules.counts.values().some((count) => count > 0)) await this.#expiry.keepCompleted();
     }
-  }
-
-  async #storeCount(count: number): Promise<void> {
-    if (count !== this.#storedCount) await this.#cells.update(KEPT_COUNT, () => count);
-    this.#storedCount = count;
   }
 
   /** A rule also covers the jobs whose data has expired. The node scans all names for them, so that is done hourly. */
@@ -182,7 +173,7 @@ export class Retention {
       freeName: true,
       after: `${Math.floor(lastMs)}`,
     };
-    for (let left = count; left > 0; ) {
+    for (let left = count; left > 0;) {
       const { records, more } = await this.#admin.run('removeCompletedJobs', { ...fields, count: left });
       if (!more) return;
       left -= records;

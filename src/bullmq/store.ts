@@ -62,7 +62,7 @@ export async function openStore(client: Client, topic: string, closed: AbortSign
   const cells = new Cells(client, `${topic}.state`);
   const notices = new Notices(cells);
   const journals = new Journals(client.topic(`${topic}.steps`, plainJson()), topic);
-  const expiry = new Expiry(admin, topic);
+  const expiry = new Expiry(client, topic);
   return {
     client,
     topic,

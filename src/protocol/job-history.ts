@@ -57,6 +57,11 @@ export function historyStreamOf(queue: string, job: string): string {
   return `${queue}/~${job}`;
 }
 
+/** While this stream of stepsTopicOf() exists, no age limit removes a completed job of the queue. */
+export function keepStreamOf(queue: string): string {
+  return `${queue}/keep-completed`;
+}
+
 /** Whether a name has the form of historyStreamOf(). */
 export function isHistoryStream(stream: string): boolean {
   return /^[^/]+\/~\d+-\d+-\d+$/.test(stream);

@@ -90,15 +90,24 @@ test('an age keeps jobs beyond the retention of their topics', async () => {
   expect(await Promise.all(ids.map((id) => app.queue.getJobState(id)))).toEqual(['completed', 'failed']);
 });
 
-test('a count keeps the jobs of a quiet queue while it has workers', async () => {
-  const id = await finish('good', { removeOnComplete: 10 });
-  for (let days = 0; days < 45; days += 3) {
-    await pass(3);
-    const worker = app.worker(async () => 1);
-    await sleep(1_000);
-    await worker.close();
-  }
-  expect(await app.queue.getJob(id)).toMatchObject({ data: { name: 'good' }, returnvalue: 1 });
+test('a count keeps its jobs without workers, and the data of the other jobs expires', async () => {
+  const client = broker.client();
+  const removed = await finish('good', {});
+  const opts = { removeOnComplete: 2 };
+  const ids = [await finish('good', opts), await finish('good', { ...opts, jobId: 'welcome' })];
+  await app.queue.remove((await app.queue.add('dropped', {})).id!);
+  await pass(60);
+  const jobs = await Promise.all(ids.map((id) => app.queue.getJob(id)));
+  expect(jobs).toMatchObject(Array(2).fill({ data: { name: 'good' }, returnvalue: 1 }));
+  expect(await app.queue.getCompleted()).toMatchObject(Array(2).fill({ data: { name: 'good' } }));
+  expect(await app.queue.getJob(removed)).toBeUndefined();
+  expect(await client.topic('bull.mails').tail()).toMatchObject({ offset: 4, earliest: 4 });
+  const { streams } = await client.admin.run('listStreams', { topic: 'bull.mails.steps' });
+  expect(streams.filter(({ stream }) => stream.includes('/~'))).toHaveLength(2);
+  // Operators find this name in the manual, and nodes find it in stored data.
+  await client.topic('bull.mails.steps').stream('bull.mails/keep-completed').delete();
+  await pass(9);
+  expect(await app.queue.getCompletedCount()).toBe(0);
 });
 
 test('the letters of removed jobs are trimmed, up to that of a job that is being retried', async () => {
