@@ -1,5 +1,6 @@
 /** Where a queue starts after the deletion of a queue of its name, on a real broker in memory. */
 // @module-tag slow
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../../src/broker/topics.ts';
@@ -10,6 +11,7 @@ import { testBroker } from '../../../src/testing/index.ts';
 import { Scene } from '../../tools/backup/support/scene.ts';
 import { copy, Region } from '../../tools/mirror/support.ts';
 
+const GOLDEN = new URL('../../golden/backup/backup.v9-ends.hex', import.meta.url);
 const REFUSED = { code: 'INVALID', message: expect.stringContaining("from: 'latest'") };
 
 async function scene(options: QueueOptions = {}) {
@@ -142,13 +144,14 @@ test.each(['mails', 'send'])('queue %s needs `from` after a restore of a topic w
 describe('on a copy of a topic with another queue', () => {
   const spec = { topic: 'mails', name: 'send' };
 
-  async function deleteBetweenJobs(client: Client): Promise<void> {
+  async function deleteBetweenJobs(client: Client, beforeDeletion?: () => Promise<unknown>): Promise<void> {
     const { admin } = client;
     const append = (value: string): Promise<unknown> =>
       Promise.all([0, 1].map((partition) => client.topic('mails', utf8).append({ value, partition })));
     await admin.createTopic({ name: 'mails', partitions: 2 });
     for (const name of ['send', 'audit']) await admin.ensureQueue({ topic: 'mails', name });
     await append('purged');
+    await beforeDeletion?.();
     await admin.deleteQueue('mails', 'send');
     await append('new');
   }
@@ -174,10 +177,22 @@ describe('on a copy of a topic with another queue', () => {
     expect(await jobsOf(backup.target, 'other')).toEqual(['new', 'new', 'purged', 'purged']);
   });
 
-  test('a queue continues after its deleted predecessor once the mirror is promoted', async () => {
+  test('the ends in the golden backup are restored', async () => {
+    await using backup = await Scene.start();
+    if (!existsSync(GOLDEN) && process.env.LOGDRIVE_UPDATE_GOLDEN !== undefined) {
+      await deleteBetweenJobs(backup.source);
+      await backup.save('golden');
+      writeFileSync(GOLDEN, readFileSync(backup.pathOf('golden'), 'hex').replace(/.{1,64}/g, '$&\n'));
+    }
+    writeFileSync(backup.pathOf('backup'), readFileSync(GOLDEN, 'utf8').replace(/\s/g, ''), 'hex');
+    await backup.restore();
+    expect(await jobsOf(backup.target, 'send')).toEqual(['new', 'new']);
+  });
+
+  test.each([false, true])('a queue continues after a promotion (the mirror had the queue: %s)', async (hadQueue) => {
     await using eu = await Region.start();
     await using us = await Region.start();
-    await deleteBetweenJobs(eu.client);
+    await deleteBetweenJobs(eu.client, hadQueue ? () => copy(eu, us, ['mails']) : undefined);
     await copy(eu, us, ['mails']);
     await us.promote();
     expect(await jobsOf(us.client, 'send')).toEqual(['new', 'new']);
