@@ -75,7 +75,7 @@ export async function confirmCompaction(
   const { name, retention } = topic;
   if (invocation.isOn('streams')) throw new UsageError('a topic has streams or compaction, not both');
   checkedFields('configureTopic', { topic: name, compaction });
-  const preview = (): Promise<Loss> => previewCompaction(client, topic, compaction);
+  const preview = (): Promise<Loss> => previewCompaction(client, topic, compaction, { nowMs: Date.now() });
   if (topic.compaction !== undefined) return await confirmLoss(invocation, name, preview);
   expectCompactFlag(invocation);
   if (topic.archive !== undefined) throw new UsageError(`${name} is archived, so it cannot be compacted`);

@@ -25,15 +25,18 @@ export async function selectJobs(
   topic: string,
   queue: string,
   { state, error: whole, reason: part, olderThanMs, newerThanMs, count, signal }: SelectionOptions,
+  nowMs: number,
 ): Promise<JobSelection> {
   const jobs: string[] = [];
   const errors = new Map<string, number>();
   let undecided = 0;
-  for await (const { job, error = '', deadSinceMs } of admin.listJobs(topic, queue, { state, signal })) {
+  // With a count, the list uses its largest pages.
+  const listed = admin.listJobs(topic, queue, { state, count: Number.MAX_SAFE_INTEGER, signal });
+  for await (const { job, error = '', deadSinceMs } of listed) {
     if (jobs.length === count) break;
     if ((olderThanMs ?? newerThanMs) !== undefined) {
       if (deadSinceMs === undefined) continue;
-      const ageMs = Math.max(0, Date.now() - deadSinceMs);
+      const ageMs = Math.max(0, nowMs - deadSinceMs);
       if (ageMs < (olderThanMs ?? 0) || ageMs > (newerThanMs ?? ageMs)) continue;
     }
     if (error === (whole ?? error) && error.includes(part ?? '')) {

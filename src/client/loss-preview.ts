@@ -11,8 +11,8 @@ import {
   TOMBSTONE_RETENTION_MS_DEFAULT,
   type TopicInfo,
 } from '../protocol/index.ts';
+import { offsetsBetween, recordsIn } from '../protocol/lost-offsets.ts';
 import type { Client } from './client.ts';
-import { offsetsBetween, recordsIn } from './record-counts.ts';
 import type { RetentionSpec } from './topic-spec.ts';
 
 export interface Loss {
@@ -20,6 +20,12 @@ export interface Loss {
   readonly lines: readonly string[];
   /** Whether it is certain that the change deletes no stored record now. */
   readonly isHarmless: boolean;
+}
+
+interface PreviewOptions {
+  /** The time from which ages are measured. */
+  readonly nowMs: number;
+  readonly signal?: AbortSignal;
 }
 
 type Partition = TopicInfo['partitions'][number];
@@ -35,7 +41,7 @@ export async function previewRetention(
   client: Client,
   topic: TopicInfo,
   next: RetentionSpec,
-  signal?: AbortSignal,
+  options: PreviewOptions,
 ): Promise<Loss> {
   const { retention: now } = topic;
   const lowered = (name: 'maxAgeMs' | 'maxRecords' | 'maxBytes' | 'streamIdleMs'): number | undefined =>
@@ -44,9 +50,9 @@ export async function previewRetention(
   const idleMs = lowered('streamIdleMs');
   return await orUnknown(async () => {
     const lines = [
-      ...(await beyondLimits(client, topic, lowered('maxAgeMs'), lowered('maxRecords'), signal)),
+      ...(await beyondLimits(client, topic, lowered('maxAgeMs'), lowered('maxRecords'), options)),
       ...(maxBytes === undefined ? [] : beyondSize(topic, maxBytes)),
-      ...(idleMs === undefined ? [] : await idleStreams(client, topic, idleMs, signal)),
+      ...(idleMs === undefined ? [] : await idleStreams(client, topic, idleMs, options)),
     ];
     if (next.settled === true && now.settled !== true) {
       lines.push(`Of the ${countOf(storedIn(topic), 'record')}, all that every queue has settled will be deleted.`);
@@ -63,7 +69,7 @@ export async function previewCompaction(
   client: Client,
   topic: TopicInfo,
   change: CompactionChange,
-  signal?: AbortSignal,
+  { nowMs, signal }: PreviewOptions,
 ): Promise<Loss> {
   const lagBeforeMs = topic.compactionOptions?.minLagMs ?? 0;
   const lagMs = change.minLagMs === undefined ? lagBeforeMs : (change.minLagMs ?? 0);
@@ -73,7 +79,7 @@ export async function previewCompaction(
     const lines: string[] = [];
     if (tombstoneMs === undefined || lagMs < lagBeforeMs) {
       // Without a lag, the count does not depend on this machine's clock.
-      const untilMs = lagMs === 0 ? Number.POSITIVE_INFINITY : Date.now() - lagMs;
+      const untilMs = lagMs === 0 ? Number.POSITIVE_INFINITY : nowMs - lagMs;
       let replaced = 0;
       const stored = await scan(client, topic, signal, (_, earlier) => {
         if (earlier !== undefined && earlier.timeMs <= untilMs) replaced += 1;
@@ -106,7 +112,7 @@ async function beyondLimits(
   topic: TopicInfo,
   maxAgeMs: number | undefined,
   maxRecords: number | undefined,
-  signal: AbortSignal | undefined,
+  { nowMs, signal }: PreviewOptions,
 ): Promise<readonly string[]> {
   if ((maxAgeMs ?? maxRecords) === undefined) return [];
   let stored = storedIn(topic);
@@ -116,8 +122,7 @@ async function beyondLimits(
     return Math.min(tail, records[0]?.offset ?? tail);
   };
   for (const partition of topic.partitions) {
-    const byAge =
-      maxAgeMs === undefined ? 0 : await startOf(partition, { timestamp: Math.max(0, Date.now() - maxAgeMs) });
+    const byAge = maxAgeMs === undefined ? 0 : await startOf(partition, { timestamp: Math.max(0, nowMs - maxAgeMs) });
     const byCount = maxRecords === undefined ? 0 : await startOf(partition, { last: maxRecords });
     starts.push(Math.max(partition.earliest, byAge, byCount));
   }
@@ -160,10 +165,10 @@ async function idleStreams(
   { admin }: Client,
   { name, streams }: TopicInfo,
   idleMs: number,
-  signal: AbortSignal | undefined,
+  { nowMs, signal }: PreviewOptions,
 ): Promise<readonly string[]> {
   if (streams !== true) return [];
-  const untilMs = Date.now() - idleMs;
+  const untilMs = nowMs - idleMs;
   let idle = 0;
   for await (const { writtenAtMs } of admin.listStreams(name, { signal })) if (writtenAtMs <= untilMs) idle += 1;
   return idle === 0 ? [] : [`${countOf(idle, 'idle stream')} will be deleted.`];

@@ -97,7 +97,7 @@ export function dateTime(ms: number): string {
   return `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())} ${time(ms).slice(0, 8)}`;
 }
 
-/** Formats a time with the offset from UTC that applied then, which tells apart the hour that a clock change repeats. */
+/** Formats a time with its offset from UTC, which differs from today's after a clock change. */
 export function zonedTime(ms: number): string {
   const at = new Date(ms);
   if (Number.isNaN(at.getTime())) return `${ms} ms`;

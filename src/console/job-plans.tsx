@@ -18,7 +18,13 @@ interface Selection {
 
 export async function planRetry(selection: Selection, signal: AbortSignal): Promise<Plan> {
   const { admin, topic, queue, state, error } = selection;
-  const selected = await selectJobs(admin, topic, queue, { state, ...(error !== undefined && { error }), signal });
+  const selected = await selectJobs(
+    admin,
+    topic,
+    queue,
+    { state, ...(error !== undefined && { error }), signal },
+    Date.now(),
+  );
   const { jobs } = selected;
   const run = async () => outcomeOf('Retried', state, jobs, await admin.redriveQueue(topic, queue, { jobs }));
   return {
@@ -34,7 +40,13 @@ export async function planRetry(selection: Selection, signal: AbortSignal): Prom
 
 export async function planDrop(selection: Selection, signal: AbortSignal): Promise<Plan> {
   const { admin, topic, queue, state, error } = selection;
-  const selected = await selectJobs(admin, topic, queue, { state, ...(error !== undefined && { error }), signal });
+  const selected = await selectJobs(
+    admin,
+    topic,
+    queue,
+    { state, ...(error !== undefined && { error }), signal },
+    Date.now(),
+  );
   const { jobs } = selected;
   const run = async () => outcomeOf('Dropped', state, jobs, await admin.dropJobs(topic, queue, { jobs, state }));
   return {

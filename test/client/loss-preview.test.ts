@@ -9,13 +9,16 @@ import { testBroker } from '../../src/testing/index.ts';
 test('a lower retention counts the records beyond it, and the keys that lose their last value', async () => {
   await using broker = await testBroker();
   const client = broker.client();
+  const now = { nowMs: 0 };
   const preview = async (name: string, next: Parameters<typeof previewRetention>[2]) =>
-    await previewRetention(client, await client.admin.describeTopic(name), next);
+    await previewRetention(client, await client.admin.describeTopic(name), next, now);
   await client.admin.createTopic({ name: 'plain' });
   await client.admin.createTopic({ name: 'keyed', compaction: { minLagMs: 3_600_000 } });
   for (const name of ['plain', 'keyed']) {
     await client.topic(name, utf8).appendBatch([...'abaac'].map((key) => ({ key, value: '1' })));
   }
+  now.nowMs = (await client.topic('keyed').read()).records[0]!.appendTime! + 60_000;
+  expect((await preview('plain', { maxAgeMs: 1_000 })).lines).toEqual([expect.stringMatching(/^5 of 5 records/)]);
   expect(await preview('plain', { maxRecords: 5, maxAgeMs: 86_400_000, maxBytes: 1e9 })).toMatchObject({
     isHarmless: true,
   });
@@ -25,9 +28,9 @@ test('a lower retention counts the records beyond it, and the keys that lose the
     'They include the last value of 1 key.',
   ]);
   const keyed = await client.admin.describeTopic('keyed');
-  expect(await previewCompaction(client, keyed, { minLagMs: 1_800_000 })).toMatchObject({ isHarmless: true });
-  expect((await previewCompaction(client, keyed, { minLagMs: null })).lines[0]).toMatch(/^2 of 5 records/);
-  expect(await previewCompaction(client, keyed, { minLagMs: null }, AbortSignal.abort())).toEqual({
+  expect(await previewCompaction(client, keyed, { minLagMs: 1_800_000 }, now)).toMatchObject({ isHarmless: true });
+  expect((await previewCompaction(client, keyed, { minLagMs: null }, now)).lines[0]).toMatch(/^2 of 5 records/);
+  expect(await previewCompaction(client, keyed, { minLagMs: null }, { ...now, signal: AbortSignal.abort() })).toEqual({
     lines: [expect.stringContaining('their number is unknown')],
     isHarmless: false,
   });
@@ -50,7 +53,7 @@ test('jobs are selected by their whole error, or by more ids than one request ta
     .work(({ value }) => Promise.reject(new Reject(value)), { onFailed: () => {}, concurrency: 500 });
   await broker.idle();
   await worker.drain();
-  const select = (error: string) => selectJobs(admin, 'calls', 'ring', { state: 'dead', error });
+  const select = (error: string) => selectJobs(admin, 'calls', 'ring', { state: 'dead', error }, 0);
 
   expect(await select(`${long}a`)).toMatchObject({ jobs: [], undecided: 2 });
   expect(await admin.dropJobs('calls', 'ring', { state: 'dead', error: `${long}a` })).toBe(1);

@@ -28,7 +28,7 @@ export async function confirmDrop(
   const isRefused = state !== 'dead' && (olderThanMs ?? newerThanMs) !== undefined;
   if (invocation.isOn('yes') || isRefused || (!isAsked && reason === undefined)) return selection;
   const [topic, queue] = namesOf(invocation);
-  const { jobs, errors, undecided } = await selectJobs(admin, topic, queue, selection);
+  const { jobs, errors, undecided } = await selectJobs(admin, topic, queue, selection, Date.now());
   const common = [...errors].filter(([error]) => error !== '').sort(([, a], [, b]) => b - a);
   for (const [error, count] of common.slice(0, ERRORS_SHOWN_MAX)) {
     terminal.info(`${countOf(count, 'job')}: ${escapeControls(error)}`);
