@@ -50,6 +50,17 @@ test('an attempt fails if its timer beats the loading of a step that has won, an
   expect(effects).toEqual(['probe', 'after probe']);
 });
 
+test('a job of 0.11.0, which stored no late calls, continues although a call overtakes a stored step', async () => {
+  const stored = new MemoryJob();
+  const entries = [{ attempt: 1 }, { step: 'mail', result: 1 }, { step: 'pack', result: 2 }];
+  stored.records.push(...entries.map((entry) => ({ value: Buffer.from(JSON.stringify(entry)), timestamp: 0 })));
+  const handler: Handler = (job) =>
+    Promise.all([job.step('mail', () => 0), pause(0).then(() => job.step('pack', () => 0))]);
+  for (let run = 0; run < 2; run++) {
+    expect(await stored.run(handler, async () => undefined, false)).toEqual({ kind: 'done', result: [1, 2] });
+  }
+});
+
 test('a deployment may remove a late call', async () => {
   const { run, racing, step, effects } = scene();
   await run(racing(5_000));
