@@ -59,7 +59,7 @@ export class PositionSaver {
   #hasGroupSaved = false;
   #isStopped = false;
   #isAwaited = false;
-  /** Whether a save for the waiting callers has yet to begin. */
+  /** Whether the save of hurry() has yet to begin. */
   #isHurried = false;
 
   constructor(parts: PositionSaverParts) {
@@ -83,7 +83,12 @@ export class PositionSaver {
 
   /** Saves at once if callers wait. The records that are handled during a save share the next one. */
   onHandled(): void {
-    if (!this.#isAwaited || this.#isHurried || this.#isStopped) return;
+    if (this.#isAwaited) this.hurry();
+  }
+
+  /** Saves without waiting for the interval. */
+  hurry(): void {
+    if (this.#isHurried || this.#isStopped) return;
     this.#isHurried = true;
     const save = async (): Promise<void> => {
       this.#isHurried = false;

@@ -29,6 +29,7 @@ import type { SubscriptionHost } from '../consumer/topic-subscription.ts';
 import type { DrainOptions } from '../ending.ts';
 import { asError } from '../queue/failure.ts';
 import type { Decoder } from '../records/codec.ts';
+import { isDeletion } from '../records/decode.ts';
 import { HANDLED_TIMEOUT_MS_MAX, whenHandled } from '../when-handled.ts';
 import { CursorTable, type StoredCursors } from './cursor-table.ts';
 import { type ProjectionDatabase, withTimeLimit } from './databases.ts';
@@ -42,7 +43,7 @@ import {
 
 /** What a reader knows of its row since its last seek. A batch from before that seek has an earlier object. */
 interface Place {
-  /** The cursor that the reader has last loaded or committed. It is undefined once the row is known to differ. */
+  /** The cursor that the reader has last loaded or committed. It stays undefined once a move was refused. */
   cursor: string | undefined;
   /** The number of transactions in flight. */
   moves: number;
@@ -150,7 +151,7 @@ export class ClientProjection<V, K, T> implements Projection {
 
   async #handle({ partition, records, nextOffset }: RunningBatch<V, K>): Promise<void> {
     const owned = this.#consumer.ownedOf(partition)!;
-    const projected = records.filter(({ marker }) => marker === undefined || marker === 'delete');
+    const projected = records.filter(({ key, marker }) => marker === undefined || isDeletion(marker, key));
     if (await this.#commit(owned, nextOffset, projected as readonly ProjectedRecord<V, K>[])) return;
     // The seek keeps the batch from counting as handled. If the cursor cannot be loaded, the batch fails.
     await this.#align([owned]);
@@ -173,7 +174,8 @@ export class ClientProjection<V, K, T> implements Projection {
         await finishedWith(records, () => this.#handler(records, transaction));
         return true;
       });
-      place.cursor = isMoved ? to : undefined;
+      // The periodic check and a batch may overlap. Only a seek brings back a batch that was refused meanwhile.
+      place.cursor = isMoved && place.cursor !== undefined ? to : undefined;
       return isMoved;
     } finally {
       place.moves -= 1;

@@ -79,7 +79,7 @@ export class NewRecords {
     const filtered = (record: DecodedRecord): readonly (DecodedRecord | Deletion)[] => {
       if (record.offset >= endOffset) return [];
       if (!isFiltered(record)) return [record];
-      return markerOf(record) === markers ? [deletionOf(record)] : [];
+      return markers === 'delete' && isDeletion(markerOf(record), record.key) ? [deletionOf(record)] : [];
     };
     for (;;) {
       const all = this.#decoder.next(max);
@@ -89,6 +89,11 @@ export class NewRecords {
       if (records.length > 0 || !isToEnd) return records;
     }
   }
+}
+
+/** A marker without a key names no stream, and so deletes nothing. */
+export function isDeletion(marker: string | undefined, key: unknown): boolean {
+  return marker === 'delete' && key !== undefined;
 }
 
 function deletionOf(record: DecodedRecord): Deletion {

@@ -131,6 +131,44 @@ test.for(['idle', 'busy'])(
   },
 );
 
+test('a batch that the periodic check has overtaken comes again, however late that check is answered', async () => {
+  const it = await start();
+  const moved = Promise.withResolvers<void>();
+  const refused = Promise.withResolvers<void>();
+  const database = it.through(async (run) => {
+    const result = await run();
+    if (result === true) moved.resolve();
+    if (result === false) refused.resolve();
+    // The check's answer arrives after the refusal of the batch, and before the cursors are loaded again.
+    if (result === true) await refused.promise.then(() => sleep(10));
+    else if (result !== false) await sleep(20);
+    return result;
+  });
+  const projection = it.project({ database });
+  await moved.promise;
+  await it.write(1);
+  await projection.caughtUp();
+  it.expectExact();
+});
+
+test('the group falls back with the database at once, so that no caller takes lost rows for handled', async () => {
+  const it = await start();
+  const first = it.project();
+  await it.write(1);
+  await first.caughtUp();
+  await first.drain();
+  it.db.exec('DROP TABLE entries; DROP TABLE logdrive_cursors');
+  const begun = Promise.withResolvers<void>();
+  it.project({}, (records, db) => {
+    begun.resolve();
+    return sleep(100).then(() => insert(records, db));
+  });
+  await begun.promise;
+  await sleep(50);
+  await it.admin.whenHandled("ann's", { topic: 'accounts' });
+  it.expectExact();
+});
+
 test('a database that went back to before a growth gets each key in order', async () => {
   const it = await start();
   const projection = it.project();
