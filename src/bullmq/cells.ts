@@ -15,8 +15,8 @@ export interface Cell<T> {
 const LOCKS = 'lock/';
 const LOCK_MS = 15_000;
 const RECORDS_MAX = 16;
-/** Unlike stream.delete(), an append of this marker can be conditional. */
-const DELETE_MARKER = [{ key: 'logdrive.stream', value: 'delete' }];
+/** Cells have no delayed records. Unlike stream.delete(), this marker needs no search for them in `.later`. */
+const DELETE_MARKER = { 'logdrive.stream': 'delete', 'nothing-waits': '' };
 
 export class Cells {
   readonly #client: Client;

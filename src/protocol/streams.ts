@@ -31,6 +31,9 @@ export const STREAM_ORIGIN_HEADER = 'stream-origin';
 /** The header of a close marker with which a conditional deletion has begun: the version that the deletion wanted. */
 export const DELETING_HEADER = 'deleting';
 
+/** The header with which the writer of a deletion marker vouches that no delayed or prepared record is waiting. */
+export const NOTHING_WAITS_HEADER = 'nothing-waits';
+
 /** The first offset that a trim marker leaves; 0 if its header is missing or is not an offset. */
 export function firstLeftBy({ headers }: Pick<DecodedRecord, 'headers'>): number {
   const header = headers.find(({ key }) => key === TRIM_HEADER);

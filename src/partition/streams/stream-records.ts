@@ -7,6 +7,7 @@ import {
   type KeyedRecord,
   LogError,
   markerIn,
+  NOTHING_WAITS_HEADER,
   readBatchHeader,
   STREAM_NAME_BYTES_MAX,
   splitBatches,
@@ -69,13 +70,14 @@ export function endsStreams(bytes: Uint8Array): boolean {
   return mayHaveMarkers(bytes) && splitBatches(bytes).every(hasOnlyEnds);
 }
 
-/** Returns the names of the streams that the markers of a batch or bundle delete. */
+/** Returns the streams that the markers of a batch or bundle delete, and for which records may be waiting. */
 export function deletedStreamsIn(bytes: Uint8Array): readonly string[] {
   if (!mayHaveMarkers(bytes)) return [];
   const names = new Set<string>();
   for (const batch of splitBatches(bytes)) {
-    visitStreams(batch, (_offset, key, mark) => {
-      if (mark === MARKS.delete) names.add(Buffer.from(key).toString());
+    visitStreams(batch, (_offset, key, mark, record) => {
+      if (mark !== MARKS.delete || record.headers.some((header) => header.key === NOTHING_WAITS_HEADER)) return;
+      names.add(Buffer.from(key).toString());
     });
   }
   return [...names];

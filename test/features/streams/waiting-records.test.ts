@@ -1,8 +1,10 @@
 /** A deleted stream is not revived by a delayed or prepared record that was waiting for it. */
 // @module-tag slow
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { Cells } from '../../../src/bullmq/cells.ts';
 import { utf8 } from '../../../src/client/index.ts';
 import { BucketCache } from '../../../src/features/later/bucket-cache.ts';
+import { DelayedRecords } from '../../../src/features/later/delayed-records.ts';
 import { WaitingOfStreams } from '../../../src/features/streams/waiting.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
@@ -53,7 +55,7 @@ test('delete() cancels the delayed records of its stream alone, also under a new
 });
 
 test('a version conflict cancels nothing, and the same call finishes an interrupted deletion', async () => {
-  const { ann, version, waiting, log } = await setUp();
+  const { customers, ann, version, waiting, log } = await setUp();
   await ann.appendLater('timeout', HOUR);
   await expect(ann.delete({ ifVersion: version + 1 })).rejects.toMatchObject({ code: 'VERSION_CONFLICT' });
   expect(await waiting()).toEqual(['ann']);
@@ -65,6 +67,9 @@ test('a version conflict cancels nothing, and the same call finishes an interrup
   expect(await ann.info()).toMatchObject({ isClosed: true });
   await ann.delete({ ifVersion: version });
   expect(await log()).toEqual(['ann registered', 'ann close', 'ann delete']);
+  // A node of a later release must be able to finish the deletion, so the stored form of this header never changes.
+  const [, closing] = (await customers.read({ markers: true })).records;
+  expect(closing!.headers).toContainEqual({ key: 'deleting', value: new TextEncoder().encode(`${version}`) });
   expect(await waiting()).toEqual([]);
 });
 
@@ -113,6 +118,15 @@ test('a marker of the application cancels too, unless its append is conditional'
   expect(await waiting()).toEqual(['ann']);
   await ann.append('', DELETION);
   expect(await waiting()).toEqual([]);
+});
+
+test('BullMQ deletes its cells while the delayed records cannot be searched', async () => {
+  const { client } = await setUp();
+  const search = vi.spyOn(DelayedRecords.prototype, 'findWaiting').mockRejectedValue(new LogError('NOT_YET'));
+  onTestFinished(() => search.mockRestore());
+  const cells = new Cells(client, 'customers');
+  expect(await cells.tryLocked('cleanup', async () => {})).toBe(true);
+  expect(await cells.read('lock/cleanup')).toMatchObject({ version: 'new' });
 });
 
 test('a delayed marker cancels the records that are due after it', async () => {
