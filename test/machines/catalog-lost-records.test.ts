@@ -1,4 +1,5 @@
 /** The mark of a topic whose streams have lost records. Nodes of different versions must store the same states. */
+import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { Catalog, type CatalogCommand } from '../../src/machines/index.ts';
 import { encodeMachine, restoreMachine } from './support/machine-bytes.ts';
@@ -12,6 +13,12 @@ test('the command keeps its outcomes and its stored form, also after a snapshot'
   const topicId = catalog.topic('t')!.id;
   expect(apply({ kind: 'lose-records', topicId: topicId + 1 })).toBe('not-found');
   expect(apply({ kind: 'lose-records', topicId })).toBe('done');
-  restoreMachine(catalog, encodeMachine(catalog));
-  expect(Buffer.from(encodeMachine(catalog)).toString()).toContain(',"hasLostRecords":true}],"members":');
+  const golden = readFileSync(
+    new URL('../golden/machines/catalog-lost-records.txt', import.meta.url),
+    'utf8',
+  ).trimEnd();
+  const restored = new Catalog();
+  restoreMachine(restored, Buffer.from(golden));
+  expect(restored.topic('t')!.hasLostRecords).toBe(true);
+  for (const each of [catalog, restored]) expect(Buffer.from(encodeMachine(each)).toString()).toBe(golden);
 });

@@ -47,6 +47,8 @@ describe('a stream', () => {
     const one = chat();
     expect(await valuesOf(one.read({ follow: false }))).toEqual([]);
     await expect(one.info()).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await expect(one.info({ signal: AbortSignal.abort() })).rejects.toMatchObject({ code: 'ABORTED' });
+    await expect(one.info({ ifVersion: 0 } as never)).rejects.toMatchObject({ code: 'INVALID' });
     const first = valuesOf(one.read(), 1);
     await one.append('a');
     expect(await first).toEqual(['a']);
