@@ -162,3 +162,12 @@ test('topics that were set up alike in two clusters have no fork', () => {
   expect(forkOf([FIRST], [{ ...FIRST, clusterId: 'us' }], 0)).toBeUndefined();
   expect(forkOf([FIRST], [FIRST], 0)).toBe(Number.POSITIVE_INFINITY);
 });
+
+test('the pause of a restore ends at its promotion, though the append times of the catalog are ahead', () => {
+  const us = new Cluster('us');
+  us.apply({ ...CREATE, mirror: { ...MARK, hasTimes: true, takenAtMs: 1 }, timelines: [FIRST] });
+  const topicId = us.topic.id;
+  us.apply({ kind: 'fence-mirror', topicId });
+  us.apply({ kind: 'start-timeline', topicId, number: 77, firstOffsets: [0], atMs: 3 });
+  expect(us.history.at(-1)!.paused).toEqual({ fromMs: 1, untilMs: 3 });
+});
