@@ -68,7 +68,7 @@ export class Track {
     const { entries, oldBelow } = topic.partitions[this.partition]!;
     const { text, marker, isUndecodable, isObsolete } = entries[offset]!;
     const { markers, onUndecodable = 'error', onTrimmed } = this.#rules;
-    if (marker !== undefined && markers !== true) return true;
+    if (!isDelivered(marker, markers)) return true;
     if (isUndecodable === true && onUndecodable !== 'error') return true;
     if (isObsolete === true && (topic.kind === 'compacted' || offset < oldBelow)) return true;
     if (topic.kind === 'compacted' && text === '' && offset < oldBelow) return true;
@@ -112,7 +112,7 @@ export class Track {
     const text = JSON.stringify(value) ?? '';
     const isSame = entry !== undefined && key === entry.key && text === entry.text && marker === entry.marker;
     check(isSame, () => `${got} with other contents`);
-    check(marker === undefined || markers === true, () => `${got}, a marker`);
+    check(isDelivered(marker, markers), () => `${got}, a marker`);
     check(offset >= this.#low, () => `${got}, before its start ${this.#low}`);
     check(!this.delivered.has(offset), () => `${got} twice`);
     if (isOrdered) {
@@ -155,4 +155,9 @@ export class Track {
       if (entries[offset]!.isUndecodable === true) toBeParked.add(`${this.partition}/${offset}`);
     }
   }
+}
+
+/** Deletions are delivered by default, and other markers only on request. */
+function isDelivered(marker: string | undefined, markers: Rules['markers'] = 'delete'): boolean {
+  return marker === undefined || markers === true || markers === marker;
 }
