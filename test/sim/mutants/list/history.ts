@@ -64,8 +64,8 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/features/queues/leader/carrying/ended-jobs.ts',
-        from: 'partition }, others, sinceMs)',
-        to: 'partition }, [], sinceMs)',
+        from: 'partition }, others, limitMs)',
+        to: 'partition }, [], limitMs)',
       },
     ],
   },

@@ -287,7 +287,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'copy-denies-its-class',
     mistake: 'The stored copy of an error answers `instanceof` for its lost class with false, and the job continues.',
-    edits: [{ file: 'src/client/queue/error-copy.ts', from: 'if (!isBeingLogged) onUse();', to: '' }],
+    edits: [{ file: 'src/client/queue/error-copy.ts', from: 'if (!isWalkHarmless) onUse();', to: '' }],
     test: 'test/client/queue/branches.test.ts',
   },
 ];
