@@ -26,7 +26,7 @@ const PLAN_COLUMNS: readonly Column<PlannedNode>[] = [
 const LOAD_COLUMNS: readonly Column<BalanceStatus['nodes'][number]>[] = [
   { title: 'NODE', text: (row) => row.node },
   { title: 'REPLICAS', text: (row) => groupDigits(row.replicas), align: 'right' },
-  { title: 'LEADERS', text: (row) => groupDigits(row.leaders), align: 'right' },
+  { title: 'PREFERRED LEADERS', text: (row) => groupDigits(row.leaders), align: 'right' },
 ];
 
 function describePlan({ nodes, moves, leaderChanges, bytes, seconds }: BalancePlan): string {

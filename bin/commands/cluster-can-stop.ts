@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { countOf } from '../../src/base/format.ts';
 import { groupBy } from '../../src/base/group-by.ts';
-import { describePartition } from '../../src/base/replica-text.ts';
+import { describePartition, describeStopCheck } from '../../src/base/replica-text.ts';
 import { type Client, LogError, type StopCheck } from '../../src/client/index.ts';
 import { CLIENT_FLAGS, type Command, type Invocation } from '../cli/command.ts';
 import { EXIT_OTHER, ExitError } from '../cli/exit.ts';
@@ -54,23 +54,6 @@ async function awaitedCheck({ terminal }: Invocation, { admin }: Client, nodes: 
 }
 
 function describeCheck(check: StopCheck, nodes: readonly string[]): string {
-  const { canStop, atRisk, atRiskCount, singleReplicaTopics } = check;
-  const names = nodes.join(', ');
-  const lines = [
-    canStop
-      ? `Yes: every replicated partition keeps an up-to-date majority without ${names}.`
-      : `No: ${countOf(atRiskCount, 'partition')} would lack an up-to-date majority without ${names}.`,
-    ...atRisk.slice(0, LINES_MAX).map((risk) => `  ${describePartition(risk)}: ${risk.reason}`),
-  ];
-  if (atRiskCount > LINES_MAX) lines.push(`  and ${countOf(atRiskCount - LINES_MAX, 'other partition')}`);
-  if (atRisk.some(({ isLasting }) => isLasting)) {
-    lines.push(
-      'Waiting does not help. Repair a stopped partition. If too few replicas would remain, add replicas with ' +
-        '`logdrive topic replicas`, add nodes, or stop fewer nodes.',
-    );
-  }
-  if (singleReplicaTopics.length > 0) {
-    lines.push(`These topics have one replica, and are unavailable meanwhile: ${singleReplicaTopics.join(', ')}`);
-  }
-  return `${lines.join('\n')}\n`;
+  const { verdict, risks, notes } = describeStopCheck(check, nodes, LINES_MAX);
+  return `${[verdict, ...risks.map((risk) => `  ${risk}`), ...notes].join('\n')}\n`;
 }

@@ -8,3 +8,8 @@ export function urlIn(text: string): URL | undefined {
     return undefined;
   }
 }
+
+/** The origin of the pages of the node that announces this WebSocket URL. */
+export function pageOriginOf(socketUrl: string): string | undefined {
+  return urlIn(socketUrl.replace(/^ws/, 'http'))?.origin;
+}

@@ -2,7 +2,7 @@
 
 export interface NodeLoad {
   readonly replicas: number;
-  /** The partitions whose preferred leader the node is. */
+  /** The partitions that the node is to lead. Those of a drained node count for their next replica. */
   readonly leaders: number;
   readonly bytes: number;
 }

@@ -7,11 +7,23 @@ import { MemoryLogger } from './support/world.ts';
 const rule: OriginRule = {
   origins: ['https://app.example'],
   ownNames: ['10.0.0.1', 'advertised.internal'],
+  memberOrigins: (isTls) => [`${isTls ? 'https' : 'http'}://n2.internal:4437`],
   isCertified: (name) => name === 'n1.internal',
   isNameChecked: true,
 };
 const isServed = (headers: Record<string, string>, changes: Partial<OriginRule> & { isPlain?: true } = {}): boolean =>
   originProblem({ ...rule, ...changes }, headers, changes.isPlain !== true) === undefined;
+
+test.each([
+  ['https://n2.internal:4437', true],
+  ['http://n2.internal:4437', false],
+  ['https://n2.internal', false],
+  ['https://n2.internal:4438', false],
+  ['https://n2.internal.other.example:4437', false],
+  ['null', false],
+])('over TLS, a page of %s counts as that of a member: %s', (origin, expected) => {
+  expect(isServed({ host: 'n1.internal:4437', origin })).toBe(expected);
+});
 
 describe('a request without an origin', () => {
   test.each([

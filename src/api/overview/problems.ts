@@ -1,4 +1,5 @@
 /** Derives the problems of a cluster from the reports of its nodes, as sentences for operators. */
+import { countOf } from '../../base/format.ts';
 import type { PeerDescription } from '../../cluster/index.ts';
 import type { GroupFailure } from '../../features/groups/index.ts';
 import { type QueueUse, STALL_REASONS, STALL_SECONDS } from '../../features/queues/index.ts';
@@ -90,9 +91,10 @@ function memberProblems({ cluster, peers, reports }: Facts): readonly Problem[] 
     const text = 'The catalog has no leader, because too few nodes are connected: start the others.';
     problems.push({ severity: 'error', kind: 'no-majority', text });
   }
-  for (const { id, state } of nodes) {
+  for (const { id, state, partitionsLed } of nodes) {
     if (state === 'member' || state === 'unknown') continue;
-    const text = state === 'drained' ? `Node ${id} is drained: it leads nothing.` : `Node ${id} is ${state}.`;
+    const leads = partitionsLed === 0 ? 'it leads nothing' : `it still leads ${countOf(partitionsLed, 'partition')}`;
+    const text = state === 'drained' ? `Node ${id} is drained: ${leads}.` : `Node ${id} is ${state}.`;
     problems.push({ severity: 'note', kind: 'node-state', text, node: id });
   }
   for (const { node, missing } of reports) {

@@ -51,8 +51,8 @@ class BrowserSocket implements SocketLike {
     // Browsers hide the reason from pages, which could otherwise explore the user's network.
     const certificate = url.startsWith('wss:') ? ', and that this browser trusts its certificate' : '';
     const guess =
-      "browsers do not report the reason; check that the node's http.origins contains the origin of this page" +
-      certificate;
+      'browsers do not report the reason; check that the node is running, that its http.origins contains the origin ' +
+      `of this page${certificate}`;
     socket.onerror = () => this.onError?.(new Error(guess));
     socket.onclose = (event) => this.onClose?.(event.code, event.reason);
     this.#socket = socket;

@@ -85,7 +85,7 @@ export function* plan(nodes: readonly PlanNode[], partitions: Iterable<PlanParti
     if (layout.worked(isDue ? nodes.length : 1)) yield;
   }
   // A step may free the disk space that an earlier one lacked. Repeating them leaves nothing for a second run.
-  for (let hasMoved = isRun; hasMoved; ) {
+  for (let hasMoved = isRun; hasMoved;) {
     const counts = [yield* spread(layout), yield* relieve(layout), yield* evenReplicas(layout)];
     hasMoved = counts.some((count) => count > 0);
   }
@@ -103,7 +103,9 @@ function* loadsOf(layout: Layout): Chunked<ReadonlyMap<string, PlannedLoad>> {
   const { sites, items } = layout;
   const loads = new Map(sites.map(({ node, size, bytes }) => [node.id, { replicas: size, leaders: 0, bytes }]));
   for (const item of items) {
-    loads.get(item.sites[0]!.node.id)!.leaders += 1;
+    // A drained or leaving node leads only where no other replica can.
+    const leader = item.sites.find(({ node }) => node.state === undefined) ?? item.sites[0]!;
+    loads.get(leader.node.id)!.leaders += 1;
     if (layout.worked(1)) yield;
   }
   return loads;
@@ -173,7 +175,7 @@ function* spread(layout: Layout): Chunked<number> {
         other !== site && ((hasZones && other.zone === site.zone) || (hasMachines && other.machine === site.machine)),
     );
   for (const item of layout.items) {
-    for (let hasMoved = item.of.isMoving !== true; hasMoved; ) {
+    for (let hasMoved = item.of.isMoving !== true; hasMoved;) {
       const crowded = item.sites.filter((site) => isCrowded(item, site));
       crowded.sort((a, b) => crowding(item, b, b) - crowding(item, a, a) || b.size - a.size);
       hasMoved = crowded.some((from) => {

@@ -7,7 +7,9 @@ import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import type { OpenRoute } from './exchange.ts';
+import { hasProxyHeader } from '../socket/identity.ts';
+import type { OriginRule } from '../socket/origin.ts';
+import type { HttpRequest, OpenRoute } from './exchange.ts';
 import { acceptedOf, hasTag } from './values.ts';
 
 /** Compression runs in the thread pool, so that it does not delay appends. */
@@ -26,21 +28,38 @@ const HEADERS = {
   // Browsers revalidate on every load, and download a file only if its ETag has changed.
   'cache-control': 'no-cache',
   'referrer-policy': 'no-referrer',
-  'content-security-policy': [
+} as const;
+
+/** The page may call its own node and the `others`, which are origins. */
+function policyFor(others: readonly string[]): string {
+  const sources = others.flatMap((origin) => {
+    const { protocol, hostname, port } = new URL(origin);
+    // A policy cannot name an IPv6 address or a host with an underscore, so it names only the port of such a node.
+    const source = `${protocol}//${/^[a-z\d.-]+$/.test(hostname) ? hostname : '*'}${port && `:${port}`}`;
+    return [source, source.replace(/^http/, 'ws')];
+  });
+  return [
     "default-src 'none'",
     "script-src 'self'",
     "style-src 'self'",
     "img-src 'self'",
-    "connect-src 'self'",
+    ["connect-src 'self'", ...new Set(sources)].join(' '),
     "base-uri 'none'",
     "form-action 'none'",
     "frame-ancestors 'none'",
     "require-trusted-types-for 'script'",
-  ].join('; '),
-} as const;
+  ].join('; ');
+}
+
+/** The other members. A page behind a proxy gets none: they would refuse it, and their addresses may be private. */
+function othersFor({ headers, raw }: HttpRequest, { memberOrigins }: OriginRule): readonly string[] {
+  const members = memberOrigins('encrypted' in raw.socket);
+  const others = members.filter((origin) => new URL(origin).host !== headers.host?.toLowerCase());
+  return others.length < members.length && !hasProxyHeader(headers) ? others : [];
+}
 
 /** Returns the console's routes, or none if the build has no console. */
-export function consoleRoutes(): readonly OpenRoute[] {
+export function consoleRoutes(rule: OriginRule): readonly OpenRoute[] {
   // An application's CommonJS bundle has neither this URL nor the files.
   if (import.meta.url === undefined) return [];
   const folder = FOLDERS.map((path) => fileURLToPath(new URL(path, import.meta.url))).find((path) =>
@@ -53,7 +72,8 @@ export function consoleRoutes(): readonly OpenRoute[] {
     const etag = `"${createHash('sha256').update(content).digest('base64url')}"`;
     let compressed: Promise<Buffer> | undefined;
     const show: OpenRoute['show'] = async (request, reply) => {
-      reply.headers({ ...HEADERS, etag, vary: 'accept-encoding' });
+      const policy = policyFor(othersFor(request, rule));
+      reply.headers({ ...HEADERS, 'content-security-policy': policy, etag, vary: 'accept-encoding' });
       if (hasTag(request.headers['if-none-match'], etag)) return reply.code(304).send();
       reply.type(type);
       const coding = acceptedOf(String(request.headers['accept-encoding']), 'identity', ['gzip']);

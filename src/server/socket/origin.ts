@@ -1,8 +1,9 @@
 /**
  * Which web pages may use this node. A browser names the page's origin; programs name none and pass.
- * Allowed are the configured origins and pages served from the host the request was sent to. The latter counts only
- * for hosts a stranger cannot point at this machine: addresses, localhost, the advertised name, and names of the node's
- * certificate. Otherwise a page of evil.example whose name was rebound to this machine would be "the same host".
+ * Allowed are the configured origins, the origins that the cluster's members announce, so that a console outlives its
+ * node, and pages served from the host the request was sent to. The last counts only for hosts a stranger cannot point
+ * at this machine: addresses, localhost, the advertised name, and names of the node's certificate. Otherwise a page of
+ * evil.example whose name was rebound to this machine would be "the same host".
  *
  * For reads from its own host a browser sends no origin, so only the Host header shows such a page. A node with
  * `isNameChecked` accepts only the names above in Host. Other nodes may have any name in the DNS of their network, and
@@ -23,6 +24,8 @@ export interface OriginRule {
   readonly origins: readonly string[];
   /** Host names, without port and in lower case, under which clients know this node. */
   readonly ownNames: readonly string[];
+  /** The origins that the cluster's members announce, on connections with or without TLS. */
+  readonly memberOrigins: (isTls: boolean) => readonly string[];
   /** Whether the certificate in use is for this host name. */
   readonly isCertified?: (name: string) => boolean;
   /** Host has to be a name of this node. */
@@ -70,6 +73,7 @@ export function originProblem(rule: OriginRule, headers: IncomingHttpHeaders, is
   // site, which everybody on the page's network can change.
   const isSameHost = page?.host === host?.toLowerCase() && (page?.protocol === 'https:' || !isTls);
   if (page !== undefined && isSameHost && isOwnHost(rule, page)) return undefined;
+  if (rule.memberOrigins(isTls).includes(origin)) return undefined;
   rule.onRefused?.(origin);
   return 'pages of this origin may not call this node';
 }

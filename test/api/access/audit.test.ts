@@ -107,11 +107,42 @@ test('refusals are counted too, whatever the reason', async () => {
     .node('n1')
     .lines.slice(before)
     .filter(({ level }) => level !== 'debug');
-  expect(loud.filter(({ message }) => message === 'audit')).toMatchObject([
-    { fields: { action: 'deleteTopic', result: 'refused', on: { topic: 'payments' }, user: 'visitor' } },
-    { fields: { action: 'createTopic', result: 'refused' } },
+  const events = loud.filter(({ message }) => message === 'audit').map(({ fields }) => fields);
+  expect(events.slice(0, 3)).toMatchObject([
+    { action: 'deleteTopic', result: 'refused', on: { topic: 'payments' }, user: 'visitor' },
+    { action: 'deleteTopic', result: 'refused', on: { topic: 'none0' } },
+    { action: 'createTopic', result: 'refused' },
   ]);
-  expect(loud).toHaveLength(4);
+  expect(lines(cluster).filter(({ action }) => action === 'deleteTopic')).toHaveLength(10);
+  expect(loud.length).toBeLessThanOrEqual(2 * 2 * 10);
+});
+
+test('each target of a denial has its event, and a summary has the times of what it counts', async () => {
+  const cluster = await started(['n1']);
+  const broker = cluster.broker('n1');
+  await cluster.wait(broker.run('setUser', { user: 'shop', read: ['orders'] }));
+  const { id, token } = await cluster.wait(broker.run('createToken', { user: 'shop' }));
+  const shop = await broker.login({ ...REMOTE, token });
+  const groups = Array.from({ length: 13 }, (_, at) => `g${at}`);
+  for (const group of [...groups, 'g1']) await cluster.wait(failure(shop.run('describeGroup', { group })));
+  await cluster.time.advance(1_000);
+  await cluster.wait(broker.run('deleteToken', { user: 'shop', token: id }));
+  await cluster.time.advance(61_000);
+  const events = await audited(cluster);
+  const tokens = events.filter(({ action }) => String(action).endsWith('Token'));
+  expect(tokens).toMatchObject([{ on: { token: id } }, { on: { token: id } }]);
+  const denied = events.filter(({ result }) => result === 'denied');
+  expect(denied.map(({ reason, count }) => [/g\d+/.exec(String(reason))?.[0], count])).toEqual([
+    ...groups.slice(0, 10).map((group) => [group, undefined]),
+    ['g1', 1],
+    [undefined, 3],
+  ]);
+  for (const { time } of denied) expect(Date.parse(String(time))).toBeLessThan(Date.parse(String(tokens[1]!.time)));
+  // The next window has room for targets again.
+  const again = await cluster.wait(broker.run('createToken', { user: 'shop' }));
+  const returned = await broker.login({ ...REMOTE, token: again.token });
+  await cluster.wait(failure(returned.run('describeGroup', { group: 'g12' })));
+  expect(lines(cluster).at(-1)).toMatchObject({ reason: expect.stringContaining('g12') });
 });
 
 test('no secret gets into the log or the audit, whichever field it is in', async () => {
