@@ -1,7 +1,6 @@
 /** The frame around the screens: navigation, connection status, and global keyboard shortcuts. */
 
 import type { JSX } from 'preact';
-import type { CallerInfo } from '../client/browser.ts';
 import { Access } from './access.tsx';
 import { closeDialog, DialogHost, openDialog } from './dialog.tsx';
 import { zone } from './format.ts';
@@ -9,15 +8,17 @@ import { Groups } from './groups.tsx';
 import { Jump } from './jump.tsx';
 import { keysNow, useKeys } from './keys.ts';
 import { Login } from './login.tsx';
+import { NewToken, newToken } from './new-token.tsx';
 import { Nodes } from './nodes.tsx';
 import { Outboxes } from './outboxes.tsx';
 import { OutcomeNotice } from './outcome.tsx';
 import { Overview } from './overview.tsx';
 import { usePolled } from './query.ts';
 import { Queues } from './queues.tsx';
+import { Reachability } from './reachability.tsx';
 import { linkTo, route } from './route.ts';
 import { Schedules } from './schedules.tsx';
-import { connection, loginReason, logOut, lostAtMs, type Session } from './session.ts';
+import { type Connected, connection, loginReason, logOut, outage, type Session } from './session.ts';
 import { Topics } from './topics.tsx';
 import { Alert, Heading } from './ui.tsx';
 
@@ -40,24 +41,33 @@ const SCREENS: readonly Screen[] = [
 ];
 
 export function App(): JSX.Element {
-  const client = connection.value;
-  if (client !== undefined) return <Frame client={client} />;
+  // The new token comes first, because the first user of a cluster ends the anonymous session that has created it.
+  if (newToken.value !== undefined) return <NewToken {...newToken.value} />;
+  if (connection.value !== undefined) return <Identified {...connection.value} />;
   if (loginReason.value !== undefined) return <Login reason={loginReason.value} />;
+  return <Connecting problem={outage.value} />;
+}
+
+function Connecting({ problem }: { problem: string | undefined }): JSX.Element {
   return (
     <main class="alone">
-      <p role="status">{lostAtMs.value === undefined ? 'Connecting…' : 'The node is not responding. Retrying…'}</p>
+      <p role="status">{problem === undefined ? 'Connecting…' : 'The node is not responding. Retrying…'}</p>
+      <Alert text={problem} />
     </main>
   );
 }
 
 /** How often the caller's permissions are polled, because they can change while the page is open. */
-const CALLER_MS = 10_000;
-/** The caller that the overview assumes until the permissions are known. The node enforces the real ones. */
-const NOT_KNOWN_YET: CallerInfo = { name: '', kind: 'anonymous', monitor: true };
+const CALLER_MS = 5_000;
 
-function Frame({ client }: Pick<Session, 'client'>): JSX.Element {
-  const asked = usePolled(['whoami'], (signal) => client.admin.whoami({ signal }), CALLER_MS);
-  const { value: caller = NOT_KNOWN_YET } = asked;
+/** No screen is shown before the permissions are known, because the node would audit its refused requests. */
+function Identified(connected: Connected): JSX.Element {
+  const { admin } = connected.client;
+  const { value: caller, problem } = usePolled(['whoami'], (signal) => admin.whoami({ signal }), CALLER_MS);
+  return caller === undefined ? <Connecting problem={problem} /> : <Frame {...connected} caller={caller} />;
+}
+
+function Frame({ client, caller, confinement }: Session & Connected): JSX.Element {
   const now = { client, caller };
   const jump = (): void => openDialog('Jump to', <Jump {...now} screens={SCREENS} />);
   const listKeys = (): void => openDialog('Keyboard shortcuts', <Shortcuts />);
@@ -78,7 +88,7 @@ function Frame({ client }: Pick<Session, 'client'>): JSX.Element {
         ))}
         <span class="quiet">Times are in UTC{zone()}</span>
       </nav>
-      <main tabIndex={-1} class={lostAtMs.value === undefined ? '' : 'stale'}>
+      <main tabIndex={-1} class={outage.value === undefined ? '' : 'stale'}>
         <div class="top">
           <button type="button" onClick={jump}>
             Jump to… <kbd>/</kbd>
@@ -86,17 +96,24 @@ function Frame({ client }: Pick<Session, 'client'>): JSX.Element {
           <button type="button" class="shortcuts" aria-label="Keyboard shortcuts" onClick={listKeys}>
             <kbd>?</kbd>
           </button>
-          <span>{caller.name}</span>
+          <span class="caller" title={caller.name}>
+            {caller.name}
+          </span>
           {caller.kind !== 'anonymous' && (
             <button type="button" onClick={logOut}>
               Log out
             </button>
           )}
         </div>
-        <Connection client={client} />
+        <Reachability client={client} confinement={confinement} />
+        <Alert
+          text={
+            loginReason.value &&
+            `The login link was not accepted, so you are still ${caller.name}. ${loginReason.value}`
+          }
+        />
         {screen === undefined && <Heading title="Page not found" />}
-        {(at === '' || asked.value !== undefined) && screen?.show(now)}
-        {asked.value === undefined && <Alert text={asked.problem} />}
+        {screen?.show(now)}
       </main>
       <OutcomeNotice />
       <DialogHost />
@@ -121,31 +138,5 @@ function Shortcuts(): JSX.Element {
         Close
       </button>
     </>
-  );
-}
-
-/** Warns that the data is stale while the node is unreachable, and links to the same page on the other nodes. */
-function Connection({ client }: Pick<Session, 'client'>): JSX.Element {
-  const others = client.cluster.nodes.flatMap(({ id, url }) => {
-    const console = url === undefined ? undefined : new URL('/console/', url.replace(/^ws/, 'http'));
-    return console === undefined || console.host === location.host
-      ? []
-      : [{ id, href: `${console.href}${location.hash}` }];
-  });
-  return (
-    <div role="status">
-      {lostAtMs.value !== undefined && (
-        <p class="alert">
-          <span aria-hidden="true">▲ </span>
-          This node is not responding, so the data is stale. Reconnecting…{' '}
-          {others.length > 0 && 'Open the console on another node: '}
-          {others.map(({ id, href }) => (
-            <a key={id} href={href}>
-              {id}{' '}
-            </a>
-          ))}
-        </p>
-      )}
-    </div>
   );
 }

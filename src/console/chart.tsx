@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact';
 import { dateTime } from './format.ts';
-import { lostAtMs } from './session.ts';
+import { outage } from './session.ts';
 
 const WIDTH = 1_000;
 const HEIGHT = 100;
@@ -37,7 +37,7 @@ export function Chart({ title, values, stepMs, minutes, format, problem }: Chart
     .join('');
   const latest = values.at(-1);
   const current = latest == null ? 'no current value' : `now ${format(latest)}`;
-  const now = problem === undefined && lostAtMs.value === undefined ? current : 'out of date';
+  const now = problem === undefined && outage.value === undefined ? current : 'out of date';
   const nowMs = Date.now();
   return (
     <section class="card">

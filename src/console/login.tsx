@@ -1,10 +1,13 @@
 /** The login form of a cluster that requires tokens. */
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { logIn } from './session.ts';
 
 export function Login({ reason }: { reason: string }): JSX.Element {
   const [token, setToken] = useState('');
+  const input = useRef<HTMLInputElement>(null);
+  // Browsers honor `autofocus` only while the page loads.
+  useEffect(() => input.current?.focus(), []);
   return (
     <main class="alone">
       <h1>logdrive</h1>
@@ -18,6 +21,7 @@ export function Login({ reason }: { reason: string }): JSX.Element {
         <label>
           Token
           <input
+            ref={input}
             type="password"
             autocomplete="off"
             required

@@ -10,6 +10,8 @@ const APPEND_CHECKS = ['disk', 'flushes', 'files'];
 interface StatusProps {
   readonly node: ClusterInfo['nodes'][number];
   readonly overview: Overview | undefined;
+  /** Whether `node` may be out of date. */
+  readonly isStale: boolean;
   /** The word for a node that runs. */
   readonly label: string;
 }
@@ -24,7 +26,8 @@ export function NodeStatus(props: StatusProps): JSX.Element {
   );
 }
 
-function statusOf({ node, overview, label }: StatusProps): readonly [keyof typeof SIGNS, string] {
+function statusOf({ node, overview, isStale, label }: StatusProps): readonly [keyof typeof SIGNS, string] {
+  if (isStale) return ['fair', 'unknown'];
   if (!node.isUp) return ['bad', 'down'];
   const { checks = [], missing } = overview?.nodes.find((one) => one.node === node.id) ?? {};
   const failed = checks.filter(({ isOk }) => !isOk).map(({ name }) => name);

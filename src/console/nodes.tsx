@@ -3,11 +3,11 @@
 import type { JSX } from 'preact';
 import { describeLag } from '../base/replica-text.ts';
 import type { BalanceStatus, ClusterInfo, Overview, ReplicaLagList } from '../client/browser.ts';
-import { Action } from './action.tsx';
 import { BalanceActions, Moves } from './balance.tsx';
+import { useCluster } from './cluster.ts';
 import { count, counted, dateTime, duration, short, size } from './format.ts';
 import { failedAppends, NodeStatus } from './node-status.tsx';
-import { changed } from './outcome.tsx';
+import { StopActions } from './node-stop.tsx';
 import { useOverview } from './overview.tsx';
 import { usePolled } from './query.ts';
 import { useReplicaLag } from './replica-lag.ts';
@@ -20,7 +20,7 @@ const WHILE_MOVING_MS = 1_000;
 
 export function Nodes(now: Session): JSX.Element {
   const { client, caller } = now;
-  const cluster = usePolled(['cluster'], (signal) => client.admin.cluster({ signal }), AGAIN_MS);
+  const cluster = useCluster(client);
   const overview = useOverview(now, 1, AGAIN_MS);
   const balance = usePolled(
     ['balance', maySeeAll(caller)],
@@ -29,21 +29,23 @@ export function Nodes(now: Session): JSX.Element {
   );
   const lag = useReplicaLag(now);
   const status = balance.value;
-  const { clusterId, featureLevel, nodes = [], catalogLeader } = cluster.value ?? {};
+  const problem = cluster.problem ?? overview.problem ?? balance.problem;
+  const { clusterId, featureLevel, catalogLeader } = cluster.value ?? {};
+  const { nodes } = cluster.value ?? client.cluster;
   return (
     <>
       <Heading title="Nodes">
-        {cluster.value && (
+        {cluster.value && cluster.problem === undefined && (
           <p class="quiet">
             Cluster {clusterId}, feature level {featureLevel}, catalog leader {catalogLeader ?? 'none'}
           </p>
         )}
         {status && caller.admin === true && <BalanceActions client={client} status={status} />}
       </Heading>
-      <Alert text={cluster.problem ?? overview.problem ?? balance.problem} />
+      <Alert text={problem} />
       {status?.isDone === false && <Moves status={status} problem={balance.problem} />}
       {!maySeeAll(caller) && <p class="quiet">Health checks and metrics require the “monitor” permission.</p>}
-      <div class="cards wide">
+      <div class={problem === undefined ? 'cards wide' : 'cards wide stale'}>
         {nodes.map((node) => (
           <NodeCard
             key={node.id}
@@ -51,26 +53,8 @@ export function Nodes(now: Session): JSX.Element {
             overview={overview.value}
             load={status?.nodes.find((one) => one.node === node.id)}
             lag={lag?.nodes.find((one) => one.node === node.id)}
-            actions={
-              caller.admin === true &&
-              (node.state === 'member' || node.state === 'drained') && (
-                <Action
-                  label={node.state === 'drained' ? 'Undrain' : 'Drain'}
-                  {...(node.state !== 'drained' && {
-                    question: `All leaderships of ${node.id} move to other nodes, so that it can be stopped.`,
-                  })}
-                  run={() =>
-                    client.admin
-                      .drainNode(node.id, node.state !== 'drained')
-                      .then(() =>
-                        changed(
-                          `Node ${node.id} ${node.state === 'drained' ? 'may lead partitions again' : 'is giving up its leaderships'}.`,
-                        ),
-                      )
-                  }
-                />
-              )
-            }
+            isStale={cluster.problem !== undefined}
+            actions={<StopActions {...now} node={node} />}
           />
         ))}
       </div>
@@ -83,10 +67,11 @@ interface NodeCardProps {
   readonly overview: Overview | undefined;
   readonly load: BalanceStatus['nodes'][number] | undefined;
   readonly lag: ReplicaLagList['nodes'][number] | undefined;
-  readonly actions: JSX.Element | false;
+  readonly isStale: boolean;
+  readonly actions: JSX.Element;
 }
 
-function NodeCard({ node, overview, load, lag, actions }: NodeCardProps): JSX.Element {
+function NodeCard({ node, overview, load, lag, isStale, actions }: NodeCardProps): JSX.Element {
   const facts = overview?.nodes.find((one) => one.node === node.id);
   const { diskFreeBytes: free, diskTotalBytes: total, certificateExpiresAtMs: expiry, series = {} } = facts ?? {};
   const isKnown = facts !== undefined && facts.missing === undefined;
@@ -102,6 +87,7 @@ function NodeCard({ node, overview, load, lag, actions }: NodeCardProps): JSX.El
         <NodeStatus
           node={node}
           overview={overview}
+          isStale={isStale}
           label={node.isEmptied && node.state === 'drained' ? 'emptied' : node.state}
         />
       </h2>
@@ -127,6 +113,7 @@ function NodeCard({ node, overview, load, lag, actions }: NodeCardProps): JSX.El
           ),
         ]}
       />
+      {actions}
       <ul class="problems">
         {facts?.checks.map(({ name, isOk, detail }) => (
           <li key={name}>
@@ -137,7 +124,6 @@ function NodeCard({ node, overview, load, lag, actions }: NodeCardProps): JSX.El
           </li>
         ))}
       </ul>
-      {actions}
     </section>
   );
 }

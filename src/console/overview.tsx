@@ -3,6 +3,7 @@
 import type { JSX } from 'preact';
 import type { ClusterInfo, Overview as OverviewAnswer } from '../client/browser.ts';
 import { Chart } from './chart.tsx';
+import { useCluster } from './cluster.ts';
 import { count, counted, duration, rate, short, size } from './format.ts';
 import { failedAppends, NodeStatus } from './node-status.tsx';
 import { type Polled, usePolled } from './query.ts';
@@ -34,24 +35,31 @@ const NOTHING: OverviewAnswer = { problems: [], nodes: [], topics: [], queues: [
 
 export function Overview(now: Session): JSX.Element {
   const { client, caller } = now;
-  const cluster = usePolled(['cluster'], (signal) => client.admin.cluster({ signal }), STATE_MS);
+  const cluster = useCluster(client);
   const state = useOverview(now, 0, STATE_MS);
   const history = useOverview(now, POINTS, CHARTS_MS);
   const charts = history.value?.nodes ?? [];
   const { problems = [], topics } = state.value ?? {};
   const isWhole = maySeeAll(caller);
+  const isStale = cluster.problem !== undefined;
   return (
     <>
       <Heading title="Overview">
-        {cluster.value && <Health cluster={cluster.value} problems={isWhole ? state.value?.problems : undefined} />}
+        {cluster.value && !isStale && (
+          <Health
+            cluster={cluster.value}
+            problems={isWhole ? state.value?.problems : undefined}
+            isUnchecked={state.problem !== undefined}
+          />
+        )}
       </Heading>
       <Alert text={cluster.problem ?? state.problem} />
       {!isWhole && <p class="quiet">Problems, charts and rates require the “monitor” permission.</p>}
       {isWhole && state.value !== undefined && <Attention problems={problems} />}
-      <div class="cards">
+      <div class={state.problem === undefined ? 'cards' : 'cards stale'}>
         {/* The client has known the nodes since it connected, so the cards need not wait for the poll. */}
         {(cluster.value ?? client.cluster).nodes.map((node) => (
-          <NodeCard key={node.id} node={node} overview={state.value} />
+          <NodeCard key={node.id} node={node} overview={state.value} isStale={isStale} />
         ))}
       </div>
       {isWhole && (
@@ -103,13 +111,15 @@ interface HealthProps {
   readonly cluster: ClusterInfo;
   /** The cluster's problems. Undefined while they load, or if the caller may not see them. */
   readonly problems: readonly Problem[] | undefined;
+  /** Whether the last request for the problems has failed. */
+  readonly isUnchecked: boolean;
 }
 
-function Health({ cluster, problems }: HealthProps): JSX.Element {
+function Health({ cluster, problems, isUnchecked }: HealthProps): JSX.Element {
   const up = cluster.nodes.filter(({ isUp }) => isUp).length;
   const isWhole = up === cluster.nodes.length && cluster.catalogLeader !== undefined;
   const worst = (['error', 'warning'] as const).find((severity) => problems?.some((one) => one.severity === severity));
-  const state = worst === 'error' || !isWhole ? 'bad' : worst === undefined ? 'good' : 'fair';
+  const state = worst === 'error' || !isWhole ? 'bad' : worst === undefined && !isUnchecked ? 'good' : 'fair';
   const all = up === 1 ? 'The node is up' : `All ${counted(up, 'node')} are up`;
   const nodes = isWhole ? all : `${up} of ${counted(cluster.nodes.length, 'node')} are up`;
   const rest = {
@@ -121,7 +131,7 @@ function Health({ cluster, problems }: HealthProps): JSX.Element {
     <p class={`health ${state}`} role="status">
       <span aria-hidden="true">{state === 'good' ? '●' : state === 'fair' ? '▲' : '✖'} </span>
       {nodes}
-      {rest[state]}
+      {isUnchecked ? ', and the problems are unknown.' : rest[state]}
     </p>
   );
 }
@@ -167,9 +177,10 @@ function remedyOf({
 interface NodeCardProps {
   readonly node: ClusterInfo['nodes'][number];
   readonly overview: OverviewAnswer | undefined;
+  readonly isStale: boolean;
 }
 
-function NodeCard({ node, overview }: NodeCardProps): JSX.Element {
+function NodeCard({ node, overview, isStale }: NodeCardProps): JSX.Element {
   const all = overview?.nodes ?? [];
   const facts = all.find((one) => one.node === node.id);
   const { diskFreeBytes: free, diskTotalBytes: total } = facts ?? {};
@@ -177,14 +188,14 @@ function NodeCard({ node, overview }: NodeCardProps): JSX.Element {
   return (
     <section class="card">
       <h2>
-        {node.id} <NodeStatus node={node} overview={overview} label="up" />
+        {node.id} <NodeStatus node={node} overview={overview} isStale={isStale} label="up" />
       </h2>
       <Facts
         rows={[
           ['Leader of', counted(node.partitionsLed, 'partition')],
           ['Failed appends', failedAppends(facts)],
           ['Disk', free === undefined || total === undefined ? '–' : `${Math.round((100 * free) / total)} % free`],
-          ['Round trip', trips.length === 0 ? '–' : duration(Math.max(...trips))],
+          ['Round trip', trips.length === 0 || !node.isUp ? '–' : duration(Math.max(...trips))],
         ]}
       />
     </section>

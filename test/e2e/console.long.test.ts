@@ -380,7 +380,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.evaluate(`location.hash = '/'`);
     await overview.expectSafe();
     await cluster.stopNode('n1');
-    await page.getByText('This node is not responding').waitFor();
+    await page.getByText('Node n1, which served this page, is down.').waitFor();
     expect(await page.getByRole('link', { name: 'n2' }).getAttribute('href')).toBe(
       `${cluster.httpUrl('n2')}/console/#/`,
     );

@@ -128,7 +128,11 @@ export class Http2Connections {
       stream.respond({ ':status': response.statusCode, ...responseHeaders(response.headers) });
       response.on('error', () => stream.close(h2.NGHTTP2_INTERNAL_ERROR));
       // The client need not send the rest of a body that was refused. A stream whose data nobody reads would stay.
-      stream.once('finish', () => stream.unpipe().resume().close(h2.NGHTTP2_NO_ERROR));
+      stream.once('finish', () => {
+        stream.unpipe().resume();
+        // A response without content finishes before its headers are sent, and a reset would overtake them.
+        if (hasBody && !stream.readableEnded) stream.close(h2.NGHTTP2_NO_ERROR);
+      });
       response.pipe(stream);
     });
     request.on('error', () => {

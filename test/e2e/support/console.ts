@@ -14,7 +14,7 @@ const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.mi
 
 export interface WatchedPage {
   readonly page: Page;
-  /** Fails on any sign of script injection: a dialog, a request to another host, or a CSP report. */
+  /** Fails on any sign of script injection: a dialog, a request to a host that is no node, or a CSP report. */
   expectSafe(): Promise<void>;
 }
 
@@ -30,17 +30,13 @@ export async function openConsole(browser: Browser, url: string, options: PageOp
   context.setDefaultTimeout(STEP_MS);
   const page = await context.newPage();
   const seen: string[] = [];
-  const { host } = new URL(url);
+  const requested = new Set<string>();
   page.on('dialog', (dialog) => {
     seen.push(`dialog: ${dialog.message()}`);
     void dialog.dismiss();
   });
-  page.on('request', (request) => {
-    if (new URL(request.url()).host !== host) seen.push(`request: ${request.url()}`);
-  });
-  page.on('websocket', (socket) => {
-    if (new URL(socket.url()).host !== host) seen.push(`socket: ${socket.url()}`);
-  });
+  page.on('request', (request) => requested.add(request.url()));
+  page.on('websocket', (socket) => requested.add(socket.url()));
   page.on('pageerror', (error) => seen.push(`error: ${error.stack}`));
   await page.addInitScript(() => {
     const reports: string[] = [];
@@ -49,12 +45,14 @@ export async function openConsole(browser: Browser, url: string, options: PageOp
       reports.push(`policy: ${violatedDirective} ${blockedURI} ${sample}`);
     });
   });
-  await page.goto(url);
+  const policy = (await page.goto(url))?.headers()['content-security-policy'] ?? '';
+  const nodes = [url, ...(policy.match(/https?:\/\/[^\s;]+/g) ?? [])].map((node) => new URL(node).host);
   return {
     page,
     expectSafe: async () => {
       const reports = (await page.evaluate('globalThis.reports')) as readonly string[];
-      expect([...seen, ...reports]).toEqual([]);
+      const strangers = [...requested].filter((one) => !nodes.includes(new URL(one).host));
+      expect([...seen, ...strangers, ...reports]).toEqual([]);
     },
   };
 }

@@ -7,6 +7,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Broker, type BrokerConfig, createBroker } from '../../../src/index.ts';
+import type { TestCertificates } from '../../support/certificates.ts';
 import { eventually, hasDeadlines } from '../../support/eventually.ts';
 import { freePorts } from '../../support/free-ports.ts';
 import { HANG_MS } from '../../support/real-time.ts';
@@ -19,6 +20,10 @@ export interface LiveClusterOptions {
   readonly config?: BrokerConfig;
   /** By node id. */
   readonly zones?: Readonly<Record<string, string>>;
+  /** Loopback addresses by node id. The default is 127.0.0.1. */
+  readonly hosts?: Readonly<Record<string, string>>;
+  /** Turns TLS on. */
+  readonly certificates?: TestCertificates;
 }
 
 const READY_MS = 15_000;
@@ -37,9 +42,10 @@ export class LiveCluster {
 
   /** Resolves once every node serves. */
   static async start(options: LiveClusterOptions): Promise<LiveCluster> {
-    const { nodes, storage, config, zones } = options;
+    const { nodes, storage, config, zones, hosts, certificates } = options;
+    const hostOf = (id: string): string => hosts?.[id] ?? '127.0.0.1';
     const ports = await freePorts(2 * nodes.length);
-    const addresses = new Map(nodes.map((id, at) => [id, `127.0.0.1:${ports[at]}`]));
+    const addresses = new Map(nodes.map((id, at) => [id, `${hostOf(id)}:${ports[at]}`]));
     const peers = nodes.length === 1 ? {} : Object.fromEntries(addresses);
     const directory = await mkdtemp(join(tmpdir(), 'logdrive-live-'));
     const configs = nodes.map((nodeId, at): [string, BrokerConfig] => [
@@ -47,10 +53,11 @@ export class LiveCluster {
       {
         ...config,
         ...(zones && { zone: zones[nodeId]! }),
+        ...(certificates && { tls: { dir: certificates.dirOf(nodeId) } }),
         nodeId,
         storage,
         dataDir: join(directory, nodeId),
-        listen: `127.0.0.1:${ports[nodes.length + at]}`,
+        listen: `${hostOf(nodeId)}:${ports[nodes.length + at]}`,
         peerListen: addresses.get(nodeId)!,
         peers,
         bootstrap: true,
@@ -75,7 +82,7 @@ export class LiveCluster {
 
   /** WebSocket URLs of all nodes, running or not. */
   get urls(): readonly string[] {
-    return this.ids.map((id) => `ws://${this.#configs.get(id)!.listen}/v1/ws`);
+    return this.ids.map((id) => `${this.httpUrl(id).replace('http', 'ws')}/v1/ws`);
   }
 
   node(id: string): Broker {
@@ -89,7 +96,8 @@ export class LiveCluster {
   }
 
   httpUrl(id: string): string {
-    return `http://${this.#configs.get(id)!.listen}`;
+    const { tls, listen } = this.#configs.get(id)!;
+    return `${tls?.dir === undefined ? 'http' : 'https'}://${listen}`;
   }
 
   async startNode(id: string): Promise<void> {

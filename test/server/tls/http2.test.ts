@@ -109,6 +109,15 @@ test('requests have the answers and limits of HTTP/1.1', async () => {
   expect(statusOf(await call(session, 'GET /livez'))).toBe(200);
 });
 
+test('responses without content arrive', async () => {
+  const session = dial(await open());
+  await call(session, 'POST /v1/topics', JSON_BODY, '{"name":"orders"}');
+  const head = await call(session, 'HEAD /console/');
+  const unchanged = await call(session, 'GET /console/', { 'if-none-match': String(head.headers?.etag) });
+  const deleted = await call(session, 'DELETE /v1/topics/orders');
+  expect([head, unchanged, deleted].map(statusOf)).toEqual([200, 304, 204]);
+});
+
 test('a client may send a megabyte of a request in one round trip', async () => {
   const session = dial(await open());
   await call(session, 'GET /livez');
