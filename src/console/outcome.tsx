@@ -34,13 +34,17 @@ export const lastOutcome = signal<Outcome | undefined>(undefined);
 export function OutcomeNotice(): JSX.Element {
   const outcome = lastOutcome.value;
   const [dismissed, dismiss] = useState<Outcome>();
-  // The next user of this tab must not see the notice.
-  useEffect(
-    () => () => {
+  // The notice ends with its screen, and the next user of this tab must not see it.
+  useEffect(() => {
+    const clear = (): void => {
       lastOutcome.value = undefined;
-    },
-    [],
-  );
+    };
+    addEventListener('hashchange', clear);
+    return () => {
+      removeEventListener('hashchange', clear);
+      clear();
+    };
+  }, []);
   return (
     <aside aria-label="Outcome" aria-live="polite">
       {outcome !== undefined && outcome !== dismissed && (

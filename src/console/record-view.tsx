@@ -11,7 +11,7 @@ import { Copy, Facts } from './ui.tsx';
 
 const VIEWS: readonly View[] = ['JSON', 'Text', 'Hex'];
 /** How many characters of a key or a header are shown initially. */
-const FIELD_CHARS = 1_000;
+const FIELD_CHARS = 300;
 
 interface RecordViewProps {
   readonly record: Entry;
