@@ -1,7 +1,8 @@
 /** What each interface does with the offsets that a restore has given up. */
 // @module-tag slow
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Client, type TopicSpec, utf8 } from '../../src/client/index.ts';
+import { type Client, Reject, type TopicSpec, utf8 } from '../../src/client/index.ts';
+import { historyOf, LOSS_NUMBER_MIN } from '../../src/protocol/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { listOf } from '../support/copies.ts';
 import { eventually } from '../support/eventually.ts';
@@ -139,4 +140,34 @@ test.for(['before', 'after'] as const)('a queue that is created %s the skip has 
   expect(await admin.dropJobs(name, 'q', { state: 'waiting' })).toBe(4);
   const finished = () => offsetsOf(admin.listJobs(name, 'q', { state: 'finished' }));
   await eventually(async () => (await finished()).join() === offsets.join(), { what: 'the history' });
+});
+
+test('a group that has stalled at a lost position has the age of the first new record', async () => {
+  await restored({ name: 'stalled' });
+  await append('stalled', 'c');
+  const positions = [{ topic: 'stalled', partition: 0, next: STALE }];
+  await client.admin.run('savePositions', { group: 'stalled', positions });
+  const { partitions } = await client.admin.describeGroup('stalled', { details: true });
+  expect(partitions).toMatchObject([{ lag: 1, lagMs: expect.any(Number) }]);
+});
+
+test('a lost dead letter counts as gone, and does not fail the redrive of other jobs', async () => {
+  const { admin } = client;
+  await admin.createTopic({ name: 'letters' });
+  await admin.ensureQueue({ topic: 'letters', name: 'q' });
+  await append('letters', 'a', 'b');
+  const queue = client.topic('letters', utf8).queue('q');
+  // Only the dead letter has the end of a long error.
+  const reject = () => Promise.reject(new Reject(`${'x'.repeat(300)} timeout`));
+  const worker = queue.work(reject, { onFailed: () => {} });
+  await broker.idle();
+  await worker.drain();
+  // Nodes now refuse a read of the second letter, as after an accepted loss in that topic.
+  const dead = await admin.describeTopic('letters.dead');
+  const clusterId = (await admin.cluster()).clusterId!;
+  const loss = { clusterId, number: LOSS_NUMBER_MIN, firstOffsets: [0], resumesAt: 2 ** 40 };
+  const mirror = { source: 'elsewhere', clusterId, topicId: dead.id + 1, epoch: 1 };
+  await admin.setMirror(dead.name, mirror, { timelines: [...historyOf(dead, clusterId), loss], again: true });
+  await admin.promoteTopic(dead.name, { forgetSource: true, keepOffsets: true });
+  expect(await admin.redriveQueue('letters', 'q', { reason: 'timeout' })).toBe(1);
 });

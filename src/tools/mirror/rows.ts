@@ -109,7 +109,7 @@ export class Rows {
   /** Applies the changes in order. A failure leaves a prefix of them. @returns the offset of the last one. */
   async write(changes: readonly RowChange[]): Promise<number | undefined> {
     let last: number | undefined;
-    for (let at = 0; at < changes.length; ) {
+    for (let at = 0; at < changes.length;) {
       const [batch, bytesMax] = [this.#batchFrom(changes, at), this.#batchBytesMax];
       try {
         last = await this.#append(batch);
@@ -163,9 +163,9 @@ export class Rows {
         return page.nextOffset >= page.tail;
       }
     } catch (error) {
-      if (position === undefined || !isRefusal(error, 'OUT_OF_RANGE', 'TRIMMED')) throw error;
+      if (position === undefined || !isRefusal(error, 'OUT_OF_RANGE', 'STALE_TOKEN', 'TRIMMED')) throw error;
     }
-    // Somebody has trimmed the topic, or deleted it so that it was created again.
+    // The topic was trimmed, has lost records, or was deleted and created again.
     this.#reset();
     return false;
   }
