@@ -5,16 +5,16 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { formatDuration } from '../base/format.ts';
 import type { GroupInfo } from '../client/browser.ts';
-import { Action, type Entered, type Plan } from './action.tsx';
+import { Action } from './action.tsx';
 import { Chart } from './chart.tsx';
 import { count, counted, duration } from './format.ts';
-import { GroupFailures } from './group-failures.tsx';
+import { failureOf, GroupFailures, maySkip } from './group-failures.tsx';
+import { type GroupPartition, ResetPositions, SkipRecord } from './group-moves.tsx';
 import { changed } from './outcome.tsx';
 import { useList, usePolled } from './query.ts';
 import { may, maySeeAll } from './rights.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
-import { startOf } from './start-place.ts';
 import { Table } from './table.tsx';
 import { Alert, Heading, hasText, NameFilter, State, Time } from './ui.tsx';
 
@@ -115,6 +115,15 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
   const hasPositions = value?.kind === 'group' && value.partitions.length > 0;
   const topics = [...new Set(value?.partitions.map(({ topic }) => topic))];
   const mayUse = may(caller, 'names', name);
+  const skipOf = (row: GroupPartition): JSX.Element | false => {
+    const { topic, partition, lag } = row;
+    if (!lag || !maySkip({ caller }, name, topic)) return false;
+    return (
+      <span class="buttons">
+        <SkipRecord client={client} group={name} topic={topic} partition={partition} failure={failureOf(name, row)} />
+      </span>
+    );
+  };
   return (
     <>
       <Heading title={name}>
@@ -124,7 +133,7 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
         </p>
       </Heading>
       <Alert text={problem} />
-      {value && <GroupFailures caller={caller} groups={[value]} />}
+      {value && <GroupFailures client={client} caller={caller} groups={[value]} />}
       {hasPositions && (
         <Chart
           title="Lag in records"
@@ -180,13 +189,14 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
             },
             { title: 'Last saved', cell: ({ savedAtMs }) => <Time ms={savedAtMs} /> },
             ...(value.partitions.some(({ waitsFor }) => waitsFor) ? [{ title: 'Waits for', cell: awaitedBy }] : []),
+            { title: 'Actions', cell: skipOf },
           ]}
         />
       )}
       {value && mayUse && (
         <p class="buttons">
           {topics.map((topic) => (
-            <Move key={topic} client={client} group={value} topic={topic} />
+            <ResetPositions key={topic} client={client} group={value} topic={topic} />
           ))}
           {value.kind === 'group' && (
             <Action
@@ -213,7 +223,7 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
 }
 
 /** An added partition starts after the records that preceded it. */
-function awaitedBy({ waitsFor }: GroupInfo['partitions'][number]): string {
+function awaitedBy({ waitsFor }: GroupPartition): string {
   if (!waitsFor) return '–';
   if (waitsFor.offset == null) return 'the tails of the earlier partitions';
   return `partition ${waitsFor.partition} to reach offset ${count(waitsFor.offset)}`;
@@ -245,42 +255,4 @@ function inSteps(lags: readonly Lag[]): readonly (number | null)[] {
   const values = new Array<number | null>(1 + stepOf(lags.at(-1)?.atMs ?? 0)).fill(null);
   for (const { atMs, records, isPart } of lags) values[stepOf(atMs)] = isPart ? null : records;
   return values;
-}
-
-interface MoveProps extends Pick<Session, 'client'> {
-  readonly group: GroupInfo;
-  readonly topic: string;
-}
-
-/** Previews a reset of positions. Saving it fails if the positions have changed since the preview. */
-function Move({ client: { admin }, group, topic }: MoveProps): JSX.Element {
-  const plan = async ({ to = '' }: Entered, signal: AbortSignal): Promise<Plan> => {
-    const { partitions } = await admin.resetGroup(group.group, { topic, to: startOf(to), dryRun: true, signal });
-    const planned = partitions.map(({ partition, from = null, to: next }) => ({ topic, partition, next, ifWas: from }));
-    return {
-      effect: (
-        <ul>
-          {planned.map(({ partition, next, ifWas }) => (
-            <li key={partition}>
-              Partition {partition}: from {ifWas == null ? 'none' : count(ifWas)} to {count(next)}
-            </li>
-          ))}
-        </ul>
-      ),
-      run: () =>
-        admin
-          .savePositions(group.group, planned)
-          .then(() => changed(`Saved ${counted(planned.length, 'position')} in ${topic}.`)),
-    };
-  };
-  return (
-    <Action
-      label={`Reset positions in ${topic}`}
-      obstacle={group.consumers.length > 0 ? 'Stop the group’s consumers first.' : undefined}
-      fields={[
-        { name: 'to', label: 'To: earliest, latest, an offset, or a time', value: 'earliest', isRequired: true },
-      ]}
-      plan={plan}
-    />
-  );
 }

@@ -4,15 +4,12 @@ import pLimit from 'p-limit';
 import type { JSX } from 'preact';
 import { parseLossless } from '../base/json-text.ts';
 import type { JobDetails } from '../client/browser.ts';
-import { Action, type Entered } from './action.tsx';
-import { isFinished } from './job-state.ts';
+import { Action, type Entered, type Plan } from './action.tsx';
+import { isFinished, isSleeping } from './job-state.ts';
 import { changed, type Outcome, unchanged } from './outcome.tsx';
 import { usePolled } from './query.ts';
 import { may, mayRetry } from './rights.ts';
 import type { Session } from './session.ts';
-
-/** How far a sleeping job's due time may be from its deadline, because workers postpone by a relative delay. */
-const SLEEP_SLACK_MS = 10_000;
 
 /** How often a row's details are read while the row itself stays the same. */
 const DETAILS_AGAIN_MS = 300_000;
@@ -44,10 +41,23 @@ export function JobActions({ client, caller, topic, queue, job }: JobActionsProp
   const { admin } = client;
   const { job: id, state, waitsFor } = job;
   const mayWork = may(caller, 'work', topic);
+  const stateNow = async (signal?: AbortSignal) => (await admin.getJob(topic, queue, id, { signal })).state;
   const outcomeOf =
-    (verb: string) =>
-    (hasChanged: number | boolean): Outcome =>
-      hasChanged ? changed(`${verb} job ${id}.`) : unchanged(`Job ${id} is no longer ${state}.`);
+    (verb: string, before: JobDetails['state'] = state) =>
+    async (hasChanged: number | boolean): Promise<Outcome> => {
+      if (hasChanged) return changed(`${verb} job ${id}.`);
+      const now = await stateNow();
+      return unchanged(`Job ${id} is no longer ${before}.${now === before ? '' : ` It is ${now} now.`}`);
+    };
+  const planDrop = async (_: Entered, signal: AbortSignal): Promise<Plan> => {
+    const now = await stateNow(signal);
+    if (isFinished(now)) return { effect: `Job ${id} is ${now} already.`, run: undefined };
+    const started = now === 'running' ? ' Its handler has started, and is told to stop.' : '';
+    return {
+      effect: `This drops 1 ${now} job, ${id}.${started} No worker will receive it again. It cannot be undone.`,
+      run: () => admin.dropJobs(topic, queue, { job: id, state: now }).then(outcomeOf('Dropped', now)),
+    };
+  };
   const answer = async ({ name = '', value = '' }: Entered): Promise<Outcome> => {
     await client.admin.run('answerJob', { topic, queue, job: id, name, value: parseAnswer(value) });
     return changed(`Answered “${name}” of job ${id}.`);
@@ -71,22 +81,9 @@ export function JobActions({ client, caller, topic, queue, job }: JobActionsProp
           run={answer}
         />
       )}
-      {!isFinished(state) && mayWork && (
-        <Action
-          label="Drop"
-          plan={async () => ({
-            effect: `This drops 1 ${state} job, ${id}. No worker will receive it again. It cannot be undone.`,
-            run: () => admin.dropJobs(topic, queue, { job: id, state }).then(outcomeOf('Dropped')),
-          })}
-        />
-      )}
+      {!isFinished(state) && mayWork && <Action label="Drop" plan={planDrop} />}
     </>
   );
-}
-
-/** Whether the job is postponed until the end of a sleep, which running it now would not shorten. */
-function isSleeping({ steps = [], dueMs = 0 }: JobDetails): boolean {
-  return steps.some(({ kind, untilMs = 0 }) => kind === 'sleep' && Math.abs(untilMs - dueMs) < SLEEP_SLACK_MS);
 }
 
 function parseAnswer(text: string): unknown {

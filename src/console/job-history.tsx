@@ -4,6 +4,7 @@ import { summarizeError } from '../base/error-info.ts';
 import type { JobDetails } from '../client/browser.ts';
 import { ErrorDetails } from './error-details.tsx';
 import { capitalized, count, dateTime } from './format.ts';
+import { wasRetriedAfter } from './job-state.ts';
 import { Time } from './ui.tsx';
 
 type JobStep = NonNullable<JobDetails['steps']>[number];
@@ -41,6 +42,8 @@ export function Failures({ job }: { job: JobDetails }): JSX.Element | null {
 
 interface TimelineEvent {
   readonly timeMs: number;
+  /** Whether the event happened at an unknown time after `timeMs`. */
+  readonly isLater?: true;
   readonly text: string;
   readonly tone?: 'good' | 'fair' | 'bad';
   readonly detail?: string | undefined;
@@ -51,12 +54,10 @@ export function Timeline({ job, topic }: { job: JobDetails; topic: string }): JS
     <section class="card">
       <h2>Timeline</h2>
       <ol class="timeline">
-        {eventsOf(job).map(({ timeMs, text, tone, detail }, at) => (
+        {eventsOf(job).map(({ timeMs, isLater, text, tone, detail }, at) => (
           // biome-ignore lint/suspicious/noArrayIndexKey: Events have no id, and their rows have no controls.
           <li key={at} data-tone={tone}>
-            <span class="quiet">
-              <Time ms={timeMs} />
-            </span>
+            <span class="quiet">{isLater ? 'later' : <Time ms={timeMs} />}</span>
             <div>
               {text}
               {detail !== undefined && <pre>{detail}</pre>}
@@ -80,9 +81,14 @@ function eventsOf(job: JobDetails): readonly TimelineEvent[] {
   const { record, steps = [], attempts = [], deadSinceMs, outcome, finishedMs } = job;
   const events = steps.map((step, at) => eventOf(step, steps.slice(0, at)));
   // The steps keep their stored order, because their times may come from the clocks of different leaders.
-  for (const { timeMs, delivery, error } of attempts) {
+  for (const [at, { timeMs, delivery, error }] of attempts.entries()) {
     const failure = { timeMs, text: `Attempt ${delivery} failed`, tone: 'bad', detail: summarizeError(error) } as const;
-    events.splice(events.findLastIndex((event) => event.timeMs <= timeMs) + 1, 0, failure);
+    const retry: readonly TimelineEvent[] = [
+      { timeMs, text: 'Dead-lettered', tone: 'bad' },
+      { timeMs, isLater: true, text: 'Retried', tone: 'fair' },
+    ];
+    const place = events.findLastIndex((event) => event.timeMs <= timeMs) + 1;
+    events.splice(place, 0, failure, ...(wasRetriedAfter(job, at) ? retry : []));
   }
   if (record !== undefined) events.unshift({ timeMs: record.timestampMs, text: 'Created' });
   if (deadSinceMs != null) events.push({ timeMs: deadSinceMs, text: 'Dead-lettered', tone: 'bad' });

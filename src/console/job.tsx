@@ -4,6 +4,7 @@ import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { formatDuration } from '../base/format.ts';
 import type { JobDetails } from '../client/browser.ts';
+import { OPTIONS_HEADER } from '../client/wire-constants.ts';
 import { Excerpt } from './excerpt.tsx';
 import { count, counted, dateTime, size } from './format.ts';
 import { JobActions, type JobRef } from './job-actions.tsx';
@@ -122,9 +123,12 @@ function Details({ job, topic, mayRead }: { job: JobDetails; topic: string; mayR
   const { name, priority, maxDeliveries, backoffMs } = job;
   const position = `partition ${partition}, offset ${count(offset)}`;
   const href = linkTo(['topics', topic, 'records'], { partition: String(partition), from: String(offset) });
-  const headers = record?.headers.map((header) => {
-    return [header.key, `${header.value}${record.encoding === 'base64' ? ' (base64)' : ''}`] as const;
-  });
+  // The options of the job have rows of their own.
+  const headers = record?.headers
+    .filter(({ key }) => key !== OPTIONS_HEADER)
+    .map((header) => {
+      return [header.key, `${header.value}${record.encoding === 'base64' ? ' (base64)' : ''}`] as const;
+    });
   return (
     <section class="card">
       <h2>Details</h2>

@@ -31,7 +31,8 @@ export function Jobs({ topic, name, state, ...now }: JobsProps): JSX.Element {
   const isDead = state === 'dead';
   const Actions = state === 'postponed' ? PostponedActions : JobActions;
   const reason = route.value.query.get('reason') ?? '';
-  const jobs = reason === '' ? value : value?.filter(({ error }) => error === reason);
+  const chosen = reason === '' ? value : value?.filter(({ error }) => error === reason);
+  const jobs = state === 'postponed' ? chosen?.toSorted((a, b) => (a.dueMs ?? 0) - (b.dueMs ?? 0)) : chosen;
 
   const mayDrop = may(now.caller, 'work', topic);
   const selection = { admin, topic, queue: name, state, error: reason || undefined };
@@ -47,6 +48,9 @@ export function Jobs({ topic, name, state, ...now }: JobsProps): JSX.Element {
           )}
           {mayDrop && <Action label="Drop all" plan={(_, signal) => planDrop(selection, signal)} />}
         </p>
+      )}
+      {state === 'postponed' && more !== undefined && (
+        <p class="quiet">Only the loaded jobs are sorted by their due time. Others may be due earlier.</p>
       )}
       <Table
         label={`Jobs: ${state}`}

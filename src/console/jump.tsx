@@ -1,7 +1,7 @@
 /** Finds a screen, a topic, a consumer group or a work queue by a part of its name. */
 
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { closeDialog } from './dialog.tsx';
 import { useOverview } from './overview.tsx';
 import { useList } from './query.ts';
@@ -17,6 +17,7 @@ interface Target {
 
 const SHOWN_MAX = 12;
 const QUEUES_MS = 60_000;
+const STEPS: Readonly<Record<string, number>> = { ArrowDown: 1, ArrowUp: -1 };
 
 interface JumpProps extends Session {
   readonly screens: readonly { readonly title: string; readonly at: string }[];
@@ -47,8 +48,16 @@ export function Jump({ screens, ...now }: JumpProps): JSX.Element {
     closeDialog();
     goTo(path);
   };
+  const root = useRef<HTMLDivElement>(null);
+  const moveFocus = (event: KeyboardEvent): void => {
+    const step = STEPS[event.key];
+    if (step === undefined) return;
+    event.preventDefault();
+    const controls = [...root.current!.querySelectorAll<HTMLElement>('input, button')];
+    controls.at((controls.indexOf(event.target as HTMLElement) + step) % controls.length)?.focus();
+  };
   return (
-    <>
+    <div ref={root}>
       <form
         onSubmit={(event) => {
           event.preventDefault();
@@ -57,20 +66,25 @@ export function Jump({ screens, ...now }: JumpProps): JSX.Element {
       >
         <label>
           Name contains
-          <input value={text} autocomplete="off" onInput={({ currentTarget }) => setText(currentTarget.value)} />
+          <input
+            onKeyDown={moveFocus}
+            value={text}
+            autocomplete="off"
+            onInput={({ currentTarget }) => setText(currentTarget.value)}
+          />
         </label>
       </form>
       <Alert text={topics.problem ?? groups.problem ?? overview.problem} />
       <ul class="targets">
         {found.slice(0, SHOWN_MAX).map((target) => (
           <li key={`${target.kind} ${target.name}`}>
-            <button type="button" onClick={() => go(target)}>
+            <button type="button" onClick={() => go(target)} onKeyDown={moveFocus}>
               {target.name} <span class="quiet">{target.kind}</span>
             </button>
           </li>
         ))}
       </ul>
       {found.length > SHOWN_MAX && <p class="quiet">{found.length - SHOWN_MAX} more: type more of the name.</p>}
-    </>
+    </div>
   );
 }

@@ -55,6 +55,7 @@ export function Later({ client: { admin }, caller, topic: { name } }: Session & 
         more={more}
         empty="There are no delayed records."
         columns={[
+          { title: 'ID', cell: ({ id }) => id },
           { title: 'Due', cell: ({ dueMs }) => <Time ms={dueMs} /> },
           { title: 'Partition', cell: ({ partition, destinations }) => destinations?.join(', ') ?? partition },
           { title: 'Records', cell: ({ records }) => records, isNumber: true },
@@ -67,7 +68,7 @@ export function Later({ client: { admin }, caller, topic: { name } }: Session & 
                 <Action
                   label="Cancel delivery"
                   plan={async () => ({
-                    effect: `${counted(records, 'delayed record')} will not be appended. This cannot be undone.`,
+                    effect: `${counted(records, 'delayed record')} with the ID ${id} will not be appended. This cannot be undone.`,
                     run: async () =>
                       (await admin.cancelLater(name, id))
                         ? changed(`Canceled ${counted(records, 'delayed record')}.`)

@@ -3,7 +3,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { PreparedInfo } from '../client/browser.ts';
-import { DELIVERY_WAIT_MS_MAX, type Delivery } from '../protocol/outbox.ts';
+import { DELIVERY_WAIT_MS_MAX, type Delivery } from '../client/wire-constants.ts';
 import { Action } from './action.tsx';
 import { count, counted } from './format.ts';
 import { changed, type Outcome, unchanged } from './outcome.tsx';
@@ -77,7 +77,8 @@ export function Outboxes({ client: { admin }, caller }: Session): JSX.Element {
         }
         columns={[
           { title: 'Outbox', cell: ({ outbox }) => outbox },
-          { title: 'Ref', cell: ({ ref, id }) => <span title={`ID ${id}`}>{ref || id}</span> },
+          { title: 'Ref', cell: ({ ref }) => ref || '–' },
+          { title: 'ID', cell: ({ id }) => id },
           { title: 'Records', cell: ({ records }) => count(records), isNumber: true },
           { title: 'Prepared', cell: ({ preparedMs }) => <Time ms={preparedMs} /> },
           { title: 'Status', cell: (row) => <Status prepared={row} /> },

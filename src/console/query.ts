@@ -35,6 +35,9 @@ type List<Row> = (signal: AbortSignal) => AsyncIterable<Row>;
 const OVERDUE_MS = 5_000;
 const OVERDUE = 'The cluster is slow to respond, so this data may be out of date.';
 
+/** The pause of a request that costs too much to be polled. Actions and a return to the tab still repeat it. */
+export const ONCE: number = Number.POSITIVE_INFINITY;
+
 const ROWS_PER_PAGE = 100;
 /** The poll interval per page, so that a long list costs a node no more than a short one. */
 const PAGE_AGAIN_MS = 5_000;
@@ -106,9 +109,9 @@ function useLasting(condition: boolean, ms: number): boolean {
 }
 
 /** Polls the first pages of a list that may have millions of rows. */
-export function useRows<Row>(key: Key, list: List<Row>): PolledRows<Row> {
+export function useRows<Row>(key: Key, list: List<Row>, everyMs?: number): PolledRows<Row> {
   const wanted = useMemo(() => ({ rows: ROWS_PER_PAGE }), [JSON.stringify(key)]);
-  const polled = usePolled(key, (signal) => found(list(signal), wanted.rows), pauseAfter);
+  const polled = usePolled(key, (signal) => found(list(signal), wanted.rows), everyMs ?? pauseAfter);
   const more = (): void => {
     wanted.rows += ROWS_PER_PAGE;
     void queries.invalidateQueries({ queryKey: key, exact: true });

@@ -8,7 +8,7 @@ import type { JobState, QueueInfo, QueueSettings } from '../client/browser.ts';
 import { Action, type Plan } from './action.tsx';
 import { capitalized, count, counted, duration, short } from './format.ts';
 import { Job } from './job.tsx';
-import { JobFinder, JobOfName, JobsOfKey } from './job-search.tsx';
+import { JobFinder, SearchedJobs, searchIn } from './job-search.tsx';
 import { FinishedJobs, Jobs } from './jobs.tsx';
 import { DelayedCount } from './later.tsx';
 import { changed } from './outcome.tsx';
@@ -91,12 +91,12 @@ function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
   const opening = useMemo(() => value && openingTab(value), [value === undefined]);
   const { query } = route.value;
   const state = TABS.find((one) => one === query.get('state')) ?? opening;
-  const [jobName, key] = [query.get('name'), query.get('key')];
+  const search = searchIn(query);
   const mayManage = may(caller, 'manage', topic);
   const isPartial = (value?.missing?.length ?? 0) > 0;
   const jobs = (): JSX.Element => {
-    if (jobName !== null) return <JobOfName key={jobName} {...now} topic={topic} queue={name} name={jobName} />;
-    if (key !== null) return <JobsOfKey key={key} {...now} topic={topic} queue={name} jobKey={key} />;
+    if (search !== undefined)
+      return <SearchedJobs key={`${query}`} {...now} topic={topic} queue={name} search={search} />;
     if (state !== undefined && state !== 'finished') {
       return <Jobs key={state} {...now} topic={topic} name={name} state={state} />;
     }
@@ -138,7 +138,7 @@ function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
           title: capitalized(one),
           badge: one === 'finished' ? undefined : value && `${count(jobsIn(value, one))}${isPartial ? '+' : ''}`,
           href: linkTo(['queues', topic, name], { state: one }),
-          isCurrent: jobName === null && key === null && one === state,
+          isCurrent: search === undefined && one === state,
         }))}
       />
       {jobs()}

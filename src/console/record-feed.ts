@@ -2,15 +2,16 @@
  * A bounded buffer of the records that a subscription delivers and a filter matches. Flow control stops the node while
  * the feed is paused. A feed that follows the tail evicts its oldest records. One that reads from a fixed position
  * pauses when it is full. If it reads all partitions from a fixed position, it is a search and ends at the tail.
- * A feed can also begin with a page that is read backward. It then follows the tail if that page is the newest.
+ * A feed can also begin with a page before or after some places. It then follows the tail if that page is the newest.
  */
 import { signal } from '@preact/signals';
-import type { Client, StartAt, SubscribeOptions, Subscription } from '../client/browser.ts';
+import type { Client, StartAt, StreamReadOptions, SubscribeOptions, Topic } from '../client/browser.ts';
 import type { Filter } from './filter.ts';
 import { appendTimeOf, copyOf, type Page, type Place, placeAfter, readPage, sizeOf } from './record-history.ts';
+import { offsetsIn, RangeReader, rangeOf, readPageAfter } from './record-range.ts';
 import type { Entry } from './record-text.ts';
 import { noteError, textOf } from './session.ts';
-import { isPlace } from './start-place.ts';
+import { isOffset, isPlace } from './start-place.ts';
 
 export const RECORDS_MAX = 5_000;
 const BYTES_MAX = 32 * 1024 * 1024;
@@ -20,6 +21,7 @@ const BUFFER_BYTES = 1024 * 1024;
 const SHOW_MS = 400;
 /** How long the feed filters records before it yields to the browser for input and painting. */
 const TURN_MS = 12;
+const SEARCHED_AT_ONCE = 1_000;
 
 export interface FeedOptions {
   readonly topic: string;
@@ -28,12 +30,18 @@ export interface FeedOptions {
   readonly filter: Filter | undefined;
   /** Limits the feed to the records of this stream. */
   readonly stream: string | undefined;
-  /** Begins with the page before these places, instead of at `from`. */
-  readonly backward?: { readonly places: readonly Place[]; readonly isNewest: boolean } | undefined;
+  /** Begins with this page, instead of at `from`. */
+  readonly turn?: Turn | undefined;
+}
+
+/** The newest page and an older page end at the places. A newer page begins there. */
+export interface Turn {
+  readonly to: 'newest' | 'older' | 'newer';
+  readonly places: readonly Place[];
 }
 
 export interface FeedState {
-  /** The matching records in log order. Partitions are merged by append time, except in a search. */
+  /** The matching records in log order. Partitions are merged by append time. */
   readonly records: readonly Entry[];
   readonly read: number;
   readonly matching: number;
@@ -46,14 +54,16 @@ export interface FeedState {
   readonly isLoading?: boolean;
   /** The outcome of that page. Its `older` also covers the records that the feed has evicted. */
   readonly page?: Omit<Page, 'records'> | undefined;
+  /** Where the next newer page begins. Undefined if the feed has no page, or none follows it. */
+  readonly newer?: readonly Place[] | undefined;
 }
 
 export interface SearchProgress {
-  /** An estimate of the records that remain in the partitions that have responded. */
+  /** An estimate of the records that remain. */
   readonly remaining: number;
-  /** The partitions that have responded. */
-  readonly started: ReadonlySet<number>;
-  /** Whether every partition has been read to its tail. */
+  /** The partitions that could not be read, each with its reason. */
+  readonly failures: ReadonlyMap<number, string>;
+  /** Whether every other partition has been read to its tail. */
   readonly isDone: boolean;
 }
 
@@ -74,7 +84,8 @@ export class RecordFeed {
   #isFull = false;
   #mayDrop: boolean;
   #page: FeedState['page'];
-  #search: Subscription<Uint8Array> | undefined;
+  #newer: FeedState['newer'];
+  #search: RangeReader | undefined;
   /** The records of the current batch that have not been filtered yet. */
   #pending = 0;
   #isDone = false;
@@ -85,7 +96,7 @@ export class RecordFeed {
     this.#filter = options.filter;
     this.isOnward = options.stream !== undefined || isPlace(options.from);
     this.isSearch = this.isOnward && options.partition === 'all' && options.stream === undefined;
-    this.isLive = !this.isSearch && options.backward?.isNewest !== false;
+    this.isLive = !this.isSearch && (options.turn?.to ?? 'newest') === 'newest';
     this.#mayDrop = !this.isOnward;
     this.#run(client, options).catch((error: unknown) => {
       if (this.#ended.signal.aborted) return;
@@ -109,22 +120,39 @@ export class RecordFeed {
   }
 
   async #run(client: Client, options: FeedOptions): Promise<void> {
-    const { partition, from, stream, backward } = options;
+    const { partition, from, stream, turn } = options;
     const { signal } = this.#ended;
     const topic = client.topic(options.topic);
+    const partitionsNow = async () => {
+      const { partitions } = await client.admin.describeTopic(topic.name, { signal });
+      return partitions.filter((one) => partition === 'all' || one.partition === partition);
+    };
     if (stream !== undefined) {
-      const after = typeof from === 'object' && 'offset' in from && from.offset > 0 ? from.offset - 1 : undefined;
-      for await (const record of topic.stream(stream).read({ after, signal })) {
-        await this.#add([{ ...record, key: new TextEncoder().encode(record.key) }]);
+      const after = isOffset(from) && from.offset > 0 ? from.offset - 1 : undefined;
+      for await (const records of entriesOfStream(topic, stream, { after, signal })) await this.#add(records);
+      return;
+    }
+    this.state.value = { ...this.state.value, isLoading: this.isSearch || turn !== undefined };
+    if (this.isSearch) {
+      this.#search = new RangeReader(topic, await rangeOf(topic, await partitionsNow(), [from, 'latest'], signal));
+      while (!this.#isDone) {
+        this.#showSoon();
+        const records = await this.#search.next(SEARCHED_AT_ONCE, signal);
+        this.#isDone = records.length === 0;
+        await this.#add(records);
+        signal.throwIfAborted();
       }
       return;
     }
     let start: SubscribeOptions = { from, ...(partition !== 'all' && { partitions: [partition] }) };
-    if (backward !== undefined) {
-      const { places } = backward;
-      this.state.value = { ...this.state.value, isLoading: true };
-      const { records, ...page } = await readPage(topic, places, signal);
+    if (turn !== undefined) {
+      const { places, to } = turn;
+      const { records, newer, ...page } =
+        to === 'newer'
+          ? await readPageAfter(topic, await partitionsNow(), places, signal)
+          : { ...(await readPage(topic, places, signal)), newer: to === 'older' ? places : undefined };
       this.#page = page;
+      this.#newer = newer;
       await this.#add(records);
       this.#show();
       const tails = new Map(
@@ -135,7 +163,6 @@ export class RecordFeed {
     }
     const subscription = topic.subscribe({
       ...start,
-      ...(this.isSearch && { to: 'tail' }),
       maxBufferedBytes: BUFFER_BYTES,
       onTrimmed: 'earliest',
       // The console shows records, and builds no state from them.
@@ -144,12 +171,7 @@ export class RecordFeed {
       keepKeyOrder: false,
       signal,
     });
-    if (this.isSearch) {
-      this.#search = subscription;
-      this.#showSoon();
-    }
     for await (const { records } of subscription.batches()) await this.#add(records);
-    this.#isDone = true;
   }
 
   async #add(records: readonly Entry[]): Promise<void> {
@@ -212,13 +234,28 @@ export class RecordFeed {
     if (!this.isOnward) this.#records.sort((a, b) => appendTimeOf(a) - appendTimeOf(b));
     this.#evict(Math.max(0, this.#records.length - RECORDS_MAX));
     const progress = this.#search && {
-      remaining: this.#isDone ? 0 : this.#search.lag + this.#pending,
-      started: new Set(this.#search.tail.keys()),
+      remaining: this.#isDone ? 0 : offsetsIn(this.#search.rest) + this.#pending,
+      failures: new Map(this.#search.failures),
       isDone: this.#isDone,
     };
     const counts = { read: this.#read, matching: this.#matching, isFull: this.#isFull };
-    this.state.value = { records: [...this.#records], ...counts, problem, progress, page: this.#page };
-    // A search also advances without delivering records, when an empty partition responds or the last one ends.
-    if (progress?.isDone === false && problem === undefined) this.#showSoon();
+    this.state.value = {
+      records: [...this.#records],
+      ...counts,
+      problem,
+      progress,
+      page: this.#page,
+      newer: this.#newer,
+    };
   }
+}
+
+/** Reads a stream's records, one at a time, in the form that a topic's records have. */
+export async function* entriesOfStream(
+  topic: Topic<Uint8Array>,
+  stream: string,
+  options: StreamReadOptions,
+): AsyncGenerator<readonly Entry[]> {
+  const key = new TextEncoder().encode(stream);
+  for await (const record of topic.stream(stream).read(options)) yield [{ ...record, key }];
 }

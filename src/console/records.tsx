@@ -1,29 +1,36 @@
 /** The Records tab of a topic: a live list or a search across partitions, beside the selected record. */
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { TopicInfo } from '../client/browser.ts';
+import { type Client, LogError, type TopicInfo } from '../client/browser.ts';
+import { openDialog } from './dialog.tsx';
 import { describeFilter, filterOf } from './filter.ts';
 import { count, counted, partitionList, timeOrDate, zonedTime } from './format.ts';
 import { useKeys } from './keys.ts';
-import { RecordFeed } from './record-feed.ts';
-import { hasRecords, PAGE_RECORDS, type Place, placeAtTail } from './record-history.ts';
-import { type Entry, ndjsonOf } from './record-text.ts';
+import { usePolled } from './query.ts';
+import { RecordExport } from './record-export.tsx';
+import { RecordFeed, type Turn } from './record-feed.ts';
+import { hasRecords, PAGE_RECORDS, type Place, placeAfter, placeAtTail } from './record-history.ts';
+import type { Entry } from './record-text.ts';
 import { Preview, RecordView } from './record-view.tsx';
 import { may } from './rights.ts';
 import { replaceQuery, route } from './route.ts';
-import { save } from './save.ts';
 import { type Session, textOf } from './session.ts';
-import { shareable, startOf, typed } from './start-place.ts';
+import { isOffsetText, shareable, startOf, typed } from './start-place.ts';
 import { Alert } from './ui.tsx';
 
 const ROWS = PAGE_RECORDS;
 const ALL = 'all';
 const AT_TAIL = ['', 'last', 'latest'];
+const STREAM_AGAIN_MS = 5_000;
 const STARTS = { last: 'newest', earliest: 'beginning', latest: 'new records', place: 'offset or time' };
 
 export function Records({ client, caller, topic }: Session & { topic: TopicInfo }): JSX.Element {
   const { query } = route.value;
-  const [from, stream] = [query.get('from') ?? '', query.get('stream') ?? ''];
+  const stream = query.get('stream') ?? '';
+  const linked = query.get('from') ?? '';
+  // An offset of one partition would hide records of the others.
+  const from = query.get('partition') === ALL && isOffsetText(linked) ? 'earliest' : linked;
+  const streamState = useStreamState(client, topic.name, stream);
   // A link with a fixed start and no partition means partition 0.
   const isAll = AT_TAIL.includes(from) && stream === '' && topic.partitions.length > 1;
   const partition = query.get('partition') ?? (isAll ? ALL : '0');
@@ -32,25 +39,25 @@ export function Records({ client, caller, topic }: Session & { topic: TopicInfo 
   /** Counts the searches and retries, so that repeating one starts it again. */
   const [run, setRun] = useState(0);
   const search = (filter: string): void => {
-    change({ filter, partition: ALL, from: AT_TAIL.includes(from) ? 'earliest' : from });
+    change({ filter, partition: ALL, from: AT_TAIL.includes(from) || isOffsetText(from) ? 'earliest' : from });
     setRun(run + 1);
   };
-  const view = [topic.id, topic.partitions.length, run, ...Object.values(given)].join('\n');
-  /** The starts of the older pages that the user has turned to. Another view begins at its newest page. */
-  const [turned, setTurned] = useState<{ readonly view: string; readonly pages: readonly (readonly Place[])[] }>();
+  // The records of a deleted stream leave the screen.
+  const view = [topic.id, topic.partitions.length, run, streamState === 'deleted', ...Object.values(given)].join('\n');
+  /** The page that the user has turned to. Another view begins at its newest page. */
+  const [turned, setTurned] = useState<{ readonly view: string; readonly turn: Turn | undefined }>();
   if (turned !== undefined && turned.view !== view) setTurned(undefined);
-  const pages = turned?.view === view ? turned.pages : [];
-  const older = pages.at(-1);
+  const turn = turned?.view === view ? turned.turn : undefined;
   const chosen = topic.partitions.filter((one) => partition === ALL || one.partition === Number(partition));
   // If the partition does not exist, a subscription says so.
   const isBackward = (from === '' || from === 'last') && chosen.length > 0;
-  const opened = useMemo(() => open(), [client, view, older]);
+  const opened = useMemo(() => open(), [client, view, turn]);
   useEffect(() => () => opened.feed?.close(), [opened]);
   // The newest page is read again when a partition that it had to omit has a leader.
   useEffect(() => {
     const omitted = opened.feed?.state.value.page?.older.filter(({ before }) => before === undefined) ?? [];
     const isBack = omitted.some((place) => topic.partitions[place.partition]?.state === 'ok');
-    if (isBack && older === undefined) setRun(run + 1);
+    if (isBack && turn === undefined) setRun(run + 1);
   }, [topic]);
   function open(): { readonly feed?: RecordFeed; readonly problem?: string } {
     try {
@@ -60,7 +67,7 @@ export function Records({ client, caller, topic }: Session & { topic: TopicInfo 
         from: startOf(from),
         filter: filterOf(given.filter),
         stream: stream || undefined,
-        backward: isBackward ? { places: older ?? chosen.map(placeAtTail), isNewest: older === undefined } : undefined,
+        turn: isBackward ? (turn ?? { to: 'newest', places: chosen.map(placeAtTail) }) : undefined,
       });
       return { feed };
     } catch (error) {
@@ -78,6 +85,7 @@ export function Records({ client, caller, topic }: Session & { topic: TopicInfo 
         change={change}
         search={search}
         feed={opened.feed}
+        streamState={streamState}
       />
       <Alert text={opened.problem} />
       {/^\d+$/.test(given.from) && Number(given.from) < earliest && (
@@ -85,20 +93,62 @@ export function Records({ client, caller, topic }: Session & { topic: TopicInfo 
       )}
       {opened.feed && (
         <>
-          <Status feed={opened.feed} filter={given.filter} partitions={topic.partitions.length} />
+          <Status feed={opened.feed} given={given} />
           <Gaps feed={opened.feed} leaderless={leaderless} retry={() => setRun(run + 1)} />
           <Feed
             key={view}
             feed={opened.feed}
             stream={given.stream}
             hasPartitions={given.partition === ALL}
-            toOlder={(places) => setTurned({ view, pages: [...pages, places] })}
-            toNewer={older && (() => setTurned({ view, pages: pages.slice(0, -1) }))}
+            turn={turn}
+            onTurn={(next) => setTurned({ view, turn: next })}
+            onSave={(loaded, pageStart) =>
+              openDialog(
+                'Save as NDJSON',
+                <RecordExport
+                  client={client}
+                  topic={topic.name}
+                  partition={partition === ALL ? ALL : Number(partition)}
+                  stream={stream}
+                  filter={given.filter}
+                  loaded={loaded}
+                  pageStart={pageStart}
+                />,
+              )
+            }
           />
         </>
       )}
     </>
   );
+}
+
+const STREAM_NOTES = {
+  closed: 'This stream is closed.',
+  deleted: 'This stream was deleted.',
+  missing: 'No stream has this name.',
+  unknown: 'The state of this stream is unknown.',
+};
+
+type StreamState = keyof typeof STREAM_NOTES | 'open';
+
+/** Undefined while the state loads. Without a stream, the records of the topic count as open. */
+function useStreamState(client: Client, topic: string, stream: string): StreamState | undefined {
+  const { value, problem } = usePolled(
+    ['stream state', topic, stream],
+    async (): Promise<StreamState> => {
+      if (stream === '') return 'open';
+      try {
+        const { isDeleted, isClosed } = await client.topic(topic).stream(stream).info();
+        return isDeleted ? 'deleted' : isClosed ? 'closed' : 'open';
+      } catch (error) {
+        if (LogError.is(error) && error.code === 'NOT_FOUND') return 'missing';
+        throw error;
+      }
+    },
+    STREAM_AGAIN_MS,
+  );
+  return problem === undefined ? value : 'unknown';
 }
 
 interface Given {
@@ -116,9 +166,10 @@ interface ControlsProps {
   readonly change: (changed: Partial<Given>) => void;
   readonly search: (filter: string) => void;
   readonly feed: RecordFeed | undefined;
+  readonly streamState: StreamState | undefined;
 }
 
-function Controls({ given, partitions, mayReadAll, change, search, feed }: ControlsProps): JSX.Element {
+function Controls({ given, partitions, mayReadAll, change, search, feed, streamState }: ControlsProps): JSX.Element {
   const { from, stream } = given;
   const [start, setStart] = useState('');
   const [place, setPlace] = useState('');
@@ -136,7 +187,7 @@ function Controls({ given, partitions, mayReadAll, change, search, feed }: Contr
   };
   const goToPlace = (): void => {
     // An offset belongs to one partition.
-    const needsPartition = given.partition === ALL && /^[\d,]+$/.test(place.trim());
+    const needsPartition = given.partition === ALL && isOffsetText(place.trim());
     change({ from: shareable(place.trim()), ...(needsPartition && { partition: '0' }) });
   };
   const isPaused = feed?.isPaused.value === true;
@@ -224,7 +275,10 @@ function Controls({ given, partitions, mayReadAll, change, search, feed }: Contr
           Search all partitions
         </button>
       )}
-      {feed?.isLive && (
+      {streamState !== undefined && streamState !== 'open' && (
+        <strong role="status">{STREAM_NOTES[streamState]}</strong>
+      )}
+      {feed?.isLive && (streamState === 'open' || isPaused) && (
         <button
           type="button"
           aria-pressed={!isPaused}
@@ -240,16 +294,16 @@ function Controls({ given, partitions, mayReadAll, change, search, feed }: Contr
 }
 
 /** Says what has been read and how the filter was interpreted. A search also gets a progress bar and a Stop button. */
-function Status({ feed, filter, partitions }: { feed: RecordFeed; filter: string; partitions: number }): JSX.Element {
+function Status({ feed, given: { filter, from } }: { feed: RecordFeed; given: Given }): JSX.Element {
   const { records, read, matching, isFull, problem, progress } = feed.state.value;
   const isPaused = feed.isPaused.value;
   const isUnfinished = progress?.isDone === false && problem === undefined;
   const total = read + (progress?.remaining ?? 0);
-  const silent = Array.from({ length: partitions }, (_, at) => at).filter((at) => !progress?.started.has(at));
   let scope = `Read ${counted(read, 'record')}`;
-  if (progress?.isDone) scope = `Searched all ${counted(read, 'record')}`;
+  if (progress?.isDone) scope = `Searched ${progress.failures.size === 0 ? 'all ' : ''}${counted(read, 'record')}`;
   else if (progress)
     scope = `${isUnfinished && !isPaused ? 'Searched' : 'Stopped after'} ${count(read)} of about ${counted(total, 'record')}`;
+  if (progress && from !== 'earliest') scope += ` since ${typed(from)}`;
   return (
     <>
       {isUnfinished && (
@@ -264,7 +318,6 @@ function Status({ feed, filter, partitions }: { feed: RecordFeed; filter: string
         {scope}, {count(matching)} matching{filter.trim() !== '' && ` ${describeFilter(filter)}`}.
         {matching > records.length && ` The last ${count(records.length)} are kept.`}
         {isFull && ' The buffer is full: continuing discards the first records.'}
-        {isUnfinished && silent.length > 0 && ` Waiting for ${partitionList(silent)}.`}
       </p>
       <Alert text={problem} />
     </>
@@ -279,7 +332,8 @@ interface GapsProps {
 
 /** Says which records the list may lack. */
 function Gaps({ feed, leaderless, retry }: GapsProps): JSX.Element {
-  const { failures = new Map<number, string>(), isPartial } = feed.state.value.page ?? {};
+  const { page, progress } = feed.state.value;
+  const failures = (page ?? progress)?.failures ?? new Map<number, string>();
   const stale = leaderless.filter((partition) => !failures.has(partition));
   const [reason] = failures.values();
   return (
@@ -294,7 +348,7 @@ function Gaps({ feed, leaderless, retry }: GapsProps): JSX.Element {
       {stale.length > 0 && (
         <Alert text={`There is no leader for ${partitionList(stale)}, so the newest records may be missing.`} />
       )}
-      {isPartial && (
+      {page?.isPartial && (
         <p class="quiet">
           This page has reached its size limit, so it may lack newer records of some partitions. They follow on the
           older pages.
@@ -309,13 +363,18 @@ interface FeedProps {
   readonly stream: string;
   /** Whether the records come from several partitions. */
   readonly hasPartitions: boolean;
-  readonly toOlder: (places: readonly Place[]) => void;
   /** Undefined on the newest page. */
-  readonly toNewer: (() => void) | undefined;
+  readonly turn: Turn | undefined;
+  readonly onTurn: (turn: Turn | undefined) => void;
+  readonly onSave: (loaded: readonly Entry[], pageStart: readonly Place[] | undefined) => void;
 }
 
-function Feed({ feed, stream, hasPartitions, toOlder, toNewer }: FeedProps): JSX.Element {
-  const { records: inOrder, page, isLoading } = feed.state.value;
+function Feed({ feed, stream, hasPartitions, turn, onTurn, onSave }: FeedProps): JSX.Element {
+  const { records: inOrder, page, newer, isLoading } = feed.state.value;
+  // A page that reaches the tail gives way to the live list, which has all its records.
+  useLayoutEffect(() => {
+    if (turn !== undefined && page !== undefined && newer === undefined) onTurn(undefined);
+  }, [page]);
   // The list starts at the position where reading began, or else at the newest record.
   const records = useMemo(() => (feed.isOnward ? inOrder : inOrder.toReversed()), [inOrder]);
   const [chosen, setChosen] = useState<Entry>();
@@ -328,6 +387,14 @@ function Feed({ feed, stream, hasPartitions, toOlder, toNewer }: FeedProps): JSX
     if (chosen === undefined) setChosen(current);
   });
   useLayoutEffect(() => () => setChosen(undefined), [feed]);
+  const panel = useRef<HTMLDivElement>(null);
+  const choose = (record: Entry): void => {
+    setChosen(record);
+    // On a phone, the record is below the list.
+    requestAnimationFrame(() => {
+      if (panel.current!.offsetTop > list.current!.offsetTop) panel.current!.scrollIntoView({ block: 'nearest' });
+    });
+  };
   const list = useRef<HTMLElement>(null);
   useLayoutEffect(() => {
     list.current?.scrollTo(0, 0);
@@ -346,8 +413,13 @@ function Feed({ feed, stream, hasPartitions, toOlder, toNewer }: FeedProps): JSX
     { key: 'k', what: 'previous record', run: () => move(-1) },
   ]);
   const shown = records.slice(first, first + ROWS);
-  const previous = first > 0 ? () => turnTo(first - ROWS) : toNewer;
-  const older = page?.older.some(hasRecords) ? () => toOlder(page.older) : undefined;
+  const previous = first > 0 ? () => turnTo(first - ROWS) : newer && (() => onTurn({ to: 'newer', places: newer }));
+  const pageStart = (): readonly Place[] | undefined =>
+    page?.older.map((place) => {
+      const below = records.find(({ partition }, at) => at >= first + ROWS && partition === place.partition);
+      return below === undefined ? place : placeAfter(place, below);
+    });
+  const older = page?.older.some(hasRecords) ? () => onTurn({ to: 'older', places: page.older }) : undefined;
   const next = first + ROWS < records.length ? () => turnTo(first + ROWS) : older;
   return (
     <div class="split">
@@ -370,14 +442,10 @@ function Feed({ feed, stream, hasPartitions, toOlder, toNewer }: FeedProps): JSX
                     key={`${record.partition}/${record.offset}`}
                     class={isCurrent ? 'chosen' : ''}
                     ref={isCurrent ? row : null}
+                    onClick={() => choose(record)}
                   >
                     <td>
-                      <button
-                        type="button"
-                        class="plain"
-                        tabIndex={isCurrent ? 0 : -1}
-                        onClick={() => setChosen(record)}
-                      >
+                      <button type="button" class="plain" tabIndex={isCurrent ? 0 : -1}>
                         {hasPartitions ? `${record.partition}/${record.offset}` : record.offset}
                       </button>
                     </td>
@@ -402,21 +470,19 @@ function Feed({ feed, stream, hasPartitions, toOlder, toNewer }: FeedProps): JSX
           <button type="button" disabled={next === undefined} onClick={next}>
             {feed.isOnward ? 'Next' : 'Older'}
           </button>
-          <button
-            type="button"
-            disabled={records.length === 0}
-            onClick={() =>
-              save(
-                `${inOrder[0]!.topic}.ndjson`,
-                inOrder.map((record) => `${ndjsonOf(record)}\n`),
-              )
-            }
-          >
+          {turn !== undefined && (
+            <button type="button" onClick={() => onTurn(undefined)}>
+              Newest
+            </button>
+          )}
+          <button type="button" onClick={() => onSave(inOrder, pageStart())}>
             Save as NDJSON
           </button>
         </p>
       </div>
-      {current && <RecordView key={`${current.partition} ${current.offset}`} record={current} stream={stream} />}
+      <div ref={panel}>
+        {current && <RecordView key={`${current.partition} ${current.offset}`} record={current} stream={stream} />}
+      </div>
     </div>
   );
 }

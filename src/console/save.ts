@@ -1,5 +1,5 @@
 /** Makes the browser download a file. */
-export function save(name: string, parts: readonly (string | Uint8Array<ArrayBuffer>)[]): void {
+export function save(name: string, parts: readonly BlobPart[]): void {
   const url = URL.createObjectURL(new Blob([...parts], { type: 'application/octet-stream' }));
   Object.assign(document.createElement('a'), { href: url, download: name }).click();
   // The URL must stay valid until the browser has read the blob.

@@ -40,3 +40,12 @@ export function typed(text: string): string {
 export function isPlace(start: StartAt): boolean {
   return start !== 'latest' && !(typeof start === 'object' && 'last' in start);
 }
+
+export function isOffset(start: StartAt): start is { readonly offset: number } {
+  return typeof start === 'object' && 'offset' in start;
+}
+
+/** Whether a text is an offset, which has a meaning in only one partition. */
+export function isOffsetText(text: string): boolean {
+  return /^[\d,]+$/.test(text);
+}

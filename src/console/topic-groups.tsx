@@ -64,7 +64,7 @@ export function TopicGroups({ client, caller, topic }: Session & { topic: TopicI
           },
         ]}
       />
-      <GroupFailures caller={caller} groups={groups} />
+      <GroupFailures client={client} caller={caller} groups={groups} />
       {pending > 0 && <p class="quiet">Checking {counted(pending, 'more group')}…</p>}
       {!maySeeAll(caller) && <p class="quiet">Without the “monitor” permission, you see only your own groups.</p>}
     </>

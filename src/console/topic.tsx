@@ -1,14 +1,14 @@
 /** The page of one topic: records, partitions, groups, streams, queues, delayed records and settings. */
 
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { describeFollowers } from '../base/replica-text.ts';
 import type { TopicInfo } from '../client/browser.ts';
 import { Action, type Plan } from './action.tsx';
 import { capitalized, count, counted, kept, size, visible } from './format.ts';
 import { Later } from './later.tsx';
 import { changed } from './outcome.tsx';
-import { useList, usePolled, useRows } from './query.ts';
+import { ONCE, useList, usePolled, useRows } from './query.ts';
 import { Records } from './records.tsx';
 import { useReplicaLag } from './replica-lag.ts';
 import { may, mayOnStream } from './rights.ts';
@@ -20,6 +20,8 @@ import { TopicSettings } from './topic-settings.tsx';
 import { Alert, Heading, Tabs, Time } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
+/** How long typing must pause before the streams are searched. */
+const TYPING_MS = 300;
 const PARTS = ['records', 'partitions', 'groups', 'streams', 'queues', 'later', 'settings'] as const;
 
 const ARCHIVE_COLUMNS: readonly Column<TopicInfo['partitions'][number]>[] = [
@@ -164,8 +166,16 @@ function Partitions({ client, caller, topic, problem }: PartProps): JSX.Element 
 
 function Streams({ client, caller, topic }: PartProps): JSX.Element {
   const [name, setName] = useState('');
-  const { value, problem, more } = useRows(['streams', topic.name], (signal) =>
-    client.admin.listStreams(topic.name, { signal }),
+  const [prefix, setPrefix] = useState('');
+  useEffect(() => {
+    const timer = setTimeout(() => setPrefix(name), TYPING_MS);
+    return () => clearTimeout(timer);
+  }, [name]);
+  const { value, problem, more } = useRows(
+    ['streams', topic.name, prefix],
+    (signal) => client.admin.listStreams(topic.name, { prefix: prefix || undefined, signal }),
+    // A node scans all streams for a prefix.
+    prefix === '' ? undefined : ONCE,
   );
   const streamOf = (name: string) => client.topic(topic.name).stream(name);
   return (
@@ -178,7 +188,7 @@ function Streams({ client, caller, topic }: PartProps): JSX.Element {
         }}
       >
         <label>
-          Stream name
+          Stream name, or its beginning
           <input value={name} required onInput={({ currentTarget }) => setName(currentTarget.value)} />
         </label>
         <button type="submit">Show records</button>
@@ -187,6 +197,7 @@ function Streams({ client, caller, topic }: PartProps): JSX.Element {
       <Table
         label="Streams, most recently written first"
         rowKey={({ stream }) => stream}
+        filter={prefix}
         problem={problem}
         rows={value}
         more={more}

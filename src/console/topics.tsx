@@ -4,7 +4,7 @@ import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import type { TopicInfo } from '../client/browser.ts';
 import { Action } from './action.tsx';
-import { count, hasAllOffsets, kept, recordsIn, size } from './format.ts';
+import { count, counted, hasAllOffsets, kept, recordsIn, size } from './format.ts';
 import { changed } from './outcome.tsx';
 import { useDetails, useList } from './query.ts';
 import { maySeeAll } from './rights.ts';
@@ -32,13 +32,17 @@ function List({ client, caller }: Session): JSX.Element {
     (name) => shown.current.some((topic) => topic.name === name),
   );
   const hasArchives = value?.some(({ archive }) => archive != null) === true;
-  const recordsOf = (topic: TopicInfo) => totalsOf(topic).records ?? details.get(topic.name)?.value?.records;
+  const recordsOf = (topic: TopicInfo) => details.get(topic.name)?.value?.records ?? totalsOf(topic).records;
   const bytesOf = ({ name }: TopicInfo) => details.get(name)?.value?.bytes;
-  const total = (title: string, of: typeof bytesOf, format: (value: number) => string): Column<TopicInfo> => ({
+  const total = (
+    title: string,
+    of: typeof bytesOf,
+    format: (value: number, topic: TopicInfo) => string,
+  ): Column<TopicInfo> => ({
     title,
     cell: (topic) => {
       const amount = of(topic);
-      if (amount !== undefined) return <span class="nowrap">{format(amount)}</span>;
+      if (amount !== undefined) return <span class="nowrap">{format(amount, topic)}</span>;
       return <span title={details.get(topic.name)?.problem}>{details.has(topic.name) ? 'unknown' : '…'}</span>;
     },
     sortBy: of,
@@ -74,13 +78,17 @@ function List({ client, caller }: Session): JSX.Element {
             isNumber: true,
           },
           { title: 'Replicas', cell: ({ partitions }) => partitions[0]?.replicas.length ?? 0, isNumber: true },
-          total('Records', recordsOf, count),
+          total('Records', recordsOf, describeRecords),
           total(hasArchives ? 'Local size' : 'Size', bytesOf, size),
           { title: 'Retention', cell: kept },
           {
             title: 'State',
-            cell: ({ partitions }) =>
-              partitions.every(({ leader }) => leader != null) ? 'available' : <span class="bad">✖ unavailable</span>,
+            // A long list is polled less often than the details of the rows on the screen.
+            cell: (topic) => {
+              const { value: totals = totalsOf(topic), problem } = details.get(topic.name) ?? {};
+              if (!totals.isAvailable) return <span class="bad">✖ unavailable</span>;
+              return problem === undefined ? 'available' : <span title={problem}>unknown</span>;
+            },
           },
         ]}
       />
@@ -88,10 +96,20 @@ function List({ client, caller }: Session): JSX.Element {
   );
 }
 
+/** Compaction and deleted streams leave offsets without a record, which no node counts. */
+function describeRecords(offsets: number, { compaction, streams }: TopicInfo): string {
+  return compaction != null || streams === true ? counted(offsets, 'offset') : count(offsets);
+}
+
 /** The records and bytes of one replica of each partition. A total is undefined if it would miss a partition. */
-function totalsOf(topic: TopicInfo): { readonly records: number | undefined; readonly bytes: number | undefined } {
+function totalsOf(topic: TopicInfo): {
+  readonly isAvailable: boolean;
+  readonly records: number | undefined;
+  readonly bytes: number | undefined;
+} {
   const sizes = topic.partitions.flatMap(({ storedBytes }) => storedBytes ?? []);
   return {
+    isAvailable: topic.partitions.every(({ leader }) => leader != null),
     records: hasAllOffsets(topic) ? recordsIn(topic) : undefined,
     bytes: sizes.length === topic.partitions.length ? sizes.reduce((sum, bytes) => sum + bytes, 0) : undefined,
   };

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { LogError, type TopicSpec } from '../../src/client/index.ts';
 import { hasRecords, type Page, placeAtTail, readPage } from '../../src/console/record-history.ts';
+import { offsetsIn, RangeReader, rangeOf, readPageAfter } from '../../src/console/record-range.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import { skipOffsets } from '../support/wide-gap.ts';
 
@@ -44,6 +45,40 @@ test('pages list every record once, newest first, across busy, quiet and empty p
   expect(idsIn(...pages)).toEqual(appended);
   expect(pages.map(({ records }) => records.length)).toEqual([100, 100, 100, 43]);
   expect(pages.some(({ isPartial }) => isPartial)).toBe(false);
+});
+
+test('a range is counted and read in the order of time, also across a gap, and pages turn forward again', async () => {
+  const { client, admin, topic, appended, append, readAll } = await setUp({ partitions: 3 });
+  for (let turn = 0; turn < 12; turn++) await append(turn % 2, 20, 20_000);
+  await skipOffsets(client, 't');
+  for (let turn = 0; turn < 6; turn++) await append(turn % 3, 15);
+  const { partitions } = await admin.describeTopic('t');
+  const range = await rangeOf(topic, partitions, ['earliest', 'latest'], signal);
+  expect(offsetsIn(range.spans)).toBe(appended.length);
+  const reader = new RangeReader(topic, range);
+  const read: string[] = [];
+  const more = () => reader.next(1_000, signal);
+  for (let records = await more(); records.length > 0; records = await more())
+    read.push(...records.map(({ partition, offset }) => `${partition}/${offset}`));
+  expect(read).toEqual(appended.toReversed());
+
+  const [newest, second, third] = await readAll();
+  const previous = await readPageAfter(topic, partitions, third!.older, signal);
+  const next = await readPageAfter(topic, partitions, previous.newer!, signal);
+  const last = await readPageAfter(topic, partitions, next.newer!, signal);
+  expect(idsIn(last, next, previous)).toEqual(idsIn(newest!, second!, third!));
+  expect(last.newer).toBeUndefined();
+});
+
+test('a range names a partition that it cannot read, and notices a trim', async () => {
+  const { admin, topic, append } = await setUp({ partitions: 2 });
+  await append(0, 10);
+  const [known, other] = (await admin.describeTopic('t')).partitions;
+  const range = await rangeOf(topic, [known!, { ...other!, state: 'unknown' }], ['earliest', 'latest'], signal);
+  await admin.trim('t', 4, 0);
+  const reader = new RangeReader(topic, range);
+  expect(await reader.next(100, signal)).toHaveLength(6);
+  expect([reader.isOvertaken, [...reader.failures.keys()]]).toEqual([true, [1]]);
 });
 
 test('pages reach across the gaps of restores', async () => {

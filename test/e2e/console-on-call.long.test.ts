@@ -201,7 +201,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     const page = await open('queues/mails/work', PHONE);
     await page.getByLabel('Job ID, name or key').fill('key-1');
     await page.keyboard.press('Enter');
-    await page.getByText('Found 1 job with the key “key-1”.').waitFor();
+    await page.getByText('Found 1 job with the name or key “key-1”.').waitFor();
     await page.getByRole('link', { name: id! }).click();
     await page.getByText(/at .*console-on-call.*Caused by: RangeError: port out of range/s).waitFor();
     await page.getByRole('region', { name: 'Value' }).getByText('"n": 1').waitFor();
@@ -297,8 +297,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
       return { file: name };
     });
     onTestFinished(() => worker.drain());
-    await page.getByLabel('Job ID, name or key').fill(name);
-    await page.keyboard.press('Enter');
+    await page.evaluate(`location.hash = ${JSON.stringify(`/queues/exports/work?name=${encodeURIComponent(name)}`)}`);
     await page.getByRole('heading', { name: `Job ${id}` }).waitFor();
     await page.locator('progress[value="0.25"]').waitFor();
     await exports.queue('work').answer({ name }, 'release', true);
@@ -323,7 +322,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await page.getByText('Found 2 jobs').waitFor();
     await page.getByLabel('Job ID, name or key').fill('nobody');
     await page.keyboard.press('Enter');
-    await page.getByText('Found 0 jobs with the key “nobody”.').waitFor();
+    await page.getByText('Found 0 jobs with the name or key “nobody”.').waitFor();
   });
 
   test('lists finished jobs, and says how each has ended', async () => {

@@ -372,11 +372,10 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await expectUsable(page);
     await page.evaluate(`location.hash = '/topics/double'`);
     await page.getByText(/There is no leader for partitions? \d/).waitFor();
-    // A search names the partitions that it cannot read, and can be stopped.
+    // A search names the partitions that it cannot read.
     await page.evaluate(`location.hash = '/topics/single/records?partition=all&from=earliest'`);
-    await page.getByText(new RegExp(`Waiting for partitions? ${lost.join(', ')}\\.`)).waitFor();
-    await page.getByRole('button', { name: 'Stop' }).click();
-    await page.getByText('Stopped after 1 of about 1 record').waitFor();
+    await page.getByText('Searched 1 record,').waitFor();
+    await page.getByText(new RegExp(`The list lacks records of partitions? ${lost.join(', ')}\\.`)).waitFor();
     await page.evaluate(`location.hash = '/'`);
     await overview.expectSafe();
     await cluster.stopNode('n1');
