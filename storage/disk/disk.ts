@@ -21,8 +21,8 @@ export type OpenMode =
   /** The file must not exist. Its directory entry is durable after syncDirectory. */
   | 'create';
 
-/** The thread that makes the system calls of a read or write. 'main' blocks the process until they return. */
-export type DiskThread = 'pool' | 'main';
+/** The thread that makes the system calls of a write. With 'main', the process is blocked until they return. */
+export type WriteThread = 'pool' | 'main';
 
 export interface Disk {
   /**
@@ -73,8 +73,8 @@ export interface DiskLock {
 export interface File {
   bytes(): Promise<number>;
   /** Fills `into` from `position` on. Resolves with the number of bytes read, which is smaller only at the end of the
-   *  file. The thread, by default the pool, only affects speed. */
-  read(position: number, into: Uint8Array, thread?: DiskThread): Promise<number>;
+   *  file. */
+  read(position: number, into: Uint8Array): Promise<number>;
   /** Writes all chunks back to back, or fails. They must not change until it resolves. Not durable before
    *  flush(). */
   write(position: number, chunks: readonly Uint8Array[]): Promise<void>;
@@ -83,7 +83,7 @@ export interface File {
    * be durable. At most CHUNKS_MAX chunks, so that it is one system call and one flush. The thread, by default
    * the pool, only affects speed.
    */
-  writeDurable(position: number, chunks: readonly Uint8Array[], thread?: DiskThread): Promise<void>;
+  writeDurable(position: number, chunks: readonly Uint8Array[], thread?: WriteThread): Promise<void>;
   /** Truncates the file, or extends it with zeros. Not durable before flush(). */
   setBytes(bytes: number): Promise<void>;
   /** Makes everything written so far durable, including the size. */

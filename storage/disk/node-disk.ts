@@ -14,13 +14,13 @@ import {
   type DirectoryItem,
   type Disk,
   type DiskLock,
-  type DiskThread,
   type File,
   type FileOwner,
   type OpenMode,
   PAGE_BYTES,
   parentPath,
   totalBytes,
+  type WriteThread,
 } from './disk.ts';
 import { diskError, InUseError, isOutOfHandles, StorageError } from './errors.ts';
 import { acquireLock, lockHolder } from './lock.ts';
@@ -64,7 +64,7 @@ interface WriteCalls {
   fdatasync(fd: number, path: string): Promise<void>;
 }
 
-const WRITE_CALLS: Readonly<Record<DiskThread, WriteCalls>> = {
+const WRITE_CALLS: Readonly<Record<WriteThread, WriteCalls>> = {
   pool: {
     writev: (fd, path, chunks, position) => call('write', path, (done) => fs.writev(fd, chunks, position, done)),
     fdatasync: (fd, path) => call('fdatasync', path, (done) => fs.fdatasync(fd, (error) => done(error, undefined))),
@@ -128,34 +128,23 @@ class NodeFile implements File {
     return stat.size;
   }
 
-  async read(position: number, into: Uint8Array, thread: DiskThread = 'pool'): Promise<number> {
+  async read(position: number, into: Uint8Array): Promise<number> {
     let filled = 0;
     while (filled < into.length) {
-      const count =
-        thread === 'main'
-          ? this.#readNow(position + filled, into, filled)
-          : await call<number>('read', this.#path, (done) =>
-              fs.read(this.#fd, into, filled, into.length - filled, position + filled, done),
-            );
+      const count = await call<number>('read', this.#path, (done) =>
+        fs.read(this.#fd, into, filled, into.length - filled, position + filled, done),
+      );
       if (count === 0) break;
       filled += count;
     }
     return filled;
   }
 
-  #readNow(position: number, into: Uint8Array, at: number): number {
-    try {
-      return fs.readSync(this.#fd, into, at, into.length - at, position);
-    } catch (error) {
-      throw diskError(error, 'read', this.#path);
-    }
-  }
-
   write(position: number, chunks: readonly Uint8Array[]): Promise<void> {
     return writeAll(WRITE_CALLS.pool, this.#fd, this.#path, position, chunks);
   }
 
-  async writeDurable(position: number, chunks: readonly Uint8Array[], thread: DiskThread = 'pool'): Promise<void> {
+  async writeDurable(position: number, chunks: readonly Uint8Array[], thread: WriteThread = 'pool'): Promise<void> {
     if (chunks.length > CHUNKS_MAX) assert.fail(`${chunks.length} chunks in one flush`);
     const calls = WRITE_CALLS[thread];
     await writeAll(calls, this.#fd, this.#path, position, chunks);

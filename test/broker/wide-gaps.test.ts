@@ -2,7 +2,9 @@
 // @module-tag slow
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { type Client, utf8 } from '../../src/client/index.ts';
+import { TailCache } from '../../src/partition/state/tail-cache.ts';
 import { IndexFiles } from '../../src/partition/streams/index-files.ts';
+import { StreamPages } from '../../src/partition/streams/stream-pages.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { listOf } from '../support/copies.ts';
 import { skipOffsets } from '../support/wide-gap.ts';
@@ -33,6 +35,24 @@ test('a stream that continues after a gap does not get its deleted records back'
   await skipOffsets(client, 'chats');
   await append('chats', 'after');
   expect(await valuesOfAnn('chats')).toEqual(['before', 'after']);
+});
+
+test('a stream is gathered from disk and cached across a gap', async () => {
+  await client.admin.createTopic({ name: 'carts', streams: true, partitions: 1 });
+  const values: string[] = [];
+  const store = vi.spyOn(StreamPages.prototype, 'set');
+  const inTailCache = vi.spyOn(TailCache.prototype, 'indexOfOffset').mockReturnValue(undefined);
+  onTestFinished(() => store.mockRestore());
+  onTestFinished(() => inTailCache.mockRestore());
+  for (const when of ['before', 'between', 'after']) {
+    for (const value of [`${when} 1`, `${when} 2`]) {
+      await append('carts', value);
+      values.push(value);
+    }
+    await skipOffsets(client, 'carts');
+    expect([await valuesOfAnn('carts'), await valuesOfAnn('carts')]).toEqual([values, values]);
+  }
+  expect(store.mock.calls.map(([, , page]) => page.appendTimes.length)).toEqual([2, 4, 6]);
 });
 
 test('a topic gets its streams although it skips a gap while its index is built', async () => {

@@ -1,7 +1,7 @@
-/** Which flushes and reads run on the main thread. */
+/** Which flushes run on the main thread. */
 import { setImmediate as microtasksDone } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { DataDirectory, type DiskThread, type File, FlushGuard, type OpenMode } from '../../storage/index.ts';
+import { DataDirectory, type File, FlushGuard, type OpenMode, type WriteThread } from '../../storage/index.ts';
 import { ModelDisk } from '../support/model-disk.ts';
 import { bytesOf, CLUSTER_ID, DATA_PATH, ManualTimers, nextEntries } from '../support/storage-fixture.ts';
 import { WrappedDisk, WrappedFile } from '../support/wrapped-disk.ts';
@@ -32,9 +32,9 @@ class Guarded {
   }
 
   /** Runs `count` flushes of `ms` each, and returns their threads. */
-  async flush(ms: number, count = 1, frame: { entries?: number; bytes?: number } = {}): Promise<DiskThread[]> {
-    const threads: DiskThread[] = [];
-    const write = async (thread: DiskThread): Promise<void> => {
+  async flush(ms: number, count = 1, frame: { entries?: number; bytes?: number } = {}): Promise<WriteThread[]> {
+    const threads: WriteThread[] = [];
+    const write = async (thread: WriteThread): Promise<void> => {
       threads.push(thread);
       this.nowMs += ms;
     };
@@ -46,29 +46,9 @@ class Guarded {
     return threads;
   }
 
-  /** Reads once for each duration, each in a tick of its own, and returns their threads. */
-  async reads(durationsMs: readonly number[]): Promise<DiskThread[]> {
-    const threads: DiskThread[] = [];
-    for (const ms of durationsMs) {
-      await this.read(ms, threads);
-      for (const fn of this.soon.splice(0)) fn();
-    }
-    return threads;
-  }
-
-  /** Starts a read that takes `ms`, and adds its thread to the list when it begins. */
-  read(ms: number, threads: DiskThread[]): Promise<number> {
-    const read = async (_position: number, into: Uint8Array, thread: DiskThread = 'pool'): Promise<number> => {
-      threads.push(thread);
-      this.nowMs += ms;
-      return into.length;
-    };
-    return this.guard.read({ read }, 0, new Uint8Array(1));
-  }
-
   /** Runs one block of the journal for each duration, and returns their threads. */
-  async blocks(durationsMs: readonly number[], { bytes = 300, isAlone = true } = {}): Promise<DiskThread[]> {
-    const threads: DiskThread[] = [];
+  async blocks(durationsMs: readonly number[], { bytes = 300, isAlone = true } = {}): Promise<WriteThread[]> {
+    const threads: WriteThread[] = [];
     for (const ms of durationsMs) {
       await this.guard.runBlock(bytes, isAlone, async (thread) => {
         threads.push(thread);
@@ -108,12 +88,12 @@ describe('the flush guard', () => {
 
   test('lets only one frame use the end of the tick that followed its announcement', async () => {
     const guarded = await onFastDisk();
-    const threads: DiskThread[] = [];
+    const threads: WriteThread[] = [];
     const frame = {
       entries: 1,
       bytes: 300,
       isAlone: () => true,
-      write: async (on: DiskThread) => void threads.push(on),
+      write: async (on: WriteThread) => void threads.push(on),
     };
     guarded.guard.announce();
     await guarded.endTick();
@@ -204,59 +184,12 @@ describe('a block of the journal', () => {
   });
 });
 
-describe('the reads of a stream', () => {
-  const CACHED_MS = 0.01;
-  const times = (count: number, ms: number): number[] => Array<number>(count).fill(ms);
-
-  test('run inline once the pool has read fast, unless inline calls are turned off', async () => {
-    expect(await new Guarded().reads([5, FAST_MS, CACHED_MS])).toEqual(['pool', 'pool', 'main']);
-    expect(await new Guarded(false).reads(times(10, CACHED_MS))).not.toContain('main');
-  });
-
-  test.each([3, 50, 5_000])('never block the main thread on a disk that takes %d ms', async (ms) => {
-    expect(await new Guarded().reads(times(200, ms))).not.toContain('main');
-  });
-
-  test.each([0.5, 8, 60])('block it for about 1 %% of the time if every other one takes %d ms', async (ms) => {
-    const guarded = new Guarded();
-    const durations = Array.from({ length: 20_000 }, (_, at) => (at % 2 === 0 ? CACHED_MS : ms));
-    const threads = await guarded.reads(durations);
-    const blockedMs = durations.filter((each, at) => each === ms && threads[at] === 'main').length * ms;
-    expect(blockedMs).toBeGreaterThan(0);
-    expect(blockedMs).toBeLessThanOrEqual(guarded.nowMs / 100 + 20 + ms);
-  });
-
-  test('let the event loop run after 4 ms, however many readers there are', async () => {
-    const guarded = new Guarded();
-    await guarded.reads([FAST_MS]);
-    const threads: DiskThread[] = [];
-    const reading = Promise.all(times(100, 1 / 16).map((ms) => guarded.read(ms, threads)));
-    await microtasksDone();
-    expect(threads).toHaveLength(64);
-    await guarded.endTick();
-    await reading;
-    expect(threads).toEqual(Array(100).fill('main'));
-  });
-
-  test('leave reads and flushes to the pool for five minutes after a stall', async () => {
-    const guarded = await onFastDisk();
-    expect([await guarded.reads([FAST_MS, 150]), guarded.stalls]).toEqual([['pool', 'main'], [150]]);
-    guarded.nowMs += 299_000;
-    expect([await guarded.reads(times(2, CACHED_MS)), await guarded.flush(FAST_MS)]).toEqual([
-      ['pool', 'pool'],
-      ['pool'],
-    ]);
-    guarded.nowMs += 1_000;
-    expect(await guarded.reads([CACHED_MS])).toEqual(['main']);
-  });
-});
-
 describe('logs on a fast disk', () => {
   async function openLogs(count: number) {
     const guarded = await onFastDisk();
     const events: string[] = [];
     class RecordedFile extends WrappedFile {
-      override writeDurable(position: number, chunks: readonly Uint8Array[], thread?: DiskThread): Promise<void> {
+      override writeDurable(position: number, chunks: readonly Uint8Array[], thread?: WriteThread): Promise<void> {
         if (thread !== undefined) events.push(thread);
         return super.writeDurable(position, chunks, thread);
       }

@@ -1,7 +1,7 @@
 /** Log.gather() returns only intact entries of the log as it is now, and leaves all others to readFrom(). */
 import { setImmediate as idle } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { DataDirectory, type DiskThread, type File, FlushGuard, type Log, type OpenMode } from '../../storage/index.ts';
+import { DataDirectory, type File, type Log, type OpenMode } from '../../storage/index.ts';
 import { ModelDisk } from '../support/model-disk.ts';
 import {
   bytesOf,
@@ -19,14 +19,13 @@ const ENTRIES = 1_500;
 const SMALL: EntrySpec = { records: 2, payloadBytes: 200 };
 const WANTED = Array.from({ length: (2 * ENTRIES) / 15 }, (_, at) => 15 * at);
 
-/** A log of three segments, whose reads are recorded and can be held. */
+/** A log of three segments, whose reads are counted and can be held. */
 async function openStore(specOf: (at: number) => EntrySpec = () => SMALL) {
   const model = new ModelDisk();
-  const reads = { threads: [] as DiskThread[], held: undefined as Promise<void> | undefined, nowMs: 0, takeMs: 0 };
+  const reads = { count: 0, held: undefined as Promise<void> | undefined };
   class RecordedFile extends WrappedFile {
-    override async read(position: number, into: Uint8Array, thread: DiskThread = 'pool'): Promise<number> {
-      reads.threads.push(thread);
-      reads.nowMs += reads.takeMs;
+    override async read(position: number, into: Uint8Array): Promise<number> {
+      reads.count += 1;
       const count = await super.read(position, into);
       await reads.held;
       return count;
@@ -37,17 +36,9 @@ async function openStore(specOf: (at: number) => EntrySpec = () => SMALL) {
       return new RecordedFile(await super.open(path, mode));
     }
   }
-  const flushGuard = new FlushGuard({
-    clock: { monotonicMs: () => reads.nowMs },
-    timers: { soon: (fn) => void setImmediate(fn) },
-    allowsInline: true,
-    onInline: () => undefined,
-    onStall: () => expect.unreachable('no call stalls'),
-  });
   const directory = await DataDirectory.open(new RecordedDisk(model), DATA_PATH, {
     nodeId: 'n1',
     randomBytes: (bytes) => bytesOf('disk', bytes),
-    flushGuard,
     onFatal: (error) => expect.unreachable(error.message),
   });
   const options = { timers: new ManualTimers(), clusterId: CLUSTER_ID, onFlushed: () => undefined };
@@ -55,7 +46,7 @@ async function openStore(specOf: (at: number) => EntrySpec = () => SMALL) {
   for (let first = 0; first < ENTRIES; first += 50) {
     await append(log, ...Array.from({ length: 50 }, (_, at) => specOf(first + at)));
   }
-  reads.threads = [];
+  reads.count = 0;
   return { model, log, reads };
 }
 
@@ -70,12 +61,11 @@ async function readEach(log: Log, offsets: readonly number[]): Promise<string[]>
 
 describe('gathering', () => {
   test.each(['plain', 'packed'])('returns the entries of %s segments, also through waypoints', async (form) => {
-    const { log, reads } = await openStore(() => ({ ...SMALL, seed: 'compressible' }));
+    const { log } = await openStore(() => ({ ...SMALL, seed: 'compressible' }));
     expect(log.segments().length).toBeGreaterThan(2);
     log.setCommitHint(log.lastIndex);
     if (form === 'packed') expect(await log.pack(1, async () => undefined)).toBeDefined();
     const first = describeEntries(await log.gather(WANTED));
-    expect(reads.threads).toContain('main');
     const expected = await readEach(log, WANTED);
     expect([first, describeEntries(await log.gather(WANTED))]).toEqual([expected, expected]);
     for (const [at, offset] of WANTED.entries()) {
@@ -122,10 +112,20 @@ describe('gathering', () => {
     expect(await gathering).toEqual([]);
   });
 
-  test('stays off the main thread on a slow disk, and holds up no append while a read hangs', async () => {
+  test('lets the read of a follower pass, however many readers there are', async () => {
     const { log, reads } = await openStore();
-    reads.takeMs = 30;
-    expect(await log.gather(WANTED)).toHaveLength(WANTED.length);
+    await log.gather(WANTED);
+    reads.count = 0;
+    const readers = 200;
+    const gathering = Promise.all(Array.from({ length: readers }, () => log.gather(WANTED.slice(0, 80))));
+    await log.read(1, 1);
+    // The follower takes two turns, and each reader gets one read before each of them.
+    expect(reads.count).toBeLessThan(2.5 * readers);
+    await gathering;
+  });
+
+  test('holds up no append while a read hangs', async () => {
+    const { log, reads } = await openStore();
     const { promise, resolve } = Promise.withResolvers<void>();
     reads.held = promise;
     const gathering = log.gather(WANTED);
@@ -134,6 +134,5 @@ describe('gathering', () => {
     expect(log.flushed.index).toBe(ENTRIES + 1);
     resolve();
     expect(await gathering).toHaveLength(WANTED.length);
-    expect(reads.threads).not.toContain('main');
   });
 });

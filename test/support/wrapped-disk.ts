@@ -1,5 +1,5 @@
 /** A disk that forwards all calls to another one. Tests override single methods. */
-import type { DirectoryItem, Disk, DiskLock, DiskThread, File, OpenMode } from '../../storage/index.ts';
+import type { DirectoryItem, Disk, DiskLock, File, OpenMode, WriteThread } from '../../storage/index.ts';
 
 export class WrappedDisk implements Disk {
   readonly below: Disk;
@@ -64,15 +64,15 @@ export class WrappedFile implements File {
     return this.below.bytes();
   }
 
-  read(position: number, into: Uint8Array, thread?: DiskThread): Promise<number> {
-    return this.below.read(position, into, thread);
+  read(position: number, into: Uint8Array): Promise<number> {
+    return this.below.read(position, into);
   }
 
   write(position: number, chunks: readonly Uint8Array[]): Promise<void> {
     return this.below.write(position, chunks);
   }
 
-  writeDurable(position: number, chunks: readonly Uint8Array[], thread?: DiskThread): Promise<void> {
+  writeDurable(position: number, chunks: readonly Uint8Array[], thread?: WriteThread): Promise<void> {
     return this.below.writeDurable(position, chunks, thread);
   }
 

@@ -1,6 +1,6 @@
 /** Reads of streams whose records are scattered over the log: what they cost, and what the cache must never serve. */
-import { describe, expect, test } from 'vitest';
-import { KeyMap } from '../../../src/partition/index.ts';
+import { assert, describe, expect, test } from 'vitest';
+import { KeyMap, type ReadOutcome } from '../../../src/partition/index.ts';
 import { CacheBudget, TailCache } from '../../../src/partition/state/tail-cache.ts';
 import { PageBuilder } from '../../../src/partition/streams/page-builder.ts';
 import { pageKey, StreamPages } from '../../../src/partition/streams/stream-pages.ts';
@@ -32,10 +32,18 @@ function marker(key: string, what: string, before?: number): NewRecord {
   return { ...event(key, ''), headers: [{ key: MARKER_HEADER, value: Buffer.from(what) }, ...first] };
 }
 
+function valuesOf(outcome: ReadOutcome | undefined): string[] | string | undefined {
+  if (outcome?.kind !== 'batches') return outcome?.kind;
+  const records = outcome.batches.flatMap((batch) => decodeRecords(batch));
+  return records.map((record) => markerOf(record) ?? Buffer.from(record.value).toString());
+}
+
 /** A replica whose reads of segments are counted. */
 class Store {
   reads = 0;
   replica!: Replica;
+  /** The next read waits for this promise. */
+  held: Promise<void> | undefined;
   /** The last committed entry. */
   #last: LogEntry | undefined;
   #term = 1;
@@ -43,9 +51,13 @@ class Store {
   static async open(cacheBytesMax = CACHE_BYTES): Promise<Store> {
     const store = new Store();
     class CountedFile extends WrappedFile {
-      override read(position: number, into: Uint8Array): Promise<number> {
+      override async read(position: number, into: Uint8Array): Promise<number> {
+        const { held } = store;
         store.reads += 1;
-        return super.read(position, into);
+        store.held = undefined;
+        const count = await super.read(position, into);
+        await held;
+        return count;
       }
     }
     class CountedDisk extends WrappedDisk {
@@ -86,15 +98,20 @@ class Store {
     });
   }
 
+  async erase(): Promise<void> {
+    const policy = { eraseMs: 0, tombstoneRetentionMs: 0 };
+    const run = { policy, nowMs: 1e6, map: new KeyMap(24 * 1024), pace: async () => undefined };
+    expect(await this.replica.wait(this.replica.partition.cleaner.run(run))).toMatchObject({ kind: 'done' });
+  }
+
+  read(name: string, offset = 0, bytesMax = MIB) {
+    return this.replica.partition.reads.readStream(Buffer.from(name), offset, bytesMax);
+  }
+
   /** Reads one page. */
   async page(name: string, offset = 0, bytesMax = MIB) {
-    const outcome = await this.replica.wait(
-      this.replica.partition.reads.readStream(Buffer.from(name), offset, bytesMax),
-    );
-    if (outcome?.kind !== 'batches') return { values: outcome?.kind, nextOffset: offset };
-    const records = outcome.batches.flatMap((batch) => decodeRecords(batch));
-    const values = records.map((record) => markerOf(record) ?? Buffer.from(record.value).toString());
-    return { values, nextOffset: outcome.nextOffset };
+    const outcome = await this.replica.wait(this.read(name, offset, bytesMax));
+    return { values: valuesOf(outcome), nextOffset: outcome?.kind === 'batches' ? outcome.nextOffset : offset };
   }
 
   async values(name: string, offset = 0): Promise<unknown> {
@@ -143,6 +160,31 @@ describe('a stream outside the tail cache', () => {
     const shared = [event('b', 'x'), event('a', '3'), event('a', '4')];
     await store.append(event('a', '1'), event('a', large), shared, event('a', '5'), filler());
     for (let turn = 0; turn < 2; turn++) expect(await store.values('a')).toEqual(['1', large, '3', '4', '5']);
+  });
+
+  test('has a page that keeps no other memory alive', async () => {
+    await using store = await Store.open();
+    await store.append(event('a', '1'), event('b', 'x'), event('a', '2'), filler());
+    const outcome = await store.replica.wait(store.read('a'));
+    assert(outcome?.kind === 'batches');
+    const bytes = Buffer.concat(outcome.batches).length;
+    expect(outcome.batches.map(({ buffer }) => buffer.byteLength)).toEqual([bytes, bytes]);
+  });
+
+  test.each([
+    { ending: marker('a', 'delete'), expected: ['delete'] },
+    { ending: marker('a', 'trim', 7), expected: 'trimmed' },
+  ])('has no page with a hole if records are erased during the read: $expected', async ({ ending, expected }) => {
+    await using store = await withCachedPage();
+    await store.append(event('a', '4'), event('a', '5'), filler());
+    const { promise, resolve } = Promise.withResolvers<void>();
+    store.held = promise;
+    const reading = store.read('a');
+    await store.replica.settle(10);
+    await store.append(ending);
+    await store.erase();
+    resolve();
+    expect(valuesOf(await store.replica.wait(reading))).toEqual(expected);
   });
 });
 
@@ -194,9 +236,7 @@ describe('a cached page', () => {
   test('is dropped when records are erased', async () => {
     await using store = await withCachedPage();
     await store.append(marker('b', 'delete'));
-    const policy = { eraseMs: 0, tombstoneRetentionMs: 0 };
-    const run = { policy, nowMs: 1e6, map: new KeyMap(24 * 1024), pace: async () => undefined };
-    expect(await store.replica.wait(store.replica.partition.cleaner.run(run))).toMatchObject({ kind: 'done' });
+    await store.erase();
     store.reads = 0;
     expect([await store.values('a'), await store.values('b')]).toEqual([['1', '2', '3'], ['delete']]);
     expect(store.reads).toBeGreaterThan(0);

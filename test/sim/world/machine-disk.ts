@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import { basename, dirname } from 'node:path/posix';
-import { type DiskThread, type File, type OpenMode, StorageError } from '../../../storage/index.ts';
+import { type File, type OpenMode, StorageError, type WriteThread } from '../../../storage/index.ts';
 import { decodeManifest, MANIFEST_NAME } from '../../../storage/log/manifest.ts';
 import { segmentIdOf } from '../../../storage/log/stored-segment.ts';
 import type { ModelDisk } from '../../support/model-disk.ts';
@@ -76,7 +76,7 @@ export class MachineDisk extends WrappedDisk {
     path: string,
     position: number,
     chunks: readonly Uint8Array[],
-    thread?: DiskThread,
+    thread?: WriteThread,
   ): Promise<void> {
     const result = this.#faults.resultOf('write', path);
     if (result === 'torn' || result === 'EIO' || result === 'lie') await file.write(position, chunks);
@@ -126,7 +126,7 @@ class MachineFile extends WrappedFile {
     return this.#disk.read(this.below, position, into);
   }
 
-  override writeDurable(position: number, chunks: readonly Uint8Array[], thread?: DiskThread): Promise<void> {
+  override writeDurable(position: number, chunks: readonly Uint8Array[], thread?: WriteThread): Promise<void> {
     return this.#disk.writeDurable(this.below, this.#path, position, chunks, thread);
   }
 
