@@ -3,7 +3,6 @@
  * The `jobId` of a completed job outlasts its data, until the application removes the job.
  */
 import { type Admin, type Client, type Stream, utf8 } from '../client/index.ts';
-import { keepStreamOf } from '../protocol/index.ts';
 import { unless } from './errors.ts';
 import { DURATION_MS_MAX, durationOf } from './numbers.ts';
 import { DAY_MS, HOUR_MS, monotonicMs } from './timing.ts';
@@ -27,7 +26,7 @@ export class Expiry {
   constructor(client: Client, topic: string) {
     this.#admin = client.admin;
     this.#topic = topic;
-    this.#keepStream = client.topic(`${topic}.steps`, utf8).stream(keepStreamOf(topic));
+    this.#keepStream = client.topic(`${topic}.steps`, utf8).stream(`${topic}/keep-completed`);
   }
 
   /** Has the nodes keep completed jobs until they are removed. Repeated hourly, because 0.11.0 expires the stream. */
