@@ -171,3 +171,13 @@ test('the pause of a restore ends at its promotion, though the append times of t
   us.apply({ kind: 'start-timeline', topicId, number: 77, firstOffsets: [0], atMs: 3 });
   expect(us.history.at(-1)!.paused).toEqual({ fromMs: 1, untilMs: 3 });
 });
+
+test('a snapshot keeps the stored form of the times that a copy has lost', () => {
+  const us = copy();
+  expect(us.apply({ kind: 'lose-times', topicId: us.topic.id, fromMs: 2, untilMs: 4 })).toBe('done');
+  const bytes = encodeMachine(us.catalog);
+  expect(Buffer.from(bytes).toString()).toContain('"number":9,"firstOffsets":[],"untimed":{"fromMs":2,"untilMs":4}}');
+  const restored = new Catalog();
+  restoreMachine(restored, bytes);
+  expect(restored.topic('t')!.timelines).toEqual(us.history);
+});
