@@ -3,7 +3,6 @@
 import type { JSX } from 'preact';
 import { Access } from './access.tsx';
 import { closeDialog, DialogHost, openDialog } from './dialog.tsx';
-import { zone } from './format.ts';
 import { Groups } from './groups.tsx';
 import { Jump } from './jump.tsx';
 import { keysNow, useKeys } from './keys.ts';
@@ -86,7 +85,7 @@ function Frame({ client, caller, confinement }: Session & Connected): JSX.Elemen
             {one.title}
           </a>
         ))}
-        <span class="quiet">Times are in UTC{zone()}</span>
+        <span class="quiet">Times are in {Intl.DateTimeFormat().resolvedOptions().timeZone}</span>
       </nav>
       <main tabIndex={-1} class={outage.value === undefined ? '' : 'stale'}>
         <div class="top">

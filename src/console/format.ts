@@ -84,14 +84,6 @@ export function time(ms: number): string {
   return `${two(at.getHours())}:${two(at.getMinutes())}:${two(at.getSeconds())}.${two(at.getMilliseconds(), 3)}`;
 }
 
-/** The browser's offset from UTC, such as `+1:00`. It is empty in UTC. */
-export function zone(): string {
-  const minutes = -new Date().getTimezoneOffset();
-  return minutes === 0
-    ? ''
-    : `${minutes < 0 ? '−' : '+'}${Math.floor(Math.abs(minutes) / 60)}:${two(Math.abs(minutes) % 60)}`;
-}
-
 export function dateTime(ms: number): string {
   const at = new Date(ms);
   return `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())} ${time(ms).slice(0, 8)}`;

@@ -9,6 +9,7 @@ import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, json, type Rights } from '../../src/client/index.ts';
 import { type SigningKey, tokenMinter } from '../../src/client/tokens/index.ts';
+import { TestCluster } from '../processes/support/test-cluster.ts';
 import { type TestCertificates, testCertificates } from '../support/certificates.ts';
 import { eventually } from '../support/eventually.ts';
 import { findChromium, launchChromium, trustIn } from './support/chromium.ts';
@@ -88,6 +89,16 @@ describe.skipIf(executablePath === undefined)('the console', { timeout: 4 * STEP
 
     await Promise.all(cluster.ids.map((id) => cluster.startNode(id)));
     await page.getByRole('heading', { name: 'n1 member' }).waitFor();
+    await expectSafe();
+  });
+
+  test('outlives a node whose process is killed', async () => {
+    await using processes = await TestCluster.create();
+    const { page, expectSafe } = await openConsole(browser, `http://${processes.node('n1').address}/console/`);
+    await page.getByText('All 3 nodes are up').waitFor();
+    await processes.node('n1').kill();
+    await page.getByText('Node n1, which served this page, is down.').waitFor();
+    await page.getByText('2 of 3 nodes are up').waitFor();
     await expectSafe();
   });
 
