@@ -20,7 +20,7 @@ test('measured sizes and times are rounded to a unit that fits', () => {
 });
 
 test('a retention is not rounded', () => {
-  expect(kept({ retention: { maxAgeMs: 60 * 3_600_000, maxBytes: 1_234_567 } })).toBe(
+  expect(kept({ retention: { maxAgeMs: 60 * 3_600_000, maxBytes: 1_234_567, maxRecords: undefined } })).toBe(
     '60h, 1234567 bytes per partition',
   );
 });
