@@ -34,7 +34,7 @@ const POLICIES = {
 const CREATE_TIME = {
   ...TEXT,
   pattern: /^CreateTime$/,
-  expected: 'CreateTime, because records keep the timestamps of their producers',
+  expected: 'CreateTime. LogAppendTime is not supported, because records keep the timestamps of their producers',
 };
 const LONG_MAX = '9223372036854775807';
 

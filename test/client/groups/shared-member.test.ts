@@ -213,7 +213,7 @@ describe('while a slow batch of one topic drains', () => {
   test('a new consumer gets its share after revokeMs', async () => {
     const slow = broker.client().topic('refunds', utf8).subscribe({ group: 'shop', revokeMs: 2_000 });
     const ran = slow.run(() => sleep(20_000));
-    await broker.client().topic('refunds', utf8).append({ value: 'slow' });
+    await broker.client().topic('refunds', utf8).append({ partition: 0, value: 'slow' });
     await sleep(2_000);
     void slow.drain();
     const { subscription } = consume(broker.client(), 'refunds');

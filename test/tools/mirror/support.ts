@@ -68,7 +68,7 @@ export class Region implements AsyncDisposable {
   async values(topic: string): Promise<readonly string[]> {
     const found: string[] = [];
     const { earliest, offset: tail } = await this.client.topic(topic).tail(0);
-    for (let offset = earliest; offset < tail; ) {
+    for (let offset = earliest; offset < tail;) {
       const page = await this.client.topic(topic, utf8).read({ partition: 0, from: { offset } });
       found.push(...page.records.map(({ value }) => value));
       offset = page.nextOffset;
@@ -96,12 +96,16 @@ export class Region implements AsyncDisposable {
     return values;
   }
 
-  promote(topics: readonly string[] = ['*'], target: Client = this.client): Promise<readonly Promoted[]> {
+  promote(
+    topics: readonly string[] = ['*'],
+    target: Client = this.client,
+    keepOffsets = false,
+  ): Promise<readonly Promoted[]> {
     const warn = (line: string): void => {
       if (line.startsWith('Another promotion')) this.hasWaited = true;
       else this.warnings.push(line);
     };
-    return promote({ env: nodePlatform, target, topics, warn });
+    return promote({ env: nodePlatform, target, topics, warn, ...(keepOffsets && { keepsOffsets: () => true }) });
   }
 
   /** @param aheadMs How much later than now the status is read. */
