@@ -95,17 +95,31 @@ export function StoredSchedules({ client, caller }: Session): JSX.Element {
         more={more}
         empty="None found. Store one with logdrive schedule store."
         columns={[
-          { title: 'Schedule', cell: ({ name }) => name },
+          {
+            title: 'Schedule',
+            cell: ({ name, failure }) => (
+              <>
+                {name}
+                {failure != null && <div class="bad">Last error: {failure}</div>}
+              </>
+            ),
+          },
           { title: 'Status', cell: ({ status }) => <State name={status} /> },
-          { title: 'Topic', cell: ({ topic }) => topic },
+          {
+            title: 'Topic and author',
+            cell: ({ topic, author }) => (
+              <>
+                {topic}
+                <div class="quiet">by {author}</div>
+              </>
+            ),
+          },
           ...TIME_COLUMNS,
           {
             title: 'Runs',
             cell: ({ runs, maxRuns }) => count(runs) + (maxRuns ? ` of ${count(maxRuns)}` : ''),
             isNumber: true,
           },
-          { title: 'Author', cell: ({ author }) => author },
-          { title: 'Last error', cell: ({ failure }) => failure ?? '–' },
           { title: 'Actions', cell: (row) => mayChange(row) && actions(row) },
         ]}
       />

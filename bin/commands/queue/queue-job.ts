@@ -11,6 +11,7 @@ import {
   type JobRecord,
   type JobStep,
   type JobWait,
+  OPTIONS_HEADER,
   stepsTopicOf,
   stringifyExact,
 } from '../../../src/protocol/index.ts';
@@ -135,7 +136,10 @@ function recordFacts(record: JobRecord): readonly (readonly [string, string | un
   return [
     ['Record', `${timeOf(timestampMs)}, ${notes.join(', ')}`],
     ['Key', key],
-    ...headers.map((header) => ['Header', `${header.key}: ${header.value}`] as const),
+    // The options of the job have lines of their own.
+    ...headers
+      .filter(({ key }) => key !== OPTIONS_HEADER)
+      .map((header) => ['Header', `${header.key}: ${header.value}`] as const),
     ['Value', value],
   ];
 }
