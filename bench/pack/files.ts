@@ -44,7 +44,7 @@ export async function packLog(dataDir: string, groupId: number): Promise<PackedL
 async function measureReads(dataDir: string, groupId: number): Promise<Reads> {
   const readAll = async (log: Log): Promise<number> => {
     const cpuMs = await cpuMsOf(async () => {
-      for (let index = log.firstIndex; index <= log.lastIndex; ) index += (await log.read(index, READ_BYTES)).length;
+      for (let index = log.firstIndex; index <= log.lastIndex;) index += (await log.read(index, READ_BYTES)).length;
     });
     return cpuMs / (log.bytes / MB);
   };

@@ -60,8 +60,7 @@ export interface CallMessage {
 }
 
 export type AnswerMessage =
-  | { readonly id: number; readonly answer: unknown }
-  | { readonly id: number; readonly error: string };
+  { readonly id: number; readonly answer: unknown } | { readonly id: number; readonly error: string };
 
 let opened: Driver | undefined;
 let openedQueue: JobQueue | undefined;

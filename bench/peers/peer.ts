@@ -130,15 +130,7 @@ export type Offer = Partial<
 
 /** Name of the driver, for the client process. */
 export type DriverName =
-  | 'logdrive'
-  | 'nats'
-  | 'etcd'
-  | 'kafkajs'
-  | 'platformatic'
-  | 'redis'
-  | 'bullmq'
-  | 'pg-boss'
-  | 'amqplib';
+  'logdrive' | 'nats' | 'etcd' | 'kafkajs' | 'platformatic' | 'redis' | 'bullmq' | 'pg-boss' | 'amqplib';
 
 export interface ClientSpec {
   /** Library and version, such as 'kafkajs 2.2.4'. */

@@ -28,7 +28,7 @@ export const urgent: Scenario = defineScenario({
     await cluster.createTopic(TOPIC);
     await client.admin.ensureQueue({ topic: TOPIC, name: 'work', ...(perKey > 0 && { perKey }) });
     const [topic, value] = [client.topic(TOPIC), new Uint8Array(100)];
-    for (let next = 0; next < backlog; ) {
+    for (let next = 0; next < backlog;) {
       const nextJob = () => ({ value, key: new TextEncoder().encode(`customer-${next++ % KEYS}`), priority });
       await topic.enqueue(Array.from({ length: Math.min(JOBS_PER_LIST_MAX, backlog - next) }, nextJob));
     }

@@ -22,11 +22,7 @@ export function parseTime(flag: string, text: string, terminal: Warnings): numbe
 }
 
 export type StartPosition =
-  | 'earliest'
-  | 'latest'
-  | { readonly offset: number }
-  | { readonly last: number }
-  | { readonly timestamp: number };
+  'earliest' | 'latest' | { readonly offset: number } | { readonly last: number } | { readonly timestamp: number };
 
 /** Where reading starts: earliest, latest, N, -N (the last N records), @time. A date needs no @. */
 export function parseStartPosition(flag: string, text: string, terminal: Warnings): StartPosition {

@@ -1,7 +1,6 @@
 /** `logdrive cluster can-stop`. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { countOf } from '../../src/base/format.ts';
-import { groupBy } from '../../src/base/group-by.ts';
 import { describePartition, describeStopCheck } from '../../src/base/replica-text.ts';
 import { type Client, LogError, type StopCheck } from '../../src/client/index.ts';
 import { CLIENT_FLAGS, type Command, type Invocation } from '../cli/command.ts';
@@ -42,7 +41,7 @@ async function awaitedCheck({ terminal }: Invocation, { admin }: Client, nodes: 
       const check = await admin.canStop(nodes);
       const [first] = check.atRisk;
       if (first === undefined || first.isLasting) return check;
-      for (const [reason, [one, ...others]] of groupBy(check.atRisk, ({ reason }) => reason)) {
+      for (const [reason, [one, ...others]] of Map.groupBy(check.atRisk, ({ reason }) => reason)) {
         const more = others.length === 0 ? '' : ` and ${countOf(others.length, 'other partition')}`;
         showWait(reason, `${describePartition(one!)}${more}: `);
       }

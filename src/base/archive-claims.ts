@@ -8,7 +8,6 @@
  * recent run on one data directory. So it covers the earlier claims of that directory, and no claim that another copy
  * of the directory has made since the copying.
  */
-import { groupBy } from './group-by.ts';
 import { type Store, type StoredObject, StoreError } from './store.ts';
 
 const PREFIX = 'claim-';
@@ -57,7 +56,7 @@ export async function claimsIn(store: Store): Promise<readonly Claim[]> {
  */
 export async function contestedNodes(store: Store, claims: readonly Claim[]): Promise<readonly string[]> {
   const nodes: string[] = [];
-  for (const ofDisk of groupBy(claims, ({ disk }) => disk).values()) {
+  for (const ofDisk of Map.groupBy(claims, ({ disk }) => disk).values()) {
     if (!(await areRelated(store, ofDisk))) nodes.push(ofDisk[0]!.node);
   }
   return nodes;
@@ -65,7 +64,7 @@ export async function contestedNodes(store: Store, claims: readonly Claim[]): Pr
 
 async function areRelated(store: Store, claims: readonly Claim[]): Promise<boolean> {
   // A lock keeps many claims of a run. Only the last of them can cover the others.
-  const runs = groupBy(claims, ({ run }) => run);
+  const runs = Map.groupBy(claims, ({ run }) => run);
   if (runs.size <= 1) return true;
   for (const ofRun of runs.values()) {
     const claim = ofRun.reduce((last, each) => (each.count > last.count ? each : last));

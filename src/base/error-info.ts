@@ -34,7 +34,7 @@ export function captureError(thrown: unknown, bytesMax: number = ERROR_BYTES_MAX
   if (lengthBoundOf(whole) <= bytesMax) return whole;
   // Serializing is slow, so it waits until an estimate fits. A miss corrects the estimate for escapes and UTF-8.
   let bytesPerChar = 1;
-  for (let chars = bytesMax; ; ) {
+  for (let chars = bytesMax; ;) {
     const length = lengthOf(whole, chars);
     if (length * bytesPerChar <= bytesMax) {
       const info = shortened(whole, chars);

@@ -105,10 +105,10 @@ function kindOf(kind: string, value: unknown): string | symbol {
 }
 
 function* batchesOf(rows: readonly string[]): Generator<string[]> {
-  for (let at = 0; at < rows.length; ) {
+  for (let at = 0; at < rows.length;) {
     const first = at;
     const end = Math.min(rows.length, at + BATCH_ROWS_MAX);
-    for (let chars = 0; at < end && chars < BATCH_CHARS_MAX; ) chars += rows[at++]!.length;
+    for (let chars = 0; at < end && chars < BATCH_CHARS_MAX;) chars += rows[at++]!.length;
     yield rows.slice(first, at);
   }
 }

@@ -4,7 +4,6 @@
  * waits behind the entries, whereas a status travels with the heartbeats.
  */
 import { Background } from '../base/background.ts';
-import { groupBy } from '../base/group-by.ts';
 import { mapBounded } from '../base/map-bounded.ts';
 import { FAR_BEHIND_MS, OUT_OF_SYNC_MS } from '../base/replica-limits.ts';
 import type { CallTypes } from '../cluster/index.ts';
@@ -88,7 +87,7 @@ export class LaggingFollowers {
 function reportOf(lags: readonly GroupLag[], tailOf: (groupId: number) => number): Report {
   const farBehind = lags.filter(({ lagMs }) => lagMs >= FAR_BEHIND_MS);
   return Array.from(
-    groupBy(farBehind, ({ node }) => node),
+    Map.groupBy(farBehind, ({ node }) => node),
     ([node, rows]) => ({
       node,
       behind: rows.map(({ groupId }) => groupId),

@@ -87,7 +87,7 @@ async function someEntry(
   matches: (entry: LogEntry) => boolean,
 ): Promise<boolean> {
   const { lastIndex } = group.at(-1)!;
-  for (let next = group[0]!.firstIndex; next <= lastIndex; ) {
+  for (let next = group[0]!.firstIndex; next <= lastIndex;) {
     const entries = await log.read(next, READ_BYTES);
     let bytes = 0;
     for (const entry of entries) {

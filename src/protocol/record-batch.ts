@@ -159,7 +159,7 @@ export function patchBatch(bytes: Uint8Array, baseOffset: number, leaderEpoch: n
  */
 export function splitBatches(bytes: Uint8Array): Uint8Array[] {
   const batches: Uint8Array[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + readBatchBytes(bytes, at);
     if (end > bytes.length) throw new LogError('INVALID', `A record batch ends ${end - bytes.length} bytes too late.`);
     batches.push(bytes.subarray(at, end));

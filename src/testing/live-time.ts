@@ -110,7 +110,7 @@ export class LiveTime {
           throw new Error(`logdrive/testing timed out after a simulated minute while waiting until ${what}`);
         await this.#time.advance(ms);
       };
-      for (let isReached = false; !isReached; ) {
+      for (let isReached = false; !isReached;) {
         let isAnswered = false;
         const answer = Promise.resolve(condition()).finally(() => {
           isAnswered = true;

@@ -118,7 +118,7 @@ export function encodeBlock(records: readonly Uint8Array[], position: ByteCount,
 export function decodeBlocks(content: Uint8Array, seed: number): JournalBlock[] {
   const file = Buffer.from(content.buffer, content.byteOffset, content.length);
   const blocks: JournalBlock[] = [];
-  for (let at = file.indexOf(MAGIC, MAGIC_AT); at >= 0; ) {
+  for (let at = file.indexOf(MAGIC, MAGIC_AT); at >= 0;) {
     const block = blockAt(file, at - MAGIC_AT, seed);
     if (block !== undefined) blocks.push(block);
     at = file.indexOf(MAGIC, at + (block?.bytes.length ?? 1));
@@ -133,7 +133,7 @@ function blockAt(file: Buffer, position: ByteCount, seed: number): JournalBlock 
   const bytes = new Uint8Array(file.buffer, file.byteOffset + position, length);
   if (crc32c(bytes.subarray(MAGIC_AT), seed) !== file.readUInt32LE(position)) return undefined;
   const records: JournalRecord[] = [];
-  for (const fields = new FieldReader(bytes.subarray(BLOCK_HEADER_BYTES)); fields.left > 0; ) {
+  for (const fields = new FieldReader(bytes.subarray(BLOCK_HEADER_BYTES)); fields.left > 0;) {
     const [groupId, size, segmentId, commitHint] = [fields.u32(), fields.u32(), fields.u64(), fields.u64()];
     records.push({ groupId, segmentId, commitHint, entries: decodeEntries(fields.bytes(size), undefined) });
   }

@@ -32,7 +32,7 @@ export async function replayInto(
   if (recovered === undefined) return disk.syncDirectory(parentPath(directory));
   const { segments, hardState, journaled } = recovered;
   try {
-    for (const rest = [...journaled.entries]; rest.length > 0 || !segments.active.isProven; ) {
+    for (const rest = [...journaled.entries]; rest.length > 0 || !segments.active.isProven;) {
       const count = ActiveSegment.frameLength(rest, { bytesMax: FILE_BYTES_MAX, countMax: rest.length });
       await segments.writeFrame(rest.splice(0, count), journaled.commitHint);
     }

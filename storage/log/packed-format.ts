@@ -203,7 +203,7 @@ export function decodeTable(bytes: Uint8Array, header: PackedHeader, file: strin
   const body = decodeEnvelope(TABLE_KIND, bytes, file);
   if (body?.length !== 4 * blockCount(header)) return undefined;
   const positions = [SEGMENT_HEADER_BYTES];
-  for (const fields = new FieldReader(body); fields.left > 0; ) {
+  for (const fields = new FieldReader(body); fields.left > 0;) {
     const stored = fields.u32();
     if (!isBlockSize(stored)) return undefined;
     positions.push(positions.at(-1)! + stored);

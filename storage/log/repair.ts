@@ -113,7 +113,7 @@ async function isReadable(file: File, position: ByteCount, end: ByteCount): Prom
 async function holdsEntries(file: File, fault: Fault): Promise<boolean> {
   const window = new FileWindow(file, entriesEndOf(fault), { isProven: true });
   let point = fault.before;
-  for (let position = fault.position + FRAME_HEADER_BYTES; position < window.end; ) {
+  for (let position = fault.position + FRAME_HEADER_BYTES; position < window.end;) {
     await window.load(position, ENTRY_PROBE_BYTES);
     const found = parseEntryHeader(window.bytes, window.view, window.at(position), window.bytes.length);
     if (typeof found === 'string') return false;

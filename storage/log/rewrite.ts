@@ -217,7 +217,7 @@ export class Rewriter {
       const entries = read.filter(({ header }) => header.index <= upTo.index).map((entry) => compacted(entry, plan));
       let bytes = 0;
       for (const entry of read) bytes += entryBytes(entry);
-      for (let rest = entries; rest.length > 0; ) {
+      for (let rest = entries; rest.length > 0;) {
         const count = ActiveSegment.frameLength(rest, { bytesMax: CHUNK_BYTES, countMax: rest.length });
         const frame = rest.slice(0, count);
         const hint = this.#log.commitHint();
@@ -258,7 +258,7 @@ export class Rewriter {
     const end = this.#parts.damage.covering(last.index + 1)?.fault.after.index ?? last.index + 1;
     const entries: LogEntry[] = [];
     let bytes = 0;
-    for (let before = last; before.index < end && bytes < CHUNK_BYTES; ) {
+    for (let before = last; before.index < end && bytes < CHUNK_BYTES;) {
       const entry = await supply?.(before.index + 1);
       if (entry === undefined) return [];
       assertFollows(entry, before);

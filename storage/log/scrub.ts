@@ -62,7 +62,7 @@ export async function scrub(parts: ScrubParts, log: ScrubLog, pace: Throttle): P
   let damages = 0;
   let failure: StorageError | undefined;
   // Each segment is looked up by index, since the list may have changed.
-  for (let after = 0; after < upTo; ) {
+  for (let after = 0; after < upTo;) {
     const segment = segments.all().find(({ before, last }) => last.index > Math.max(after, before.index));
     if (segment === undefined) break;
     after = segment.last.index;

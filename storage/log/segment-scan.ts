@@ -354,7 +354,7 @@ class Scan {
   async #tornBytes(): Promise<ByteCount> {
     const window = this.#window;
     let last = this.#position;
-    for (let position = this.#position; position < window.end; ) {
+    for (let position = this.#position; position < window.end;) {
       await window.load(position, 1);
       const start = window.at(position);
       const written = endOfWritten(window.bytes.subarray(start));

@@ -11,7 +11,7 @@ const SMALL = { objects: 2, entriesPerObject: 256, valueBytes: 16 * KiB };
 /** Reads a range, and retries like a client. @returns how often it was told to retry. */
 async function readRange(reads: Reads, from: number, to: number, pageBytes = MiB): Promise<number> {
   let retries = 0;
-  for (let offset = from; offset < to; ) {
+  for (let offset = from; offset < to;) {
     const page = await reads.read(offset, pageBytes);
     if (page.kind === 'busy') retries += 1;
     else if (page.kind !== 'batches' || page.appendTimes[0] !== 10 * offset) expect.fail(`${page.kind} at ${offset}`);

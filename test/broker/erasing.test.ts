@@ -72,7 +72,7 @@ async function removeIndex(disk: Disk, path = '/data'): Promise<void> {
 
 async function valuesOf(cluster: SimCluster, on: string): Promise<Map<number, string>> {
   const values = new Map<number, string>();
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const start = { kind: 'offset', offset } as const;
     const request = { topic: TOPIC, partition: 0, start, bytesMax: 2_000, waitMs: 0, level: 'any' } as const;
     const { batches, nextOffset, tail } = await cluster.wait(cluster.broker(on).read(request));
@@ -241,7 +241,7 @@ test.each([{}, { order: 'key' }] as const)('a queue %o continues after erased re
   await erased(cluster, 'ann');
   await appendMixed(['bob 4']);
   const values: string[] = [];
-  for (let idle = 0; idle < 3; ) {
+  for (let idle = 0; idle < 3;) {
     // The worker lost what it had, and requests it again.
     const { taken, values: some } = await cluster.wait(take(cluster, A, { waitMs: 500 }));
     values.push(...some.filter((value) => value !== ''));

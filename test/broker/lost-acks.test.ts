@@ -61,7 +61,7 @@ async function renew(cluster: SimCluster): Promise<void> {
 /** The keys of all records that a replica holds. */
 async function keysOn(cluster: SimCluster, id: string): Promise<Set<string>> {
   const keys = new Set<string>();
-  for (let offset = 0, end = 1; offset < end; ) {
+  for (let offset = 0, end = 1; offset < end;) {
     const start = { kind: 'offset', offset } as const;
     const request = { topic: { name: 't' }, partition: 0, start, bytesMax: 100_000, waitMs: 0, level: 'any' } as const;
     const { batches, nextOffset, tail } = await cluster.wait(cluster.broker(id).read(request));

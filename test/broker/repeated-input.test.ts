@@ -24,7 +24,7 @@ interface Sent {
 /** Sends the input up to `end` in batches of random size, without waiting for responses. */
 function run(cluster: SimCluster, random: Prng, end: number): Sent[] {
   const sent: Sent[] = [];
-  for (let sequence = 0; sequence < end; ) {
+  for (let sequence = 0; sequence < end;) {
     const count = Math.min(end - sequence, 1 + random.below(9));
     const values = Array.from({ length: count }, (_, at) => `v${sequence + at}`);
     const on = random.pick(THREE);
@@ -44,7 +44,7 @@ describe('input that is resent with different batch boundaries', () => {
     const cluster = await started(THREE);
     await cluster.createTopic('t');
     const answered: { record: number; offset: number | undefined; isDuplicate: boolean }[] = [];
-    for (let end = 0; end < RECORDS; ) {
+    for (let end = 0; end < RECORDS;) {
       end = Math.min(RECORDS, end + random.below(25));
       const sent = run(cluster, random, end);
       await cluster.time.advance(random.below(6));

@@ -31,7 +31,7 @@ function node() {
     });
   /** Simulates one second of event-loop ticks of that length. */
   const second = (turnMs: number): void => {
-    for (const endMs = state.nowMs + 1_000; state.nowMs < endMs; ) {
+    for (const endMs = state.nowMs + 1_000; state.nowMs < endMs;) {
       state.nowMs += turnMs;
       shedding.tick();
     }

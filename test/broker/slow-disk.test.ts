@@ -19,7 +19,7 @@ async function leaderAsSeenBy(cluster: SimCluster, id: string): Promise<string |
 /** Appends sequentially for a while. Returns the latency of each append, or undefined if it failed. */
 async function appendFor(cluster: SimCluster, on: string, ms: number): Promise<(number | undefined)[]> {
   const took: (number | undefined)[] = [];
-  for (const endMs = cluster.time.nowMs + ms; cluster.time.nowMs < endMs; ) {
+  for (const endMs = cluster.time.nowMs + ms; cluster.time.nowMs < endMs;) {
     const beganMs = cluster.time.nowMs;
     const isAcked = await cluster.wait(append(cluster, on, 'x')).then(
       () => true,

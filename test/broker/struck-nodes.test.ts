@@ -91,7 +91,7 @@ class Struck {
 
   async #valuesOn(id: string): Promise<string[]> {
     const values: string[] = [];
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       const start = { kind: 'offset', offset } as const;
       const request = { topic: { name: 't' }, partition: 0, start, bytesMax: 1, waitMs: 0, level: 'any' } as const;
       const { nextOffset, batches } = await this.cluster.wait(this.cluster.broker(id).read(request));

@@ -10,11 +10,7 @@ import type { ReadLevel, RetentionSpec } from '../../src/client/index.ts';
 export type Face = 'WebSocket' | 'embedded' | 'HTTP' | 'previous client';
 
 export type Start =
-  | 'earliest'
-  | 'latest'
-  | { readonly offset: number }
-  | { readonly timestamp: number }
-  | { readonly last: number };
+  'earliest' | 'latest' | { readonly offset: number } | { readonly timestamp: number } | { readonly last: number };
 
 export interface Outgoing {
   readonly value: Uint8Array;

@@ -58,7 +58,7 @@ interface HttpRead {
 async function readOver(id: string): Promise<{ records: HttpRead['records']; wasFlagged: boolean }> {
   const records: HttpRead['records'][number][] = [];
   let wasFlagged = false;
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const path = `/v1/topics/latest/records?partition=0&offset=${offset}&limit=10000`;
     const response = await fetch(`${cluster.httpUrl(id)}${path}`);
     const page = (await response.json()) as HttpRead;

@@ -54,7 +54,7 @@ function bench() {
     onChange: () => changes.push(health.isFull),
   });
   const run = async (ms: number): Promise<void> => {
-    for (const endMs = time.nowMs + ms; time.nowMs < endMs; ) {
+    for (const endMs = time.nowMs + ms; time.nowMs < endMs;) {
       health.tick();
       await time.advance(100);
     }

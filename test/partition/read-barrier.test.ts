@@ -33,7 +33,7 @@ async function offsetsAfterPass(replica: Replica): Promise<number[]> {
   const policy = { eraseMs: 0, tombstoneRetentionMs: 0 };
   await replica.wait(cleaner.run({ policy, map: new KeyMap(24 * 1024), nowMs: 1, pace: async () => undefined }));
   const offsets: number[] = [];
-  for (let offset = 0; offset < reads.tail; ) {
+  for (let offset = 0; offset < reads.tail;) {
     const outcome = await replica.wait(reads.read(offset, 100_000));
     if (outcome.kind !== 'batches') throw new Error(outcome.kind);
     offsets.push(...outcome.batches.flatMap((batch) => decodeRecords(batch).map((record) => record.offset)));

@@ -144,7 +144,7 @@ test('is answered once, and with no defect', async () => {
     socket.onOpen = resolve;
   });
   socket.send(encodeFrame(0, HELLO));
-  for (let id = 1; id < 600 * ROUNDS; ) {
+  for (let id = 1; id < 600 * ROUNDS;) {
     for (let burst = below(10); burst >= 0; burst--, id++) {
       const message = below(2) > 0 ? appending(id) : ({ kind: 'request', requestId: id, body: request() } as const);
       waiting.set(id, message);

@@ -29,7 +29,7 @@ test('pages are short while slow readers hold much, except for a read from the b
   vi.spyOn(ReadBudget.prototype, 'isShort', 'get').mockReturnValue(true);
   for (const query of ['', '?offset=-1']) expect(await (await fetch(url + query)).json()).toEqual(messages);
   const read: string[] = [];
-  for (let offset = start, isAtEnd = false; !isAtEnd; ) {
+  for (let offset = start, isAtEnd = false; !isAtEnd;) {
     const page = await fetch(`${url}?offset=${offset}`);
     const text = await page.text();
     expect(text.length).toBeLessThan(192 * KIB);

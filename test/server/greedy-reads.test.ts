@@ -26,7 +26,7 @@ async function start(): Promise<{ node: NodeServer; port: number }> {
 /** The most answers that came in one tick of the event loop: what the node writes in one tick arrives in one. */
 async function mostInOneTurn(wanted: number, answers: () => number): Promise<number> {
   let most = 0;
-  for (let before = 0; before < wanted; ) {
+  for (let before = 0; before < wanted;) {
     await new Promise<void>((resolve) => setImmediate(resolve));
     const now = answers();
     most = Math.max(most, now - before);

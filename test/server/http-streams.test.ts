@@ -49,7 +49,7 @@ test('are read page by page without a gap, however many records a batch has', as
   for (const limit of [1, 2, 3, 4]) {
     const read: string[] = [];
     let query = `limit=${limit}`;
-    for (let isClosed = false; !isClosed; ) {
+    for (let isClosed = false; !isClosed;) {
       const page = (await call(`GET ${at}?${query}`)).json as { after: number; isClosed: boolean };
       expect(valuesOf(page).length).toBeLessThanOrEqual(limit);
       read.push(...valuesOf(page));

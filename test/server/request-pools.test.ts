@@ -10,7 +10,7 @@ type Admitted = (() => void) | LogError;
 
 /** Admits until the refusal. */
 function fill(admit: () => Admitted): { readonly releases: readonly (() => void)[]; readonly refusal: LogError } {
-  for (const releases: (() => void)[] = []; ; ) {
+  for (const releases: (() => void)[] = []; ;) {
     const admitted = admit();
     if (typeof admitted !== 'function') return { releases, refusal: admitted };
     releases.push(admitted);

@@ -16,8 +16,7 @@ export type FailureKind = 'crash' | 'liveness' | 'safety';
 export const EXIT_CODES: Readonly<Record<FailureKind, number>> = { crash: 127, liveness: 128, safety: 129 };
 
 export type Outcome =
-  | { readonly kind: 'ok'; readonly report: Report }
-  | { readonly kind: FailureKind; readonly error: unknown };
+  { readonly kind: 'ok'; readonly report: Report } | { readonly kind: FailureKind; readonly error: unknown };
 
 /** What a seed switches on, without running it. */
 export function planOf(options: SimulationOptions): Pick<Plan, 'kinds' | 'chaosMs'> {

@@ -38,7 +38,7 @@ export async function shrink(
   for (const name of kinds) {
     await attempt({ ...best.options, without: [...(best.options.without ?? []), name] });
   }
-  for (let length = chaosMs; length > CHAOS_MS_MIN; ) {
+  for (let length = chaosMs; length > CHAOS_MS_MIN;) {
     const shorter = await firstThat(SHORTER, (share) =>
       attempt({ ...best.options, chaosMs: Math.ceil(length * share) }),
     );

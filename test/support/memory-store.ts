@@ -35,7 +35,7 @@ export class MemoryObjects {
           return Buffer.from(object.subarray(position, position + bytes));
         }),
       async *list(after = '', prefix = ''): AsyncGenerator<StoredObject> {
-        for (let name: string | undefined = after; name !== undefined; ) {
+        for (let name: string | undefined = after; name !== undefined;) {
           const last: string = name;
           const page: StoredObject[] = await link({ kind: 'list', name }, () => {
             const names = [...objects.keys()].filter((each) => each > last && each.startsWith(prefix)).sort();

@@ -446,7 +446,7 @@ class ModelFile implements File {
   #put(position: number, chunks: readonly Uint8Array[]): void {
     let at = position;
     for (const chunk of chunks) {
-      for (let done = 0; done < chunk.length; ) {
+      for (let done = 0; done < chunk.length;) {
         const inPage = at % PAGE_BYTES;
         const part = Math.min(PAGE_BYTES - inPage, chunk.length - done);
         const page = Math.floor(at / PAGE_BYTES);

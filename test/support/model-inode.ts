@@ -298,7 +298,7 @@ function digestOf(page: Uint8Array): string {
 
 export function readPages(inode: Inode, position: number, into: Uint8Array): number {
   const count = Math.max(0, Math.min(into.length, inode.bytes - position));
-  for (let done = 0; done < count; ) {
+  for (let done = 0; done < count;) {
     const inPage = (position + done) % PAGE_BYTES;
     const part = Math.min(PAGE_BYTES - inPage, count - done);
     const page = inode.pages.get(Math.floor((position + done) / PAGE_BYTES)) ?? ZEROS;

@@ -153,7 +153,7 @@ export async function openLog(
 /** Every entry of a log, read in small steps. */
 export async function readAll(log: Log, bytesMax = 10_000): Promise<LogEntry[]> {
   const entries: LogEntry[] = [];
-  for (let index = log.firstIndex; index <= log.lastIndex; ) {
+  for (let index = log.firstIndex; index <= log.lastIndex;) {
     const part = await log.read(index, bytesMax);
     entries.push(...part);
     index += part.length;

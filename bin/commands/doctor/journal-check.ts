@@ -5,8 +5,7 @@ import { type FileReport, isBad } from '../../../storage/index.ts';
 import { type Finding, ok, warning } from './finding.ts';
 
 export type JournalReadings =
-  | { readonly files: readonly FileReport[]; readonly isRunning: boolean }
-  | { readonly failed: string };
+  { readonly files: readonly FileReport[]; readonly isRunning: boolean } | { readonly failed: string };
 
 export function checkJournal(readings: JournalReadings): Finding {
   const check = 'journal';

@@ -1,6 +1,5 @@
 /** Operations on users, their tokens, and token issuers. Each change is a command in the catalog's log. */
 
-import { urlIn } from '../../base/url.ts';
 import type { Context } from '../../broker/feature.ts';
 import { limitReached } from '../../broker/limit-reached.ts';
 import { versionsOf } from '../../broker/versions.ts';
@@ -224,7 +223,7 @@ function usableKeys(issuer: IssuerSettings): readonly PublicKey[] {
     throw new LogError('INVALID', 'An issuer has either `keys`, or `jwksUrl`, where nodes find them.');
   }
   if (jwksUrl !== undefined) {
-    const { protocol, username, password } = urlIn(jwksUrl) ?? ({} as Partial<URL>);
+    const { protocol, username, password } = URL.parse(jwksUrl) ?? ({} as Partial<URL>);
     if (protocol !== 'https:' || username !== '' || password !== '') {
       throw new LogError('INVALID', '`jwksUrl` is a URL that begins with https://, without user and password.');
     }

@@ -112,7 +112,7 @@ export class TailDelivery {
   /** Takes the next followers from the queue, in runs of neighbors at the same position. */
   #takeSlice(): readonly Follower[][] {
     const runs: Follower[][] = [];
-    for (let joiners = 0; this.#due.length > 0 && runs.length < READS_MAX && joiners < JOINERS_MAX; ) {
+    for (let joiners = 0; this.#due.length > 0 && runs.length < READS_MAX && joiners < JOINERS_MAX;) {
       const follower = this.#due.shift()!;
       const run = runs.at(-1);
       if (run !== undefined && isAtSamePlace(run[0]!, follower)) {

@@ -6,7 +6,6 @@
 import dns, { type LookupAddress } from 'node:dns';
 import type { LookupFunction } from 'node:net';
 import type { TimerHandle, Timers } from '../../base/env.ts';
-import { groupBy } from '../../base/group-by.ts';
 import { CLOSE_CODES } from '../../protocol/index.ts';
 import type { SocketLike } from './socket.ts';
 
@@ -103,7 +102,7 @@ export class SocketRace implements SocketLike {
 
 /** The addresses of each attempt. The runtime falls back from one IP version to the other, so each rotates alone. */
 export function attemptsFor(found: readonly LookupAddress[], turn: number): LookupAddress[][] {
-  const families = [...groupBy(found, ({ family }) => family).values()];
+  const families = [...Map.groupBy(found, ({ family }) => family).values()];
   // Later turns rotate a sorted list, because the resolver may rotate its own.
   if (turn > 0) for (const family of families) family.sort((a, b) => (a.address < b.address ? -1 : 1));
   return Array.from({ length: Math.max(...families.map(({ length }) => length)) }, (_, attempt) =>

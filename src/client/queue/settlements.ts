@@ -78,7 +78,7 @@ export function packed(settlements: readonly JobSettlement[]): JobSettlement[] {
 function sharedTail(error: string, base = ''): number {
   let count = 0;
   // The engine compares whole strings far faster than a loop compares their characters, so this is a binary search.
-  for (let most = Math.min(error.length - 1, base.length); count < most; ) {
+  for (let most = Math.min(error.length - 1, base.length); count < most;) {
     const middle = Math.ceil((count + most) / 2);
     if (error.slice(-middle, error.length - count) === base.slice(-middle, base.length - count)) count = middle;
     else most = middle - 1;

@@ -21,8 +21,7 @@ export interface SchemaIssue {
 }
 
 type SchemaResult<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] };
+  { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
 
 type Types<Schema extends StandardSchema> = NonNullable<Schema['~standard']['types']>;
 export type SchemaInput<Schema extends StandardSchema> = Types<Schema>['input'];

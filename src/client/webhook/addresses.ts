@@ -3,7 +3,6 @@
  * its cloud provider, and a URL from outside must not reach them.
  */
 import { BlockList, isIP } from 'node:net';
-import { urlIn } from '../../base/url.ts';
 
 /** The networks that are not public, from IANA's registries of special-purpose addresses. */
 const SPECIAL_IPV4: readonly (readonly [string, number])[] = [
@@ -62,6 +61,6 @@ export function hostOf({ hostname }: URL): string {
 /** A host name or an address as URLs normalize it; undefined if the string is neither. */
 export function normalHost(text: string): string | undefined {
   const isIpv6 = isIP(text) === 6;
-  const url = isIpv6 || /^[^/\\:?#@]+$/.test(text) ? urlIn(`https://${isIpv6 ? `[${text}]` : text}/`) : undefined;
-  return url && hostOf(url);
+  const url = isIpv6 || /^[^/\\:?#@]+$/.test(text) ? URL.parse(`https://${isIpv6 ? `[${text}]` : text}/`) : null;
+  return url === null ? undefined : hostOf(url);
 }

@@ -4,7 +4,6 @@
  */
 import { isIP } from 'node:net';
 import type { Clock, Timers } from '../../base/env.ts';
-import { urlIn } from '../../base/url.ts';
 import { BACKOFF_MS_DEFAULT, LogError, shown } from '../../protocol/index.ts';
 import { checkOptions, integer } from '../connection/options.ts';
 import { type Job, Reject } from '../queue/job.ts';
@@ -122,8 +121,8 @@ function allowedHost(text: string): string {
 
 function urlOf(given: string | URL, allowed: ReadonlySet<string>): URL {
   const text = String(given);
-  const url = urlIn(text);
-  if (url === undefined) throw new LogError('INVALID', `${shown(text)} is not a URL.`);
+  const url = URL.parse(text);
+  if (url === null) throw new LogError('INVALID', `${shown(text)} is not a URL.`);
   url.hash = '';
   const host = hostOf(url);
   if (url.username !== '' || url.password !== '') {

@@ -56,7 +56,7 @@ export class BucketCache {
   async movedAmong(bucket: number, ids: readonly number[]): Promise<ReadonlySet<number>> {
     const [wanted, moved] = [new Set(ids), new Set<number>()];
     if (!this.hasMoved(bucket)) return moved;
-    for (let after = Math.min(...ids); moved.size < wanted.size; ) {
+    for (let after = Math.min(...ids); moved.size < wanted.size;) {
       const notes = await offsetsAfter(this.#reads, movedNameOf(bucket), after);
       if (notes.length === 0) break;
       await readAt(this.#reads, notes, ({ value }) => {

@@ -39,7 +39,7 @@ export class BucketIndex {
    */
   async used(first: number, last: number): Promise<readonly number[]> {
     // Concurrent callers share the cursor.
-    for (this.#next = Math.max(this.#next, first); this.#next <= last; ) {
+    for (this.#next = Math.max(this.#next, first); this.#next <= last;) {
       if (this.#isUsed(this.#next)) this.add(this.#next);
       this.#next += 1;
       if (this.#next % BUCKETS_AT_ONCE === 0) await endOfTick(this.#timers);

@@ -137,7 +137,7 @@ export class Bucket {
     const canceled: number[] = [];
     const delivered: number[] = [];
     let lastOffset = afterOffset;
-    for (let isMore = true; isMore; ) {
+    for (let isMore = true; isMore;) {
       const offsets = await offsetsAfter(reads, this.#name, lastOffset);
       const visit = (record: DecodedRecord): void => {
         if (record.key === undefined || Buffer.compare(record.key, this.#name) !== 0) return;
@@ -170,7 +170,7 @@ export class Bucket {
   /** Yields the windows of a target from a position on, each with the position after which it continues. */
   async *#windowsAfter(target: number, start: Due): AsyncGenerator<readonly [Window, Due]> {
     if (!this.#windows.has(target)) return;
-    for (let position: Due | undefined = start; position !== undefined; ) {
+    for (let position: Due | undefined = start; position !== undefined;) {
       this.#cursors.set(target, position);
       const current = this.#windows.get(target)!;
       const window: Window = continues(current, position) ? current : await this.#reread(target, position);
@@ -298,7 +298,7 @@ export async function readAt(
   timers?: BucketParts['timers'],
 ): Promise<void> {
   let yieldAt = READ_AT_ONCE;
-  for (let at = 0; at < offsets.length; ) {
+  for (let at = 0; at < offsets.length;) {
     const offset = offsets[at]!;
     if (offset < reads.earliest) {
       at += 1;

@@ -106,7 +106,7 @@ export class Relocator {
   /** The records of buckets between two offsets, in chunks. */
   async *#read(from: number, before: number): AsyncGenerator<readonly DecodedRecord[]> {
     const { log, isEnded } = this.#parts;
-    for (let next = Math.max(from, log.reads.earliest); next < before && !isEnded(); ) {
+    for (let next = Math.max(from, log.reads.earliest); next < before && !isEnded();) {
       const outcome = await log.reads.read(next, READ_BYTES);
       if (outcome.kind !== 'batches') throw unreadable(next, outcome.kind);
       const first = next;

@@ -73,7 +73,7 @@ export class DeadJobPruner {
   }
 
   async #forget({ machine, log }: Jobs, queue: string, earliestIn: (group: number) => Promise<number>): Promise<void> {
-    for (let from = 0; ; ) {
+    for (let from = 0; ;) {
       // Yields before the first page too, because hundreds of partitions may have a few dead jobs each.
       await this.#context.nextTick();
       const letters: { readonly offset: number; readonly copy: DeadLetterRef | undefined }[] = [];

@@ -126,7 +126,7 @@ export async function* recordsIn(context: QueueContext, topic: CatalogTopic, str
   if (name.length > STREAM_NAME_BYTES_MAX) return;
   const where = { topic: { id: topic.id }, partition: partitionOfKey(name, topic.partitions.length), stream };
   let lastOriginal = -1;
-  for (let offset: number | undefined; ; ) {
+  for (let offset: number | undefined; ;) {
     const start = offset === undefined ? ({ kind: 'earliest' } as const) : ({ kind: 'offset', offset } as const);
     const { batches, appendTimes, nextOffset, tail } = await readLog(context, {
       ...where,

@@ -24,8 +24,7 @@ const MAX_CRASHES_MAX = 10_000;
  * compiles only if both operations have a field for each setting.
  */
 type GivenSettings =
-  | Pick<FieldsOf<'createQueue'>, QueueSettingName>
-  | Pick<FieldsOf<'setQueue'>, ChangeableQueueSetting>;
+  Pick<FieldsOf<'createQueue'>, QueueSettingName> | Pick<FieldsOf<'setQueue'>, ChangeableQueueSetting>;
 
 /** The settings of a new queue, with defaults. @throws LogError INVALID */
 export function newSettings(fields: FieldsOf<'createQueue'>): QueueSettings {

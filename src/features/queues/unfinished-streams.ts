@@ -31,7 +31,7 @@ export class UnfinishedStreams implements StreamHolder {
     const carried = machine?.carried.offsetsOfKey(keyHashOf(Buffer.from(stream))) ?? [];
     if (carried.some((offset) => machine?.isUnsettled(offset))) return true;
     const firstUnsettled = Math.min(...queues.map((queue) => queue?.firstUnsettled ?? 0));
-    for (let after = Math.max(firstUnsettled, partition.reads.earliest) - 1; after < last; ) {
+    for (let after = Math.max(firstUnsettled, partition.reads.earliest) - 1; after < last;) {
       const offsets = await partition.reads.offsetsOf(Buffer.from(stream), after, OFFSETS_AT_ONCE);
       if (offsets === undefined || 'kind' in offsets) return true;
       if (offsets.some((offset) => queues.some((queue) => queue?.isSettled(offset) !== true))) return true;

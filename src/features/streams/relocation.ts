@@ -83,7 +83,7 @@ export async function relocate({ env, options }: Pick<Context, 'env' | 'options'
 /** Yields a copy of each value up to the version of `row`, and of a marker that ends the stream. */
 async function* copiesOf({ partition: { reads }, name, row }: Relocation): AsyncGenerator<NewRecord> {
   let lastOriginal = -1;
-  for (let from = reads.earliestOf(name); from <= row.last; ) {
+  for (let from = reads.earliestOf(name); from <= row.last;) {
     const read = await reads.readStream(name, from, READ_BYTES);
     if (read?.kind !== 'batches' || read.nextOffset <= from) throw unreadable(from, read?.kind ?? 'not indexed');
     for (const [at, batch] of read.batches.entries()) {

@@ -2,7 +2,6 @@
  * Turns the records of `commitBatch` into one batch for each target. A commit cannot be withdrawn, so the records get
  * every check here. A refusal names the record by its index in the request.
  */
-import { groupBy } from '../../base/group-by.ts';
 import { recordOfJson } from '../../base/record-json.ts';
 import { withMoment } from '../../base/times.ts';
 import type { Context } from '../../broker/feature.ts';
@@ -71,13 +70,13 @@ export function outputBatchesOf(
   const all = binary.length > 0 ? binary : jsonOutputs(records as readonly Fields[], context.env.clock.nowMs());
   // The records without a key keep the order of their input partition.
   const keyless = crc32c(Buffer.from(fields.topic)) + fields.partition;
-  const batches = [...groupBy(all, ({ topic }) => topic)].flatMap(([name, own]) => {
+  const batches = [...Map.groupBy(all, ({ topic }) => topic)].flatMap(([name, own]) => {
     const topic = naming(own[0]!, () => {
       permissions.expectAppender(name);
       return context.routes.topic({ name });
     });
     const count = topic.partitions.length;
-    const placed = groupBy(own, ({ record: { key } }) =>
+    const placed = Map.groupBy(own, ({ record: { key } }) =>
       key === undefined ? keyless % count : partitionOfKey(key, count),
     );
     return Array.from(placed, ([partition, some]) =>

@@ -2,7 +2,6 @@
  * What a home refuses or forgets, so that Kafka's producers take bounded space. These rules are the leader's, so a
  * release may change them. None of them aborts a transaction, because Flink would lose the data of a checkpoint.
  */
-import { groupBy } from '../../base/group-by.ts';
 import type { RemovalClock } from '../../broker/removal-clock.ts';
 import type { Home } from './home.ts';
 import { isFull } from './limits.ts';
@@ -70,7 +69,7 @@ function expiredAmong(oldestFirst: Iterable<Producer>, clock: RemovalClock): rea
 
 /** Repeatedly takes the oldest id of the user whose ids have the most memory, so that no user displaces another. */
 function surplusAmong(oldestFirst: readonly Producer[], surplusBytes: number): readonly Producer[] {
-  const users = Array.from(groupBy(oldestFirst, ({ user }) => user).values(), (own) => ({
+  const users = Array.from(Map.groupBy(oldestFirst, ({ user }) => user).values(), (own) => ({
     rest: own.values(),
     bytes: own.reduce((sum, producer) => sum + memoryOf(producer), 0),
   }));

@@ -11,13 +11,7 @@ import { type ArchiveChange, type ArchiveSettings, stepsTopicOf } from '../../pr
 import type { CatalogQueue, CatalogTopic } from './types.ts';
 
 export type ArchiveObstacle =
-  | 'internal'
-  | 'compaction'
-  | 'queues'
-  | 'job-options'
-  | 'dead-letters'
-  | 'steps'
-  | 'streams';
+  'internal' | 'compaction' | 'queues' | 'job-options' | 'dead-letters' | 'steps' | 'streams';
 
 /** A topic that exists, or that a command would create. */
 export type ArchiveCandidate = Pick<CatalogTopic, 'name'> &

@@ -31,7 +31,7 @@ export function* evenLeaders(layout: Layout): Chunked<{ readonly groupId: number
     if (layout.worked(10)) yield;
   }
   const firstLeaders = new Map<Item, Site>();
-  for (const givers = [...leaders.values()]; givers.length > 0; ) {
+  for (const givers = [...leaders.values()]; givers.length > 0;) {
     const from = givers.reduce((most, other) => (other.leads > most.leads ? other : most));
     const { chain, steps } = chainFrom(from);
     if (chain.length === 0) givers.splice(givers.indexOf(from), 1);

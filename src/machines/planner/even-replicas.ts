@@ -48,7 +48,7 @@ function* evenTopic(layout: Layout, items: readonly Item[], meanFor: MeanFor): C
   const bySite = new Map(held.map((one) => [one.site, one]));
   if (layout.worked(2 * held.length)) yield;
   let moves = 0;
-  for (let movesBefore = -1; moves > movesBefore; ) {
+  for (let movesBefore = -1; moves > movesBefore;) {
     movesBefore = moves;
     for (const item of items) {
       const surplusOf = (site: Site): number =>
@@ -98,7 +98,7 @@ function* evenTotals(layout: Layout): Chunked<number> {
     [order[at], order[last]] = [order[last]!, order[at]!];
   };
   let moves = 0;
-  for (let top = 0; top < order.length; ) {
+  for (let top = 0; top < order.length;) {
     const from = order[top]!;
     const movesBefore = moves;
     for (let at = order.length - 1; moves === movesBefore && from.site.size - order[at]!.site.size >= 2; at -= 1) {

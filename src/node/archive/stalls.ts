@@ -5,7 +5,6 @@
  * the report ends when that work succeeds or is no longer needed. Nothing is stored: a restarted node fails again.
  */
 import type { Env } from '../../base/env.ts';
-import { groupBy } from '../../base/group-by.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import { isRefusedByStore, StoreError, StoreFullError } from '../../base/store.ts';
 import { isStorageError } from '../../partition/index.ts';
@@ -84,7 +83,7 @@ export class Stalls {
     const graceMs = Math.min(GRACE_MS_MAX, deleteAfterMs);
     const lasting = blockages().filter(({ sinceMs }) => nowMs - sinceMs >= graceMs);
     if (lasting.length === 0 && this.#current.length === 0) return;
-    const byCause = groupBy(lasting, ({ cause }) => cause);
+    const byCause = Map.groupBy(lasting, ({ cause }) => cause);
     this.#current = Array.from(byCause, ([cause, some]) => ({
       cause,
       work: [...new Set(some.map(({ work }) => work))],

@@ -113,7 +113,7 @@ export class ObjectReader {
     const first = this.#firstPart(object, offset, bytesMax);
     if (!hasValue(first) || bytesMax <= 1) return first;
     const [downloads, name] = [this.#downloads, nameOf(this.#owner, object)];
-    for (let [next, leftBytes] = [first.to, bytesMax]; leftBytes > 0 && next < object.nextOffset; ) {
+    for (let [next, leftBytes] = [first.to, bytesMax]; leftBytes > 0 && next < object.nextOffset;) {
       const indexPart = downloads.find<ObjectIndex>(name, INDEX.from);
       if (downloads.find(name, next) === undefined && hasValue(indexPart)) {
         this.#requestAhead(this.#blocksFrom(object, indexPart.outcome.value, next, 'ahead', leftBytes));

@@ -79,7 +79,7 @@ export class DamageRepair {
     const { lastIndex } = log;
     try {
       await log.verifySnapshots();
-      for (let index = log.firstIndex; index <= Math.min(lastIndex, log.lastIndex); ) {
+      for (let index = log.firstIndex; index <= Math.min(lastIndex, log.lastIndex);) {
         const entries = await log.read(index, VERIFY_BYTES).catch((error: unknown) => {
           if (!isStorageError(error, 'TRIMMED')) throw error;
           return [];

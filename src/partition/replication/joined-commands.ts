@@ -16,7 +16,7 @@ export function joinCommands(queued: readonly (QueuedAppend | QueuedCommand)[]):
     if (append.kind === 'command') commands.push(append);
     else joined.push(append);
   }
-  for (let from = 0; from < commands.length; ) {
+  for (let from = 0; from < commands.length;) {
     let to = from + 1;
     let bytes = commands[from]!.command.length;
     for (; to < commands.length && commands[to]!.isFreeing === commands[from]!.isFreeing; to += 1) {

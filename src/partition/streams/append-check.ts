@@ -16,10 +16,7 @@ import { visitStreams } from './stream-records.ts';
  * be the stream that began at `began`, with no marker after `marked`. A list has the versions of several streams.
  */
 export type WantedVersion =
-  | Offset
-  | 'new'
-  | { readonly began: Offset; readonly marked?: Offset | undefined }
-  | readonly RecordVersion[];
+  Offset | 'new' | { readonly began: Offset; readonly marked?: Offset | undefined } | readonly RecordVersion[];
 /** `each-new` admits a batch for several streams, if all of them are new. */
 export type AppendCondition = WantedVersion | 'each-new';
 

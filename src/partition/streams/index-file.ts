@@ -203,7 +203,7 @@ export class IndexFile implements FileRange {
   async findLast({ a, b }: KeyHash, after: Offset, before: Offset, isRecord: boolean): Promise<IndexEntry | undefined> {
     const row = await this.#row(a >>> 0, b >>> 0);
     if (row === undefined) return undefined;
-    for (let end = await this.#entryAt(row, before); end > row.start; ) {
+    for (let end = await this.#entryAt(row, before); end > row.start;) {
       const start = Math.max(row.start, end - WORDS_PER_BLOCK);
       const words = await this.#words(start, end - start);
       for (let at = words.length - 1; at >= 0; at -= 1) {
@@ -323,7 +323,7 @@ export class IndexFile implements FileRange {
   /** Returns the number of an entry at most one block before a stream's first entry at or after an offset. */
   async #near({ start, count }: StreamEntries, offset: Offset): Promise<number> {
     let low = start;
-    for (let high = start + count; high - low > WORDS_PER_BLOCK; ) {
+    for (let high = start + count; high - low > WORDS_PER_BLOCK;) {
       const middle = (low + high) >>> 1;
       const [word] = await this.#words(middle, 1);
       if (offsetOf(word!, this.from) < offset) low = middle + 1;

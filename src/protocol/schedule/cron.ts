@@ -40,7 +40,7 @@ function nextByWall(cron: Cron, timeZone: string, afterMs: number): number {
 }
 
 function nextInRealTime(cron: Cron, timeZone: string, afterMs: number): number {
-  for (let fromMs = afterMs + 1; ; ) {
+  for (let fromMs = afterMs + 1; ;) {
     const offsetMs = offsetAt(timeZone, fromMs);
     const runMs = nextOnWall(cron, fromMs + offsetMs - 1)! - offsetMs;
     if (offsetAt(timeZone, runMs) === offsetMs) return runMs;

@@ -151,7 +151,7 @@ function* pageOf(result: ReadResult, from: Position, end: number): Generator<und
 function* recordsIn(batch: Uint8Array, fromOffset: number): Generator<readonly [number, DecodedRecord]> {
   try {
     const decoder = new RecordDecoder(batch, fromOffset);
-    for (let at = 0, isAll = false; !isAll; ) {
+    for (let at = 0, isAll = false; !isAll;) {
       const records = decoder.next(RECORDS_PER_TURN);
       isAll = records.length < RECORDS_PER_TURN;
       for (const record of records) yield [at++, record];

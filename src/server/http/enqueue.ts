@@ -3,7 +3,6 @@
  * the query. Or it is a JSON list of jobs, each with its own options.
  */
 
-import { groupBy } from '../../base/group-by.ts';
 import { recordOfJson } from '../../base/record-json.ts';
 import { withMoment } from '../../base/times.ts';
 import {
@@ -166,7 +165,7 @@ async function enqueueList(
     }
   };
   const send = async (some: readonly ListedJob[]): Promise<void> => {
-    const groups = groupBy(some, ({ record, options }) => placement.partitionOf(routedRecord(record, options)));
+    const groups = Map.groupBy(some, ({ record, options }) => placement.partitionOf(routedRecord(record, options)));
     if (target.producer !== undefined && groups.size > 1) {
       const what = `a producer counts the jobs of one partition, and these belong to ${groups.size}`;
       throw new LogError('INVALID', `${what}: send one list for each partition`);

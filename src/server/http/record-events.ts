@@ -232,7 +232,7 @@ export abstract class RecordEvents extends Readable {
       const { recordCount } = readBatchHeader(batch);
       const max = Math.min(PART_RECORDS, Math.ceil((recordCount * BUFFER_BYTES) / batch.byteLength));
       let decoder: RecordDecoder | undefined;
-      for (let isAll = false; !isAll && one.next < one.end; ) {
+      for (let isAll = false; !isAll && one.next < one.end;) {
         if (!(await this.#hasRoom())) return;
         isAll = await this.#turns.run(undefined, () => {
           // The response may have ended while this step was queued.

@@ -2,7 +2,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Credential, Identity } from '../../api/index.ts';
-import { urlIn } from '../../base/url.ts';
 import { LOOPBACK_HOST } from '../../config/text.ts';
 
 /** Other names that lead only to this machine. */
@@ -27,7 +26,7 @@ export function credentialOf(identity: Identity, headers: IncomingHttpHeaders, t
  */
 function isForwarded(headers: IncomingHttpHeaders): boolean {
   if (hasProxyHeader(headers)) return true;
-  const name = urlIn(`http://${headers.host ?? 'localhost'}`)?.hostname ?? '';
+  const name = URL.parse(`http://${headers.host ?? 'localhost'}`)?.hostname ?? '';
   return !LOOPBACK_HOST.test(name) && !LOCAL_HOST.test(name);
 }
 

@@ -17,7 +17,6 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 import type { Env } from '../../base/env.ts';
 import { textWithoutSecrets } from '../../base/secrets.ts';
-import { urlIn } from '../../base/url.ts';
 
 export interface OriginRule {
   /** The allowed origins as browsers send them: in lowercase ASCII, without the default port. */
@@ -59,7 +58,7 @@ export function originWarner(
 
 /** An entry of `http.origins` as browsers send it. Undefined: no page can have it, as with a wildcard or a path. */
 export function listedOrigin(entry: string): string | undefined {
-  const origin = /^https?:\/\/[^/?#@\\\s]+\/?$/i.test(entry) ? urlIn(entry)?.origin : undefined;
+  const origin = /^https?:\/\/[^/?#@\\\s]+\/?$/i.test(entry) ? URL.parse(entry)?.origin : undefined;
   return origin?.includes('*') === false ? origin : undefined;
 }
 
@@ -68,11 +67,11 @@ export function originProblem(rule: OriginRule, headers: IncomingHttpHeaders, is
   const { origin, host } = headers;
   if (origin === undefined) return siteProblem(headers) ?? hostProblem(rule, host);
   if (rule.origins.includes(origin)) return undefined;
-  const page = urlIn(origin);
+  const page = URL.parse(origin);
   // Behind a proxy that ends TLS, a page of https reaches the node in plain text. The other way round it is another
   // site, which everybody on the page's network can change.
   const isSameHost = page?.host === host?.toLowerCase() && (page?.protocol === 'https:' || !isTls);
-  if (page !== undefined && isSameHost && isOwnHost(rule, page)) return undefined;
+  if (page !== null && isSameHost && isOwnHost(rule, page)) return undefined;
   if (rule.memberOrigins(isTls).includes(origin)) return undefined;
   rule.onRefused?.(origin);
   return 'pages of this origin may not call this node';
@@ -89,9 +88,9 @@ function siteProblem(headers: IncomingHttpHeaders): string | undefined {
 
 function hostProblem(rule: OriginRule, host: string | undefined): string | undefined {
   if (!rule.isNameChecked || host === undefined) return undefined;
-  const requested = urlIn(`http://${host}`);
-  const isListed = rule.origins.some((listed) => urlIn(listed)?.hostname === requested?.hostname);
-  if (requested !== undefined && (isListed || isOwnHost(rule, requested))) return undefined;
+  const requested = URL.parse(`http://${host}`);
+  const isListed = rule.origins.some((listed) => URL.parse(listed)?.hostname === requested?.hostname);
+  if (requested !== null && (isListed || isOwnHost(rule, requested))) return undefined;
   return 'this node is not known by the name in Host; http.origins can list it as http://name';
 }
 

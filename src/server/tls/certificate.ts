@@ -72,7 +72,7 @@ function chainOf(
   // While one CA replaces another, both may have the same name and key. The newer one counts.
   const issuers = [...cas, ...others].sort((a, b) => expiryOf(b) - expiryOf(a));
   const chain = [leaf];
-  for (let last = leaf; !isCa(last); ) {
+  for (let last = leaf; !isCa(last);) {
     const issuer = issuers.find((one) => !chain.includes(one) && last.checkIssued(one) && last.verify(one.publicKey));
     if (issuer === undefined) {
       const isBroken = cas.length > 0 || (chain.length === 1 && others.length > 0);

@@ -101,7 +101,7 @@ export class S3Store implements Store {
 
   /** A page may be short or empty although others follow. Keys are encoded, because XML cannot hold all characters. */
   async *#pages(document: string, first: Query, nextOf: (page: Element) => Query): AsyncGenerator<Element> {
-    for (let next: Query = {}; ; ) {
+    for (let next: Query = {}; ;) {
       const query = { prefix: this.#prefix, delimiter: '/', 'encoding-type': 'url', ...first, ...next };
       const request = { method: 'GET', query, document } as const;
       const { root, headers } = await this.#requests.send(request);

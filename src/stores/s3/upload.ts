@@ -31,7 +31,7 @@ export class S3Upload implements ObjectWriter {
   }
 
   async write(bytes: Uint8Array): Promise<void> {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       // A full part waits for the next byte, so that the last part is never empty.
       if (this.#filled === this.#part.length) await this.#makeRoom();
       const piece = bytes.subarray(at, at + this.#part.length - this.#filled);

@@ -12,7 +12,6 @@ import {
   readTrailer,
 } from '../../../storage/archive/index.ts';
 import { isStorageError } from '../../../storage/index.ts';
-import { groupBy } from '../../base/group-by.ts';
 import { mapBounded } from '../../base/map-bounded.ts';
 import { type Store, type StoredObject, StoreError } from '../../base/store.ts';
 
@@ -48,7 +47,7 @@ export async function listPartitions(store: Store): Promise<readonly ListedParti
     const key = parseName(stored.name);
     if (key !== undefined) found.push({ ...stored, ...key });
   }
-  const groups = groupBy(found, ({ groupId, topicId }) => `${groupId} ${topicId}`);
+  const groups = Map.groupBy(found, ({ groupId, topicId }) => `${groupId} ${topicId}`);
   return Array.from(groups.values(), (objects) => {
     const { groupId, topicId, firstOffset } = objects[0]!;
     const nextOffset = objects.reduce((max, object) => Math.max(max, object.nextOffset), 0);

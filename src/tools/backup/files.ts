@@ -37,7 +37,7 @@ export const NODE_FILES: Files = {
         return into.subarray(0, bytesRead);
       },
       async write(bytes, position) {
-        for (let done = 0; done < bytes.length; ) {
+        for (let done = 0; done < bytes.length;) {
           done += (await file.write(bytes, done, bytes.length - done, position + done)).bytesWritten;
         }
       },

@@ -45,7 +45,7 @@ async function* batchesIn(
   from: number,
   to: number,
 ): AsyncGenerator<Uint8Array> {
-  for (let offset = from; offset < to; ) {
+  for (let offset = from; offset < to;) {
     const read = await readFrom(client.topic(topic), partition, offset);
     if (isTrimmed(read)) offset = read.details.earliest;
     else if (LogError.is(read)) throw read;

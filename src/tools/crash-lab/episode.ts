@@ -126,7 +126,7 @@ async function compareReplicas(
  * still arrive when the node is back, so it could be missing on replicas that were read before.
  */
 export async function atRest<T>(tailOf: () => Promise<number>, read: () => Promise<T>): Promise<T> {
-  for (let tail = await tailOf(); ; ) {
+  for (let tail = await tailOf(); ;) {
     const found = await read();
     const tailNow = await tailOf();
     if (tailNow === tail) return found;

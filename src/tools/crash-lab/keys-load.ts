@@ -86,7 +86,7 @@ interface RecordsAnswer {
 /** Reads the whole log from one node. */
 async function lastVersions(node: NodeProcess, topic: string): Promise<ReadonlyMap<string, number>> {
   const versions = new Map<string, number>();
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const answer = (await node.get(`/v1/topics/${topic}/records?offset=${offset}&limit=${LIMIT}`)) as RecordsAnswer;
     for (const { key, value } of answer.records) {
       const [version, filler] = value.split('|');

@@ -286,7 +286,7 @@ async function readPart(node: ReadableNode, topic: string, offset: number): Prom
  */
 export async function readThrough(node: ReadableNode, topic: string, timeoutMs: number): Promise<void> {
   let end: number | undefined;
-  for (let offset = 0; end === undefined || offset < end; ) {
+  for (let offset = 0; end === undefined || offset < end;) {
     const limit = { what: `the records of ${node.id} from offset ${offset}`, timeoutMs };
     const { nextOffset, tail } = await eventually(async () => {
       const answer = await within(readPart(node, topic, offset), limit);
@@ -304,7 +304,7 @@ export async function readReplica(
 ): Promise<{ readonly earliest: number; readonly tail: number; readonly records: Sighting[] }> {
   const records: Sighting[] = [];
   const { earliest, tail } = await readPart(node, topic, 0);
-  for (let offset = earliest; ; ) {
+  for (let offset = earliest; ;) {
     const answer = await readPart(node, topic, offset);
     for (const record of answer.records) records.push(sighting(record.offset, Buffer.from(record.value)));
     offset = answer.nextOffset;

@@ -37,7 +37,7 @@ async function* recordsOf(
   from: number,
   maxBytes = READ_BYTES,
 ): AsyncGenerator<Compared, undefined> {
-  for (let offset = from; ; ) {
+  for (let offset = from; ;) {
     try {
       const page = await client
         .topic(topic)
@@ -127,7 +127,7 @@ export async function firstMarker(pair: Pair, from: number, to: number): Promise
  * latest record of every other key, so it suffices to look for a live key of the copy that the source does not have.
  */
 export async function lacksTombstone(pair: Pair, keysMax: number = KEYS_MAX): Promise<boolean> {
-  for (let from: number | undefined = 0; from !== undefined; ) {
+  for (let from: number | undefined = 0; from !== undefined;) {
     const { live, rest }: LiveKeys = await liveKeys(pair, from, keysMax);
     if (live.size > 0) {
       for await (const { key } of recordsOf(pair.source, pair, from)) {

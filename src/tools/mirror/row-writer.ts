@@ -84,7 +84,7 @@ export class RowWriter {
   async #claim(): Promise<void> {
     const { client, topic, sourceId, token, claimKey } = this.#parts;
     if (this.#isClaimed) return;
-    for (let last = await this.#lastClaim(); !this.#isClaimed; ) {
+    for (let last = await this.#lastClaim(); !this.#isClaimed;) {
       if (last.token > token) throw new LogError('PRODUCER_FENCED', 'Another mirror stores the state now.');
       const epoch = Math.max(last.epoch, this.#takenEpoch) + 1;
       this.#appender?.close();

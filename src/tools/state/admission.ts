@@ -7,7 +7,6 @@
  * replace earlier ones only after the queues have.
  */
 
-import { groupBy } from '../../base/group-by.ts';
 import type { AdmissionExport, AdmissionSpan } from '../../protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import type { ExportContext, ImportContext } from './feature-state.ts';
@@ -64,7 +63,7 @@ export async function importAdmission(
   items: readonly StateItem[],
 ): Promise<void> {
   const values = items.filter(isAdmission).map(({ value }) => value as AdmissionValue);
-  const byPartition = groupBy(values, ({ partition }) => partition);
+  const byPartition = Map.groupBy(values, ({ partition }) => partition);
   const { hasJobOptions = false } = await lookups.run('describeTopic', { topic });
   await concurrently([...tails.get(topic)!.keys()], async (partition) => {
     const ofPartition = byPartition.get(partition) ?? [];

@@ -172,7 +172,7 @@ async function* recordsIn(
   partition: number,
   { earliest, end }: SharedRange,
 ): AsyncGenerator<DecodedRecord> {
-  for (let from = earliest; from < end; ) {
+  for (let from = earliest; from < end;) {
     const read = await readFrom(client.topic(topic), partition, from);
     if (isTrimmed(read)) from = read.details.earliest;
     else if (LogError.is(read)) throw read;

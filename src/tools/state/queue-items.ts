@@ -10,7 +10,6 @@
  * A span repeats its dropped offsets, because a job that has left it would otherwise read as completed.
  */
 
-import { groupBy } from '../../base/group-by.ts';
 import {
   type ExportedJob,
   type FinishedJobs,
@@ -131,7 +130,7 @@ export function spanItems(
   { queue, partition, jobs }: Span,
   drops: Drops = {},
 ): readonly StateItem<QueueValue>[] {
-  return Array.from(groupBy(jobs, spanOf), ([span, ofSpan]) => {
+  return Array.from(Map.groupBy(jobs, spanOf), ([span, ofSpan]) => {
     const key = `${encodeURIComponent(queue)}/${partition}/${span}`;
     const times = ofSpan.flatMap(({ offset, readyMs }) => (readyMs === undefined ? [] : [[offset, readyMs] as const]));
     const apart = times.length > 0 && {
@@ -222,11 +221,11 @@ export function queueItemsOfSummary(
 /** The queues among the items of one topic, by name. */
 export function queuesIn(items: readonly StateItem[]): readonly ExportedQueue[] {
   const values = items.filter(({ feature }) => feature === QUEUES).map(({ value }) => value as QueueValue);
-  const spans = groupBy(
+  const spans = Map.groupBy(
     values.filter((value) => value.kind === 'span'),
     ({ queue, partition }) => `${queue} ${partition}`,
   );
-  const partitions = groupBy(
+  const partitions = Map.groupBy(
     values.filter((value) => value.kind === 'partition'),
     ({ queue }) => queue,
   );

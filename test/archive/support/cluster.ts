@@ -48,7 +48,7 @@ export class ArchivedCluster {
   /** Reads the values of `t` from an offset to the tail. */
   async read(on: string, from = 0): Promise<string[]> {
     const values: string[] = [];
-    for (let offset = from; ; ) {
+    for (let offset = from; ;) {
       const start = { kind: 'offset', offset } as const;
       const request = {
         topic: { name: 't' },

@@ -87,7 +87,7 @@ export async function recordsIn(client: Client, topic = 't'): Promise<string[][]
   const all: string[][] = [];
   for (const { partition, earliest, tail } of (await client.admin.describeTopic(topic)).partitions) {
     all.push([]);
-    for (let offset = earliest; offset < tail; ) {
+    for (let offset = earliest; offset < tail;) {
       const page = await client.topic(topic, utf8).read({ partition, from: { offset } });
       all[partition]!.push(...page.records.map((one) => `${one.offset} ${one.timestamp} ${one.value.split('.')[0]}`));
       offset = page.nextOffset;

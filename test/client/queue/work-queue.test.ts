@@ -117,9 +117,9 @@ describe('workers', () => {
     const workers = [work('send'), work('other')];
     await eventually(() => seen.length === 3 && rejected === 3, { what: 'both queues have had all jobs' });
     isBroken = false;
-    for (let sent = 0; sent < 3; ) sent += await client.admin.redriveQueue(topic, 'send');
+    for (let sent = 0; sent < 3;) sent += await client.admin.redriveQueue(topic, 'send');
     await eventually(() => seen.length >= 6, { what: 'all are handled' });
-    for (let open = 1; open > 0; ) {
+    for (let open = 1; open > 0;) {
       const { partitions } = await client.admin.describeQueue(topic, 'other');
       open = partitions.reduce((sum, { held, lag }) => sum + held + lag, 0);
     }

@@ -30,7 +30,7 @@ function hourly(missed: Missed): ScheduleState {
 /** The hours of the runs that a process does at `nowMs`. */
 function runsOf(start: ScheduleState, nowMs: number): readonly number[] {
   const hours: number[] = [];
-  for (let state = start; ; ) {
+  for (let state = start; ;) {
     const { kind, dueMs } = nextStep(state, nowMs, nowMs);
     if (kind === 'accept') {
       state = accepted(state, dueMs);

@@ -97,7 +97,7 @@ function clientMethods(): string[] {
       .match(/\w+/g)
       ?.some((word) => types.has(word)) ?? false;
   const titleOf = (section: string): string => section.slice(0, section.indexOf('\n'));
-  for (let count = 0; count < types.size; ) {
+  for (let count = 0; count < types.size;) {
     count = types.size;
     for (const section of sections) if (usesType(section)) types.add(titleOf(section));
   }

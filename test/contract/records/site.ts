@@ -70,7 +70,7 @@ export class Site {
   /** The records as they are stored. */
   async stored(topic: string, from = 0): Promise<Content[]> {
     const records: Content[] = [];
-    for (let offset = from, tail = await this.tail(topic); offset < tail; ) {
+    for (let offset = from, tail = await this.tail(topic); offset < tail;) {
       const { batches, nextOffset } = await this.client.topic(topic).readBatches({ from: { offset } });
       records.push(...batches.flatMap(({ bytes }) => fromBatch(bytes)));
       offset = nextOffset;

@@ -3,7 +3,6 @@
  * the long suite has the full product. The records of one way share a node, and a topic of each kind.
  */
 import { expect, test } from 'vitest';
-import { groupBy } from '../../../src/base/group-by.ts';
 import { giveStores } from '../../archive/support/stores.ts';
 import { within } from '../../support/eventually.ts';
 import { pairwise } from '../../support/pairwise.ts';
@@ -52,12 +51,12 @@ function differences(way: Way, { kind, records }: Source, rows: readonly Row[], 
   return { missing, unexpected };
 }
 
-test.each([...groupBy(pairwise(ROWS), ({ way }) => way)])('%s', async (name, rows) => {
+test.each([...Map.groupBy(pairwise(ROWS), ({ way }) => way)])('%s', async (name, rows) => {
   const way = WAYS[name]!;
   const store = way.hasStore && giveStores();
   const site = await Site.start({ config: way.config });
   const sources = new Map<Source, readonly Row[]>();
-  for (const [kind, some] of groupBy(rows, ({ topic }) => topic)) sources.set(await fill(site, kind, some), some);
+  for (const [kind, some] of Map.groupBy(rows, ({ topic }) => topic)) sources.set(await fill(site, kind, some), some);
 
   for (const [source, some] of sources) {
     const arrived = await within(way.follow({ ...source, store }), {

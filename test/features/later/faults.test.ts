@@ -32,7 +32,7 @@ const PARTITIONS = 2;
 
 async function found(cluster: SimCluster, partition: number): Promise<readonly Found[]> {
   const all: Found[] = [];
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const start = { kind: 'offset', offset } as const;
     const request = { topic: { name: 'orders' }, partition, start, bytesMax: 1e6, waitMs: 0 } as const;
     const page = await cluster.wait(cluster.broker('n1').read({ ...request, level: 'linearizable' }));

@@ -67,7 +67,7 @@ describe('an attempt', () => {
   test('comes for a new job while more than 20,000 others are postponed', async () => {
     const cluster = await withQueue(21_000);
     await list(cluster, 'dead');
-    for (let settle: JobSettlement[] = []; ; ) {
+    for (let settle: JobSettlement[] = []; ;) {
       const { taken } = await takeNow(cluster, A, { settle, max: 1_000 });
       if (taken.length === 0) break;
       settle = settled(taken, { how: 'return', delayMs: 600_000 });

@@ -147,7 +147,7 @@ describe('a work queue', () => {
   test('gives jobs out again that a full leader could not give', async () => {
     const cluster = await withQueue(5, {}, { uncommittedBytesMax: 2_000 });
     // The others may hold an election in the meantime, by the phase of their timers.
-    for (let isLeading = false; !isLeading; ) {
+    for (let isLeading = false; !isLeading;) {
       const on = await leaderOf(cluster);
       const others = THREE.filter((id) => id !== on);
       for (const other of others) cluster.disconnect(on, other);
@@ -316,7 +316,7 @@ describe('a work queue', () => {
     await cluster.wait(take(cluster, A, { held: first.taken, ...one }));
     await cluster.wait(take(cluster, A, { isLeaving: true }));
     const seen: string[] = [];
-    for (let { taken } = second; !seen.includes('m0') && seen.length < 20; ) {
+    for (let { taken } = second; !seen.includes('m0') && seen.length < 20;) {
       const next = await cluster.wait(take(cluster, B, { settle: acked(taken), ...one }));
       taken = next.taken;
       seen.push(...next.values);

@@ -44,7 +44,7 @@ function append(cluster: SimCluster, rows: readonly Row[], ifVersion?: number | 
 /** The values of a stream. Waits while the node makes its index. */
 async function read(cluster: SimCluster, stream: string, on = 'n1', from = 0): Promise<string[]> {
   const values: string[] = [];
-  for (let offset = from, left = 1_000; ; ) {
+  for (let offset = from, left = 1_000; ;) {
     const where = { topic: { name: TOPIC }, partition: 0, stream, bytesMax: 1_000, waitMs: 0 } as const;
     const start = { kind: 'offset', offset } as const;
     try {

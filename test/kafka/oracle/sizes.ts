@@ -140,7 +140,7 @@ async function drain(
 ): Promise<Drained> {
   const offsets = [...from];
   const drained: Drained = { records: from.map(() => []), progress: [] };
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     expect(drained.progress.length, 'the number of fetches').toBeLessThan(200);
     const partitions = offsets.map((fetchOffset, partition) => ({ partition, fetchOffset, partitionMaxBytes }));
     const { responses } = await wire.ask('Fetch', { maxBytes: 12e6, topics: [{ topic, partitions }] }, FETCH_VERSION);

@@ -126,7 +126,7 @@ export async function readAll(
   level: 'any' | 'linearizable' = 'any',
 ): Promise<ReadRecord[]> {
   const records: ReadRecord[] = [];
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const query = `offset=${offset}&limit=10000&level=${level}`;
     const answer = (await node.get(`/v1/topics/${topic}/records?${query}`)) as RecordsAnswer;
     records.push(...answer.records.map((record) => ({ offset: record.offset, value: record.value })));

@@ -146,7 +146,7 @@ const WORK: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> = {
   async appends({ client, amounts: { records, loadMs } }) {
     const jobs = client.topic('jobs', utf8);
     await appendTo(jobs, records / 100);
-    for (const endMs = Date.now() + loadMs; Date.now() < endMs; ) {
+    for (const endMs = Date.now() + loadMs; Date.now() < endMs;) {
       await Promise.all(Array.from({ length: 50 }, (_, at) => jobs.append({ key: `key ${at}`, value: 'one' })));
     }
   },

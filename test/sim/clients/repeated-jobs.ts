@@ -74,7 +74,7 @@ export function repeatJob(context: InProcess, topic: GroupTopic, paceMs: number)
     const replica = random.pick(replicas);
     for (let more = random.below(8); more > 0; more -= 1) input.push(`${id.at(-1)}j.${input.length}`);
     inProcessOf(replica, () => {
-      for (let at = Math.min(saved, Math.max(0, input.length - random.below(REPEATED_MAX))); at < input.length; ) {
+      for (let at = Math.min(saved, Math.max(0, input.length - random.below(REPEATED_MAX))); at < input.length;) {
         const values = input.slice(at, at + 1 + random.below(BATCH_RECORDS_MAX));
         send(replica, at, values);
         at += values.length;

@@ -24,7 +24,7 @@ export async function produce(it: SimClient, simTopic: SimTopic, paceMs: number)
   const autoResume = options.maxInFlight % 2 === 1;
   const producer = it.sdk.topic(topic, utf8).producer({ ...options, autoResume });
   const unanswered = new Set<Promise<void>>();
-  for (let order = 0; !world.isOver; ) {
+  for (let order = 0; !world.isOver;) {
     await it.sleep(random.below(2 * paceMs));
     for (let burst = 1 + random.below(4); burst > 0; burst -= 1, order += 1) {
       const id = `${process.name}.${order}`;

@@ -158,7 +158,7 @@ export function endOfFrames(
 ): { readonly position: number; readonly index: number } {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const seed = frameSeed(diskUuid, segmentId);
-  for (let position = SEGMENT_HEADER_BYTES, { index } = before; ; ) {
+  for (let position = SEGMENT_HEADER_BYTES, { index } = before; ;) {
     const frame = parseFrameHeader(bytes, view, position, { seed, segmentId, position });
     if (frame === undefined) return { position, index };
     position += FRAME_HEADER_BYTES + frame.bodyBytes;

@@ -37,7 +37,7 @@ export async function contentsOn(
 ): Promise<Contents> {
   const where = { topic: { name }, partition, bytesMax: 1024 * 1024, waitMs: 0, level };
   const values = new Map<number, string>();
-  for (let read = await api.read({ ...where, start: { kind: 'earliest' } }); ; ) {
+  for (let read = await api.read({ ...where, start: { kind: 'earliest' } }); ;) {
     for (const batch of read.batches)
       for (const { offset, value } of decodeRecords(batch))
         if (offset >= read.earliest) values.set(offset, `${Buffer.from(value)}`);

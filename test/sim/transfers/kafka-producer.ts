@@ -1,6 +1,5 @@
 /** A transactional Kafka producer. It takes a new epoch only when the real client of its kind does. */
 import { compress } from 'snappyjs';
-import { groupBy } from '../../../src/base/group-by.ts';
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { batchOf, produceRequest } from '../../server/kafka/support/requests.ts';
 import type { ApiName, Message } from '../../server/kafka/support/wire.ts';
@@ -85,13 +84,13 @@ export class KafkaProducer {
   /** Begins a transaction with these records. @returns false if it must be aborted. */
   async send(outputs: readonly Output[]): Promise<boolean> {
     if (outputs.length === 0) return true;
-    const parts = [...groupBy(outputs, placeOf).values()];
+    const parts = [...Map.groupBy(outputs, placeOf).values()];
     const isAdded = await this.#add('AddPartitionsToTxn', {
       v3AndBelowTransactionalId: this.#writer.transactionalId,
       v3AndBelowProducerId: this.#writer.producerId,
       v3AndBelowProducerEpoch: this.#writer.producerEpoch,
       v3AndBelowTopics: Array.from(
-        groupBy(outputs, ({ target }) => this.#bank.topicOf(target)),
+        Map.groupBy(outputs, ({ target }) => this.#bank.topicOf(target)),
         ([name, own]) => ({ name, partitions: [...new Set(own.map(partitionOf))] }),
       ),
     });

@@ -13,7 +13,7 @@ function randomBlock(below: (limit: number) => number): { bytes: Uint8Array; fir
   const bytes = Uint8Array.from({ length: below(1_500) }, () => below(256));
   const view = new DataView(bytes.buffer);
   const firstHeader = below(10) === 0 ? below(2 ** 32) : below(100);
-  for (let at = firstHeader; at + 12 <= bytes.length && below(20) > 0; ) {
+  for (let at = firstHeader; at + 12 <= bytes.length && below(20) > 0;) {
     const [kind, payloadBytes] = [below(4), below(130)];
     view.setUint32(at + 4, [FRAME_MAGIC, COMPACTED_MAGIC][kind] ?? payloadBytes, true);
     if (kind === 1) view.setUint32(at + 8, payloadBytes, true);

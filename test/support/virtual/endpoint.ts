@@ -116,7 +116,7 @@ export class Endpoint {
   /** Removes the bytes of one read, regardless of how they were split into writes. */
   #take(): Buffer {
     const parts: Buffer[] = [];
-    for (let room = READ_BYTES; room > 0 && this.#unread.length > 0; ) {
+    for (let room = READ_BYTES; room > 0 && this.#unread.length > 0;) {
       const first = this.#unread.shift()!;
       if (first.length > room) this.#unread.unshift(first.subarray(room));
       parts.push(first.subarray(0, room));

@@ -135,7 +135,7 @@ async function recordsIn(path: string): Promise<(Written & { offset: number })[]
     const { block } = await file.read(location);
     if (block.kind !== 'batches') continue;
     const { batches } = block.batches;
-    for (let at = 0; at < batches.length; ) {
+    for (let at = 0; at < batches.length;) {
       const bytes = batches.subarray(at, at + 12 + Buffer.from(batches).readInt32BE(at + 8));
       for (const { offset, key, value } of decodeRecords(bytes)) {
         records.push({ offset, key: Buffer.from(key!).toString(), value: Buffer.from(value).toString() });

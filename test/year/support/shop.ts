@@ -10,15 +10,7 @@ export const PAYMENTS = 20;
 
 /** What a job of the topic `orders` does between its two steps. */
 type Order =
-  | 'plain'
-  | 'retry'
-  | 'nap'
-  | 'ask'
-  | 'die'
-  | 'sleep all year'
-  | 'ask all year'
-  | 'with options'
-  | 'due next year';
+  'plain' | 'retry' | 'nap' | 'ask' | 'die' | 'sleep all year' | 'ask all year' | 'with options' | 'due next year';
 
 /** Failures are part of the mix, so they are not logged. */
 const QUIET = { onFailed: (): void => undefined };

@@ -6,7 +6,6 @@
  * a member must be allowed to read those topics.
  */
 import type { Env } from '../../../base/env.ts';
-import { groupBy } from '../../../base/group-by.ts';
 import type { Metrics } from '../../../base/metrics.ts';
 import { usedFraction } from '../../../base/shares.ts';
 import { sleep } from '../../../base/sleep.ts';
@@ -427,9 +426,9 @@ export class ClassicGroups {
       const isShown = state === 'Stable' && this.#topicsOf(name, members).every(caller.mayDescribe);
       return members.map((member) => ({ ...describeMember(member, protocol), ...(!isShown && blank) }));
     }
-    const owned = groupBy(this.#visibleRows(name, caller), ({ owner }) => owner);
+    const owned = Map.groupBy(this.#visibleRows(name, caller), ({ owner }) => owner);
     return Array.from(this.#stored(name)?.consumers.values() ?? [], ({ id, instance }) => {
-      const byTopic = groupBy(owned.get(id) ?? [], ({ topicId }) => this.#parts.topics.nameOf(topicId));
+      const byTopic = Map.groupBy(owned.get(id) ?? [], ({ topicId }) => this.#parts.topics.nameOf(topicId));
       const assigned = Array.from(byTopic, ([topic, rows]) => ({
         topic,
         partitions: rows.map((row) => row.partition),

@@ -12,7 +12,6 @@
 import assert from 'node:assert';
 import { Background } from '../../../base/background.ts';
 import type { Env } from '../../../base/env.ts';
-import { groupBy } from '../../../base/group-by.ts';
 import { LogError } from '../../../protocol/index.ts';
 import { expectCommitSize, expectRoomForMember } from '../kafka-classic/classic-groups.ts';
 import { NO_BYTES, processOf } from '../kafka-classic/classic-member.ts';
@@ -328,10 +327,10 @@ export class AssignedMembers {
     const { topics, leaderOf } = this.#parts;
     const { name, epoch, consumers } = group;
     const rows = rowsOf(group).filter(({ topicId }) => mayDescribe(topics.nameOf(topicId)));
-    const [byOwner, byTarget] = [groupBy(rows, ({ owner }) => owner), groupBy(rows, ({ wanted }) => wanted)];
+    const [byOwner, byTarget] = [Map.groupBy(rows, ({ owner }) => owner), Map.groupBy(rows, ({ wanted }) => wanted)];
     const byTopic = (own: readonly GroupPartition[] = []) =>
       Array.from(
-        groupBy(own, ({ topicId }) => topicId),
+        Map.groupBy(own, ({ topicId }) => topicId),
         ([topicId, all]) => ({ topicId, topic: topics.nameOf(topicId), partitions: all.map((row) => row.partition) }),
       );
     const members = Array.from(consumers.values(), (stored) => {

@@ -113,7 +113,7 @@ function assignPool(
   }
   free.sort((a, b) => a.topicId - b.topicId || a.partition - b.partition);
   // Round robin gives each consumer some partitions of every topic.
-  for (let at = 0; at < free.length; ) {
+  for (let at = 0; at < free.length;) {
     for (const taker of takers) {
       assigned.push({ ...free[at]!, consumer: taker.id });
       taker.left -= 1;

@@ -138,7 +138,7 @@ class Shard {
 
   async #readAfter(stream: Uint8Array, offset: number, visit: (record: DecodedRecord) => void): Promise<void> {
     const last = this.#reads.streamRow(stream)?.last ?? -1;
-    for (let after = offset; after < last; ) {
+    for (let after = offset; after < last;) {
       const offsets = await offsetsAfter(this.#reads, stream, after);
       await readAt(this.#reads, offsets, visit);
       after = offsets.at(-1) ?? last;

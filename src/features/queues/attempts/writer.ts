@@ -96,7 +96,7 @@ export class AttemptWriter {
 
   #nextBatch(): Pending[] {
     const batch: Pending[] = [];
-    for (let bytes = 0; bytes < BATCH_BYTES && this.#pending.length > 0; ) {
+    for (let bytes = 0; bytes < BATCH_BYTES && this.#pending.length > 0;) {
       const next = this.#pending.shift()!;
       bytes += recordBytes(next.record);
       batch.push(next);

@@ -99,7 +99,7 @@ export class HistoryEviction {
 
   /** Runs another round at once if one has spared streams, or was too small for the excess. */
   async #evict(): Promise<void> {
-    for (let hasAdvanced = true; hasAdvanced; ) {
+    for (let hasAdvanced = true; hasAdvanced;) {
       const hosted = this.#hosted();
       const excess = streamsIn(hosted) - this.#streamsMax;
       const isUrgent = excess > this.#streamsMax * FOLLOWER_SLACK;

@@ -27,7 +27,7 @@ export async function adoptLetters(
   const { deadLetters: name = false } = queueIn(topic, queue) ?? {};
   const sources = name === false ? [] : (catalog.topic(name)?.partitions ?? []);
   for (const source of sources) {
-    for (let from: number | undefined = 0; from !== undefined; ) {
+    for (let from: number | undefined = 0; from !== undefined;) {
       const { dead, next } = await deadLetters.scan(source.groupId, { topic: topic!.name, queue, partition, from });
       if (dead.length > 0) await propose(dead, false);
       from = next;

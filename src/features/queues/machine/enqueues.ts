@@ -26,8 +26,7 @@ export interface FilteredList {
 }
 
 export type EnqueueCommand =
-  | { readonly kind: 'filtered'; readonly list: FilteredList }
-  | { readonly kind: 'fence-names'; readonly epoch: number };
+  { readonly kind: 'filtered'; readonly list: FilteredList } | { readonly kind: 'fence-names'; readonly epoch: number };
 
 interface StoredList extends FilteredList {
   readonly timeMs: number;

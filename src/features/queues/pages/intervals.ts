@@ -30,7 +30,7 @@ export async function deadIn(
   nextTick: () => Promise<void>,
 ): Promise<number[]> {
   const counts = new Map<number, number>();
-  for (let [next, visited] = [0, ROWS_AT_ONCE]; visited === ROWS_AT_ONCE; ) {
+  for (let [next, visited] = [0, ROWS_AT_ONCE]; visited === ROWS_AT_ONCE;) {
     await nextTick();
     visited = 0;
     for (const { offset, timeMs } of tableNow().within(fromMs, fromMs + count * intervalMs, next)) {

@@ -73,7 +73,7 @@ export class RecordReader {
 
   /** @returns undefined if the record is trimmed, erased or malformed. @throws LogError if it cannot be read. */
   async take(offset: number): Promise<StoredRecord | undefined> {
-    for (let isAlone = false; !this.#found.has(offset) && offset >= this.#earliest; ) {
+    for (let isAlone = false; !this.#found.has(offset) && offset >= this.#earliest;) {
       this.#unread.add(offset);
       const farthest = isAlone ? offset : this.#farthestFrom(offset);
       try {

@@ -113,7 +113,7 @@ export class ScheduleTable implements StateMachine {
     const reader = new ByteReader(bytes);
     const version = reader.isAtEnd ? VERSION : reader.u8();
     if (version !== VERSION) throw new UnsupportedEntry(`a table of stored schedules of version ${version}`);
-    for (let yieldAt = reader.left - CHUNK_BYTES; !reader.isAtEnd; ) {
+    for (let yieldAt = reader.left - CHUNK_BYTES; !reader.isAtEnd;) {
       decoded.#apply(COMMAND.read(reader));
       if (reader.left > yieldAt) continue;
       yieldAt = reader.left - CHUNK_BYTES;

@@ -37,7 +37,7 @@ export class RequestReader {
 
   /** Yields the requests that the chunk completes. @throws LogError INVALID, TOO_LARGE */
   *read(chunk: Buffer): Generator<Buffer> {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const wanted = this.#size ?? SIZE_BYTES;
       let bytes = chunk.subarray(at, at + wanted - this.partialBytes);
       at += bytes.length;

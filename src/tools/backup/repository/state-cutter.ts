@@ -6,7 +6,6 @@
  * therefore changes its own piece, and does not shift the later ones.
  */
 import { createHash } from 'node:crypto';
-import { groupBy } from '../../../base/group-by.ts';
 import { DELAYED, isAdmission, isSummarized, partitionOfItem, type StateItem } from '../../state/index.ts';
 
 /** Items of one topic. */
@@ -57,7 +56,7 @@ export class StateCutter<Stored> {
     for (const item of shared.flat()) await this.#append(`${item.topic} ${SHARED}`, item);
     for (const name of [...this.#strands.keys()]) await this.#cut(name);
     const sorted = sortedBy(this.#pieces, ({ strand }) => strand);
-    const byTopic = groupBy(sorted, ({ topic }) => topic);
+    const byTopic = Map.groupBy(sorted, ({ topic }) => topic);
     return new Map(Array.from(byTopic, ([topic, pieces]) => [topic, pieces.map(({ stored }) => stored)]));
   }
 

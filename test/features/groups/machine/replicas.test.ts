@@ -182,7 +182,7 @@ test('a state of any size is encoded and read in small pieces', () => {
   for (; piece.done !== true; piece = encoding.next()) pieces += 1;
   expect(pieces).toBe(11);
   const decoding = new Coordinator().decode(piece.value);
-  for (pieces = 1; decoding.next().done !== true; ) pieces += 1;
+  for (pieces = 1; decoding.next().done !== true;) pieces += 1;
   // Read, then put in their places.
   expect(pieces).toBe(21);
 });

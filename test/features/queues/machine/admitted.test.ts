@@ -294,7 +294,7 @@ test('an export carries names, options and verdicts, and the import waits for th
   target.admit({ name: 'stale' });
   target.apply(importHeadCommand(exportHead(secret, 9_000), { earliest: 0, tail: 8_995 }));
   const firsts: number[] = [];
-  for (let from: number | undefined = 0; from !== undefined; ) {
+  for (let from: number | undefined = 0; from !== undefined;) {
     const { pages, next } = exportPages(source.machine.admitted, from);
     firsts.push(...pages.map(({ first }) => first));
     const bytes = pages.map((page) => page.bytes);

@@ -154,7 +154,7 @@ class Application {
     const goals = this.partitions.map(({ acked }) => acked + IN_FLIGHT);
     const isBehind = () =>
       this.committed <= goals[0]! || this.partitions.some(({ index, read }) => read <= goals[index]!);
-    for (const untilMs = Date.now() + RECOVERY_MS; isBehind() && Date.now() < untilMs; ) await sleep(100);
+    for (const untilMs = Date.now() + RECOVERY_MS; isBehind() && Date.now() < untilMs;) await sleep(100);
     expect(isBehind(), `${when}: ${JSON.stringify([goals, this.partitions, this.committed])}`).toBe(false);
   }
 }

@@ -26,7 +26,7 @@ async function reading(nodes: 3 | 5) {
   };
   /** Polls until a response has records or an error. */
   const next = async (withinMs: number, limits: object = LONG) => {
-    for (const startMs = Date.now(); ; ) {
+    for (const startMs = Date.now(); ;) {
       const { 0: result = [] } = await consumer.poll(limits);
       expect(Date.now() - startMs).toBeLessThan(withinMs);
       if (typeof result === 'number' || result.length > 0) return result;

@@ -44,7 +44,7 @@ export function exportHead(secret: NameHash, before: number): Uint8Array {
 
 export function exportPages({ table, skipped }: Admitted, from: number): AdmittedPages {
   const pages: AdmittedPages['pages'][number][] = [];
-  for (let [next, items] = [from, 0]; ; ) {
+  for (let [next, items] = [from, 0]; ;) {
     const row = table.rowsIn(next, Number.POSITIVE_INFINITY, 1)[0]?.offset ?? Number.POSITIVE_INFINITY;
     const offset = Math.max(next, Math.min(row, skipped.runs(next, 1)[0]?.first ?? row));
     if (offset === Number.POSITIVE_INFINITY) return { pages };

@@ -46,7 +46,7 @@ export async function rejectAll(cluster: SimCluster, reason = 'no', partition = 
 
 export async function recordsOf(cluster: SimCluster, topic: string, partition = 0): Promise<DecodedRecord[]> {
   const records: DecodedRecord[] = [];
-  for (let offset: number | undefined; ; ) {
+  for (let offset: number | undefined; ;) {
     const { batches, nextOffset } = await cluster.wait(
       cluster.broker(onlineIn(cluster)).read({
         topic: { name: topic },
