@@ -118,6 +118,16 @@ test('a slow transaction is not checked while it runs, and leaves no open attemp
   await expectValues('created');
 });
 
+test('a check delivers the records within seven minutes if the work hangs after its commit', async () => {
+  const response = Promise.withResolvers<void>();
+  const call = outbox.transaction(ORDER, (ref) => database.add(ref) && response.promise);
+  await sleep(7 * 60_000);
+  expect((await client.topic('orders').read()).records).toHaveLength(1);
+  response.resolve();
+  expect(await call).toMatchObject({ delivery: 'delivered' });
+  await expectValues('created');
+});
+
 test('transaction() runs no work for records that are refused, and prepares nothing without work', async () => {
   await expect(outbox.transaction({ ...ORDER, topic: 'none' }, (ref) => database.add(ref))).rejects.toThrow('none');
   await expect(outbox.transaction(ORDER, undefined as never)).rejects.toThrow('work is a function');
