@@ -110,6 +110,26 @@ test('a count keeps its jobs without workers, and the data of the other jobs exp
   expect(await app.queue.getCompletedCount()).toBe(0);
 });
 
+test.for<[string, (id: string) => Promise<unknown>, number]>([
+  ['remove()', (id) => app.queue.remove(id), 0],
+  ['clean()', () => app.queue.clean(10 * DAY_MS, 100), 0],
+  ['obliterate()', () => app.queue.obliterate(), 0],
+  ['the count of a later job', () => finish('good', { removeOnComplete: 1 }), 1],
+])('%s frees a job that a count has kept beyond the retention', async ([, remove, left]) => {
+  const { admin } = broker.client();
+  const hasParcel = async (): Promise<boolean> =>
+    (await admin.run('exportParcels', { topic: 'bull.mails', partition: 0 })).parcels.length > 0;
+  const id = await finish('good', { removeOnComplete: 1 });
+  await pass(18);
+  expect(await hasParcel()).toBe(true);
+  await remove(id);
+  expect(await app.queue.getJob(id)).toBeUndefined();
+  await pass(18);
+  const { streams } = await admin.run('listStreams', { topic: 'bull.mails.steps' });
+  expect(streams.filter(({ stream }) => stream !== 'bull.mails/keep-completed')).toHaveLength(left);
+  expect(await hasParcel()).toBe(left > 0);
+});
+
 test('the letters of removed jobs are trimmed, up to that of a job that is being retried', async () => {
   const ids = [await finish('bad', {}), await finish('bad', {})];
   await app.queue.remove(ids[0]!);

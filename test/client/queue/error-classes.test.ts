@@ -115,6 +115,16 @@ test.each<[string, (error: unknown) => boolean, StepOptions?]>([
   expect([effects, failures]).toEqual([['card', 'cancel'], []]);
 });
 
+test('the hook that a copy adds to Error changes the result of no instanceof', async () => {
+  await (await scene()).workUntil('completed', paying(byName));
+  expect(Object.getOwnPropertyDescriptor(Error, Symbol.hasInstance)).toMatchObject({ enumerable: false });
+  const values = [null, 1, {}, Error.prototype, new Error(), new TypeError(), new Declined(), new DOMException()];
+  for (const type of [Error, TypeError, Declined, DOMException]) {
+    const expected = values.map((value) => Object.prototype.isPrototypeOf.call(type.prototype, value as object));
+    expect(values.map((value) => value instanceof type)).toEqual(expected);
+  }
+});
+
 test('the causes of the copy get their classes too, and a DOMException needs no option', async () => {
   const { workUntil, effects } = await scene();
   const thrown = new TypeError('fetch failed', { cause: new DOMException('late', 'TimeoutError') });
