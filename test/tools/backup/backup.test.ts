@@ -293,3 +293,26 @@ describe('an interrupted backup', () => {
     expect((await verifyBackup(path)).check.end).toBeDefined();
   });
 });
+
+test.each([
+  { version: 9, bases: [4, 8], from: 0, earliest: 4 },
+  // The records below `from` are in the archive.
+  { version: 9, bases: [8], from: 6, earliest: 6 },
+  { version: 9, bases: [8], from: 0, earliest: 8 },
+  // The tools of 0.11.0 must be able to read this file.
+  { version: 6, bases: [4, 8], from: 0, earliest: 8 },
+])('a hole in the source removes no earlier record from version 9: %j', async ({ version, bases, from, earliest }) => {
+  const path = newPath();
+  const writer = await BackupWriter.create(path, undefined, version);
+  await writer.write({ kind: 'plan', plan: PLAN });
+  const readBatches = async ({ from: { offset } }: { from: { offset: number } }) => {
+    const batches = bases.filter((base) => base >= offset).map((base) => ({ bytes: batchAt(base) }));
+    return { topicId: PLAN.topics[0]!.id, batches, nextOffset: 10, term: 1 };
+  };
+  const client = { topic: () => ({ readBatches }) } as unknown as Parameters<typeof savePartition>[0];
+  const { saved } = await savePartition(client, writer, 0, 0, { earliest: 4, tail: 10 }, undefined, from);
+  expect(saved).toMatchObject({ earliest, tail: 10 });
+  await writer.write({ kind: 'end', end: { topics: [[saved, { earliest: 40, tail: 40, bytes: 0 }]] } });
+  await writer.finish();
+  expect((await verifyBackup(path)).check.end).toBeDefined();
+});

@@ -630,7 +630,7 @@ test('a dead-letter topic that is recreated around the plan does not get the pos
   expect(await listOf(target.admin.listGroups())).toEqual([]);
 });
 
-test('a backup names the records that it leaves out before a gap in a promoted topic', async () => {
+test('a backup keeps the records before a gap in a promoted topic', async () => {
   await using scene = await Scene.start();
   const { source, target } = scene;
   await target.admin.createTopic({ name: 'orders' });
@@ -648,8 +648,11 @@ test('a backup names the records that it leaves out before a gap in a promoted t
   await writer.settled();
   writer.close();
   await source.admin.promoteTopic('orders');
-  expect(await scene.save()).toMatchObject({ topics: [{ partitions: [{ earliest: 2, tail: 3 }] }] });
-  expect(scene.lines).toContain('not in this backup: the records of orders/0 before the gap that ends at offset 2');
+  expect(await scene.save()).toMatchObject({ topics: [{ partitions: [{ earliest: 0, tail: 3, records: 2 }] }] });
+  expect(scene.lines.join()).not.toContain('before the gap');
+  await target.admin.deleteTopic('orders');
+  await scene.restore();
+  expect(await valuesIn(target)).toEqual(['before', 'after']);
 });
 
 test('a trim leaves no hole in a topic that is switched to streams and then loses its leader', async () => {

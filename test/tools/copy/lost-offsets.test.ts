@@ -2,7 +2,7 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { type Client, nodePlatform, type TopicSpec, utf8 } from '../../../src/client/index.ts';
-import { LOSS_NUMBER_MIN, NEVER, TIMELINES_MAX, type Timeline } from '../../../src/protocol/index.ts';
+import { historyOf, LOSS_NUMBER_MIN, NEVER, TIMELINES_MAX, type Timeline } from '../../../src/protocol/index.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
 import { logdriveOk } from '../../support/command.ts';
 import { createCopy, EPOCH, listOf, openWriter } from '../../support/copies.ts';
@@ -272,4 +272,60 @@ test('streams that began among the lost records work after the promotion, and in
     const stream = client.topic('log', utf8).stream('c');
     expect((await stream.fold((all, value) => all + value, '')).state).toBe('c');
   }
+});
+
+/** Leaves the offsets up to this one without records, although no timeline calls them lost. */
+async function leaveHole(client: Client, end: number, topic = 'log'): Promise<void> {
+  const { admin } = client;
+  const info = await admin.describeTopic(topic);
+  const timelines = historyOf(info, (await admin.cluster()).clusterId!);
+  const mirror = { source: 'elsewhere', clusterId: 'e'.repeat(32), topicId: info.id, epoch: EPOCH };
+  await admin.setMirror(topic, mirror, { timelines, again: true });
+  const writer = await openWriter(client, topic);
+  await writer.skipTo(end);
+  await writer.settled();
+  writer.close();
+  await admin.promoteTopic(topic, { keepOffsets: true, forgetSource: true });
+}
+
+test.for([5, 2 ** 40])('recovery points keep the records before a hole that ends at %i', async (end) => {
+  await using site = await Site.start();
+  const { source, target } = site.scene;
+  await append(source, 'ab');
+  await leaveHole(source, end);
+  await site.save();
+  expect(await site.restored()).toEqual(['a', 'b']);
+  await site.save('c');
+  expect((await site.save('d')).topics).toMatchObject([{ lostRecords: 0, partitions: [{ earliest: 0, records: 4 }] }]);
+  expect(await site.verified()).toEqual(['full', 'increment', 'increment']);
+  expect(await site.restored()).toEqual(['a', 'b', 'c', 'd']);
+  expect(await recordsOf(target)).toEqual(await recordsOf(source));
+  await source.admin.trim('log', end + 1);
+  await site.save('e');
+  expect(await site.restored()).toEqual(['d', 'e']);
+});
+
+test('a queue is restored with its jobs on both sides of a hole before lost offsets', async () => {
+  await using scene = await Scene.start();
+  await createJobs(scene.source, ['a', 'b']);
+  await leaveHole(scene.source, 5, 'orders');
+  await skipOffsets(scene.source, 'orders');
+  await scene.source.topic('orders', utf8).append({ value: 'c' });
+  await scene.save();
+  await scene.restore();
+  expect((await work(scene.target, 3)).sort()).toEqual(['a', 'b', 'c']);
+});
+
+test('a queue and a group that have passed a hole at the tail miss no record after a restore', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await work(source, 1);
+  await leaveHole(source, 5, 'orders');
+  await source.admin.savePositions('audit', [{ topic: 'orders', partition: 0, next: 5 }]);
+  await scene.save();
+  await scene.restore('backup', { keepOffsets: true });
+  const { offset } = await target.topic('orders', utf8).append({ value: 'b' });
+  expect((await target.admin.describeGroup('audit')).partitions).toMatchObject([{ next: offset }]);
+  expect(await work(target, 1)).toEqual(['b']);
 });
