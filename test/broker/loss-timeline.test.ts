@@ -2,7 +2,7 @@
 // @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
 import { Topics } from '../../src/broker/topics.ts';
-import { followsLoss, LogError, seenIn } from '../../src/protocol/index.ts';
+import { followsLoss, LOSS_TIMELINES_MAX, LogError, NEVER, seenIn, TIMELINES_MAX } from '../../src/protocol/index.ts';
 import { acceptEnd } from '../../storage/index.ts';
 import { withoutCatalogReports } from './support/catalog-reports.ts';
 import { failure, leaderOf, started, THREE, valuesOn } from './support/clients.ts';
@@ -253,4 +253,42 @@ test('losses in several partitions do not push each other ahead of the clock', a
     expect(await append(cluster, 'n1', 'new', 't', at)).toMatchObject({ baseOffset: RESUMED });
     await cluster.stop('n1');
   }
+});
+
+/** Starts a node whose topic `t` has this many timelines, and has lost offset 1. The loss is accepted. */
+async function lostWith(count: number): Promise<SimCluster> {
+  const cluster = await started(['n1']);
+  const mirror = { source: 'lost', clusterId: 'lost', topicId: 900, epoch: 1 };
+  const timelines = Array.from({ length: count - 1 }, (_, at) => {
+    const resumed = at > 0 && count > TIMELINES_MAX && { resumesAt: 1 };
+    return { clusterId: 'lost', number: 900 + at, firstOffsets: [resumed ? NEVER : 0], ...resumed };
+  });
+  await cluster.createTopic('t', { replicas: 1 });
+  await cluster.wait(cluster.broker('n1').run('setMirror', { topic: 't', mirror, timelines }));
+  await cluster.wait(cluster.broker('n1').run('promoteTopic', { topic: 't', keepOffsets: true }));
+  for (const value of ['early', 'paid']) await append(cluster, 'n1', value);
+  await cluster.stop('n1');
+  await lose(cluster, 'n1', 'paid');
+  await start(cluster, 'n1');
+  return cluster;
+}
+
+test('a loss skips offsets in a history that is full of timelines without lost offsets', async () => {
+  const cluster = await lostWith(TIMELINES_MAX);
+  await append(cluster, 'n1', 'new');
+  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', `${RESUMED}:new`]);
+});
+
+test('a loss that no history can record stops the partition until its offsets may be reused', async () => {
+  const cluster = await lostWith(LOSS_TIMELINES_MAX);
+  await expect(append(cluster, 'n1', 'new')).rejects.toThrow('wal accept-end DIR --log 1 --keep-offsets');
+  await cluster.stop('n1');
+  expect(await acceptEnd(cluster.node('n1').disk, '/data', 1)).toBe(false);
+  await start(cluster, 'n1');
+  await expect(append(cluster, 'n1', 'new')).rejects.toThrow('too many timelines');
+  await cluster.stop('n1');
+  expect(await acceptEnd(cluster.node('n1').disk, '/data', 1, true)).toBe(true);
+  await start(cluster, 'n1');
+  await append(cluster, 'n1', 'new');
+  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:new']);
 });

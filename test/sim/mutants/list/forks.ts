@@ -110,7 +110,7 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'fork-overfills-history',
     mistake: 'A loss starts a timeline that the history has no room for.',
-    edits: [{ file: COPIES, from: 'history.length >= TIMELINES_MAX', to: 'false' }],
+    edits: [{ file: COPIES, from: 'history.length >= timelinesMax', to: 'false' }],
     test: CATALOG_TEST,
   },
   {
