@@ -221,7 +221,7 @@ export interface JobInfo {
   /** The number of times that a worker started the job. */
   readonly deliveries: number;
   /**
-   * The timestamp of the job's record, in ms since the epoch. Lists and searches set it, if they can read the record.
+   * The timestamp of the job's record, in ms since the epoch. Lists and searches set it if they can read it.
    */
   readonly createdMs?: number | undefined;
   /** The name that the job was enqueued with. It is set like `createdMs`. */

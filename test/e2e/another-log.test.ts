@@ -92,7 +92,8 @@ test('it stays stopped after compaction removes the record that differs, until t
   await eventually(hasCompacted, { what: 'compaction', timeoutMs: 40_000, pollMs: 500 });
   using follow = vi.spyOn(PartitionCopy.prototype, 'follow');
   await until('a whole retry', () => follow.mock.calls.length > 1);
-  expect(await us.values('orders')).toEqual(['kept', 'doomed']);
+  // The copy is compacted too.
+  expect(await us.values('orders')).toBeOneOf([['kept', 'doomed'], ['doomed']]);
   await us.admin.deleteTopic('orders');
   await until('a new copy', async () => (await us.values('orders')).includes('y'));
 });

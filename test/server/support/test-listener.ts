@@ -61,7 +61,7 @@ export async function openListener(env: Env, options: TestListenerOptions = {}):
   health.broker = broker;
   metrics.onScrape(() => health.report(metrics));
   const { origins = [], isNameChecked = false } = options;
-  const origin = { origins, ownNames: ['127.0.0.1', 'logs.internal'], isNameChecked };
+  const origin = { origins, ownNames: ['127.0.0.1', 'logs.internal'], isNameChecked, memberOrigins: () => [] };
   const limits = {
     recordBytesMax: options.recordBytesMax ?? 1024 * 1024,
     batchBytesMax: options.batchBytesMax ?? 4 * 1024 * 1024,

@@ -8,7 +8,7 @@ import { BATCH_BYTES_MAX, BATCH_OVERHEAD_BYTES, crc32cPortable as crc32c } from 
 /** Snappy stands in for gzip, whose bytes differ between versions of Node.js. */
 export const SNAPPY: Compression = {
   gzip: (batch) => withRecords(batch, CODECS.snappy, compress(batch.subarray(BATCH_OVERHEAD_BYTES)), crc32c),
-  zstd: undefined,
+  zstd: () => undefined,
   codecs: 1 << CODECS.snappy,
   expand: (batch) => (codecIn(batch) === 0 ? batch : expanded(batch, BATCH_BYTES_MAX, crc32c)),
 };

@@ -3,14 +3,13 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { type Client, utf8 } from '../../../src/client/index.ts';
-import { LEVEL_MIN } from '../../../src/protocol/feature-level.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { CopyWriter } from '../../../src/tools/copy/copy-writer.ts';
 import { setDemotion } from '../../../src/tools/copy/demotion.ts';
 import { copyTopic, openWriter } from '../../support/copies.ts';
 import { AS_RESTORE, DAY_MS, Scene } from '../backup/support/scene.ts';
 import { Site } from '../backup/support/site.ts';
-import { copy, intercepted, listOf, Region, until } from '../mirror/support.ts';
+import { atOldLevel, copy, listOf, Region, until } from '../mirror/support.ts';
 
 const GOLDEN = new URL('../../golden/backup/backup.v9.hex', import.meta.url);
 const REFUSAL = { code: 'INVALID', message: expect.stringContaining('without the append times') };
@@ -49,13 +48,6 @@ async function expectSplit(client: Client, timestamp: number, before: string, si
 
 async function expectRefused(client: Client, timestamp: number): Promise<void> {
   for (const read of readsAt(client, timestamp)) await expect(read()).rejects.toMatchObject(REFUSAL);
-}
-
-/** A client whose cluster seems to be at the level of the previous release. */
-function atOldLevel(client: Client): Client {
-  return intercepted(client, async (name, _, call) =>
-    name === 'cluster' ? { ...((await call()) as object), featureLevel: LEVEL_MIN } : await call(),
-  );
 }
 
 function versionOf(file: Uint8Array): number {

@@ -8,7 +8,7 @@ import { expectLevelMin } from '../../../src/tools/copy/level-check.ts';
 import { logdrive, logdriveOk } from '../../support/command.ts';
 import { hasReleased, Released } from '../../support/released.ts';
 import { Scene } from '../backup/support/scene.ts';
-import { intercepted, listOf, Region } from '../mirror/support.ts';
+import { atOldLevel, intercepted, listOf, Region } from '../mirror/support.ts';
 
 /** A node that reports level 0 in its first answers. */
 function starting(client: Client, answers: number, lookUp?: () => Promise<never>): Client {
@@ -92,12 +92,12 @@ describe.runIf(hasReleased)('a cluster of 0.11.0', () => {
     expect(outcome).toBe(level < LEVEL_MIN ? 'UNSUPPORTED' : undefined);
   });
 
-  test("at the level restores today's backup with its own command", async () => {
+  test("at the level restores today's backup of that level with its own command", async () => {
     await using scene = await Scene.start();
     const address = await startHeldAt(LEVEL_MIN, scene.pathOf('data'));
     await scene.source.admin.createTopic({ name: 'orders' });
     await scene.source.topic('orders', utf8).append({ value: 'a' });
-    await scene.save();
+    await scene.save('backup', { client: atOldLevel(scene.source) });
     const run = await (await Released.build()).commandLine();
     await logdriveOk(['snapshot', 'restore', scene.pathOf('backup'), '-s', address], { run });
     expect(String((await logdriveOk(['consume', 'orders', '-e', '-s', address])).stdout)).toBe('a\n');

@@ -77,7 +77,7 @@ export class AgingNode implements AsyncDisposable {
   /** Waits until no job or scheduled run is due or in progress. */
   async idle(): Promise<void> {
     const nowMs = (): number => this.#time.nowMs;
-    await untilIdle({ client: this.client, nowMs, tasks: this.#tasks, isListening: false, hasGroups: false }, 30_000);
+    await untilIdle({ client: this.client, nowMs, tasks: this.#tasks, isListening: false, groups: undefined }, 30_000);
   }
 
   async advance(ms: number): Promise<void> {

@@ -364,6 +364,7 @@ export class LaterLogs {
       },
       watch: () => ({ cancel: () => undefined }),
       markersFrom: 0,
+      lost: [],
       rewrites: 0,
       appliedIndex: 0,
       hasStreams: true,
