@@ -28,6 +28,7 @@ const options = {
   setup: (db) => db.query('CREATE TABLE sales (order_id bigint NOT NULL, total numeric NOT NULL)'),
   from: 'earliest', // a new sink does without the orders that retention has removed
   sessionMs: Number(process.env.SESSION_MS ?? 30_000), // how long the partitions of a dead process wait
+  timeoutMs: 30_000, // how long a transaction may take, and how long a frozen process keeps its locks
   concurrency: 4,
   waitMs: 200,
 };

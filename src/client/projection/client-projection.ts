@@ -15,7 +15,15 @@
  */
 import { sleep } from '../../base/sleep.ts';
 import { keepsLiveRecords } from '../../protocol/fold-start.ts';
-import { formatCursor, LogError, parseCursor, shown, type TopicInfo } from '../../protocol/index.ts';
+import {
+  formatCursor,
+  LogError,
+  parseCursor,
+  SESSION_MS_MAX,
+  SESSION_MS_MIN,
+  shown,
+  type TopicInfo,
+} from '../../protocol/index.ts';
 import { Backoff } from '../connection/backoff.ts';
 import { closedError } from '../connection/operation.ts';
 import { checkOptions, integer } from '../connection/options.ts';
@@ -79,7 +87,10 @@ export class ClientProjection<V, K, T> implements Projection {
     checkArguments(options, handler);
     const { group, database, setup, from: _, timeoutMs, instance, sessionMs, onUndecodable, ...batches } = options;
     runSettings(batches);
-    const limitMs = integer('timeoutMs', timeoutMs ?? TIMEOUT_MS_DEFAULT, 1, TIMEOUT_MS_MAX);
+    if (sessionMs !== undefined) integer('sessionMs', sessionMs, SESSION_MS_MIN, SESSION_MS_MAX);
+    // The transaction of a frozen process must end with its session, because its locks stop the next owner.
+    const defaultMs = Math.min(TIMEOUT_MS_DEFAULT, sessionMs ?? TIMEOUT_MS_DEFAULT);
+    const limitMs = integer('timeoutMs', timeoutMs ?? defaultMs, 1, TIMEOUT_MS_MAX);
     this.#database = withTimeLimit(database, host.platform.timers, limitMs);
     this.#host = host;
     this.#topic = topic;

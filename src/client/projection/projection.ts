@@ -17,7 +17,7 @@ export interface ProjectionOptions<T>
   readonly setup?: (transaction: T) => unknown;
   /** Lets a new projection start although the topic has lost its first records. Without it, that fails. */
   readonly from?: 'earliest';
-  /** The time limit of a transaction in ms, after which its batch is tried again. Default: 30000. */
+  /** The time limit of a transaction in ms, after which it is tried again. Default: `sessionMs`, at most 30000. */
   readonly timeoutMs?: number;
 }
 

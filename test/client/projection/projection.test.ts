@@ -235,6 +235,23 @@ test('a transaction that hangs fails after its time limit, and its late commit c
   expect(it.warnings()).toEqual([expect.stringContaining('took over 1000 ms')]);
 });
 
+test.for([
+  [{}, 30_000],
+  [{ sessionMs: 3_000 }, 3_000],
+  [{ sessionMs: 60_000 }, 30_000],
+  [{ sessionMs: 3_000, timeoutMs: 9_000 }, 9_000],
+] as const)('with %j, the database may end the transaction of a frozen process after %i ms', async ([options, ms]) => {
+  const it = await start();
+  const inner = sqlite(it.db);
+  const limits = new Set<number | undefined>();
+  const transaction: typeof inner.transaction = (work, limit) => {
+    limits.add(limit?.timeoutMs);
+    return inner.transaction(work, limit);
+  };
+  await it.project({ ...options, database: { ...inner, transaction } }).caughtUp();
+  expect([...limits]).toEqual([ms]);
+});
+
 test('drain() does not wait for a database that is down', async () => {
   const it = await start();
   const projection = it.project({ database: it.through(() => Promise.reject(new Error('connection refused'))) });

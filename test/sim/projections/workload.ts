@@ -121,7 +121,12 @@ class Bookings {
       },
       onCommit: (rows) => this.#onCommit(rows),
     });
-    const batches = { concurrency: it.random.pick([1, 4]), maxRecords: it.random.pick([1, 5, 1_000]) };
+    const batches = {
+      concurrency: it.random.pick([1, 4]),
+      maxRecords: it.random.pick([1, 5, 1_000]),
+      // A transaction may outlast the session of its process.
+      timeoutMs: 30_000,
+    };
     let drain: (() => unknown) | undefined;
     let isDrained = false;
     return {
