@@ -181,6 +181,24 @@ def test_a_fold_continues_from_a_snapshot(client, topic):
         stream.close(if_version=first.version)
 
 
+def test_a_fold_protects_its_first_state_and_refuses_an_async_step(client, topic):
+    stream = client.stream(topic, "list")
+    initial = []
+    stream.append([1])
+    first = stream.fold(operator.iadd, initial)
+    stream.append([2])
+    assert [stream.fold(operator.iadd, initial, from_=first).state for _ in range(2)] == [[1, 2], [1, 2]]
+    assert (initial, first.state) == ([], [1])
+
+    async def step(state, value):
+        return state + value
+
+    with fails_with("INVALID"):
+        stream.fold(step, initial)
+    with fails_with("INVALID"):
+        stream.fold(operator.iadd, (value for value in initial))
+
+
 def test_the_last_records_are_read(client, topic):
     stream = client.stream(topic, "last")
     assert values(stream.read(last=2, follow=False)) == []

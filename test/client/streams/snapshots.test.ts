@@ -79,10 +79,90 @@ describe('a fold from a snapshot', () => {
     await stream.append('a');
     const good = await snapshotOf(stream);
     const changes = [{ cursor: undefined }, { cursor: 'x' }, { version: 1e6 }, { version: `${good.version}` }];
-    for (const from of [null, good.cursor, {}, ...changes.map((change) => ({ ...good, ...change }))]) {
+    for (const from of [
+      null,
+      good.cursor,
+      {},
+      { ...good, state: undefined },
+      ...changes.map((change) => ({ ...good, ...change })),
+    ]) {
       await expect(fold(stream, from as never)).rejects.toMatchObject({ code: 'INVALID' });
     }
   });
+});
+
+describe('the step of a fold', () => {
+  class Letters {
+    #text = '';
+    add(value: string): this {
+      this.#text += value;
+      return this;
+    }
+    get text(): string {
+      return this.#text;
+    }
+  }
+  const invalid = (text: string) => ({ code: 'INVALID', message: expect.stringContaining(text) });
+
+  test('may change its state in place, without changing `initial` or a shared snapshot', async () => {
+    const empty = () => ({
+      lists: new Map([['all', [] as string[]]]),
+      seen: new Set<string>(),
+      nested: [{ at: new Date(0), bytes: Buffer.alloc(1) }],
+    });
+    const step = (state: ReturnType<typeof empty>, value: string) => {
+      const { at, bytes } = state.nested[0]!;
+      state.lists.get('all')!.push(value);
+      state.seen.add(value);
+      at.setTime(at.getTime() + 1);
+      bytes.writeUInt8(bytes.readUInt8() + 1);
+      return state;
+    };
+    const stream = newStream();
+    const initial = Object.freeze(empty());
+    await stream.append('a');
+    const from = await stream.fold(step, initial);
+    await stream.append('b');
+    const folds = await Promise.all([from, from, undefined].map((each) => stream.fold(step, initial, { from: each })));
+    for (const { state } of folds) expect(state).toEqual(['a', 'b'].reduce(step, empty()));
+    expect([initial, from.state]).toEqual([empty(), step(empty(), 'a')]);
+  });
+
+  test('gets a copy of a deep state with a cycle', async () => {
+    type Link = { next?: Link };
+    const last: Link = {};
+    let first = last;
+    for (let count = 0; count < 20_000; count++) first = { next: first };
+    last.next = first;
+    const stream = newStream();
+    await stream.append('a');
+    const { state } = await stream.fold((same) => same, { first, last });
+    expect([state.last.next === state.first, state.first === first]).toEqual([true, false]);
+  });
+
+  test('gets an object with a class or methods as it is, which a snapshot may have only if it is frozen', async () => {
+    const stream = newStream();
+    await stream.append('a');
+    const folded = await stream.fold((letters, value) => letters.add(value), new Letters());
+    expect(folded.state.text).toBe('a');
+    const resume = (part: object) => stream.fold((same) => same, [{}], { from: { ...folded, state: [part] } });
+    for (const part of [folded.state, { add: () => 1 }, new (class extends Map {})()]) {
+      await expect(resume(part)).rejects.toMatchObject(invalid('cannot copy'));
+      expect((await resume(Object.freeze(part))).state[0]).toBe(part);
+    }
+  });
+
+  test('must not return a promise', async () => {
+    const stream = newStream();
+    await stream.append('a');
+    for (const step of [async () => 1, () => Promise.reject(new Error('late'))]) {
+      await expect(stream.fold<unknown>(step, 0)).rejects.toMatchObject(invalid('returned a promise'));
+    }
+  });
+});
+
+test("the refusal of a malformed version names 'new'", async () => {
+  await expect(newStream().append('a', { ifVersion: 'NEW' as never })).rejects.toThrow("or 'new'");
 });
 
 describe('the last records', () => {
