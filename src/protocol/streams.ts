@@ -96,7 +96,10 @@ export interface StreamInfo {
   readonly earliest: number;
   /** Set if the stream was deleted and has had no append since. */
   readonly isDeleted?: true;
-  /** Whether the records that were last deleted are gone from the disks of all replicas. Absent: none were deleted. */
+  /**
+   * Whether the records that were last deleted are gone from the disks of all replicas. Absent: none were deleted.
+   * It does not cover the copies of delayed and outbox records in the topic `.later`.
+   */
   readonly erased?: boolean;
 }
 

@@ -49,6 +49,12 @@ test('concurrent commands append one event, and a paid booking of the old format
   expect(printed.slice(3)).toEqual([{ email: 'cy@example.com', status: 'paid' }, [[], ['request-4']]]);
 });
 
+test('a repeated command can wait for the table too', async () => {
+  const block = /^const \{ token[\s\S]*?(?=^```)/m.exec(GUIDE)![0];
+  const printed = await follow(`{ ${block.replaceAll('booking-1', 'booking-2').replaceAll('_v1', '_v2')} }`);
+  expect(printed.slice(3)).toEqual(['expired']);
+});
+
 test('an event of a newer type stops the projection before later events, and the group says why', async () => {
   const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(() => stderr.mockRestore());
