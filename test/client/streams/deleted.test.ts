@@ -104,7 +104,10 @@ test.each(['sse', 'long-poll'])('a stream with a short life stays while a reader
   const offset = await end();
   await broker.advance(2_000);
   const reading = new AbortController();
-  fetch(`${url}/stream/short?live=${live}&offset=${offset}`, { signal: reading.signal }).catch(() => undefined);
+  // The garbage collector would cancel a response that nobody reads.
+  fetch(`${url}/stream/short?live=${live}&offset=${offset}`, { signal: reading.signal })
+    .then((response) => response.text())
+    .catch(() => undefined);
   await eventually(async () => (await end()) !== offset, { what: 'the reader has prolonged the life of the stream' });
   for (let seconds = 0; seconds < 16; seconds += 1) {
     await broker.advance(1_000);
