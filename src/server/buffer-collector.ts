@@ -11,7 +11,7 @@ const GROWTH_BYTES = 24 * 1024 * 1024;
 const CHECK_MS = 5;
 
 /**
- * The V8 of Node.js 24 marks the heap after a fixed amount of buffers. With this flag, it lets them grow by the same
+ * V8 marks the heap after a fixed amount of buffers. With this flag, it lets them grow by the same
  * factor as the heap. That would triple large caches, so the flag is set only while there are few buffers.
  */
 const GROWTH_FLAG = 'external-memory-accounted-in-global-limit';
