@@ -304,8 +304,9 @@ function describe(promoted: readonly Promoted[]): string {
     `${topic} is promoted: applications can write to it`,
     ...partitions.map(({ partition, copied, timestampMs, sourceTail }) => {
       const last = timestampMs === undefined ? '' : `, the last one of ${shownTime(timestampMs)}`;
-      const known = sourceTail === undefined ? 'never reported' : groupDigits(Math.max(sourceTail, copied));
-      return `  ${topic}/${partition}: copied below offset ${groupDigits(copied)}${last}; tail in ${source}: ${known}`;
+      const known = sourceTail === undefined ? 'unknown' : groupDigits(Math.max(sourceTail, copied));
+      const tail = `last reported tail in ${source}: ${known}`;
+      return `  ${topic}/${partition}: copied below offset ${groupDigits(copied)}${last}; ${tail}`;
     }),
     ...(queues.length === 0 ? [] : [`  ${topic}: queues ${queues.join(', ')}`]),
     ...(waiting === 0 ? [] : [`  ${topic}: ${countOf(waiting, 'delayed record')}`]),

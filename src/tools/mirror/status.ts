@@ -149,7 +149,9 @@ function recoveryProblem(topic: string, { atMs, limitedBy }: RecoveryPoint, isCo
     atMs === undefined ? 'It has no recovery point' : `Its recovery point is ${new Date(atMs).toISOString()}`;
   const which = limitedBy === topic ? 'its copy' : `topic "${limitedBy}" with its steps or dead letters`;
   if (isCopied) return `${what}, because ${which} has not caught up.`;
-  const advice = 'Add it to --topic, and delete it in the target if it was promoted.';
+  const advice =
+    "If the mirror refuses that topic, follow the advice in the mirror's log. Otherwise make sure that the mirror's " +
+    '--topic, if it has one, includes that topic, and delete the topic in the target if it was promoted.';
   const hidden = "A topic that the mirror's user may not see counts even if it does not exist.";
   return `${what}, because ${which} is not a copy. ${advice} ${hidden}`;
 }
