@@ -3,11 +3,12 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { runCommand } from '../../bin/run-command.ts';
-import { connect, utf8 } from '../../src/client/index.ts';
+import { connect, Reject, utf8 } from '../../src/client/index.ts';
 import { FEATURE_LEVEL, LEVEL_MIN } from '../../src/protocol/feature-level.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { listOf } from '../support/copies.ts';
+import { eventually } from '../support/eventually.ts';
 import { hasReleased, PREVIOUS, Released } from '../support/released.ts';
 import { skipOffsets } from '../support/wide-gap.ts';
 import { DAY_MS } from '../tools/backup/support/scene.ts';
@@ -41,6 +42,24 @@ async function expectJobAndGrowth({ client }: Region): Promise<void> {
   const records = await listOf(client.topic('grown', utf8).subscribe({ from: 'earliest', to: 'tail' }));
   expect(records.map(({ value }) => value)).toEqual(['before', 'after']);
 }
+
+test.runIf(hasReleased)('queue drop drops the counted jobs on a node of the previous release', async () => {
+  await using old = await startNode(PREVIOUS);
+  await using client = await connect(old.address);
+  await client.admin.createTopic({ name: 'calls' });
+  await client.admin.ensureQueue({ topic: 'calls', name: 'ring' });
+  const calls = client.topic('calls', utf8);
+  const worker = calls.queue('ring').work(({ value }) => Promise.reject(new Reject(value)), { onFailed: () => {} });
+  const dead = () => listOf(client.admin.listJobs('calls', 'ring', { state: 'dead' }));
+  await calls.appendBatch(['timeout', 'busy', 'timeout'].map((value) => ({ value })));
+  await eventually(async () => (await dead()).length === 3, { what: 'the dead jobs' });
+  await worker.drain();
+  await expect(client.admin.dropJobs('calls', 'ring', { state: 'dead', error: 'busy' })).rejects.toMatchObject({
+    code: 'INVALID',
+  });
+  await logdriveOk(['queue', 'drop', 'calls', 'ring', '--state', 'dead', '--reason', 'timeout', '-s', old.address]);
+  expect(await dead()).toMatchObject([{ error: 'busy' }]);
+});
 
 describe.runIf(hasReleased).each(['backup', 'repository/'])('a %s', (name) => {
   test.for([

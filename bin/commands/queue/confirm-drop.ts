@@ -5,6 +5,7 @@ import { countOf, groupDigits } from '../../../src/base/format.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import type { Client, JobFilter } from '../../../src/client/index.ts';
 import { type SelectionOptions, selectJobs } from '../../../src/client/job-selection.ts';
+import { JOB_LISTS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { Invocation } from '../../cli/command.ts';
 import { askForName } from '../topic-remove.ts';
 import { namesOf } from './queue.ts';
@@ -12,26 +13,30 @@ import { namesOf } from './queue.ts';
 const ERRORS_SHOWN_MAX = 10;
 
 /**
- * On a terminal, the user confirms the count. A script is refused if `--reason` matches several different errors.
- * @returns the filter of the drop, which names the counted jobs if there was a count.
+ * On a terminal, the user confirms the count. A script is refused if `--reason` may match several different errors.
+ * @returns the filters of the drop's requests, which name the counted jobs if there was a count.
  * @throws UsageError unless the drop is confirmed.
  */
 export async function confirmDrop(
   invocation: Invocation,
   { admin }: Client,
   selection: SelectionOptions,
-): Promise<JobFilter> {
+): Promise<readonly JobFilter[]> {
   const { terminal, process } = invocation;
   const { state, reason, olderThanMs, newerThanMs } = selection;
   const isAsked = process.stdin.isTTY === true;
   // The node refuses an age filter for other jobs than dead ones.
   const isRefused = state !== 'dead' && (olderThanMs ?? newerThanMs) !== undefined;
-  if (invocation.isOn('yes') || isRefused || (!isAsked && reason === undefined)) return selection;
+  if (invocation.isOn('yes') || isRefused || (!isAsked && reason === undefined)) return [selection];
   const [topic, queue] = namesOf(invocation);
   const { jobs, errors, undecided } = await selectJobs(admin, topic, queue, selection, Date.now());
   const common = [...errors].filter(([error]) => error !== '').sort(([, a], [, b]) => b - a);
   for (const [error, count] of common.slice(0, ERRORS_SHOWN_MAX)) {
     terminal.info(`${countOf(count, 'job')}: ${escapeControls(error)}`);
+  }
+  if (!isAsked && undecided > 0) {
+    const what = `the list lacks the whole error of ${countOf(undecided, 'job')}, so nothing was dropped`;
+    throw new UsageError(`${what}: use --error instead of --reason, or drop all matches with --yes`);
   }
   if (undecided > 0) {
     const what = `The list lacks the whole error of ${countOf(undecided, 'other job')}, which this command keeps.`;
@@ -46,5 +51,6 @@ export async function confirmDrop(
     const answer = await askForName(invocation, question, 'the name of the queue');
     if (answer !== queue) throw new UsageError(`nothing was dropped: the name typed was '${answer}'`);
   }
-  return { jobs };
+  const { featureLevel = 0 } = await admin.cluster();
+  return featureLevel < JOB_LISTS_LEVEL ? jobs.map((job) => ({ job })) : [{ jobs }];
 }

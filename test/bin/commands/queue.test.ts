@@ -200,6 +200,15 @@ test('drop counts its jobs first, and does not take a part of an error for the w
   command.process.stdin.end('ring\n');
   expect(await command.finished()).toMatchObject({ code: 0 });
   expect(await dead()).toBe(1);
+
+  // The list has only the start of a long error, so a script's count would miss this job.
+  await calls.append({ value: `${'x'.repeat(600)} timeout` });
+  await eventually(async () => (await dead()) === 2, { what: 'the job with the long error' });
+  expect(await queue(...drop, '--reason', 'timeout')).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('lacks the whole error of 1 job'),
+  });
+  expect(await resultOf(...drop, '--reason', 'timeout', '--yes')).toMatchObject({ records: 1 });
   await worker.drain();
 });
 
