@@ -6,6 +6,7 @@ import inspect
 import threading
 import time
 import uuid
+from annotationlib import Format
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -104,7 +105,10 @@ def settings_of(client, name):
 def test_both_queues_have_the_same_calls():
     def calls_of(queue):
         calls = inspect.getmembers(queue, inspect.isfunction)
-        return {name: set(inspect.signature(call).parameters) - {"executor"} for name, call in calls}
+        return {
+            name: set(inspect.signature(call, annotation_format=Format.STRING).parameters) - {"executor"}
+            for name, call in calls
+        }
 
     assert calls_of(logdrive.Queue) == calls_of(aio.Queue)
 

@@ -40,7 +40,8 @@ test.runIf(hasReleased).each([
   expect((await prices.read()).records).toMatchObject(records);
   if (format >= 3)
     expect(await listOf(prices.stream('tea').read({ follow: false }))).toMatchObject([{ offset: 0 }, { offset: 2 }]);
-  expect(await prices.append({ key: 'tea', value: '3' })).toMatchObject({ offset: 3 });
+  const { timelines } = await scene.target.admin.describeTopic('prices');
+  expect(await prices.append({ key: 'tea', value: '3' })).toMatchObject({ offset: timelines!.at(-1)!.resumesAt! });
 });
 
 test.runIf(hasReleased)('a chain of 0.6.0 is continued, gets a new base, and restores', async () => {

@@ -103,6 +103,9 @@ const TIME = 'ms or seconds since 1970, or a date such as 2026-12-01T08:00Z';
 const FOLLOWING =
   'Send `Accept: text/event-stream`, without limits or `waitMs`, to follow the records live. A reconnect after the end gets 204.';
 
+/** A released operation cannot list a later parameter, because generated Java clients pass all of them by position. */
+const LATER_PARAMETERS: readonly string[] = ['exportParcels.batchFrom', 'findJobs.name', 'listStreams.prefix'];
+
 export function endpointsOf(schemas: Schemas): readonly Endpoint[] {
   const operations = Object.entries(TABLES).flatMap(([tag, table]) =>
     Object.keys(table).map((name) => operationOf(name as protocol.OperationName, tag, schemas)),
@@ -134,8 +137,7 @@ function operationOf(name: protocol.OperationName, tag: string, { requests, resu
   for (const [field, type] of Object.entries(fields)) {
     // This field describes the payload of a WebSocket request.
     if (name === 'commitBatch' && field === 'outputs') continue;
-    // Only a WebSocket response needs chunks, and a released operation cannot list a later parameter.
-    if (name === 'exportParcels' && field === 'batchFrom') continue;
+    if (LATER_PARAMETERS.includes(`${name}.${field}`)) continue;
     const schema = narrowed[`${name}.${field}`] ?? types[type.replace('?', '')]!;
     if (http.split('/').includes(`:${field}`)) parameters.push(path(field, schema));
     else if (http.startsWith('GET '))
