@@ -15,7 +15,7 @@ interface StatusRow {
 /** Runs the mirror of a release, or today's, until the target has the current records and state of the topics. */
 export async function mirror(source: Site, target: Site, topics: readonly string[], release?: Released): Promise<void> {
   const startedAtMs = Date.now();
-  const to = ['--to', target.servers, '--keep-offsets', ...topicFlags(topics)];
+  const to = ['--to', target.servers, ...topicFlags(topics)];
   const running = startCommand(['mirror', '--from', source.servers, ...to], release);
   const isCurrent = ({ lagRecords, stateAtMs, reportedAtMs }: StatusRow): boolean =>
     lagRecords === 0 && ((release?.version === '0.3.0' ? reportedAtMs : stateAtMs) ?? 0) >= startedAtMs;
@@ -37,5 +37,5 @@ export async function mirror(source: Site, target: Site, topics: readonly string
 
 /** The target has the data of an earlier release, and so is below feature level 17. */
 export async function promote(target: Site, topics: readonly string[]): Promise<void> {
-  await runCommand(['mirror', 'promote', '--to', target.servers, ...topicFlags(topics)]);
+  await runCommand(['mirror', 'promote', '--to', target.servers, '--keep-offsets', ...topicFlags(topics)]);
 }
