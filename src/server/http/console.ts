@@ -6,14 +6,16 @@ import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { gzip } from 'node:zlib';
+import { gzip, type ZlibOptions } from 'node:zlib';
 import { hasProxyHeader } from '../socket/identity.ts';
 import type { OriginRule } from '../socket/origin.ts';
 import type { HttpRequest, OpenRoute } from './exchange.ts';
 import { acceptedOf, hasTag } from './values.ts';
 
 /** Compression runs in the thread pool, so that it does not delay appends. */
-const compress = promisify<Buffer, Buffer>(gzip);
+const compress = promisify<Buffer, ZlibOptions, Buffer>(gzip);
+/** Each file is compressed only once, so the smallest output is worth its time. */
+export const CONSOLE_GZIP: ZlibOptions = { level: 9, memLevel: 9 };
 
 export const CONSOLE_PATH = '/console/';
 /** The relative paths of dist/console from the command-line bundle, the CommonJS bundle, dist/src, and the sources. */
@@ -78,7 +80,7 @@ export function consoleRoutes(rule: OriginRule): readonly OpenRoute[] {
       reply.type(type);
       const coding = acceptedOf(String(request.headers['accept-encoding']), 'identity', ['gzip']);
       if (coding === 'identity') return reply.send(content);
-      compressed ??= compress(content);
+      compressed ??= compress(content, CONSOLE_GZIP);
       return reply.header('content-encoding', 'gzip').send(await compressed);
     };
     return { url, show };
