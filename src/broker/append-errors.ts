@@ -45,6 +45,8 @@ export function answerOf(
     case 'not-leader':
       throw new LogError('NOT_LEADER');
     case 'overloaded':
+      if (outcome.isLateCopy === true)
+        throw overloaded('the catalog must first store which append times this copy lacks');
       if (outcome.isOutOfFiles === true) throw outOfFiles();
       if (outcome.isDiskBehind === true) throw overloaded('too many bytes wait for the disk of the leader');
       throw overloaded('more bytes of this partition would wait for a majority than raft.uncommittedBytesMax allows');

@@ -2,8 +2,8 @@
  * Stores in the catalog which append times a copy could not keep, so that reads by these times are refused. That
  * happens if its log is already past the time of a copied batch, as in a topic that has run on before a failback.
  *
- * The batch is appended first, because a copy must not wait for the catalog. If this node dies before the catalog has
- * the period, the next leader reports only the batches that it appends itself.
+ * Invariant: the catalog has the period before a log has the batch, because the log does not keep the original time.
+ * Until then the batch is refused, and its sender retries. A crash in between leaves at most a period without a batch.
  */
 import { Background } from '../base/background.ts';
 import type { CatalogCommand } from '../machines/index.ts';
@@ -26,10 +26,12 @@ export class LateCopies {
     this.#storing = new Background(parts.env.logger, 'the lost append times of a copy wait for the catalog');
   }
 
-  note(groupId: number, period: Period): void {
+  /** Whether the catalog has the period. If not, the next tick stores it. */
+  admit(groupId: number, period: Period): boolean {
     const topic = this.#parts.host.catalog.topicOfGroup(groupId);
-    if (topic === undefined || topic.timelines?.some(({ untimed }) => covers(untimed, period))) return;
+    if (topic === undefined || topic.timelines?.some(({ untimed }) => covers(untimed, period))) return true;
     this.#pending.set(topic.id, joined(this.#pending.get(topic.id), period));
+    return false;
   }
 
   tick(): void {

@@ -194,6 +194,26 @@ test('a copy takes batches that are months apart from one producer, and none wit
   expect(await timesIn(scene.target)).toEqual(times);
 });
 
+test('a time that a copy could not keep is refused even if its leader dies right after the append', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'log' });
+  const [early, late] = await appendApart(eu.client, ['a', 'b']);
+  const mirror = { source: 'elsewhere', clusterId: 'c', topicId: 1, epoch: 1, hasTimes: true } as const;
+  await us.admin.createTopic({ name: 'log', mirror, timelines: [{ clusterId: 'c', number: 1, firstOffsets: [] }] });
+  const { batches } = await eu.client.topic('log').readBatches({ partition: 0, from: 'earliest' });
+  const writer = await openWriter(us.client, 'log');
+  for (const [at, timeMs] of [late, early].entries()) {
+    await writer.write(batches[at]!.bytes, timeMs);
+    await writer.settled();
+  }
+  writer.close();
+  await us.broker.kill('leader', 'log');
+  await us.broker.restart();
+  expect(await timesIn(us.client)).toEqual([late, late]);
+  await expectRefused(us.client, late!);
+});
+
 test('a mirror that continues a copy without times keeps the times from then on', async () => {
   await using eu = await Region.start();
   await using us = await Region.start();

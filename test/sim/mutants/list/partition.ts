@@ -36,7 +36,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: QUEUE,
-        from: 'Math.max(appendTimeMs, this.#timeOf(append, last - index, appendTimeMs) ?? nowMs)',
+        from: 'Math.max(appendTimeMs, this.#timeOf(append, last - index) ?? nowMs)',
         to: 'nowMs',
       },
     ],

@@ -17,7 +17,10 @@ export const REGION_MUTANTS: readonly Mutant[] = [
   {
     id: 'copy-takes-own-time',
     mistake: 'The leader of a copy gives each batch the present time instead of that of its source.',
-    edits: [{ file: QUEUE, from: 'append.appendTimes?.at(-1 - following)', to: 'undefined' }],
+    edits: [
+      { file: QUEUE, from: 'append.appendTimes?.at(-1 - following)', to: 'undefined' },
+      { file: QUEUE, from: '!this.#admitsTimes(append, own.length, appendTimeMs)', to: 'false' },
+    ],
     regions: [],
     alone: ['groups'],
   },
