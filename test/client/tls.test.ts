@@ -19,7 +19,7 @@ let token: string;
 /** In the process of a node, so it is an administrator. */
 let owner: Client;
 
-const addressOf = (node: string): string => cluster.httpUrl(node).replace('http:', 'https:');
+const addressOf = (node: string): string => cluster.httpUrl(node);
 
 async function connected(options: ConnectOptions, use: (client: Client) => Promise<void>): Promise<void> {
   const client = await connect(addressOf('n1'), options);
@@ -181,7 +181,9 @@ describe('an error of connect() says without delay what to do about', () => {
   });
 
   test('plain HTTP to a port that speaks TLS, and the reverse', async () => {
-    expect(await failure(cluster.httpUrl('n1'))).toEqual(saying(/the server answered 400: .*https:/));
+    expect(await failure(addressOf('n1').replace('https:', 'http:'))).toEqual(
+      saying(/the server answered 400: .*https:/),
+    );
     const plain = await createBroker({ storage: 'memory', listen: '127.0.0.1:0' });
     brokers.push(plain);
     expect(await failure(plain.url!.replace('ws:', 'https:'))).toEqual(saying(/use http:\/\//));
