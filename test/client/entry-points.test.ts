@@ -20,13 +20,14 @@ test('the entry points for Node.js and for browsers export the same names, each 
   ]);
 });
 
-test('the types of the client compile in a page for ES2022, without the types of Node.js', {
-  tags: 'slow',
-}, async () => {
-  const page = '--strict --target ES2022 --lib ES2022,DOM --module Preserve --moduleResolution bundler'.split(' ');
+test.for([
+  ['src/client/browser.ts', 'ES2026'],
+  ['dist/src/client/browser.d.ts', 'ES2022'],
+] as const)('%s compiles in a page for %s, without the types of Node.js', { tags: 'slow' }, async ([file, year]) => {
+  const page = `--strict --target ${year} --lib ${year},DOM --module Preserve --moduleResolution bundler`.split(' ');
   const root = fileURLToPath(new URL('../../', import.meta.url));
   const options = ['--ignoreConfig', '--noEmit', '--allowImportingTsExtensions', '--types', '', ...page];
   const compiler = join(root, 'node_modules/.bin/tsc');
-  const { stdout } = await run(compiler, [...options, 'src/client/browser.ts'], { cwd: root });
+  const { stdout } = await run(compiler, [...options, file], { cwd: root });
   expect(stdout).toBe('');
 });
