@@ -54,6 +54,8 @@ test('a node serves the document without checking a token', async () => {
 const UNLISTED: Record<string, string[]> = {
   describeTopic: ['settings', 'archive'],
   exportParcels: ['batchFrom'],
+  findJobs: ['name'],
+  listStreams: ['prefix'],
   listTopics: ['settings', 'archive'],
   promoteTopic: ['settings', 'archive'],
   readRecords: ['nulls'],

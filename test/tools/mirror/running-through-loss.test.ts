@@ -14,14 +14,14 @@ import { copy, HOUR_MS, intercepted, listOf, Mirror, Region, until } from './sup
 /** Time for several polls and rounds. */
 const ROUNDS_MS = 400;
 
-/** Whether a timeline records an accepted loss. None does if a partition has several voters or a full history. */
+/** Whether a timeline records an accepted loss. None does if a partition has several voters. */
 type Loss = 'recorded' | 'unrecorded';
 
 function recordNoLosses(): void {
   const { change } = Topics.prototype;
   const spy = vi.spyOn(Topics.prototype, 'change');
   spy.mockImplementation(function (this: Topics, command, ...rest) {
-    return command.kind === 'fork-partition' ? Promise.resolve('too-many') : change.call(this, command, ...rest);
+    return command.kind === 'fork-partition' ? Promise.resolve('done') : change.call(this, command, ...rest);
   });
   onTestFinished(() => spy.mockRestore());
 }
