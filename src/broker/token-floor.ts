@@ -19,7 +19,7 @@ export interface TokenFloorParts {
   change(command: CatalogCommand): Promise<CatalogOutcome>;
 }
 
-/** With a clock before 2026, the milliseconds since 1970 still rise, and exceed the index of every entry. */
+/** The floor for fencing tokens. If the clock is before 2026, Unix time in ms still exceeds every log index. */
 function floorAt(nowMs: number): number {
   return Math.max(Math.floor(nowMs), clockOffsetAt(nowMs));
 }

@@ -52,7 +52,7 @@ export function JobActions({ client, caller, topic, queue, job }: JobActionsProp
   const planDrop = async (_: Entered, signal: AbortSignal): Promise<Plan> => {
     const now = await stateNow(signal);
     if (isFinished(now)) return { effect: `Job ${id} is ${now} already.`, run: undefined };
-    const started = now === 'running' ? ' Its handler has started, and is told to stop.' : '';
+    const started = now === 'running' ? ' Its running handler will be asked to stop.' : '';
     return {
       effect: `This drops 1 ${now} job, ${id}.${started} No worker will receive it again. It cannot be undone.`,
       run: () => admin.dropJobs(topic, queue, { job: id, state: now }).then(outcomeOf('Dropped', now)),

@@ -16,15 +16,13 @@ interface Selection {
   readonly error: string | undefined;
 }
 
+function select({ admin, topic, queue, state, error }: Selection, signal: AbortSignal): ReturnType<typeof selectJobs> {
+  return selectJobs(admin, topic, queue, { state, ...(error !== undefined && { error }), signal }, Date.now());
+}
+
 export async function planRetry(selection: Selection, signal: AbortSignal): Promise<Plan> {
-  const { admin, topic, queue, state, error } = selection;
-  const selected = await selectJobs(
-    admin,
-    topic,
-    queue,
-    { state, ...(error !== undefined && { error }), signal },
-    Date.now(),
-  );
+  const { admin, topic, queue, state } = selection;
+  const selected = await select(selection, signal);
   const { jobs } = selected;
   const run = async () => outcomeOf('Retried', state, jobs, await admin.redriveQueue(topic, queue, { jobs }));
   return {
@@ -39,14 +37,8 @@ export async function planRetry(selection: Selection, signal: AbortSignal): Prom
 }
 
 export async function planDrop(selection: Selection, signal: AbortSignal): Promise<Plan> {
-  const { admin, topic, queue, state, error } = selection;
-  const selected = await selectJobs(
-    admin,
-    topic,
-    queue,
-    { state, ...(error !== undefined && { error }), signal },
-    Date.now(),
-  );
+  const { admin, topic, queue, state } = selection;
+  const selected = await select(selection, signal);
   const { jobs } = selected;
   const run = async () => outcomeOf('Dropped', state, jobs, await admin.dropJobs(topic, queue, { jobs, state }));
   return {

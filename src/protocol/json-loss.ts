@@ -5,7 +5,7 @@ import { hasDigitRun, INTEGER_DIGITS_MAX, leadingSafeNumbers, stringifyExact } f
 /** The contents of these objects are not in their enumerable fields, even if they have some. */
 const OPAQUE_KINDS: ReadonlySet<string> = new Set(['Map', 'Set', 'Promise']);
 
-/** For shorter text, the search of the value is faster than that of the text. */
+/** Minimum length of JSON text that is searched. For shorter text, checking the value itself is faster. */
 const SEARCHED_CHARS_MIN = 256;
 
 /** A part of a value that JSON cannot represent. */

@@ -131,7 +131,7 @@ export class KeyIndex {
     const { timers, reads, cache } = this.#parts;
     if (!cache().isUsed(bucket)) return;
     const known = this.#buckets.get(bucket);
-    // After a trim the bucket is read anew, because each relocation would otherwise add its keys once more.
+    // The index reads a trimmed bucket again. Otherwise each relocation would add the same keys once more.
     const keys = known !== undefined && known.earliest === reads.earliest ? known : new BucketKeys(reads.earliest);
     const visit = (record: DecodedRecord): void => {
       const delayed = readDelayed(record);

@@ -27,7 +27,7 @@ interface NamedId {
   readonly failure?: unknown;
 }
 
-/** The reads that may fail for one topic. A store that is away fails them all. */
+/** Maximum number of failed reads for one topic. If the store is unavailable, every read fails. */
 const FAILURES_MAX = 3;
 
 /** @throws UsageError if several topics have the name, or may have it; StoreError; StorageError UNSUPPORTED */
