@@ -248,7 +248,8 @@ async function bundle(sources: string, output: string, { textWidth, modules }: R
     bundle: true,
     platform: 'node',
     target: 'node26',
-    external: ['@node-rs/crc32', 'bullmq'],
+    // The releases import zstddec only on a Node.js that lacks zstd, so it need not be installed.
+    external: ['@node-rs/crc32', 'bullmq', 'zstddec'],
     logLevel: 'error',
   };
   const paths = ['bin/logdrive', 'tables', ...modules.map((name) => MODULE_PATHS[name])];
