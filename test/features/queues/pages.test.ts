@@ -6,6 +6,7 @@ import { Broker } from '../../../src/api/index.ts';
 import { Produce } from '../../../src/broker/produce.ts';
 import { type Job, type JobPageOptions, type QueueSpec, type TopicSpec, utf8 } from '../../../src/client/index.ts';
 import { SortedRows } from '../../../src/features/queues/history/sorted-rows.ts';
+import { JobOperations } from '../../../src/features/queues/job-operations.ts';
 import { crc32c } from '../../../src/partition/index.ts';
 import { Reads } from '../../../src/partition/reads.ts';
 import { encodeRecordBatch, type LogError, type Rights } from '../../../src/protocol/index.ts';
@@ -216,6 +217,15 @@ describe.each([1, 3])('with %i partitions, a list', (partitions) => {
     expect(await it.values({ state: 'postponed', newest: true, skip: 400, count: 9 })).toEqual(carried.slice(400, 409));
     expect((await it.values({ state: 'dead' })).sort()).toEqual(texts(100, 600));
   });
+});
+
+test('a list of 5,000 jobs without a count takes eight requests, of which the first is short', async () => {
+  const it = await setUp();
+  await it.fill(texts(5_000));
+  const lists = vi.spyOn(JobOperations.prototype, 'list');
+  onTestFinished(() => lists.mockRestore());
+  expect(await it.list({ state: 'waiting' })).toHaveLength(5_000);
+  expect(lists.mock.calls.map(([{ max }]) => max)).toEqual([100, 200, 400, 800, 1_000, 1_000, 1_000, 1_000]);
 });
 
 describe('a list with values', () => {
