@@ -108,6 +108,26 @@ test('the choice to keep the offsets survives a restart, and does not outlast it
   expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', `${RESUMED}:new`]);
 });
 
+test.for([
+  [false, false],
+  [false, true],
+  [true, false],
+])('no record gets a lost offset after a second loss below the first (offsets kept: %s, %s)', async (keeps) => {
+  const cluster = await withRecords();
+  await append(cluster, 'n1', 'shipped');
+  for (const [at, text] of ['shipped', 'paid'].entries()) {
+    await cluster.stop('n1');
+    await changeEnd(cluster, (bytes) => bytes.fill(0, bytes.indexOf(text)));
+    expect(await acceptEnd(cluster.node('n1').disk, '/data', 1, keeps[at])).toBe(true);
+    await start(cluster, 'n1');
+    await append(cluster, 'n1', `new${at}`);
+  }
+  const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }));
+  const { lostOffsets, tail, records } = partitions[0]!;
+  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', `${tail - 1}:new1`]);
+  expect({ lostOffsets, records }).toEqual({ lostOffsets: [{ from: 1, to: tail - 1 }], records: 2 });
+});
+
 test('below level 17, a loss is accepted only if the offsets may be kept', async () => {
   const cluster = await damaged(['n1'], { featureLevelMax: 16 });
   await start(cluster, 'n1');

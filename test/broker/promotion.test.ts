@@ -10,8 +10,9 @@ import {
   type TopicInfo,
 } from '../../src/protocol/index.ts';
 import { failure, started, THREE } from './support/clients.ts';
-import { crashAll } from './support/endings.ts';
-import type { SimCluster } from './support/sim-cluster.ts';
+import { crashAll, endLater } from './support/endings.ts';
+import { FaultyDisk } from './support/faulty-disk.ts';
+import { SimCluster } from './support/sim-cluster.ts';
 
 afterEach(crashAll);
 
@@ -58,6 +59,43 @@ test.each(THREE)('a mirror that never pauses appends nothing after the fork, wit
   expect(Math.min(...ends.map(({ tail }) => tail))).toBeGreaterThan(0);
   expect(timelines!.at(-1)!.firstOffsets).toEqual(ends.map(({ tail }) => tail));
   expect(mirror).toEqual({ ...MARK, isPromoted: true });
+});
+
+test('two of five nodes that have missed the promotion elect a leader, which refuses the mirror', async () => {
+  const nodes = [...THREE, 'n4', 'n5'];
+  const cluster = new SimCluster(nodes);
+  endLater(cluster);
+  for (const node of cluster.nodes.values()) node.disk = new FaultyDisk();
+  await cluster.startAll();
+  await cluster.ready();
+  await cluster.wait(
+    cluster.broker('n1').run('createTopic', { name: 'orders', mirror: MARK, timelines: TIMELINES, replicas: 3 }),
+  );
+  await cluster.wait(append(cluster, 'n1', 0));
+  const { leader, replicas } = (await describeOn(cluster, 'n1')).partitions[0]!;
+  const stale = replicas.filter((node) => node !== leader);
+  for (const node of stale) {
+    (cluster.node(node).disk as FaultyDisk).isOutOfRoom = (_, path) => path.startsWith('/data/logs/0000000000');
+  }
+  // The entry whose write fails is still applied.
+  await cluster.wait(cluster.broker(leader!).run('setRetention', { ...TOPIC, maxRecords: 1_000 }));
+  await cluster.time.advance(3_000);
+  const { timelines } = await cluster.wait(cluster.broker(leader!).run('promoteTopic', PROMOTE));
+  expect(timelines!.at(-1)!.firstOffsets).toEqual([1]);
+  for (const one of stale) {
+    for (const other of nodes.filter((node) => !stale.includes(node))) {
+      cluster.cut.add(`${one}>${other}`).add(`${other}>${one}`);
+      cluster.disconnect(one, other);
+    }
+    (cluster.node(one).disk as FaultyDisk).isOutOfRoom = () => false;
+  }
+  await cluster.time.advance(10_000);
+  const seen = await describeOn(cluster, stale[0]!);
+  expect(seen.mirror).toEqual(MARK);
+  expect(seen.isPromoting).toBeUndefined();
+  expect(stale).toContain(seen.partitions[0]!.leader);
+  for (const node of stale) expect((await cluster.wait(failure(append(cluster, node, 1)))).retriable).toBe(true);
+  expect((await describeOn(cluster, stale[0]!)).partitions[0]!.tail).toBe(1);
 });
 
 test('after an interrupted promotion nobody writes, and the next call completes it', async () => {
