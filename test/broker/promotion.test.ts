@@ -18,6 +18,7 @@ afterEach(crashAll);
 
 const MARK = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
 const TIMELINES = [{ clusterId: 'eu', number: 900, firstOffsets: [] }];
+const CATALOG_LOG = '/data/logs/0000000000';
 const TOPIC = { topic: 'orders' };
 const PROMOTE: FieldsOf<'promoteTopic'> = { ...TOPIC, forgetSource: false, fenceOnly: false };
 
@@ -61,42 +62,31 @@ test.each(THREE)('a mirror that never pauses appends nothing after the fork, wit
   expect(mirror).toEqual({ ...MARK, isPromoted: true });
 });
 
-test('two of five nodes that have missed the promotion elect a leader, which refuses the mirror', async () => {
-  const nodes = [...THREE, 'n4', 'n5'];
-  const cluster = new SimCluster(nodes);
-  endLater(cluster);
-  for (const node of cluster.nodes.values()) node.disk = new FaultyDisk();
-  await cluster.startAll();
-  await cluster.ready();
-  await cluster.wait(
-    cluster.broker('n1').run('createTopic', { name: 'orders', mirror: MARK, timelines: TIMELINES, replicas: 3 }),
-  );
-  await cluster.wait(append(cluster, 'n1', 0));
-  const { leader, replicas } = (await describeOn(cluster, 'n1')).partitions[0]!;
-  const stale = replicas.filter((node) => node !== leader);
-  for (const node of stale) {
-    (cluster.node(node).disk as FaultyDisk).isOutOfRoom = (_, path) => path.startsWith('/data/logs/0000000000');
-  }
-  // The entry whose write fails is still applied.
-  await cluster.wait(cluster.broker(leader!).run('setRetention', { ...TOPIC, maxRecords: 1_000 }));
-  await cluster.time.advance(3_000);
-  const { timelines } = await cluster.wait(cluster.broker(leader!).run('promoteTopic', PROMOTE));
-  expect(timelines!.at(-1)!.firstOffsets).toEqual([1]);
-  for (const one of stale) {
-    for (const other of nodes.filter((node) => !stale.includes(node))) {
-      cluster.cut.add(`${one}>${other}`).add(`${other}>${one}`);
-      cluster.disconnect(one, other);
-    }
-    (cluster.node(one).disk as FaultyDisk).isOutOfRoom = () => false;
-  }
-  await cluster.time.advance(10_000);
-  const seen = await describeOn(cluster, stale[0]!);
-  expect(seen.mirror).toEqual(MARK);
-  expect(seen.isPromoting).toBeUndefined();
-  expect(stale).toContain(seen.partitions[0]!.leader);
-  for (const node of stale) expect((await cluster.wait(failure(append(cluster, node, 1)))).retriable).toBe(true);
-  expect((await describeOn(cluster, stale[0]!)).partitions[0]!.tail).toBe(1);
-});
+test.for(['promoteTopic', 'setDemotion'] as const)(
+  '%s reports no final tail while two of five nodes could miss it, and elect a leader',
+  async (operation) => {
+    const cluster = new SimCluster([...THREE, 'n4', 'n5']);
+    endLater(cluster);
+    for (const node of cluster.nodes.values()) node.disk = new FaultyDisk();
+    await cluster.startAll();
+    await cluster.ready();
+    const copy = operation === 'promoteTopic' && { mirror: MARK, timelines: TIMELINES };
+    await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'orders', replicas: 3, ...copy }));
+    const { id: topicId, partitions } = await describeOn(cluster, 'n1');
+    const { leader, replicas } = partitions[0]!;
+    const run = (name: string, fields: object) => cluster.broker(leader!).run(name, { ...TOPIC, ...fields });
+    const disks = replicas.filter((node) => node !== leader).map((node) => cluster.node(node).disk as FaultyDisk);
+    for (const disk of disks) disk.isOutOfRoom = (_, path) => path.startsWith(CATALOG_LOG);
+    // The entry whose write fails is still applied.
+    await cluster.wait(run('setRetention', { maxRecords: 1_000 }));
+    await cluster.time.advance(3_000);
+    const fields = copy ? PROMOTE : { topicId, epoch: 1, clusterId: 'us', reason: 'switch' };
+    expect(await cluster.wait(failure(run(operation, fields)))).toMatchObject({ retriable: true, outcome: 'unknown' });
+    disks[0]!.isOutOfRoom = () => false;
+    await cluster.time.advance(5_000);
+    await cluster.wait(run(operation, fields));
+  },
+);
 
 test('after an interrupted promotion nobody writes, and the next call completes it', async () => {
   const cluster = await withCopy({ replicas: 1 });
