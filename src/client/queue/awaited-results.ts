@@ -4,9 +4,8 @@
  *
  * Other processes may still run the child, so such a call ends only after its queue has made no progress for a while.
  * The parent then goes back to its queue, as if the time limit of drain() had interrupted it, even if it catches
- * the error. The asynchronous context tells which handler has made a call. That context slows down every promise of
- * the process before Node.js 24, so handlers get it only from the client's first call on. A call without it may belong
- * to any handler without it, unless one of those has thrown its error or passed its signal.
+ * the error. The asynchronous context tells which handler has made a call. Browsers have no such context, so there a
+ * call may belong to any handler, unless one handler has thrown its error or passed its signal.
  */
 import type { TimerHandle } from '../../base/env.ts';
 import { type FieldsOf, LogError } from '../../protocol/index.ts';
@@ -44,13 +43,9 @@ export class AwaitedResults {
   readonly #worked = new Set<string>();
   /** While the client drains, the queues that have delivered a result in the current period. */
   #progressed: Set<string> | undefined;
-  /** Set by the first call of a client with workers. */
-  #context: Platform['asyncContext'];
-  /** The jobs whose handlers run in that context. */
-  readonly #traced = new WeakSet<object>();
   /** The calls that drain() has ended, by their errors. */
   readonly #givenUp = new Map<unknown, Call>();
-  /** The ended calls whose handler is unknown. */
+  /** The ended calls whose handler is unknown, because the platform has no asynchronous context. */
   readonly #unclaimed = new Set<Call>();
 
   constructor(platform: Pick<Platform, 'timers' | 'asyncContext'>, requests: Requests) {
@@ -60,9 +55,8 @@ export class AwaitedResults {
 
   /** Calls the handler of a job. */
   handle<Job extends HandledJob>(job: Job, handler: (job: Job) => unknown): unknown {
-    if (this.#context === undefined) return handler(job);
-    this.#traced.add(job);
-    return this.#context.run(job, () => handler(job));
+    const { asyncContext } = this.#platform;
+    return asyncContext === undefined ? handler(job) : asyncContext.run(job, () => handler(job));
   }
 
   addWorker(queue: QueueName): void {
@@ -71,9 +65,8 @@ export class AwaitedResults {
 
   /** Settles like `result`, unless drain() ends the call first. */
   track<T>(job: Call['job'], signal: AbortSignal | undefined, result: Promise<T>): Promise<T> {
-    if (this.#worked.size > 0) this.#context = this.#platform.asyncContext;
     return new Promise((resolve, reject) => {
-      const call = { job, signal, caller: this.#context?.getStore(), reject };
+      const call = { job, signal, caller: this.#platform.asyncContext?.getStore(), reject };
       this.#calls.add(call);
       void result.then(resolve, reject).then(() => {
         if (this.#calls.delete(call)) this.#progressed?.add(keyOf(job));
@@ -110,7 +103,7 @@ export class AwaitedResults {
       if (call !== undefined) own.push(call);
     }
     for (const call of own) this.#unclaimed.delete(call);
-    return own.length > 0 || (this.#unclaimed.size > 0 && !this.#traced.has(job));
+    return own.length > 0 || this.#unclaimed.size > 0;
   }
 
   async #endUnlessStarted(call: Call): Promise<void> {
@@ -120,7 +113,7 @@ export class AwaitedResults {
     const what = `The client is draining, and no other process has taken job ${status.job} of "${call.job.queue}".`;
     const error = new LogError('CLOSED', what, { details: { topic: call.job.topic } });
     this.#givenUp.set(error, call);
-    if (call.caller === undefined) this.#unclaimed.add(call);
+    if (this.#platform.asyncContext === undefined) this.#unclaimed.add(call);
     call.reject(error);
   }
 }

@@ -12,9 +12,9 @@ type Child = (signal?: AbortSignal) => Promise<unknown>;
 /**
  * Starts a parent that calls `child()` only after the drain has stopped the worker of the children. Another job runs
  * beside it until `drained()` is called.
- * @param isFirst Whether the call of the parent is the first result() of its client.
+ * @param hasContext Whether the platform has an asynchronous context, which browsers lack.
  */
-async function draining(parent: (child: Child, job: Job<string, string>) => Promise<unknown>, isFirst = true) {
+async function draining(parent: (child: Child, job: Job<string, string>) => Promise<unknown>, hasContext = true) {
   const { every } = nodePlatform.timers;
   let endPeriod = (): void => {};
   const spy = vi.spyOn(nodePlatform.timers, 'every').mockImplementation((periodMs, fn) => {
@@ -22,9 +22,12 @@ async function draining(parent: (child: Child, job: Job<string, string>) => Prom
     endPeriod = fn;
     return { cancel: () => {} };
   });
+  const { asyncContext } = nodePlatform;
+  if (!hasContext) Object.assign(nodePlatform, { asyncContext: undefined });
   const broker = await testBroker();
   onTestFinished(async () => {
     spy.mockRestore();
+    Object.assign(nodePlatform, { asyncContext });
     await broker.stop();
   });
   const [client, other] = [broker.client(), broker.client()];
@@ -34,7 +37,6 @@ async function draining(parent: (child: Child, job: Job<string, string>) => Prom
   }
   const [albums, photos] = [client.topic('albums', utf8), client.topic('photos', utf8)];
   const children = photos.queue('run').work(() => 'own');
-  if (!isFirst) await photos.queue('run').result((await photos.enqueue({ value: 'earlier' })).id);
   const covers = client.topic('covers', utf8);
   let finishCover: ((value?: unknown) => void) | undefined;
   covers.queue('run').work(() => new Promise((resolve) => (finishCover = resolve)));
@@ -77,19 +79,20 @@ const wrapped = (cause: unknown): never => {
 const swallowed = (child: Child): Promise<unknown> => child().catch(() => 'no photo');
 
 test.each<[string, Parameters<typeof draining>[0], boolean, string]>([
+  ['swallows the error', swallowed, true, 'completed'],
   ['lets the error pass', (child) => child(), true, 'completed'],
-  ['wraps the error', (child) => child().catch(wrapped), true, 'completed'],
+  ['lets the error pass in a browser', (child) => child(), false, 'completed'],
+  ['wraps the error in a browser', (child) => child().catch(wrapped), false, 'completed'],
   [
-    'catches the error, but has passed its signal',
+    'catches the error in a browser, but has passed its signal',
     (child, { signal }) => swallowed(() => child(signal)),
-    true,
+    false,
     'completed',
   ],
-  ['swallows the error', swallowed, false, 'completed'],
   // Either handler may have made the call.
-  ['swallows the error of the first call of its client', swallowed, true, 'waiting'],
-])('a parent that %s goes back to its queue, and has not failed', async (_what, handler, isFirst, ofBystander) => {
-  const { drained, stall, seen, parent, bystander } = await draining(handler, isFirst);
+  ['swallows the error in a browser', swallowed, false, 'waiting'],
+])('a parent that %s goes back to its queue, and has not failed', async (_what, handler, hasContext, ofBystander) => {
+  const { drained, stall, seen, parent, bystander } = await draining(handler, hasContext);
   await stall();
   await eventually(async () => (await parent()).state !== 'running', { what: 'the end of the parent' });
   await drained();
