@@ -3,12 +3,12 @@
  * the same answers as the error, or reports the question: it is stored with a list of the classes and members that it
  * lacks, and reports each use of those.
  *
- * What loggers ask is stored, and is not reported: `instanceof Error`, `constructor.name` and the enumerable fields.
+ * A step that lists `Error` accepts the loss of classes instead. Every attempt then gets a copy, even the first.
  */
 import { captureError } from '../../base/error-info.ts';
 import { isErrorObject } from '../../protocol/index.ts';
 import type { ErrorClass } from './job.ts';
-import { decodeStored, encodeStored } from './stored-value.ts';
+import { decodeStored, ERROR_CLASSES, encodeStored } from './stored-value.ts';
 
 export interface ErrorCopy {
   /** The thrown value is the `cause`. A worker of 0.11.0 cannot decode an Error, and so fails its attempt. */
@@ -25,22 +25,16 @@ interface Loss {
 
 interface LostClass {
   readonly name: string;
+  /** The names of the classes between this one and the class of the copy, nearest first. */
+  readonly bases?: readonly string[];
   readonly members: readonly string[];
 }
 
 /** @param use What the handler has asked for, and what it can do instead. */
-type OnUse = (use: string) => Retract;
-/** Withdraws the report of a use that has turned out to be harmless. */
-type Retract = () => void;
+type OnUse = (use: string) => void;
 
 /** A larger error keeps only what a dead letter keeps of it. */
 const ERROR_BYTES_MAX = 64 * 1024;
-const INSPECT = Symbol.for('nodejs.util.inspect.custom');
-/** A logger may check that `constructor` is a function before it reads `constructor.name`. */
-const READS_PER_NAME = 2;
-
-/** The copies that admitAsError() has got. Undefined until Error has the hook. */
-let admitted: WeakSet<object> | undefined;
 
 export function copyOfThrown(thrown: unknown): ErrorCopy {
   try {
@@ -69,20 +63,32 @@ function lossesOf(copy: unknown, readOriginal: () => unknown, path: readonly str
     const parts = names
       .filter((name) => name !== 'stack')
       .flatMap((name) => lossesOf(Reflect.get(copy, name), () => Reflect.get(whole, name), [...path, name]));
+    // An item cannot be hidden from a logger, so the whole array counts as lost.
+    if (Array.isArray(copy) && parts.some((part) => part.class === undefined && part.path.length === path.length + 1)) {
+      return [{ path }];
+    }
     // Classes are compared by name, because a test runner may have a second realm.
     const name = whole.constructor?.name;
     if (!isErrorObject(whole) || name === copy.constructor.name) return parts;
-    const members = inheritedBy(whole).filter((member) => !(member in copy));
-    return [{ path, class: { name, members } }, ...parts];
+    const prototypes = prototypesOf(whole);
+    const members = prototypes.flatMap((each) => Object.getOwnPropertyNames(each)).filter((each) => !(each in copy));
+    const kept = prototypesOf(copy).map((each) => each.constructor.name);
+    const bases = prototypes.map((each) => each.constructor.name).filter((each) => ![name, ...kept].includes(each));
+    return [{ path, class: { name, ...(bases.length > 0 && { bases }), members } }, ...parts];
   } catch {
     // A getter has thrown, or a proxy is revoked.
     return [{ path }];
   }
 }
 
-function inheritedBy(value: object): readonly string[] {
+function prototypesOf(value: object): readonly object[] {
   const prototype: object | null = Object.getPrototypeOf(value);
-  return prototype === null ? [] : [...Object.getOwnPropertyNames(prototype), ...inheritedBy(prototype)];
+  return prototype === null ? [] : [prototype, ...prototypesOf(prototype)];
+}
+
+/** Whether a step with these `errors` throws a copy in every attempt. */
+export function acceptsCopies(classes: readonly ErrorClass[]): boolean {
+  return classes.includes(Error);
 }
 
 /** Returns the copy of the thrown value. Each error in it gets its class again, if that is one of `classes`. */
@@ -97,83 +103,45 @@ export function restoreThrown({ error, losses }: ErrorCopy, classes: readonly Er
       continue;
     }
     const copy: object = Reflect.get(owner, name);
-    const matches = [...new Set([DOMException, ...classes])].filter((each) => each.name === lost.name);
-    const use =
-      `the class of ${shown}, which is not stored. Name the class, as in job.step(name, run, { errors: ` +
-      `[${lost.name}] }), or use only ${shown}.name, ${shown}.code and instanceof Error`;
-    const prototype = matches.length === 1 ? matches[0]!.prototype : standIn(copy, lost, () => onUse(use));
-    Object.setPrototypeOf(copy, prototype);
+    const matches = classesFor(lost, classes);
+    const isAccepted = matches.length === 0 && acceptsCopies(classes);
+    if (matches.length === 1) Object.setPrototypeOf(copy, matches[0]!.prototype);
+    else if (!isAccepted) watchClass(copy, lost, () => onUse(useOfClass(shown, lost)));
   }
   return error.cause;
 }
 
-/** A prototype that reports `instanceof`, and each read of the members of the missing class. */
-function standIn(copy: object, lost: LostClass, onUse: () => Retract): object {
+/** The classes that can take the place of a lost class. There are several only if they share a name. */
+function classesFor({ name, bases = [] }: LostClass, listed: readonly ErrorClass[]): readonly ErrorClass[] {
+  const takesBases = acceptsCopies(listed);
+  const classes = [...new Set([DOMException, ...listed, ...(takesBases ? ERROR_CLASSES.values() : [])])];
+  const nearest = takesBases ? [name, ...bases].find((base) => classes.some((each) => each.name === base)) : name;
+  return classes.filter((each) => each.name === nearest);
+}
+
+function useOfClass(shown: string, { name }: LostClass): string {
+  return (
+    `the class of ${shown}, which is not stored. Every instanceof and most loggers use the class. Name the class, as ` +
+    `in job.step(name, run, { errors: [${name}] }), or pass { errors: [Error] } to get a plain Error in every attempt`
+  );
+}
+
+/** Reports each `instanceof`, and each read of the members of the missing class. */
+function watchClass(copy: object, lost: LostClass, onUse: () => void): void {
   const prototype = Object.create(Object.getPrototypeOf(copy));
-  for (const name of lost.members) watchMember(prototype, name, onUse);
-  watchConstructor(prototype, lost.name, onUse);
-  admitAsError(copy);
-  // The format `%s` walks the prototypes up to the owner of toString().
-  Object.defineProperty(prototype, 'toString', { value: copy.toString, configurable: true, writable: true });
-  // Both console.log() and a `for...in` loop walk the prototypes, and each announces that walk.
-  let isWalkHarmless = false;
-  Object.defineProperty(prototype, INSPECT, {
-    get() {
-      isWalkHarmless = true;
-      return (): unknown => {
-        isWalkHarmless = false;
-        return Reflect.get(copy, 'stack');
-      };
-    },
-  });
-  return new Proxy(prototype, {
-    ownKeys() {
-      isWalkHarmless = true;
-      return Reflect.ownKeys(prototype);
-    },
-    getPrototypeOf() {
-      if (!isWalkHarmless) onUse();
-      isWalkHarmless = false;
-      return Object.getPrototypeOf(prototype);
-    },
-  });
-}
-
-/** Reports each read of `constructor`, unless it only leads to the name of the class, which is stored. */
-function watchConstructor(prototype: object, name: string, onUse: () => Retract): void {
-  const reads: Retract[] = [];
-  const readName = (): string => {
-    for (const retract of reads.splice(-READS_PER_NAME)) retract();
-    return name;
+  for (const name of ['constructor', ...lost.members]) watchMember(prototype, name, onUse);
+  const getPrototypeOf = (): object => {
+    onUse();
+    return Object.getPrototypeOf(prototype);
   };
-  Object.defineProperty(prototype, 'constructor', {
-    configurable: true,
-    value: Object.defineProperty(class {}, 'name', { get: readName }),
-  });
-  watchMember(prototype, 'constructor', () => reads.push(onUse()));
-}
-
-/**
- * Lets `copy instanceof Error` be true without a report. A prototype cannot tell which class an `instanceof` asks for,
- * so the first copy adds a hook to Error. The hook changes no answer. If Error is frozen, that test is reported too.
- */
-function admitAsError(copy: object): void {
-  if (admitted === undefined) {
-    const copies = new WeakSet<object>();
-    const ordinary = Error[Symbol.hasInstance];
-    function hasInstance(this: unknown, value: unknown): boolean {
-      return (this === Error && copies.has(value as object)) || ordinary.call(this, value);
-    }
-    Reflect.defineProperty(Error, Symbol.hasInstance, { value: hasInstance, configurable: true, writable: true });
-    admitted = copies;
-  }
-  admitted.add(copy);
+  Object.setPrototypeOf(copy, new Proxy(prototype, { getPrototypeOf }));
 }
 
 function watchMember(owner: object, name: string, onUse: () => void): void {
   const stored: unknown = Reflect.get(owner, name);
   Object.defineProperty(owner, name, {
     configurable: true,
+    enumerable: false,
     get(): unknown {
       onUse();
       return stored;

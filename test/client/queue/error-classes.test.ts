@@ -3,7 +3,7 @@
 import { format, inspect } from 'node:util';
 import { pino } from 'pino';
 import { expect, onTestFinished, test } from 'vitest';
-import type { Job, StepOptions } from '../../../src/client/index.ts';
+import { type Job, Reject, type StepOptions } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 
@@ -20,9 +20,12 @@ class Declined extends Error {
   }
 }
 
+class Expired extends Declined {}
+
 const byClass = (error: unknown): boolean => error instanceof Declined;
 const byConstructor = (error: unknown): boolean => (error as Error).constructor === Declined;
 const byName = (error: unknown): boolean => (error as Error).name === 'Declined';
+const classNameOf = (error: unknown): string => (error as Error).constructor.name;
 
 /** Whether each usual way to log the error shows its message. */
 function isLogged(error: unknown): boolean {
@@ -31,7 +34,7 @@ function isLogged(error: unknown): boolean {
   logger.error(error);
   logger.error({ err: error }, 'Failed');
   logger.error(new Error('Failed', { cause: error }));
-  return lines.every((line) => line.includes('card was declined')) && lines.at(-2)!.includes('"type":"Declined"');
+  return lines.every((line) => line.includes('card was declined'));
 }
 
 /** @param failing The steps that throw in their first execution. */
@@ -76,9 +79,13 @@ test("the attempt in which a step throws gets the step's own error", async () =>
 
 test.each<[string, (error: unknown) => boolean, string]>([
   ['its class', byClass, '{ errors: [Declined] }'],
-  ['its class after logging it', (error) => isLogged(error) && byClass(error), '{ errors: [Declined] }'],
-  ['its class before logging it', (error) => [byClass(error), isLogged(error)][0]!, '{ errors: [Declined] }'],
-  ['its constructor before logging it', (error) => [byConstructor(error), isLogged(error)][0]!, '[Declined]'],
+  ['a class that it has', (error) => error instanceof Error, '{ errors: [Error] }'],
+  ['its class, as a logger does', isLogged, '{ errors: [Error] }'],
+  [
+    'its constructor and then its name',
+    (error) => [byConstructor(error), classNameOf(error)][0] as boolean,
+    '[Declined]',
+  ],
   ['its constructor', byConstructor, '{ errors: [Declined] }'],
   ['a method', (error) => (error as Declined).isFinal?.(), '{ errors: [Declined] }'],
   ['a field that is not stored', (error) => (error as Declined).response?.status === 402, 'error.response, which'],
@@ -105,9 +112,10 @@ test.each<[string, Handler]>([
 
 test.each<[string, (error: unknown) => boolean, StepOptions?]>([
   ['has a listed class', (error) => byClass(error) && (error as Declined).isFinal(), { errors: [TypeError, Declined] }],
-  ['can be logged', isLogged],
-  ['is an error', (error) => Error.isError(error) && error instanceof Error && !({} instanceof Error)],
-  ['has the name of its class', (error) => (error as Error).constructor.name === 'Declined'],
+  ['can be logged with its class', isLogged, { errors: [Declined] }],
+  ['can be logged as a plain error', isLogged, { errors: [Error] }],
+  ['is an error', (error) => Error.isError(error) && String(error) === 'Declined: card was declined'],
+  ['has the name of a listed class', (error) => classNameOf(error) === 'Declined', { errors: [Declined] }],
   ['lacks what the error lacks', (error) => !(error as NodeJS.ErrnoException).code && !(error as Error).cause],
 ])('the copy %s', async (_, isDeclined, options) => {
   const { workUntil, effects, failures } = await scene();
@@ -115,14 +123,42 @@ test.each<[string, (error: unknown) => boolean, StepOptions?]>([
   expect([effects, failures]).toEqual([['card', 'cancel'], []]);
 });
 
-test('the hook that a copy adds to Error changes the result of no instanceof', async () => {
+test('a copy leaves the class Error as it is', async () => {
   await (await scene()).workUntil('completed', paying(byName));
-  expect(Object.getOwnPropertyDescriptor(Error, Symbol.hasInstance)).toMatchObject({ enumerable: false });
-  const values = [null, 1, {}, Error.prototype, new Error(), new TypeError(), new Declined(), new DOMException()];
-  for (const type of [Error, TypeError, Declined, DOMException]) {
-    const expected = values.map((value) => Object.prototype.isPrototypeOf.call(type.prototype, value as object));
-    expect(values.map((value) => value instanceof type)).toEqual(expected);
-  }
+  expect(Object.hasOwn(Error, Symbol.hasInstance)).toBe(false);
+});
+
+test.each<[string, StepOptions['errors'], Error, readonly string[]]>([
+  ['a plain Error', [Error], new Expired('no'), ['Error']],
+  ['its listed base', [Error, Declined], new Expired('no'), ['Declined']],
+  ['its own listed class', [Error, Declined, Expired], new Expired('no'), ['Expired']],
+  ['its built-in base', [Error], Object.assign(new (class Gone extends Reject {})('no'), { name: 'Gone' }), ['Reject']],
+  ['an error with a plain cause', [Error], new TypeError('no', { cause: new Expired() }), ['TypeError', 'Error']],
+])('if Error is listed, every attempt gets the error as %s', async (_, errors, thrown, expected) => {
+  const { workUntil, failures } = await scene();
+  const seen: unknown[] = [];
+  await workUntil('completed', async (_step, job) => {
+    const error = await job.step('card', () => Promise.reject<Error>(thrown), { errors }).catch((each: Error) => each);
+    seen.push([error, error.cause ?? []].flat().map(classNameOf));
+    await job.sleep('grace', 1_000);
+  });
+  expect([seen, failures]).toEqual([[expected, expected], []]);
+});
+
+test('if Error is listed, an error that leaves the handler is retried', async () => {
+  const { workUntil, effects, failures } = await scene();
+  await workUntil('completed', (step) => step('card', { errors: [Error] }));
+  expect([effects, failures.map(String)]).toEqual([['card', 'card'], ['Declined: card was declined']]);
+});
+
+test('a logger skips a list with functions, which an HTTP client has attached to its error', async () => {
+  const { workUntil, failures } = await scene();
+  const thrown = Object.assign(new Error('card was declined'), { config: { transforms: [String] } });
+  await workUntil('completed', async (_, job) => {
+    await job.step('card', () => Promise.reject(thrown)).catch((error) => expect(isLogged(error)).toBe(true));
+    await job.sleep('grace', 1_000);
+  });
+  expect(failures).toEqual([]);
 });
 
 test('the causes of the copy get their classes too, and a DOMException needs no option', async () => {

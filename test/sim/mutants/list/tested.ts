@@ -287,7 +287,9 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'copy-denies-its-class',
     mistake: 'The stored copy of an error answers `instanceof` for its lost class with false, and the job continues.',
-    edits: [{ file: 'src/client/queue/error-copy.ts', from: 'if (!isWalkHarmless) onUse();', to: '' }],
+    edits: [
+      { file: 'src/client/queue/error-copy.ts', from: 'new Proxy(prototype, { getPrototypeOf })', to: 'prototype' },
+    ],
     test: 'test/client/queue/branches.test.ts',
   },
 ];
