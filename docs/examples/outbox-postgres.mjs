@@ -89,7 +89,7 @@ export function postgresOutbox(client, pool, name, options = {}) {
     return result;
   }
 
-  const outbox = client.outbox(name, { ...options, check });
+  const outbox = client.outbox(name, { ...options, check, checkStoresRollback: true });
   return {
     /** Runs `work(db)` in a transaction, and appends the records if and only if that commits. */
     transaction: (records, work) => outbox.transaction(records, (ref) => inTransaction(ref, work)),

@@ -31,7 +31,7 @@ function atomically(work) {
   }
 }
 
-const outbox = client.outbox('checkout', { check });
+const outbox = client.outbox('checkout', { check, checkStoresRollback: true });
 
 async function place(total) {
   const id = randomUUID();

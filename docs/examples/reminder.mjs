@@ -14,7 +14,7 @@ const findOrder = (id) => database.prepare('SELECT paid FROM orders WHERE id = ?
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
 const reminders = await client.queue('order-reminders');
-const outbox = client.outbox('order-reminders', { check });
+const outbox = client.outbox('order-reminders', { check, checkStoresRollback: true });
 
 /** Returns the verdict of a transaction whose process is silent. Without one, it keeps the transaction from committing. */
 function check(ref) {

@@ -1,6 +1,6 @@
 /**
  * Gives the verdict on prepared records. Invariant: commit() fails with DECIDED only after a rollback() of the same
- * object. The caller of commit() knows that its database has committed, whereas a check may have looked too early.
+ * object. The caller of commit() knows that its database has committed, whereas an operator can be wrong.
  *
  * A transaction takes three steps: prepare the records, commit in the database, and send the verdict. After a crash
  *
@@ -8,13 +8,11 @@
  *   - before the verdict is durable, the records stay prepared, and a check asks the database;
  *   - later, the cluster appends the records.
  *
- * So only a check that answers 'rollback' before the database commits can lose records. A check that stores its answer
- * in the database prevents that commit (docs/outbox.md). After any other check, a process that is still alive prepares
- * the records again as a new attempt, which is open until it has a verdict of its own. All attempts have one ref, so
- * the cluster appends at most one of them. Their ids are consecutive, so repeated calls find the same attempts.
- *
- * A process that knows that its transaction still runs also renews the attempt, like a lease. It prepares the next
- * attempt before it rolls back the last, so a crash always leaves an open attempt whose check is still to come.
+ * So only a rollback before the database commits can lose records. The 'rollback' of a check therefore counts only if
+ * the check stores it in the database, which prevents that commit (docs/outbox.md). After any other rollback, a process
+ * that is still alive prepares the records again as a new attempt, which is open until it has a verdict of its own. All
+ * attempts have one ref, so the cluster appends at most one of them. Their ids are consecutive, so repeated calls find
+ * the same attempts.
  */
 import { type Delivery, LogError } from '../protocol/index.ts';
 
@@ -30,12 +28,19 @@ export class PreparedAttempts {
   readonly #requests: AttemptRequests;
   /** The number of the latest attempt that the cluster is known to have. */
   #latest = 0;
+  /** The number of the latest attempt whose commit was refused. */
+  #refused = -1;
   #isRolledBack = false;
 
   /** @param firstId The attempt that is already prepared. */
   constructor(firstId: string, requests: AttemptRequests) {
     this.#firstId = firstId;
     this.#requests = requests;
+  }
+
+  /** Whether commit() has found the records rolled back, and is not known to have prepared them again. */
+  get isDiscarded(): boolean {
+    return this.#refused === this.#latest;
   }
 
   async commit(): Promise<Delivery> {
@@ -46,27 +51,16 @@ export class PreparedAttempts {
       } catch (error) {
         if (!isDecided(error) || this.#isRolledBack) throw error;
       }
-      await this.prepareAgain(attempt);
+      this.#refused = Math.max(this.#refused, attempt);
+      // An earlier call may have prepared the next attempt, and that attempt may already have a verdict.
+      await this.#requests.prepare(this.#idOf(attempt + 1)).catch(unlessDecided);
+      this.#latest = Math.max(this.#latest, attempt + 1);
     }
   }
 
   rollback(): Promise<void> {
     this.#isRolledBack = true;
     return this.#requests.rollback(this.#idOf(this.#latest));
-  }
-
-  /** Replaces the latest attempt, which postpones the check. */
-  async renew(): Promise<void> {
-    const attempt = this.#latest;
-    await this.prepareAgain(attempt);
-    await this.#requests.rollback(this.#idOf(attempt)).catch(unlessDecided);
-  }
-
-  /** Prepares the attempt that follows the given one. */
-  async prepareAgain(attempt: number = this.#latest): Promise<void> {
-    // An earlier call may have prepared this attempt, and it may already have a verdict.
-    await this.#requests.prepare(this.#idOf(attempt + 1)).catch(unlessDecided);
-    this.#latest = Math.max(this.#latest, attempt + 1);
   }
 
   #idOf(attempt: number): string {

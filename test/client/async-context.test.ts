@@ -27,7 +27,7 @@ const REGISTERS: Record<string, Register> = {
       callback();
       return 'rollback';
     };
-    const outbox = client.outbox('shop', { checkAfterMs: 100, check });
+    const outbox = client.outbox('shop', { checkAfterMs: 100, check, checkStoresRollback: true });
     for (let at = 0; at < CALLS; at++) await outbox.prepare([{ topic: 'orders', value: '' }], { ref: `${at}` });
   },
   async 'the handler of run()'(client, callback) {

@@ -77,7 +77,8 @@ test('runs of a schedule and checks of an outbox are outside the trace that set 
       seen.set('check', activeFields());
       return 'rollback';
     };
-    await client.outbox('shop', { check, checkAfterMs: 100 }).prepare({ topic: 't', value: 'x' });
+    const outbox = client.outbox('shop', { check, checkStoresRollback: true, checkAfterMs: 100 });
+    await outbox.prepare({ topic: 't', value: 'x' });
     await eventually(() => seen.size === 2, { what: 'a run and a check' });
   });
   expect([...seen.values()]).toEqual([undefined, undefined]);

@@ -1,28 +1,34 @@
 /** An outbox keeps the records of a committed transaction that is slow, fails to report, or reuses a ref. */
 // @module-tag slow
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { type Client, type Outbox, utf8 } from '../../src/client/index.ts';
+import { type Client, type ClientEvent, type Outbox, utf8 } from '../../src/client/index.ts';
 import { createBroker } from '../../src/index.ts';
+import type { Verdict } from '../../src/protocol/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 
 const SLOW_MS = 80_000;
+const HOUR_MS = 3_600_000;
 const ORDER = { topic: 'orders', value: 'created' };
 const REFUSAL = { code: 'INVALID', outcome: 'none', message: expect.stringContaining('other records') };
 
 let broker: TestBroker;
 let client: Client;
 let outbox: Outbox;
-const database = new Set<string>();
-/** It only reads, so it rolls back the records of a slow transaction. */
-const check = (ref: string) => (database.has(ref) ? 'commit' : 'rollback');
+/** The table of verdicts. */
+const database = new Map<string, Verdict>();
+const STORING = { check: (ref: string) => database.getOrInsert(ref, 'rollback'), checkStoresRollback: true };
+const READING = { check: (ref: string) => database.get(ref) ?? 'rollback' };
+
+function commitInDatabase(ref: string): void {
+  if (database.getOrInsert(ref, 'commit') !== 'commit') throw new Error('a check came first');
+}
 
 beforeEach(async () => {
   database.clear();
   broker = await testBroker();
   client = broker.client();
   await client.admin.createTopic({ name: 'orders', partitions: 1 });
-  outbox = client.outbox('checkout', { check });
+  outbox = client.outbox('checkout', STORING);
 });
 afterEach(() => broker.stop());
 
@@ -37,9 +43,9 @@ async function expectValues(...values: readonly string[]): Promise<void> {
   expect(records.map(({ value }) => value)).toEqual(values);
 }
 
-test('commit() after the rollback of a check appends the records once, however often it is called', async () => {
+test('commit() after the rollback of an operator appends the records once, however often it is called', async () => {
   const prepared = await outbox.prepare(ORDER);
-  await untilChecked();
+  await client.admin.decidePrepared('checkout', prepared.id, 'rollback');
   expect(await Promise.all([prepared.commit(), prepared.commit()])).toEqual(['delivered', 'delivered']);
   expect(await prepared.commit()).toBe('delivered');
   await expect(prepared.rollback()).rejects.toMatchObject({ code: 'DECIDED' });
@@ -54,21 +60,62 @@ test('a late commit() appends nothing after a retry has committed its ref', asyn
   await expectValues('created');
 });
 
-const OUTCOMES = [false, true].flatMap((isSlow) =>
-  (['commits', 'rolls back', 'loses the response to COMMIT'] as const).map((outcome) => ({ isSlow, outcome })),
-);
+const OUTCOMES = ['commits', 'rolls back', 'loses the response to COMMIT'] as const;
 
-test.each(OUTCOMES)('transaction() follows a database that $outcome (slow: $isSlow)', async ({ isSlow, outcome }) => {
+test.each(OUTCOMES)('transaction() follows a database that %s', async (outcome) => {
   const error = new Error('the database failed');
   const call = outbox.transaction(ORDER, async (ref) => {
-    if (isSlow) await untilChecked();
-    if (outcome !== 'rolls back') database.add(ref);
+    if (outcome !== 'rolls back') commitInDatabase(ref);
     if (outcome !== 'commits') throw error;
     return 7;
   });
   if (outcome === 'commits') expect(await call).toEqual({ result: 7, delivery: 'delivered' });
   else await expect(call).rejects.toBe(error);
   await expectValues(...(outcome === 'rolls back' ? [] : ['created']));
+});
+
+test('a check that stores its rollback keeps a slow transaction from committing', async () => {
+  const call = outbox.transaction(ORDER, (ref) => untilChecked().then(() => commitInDatabase(ref)));
+  await expect(call).rejects.toThrow('a check came first');
+  await expectValues();
+});
+
+test.each(['returns', 'throws', 'hangs', 'dies'])(
+  'a check that only reads keeps the records of a transaction that commits after two days, and then %s',
+  async (end) => {
+    await outbox.stop();
+    client.outbox('checkout', READING);
+    const own = broker.client();
+    const committed = Promise.withResolvers<void>();
+    const call = own.outbox('checkout', READING).transaction(ORDER, async (ref) => {
+      for (const ms of [SLOW_MS, HOUR_MS, 48 * HOUR_MS]) await broker.advance(ms);
+      expect(await client.admin.listPrepared()).toMatchObject([{ ref, checks: expect.toSatisfy((n) => n >= 3) }]);
+      commitInDatabase(ref);
+      if (end === 'dies') await own.close();
+      committed.resolve();
+      if (end === 'throws') throw new Error('the response to COMMIT is lost');
+      if (end !== 'returns') await new Promise(() => undefined);
+    });
+    call.catch(committed.reject);
+    await committed.promise;
+    await broker.advance(HOUR_MS);
+    await expectValues('created');
+  },
+);
+
+test('the rollback of a check that only reads is refused with its remedy, and rollback() still works', async () => {
+  await outbox.stop();
+  const events: ClientEvent[] = [];
+  void (async () => {
+    for await (const event of client.events()) events.push(event);
+  })();
+  const prepared = await client.outbox('checkout', READING).prepare(ORDER);
+  await broker.advance(SLOW_MS);
+  const error = expect.objectContaining({ message: expect.stringContaining('checkStoresRollback: true') });
+  expect(events).toContainEqual({ kind: 'check-failed', outbox: 'checkout', error });
+  expect(await client.admin.listPrepared()).toMatchObject([{ id: prepared.id }]);
+  await prepared.rollback();
+  await expectValues();
 });
 
 test('transaction() does not commit if its work returns a list with a promise that rejects', async () => {
@@ -79,57 +126,24 @@ test('transaction() does not commit if its work returns a list with a promise th
 
 test('transaction() leaves a verdict that it cannot send to the check of another process', async () => {
   const own = broker.client();
-  const { delivery } = await own.outbox('checkout', { check }).transaction(ORDER, async (ref) => {
-    database.add(ref);
+  const { delivery } = await own.outbox('checkout', STORING).transaction(ORDER, async (ref) => {
+    commitInDatabase(ref);
     await own.close();
   });
   expect(delivery).toBe('pending');
   await expectValues('created');
 });
 
-test('transaction() rejects if it cannot send its verdict, and a check may have come first', async () => {
-  const own = broker.client();
-  const call = own.outbox('checkout', { check }).transaction(ORDER, () => untilChecked().then(() => own.close()));
+test('transaction() rejects if an operator has rolled its records back, and it cannot prepare them again', async () => {
+  const call = outbox.transaction(ORDER, async (ref) => {
+    await client.admin.decidePrepared('checkout', ref, 'rollback');
+    await client.admin.deleteTopic('orders');
+  });
   await expect(call).rejects.toMatchObject({ outcome: 'unknown', message: expect.stringContaining('has committed') });
 });
 
-test.each([true, false])('a check follows a slow transaction whose process dies (committed: %s)', async (commits) => {
-  const own = broker.client();
-  const died = Promise.withResolvers<void>();
-  void own
-    .outbox('checkout', { check })
-    .transaction(ORDER, async (ref) => {
-      await sleep(2 * SLOW_MS);
-      expect(await client.admin.listPrepared()).toHaveLength(1);
-      if (commits) database.add(ref);
-      await own.close().then(died.resolve);
-      await new Promise(() => undefined);
-    })
-    .catch(died.reject);
-  await died.promise;
-  await expectValues(...(commits ? ['created'] : []));
-});
-
-test('a slow transaction is not checked while it runs, and leaves no open attempt', async () => {
-  const checked: string[] = [];
-  const slow = client.outbox('slow', { check: (ref) => (checked.push(ref) ? 'rollback' : 'commit') });
-  expect(await slow.transaction(ORDER, () => sleep(2 * SLOW_MS))).toMatchObject({ delivery: 'delivered' });
-  expect([checked, await client.admin.listPrepared()]).toEqual([[], []]);
-  await expectValues('created');
-});
-
-test('a check delivers the records within seven minutes if the work hangs after its commit', async () => {
-  const response = Promise.withResolvers<void>();
-  const call = outbox.transaction(ORDER, (ref) => database.add(ref) && response.promise);
-  await sleep(7 * 60_000);
-  expect((await client.topic('orders').read()).records).toHaveLength(1);
-  response.resolve();
-  expect(await call).toMatchObject({ delivery: 'delivered' });
-  await expectValues('created');
-});
-
 test('transaction() runs no work for records that are refused, and prepares nothing without work', async () => {
-  await expect(outbox.transaction({ ...ORDER, topic: 'none' }, (ref) => database.add(ref))).rejects.toThrow('none');
+  await expect(outbox.transaction({ ...ORDER, topic: 'none' }, commitInDatabase)).rejects.toThrow('none');
   await expect(outbox.transaction(ORDER, undefined as never)).rejects.toThrow('work is a function');
   expect([database.size, await client.admin.listPrepared()]).toEqual([0, []]);
 });
@@ -167,7 +181,7 @@ test('at feature level 16, a late commit() works, and records are not compared',
   await node.ready();
   const old = node.client();
   await old.admin.createTopic({ name: 'orders' });
-  const prepare = (value: string) => old.outbox('checkout', { check }).prepare({ ...ORDER, value }, { ref: 'order-7' });
+  const prepare = (value: string) => old.outbox('checkout', READING).prepare({ ...ORDER, value }, { ref: 'order-7' });
   const first = await prepare('created');
   await old.admin.decidePrepared('checkout', first.id, 'rollback');
   expect(await first.commit()).toBe('delivered');

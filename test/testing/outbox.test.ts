@@ -68,6 +68,7 @@ test('another process is asked about those of a dead one, until it can say', asy
   let isDown = true;
   const outbox = client.outbox('checkout', {
     checkAfterMs,
+    checkStoresRollback: true,
     check: async (ref) => {
       if (isDown) throw new Error('the database is down');
       return ref === 'a' ? 'commit' : 'rollback';
@@ -118,6 +119,7 @@ test('what is wrong is refused before anything is prepared', async () => {
   const check = () => 'commit' as const;
   expect(() => client.outbox('a b', { check })).toThrow('outbox name');
   expect(() => client.outbox('a', {} as never)).toThrow('check is a function');
+  expect(() => client.outbox('a', { check, checkStoresRollback: 'false' as never })).toThrow('is true or false');
   const outbox = client.outbox('a', { check });
   const record = { topic: 'orders', value: 'x' };
   const cases: readonly (readonly [unknown, object | undefined, string])[] = [

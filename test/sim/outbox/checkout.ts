@@ -37,7 +37,7 @@ export class Checkout {
   #open(): Outbox {
     const { random, sdk } = this.#it;
     const checkAfterMs = random.chance(0.4) ? CHECK_AFTER_MS : fromRange(random, 1, CHECK_MS_MAX);
-    return sdk.outbox(OUTBOX, { check: (ref) => this.#check(ref), checkAfterMs });
+    return sdk.outbox(OUTBOX, { check: (ref) => this.#check(ref), checkStoresRollback: true, checkAfterMs });
   }
 
   async run(): Promise<void> {

@@ -156,7 +156,7 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
   },
   {
     id: 'outbox-late-commit-refused',
-    mistake: 'commit() gives up on records that a check has rolled back.',
+    mistake: 'commit() gives up on records that an operator has rolled back.',
     test: 'test/testing/outbox-transactions.test.ts',
     edits: [{ file: 'src/client/prepared.ts', from: '!isDecided(error) || this.#isRolledBack', to: 'error' }],
   },
