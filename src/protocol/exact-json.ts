@@ -8,13 +8,15 @@ import { LogError } from './errors.ts';
 export const INTEGER_DIGITS_MAX = 4300;
 /** The parser accepts values that are nested more deeply than a recursive function can follow. */
 const DEPTH_MAX = 100;
-/** Searching the text is faster than searching the value, unless the text is long and has no long array. */
+/** Searching the text is faster than searching the value, unless the text is long and has no long list of objects. */
 const LONG_TEXT_CHARS = 1024;
 const FEW_ITEMS = 8;
 
 /** A number keeps every integer with fewer digits. */
 const LONG_DIGITS = 16;
 const LONG_INTEGER = new RegExp(`^-?\\d{${LONG_DIGITS},${INTEGER_DIGITS_MAX}}$`);
+/** Finds that many digits in a row, unless they begin a string. V8 skips text only for digits that are spelled out. */
+const LONG_RUN = new RegExp(`${'\\d'.repeat(LONG_DIGITS)}(?<!["\\d]\\d{${LONG_DIGITS}})`);
 
 type Replacer = (name: string, value: unknown) => unknown;
 
@@ -29,8 +31,11 @@ export function parseExact(text: string): unknown {
  * @throws LogError INVALID if the value may have such an integer, and is too deeply nested for a reviver.
  */
 export function withExactIntegers(value: unknown, text: string): unknown {
-  if (text.length > LONG_TEXT_CHARS && !mayBeRounded(value, 0, FEW_ITEMS)) return value;
-  if (!hasDigitRun(text, LONG_DIGITS) || !mayBeRounded(value, 0, Number.POSITIVE_INFINITY)) return value;
+  const isLong = text.length > LONG_TEXT_CHARS;
+  if (isLong && !mayBeRounded(value, 0, FEW_ITEMS)) return value;
+  // A regular expression is faster for each character, but slower to start.
+  const hasRun = isLong ? LONG_RUN.test(text) : hasDigitRun(text, LONG_DIGITS);
+  if (!hasRun || !mayBeRounded(value, 0, Number.POSITIVE_INFINITY)) return value;
   try {
     return JSON.parse(text, exactInteger);
   } catch (cause) {
@@ -57,7 +62,7 @@ export function stringifyExact(value: unknown, replacer?: Replacer, indent?: num
   }
 }
 
-/** Whether the text has this many digits in a row. Unlike a regular expression, it skips most characters. */
+/** Whether the text has this many digits in a row. It skips most characters. */
 export function hasDigitRun(text: string, count: number): boolean {
   for (let last = count - 1; last < text.length; last += count) {
     const first = last - count + 1;
@@ -70,7 +75,7 @@ function isDigit(code: number): boolean {
   return code >= 0x30 && code <= 0x39;
 }
 
-/** @param itemsMax A longer array is not searched, and so may be rounded. */
+/** @param itemsMax A longer array is searched only if it holds numbers, and may otherwise be rounded. */
 function mayBeRounded(value: unknown, depth: number, itemsMax: number): boolean {
   if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER;
   return typeof value === 'object' && value !== null && mayHaveRoundedPart(value, depth + 1, itemsMax);
@@ -79,10 +84,10 @@ function mayBeRounded(value: unknown, depth: number, itemsMax: number): boolean 
 function mayHaveRoundedPart(value: object, depth: number, itemsMax: number): boolean {
   if (depth > DEPTH_MAX) return true;
   if (Array.isArray(value)) {
-    if (value.length > itemsMax) return true;
+    const first = leadingSafeNumbers(value);
+    if (value.length - first > itemsMax) return true;
     // An index in brackets would make V8 convert each array of numbers to an array of objects.
-    for (let at = leadingSafeNumbers(value); at < value.length; at++)
-      if (mayBeRounded(value.at(at), depth, itemsMax)) return true;
+    for (let at = first; at < value.length; at++) if (mayBeRounded(value.at(at), depth, itemsMax)) return true;
   } else {
     for (const name in value) if (mayBeRounded((value as Record<string, unknown>)[name], depth, itemsMax)) return true;
   }

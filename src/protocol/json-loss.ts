@@ -8,6 +8,8 @@ const OPAQUE_KINDS: ReadonlySet<string> = new Set(['Map', 'Set', 'Promise']);
 /** Minimum length of JSON text that is searched. For shorter text, checking the value itself is faster. */
 const SEARCHED_CHARS_MIN = 256;
 
+const HAS_OWN = Object.prototype.hasOwnProperty;
+
 /** A part of a value that JSON cannot represent. */
 interface Loss {
   readonly what: string;
@@ -80,7 +82,8 @@ function lossInObject(value: object): Loss | undefined {
   // This loop is several times as fast as one over Object.keys().
   for (const name in value) {
     const field = (value as Readonly<Record<string, unknown>>)[name];
-    if (isPlainScalar(field) || !Object.hasOwn(value, name)) continue;
+    // Unlike Object.hasOwn(), this call costs nothing inside a `for...in` loop.
+    if (isPlainScalar(field) || !HAS_OWN.call(value, name)) continue;
     const loss = lossIn(field, name);
     if (loss !== undefined) return { what: loss.what, path: `.${name}${loss.path}` };
   }

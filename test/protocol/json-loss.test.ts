@@ -118,6 +118,15 @@ test('a long integer is found at any place in a long or short text', () => {
   );
 });
 
+test.each(['%s', '-%s', '[%s]', '{"id":%s}', '{"id": \n%s}', '["%s",%s]'])(
+  'a long integer is found as %s in a long list of objects with numeric strings',
+  (form) => {
+    const id = 2n ** 64n + 1n;
+    const text = `[${`{"id":"${id}"},`.repeat(100)}${form.replaceAll('%s', String(id))}]`;
+    expect(losslessJson(parseExact(text))).toBe(text.replace(/\s/g, ''));
+  },
+);
+
 test('a refusal names the path', () => {
   expect(() => losslessJson({ mails: [{ to: new Set(['ada']) }] })).toThrow('value.mails[0].to is an instance of Set');
   expect(() => losslessJson([10n ** 4300n])).toThrow('value[0] is an integer of over 4300 digits');
