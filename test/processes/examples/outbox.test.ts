@@ -28,7 +28,7 @@ afterAll(async () => {
 
 /** The example as it can be killed behind each line of place(). @returns how many lines that are. */
 function prepareProgram(): number {
-  const text = sqliteExample('outbox.mjs').replace('{ check }', '{ check, checkAfterMs: 2_000 }');
+  const text = sqliteExample('outbox.mjs').replace('{ check,', '{ checkAfterMs: 2_000, check,');
   const [, start, body, end] = /^(.*async function place\(total\) \{\n)(.*?)(\n\}\n.*)$/s.exec(text)!;
   const lines = body!.split('\n');
   const isKilled = (at: number): string => `if (process.env.KILLED === '${at}') process.kill(process.pid, 'SIGKILL');`;
