@@ -86,7 +86,8 @@ export class Cells {
   }
 
   async *list(prefix = ''): AsyncGenerator<ListedStream> {
-    for await (const one of this.#client.admin.listStreams(this.#topic)) if (one.stream.startsWith(prefix)) yield one;
+    const streams = this.#client.admin.listStreams(this.#topic, { partial: false });
+    for await (const one of streams) if (one.stream.startsWith(prefix)) yield one;
   }
 
   #stream<T>(name: string): Stream<T> {

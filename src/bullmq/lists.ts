@@ -3,7 +3,7 @@
 import { mapBounded } from '../base/map-bounded.ts';
 import type { JobPageOptions } from '../client/index.ts';
 import { type FoundJob, priorityOf, stateOf } from './lookup.ts';
-import { collect, rangeOf } from './sequences.ts';
+import { collect, listJobs, rangeOf } from './sequences.ts';
 import type { Store } from './store.ts';
 
 /** No job is ever `paused` or `waiting-children`. */
@@ -27,7 +27,7 @@ export async function* jobsOf(store: Store, type: string, page: JobPageOptions =
   if (state === undefined) return;
   if (type === 'prioritized' && !(await store.notices.current()).hasPriorities) return;
   await store.retention.flush();
-  for await (const listed of store.queue.listJobs({ state, values: true, newest: false, ...page })) {
+  for await (const listed of listJobs(store.queue, { state, values: true, newest: false, ...page })) {
     const job = listed as FoundJob;
     if (listed.value?.opts !== undefined && (stateOf(job) === 'prioritized') === (type === 'prioritized')) yield job;
   }
@@ -70,7 +70,7 @@ export async function countsOf(store: Store, types: readonly string[], dueBefore
     if (state === undefined) return 0;
     if (state === 'waiting') return type === 'prioritized' ? prioritized : counts.waiting - prioritized;
     if (state === 'postponed' && dueBefore !== undefined) {
-      return await countIf(store.queue.listJobs({ state }), ({ dueMs = 0 }) => dueMs < dueBefore);
+      return await countIf(listJobs(store.queue, { state }), ({ dueMs = 0 }) => dueMs < dueBefore);
     }
     // Unlike counts(), this call waits for a count that is unknown during an election.
     return (

@@ -11,7 +11,7 @@ import type { Expiry } from './expiry.ts';
 import type { Journals } from './journals.ts';
 import { durationOf, numberOf } from './numbers.ts';
 import type { StoredJob } from './records.ts';
-import { collect } from './sequences.ts';
+import { collect, listJobs } from './sequences.ts';
 import { Deferred, HOUR_MS, monotonicMs, type Report } from './timing.ts';
 
 export interface Keep {
@@ -156,9 +156,9 @@ export class Retention {
   async #trimCompleted(rules: Rules): Promise<void> {
     const { completed = 0 } = await this.#queue.counts();
     const newestFirst = { state: 'completed', newest: true } as const;
-    const kept = await keptOf(this.#queue.listJobs(newestFirst), rules);
+    const kept = await keptOf(listJobs(this.#queue, newestFirst), rules);
     if (completed <= kept) return;
-    const [last] = await collect(this.#queue.listJobs({ ...newestFirst, skip: kept, count: 1 }));
+    const [last] = await collect(listJobs(this.#queue, { ...newestFirst, skip: kept, count: 1 }));
     if (last?.finishedMs === undefined) return;
     await this.#removeOldest(completed - kept, last.finishedMs);
     await this.#freeIds(0);
@@ -182,7 +182,7 @@ export class Retention {
 
   /** A node lists and drops dead jobs in the order in which they were added, so they are selected here. */
   async #trimDead(rules: Rules): Promise<void> {
-    const dead = await collect(this.#queue.listJobs({ state: 'dead', count: Number.MAX_SAFE_INTEGER }));
+    const dead = await collect(listJobs(this.#queue, { state: 'dead', count: Number.MAX_SAFE_INTEGER }));
     const ends = new Map<ListedJob, number>();
     // Dead letters are written in batches, and only the notes tell the order within a batch.
     const sortAround = async (jobs: readonly ListedJob[]): Promise<void> => {

@@ -1,9 +1,10 @@
-/** Lookups of jobs on a node whose reads wait for longer than getJob() does. */
+/** Lookups of jobs on a node whose reads wait for longer than getJob() does, or are refused. */
 // @module-tag slow
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ReadScheduler } from '../../src/broker/reads/read-scheduler.ts';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
-import { nodePlatform } from '../../src/client/index.ts';
+import { LogError, nodePlatform } from '../../src/client/index.ts';
+import { RecordReader } from '../../src/features/queues/pages/record-reader.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import { Application, HOUR_MS } from './scenarios/application.ts';
 
@@ -33,4 +34,15 @@ test('repeated lookups do not keep each other from reading their records', async
   slowDownReads(100);
   await Promise.all(jobs.map((job) => job.promote()));
   expect(await app.queue.getWaitingCount()).toBe(jobs.length);
+});
+
+test('a list of jobs is repeated while the node refuses to read their records', async () => {
+  await using broker = await testBroker();
+  await using app = new Application('mails', () => createBackendFactory(broker.client()));
+  const { id } = await app.queue.add('a', {});
+  const read = vi.spyOn(RecordReader.prototype, 'take');
+  onTestFinished(() => read.mockRestore());
+  read.mockRejectedValueOnce(new LogError('OVERLOADED')).mockRejectedValueOnce(new LogError('OVERLOADED'));
+  expect(await app.queue.getWaiting()).toMatchObject([{ id }]);
+  expect(read).toHaveBeenCalledTimes(3);
 });
