@@ -24,7 +24,7 @@ export async function selectJobs(
   admin: Admin,
   topic: string,
   queue: string,
-  { state, error: whole, reason: part, olderThanMs, newerThanMs, count, signal }: SelectionOptions,
+  { state, error: whole, olderThanMs, newerThanMs, count, signal }: SelectionOptions,
   nowMs: number,
 ): Promise<JobSelection> {
   const jobs: string[] = [];
@@ -39,7 +39,7 @@ export async function selectJobs(
       const ageMs = Math.max(0, nowMs - deadSinceMs);
       if (ageMs < (olderThanMs ?? 0) || ageMs > (newerThanMs ?? ageMs)) continue;
     }
-    if (error === (whole ?? error) && error.includes(part ?? '')) {
+    if (whole === undefined || error === whole) {
       jobs.push(job);
       errors.set(error, (errors.get(error) ?? 0) + 1);
     } else if (state === 'dead' && mayContinueAs(error, whole)) undecided += 1;
@@ -47,6 +47,6 @@ export async function selectJobs(
   return { jobs, errors, undecided };
 }
 
-function mayContinueAs(listed: string, whole: string | undefined): boolean {
-  return listed === '' || (listed.endsWith(CUT) && (whole?.startsWith(listed.slice(0, -1)) ?? true));
+function mayContinueAs(listed: string, whole: string): boolean {
+  return listed === '' || (listed.endsWith(CUT) && whole.startsWith(listed.slice(0, -1)));
 }

@@ -158,7 +158,8 @@ test('a lost dead letter counts as gone, and does not fail the redrive of other 
   await append('letters', 'a', 'b');
   const queue = client.topic('letters', utf8).queue('q');
   // Only the dead letter has the end of a long error.
-  const reject = () => Promise.reject(new Reject(`${'x'.repeat(300)} timeout`));
+  const error = `${'x'.repeat(300)} timeout`;
+  const reject = () => Promise.reject(new Reject(error));
   const worker = queue.work(reject, { onFailed: () => {} });
   await broker.idle();
   await worker.drain();
@@ -169,5 +170,5 @@ test('a lost dead letter counts as gone, and does not fail the redrive of other 
   const mirror = { source: 'elsewhere', clusterId, topicId: dead.id + 1, epoch: 1 };
   await admin.setMirror(dead.name, mirror, { timelines: [...historyOf(dead, clusterId), loss], again: true });
   await admin.promoteTopic(dead.name, { forgetSource: true, keepOffsets: true });
-  expect(await admin.redriveQueue('letters', 'q', { reason: 'timeout' })).toBe(1);
+  expect(await admin.redriveQueue('letters', 'q', { error })).toBe(1);
 });

@@ -6,7 +6,7 @@ import { runCommand } from '../../bin/run-command.ts';
 import { connect, Reject, utf8 } from '../../src/client/index.ts';
 import { FEATURE_LEVEL, LEVEL_MIN } from '../../src/protocol/feature-level.ts';
 import { testBroker } from '../../src/testing/index.ts';
-import { logdrive, logdriveOk } from '../support/command.ts';
+import { Command, logdrive, logdriveOk } from '../support/command.ts';
 import { listOf } from '../support/copies.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, PREVIOUS, Released } from '../support/released.ts';
@@ -57,7 +57,10 @@ test.runIf(hasReleased)('queue drop drops the counted jobs on a node of the prev
   await expect(client.admin.dropJobs('calls', 'ring', { state: 'dead', error: 'busy' })).rejects.toMatchObject({
     code: 'INVALID',
   });
-  await logdriveOk(['queue', 'drop', 'calls', 'ring', '--state', 'dead', '--reason', 'timeout', '-s', old.address]);
+  const drop = ['queue', 'drop', 'calls', 'ring', '--state', 'dead', '--error', 'timeout'];
+  const command = new Command([...drop, '-s', old.address]);
+  Object.assign(command.process.stdin, { isTTY: true }).end('ring\n');
+  expect(await command.finished()).toMatchObject({ code: 0 });
   expect(await dead()).toMatchObject([{ error: 'busy' }]);
 });
 

@@ -71,12 +71,13 @@ test('each order has its mail and its webhook in the end, once', async () => {
 
   const second = release(false);
   await first.drain({ timeoutMs: 8_000 });
-  expect(await admin.redriveQueue('orders', 'mails', { reason: 'adress' })).toBe(ORDERS - 1);
+  const error = 'TypeError: order.adress is undefined';
+  expect(await admin.redriveQueue('orders', 'mails', { error })).toBe(ORDERS - 1);
   await eventually(() => mails.length === ORDERS - 2, { what: 'the mails' });
   expect(new Set(mails).size).toBe(ORDERS - 2);
   const isRejected = async (): Promise<boolean> => (await jobs('mails', 'dead')).length === 1;
   await eventually(isRejected, { what: 'the order without an address to be dead' });
-  expect(await admin.dropJobs('orders', 'mails', { state: 'dead', reason: 'no address' })).toBe(1);
+  expect(await admin.dropJobs('orders', 'mails', { state: 'dead', error: 'no address' })).toBe(1);
 
   isUp = true;
   const isReached = async (): Promise<boolean> => {

@@ -1,7 +1,7 @@
 /** Counts the jobs of `logdrive queue drop --state` before they are dropped. */
 
 import { escapeControls } from '../../../src/base/control-characters.ts';
-import { countOf, groupDigits } from '../../../src/base/format.ts';
+import { countOf } from '../../../src/base/format.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import type { Client, JobFilter } from '../../../src/client/index.ts';
 import { type SelectionOptions, selectJobs } from '../../../src/client/job-selection.ts';
@@ -13,7 +13,7 @@ import { namesOf } from './queue.ts';
 const ERRORS_SHOWN_MAX = 10;
 
 /**
- * On a terminal, the user confirms the count. A script is refused if `--reason` may match several different errors.
+ * On a terminal, the user confirms the count.
  * @returns the filters of the drop's requests, which name the counted jobs if there was a count.
  * @throws UsageError unless the drop is confirmed.
  */
@@ -23,30 +23,21 @@ export async function confirmDrop(
   selection: SelectionOptions,
 ): Promise<readonly JobFilter[]> {
   const { terminal, process } = invocation;
-  const { state, reason, olderThanMs, newerThanMs } = selection;
-  const isAsked = process.stdin.isTTY === true;
+  const { state, olderThanMs, newerThanMs } = selection;
   // The node refuses an age filter for other jobs than dead ones.
   const isRefused = state !== 'dead' && (olderThanMs ?? newerThanMs) !== undefined;
-  if (invocation.isOn('yes') || isRefused || (!isAsked && reason === undefined)) return [selection];
+  if (invocation.isOn('yes') || isRefused || process.stdin.isTTY !== true) return [selection];
   const [topic, queue] = namesOf(invocation);
   const { jobs, errors, undecided } = await selectJobs(admin, topic, queue, selection, Date.now());
   const common = [...errors].filter(([error]) => error !== '').sort(([, a], [, b]) => b - a);
   for (const [error, count] of common.slice(0, ERRORS_SHOWN_MAX)) {
     terminal.info(`${countOf(count, 'job')}: ${escapeControls(error)}`);
   }
-  if (!isAsked && undecided > 0) {
-    const what = `the list lacks the whole error of ${countOf(undecided, 'job')}, so nothing was dropped`;
-    throw new UsageError(`${what}: use --error instead of --reason, or drop all matches with --yes`);
-  }
   if (undecided > 0) {
     const what = `The list lacks the whole error of ${countOf(undecided, 'other job')}, which this command keeps.`;
     terminal.caution(`${what} With --yes, the nodes search the dead letters too.`);
   }
-  if (!isAsked && errors.size > 1) {
-    const what = `--reason matches ${groupDigits(errors.size)} different errors, so nothing was dropped`;
-    throw new UsageError(`${what}: select one with --error, or all with --yes`);
-  }
-  if (isAsked && jobs.length > 0) {
+  if (jobs.length > 0) {
     const question = `Drop ${countOf(jobs.length, `${state} job`)}? This cannot be undone.`;
     const answer = await askForName(invocation, question, 'the name of the queue');
     if (answer !== queue) throw new UsageError(`nothing was dropped: the name typed was '${answer}'`);

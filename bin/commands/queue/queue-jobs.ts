@@ -20,7 +20,6 @@ const FILTER_FLAGS: Flags = {
   count: { kind: 'text', short: 'n', description: 'At most N jobs, oldest first. Default: all.', placeholder: 'N' },
   job: { kind: 'text', description: 'Only the job with this id, as `queue jobs` shows it.', placeholder: 'ID' },
   error: { kind: 'text', description: 'Only jobs whose last error is exactly this text.', placeholder: 'TEXT' },
-  reason: { kind: 'text', description: 'Only jobs whose last error contains this text.', placeholder: 'TEXT' },
   'older-than': {
     kind: 'text',
     description: 'Only jobs that have been dead for longer than this.',
@@ -61,15 +60,13 @@ function stateOf(invocation: Invocation): JobState | undefined {
 }
 
 function filterOf(invocation: Invocation): JobFilter {
-  const [count, job, reason, older, newer] = ['count', 'job', 'reason', 'older-than', 'newer-than'].map((flag) =>
+  const [count, job, error, older, newer] = ['count', 'job', 'error', 'older-than', 'newer-than'].map((flag) =>
     invocation.text(flag),
   );
-  const error = invocation.text('error');
   return {
     ...(count !== undefined && { count: parseCount('--count', count, 1) }),
     ...(error !== undefined && { error }),
     ...(job !== undefined && { job }),
-    ...(reason !== undefined && { reason }),
     ...(older !== undefined && { olderThanMs: parseDurationMs('--older-than', older) }),
     ...(newer !== undefined && { newerThanMs: parseDurationMs('--newer-than', newer) }),
   };

@@ -57,7 +57,7 @@ export interface JobChange {
   readonly copy?: { readonly group: number; readonly offset?: number | undefined } | undefined;
   /** Only jobs whose whole error is this string. */
   readonly error?: string | undefined;
-  /** Only jobs whose error contains this string. */
+  /** Only jobs whose error contains this string. Only a node of 0.11.0 sends it, for its own clients. */
   readonly reason?: string | undefined;
   readonly olderThanMs?: number | undefined;
   readonly newerThanMs?: number | undefined;

@@ -186,10 +186,8 @@ test('drop counts its jobs first, and does not take a part of an error for the w
   await calls.appendBatch(['timeout', 'db lock timeout', 'busy'].map((value) => ({ value })));
   await eventually(async () => (await dead()) === 3, { what: 'the dead jobs' });
   const drop = ['drop', 'calls', 'ring', '--state', 'dead'];
-  expect(await queue(...drop, '--reason', 'timeout')).toMatchObject({
-    code: 2,
-    stderr: expect.stringContaining('matches 2 different errors'),
-  });
+  expect(await queue(...drop, '--reason', 'timeout', '--yes')).toMatchObject({ code: 2 });
+  expect(await queue('redrive', 'calls', 'ring', '--reason', 'timeout')).toMatchObject({ code: 2 });
   expect(await resultOf(...drop, '--error', 'timeout')).toMatchObject({ records: 1 });
 
   const command = new Command(['queue', ...drop, '-s', node.httpUrl!]);
@@ -201,14 +199,11 @@ test('drop counts its jobs first, and does not take a part of an error for the w
   expect(await command.finished()).toMatchObject({ code: 0 });
   expect(await dead()).toBe(1);
 
-  // The list has only the start of a long error, so a script's count would miss this job.
+  // The list has only the start of a long error, so the nodes compare the dead letter.
   await calls.append({ value: `${'x'.repeat(600)} timeout` });
   await eventually(async () => (await dead()) === 2, { what: 'the job with the long error' });
-  expect(await queue(...drop, '--reason', 'timeout')).toMatchObject({
-    code: 2,
-    stderr: expect.stringContaining('lacks the whole error of 1 job'),
-  });
-  expect(await resultOf(...drop, '--reason', 'timeout', '--yes')).toMatchObject({ records: 1 });
+  expect(await resultOf(...drop, '--error', 'timeout')).toMatchObject({ records: 0 });
+  expect(await resultOf(...drop, '--error', `${'x'.repeat(600)} timeout`)).toMatchObject({ records: 1 });
   await worker.drain();
 });
 

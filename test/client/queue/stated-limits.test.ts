@@ -126,7 +126,7 @@ test.each([{ priority: 50 }, { delay: 1_000 }])('a schedule refuses a record wit
   await expect(client.schedule('sync', { everyMs: 1_000 }, record)).rejects.toMatchObject(INVALID);
 });
 
-test.each(['job', 'reason', 'olderThanMs', 'newerThanMs'])('an undefined %s selects no job', async (selector) => {
+test.each(['job', 'error', 'olderThanMs', 'newerThanMs'])('an undefined %s selects no job', async (selector) => {
   const { broker, queue } = await scene();
   const worker = queue.work(() => Promise.reject(new Reject('down')), { onFailed: () => undefined });
   const { id } = await queue.enqueue({ value: 'a' });

@@ -99,7 +99,7 @@ class Model {
   }
 
   async #redriveSome(): Promise<void> {
-    await this.#admin.redriveQueue(...QUEUE, { reason: `cause ${this.#below(3)}` });
+    await this.#admin.redriveQueue(...QUEUE, { error: `cause ${this.#below(3)}` });
   }
 
   async #grow(): Promise<void> {

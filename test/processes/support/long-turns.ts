@@ -122,7 +122,7 @@ const WORK: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> = {
   },
   async 'people who look at jobs'({ client: { admin } }) {
     await countOf(admin.listJobs('jobs', 'plain'), 5_000);
-    await admin.dropJobs('jobs', 'plain', { state: 'postponed', reason: 'of no job' });
+    await admin.dropJobs('jobs', 'plain', { state: 'postponed', error: 'of no job' });
   },
   async 'records for later'({ client, amounts: { later } }) {
     await client.admin.createTopic({ name: 'calls' });

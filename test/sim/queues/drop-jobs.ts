@@ -1,5 +1,5 @@
 /**
- * An operator drops jobs by state, id, reason, age and count, while jobs arrive, fail and die. No job succeeds before
+ * An operator drops jobs by state, id, error, age and count, while jobs arrive, fail and die. No job succeeds before
  * the faults have ended. Then the dead ones are redriven, and a worker has to get every job that no filter selected.
  * In half of the runs, some jobs have a delay that outlasts the run, until the operator ends it.
  */
@@ -123,7 +123,7 @@ async function dropSome(it: SimClient, oracle: DropOracle, ids: readonly string[
     const filter: DropOptions = {
       ...(isOne && { job: random.pick(ids) }),
       ...((!isOne || random.chance(0.3)) && { state: random.pick([...JOB_STATES, 'waiting', 'dead'] as const) }),
-      ...(random.chance(0.3) && { reason: random.pick(REASONS) }),
+      ...(random.chance(0.3) && { error: random.pick(REASONS) }),
       ...(random.chance(newerChance) && { newerThanMs: random.pick(AGES_MS) }),
       ...(random.chance(0.2) && { olderThanMs: random.pick(AGES_MS) }),
       ...(random.chance(0.3) && { count: 1 + random.below(3) }),

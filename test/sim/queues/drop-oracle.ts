@@ -93,10 +93,10 @@ export class DropOracle {
 
   #mayMatch({ filter, began, result }: Drop, id: string, story: JobStory): boolean {
     const { append, isDelayed = false, begun, rejected, reasons } = story;
-    const { job = id, state, reason, olderThanMs = 0, newerThanMs = Number.POSITIVE_INFINITY } = filter;
+    const { job = id, state, error, olderThanMs = 0, newerThanMs = Number.POSITIVE_INFINITY } = filter;
     const ended = result?.ended ?? this.#scheduler.nowMs;
     const hasDied = rejected !== undefined && rejected <= ended;
-    if (job !== id || append!.began > ended || (reason !== undefined && !reasons.has(reason))) return false;
+    if (job !== id || append!.began > ended || (error !== undefined && !reasons.has(error))) return false;
     if (isDelayed && (state ?? 'postponed') !== 'postponed') return false;
     if ((state === 'dead' && !hasDied) || (state === 'postponed' && begun === undefined && !isDelayed)) return false;
     // The age of a dead job counts from its death. No other job is younger than its record.

@@ -61,15 +61,25 @@ test('an age filter selects dead jobs by the time since they died', { tags: 'slo
   expect(await jobsIn(cluster, 'dead')).toMatchObject([{ offset: 1 }]);
 });
 
-test('a reason is found in postponed jobs, and anywhere in the long error of a dead job', async () => {
+test('an error is compared whole, in postponed jobs and in dead jobs with long errors', async () => {
   const cluster = await withQueue(4, { backoffMs: [60_000] });
   await failNext(cluster, 'reject', `${'x'.repeat(300)} timeout`);
   await failNext(cluster, 'reject', 'x'.repeat(300));
   await failNext(cluster, 'retry', 'timeout');
   await cluster.time.advance(1_000);
-  for (const [state, records] of Object.entries({ dead: 1, postponed: 1, waiting: 0 })) {
-    expect(await run(cluster, 'dropJobs', { state, reason: 'timeout' })).toMatchObject({ records });
+  for (const [state, records] of Object.entries({ dead: 0, postponed: 1, waiting: 0 })) {
+    expect(await run(cluster, 'dropJobs', { state, error: 'timeout' })).toMatchObject({ records });
   }
+  expect(await run(cluster, 'dropJobs', { state: 'dead', error: 'x'.repeat(300) })).toMatchObject({ records: 1 });
+  expect(await jobsIn(cluster, 'dead')).toMatchObject([{ offset: 0 }]);
+});
+
+test.each(['dropJobs', 'redriveQueue'])('%s refuses to select jobs by a part of their error', async (name) => {
+  const cluster = await withQueue(1);
+  await failNext(cluster, 'reject', 'db lock timeout');
+  const fields = { reason: 'timeout', ...(name === 'dropJobs' && { state: 'dead' }) };
+  await expect(run(cluster, name, fields)).rejects.toMatchObject({ code: 'INVALID' });
+  expect(await jobsIn(cluster, 'dead')).toHaveLength(1);
 });
 
 test.each([{ state: 'dead' }, { offset: 0 }] as const)(
@@ -87,6 +97,6 @@ test.each([{ state: 'dead' }, { offset: 0 }] as const)(
       },
       nextTick: async () => {},
     };
-    expect(await changeJobs(parts, { ...which, reason: 'address', from: 0, max: 1 })).toMatchObject({ records: 0 });
+    expect(await changeJobs(parts, { ...which, error: 'no address', from: 0, max: 1 })).toMatchObject({ records: 0 });
   },
 );

@@ -49,7 +49,7 @@ test.each([3, 2])('a redrive finds those that were neither redriven nor dropped,
   await recreate(cluster);
   await recreate(cluster);
   expect(((await run(cluster, 'listJobs', { state: 'dead' })) as JobList).jobs).toEqual([]);
-  expect(await run(cluster, 'redriveQueue', { reason: 'address' })).toMatchObject({ records: 2 });
+  expect(await run(cluster, 'redriveQueue', { error: 'no address' })).toMatchObject({ records: 2 });
   expect(await work(cluster)).toEqual(['m2', 'm3']);
   expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 0 });
   await recreate(cluster);

@@ -179,7 +179,7 @@ describe('a dead letter that is sent back', () => {
     const letters = await recordsOf(cluster, 'mails.dead');
     expect(aboutOf(letters[3]!)).toMatchObject({ reason: 'second', origin: `${id}-0-1`, deliveries: 1 });
     expect([textOf(letters[3]!), headersOf(letters[3]!).length]).toEqual(['m1', 1]);
-    expect(await redrive({ reason: 'first' })).toEqual({ records: 2, more: false });
+    expect(await redrive({ error: 'first' })).toEqual({ records: 2, more: false });
     expect(await redrive({ job: `${id}-0-1` })).toEqual({ records: 1, more: false });
     expect(await rejectAll(cluster)).toBe(3);
   });

@@ -113,7 +113,7 @@ export function hasAgeFilter({ olderThanMs, newerThanMs }: AgeFilter): boolean {
 export function checkAgeFilter(filter: AgeFilter, state: string | undefined): void {
   if (!hasAgeFilter(filter) || state === undefined || state === 'dead') return;
   const what = `An age filter selects dead jobs by the time since they died, and cannot select ${state} jobs.`;
-  throw new LogError('INVALID', `${what} Nothing was changed. Select them by id, reason or count.`);
+  throw new LogError('INVALID', `${what} Nothing was changed. Select them by id, error or count.`);
 }
 
 async function matches({ view, reasonIn }: JobChangeParts, wanted: JobChange, job: PartitionJob): Promise<boolean> {
