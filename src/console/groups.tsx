@@ -1,6 +1,5 @@
 /** The Groups screen: consumer groups with their members, positions and lag. */
 
-import pLimit from 'p-limit';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { formatDuration } from '../base/format.ts';
@@ -11,7 +10,7 @@ import { count, counted, duration } from './format.ts';
 import { failureOf, GroupFailures, maySkip } from './group-failures.tsx';
 import { type GroupPartition, ResetPositions, SkipRecord } from './group-moves.tsx';
 import { changed } from './outcome.tsx';
-import { useList, usePolled } from './query.ts';
+import { detailSlots, useList, usePolled } from './query.ts';
 import { may, maySeeAll } from './rights.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
@@ -22,7 +21,6 @@ const AGAIN_MS = 5_000;
 /** The time span of the lag chart, whose samples are collected only while the page is open. */
 const MINUTES = 10;
 const LIST_LAG_MS = 10_000;
-const limitLagRequests = pLimit(4);
 
 export function Groups(now: Session): JSX.Element {
   const [, name] = route.value.path;
@@ -65,11 +63,11 @@ function List({ client, caller }: Session): JSX.Element {
   );
 }
 
-/** The list of groups has no lag, so each visible row loads its own. The rows take turns to spread the load. */
+/** The list of groups has no lag, so each visible row loads its own. */
 function LagCell({ client, group }: Pick<Session, 'client'> & { group: string }): JSX.Element {
   const { value, problem } = usePolled(
     ['group lag', group],
-    (signal) => limitLagRequests(() => client.admin.describeGroup(group, { details: true, signal })),
+    (signal) => detailSlots.run(() => client.admin.describeGroup(group, { details: true, signal })),
     LIST_LAG_MS,
     { isDetail: true },
   );

@@ -1,19 +1,17 @@
 /** The buttons that retry, run, answer or drop one job. */
 
-import pLimit from 'p-limit';
 import type { JSX } from 'preact';
 import { parseLossless } from '../base/json-text.ts';
 import type { JobDetails } from '../client/browser.ts';
 import { Action, type Entered, type Plan } from './action.tsx';
 import { isFinished, isSleeping } from './job-state.ts';
 import { changed, type Outcome, unchanged } from './outcome.tsx';
-import { usePolled } from './query.ts';
+import { detailSlots, usePolled } from './query.ts';
 import { may, mayRetry } from './rights.ts';
 import type { Session } from './session.ts';
 
 /** How often a row's details are read while the row itself stays the same. */
 const DETAILS_AGAIN_MS = 300_000;
-const limitDetailRequests = pLimit(2);
 
 export interface JobRef {
   readonly topic: string;
@@ -30,7 +28,7 @@ export function PostponedActions(props: JobActionsProps): JSX.Element {
   const { client, topic, queue, job } = props;
   const { value } = usePolled(
     ['postponed job', topic, queue, job.job, job.dueMs, job.error],
-    (signal) => limitDetailRequests(() => client.admin.getJob(topic, queue, job.job, { signal })),
+    (signal) => detailSlots.run(() => client.admin.getJob(topic, queue, job.job, { signal })),
     DETAILS_AGAIN_MS,
     { isDetail: true },
   );

@@ -4,8 +4,8 @@
  * Invariant: a value without a `problem` is the response to the latest request, or that request is not yet overdue.
  */
 import { QueryClient, useQuery } from '@tanstack/preact-query';
-import pLimit from 'p-limit';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { Slots } from '../client/connection/slots.ts';
 import { noteError, textOf } from './session.ts';
 
 /** Names a request, followed by every argument on which its response depends. */
@@ -46,7 +46,8 @@ const DETAILS_AGAIN_MS = 10_000;
 const DETAILS_SHOW_MS = 500;
 /** How many rows that are not on the screen have their details read again in one round. */
 const HIDDEN_DETAILS_PER_ROUND = 20;
-const limitDetailRequests = pLimit(4);
+/** The requests for the details of rows take turns, to spread their load. */
+export const detailSlots: Slots = new Slots(4);
 
 const queries = new QueryClient({
   // The client retries by itself, and a node on this machine is reachable while the browser is offline.
@@ -162,7 +163,7 @@ export function useDetails<T>(
       ...known.filter(current.current.isShown),
       ...known.filter((name) => !current.current.isShown(name)).slice(0, HIDDEN_DETAILS_PER_ROUND),
     ];
-    await Promise.all(round.map((name) => limitDetailRequests(() => ask(name))));
+    await Promise.all(round.map((name) => detailSlots.run(() => ask(name))));
   };
   usePolled([...key, names.length], askRound, DETAILS_AGAIN_MS, { isDetail: true });
   return details;

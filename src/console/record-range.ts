@@ -4,8 +4,9 @@
  * Invariant: a record is returned only while every other partition holds its next record, has ended, or is named in
  * `failures`. Records with equal times come in the order that record-history.ts reverses.
  */
-import pLimit from 'p-limit';
+
 import { LogError, type StartAt, type Topic, type TopicInfo } from '../client/browser.ts';
+import { Slots } from '../client/connection/slots.ts';
 import { recordsOfPage } from '../client/page-records.ts';
 import { type LostRange, offsetsBetween } from '../client/record-counts.ts';
 import {
@@ -55,7 +56,7 @@ export async function rangeOf(
   signal: AbortSignal,
 ): Promise<Range> {
   const failures = new Map<number, string>();
-  const spans = await pLimit(READS_AT_ONCE).map(partitions, async (info): Promise<readonly Span[]> => {
+  const spans = await mapInTurns(partitions, async (info): Promise<readonly Span[]> => {
     const { partition, state, lostOffsets: lost = [] } = info;
     const [from, to] =
       state === 'unknown' ? [] : await Promise.all(bounds.map((one) => locate(topic, info, one, signal)));
@@ -118,7 +119,7 @@ export class RangeReader {
   async next(max: number, signal: AbortSignal): Promise<readonly Entry[]> {
     const isDue = (source: Source): boolean =>
       source.held.length === 0 && !this.failures.has(source.unread.partition) && offsetsIn([source.unread]) > 0;
-    await pLimit(READS_AT_ONCE).map(this.#sources.filter(isDue), async (source) => {
+    await mapInTurns(this.#sources.filter(isDue), async (source) => {
       while (isDue(source)) await this.#read(source, signal);
     });
     const records: Entry[] = [];
@@ -195,4 +196,9 @@ export async function readPageAfter(
   }));
   const hasMore = offsetsIn(rest.filter(({ partition }) => !failures.has(partition))) > 0;
   return { records, older: places, newer: hasMore ? newer : undefined, failures, isPartial: false };
+}
+
+function mapInTurns<Item, T>(items: readonly Item[], read: (item: Item) => Promise<T>): Promise<T[]> {
+  const slots = new Slots(READS_AT_ONCE);
+  return Promise.all(items.map((item) => slots.run(() => read(item))));
 }

@@ -9,10 +9,13 @@ test('requests start in order, and neither a failed nor an aborted one keeps a s
   const slots = new Slots(1);
   const started: string[] = [];
   const run = (name: string, signal?: AbortSignal): Promise<void> =>
-    slots.run(new Operation(PLATFORM, Number.POSITIVE_INFINITY, signal), async () => {
-      started.push(name);
-      if (name === 'failing') throw new Error(name);
-    });
+    slots.run(
+      async () => {
+        started.push(name);
+        if (name === 'failing') throw new Error(name);
+      },
+      signal && new Operation(PLATFORM, Number.POSITIVE_INFINITY, signal),
+    );
   const leaving = new AbortController();
   const runs = Promise.allSettled([run('failing'), run('aborted', leaving.signal), run('second'), run('third')]);
   leaving.abort();

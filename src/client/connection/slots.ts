@@ -11,11 +11,11 @@ export class Slots {
   }
 
   /** Runs `request` once a slot is free. @throws the error that stops the operation meanwhile. */
-  async run<T>(operation: Operation, request: () => Promise<T>): Promise<T> {
+  async run<T>(request: () => Promise<T>, operation?: Operation): Promise<T> {
     if (this.#free > 0) this.#free--;
     else {
       const turn = new Promise<void>((resolve) => this.#queued.push(resolve));
-      await operation.race(turn).catch((error: unknown) => {
+      await (operation?.race(turn) ?? turn).catch((error: unknown) => {
         void turn.then(() => this.#release());
         throw error;
       });
