@@ -10,6 +10,7 @@ import { type Confinement, type Connected, homeOf, outage } from './session.ts';
 const REASONS: Readonly<Record<Confinement, string>> = {
   proxy: 'No node announces that address, as with a proxy or a forwarded port, so the page cannot use another node.',
   owner: 'Your login comes from the data directory of this node, so no other node accepts it.',
+  loopback: 'The nodes announce loopback addresses, where any program may listen, so your session is not sent there.',
 };
 
 export function Reachability({ client, confinement }: Connected): JSX.Element {

@@ -2,12 +2,14 @@
  * The user's session and connection. The user's token is exchanged for a 12-hour session token. Only that one is
  * stored, until the tab closes.
  *
- * Invariant: the token goes to other nodes only if the page's own address is one that a node announces. Behind a proxy
- * or a forwarded port, the announced addresses may lead to other machines.
+ * Invariant: the token goes to other nodes only if the page's own address is one that a node announces, and no node
+ * announces a loopback address. Behind a proxy, the announced addresses may lead to other machines. A loopback address
+ * leads to the browser's machine, and no page can tell whether its own node runs there or its port is forwarded.
  */
 import { signal } from '@preact/signals';
 import { pageOriginOf } from '../base/url.ts';
 import { type CallerInfo, type Client, connect, LogError } from '../client/browser.ts';
+import { isLoopback } from '../client/connection/server-url.ts';
 
 /** The props that every screen receives. */
 export interface Session {
@@ -16,7 +18,7 @@ export interface Session {
 }
 
 /** Why a page can use only the address that served it. */
-export type Confinement = 'proxy' | 'owner';
+export type Confinement = 'proxy' | 'owner' | 'loopback';
 
 export interface Connected {
   readonly client: Client;
@@ -165,9 +167,16 @@ async function connectWidest(token: string | undefined): Promise<Connected> {
   }
   // The client dials no other node before its first request.
   const client = await connectWith(token, true);
-  if (homeOf(client) !== undefined) return { client, confinement: undefined };
+  const confinement = confinementOf(client, token);
+  if (confinement === undefined) return { client, confinement };
   await client.close();
-  return { client: await connectWith(token, false), confinement: 'proxy' };
+  return { client: await connectWith(token, false), confinement };
+}
+
+function confinementOf(client: Client, token: string | undefined): Confinement | undefined {
+  if (homeOf(client) === undefined) return 'proxy';
+  const hasLoopback = client.cluster.nodes.some(({ url }) => url !== undefined && isLoopback(url));
+  return hasLoopback && token !== undefined ? 'loopback' : undefined;
 }
 
 /** The node that announces the address of this page. */

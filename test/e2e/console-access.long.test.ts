@@ -1,27 +1,36 @@
 /**
- * Nodes, logins, users and the audit log in the console, on three hosts with TLS. Needs `npm run build` and a Chromium.
- * The tests share one cluster, and each leaves all nodes running.
+ * Nodes, logins, users and the audit log in the console, on three hosts with TLS. Needs `npm run build`, a Chromium
+ * and certutil. The tests share one cluster, and each leaves all nodes running.
  */
+
+import { spawnSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import dns from 'node:dns';
+import { dirname } from 'node:path';
 import type { Browser, Locator, Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Client, connect, json, type Rights } from '../../src/client/index.ts';
 import { type SigningKey, tokenMinter } from '../../src/client/tokens/index.ts';
+import { type Broker, createBroker } from '../../src/index.ts';
 import { TestCluster } from '../processes/support/test-cluster.ts';
 import { type TestCertificates, testCertificates } from '../support/certificates.ts';
+import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
-import { findChromium, launchChromium, trustIn } from './support/chromium.ts';
+import { freePorts } from '../support/free-ports.ts';
+import { findChromium, installAuthority, launchChromium } from './support/chromium.ts';
 import { expectUsable, openConsole, STEP_MS, type WatchedPage } from './support/console.ts';
 import { LiveCluster } from './support/live-cluster.ts';
 import { Relay } from './support/relay.ts';
 
 const executablePath = findChromium();
 const HOSTS = { n1: '127.0.0.1', n2: '127.0.0.2', n3: '127.0.0.3' };
+const NAMES = { n1: 'n1.test', n2: 'n2.test', n3: 'n3.test' };
+const ADDRESSES = new Map(Object.entries(HOSTS).map(([id, host]) => [`${id}.test`, host]));
+const RESOLVER = `--host-resolver-rules=${[...ADDRESSES].map(([name, host]) => `MAP ${name} ${host}`).join()}`;
+const hasCertutil = spawnSync('certutil', ['-H']).error === undefined;
 const ROOT = 'administrator-of-the-payments-platform-in-europe-west';
 
-describe.skipIf(executablePath === undefined)('the console', { timeout: 4 * STEP_MS }, () => {
+describe.skipIf(executablePath === undefined || !hasCertutil)('the console', { timeout: 4 * STEP_MS }, () => {
   let certificates: TestCertificates;
   let cluster: LiveCluster;
   let browser: Browser;
@@ -29,16 +38,20 @@ describe.skipIf(executablePath === undefined)('the console', { timeout: 4 * STEP
   let rootToken: string;
 
   beforeAll(async () => {
-    certificates = await testCertificates(HOSTS);
+    const lookup = dns.lookup as (name: string, ...rest: unknown[]) => void;
+    vi.spyOn(dns, 'lookup').mockImplementation((name, ...rest) => lookup(ADDRESSES.get(name) ?? name, ...rest));
+    certificates = await testCertificates({});
+    for (const [id, host] of Object.entries(HOSTS)) await certificates.addNode(id, [host, `${id}.test`]);
     const nodes = Object.keys(HOSTS);
-    cluster = await LiveCluster.start({ nodes, storage: 'disk', hosts: HOSTS, certificates });
+    cluster = await LiveCluster.start({ nodes, storage: 'disk', hosts: HOSTS, names: NAMES, certificates });
     const { admin } = cluster.node('n1').client();
     await admin.setUser({ name: ROOT, admin: true });
     rootToken = (await admin.createToken(ROOT)).token;
     client = await connect(cluster.urls, { ca: certificates.ca, auth: { token: rootToken } });
     await client.admin.createTopic({ name: 'orders', partitions: 3 });
-    const leaves = await Promise.all(nodes.map((id) => readFile(join(certificates.dirOf(id), 'tls.crt'), 'utf8')));
-    browser = await launchChromium(executablePath!, [trustIn(...leaves)]);
+    const home = dirname(certificates.caFile);
+    installAuthority(home, certificates.caFile);
+    browser = await launchChromium(executablePath!, [RESOLVER], home);
   }, 2 * STEP_MS);
 
   afterEach(async () => {
@@ -90,6 +103,59 @@ describe.skipIf(executablePath === undefined)('the console', { timeout: 4 * STEP
     await Promise.all(cluster.ids.map((id) => cluster.startNode(id)));
     await page.getByRole('heading', { name: 'n1 member' }).waitFor();
     await expectSafe();
+  });
+
+  test('opens the login link of each host, but only in a browser that has the authority of the cluster', async () => {
+    await using stranger = await launchChromium(executablePath!, [RESOLVER]);
+    for (const id of cluster.ids) {
+      const words = ['console', '--print', '-s', cluster.httpUrl(id), '--ca', certificates.caFile];
+      const link = `${(await logdriveOk(words, { env: { LOGDRIVE_TOKEN: rootToken } })).stdout}`.trim();
+      expect(link).toMatch(`${cluster.httpUrl(id)}/console/#token=`);
+      await expect(openConsole(stranger, link)).rejects.toThrow('ERR_CERT_AUTHORITY_INVALID');
+      const { page, expectSafe } = await openConsole(browser, link);
+      await page.getByTitle(ROOT).waitFor();
+      await page.getByText('All 3 nodes are up').waitFor();
+      await expectSafe();
+    }
+  });
+
+  test('sends no session to a loopback address, although a forwarded port is the one that its node announces', async () => {
+    const [forwarded, foreign, ...ports] = await freePorts(6);
+    // The nodes announce other ports than they listen on, so that this machine can also be the operator's.
+    const start = (nodeId: string, announced: number, listen: string, peerPort: number): Promise<Broker> =>
+      createBroker({
+        nodeId,
+        storage: 'memory',
+        listen,
+        advertise: `127.0.0.1:${announced}`,
+        peerListen: `127.0.0.1:${peerPort}`,
+        peers: { n1: `127.0.0.1:${ports[2]}`, n2: `127.0.0.1:${ports[3]}` },
+        bootstrap: true,
+        log: { level: 'silent' },
+      });
+    const nodes = await Promise.all([
+      start('n1', forwarded!, `127.0.0.1:${ports[0]}`, ports[2]!),
+      start('n2', foreign!, `127.0.0.1:${ports[1]}`, ports[3]!),
+    ]);
+    onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.stop()))));
+    await Promise.all(nodes.map((node) => node.ready()));
+    const { admin } = nodes[0].client();
+    await admin.setUser({ name: 'ann', admin: true });
+    const { token } = await admin.createToken('ann');
+    const tunnel = await Relay.open(ports[0]!, undefined, forwarded);
+    // This relay stands for another program on the operator's machine, and counts what reaches it.
+    const other = await Relay.open(ports[1]!, undefined, foreign);
+    onTestFinished(() => other.close());
+
+    const { page } = await open(token, 'nodes', `http://127.0.0.1:${forwarded}`);
+    await page.getByText(`127.0.0.1:${foreign}`).waitFor();
+    await tunnel.close();
+    const refusal = page.getByText('so your session is not sent there');
+    await eventually(async () => other.taken > 0 || (await refusal.isVisible()), { what: 'the lost node' });
+    const reopened = await Relay.open(ports[0]!, undefined, forwarded);
+    onTestFinished(() => reopened.close());
+    await refusal.waitFor({ state: 'detached' });
+    expect(other.taken).toBe(0);
   });
 
   test('outlives a node whose process is killed', async () => {

@@ -22,6 +22,8 @@ export interface LiveClusterOptions {
   readonly zones?: Readonly<Record<string, string>>;
   /** Loopback addresses by node id. The default is 127.0.0.1. */
   readonly hosts?: Readonly<Record<string, string>>;
+  /** The host names that the nodes announce to clients, by node id. */
+  readonly names?: Readonly<Record<string, string>>;
   /** Turns TLS on. */
   readonly certificates?: TestCertificates;
 }
@@ -42,7 +44,7 @@ export class LiveCluster {
 
   /** Resolves once every node serves. */
   static async start(options: LiveClusterOptions): Promise<LiveCluster> {
-    const { nodes, storage, config, zones, hosts, certificates } = options;
+    const { nodes, storage, config, zones, hosts, names, certificates } = options;
     const hostOf = (id: string): string => hosts?.[id] ?? '127.0.0.1';
     const ports = await freePorts(2 * nodes.length);
     const addresses = new Map(nodes.map((id, at) => [id, `${hostOf(id)}:${ports[at]}`]));
@@ -54,6 +56,7 @@ export class LiveCluster {
         ...config,
         ...(zones && { zone: zones[nodeId]! }),
         ...(certificates && { tls: { dir: certificates.dirOf(nodeId) } }),
+        ...(names && { advertise: `${names[nodeId]}:${ports[nodes.length + at]}` }),
         nodeId,
         storage,
         dataDir: join(directory, nodeId),
@@ -96,8 +99,8 @@ export class LiveCluster {
   }
 
   httpUrl(id: string): string {
-    const { tls, listen } = this.#configs.get(id)!;
-    return `${tls?.dir === undefined ? 'http' : 'https'}://${listen}`;
+    const { tls, listen, advertise = listen } = this.#configs.get(id)!;
+    return `${tls?.dir === undefined ? 'http' : 'https'}://${advertise}`;
   }
 
   async startNode(id: string): Promise<void> {

@@ -46,10 +46,13 @@ export class Relay {
     });
   }
 
-  /** @param bytesPerMs The rate toward the client. Default: no limit. */
-  static async open(targetPort: number, bytesPerMs?: number): Promise<Relay> {
+  /**
+   * @param bytesPerMs The rate toward the client. Default: no limit.
+   * @param port The relay's own port. Default: a free one.
+   */
+  static async open(targetPort: number, bytesPerMs?: number, port = 0): Promise<Relay> {
     const relay = new Relay(targetPort, bytesPerMs);
-    relay.#server.listen(0, '127.0.0.1');
+    relay.#server.listen(port, '127.0.0.1');
     await once(relay.#server, 'listening');
     return relay;
   }
