@@ -31,7 +31,7 @@ export function BalanceActions({ client, status }: BalanceProps): JSX.Element {
       />
       {!status.isDone && (
         <Action
-          label="Stop"
+          label="Stop balancing"
           question="Completed moves are kept and the others are canceled, except moves off a removed or emptied node."
           run={() => admin.stopBalance().then(() => changed('Balancing has been stopped.'))}
         />

@@ -44,9 +44,9 @@ test.skipIf(executablePath === undefined)(
     await page.setViewportSize({ width: 360, height: 740 });
     await expectUsable(page);
 
-    await page.getByRole('button', { name: 'Stop' }).click();
-    await dialog.getByRole('button', { name: 'Stop' }).click();
-    await page.getByRole('button', { name: 'Stop' }).first().waitFor({ state: 'detached' });
+    await page.getByRole('button', { name: 'Stop balancing' }).click();
+    await dialog.getByRole('button', { name: 'Stop balancing' }).click();
+    await page.getByRole('button', { name: 'Stop balancing' }).first().waitFor({ state: 'detached' });
     const { isDone, nodes } = await client.admin.describeBalance();
     expect([isDone, nodes.map(({ replicas }) => replicas)]).toEqual([true, [2, 0]]);
     await expectSafe();
