@@ -16,6 +16,7 @@ import { Alert, State, Time } from './ui.tsx';
 
 /** The number of error buttons is limited, because an error that contains an id is unique to its job. */
 const REASONS_MAX = 8;
+const UNKNOWN = <span class="quiet">unknown</span>;
 
 interface JobsProps extends Session {
   readonly topic: string;
@@ -25,10 +26,11 @@ interface JobsProps extends Session {
 
 export function Jobs({ topic, name, state, ...now }: JobsProps): JSX.Element {
   const { admin } = now.client;
-  const { value, problem, more } = useRows(['jobs', topic, name, state], (signal) =>
-    admin.listJobs(topic, name, { state, signal }),
-  );
   const isDead = state === 'dead';
+  // A queue keeps the errors of its newest dead jobs only, so these come first.
+  const { value, problem, more } = useRows(['jobs', topic, name, state], (signal) =>
+    admin.listJobs(topic, name, { state, newest: isDead || undefined, signal }),
+  );
   const Actions = state === 'postponed' ? PostponedActions : JobActions;
   const reason = route.value.query.get('reason') ?? '';
   const chosen = reason === '' ? value : value?.filter(({ error }) => error === reason);
@@ -125,10 +127,13 @@ export function jobColumns<Row extends ListedJob>(
     },
     {
       title: 'Name or key',
-      cell: (job) => (job.isKeyUnknown ? <span class="quiet">unknown</span> : nameOrKeyOf(job)),
+      cell: (job) => (job.isKeyUnknown ? UNKNOWN : nameOrKeyOf(job)),
     },
     { title: 'Attempts', cell: (job) => (hasAttemptCount(job) ? job.deliveries : '–'), isNumber: true },
-    { title: state === 'postponed' ? 'Reason' : 'Last error', cell: ({ error }) => error ?? '–' },
+    {
+      title: state === 'postponed' ? 'Reason' : 'Last error',
+      cell: (job) => job.error ?? (job.state === 'dead' ? UNKNOWN : '–'),
+    },
     ...(state === 'finished' ? [] : [{ title: 'Worker', cell: ({ worker }: Row) => worker ?? '–' }]),
   ];
 }

@@ -23,6 +23,8 @@ import { Alert, Facts, Heading, hasText, NameFilter, Tabs } from './ui.tsx';
 const AGAIN_MS = 5_000;
 /** A node sends this in place of a dead-letter topic that the user may not know. */
 const HIDDEN_TOPIC = '(hidden)';
+/** A node reports at most this many queues, those with the most jobs. */
+const REPORTED_MAX = 1_000;
 const STATES: readonly JobState[] = ['waiting', 'running', 'postponed', 'dead'];
 const TABS = [...STATES, 'finished'] as const;
 /** A queue's page opens on the first of these states that has jobs. Running jobs are the soonest to be gone. */
@@ -39,18 +41,20 @@ function List(now: Session): JSX.Element {
   const [text, setText] = useState('');
   const { value, problem } = useOverview(now, 0, AGAIN_MS);
   // Each queue is reported by the leaders of its partitions.
-  const gap = value?.problems.find(({ kind }) => kind === 'no-leader' || kind === 'no-report');
+  const gap =
+    value?.problems.find(({ kind }) => kind === 'no-leader' || kind === 'no-report')?.text ??
+    ((value?.queues.length ?? 0) < REPORTED_MAX ? undefined : 'Each node reports only its 1,000 fullest queues.');
   return (
     <>
       <Heading title="Queues">
         <NameFilter text={text} onText={setText} />
       </Heading>
-      <Alert text={problem ?? (gap && `Queues or jobs may be missing here. ${gap.text}`)} />
+      <Alert text={problem ?? (gap && `Queues or jobs may be missing here. ${gap}`)} />
       {maySeeAll(now.caller) ? (
         <Table
           label="Work queues"
           rowKey={({ topic, queue }) => `${topic}/${queue}`}
-          problem={problem ?? gap?.text}
+          problem={problem ?? gap}
           filter={text}
           rows={value?.queues.filter(({ topic, queue }) => hasText(`${topic} ${queue}`, text))}
           empty="There are no work queues. Create one with ensureQueue() or logdrive queue create."

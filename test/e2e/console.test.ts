@@ -89,13 +89,13 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     const [first, second, third] = await addDeadJobs('rows', ['first', 'second', 'third']);
     await show('queues/rows/work?state=dead');
     await button('Retry', row('second')).focus();
-    await client.admin.dropJobs('rows', 'work', { job: first! });
+    await client.admin.dropJobs('rows', 'work', { job: third! });
     await poll();
     await page.getByText('Crossed-out rows have left the list.').waitFor();
     expect(await page.locator('tbody tr').nth(1).textContent()).toContain(second);
     await page.keyboard.press('Enter');
     await outcome.getByText(`Retried job ${second}.`).waitFor();
-    expect([await jobsOf('rows', 'waiting'), await jobsOf('rows', 'dead')]).toEqual([[second], [third]]);
+    expect([await jobsOf('rows', 'waiting'), await jobsOf('rows', 'dead')]).toEqual([[second], [first]]);
     expect(await page.locator('tbody tr').count()).toBe(1);
   });
 
