@@ -19,7 +19,7 @@ const COLUMNS: readonly Column<AuditEvent>[] = [
     title: 'User',
     cell: ({ user, address, protocol, node }) => (
       <>
-        <span class="wraps">{user}</span>
+        {user}
         <p class="quiet">
           {address} {protocol} to {node}
         </p>
@@ -30,7 +30,7 @@ const COLUMNS: readonly Column<AuditEvent>[] = [
   {
     title: 'Target',
     cell: (event) => (
-      <div class="wraps">
+      <div>
         <p>{targetOf(event)}</p>
         <p>{event.reason}</p>
         {event.count !== undefined && <p class="quiet">{repeatsOf(event, event.count)}</p>}

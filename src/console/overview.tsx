@@ -97,7 +97,6 @@ export function Overview(now: Session): JSX.Element {
               {
                 title: 'Highest lag',
                 cell: ({ furthest }) => (furthest ? `${count(furthest.records)} (${furthest.group})` : '–'),
-                isNumber: true,
               },
             ]}
           />

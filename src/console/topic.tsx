@@ -44,6 +44,7 @@ export function Topic({ name, ...now }: Session & { name: string }): JSX.Element
   );
   const first = topic?.streams === true && !may(caller, 'read', name) ? 'streams' : 'records';
   const part = PARTS.find((one) => one === route.value.path[2]) ?? first;
+  const closure = topic && closureOf(topic);
   const parts = PARTS.filter((one) => one !== 'streams' || topic?.streams === true);
   return (
     <>
@@ -53,9 +54,12 @@ export function Topic({ name, ...now }: Session & { name: string }): JSX.Element
             {counted(topic.partitions.length, 'partition')},{' '}
             {counted(topic.partitions[0]?.replicas.length ?? 0, 'replica')}, retention: {kept(topic)}
             {topic.archive && ', archived'}
+            {closure && `, ${closure}`}
           </p>
         )}
-        {may(caller, 'append', name) && <Append {...now} name={name} isCompacted={topic?.compaction !== undefined} />}
+        {may(caller, 'append', name) && !closure && (
+          <Append {...now} name={name} isCompacted={topic?.compaction !== undefined} />
+        )}
       </Heading>
       <Tabs
         tabs={parts.map((one) => ({
@@ -68,6 +72,13 @@ export function Topic({ name, ...now }: Session & { name: string }): JSX.Element
       {topic && <Part {...now} topic={topic} problem={problem} part={part} />}
     </>
   );
+}
+
+/** Why applications cannot write to a topic. Undefined if they can. */
+function closureOf({ mirror, demotion, isPromoting }: TopicInfo): string | undefined {
+  if (mirror !== undefined && mirror.isPromoted !== true) return `a read-only copy from ${mirror.source}`;
+  if (demotion !== undefined) return `read-only, demoted by a ${demotion.reason}`;
+  return isPromoting && 'read-only until its promotion is repeated';
 }
 
 function Part({ part, ...props }: PartProps & { part: (typeof PARTS)[number] }): JSX.Element {
@@ -113,7 +124,7 @@ function Partitions({ client, caller, topic, problem }: PartProps): JSX.Element 
       rows={topic.partitions}
       empty="There are no partitions."
       columns={[
-        { title: 'Partition', cell: ({ partition }) => partition },
+        { title: 'Partition', cell: ({ partition }) => partition, isNumber: true },
         { title: 'Leader', cell: ({ leader }) => leader ?? <span class="bad">✖ none</span> },
         {
           title: 'Replicas',
@@ -139,24 +150,25 @@ function Partitions({ client, caller, topic, problem }: PartProps): JSX.Element 
         { title: 'State', cell: ({ state }) => state },
         { title: 'Follower lag', cell: ({ partition }) => (lag ? describeFollowers(lag, partition) : '–') },
         {
-          title: 'Transfer leadership',
+          title: 'Actions',
           cell: ({ partition, leader, replicas }) =>
-            mayManage && (
-              <span class="buttons">
-                {replicas
-                  .filter((node) => node !== leader)
-                  .map((node) => (
-                    <Action
-                      key={node}
-                      label={`to ${node}`}
-                      run={() =>
-                        client.admin
-                          .transferLeader(topic.name, partition, node)
-                          .then(() => changed(`Transferred the leadership of partition ${partition} to ${node}.`))
-                      }
-                    />
-                  ))}
-              </span>
+            mayManage &&
+            replicas.length > 1 && (
+              <Action
+                label="Transfer leadership"
+                fields={[
+                  {
+                    name: 'node',
+                    label: `New leader of partition ${partition}`,
+                    choices: replicas.filter((node) => node !== leader),
+                  },
+                ]}
+                run={({ node = '' }) =>
+                  client.admin
+                    .transferLeader(topic.name, partition, node)
+                    .then(() => changed(`Transferred the leadership of partition ${partition} to ${node}.`))
+                }
+              />
             ),
         },
       ]}

@@ -44,11 +44,13 @@ export function Alert({
   );
 }
 
-/** A date and time that does not wrap, or a dash if there is none. */
+/** A date and time, which wrap only between the two, or a dash if there is none. */
 export function Time({ ms }: { ms: number | null | undefined }): JSX.Element {
+  if (ms == null) return <span>–</span>;
+  const [date, time] = dateTime(ms).split(' ');
   return (
-    <span class="nowrap" title={ms == null ? undefined : zonedTime(ms)}>
-      {ms == null ? '–' : dateTime(ms)}
+    <span title={zonedTime(ms)}>
+      <span class="nowrap">{date}</span> <span class="nowrap">{time}</span>
     </span>
   );
 }

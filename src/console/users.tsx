@@ -42,8 +42,8 @@ export function Users(now: Session): JSX.Element {
         filter={filter}
         empty="There are no users. The setting auth.anonymous gives clients either full access or none."
         columns={[
-          { title: 'User', cell: ({ name }) => <span class="wraps">{name}</span> },
-          { title: 'Permissions', cell: (user) => <span class="wraps">{rightsText(user)}</span> },
+          { title: 'User', cell: ({ name }) => name },
+          { title: 'Permissions', cell: rightsText },
           { title: 'Tokens', cell: (user) => <Tokens {...now} user={user} /> },
           { title: 'Actions', cell: (user) => <UserActions {...now} user={user} /> },
         ]}
@@ -85,7 +85,7 @@ function Tokens({ user: { name, tokens }, ...now }: Session & { user: UserInfo }
 function UserActions({ user, ...now }: Session & { user: UserInfo }): JSX.Element {
   const { name } = user;
   return (
-    <div class="buttons stacked">
+    <div class="buttons">
       <Action
         label="Edit permissions"
         question={`These are the permissions of ${name}. ${PATTERN_HELP}`}

@@ -180,6 +180,17 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     expect(await rows.count()).toBe(2);
   });
 
+  test('transfers the leadership of a partition', async () => {
+    await client.admin.createTopic({ name: 'led' });
+    await using partitions = await open('topics/led/partitions');
+    const { page } = partitions;
+    await page.getByRole('button', { name: 'Transfer leadership' }).click();
+    const dialog = page.getByRole('dialog');
+    const [node] = await dialog.getByRole('combobox').selectOption({ index: 1 });
+    await dialog.getByRole('button', { name: 'Transfer leadership' }).click();
+    await page.getByText(`Transferred the leadership of partition 0 to ${node}.`).waitFor();
+  });
+
   test('a question stays about its row while the list changes', async () => {
     await client.admin.createTopic({ name: 'moving', streams: true });
     const streamOf = (name: string) => client.topic('moving', utf8).stream(name);
