@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
-import { count, duration, kept, short, size } from '../../src/console/format.ts';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { count, duration, kept, short, size, zonedTime } from '../../src/console/format.ts';
 
 const NUMBERS = [
   0, 0.04, 0.5, 1, 2.5, 7.891, 12.34, 99.95, 100, 999.4, 999.6, 1_000, 1_234.5, 65_535, 1e6, 123_456_789,
@@ -23,4 +23,11 @@ test('a retention is not rounded', () => {
   expect(kept({ retention: { maxAgeMs: 60 * 3_600_000, maxBytes: 1_234_567, maxRecords: undefined } })).toBe(
     '60h, 1234567 bytes per partition',
   );
+});
+
+test('a time has the offset that its zone had then', () => {
+  vi.stubEnv('TZ', 'Europe/Berlin');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect(zonedTime(Date.UTC(2026, 9, 25, 0, 30))).toBe('2026-10-25 02:30:00 GMT+02:00');
+  expect(zonedTime(Date.UTC(2026, 9, 25, 1, 30))).toBe('2026-10-25 02:30:00 GMT+01:00');
 });

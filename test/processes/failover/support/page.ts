@@ -56,16 +56,16 @@ export async function testPage(context: TestContext, browser: BrowserName): Prom
   return {
     origin,
     notes,
-    open(script) {
+    async open(script) {
       html = `${PRELUDE}<script type="module">${script}</script>`;
-      return (browser === 'Firefox' ? openFirefox : openChromium)(context, program!, origin);
+      await (browser === 'Firefox' ? openFirefox : openChromium)(context, program!, origin);
     },
     run: async (command) => (await eventually(() => polls.pop(), { what: 'the page' }))(command),
     noted: (note) => eventually(() => notes.includes(note), { what: `the note "${note}"` }),
   };
 }
 
-function findFirefox(): string | undefined {
+export function findFirefox(): string | undefined {
   return ['firefox-esr', 'firefox'].find((name) => spawnSync('sh', ['-c', 'command -v "$0"', name]).status === 0);
 }
 
@@ -81,8 +81,11 @@ async function openChromium(context: TestContext, program: string, url: string):
   await (await newPage(browser)).goto(url);
 }
 
-/** Its proxy refuses everything, and only loopback addresses bypass a proxy. */
-async function openFirefox(context: TestContext, program: string, url: string): Promise<void> {
+/**
+ * Its proxy refuses everything, and only loopback addresses bypass a proxy.
+ * @returns the folder of its profile, which is also its home.
+ */
+export async function openFirefox(context: TestContext, program: string, ...words: readonly string[]): Promise<string> {
   const sink = createTcpServer((socket) => socket.destroy());
   const port = await listen(context, sink);
   const proxy = { type: 1, http: '127.0.0.1', http_port: port, ssl: '127.0.0.1', ssl_port: port };
@@ -94,7 +97,7 @@ async function openFirefox(context: TestContext, program: string, url: string): 
   const profile = await mkdtemp(join(tmpdir(), 'logdrive-firefox-'));
   await writeFile(join(profile, 'user.js'), preferences.join(''));
   const env = { ...process.env, HOME: profile, MOZ_CRASHREPORTER_DISABLE: '1' };
-  const args = ['--headless', '--no-remote', '--profile', profile, url];
+  const args = ['--headless', '--no-remote', '--profile', profile, ...words];
   const browser = spawn(program, args, { stdio: 'ignore', detached: true, env });
   const exited = once(browser, 'exit');
   context.onTestFinished(async () => {
@@ -102,4 +105,5 @@ async function openFirefox(context: TestContext, program: string, url: string): 
     await exited;
     await rm(profile, { recursive: true, force: true, maxRetries: 10 });
   });
+  return profile;
 }
