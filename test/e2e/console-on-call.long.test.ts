@@ -135,7 +135,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
   test('a double click on Retry does not retry the job that moves up', async () => {
     const topic = 'twice';
     await createDeadJobs(topic, 3, new Reject('no address'));
-    const [first, second, third] = await jobsOf(topic, 'dead');
+    const [third, second, first] = await jobsOf(topic, 'dead');
     const page = await open(`queues/${topic}/work`);
     const rowOf = (id: string) => page.getByRole('row').filter({ has: page.getByRole('link', { name: id }) });
     const retry = (id: string) => rowOf(id).getByRole('button', { name: 'Retry' });
