@@ -6,7 +6,8 @@
 import { spawnSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
 import dns from 'node:dns';
-import { dirname } from 'node:path';
+import { writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Client, connect, json, type Rights } from '../../src/client/index.ts';
@@ -107,9 +108,11 @@ describe.skipIf(executablePath === undefined || !hasCertutil)('the console', { t
 
   test('opens the login link of each host, but only in a browser that has the authority of the cluster', async () => {
     await using stranger = await launchChromium(executablePath!, [RESOLVER]);
+    const tokenFile = join(dirname(certificates.caFile), 'token');
+    await writeFile(tokenFile, rootToken, { mode: 0o600 });
     for (const id of cluster.ids) {
       const words = ['console', '--print', '-s', cluster.httpUrl(id), '--ca', certificates.caFile];
-      const link = `${(await logdriveOk(words, { env: { LOGDRIVE_TOKEN: rootToken } })).stdout}`.trim();
+      const link = `${(await logdriveOk([...words, '--token-file', tokenFile])).stdout}`.trim();
       expect(link).toMatch(`${cluster.httpUrl(id)}/console/#token=`);
       await expect(openConsole(stranger, link)).rejects.toThrow('ERR_CERT_AUTHORITY_INVALID');
       const { page, expectSafe } = await openConsole(browser, link);
