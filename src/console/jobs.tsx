@@ -1,7 +1,7 @@
 /** The jobs of a work queue in one state. Dead jobs can be retried or dropped individually or by error. */
 
 import type { JSX } from 'preact';
-import type { JobInfo, JobState, ListedJob } from '../client/browser.ts';
+import type { JobState, ListedJob } from '../client/browser.ts';
 import { Action } from './action.tsx';
 import { count, counted, duration } from './format.ts';
 import { JobActions, PostponedActions } from './job-actions.tsx';
@@ -63,7 +63,7 @@ export function Jobs({ topic, name, state, ...now }: JobsProps): JSX.Element {
         more={more}
         empty={`There are no ${state} jobs.`}
         columns={[
-          ...jobColumns<JobInfo>(topic, name, state),
+          ...jobColumns<ListedJob>(topic, name, state),
           ...(TIME_COLUMNS[state] ?? []),
           {
             title: 'Actions',
@@ -144,7 +144,7 @@ function nameOrKeyOf(job: ListedJob): string {
   return key == null ? job.name : `${job.name} (key ${key})`;
 }
 
-const AGE: Column<JobInfo> = {
+const AGE: Column<ListedJob> = {
   title: 'Age',
   cell: ({ createdMs }) => (
     <span class="nowrap">{createdMs == null ? '–' : duration(Math.max(0, Date.now() - createdMs))}</span>
@@ -152,14 +152,14 @@ const AGE: Column<JobInfo> = {
   isNumber: true,
 };
 
-const TIME_COLUMNS: Partial<Record<JobState, readonly Column<JobInfo>[]>> = {
+const TIME_COLUMNS: Partial<Record<JobState, readonly Column<ListedJob>[]>> = {
   dead: [{ title: 'Dead since', cell: ({ deadSinceMs }) => <Time ms={deadSinceMs} /> }],
   waiting: [AGE],
   postponed: [AGE, { title: 'Due', cell: ({ dueMs }) => <Time ms={dueMs} /> }],
 };
 
 interface ReasonsProps {
-  readonly jobs: readonly JobInfo[];
+  readonly jobs: readonly ListedJob[];
   readonly current: string;
   /** Qualifies the counts if only a part of the list is loaded. */
   readonly loaded: string;

@@ -5,7 +5,7 @@
  */
 import { QueryClient, useQuery } from '@tanstack/preact-query';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { Slots } from '../client/connection/slots.ts';
+import { Slots } from '../base/slots.ts';
 import { noteError, textOf } from './session.ts';
 
 /** Names a request, followed by every argument on which its response depends. */

@@ -5,8 +5,8 @@
  * `failures`. Records with equal times come in the order that record-history.ts reverses.
  */
 
+import { Slots } from '../base/slots.ts';
 import { LogError, type StartAt, type Topic, type TopicInfo } from '../client/browser.ts';
-import { Slots } from '../client/connection/slots.ts';
 import { recordsOfPage } from '../client/page-records.ts';
 import { type LostRange, offsetsBetween } from '../client/record-counts.ts';
 import {

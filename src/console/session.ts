@@ -9,7 +9,7 @@
 import { signal } from '@preact/signals';
 import { pageOriginOf } from '../base/url.ts';
 import { type CallerInfo, type Client, connect, LogError } from '../client/browser.ts';
-import { isLoopback } from '../client/connection/server-url.ts';
+import { LOOPBACK_HOST } from '../client/wire-constants.ts';
 
 /** The props that every screen receives. */
 export interface Session {
@@ -175,7 +175,9 @@ async function connectWidest(token: string | undefined): Promise<Connected> {
 
 function confinementOf(client: Client, token: string | undefined): Confinement | undefined {
   if (homeOf(client) === undefined) return 'proxy';
-  const hasLoopback = client.cluster.nodes.some(({ url }) => url !== undefined && isLoopback(url));
+  const hasLoopback = client.cluster.nodes.some(
+    ({ url }) => url !== undefined && LOOPBACK_HOST.test(new URL(url).hostname),
+  );
   return hasLoopback && token !== undefined ? 'loopback' : undefined;
 }
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { Slots } from '../../src/base/slots.ts';
 import { Operation } from '../../src/client/connection/operation.ts';
 import type { Platform } from '../../src/client/connection/platform.ts';
-import { Slots } from '../../src/client/connection/slots.ts';
 
 const PLATFORM = { clock: { monotonicMs: () => 0 } } as Platform;
 

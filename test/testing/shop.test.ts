@@ -71,7 +71,7 @@ test('each order has its mail and its webhook in the end, once', async () => {
 
   const second = release(false);
   await first.drain({ timeoutMs: 8_000 });
-  const error = 'TypeError: order.adress is undefined';
+  const error = 'order.adress is undefined';
   expect(await admin.redriveQueue('orders', 'mails', { error })).toBe(ORDERS - 1);
   await eventually(() => mails.length === ORDERS - 2, { what: 'the mails' });
   expect(new Set(mails).size).toBe(ORDERS - 2);

@@ -1,6 +1,10 @@
 /** Limits how many requests of one kind a client has in flight. Further ones start in the order of their calls. */
-import { Fifo } from '../../base/fifo.ts';
-import type { Operation } from './operation.ts';
+import { Fifo } from './fifo.ts';
+
+/** A caller that can stop waiting. */
+interface Waiter {
+  race(turn: Promise<void>): Promise<void>;
+}
 
 export class Slots {
   readonly #queued = new Fifo<() => void>();
@@ -10,12 +14,12 @@ export class Slots {
     this.#free = count;
   }
 
-  /** Runs `request` once a slot is free. @throws the error that stops the operation meanwhile. */
-  async run<T>(request: () => Promise<T>, operation?: Operation): Promise<T> {
+  /** Runs `request` once a slot is free. @throws the error that stops the waiter meanwhile. */
+  async run<T>(request: () => Promise<T>, waiter?: Waiter): Promise<T> {
     if (this.#free > 0) this.#free--;
     else {
       const turn = new Promise<void>((resolve) => this.#queued.push(resolve));
-      await (operation?.race(turn) ?? turn).catch((error: unknown) => {
+      await (waiter?.race(turn) ?? turn).catch((error: unknown) => {
         void turn.then(() => this.#release());
         throw error;
       });
