@@ -71,8 +71,8 @@ test('each order has its mail and its webhook in the end, once', async () => {
 
   const second = release(false);
   await first.drain({ timeoutMs: 8_000 });
-  const error = 'order.adress is undefined';
-  expect(await admin.redriveQueue('orders', 'mails', { error })).toBe(ORDERS - 1);
+  const broken = (await jobs('mails', 'dead')).filter(({ error }) => error?.includes('adress')).map(({ job }) => job);
+  expect(await admin.redriveQueue('orders', 'mails', { jobs: broken })).toBe(ORDERS - 1);
   await eventually(() => mails.length === ORDERS - 2, { what: 'the mails' });
   expect(new Set(mails).size).toBe(ORDERS - 2);
   const isRejected = async (): Promise<boolean> => (await jobs('mails', 'dead')).length === 1;
