@@ -3,6 +3,7 @@
 import threading
 import time
 from collections.abc import Coroutine
+from contextvars import Context
 from queue import Empty, SimpleQueue
 from typing import Any
 
@@ -37,8 +38,8 @@ class _Mailbox[T]:
 
 
 class _Task:
-    def __init__(self, name: str, work: Coroutine[Any, Any, None]) -> None:
-        self._thread = threading.Thread(target=run, args=(work,), name=name, daemon=True)
+    def __init__(self, name: str, work: Coroutine[Any, Any, None], context: Context | None) -> None:
+        self._thread = threading.Thread(target=run, args=(work,), name=name, daemon=True, context=context)
         self._thread.start()
 
     def interrupt(self) -> None:
@@ -57,8 +58,8 @@ class BlockingRuntime:
     def mailbox(self) -> Mailbox[Any]:
         return _Mailbox()
 
-    def spawn(self, name: str, work: Coroutine[Any, Any, None]) -> Task:
-        return _Task(name, work)
+    def spawn(self, name: str, work: Coroutine[Any, Any, None], context: Context | None = None) -> Task:
+        return _Task(name, work, context)
 
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)

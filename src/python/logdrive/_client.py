@@ -290,8 +290,9 @@ class Client(ScheduleCalls):
     ) -> list[Ack]:
         """Append many values, and return an `Ack` for each partition that they went to.
 
-        A `NewRecord` among the values overrides `key` and `headers`. Each partition gets all of its records or none. If
-        one fails after others succeeded, the error's outcome is "unknown", and `details["acks"]` lists the successes.
+        A `NewRecord` among the values overrides `key` and `headers`. The call sends to all partitions together, and
+        each stores all its records or none. If one fails and others succeed, the error's outcome is "unknown", and
+        `details["acks"]` lists the successes.
 
         With `if_versions`, all records are appended or none, and only if the named streams have these versions. A batch
         for several streams needs a topic with one partition.
@@ -442,8 +443,9 @@ class Client(ScheduleCalls):
     def enqueue_batch(self, topic: str, jobs: Iterable[Any], *, partition: int | None = None) -> list[Enqueued]:
         """Enqueue up to 1,000 jobs, each a `NewJob` or a plain value, and return one result for each.
 
-        An invalid job refuses the whole list. Each partition gets all of its jobs or none. If one fails after others
-        succeeded, the error's outcome is "unknown", and `details["enqueued"]` has the result of each job, or None.
+        An invalid job refuses the whole list. The call sends to all partitions together, and each stores all its jobs
+        or none. If one fails and others succeed, the error's outcome is "unknown", and `details["enqueued"]` has the
+        result of each job, or None.
         """
         return self._enqueue_batch(topic, encode_jobs(jobs), partition)
 

@@ -5,6 +5,7 @@ the synchronous client blocks instead, so they run to their end without an event
 """
 
 from collections.abc import Coroutine, Mapping
+from contextvars import Context
 from typing import Any, NamedTuple, Protocol
 
 from ._addresses import Address, Dialer, Trust
@@ -65,7 +66,7 @@ class Runtime(Protocol):
 
     def mailbox(self) -> Mailbox[Any]: ...
 
-    def spawn(self, name: str, work: Coroutine[Any, Any, None]) -> Task: ...
+    def spawn(self, name: str, work: Coroutine[Any, Any, None], context: Context | None = None) -> Task: ...
 
     async def sleep(self, seconds: float) -> None: ...
 

@@ -4,6 +4,7 @@ import asyncio
 import inspect
 from collections import deque
 from collections.abc import Coroutine
+from contextvars import Context
 from typing import Any
 
 from .._addresses import Address, Trust
@@ -14,8 +15,8 @@ from ._connections import SessionPool
 _background: set[asyncio.Task[None]] = set()
 
 
-def start_task(name: str, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-    task = asyncio.create_task(work, name=name)
+def start_task(name: str, work: Coroutine[Any, Any, None], context: Context | None = None) -> asyncio.Task[None]:
+    task = asyncio.create_task(work, name=name, context=context)
     _background.add(task)
     task.add_done_callback(_background.discard)
     return task
@@ -47,8 +48,8 @@ class _Mailbox[T]:
 
 
 class _Task:
-    def __init__(self, name: str, work: Coroutine[Any, Any, None]) -> None:
-        self._task = start_task(name, work)
+    def __init__(self, name: str, work: Coroutine[Any, Any, None], context: Context | None) -> None:
+        self._task = start_task(name, work, context)
 
     def interrupt(self) -> None:
         self._task.cancel()
@@ -64,8 +65,8 @@ class AsyncioRuntime:
     def mailbox(self) -> Mailbox[Any]:
         return _Mailbox()
 
-    def spawn(self, name: str, work: Coroutine[Any, Any, None]) -> Task:
-        return _Task(name, work)
+    def spawn(self, name: str, work: Coroutine[Any, Any, None], context: Context | None = None) -> Task:
+        return _Task(name, work, context)
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
