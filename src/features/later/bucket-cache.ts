@@ -23,9 +23,18 @@ export class BucketCache {
 
   /** The offset of the first record of a bucket. Undefined: it is empty. @throws LogError NOT_YET */
   firstOffsetOf(bucket: number): number | undefined {
+    return this.#rowOf(bucket)?.first;
+  }
+
+  /** Like firstOffsetOf(), for the last record, committed or not. */
+  lastOffsetOf(bucket: number): number | undefined {
+    return this.#rowOf(bucket)?.last;
+  }
+
+  #rowOf(bucket: number): ReturnType<LaterReads['streamRow']> {
     if (!this.#reads.hasStreams) throw withoutIndex();
     const row = this.#reads.streamRow(nameOf(bucket));
-    return row?.isDeleted === false ? row.first : undefined;
+    return row?.isDeleted === false ? row : undefined;
   }
 
   /** Returns the bucket with every batch that is due by `untilMs`. See Bucket.load(). */

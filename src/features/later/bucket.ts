@@ -71,6 +71,11 @@ export class Bucket {
     return this.#windows.keys();
   }
 
+  /** The offset of the last record that was loaded. */
+  get lastOffset(): number {
+    return this.#lastOffset;
+  }
+
   /** Whether the log was trimmed past a loaded record. The trim may have taken a cancellation that was not loaded. */
   get isTrimmed(): boolean {
     return this.#firstOffset < this.#parts.reads.earliest;
