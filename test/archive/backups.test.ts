@@ -86,7 +86,8 @@ describe('a plain backup', () => {
       name === 'readBatches' && ++reads > 0 ? Promise.reject(new LogError(code)) : call(),
     );
     await expect(scene.save('backup', { client })).rejects.toMatchObject({ code });
-    expect(reads).toBe(2 * (15 + 2));
+    // The early reads of the three partitions wait together. Then the first one waits out the outage.
+    expect(reads).toBe(2 * (3 + 15 + 2));
   });
 });
 

@@ -1,8 +1,9 @@
 /** What a restore can take from the archive of one topic. This only reads the store, and needs no cluster. */
 
 import type { ObjectHead, ObjectIndex } from '../../../storage/archive/index.ts';
+import { Semaphore } from '../../../storage/index.ts';
 import { countOf } from '../../base/format.ts';
-import { mapBounded } from '../../base/map-bounded.ts';
+import { mapBounded, REQUESTS_AT_ONCE } from '../../base/map-bounded.ts';
 import type { Store } from '../../base/store.ts';
 import { UsageError } from '../../base/usage-error.ts';
 import { type ArchivedTopic, decodeArchivedTopic, isNewer } from '../../protocol/archived-topic.ts';
@@ -48,6 +49,8 @@ export interface TopicSurvey {
   readonly described: ArchivedTopic | undefined;
 }
 
+const COMPARISONS_AT_ONCE = 4;
+
 /**
  * Reads the index of each object of the topic, and the records that several objects have.
  * @param listed The partitions of the store.
@@ -83,15 +86,17 @@ export async function surveyTopic(
     return indexed(object, blocks);
   };
   const count = logs.reduce((max, { head }) => Math.max(max, (head?.partition ?? 0) + 1), 0);
-  const surveyed: Omit<SurveyedPartition, 'lost'>[] = [];
-  for (let partition = 0; partition < count; partition++) {
+  const indexReads = new Semaphore(REQUESTS_AT_ONCE);
+  // The comparison of overlapping objects has their blocks in memory.
+  const comparisons = new Semaphore(COMPARISONS_AT_ONCE);
+  const surveyed = await mapBounded(new Array(count).keys(), async (partition) => {
     // A catalog that has lost entries may have given a partition a second log.
     const objects = logs.filter(({ head }) => head?.partition === partition).flatMap(objectsOf);
     objects.sort((a, b) => a.firstOffset - b.firstOffset);
-    if (objects.length === 0) continue;
-    const intact = await mapBounded(objects, (object) => readIndexed(object).catch(unlessLost));
-    surveyed.push(await surveyPartition(store, { topic, partition }, objects, intact));
-  }
+    if (objects.length === 0) return undefined;
+    const intact = await mapBounded(objects, (object) => indexReads.run(() => readIndexed(object)).catch(unlessLost));
+    return await comparisons.run(() => surveyPartition(store, { topic, partition }, objects, intact));
+  });
   described &&= { ...described, timelines: described.timelines.map((one) => withoutUndoneLosses(one, surveyed)) };
   const partitions = surveyed.map((one) => ({ ...one, lost: lostRangesOf(described, one.partition) }));
   const partitionsMin = Math.max(count, described?.partitions ?? 0);

@@ -10,7 +10,15 @@ import type { Store } from '../../base/store.ts';
 import { UsageError } from '../../base/usage-error.ts';
 import { baseOffsetOf, gapBatch } from '../../protocol/copied-batch.ts';
 import { LogError } from '../../protocol/index.ts';
-import { gapsOf, listPartitions, type OffsetRange, withHeads } from '../archive/contents.ts';
+import {
+  type FoundObject,
+  gapsOf,
+  indexOf,
+  listPartitions,
+  type OffsetRange,
+  unlessLost,
+  withHeads,
+} from '../archive/contents.ts';
 import { batchesOf } from '../archive/reader.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import type { SourceBatch } from '../copy/copy-writer.ts';
@@ -30,6 +38,8 @@ export interface SkippedRecords {
   readonly earliest: number;
   /** The first offset of the batch with that record. */
   readonly firstOffset: number;
+  /** The approximate size of the batches. Infinity stands for a size that is large or unknown. */
+  readonly bytes: number;
   /** The batches that end after an offset. @throws ArchiveGap, StoreError */
   batches(from: number): AsyncIterable<SourceBatch>;
 }
@@ -46,6 +56,8 @@ interface Need extends OffsetRange {
 
 const GAP_BYTES = gapBatch(0, 1, crc32c).length;
 const GAPS_SHOWN_MAX = 20;
+/** A partition with more objects counts as large, so that their indexes need not be read. */
+const MEASURED_OBJECTS_MAX = 4;
 const ACCEPT = 'To restore only the records after the missing ones, add --accept-missing';
 
 /**
@@ -95,16 +107,30 @@ export async function findSkipped(
     }
     const read = (from: number): ReturnType<typeof batchesOf> | [] =>
       from < need.nextOffset ? batchesOf(store!, found!, from, need.nextOffset) : [];
-    skipped.get(need.at)!.set(need.partition, await recordsOf(need, earliest, read));
+    const isNeeded = ({ firstOffset, nextOffset }: OffsetRange): boolean =>
+      nextOffset > earliest && firstOffset < need.nextOffset;
+    const bytes = await expandedBytesOf(store!, found?.objects.filter(isNeeded) ?? []);
+    skipped.get(need.at)!.set(need.partition, { ...(await recordsOf(need, earliest, read)), bytes });
   });
   return skipped;
+}
+
+/** Objects are compressed, so only their indexes tell how much memory their records need. */
+async function expandedBytesOf(store: Store, objects: readonly FoundObject[]): Promise<number> {
+  if (objects.length > MEASURED_OBJECTS_MAX) return Number.POSITIVE_INFINITY;
+  let bytes = 0;
+  for (const object of objects) {
+    const index = await indexOf(store, object).catch(unlessLost);
+    bytes += index?.blocks.reduce((sum, { entryBytes }) => sum + entryBytes, 0) ?? Number.POSITIVE_INFINITY;
+  }
+  return bytes;
 }
 
 async function recordsOf(
   need: Need,
   earliest: number,
   read: (from: number) => ReturnType<typeof batchesOf> | [],
-): Promise<SkippedRecords> {
+): Promise<Omit<SkippedRecords, 'bytes'>> {
   const { term: termMax = Number.POSITIVE_INFINITY } = need.topic.partitions[need.partition]!;
   async function* batches(from: number): AsyncGenerator<SourceBatch> {
     for await (const { batch, firstOffset, nextOffset, term, appendTimeMs } of read(Math.max(from, earliest))) {

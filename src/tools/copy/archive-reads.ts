@@ -15,15 +15,16 @@ export function patientReads(warn: (line: string) => void, signal?: AbortSignal)
   let timeouts = 0;
   return async (source, partition, ...rest) => {
     for (;;) {
+      const before = timeouts;
       try {
         const read = await readFrom(source, partition, ...rest);
         timeouts = 0;
         return read;
       } catch (error) {
         if (!isRefusal(error, 'NOT_YET', 'TIMEOUT')) throw error;
-        const isFirst = timeouts === 0;
-        // After any other failure, readFrom() has tried a second time.
-        timeouts += isArchiveUnavailable(error) ? 1 : 2;
+        const isFirst = before === 0 && timeouts === 0;
+        // After any other failure, readFrom() has tried a second time. Concurrent reads have waited together.
+        timeouts = Math.max(timeouts, before + (isArchiveUnavailable(error) ? 1 : 2));
         if (timeouts >= TIMEOUTS_MAX) throw error;
         signal?.throwIfAborted();
         if (isFirst) warn(`${source.name}/${partition} is read again. ${error.message}`);

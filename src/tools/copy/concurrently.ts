@@ -1,3 +1,6 @@
+/** Runs many tasks at once, within limits. */
+import { SerialQueue } from '../../base/serial-queue.ts';
+
 /** With this many requests in flight, 500 topics take about one second per request if the clusters are 50 ms apart. */
 const TASKS_AT_ONCE = 32;
 
@@ -14,6 +17,39 @@ export async function concurrently<T>(
   };
   await Promise.all(Array.from({ length: Math.min(atOnce, left.length) }, work));
   if (failures.length > 0) throw failures[0];
+}
+
+/**
+ * Like concurrently(), but the costs of the running tasks stay within a budget. A task that exceeds it runs alone.
+ * @param task Its signal aborts with the error of the first task that fails.
+ */
+export async function withinBudget<T>(
+  items: Iterable<T>,
+  budget: number,
+  costOf: (item: T) => number,
+  task: (item: T, signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const starts = new SerialQueue();
+  const failed = new AbortController();
+  let free = budget;
+  let ended = Promise.withResolvers<void>();
+  await concurrently(items, async (item) => {
+    const cost = Math.min(Math.ceil(costOf(item)), budget);
+    await starts.run(async () => {
+      while (free < cost) await ended.promise;
+      free -= cost;
+    });
+    try {
+      if (!failed.signal.aborted) await task(item, failed.signal);
+    } catch (error) {
+      failed.abort(error);
+      throw failed.signal.reason;
+    } finally {
+      free += cost;
+      ended.resolve();
+      ended = Promise.withResolvers();
+    }
+  });
 }
 
 /**

@@ -22,6 +22,7 @@ import {
   type Timeline,
   timelineAt,
 } from '../../protocol/index.ts';
+import { concurrently } from '../copy/concurrently.ts';
 import { isTrimmed, readFrom } from '../copy/read-batches.ts';
 import { ignoring } from '../copy/refusal.ts';
 import type { ImportContext } from './feature-state.ts';
@@ -65,9 +66,14 @@ export async function linkDeadLetters(
   let letters: Promise<readonly FoundLetter[]> | undefined;
   const unlinked = new Map<string, number>();
   const partitions: LinkedPartition[] = [];
-  for (const [partition, tail] of context.tails.get(topic.name)!.entries()) {
+  const tails = context.tails.get(topic.name)!;
+  const starts: number[] = [];
+  await concurrently(tails.keys(), async (partition) => {
+    starts[partition] = (await client.topic(topic.name).tail(partition)).earliest;
+  });
+  for (const [partition, tail] of tails.entries()) {
     const { exact, jobs: all = [] } = queue.partitions.get(partition) ?? {};
-    const { earliest } = await client.topic(topic.name).tail(partition);
+    const earliest = starts[partition]!;
     const spans = (exact?.dispatched ?? []).filter(({ first }) => first < tail);
     const dispatched = spans.map(({ first, last }) => ({ first, last: Math.min(last, tail - 1) }));
     const jobs = new Map(all.filter(({ offset }) => offset < tail).map((job) => [job.offset, job]));

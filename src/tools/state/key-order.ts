@@ -5,6 +5,7 @@
  * undispatched too. That loses nothing but its attempts, because the copy has its record.
  */
 import type { ExportedJob, OffsetSpan } from '../../protocol/index.ts';
+import { concurrently } from '../copy/concurrently.ts';
 import type { ImportContext } from './feature-state.ts';
 import { covers } from './packed-ranges.ts';
 import type { ExportedQueue } from './queue-items.ts';
@@ -16,21 +17,21 @@ export async function inKeyOrder(
 ): Promise<ExportedQueue> {
   if (queue.settings.order !== 'key') return queue;
   const partitions = new Map(queue.partitions);
-  for (const [partition, given] of queue.partitions) {
+  await concurrently(queue.partitions, async ([partition, given]) => {
     const { exact, jobs } = given;
-    if (exact === undefined || partition >= tails.get(topic)!.length) continue;
+    if (exact === undefined || partition >= tails.get(topic)!.length) return;
     // In a state from one moment, the parked jobs precede all undispatched records.
     const mayOvertake = (job: ExportedJob): boolean =>
       isInOrder(job) && (job.isParked === true || !covers(exact.dispatched, job.offset));
     const suspects = jobs.filter(mayOvertake);
-    if (suspects.length === 0) continue;
+    if (suspects.length === 0) return;
     const { earliest } = await client.topic(topic).tail(partition);
     const gap = firstGap(exact.dispatched, earliest);
     const ahead = new Set(suspects.map(({ offset }) => offset).filter((offset) => offset >= gap));
     const dispatched = without(exact.dispatched, ahead);
     const kept = jobs.filter(({ offset }) => !ahead.has(offset));
     partitions.set(partition, { ...given, exact: { ...exact, dispatched }, jobs: kept });
-  }
+  });
   return { ...queue, partitions };
 }
 
