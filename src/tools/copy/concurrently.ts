@@ -58,7 +58,7 @@ export async function withinBudget<T>(
  */
 export async function* inOrder<T, Result>(
   items: Iterable<T>,
-  ahead: number,
+  ahead: number | (() => number),
   task: (item: T) => Promise<Result>,
 ): AsyncGenerator<Result> {
   const running: Promise<[PromiseSettledResult<Result>]>[] = [];
@@ -68,7 +68,10 @@ export async function* inOrder<T, Result>(
     return outcome.value;
   };
   try {
-    for (const item of items) if (running.push(Promise.allSettled([task(item)])) > ahead) yield await next();
+    for (const item of items) {
+      running.push(Promise.allSettled([task(item)]));
+      while (running.length > (typeof ahead === 'number' ? ahead : ahead())) yield await next();
+    }
     while (running.length > 0) yield await next();
   } finally {
     await Promise.all(running);
