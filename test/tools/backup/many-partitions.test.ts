@@ -275,7 +275,7 @@ describe('a restore', () => {
       });
       await expect(scene.restore('backup', { client })).rejects.toThrow('away');
       expect(inFlight).toBe(0);
-      const names = (await listOf(target.admin.listTopics())).map(({ name }) => name);
+      const names = (await listOf(target.admin.listTopics())).map(({ name }) => name).sort();
       expect(scene.lines.at(-1)).toBe(
         `logdrive: the restore failed; repeat it, or delete these topics: ${names.join(', ')}`,
       );
