@@ -9,6 +9,7 @@ test.each([
   ['bin/chunks', 'yargs'],
   ['browser', 'protobufjs'],
   ['commonjs', 'prom-client'],
+  ['lib', 'protobufjs'],
 ])('the bundles in dist/%s come with the license of %s', (folder, name) => {
   const notices = readFileSync(`dist/${folder}/THIRD-PARTY-NOTICES.txt`, 'utf8');
   expect(notices).toContain(`===== ${name} `);

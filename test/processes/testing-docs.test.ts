@@ -21,7 +21,7 @@ beforeAll(() => {
   const installed = join(project, 'node_modules/logdrive');
   mkdirSync(installed, { recursive: true });
   // Copied, because vitest transforms every file outside of node_modules.
-  for (const part of ['package.json', 'dist/src', 'dist/storage']) {
+  for (const part of ['package.json', 'dist/lib']) {
     cpSync(part, join(installed, part), { recursive: true });
   }
   symlinkSync(resolve('node_modules'), join(installed, 'node_modules'));

@@ -18,7 +18,7 @@ const compress = promisify<Buffer, ZlibOptions, Buffer>(gzip);
 export const CONSOLE_GZIP: ZlibOptions = { level: 9, memLevel: 9 };
 
 export const CONSOLE_PATH = '/console/';
-/** The relative paths of dist/console from the command-line bundle, the CommonJS bundle, dist/src, and the sources. */
+/** The relative paths of dist/console from the files of a bundle, its chunks, dist/src, and the sources. */
 const FOLDERS = ['../console/', '../../console/', '../../../console/', '../../../dist/console/'];
 const FILES = {
   '': { name: 'index.html', type: 'text/html; charset=utf-8' },
