@@ -3,13 +3,13 @@
  * Entry point of `npx logdrive`. The package contains the built command line, and `npm install` builds it in a checkout.
  * A clone that another project installs as a folder is only linked by npm, so it is built here on first use.
  */
-const { spawnSync } = require('node:child_process');
 const { existsSync } = require('node:fs');
 const { join } = require('node:path');
 
 const root = join(__dirname, '..');
 const built = join(root, 'dist/bin/logdrive.cjs');
 if (!existsSync(built)) {
+  const { spawnSync } = require('node:child_process');
   // Output of the build goes to stderr: stdout of a command may be piped.
   const script = 'bin/build/build-if-needed.cjs';
   const { status } = spawnSync(process.execPath, [script], { cwd: root, stdio: ['ignore', 2, 2] });

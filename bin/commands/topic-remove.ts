@@ -1,5 +1,4 @@
 /** `logdrive topic rm`. Without --yes it shows what would be lost, and asks. With --yes it sends only the deletion. */
-import { createInterface } from 'node:readline';
 import { UsageError } from '../../src/base/usage-error.ts';
 import { previewDeletion } from '../../src/client/deletion-preview.ts';
 import { type Client, LogError } from '../../src/client/index.ts';
@@ -57,6 +56,7 @@ export async function askForName(
   question: string,
   name = 'the name of the topic',
 ): Promise<string> {
+  const { createInterface } = await import('node:readline');
   const prompt = createInterface({ input: process.stdin, output: process.stderr });
   const answer = await new Promise<string>((resolve) => {
     // Ctrl-C and Ctrl-D close the prompt without an answer.

@@ -3,7 +3,7 @@
  * connect, but the kernel of a hung process still accepts connections. So the next address is tried as well whenever an
  * attempt fails or is slow, and the first WebSocket that opens wins.
  */
-import dns, { type LookupAddress } from 'node:dns';
+import type { LookupAddress } from 'node:dns';
 import type { LookupFunction } from 'node:net';
 import type { TimerHandle, Timers } from '../../base/env.ts';
 import { CLOSE_CODES } from '../../protocol/index.ts';
@@ -29,7 +29,8 @@ export class SocketRace implements SocketLike {
     this.#timers = timers;
     this.#open = open;
     this.#attempt((host, options, done) =>
-      dns.lookup(host, { ...options, all: true }, (error, found) => {
+      // An import would load all resolvers, also for a node that is given by its address.
+      process.getBuiltinModule('node:dns').lookup(host, { ...options, all: true }, (error, found) => {
         if (error !== null) return done(error, '');
         this.#untried = attemptsFor(found, turn);
         this.#attemptLater();

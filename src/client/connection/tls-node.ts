@@ -1,5 +1,5 @@
 /** TLS in Node.js: the CAs that a client trusts, and errors of the handshake that say what to do. */
-import { createSecureContext, type SecureContext } from 'node:tls';
+import type { SecureContext } from 'node:tls';
 import { certificatesIn } from '../../config/pem.ts';
 import { LogError, shown } from '../../protocol/index.ts';
 import type { SocketError } from './socket.ts';
@@ -10,6 +10,8 @@ export function trustedCas(ca: string): SecureContext {
   if (!ca.includes('BEGIN')) {
     throw new LogError('INVALID', 'ca has no certificate: it is the text of a PEM file, not its path.');
   }
+  // Loading this module parses all root certificates, which a client without TLS does not need.
+  const { createSecureContext } = process.getBuiltinModule('node:tls');
   try {
     // The certificates are checked, because a damaged one would be ignored, and the error would blame the server's
     // certificate.
