@@ -22,7 +22,7 @@ export async function* withoutByteOrderMark(input: AsyncIterable<Buffer>): Async
       throw new UsageError('standard input is UTF-16; convert it to UTF-8 first: iconv -f UTF-16 -t UTF-8');
     }
     if (MARKS.some((mark) => bytes.length < mark.length && startsWith(mark, bytes))) {
-      begun = bytes;
+      begun = Buffer.from(bytes);
       continue;
     }
     begun = undefined;

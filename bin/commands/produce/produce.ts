@@ -5,13 +5,11 @@
  * A line over the limit is skipped and reported with its number; the exit code is then 2. After an interrupt the
  * complete lines that were read so far are still appended.
  */
-import { fstatSync } from 'node:fs';
 import { countOf, formatBytes, groupDigits } from '../../../src/base/format.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import type { Ack, Client, LogError, Producer, ProducerOptions, TopicInfo } from '../../../src/client/index.ts';
 import { RECORD_BYTES_MAX } from '../../../src/protocol/index.ts';
 import { CLIENT_FLAGS, type Command, type Invocation } from '../../cli/command.ts';
-import type { CommandProcess } from '../../cli/command-process.ts';
 import { EXIT_INTERRUPTED, EXIT_USAGE, ExitError, errorDocument, errorLines } from '../../cli/exit.ts';
 import { withClient } from '../../cli/open-client.ts';
 import { formatRate, renderDocument } from '../../cli/render.ts';
@@ -20,6 +18,7 @@ import { parseCount, parseHeader, unescapeBytes } from '../../cli/values.ts';
 import { withoutByteOrderMark } from './byte-order-mark.ts';
 import { enqueueInput, JOB_FLAGS, jobPlanOf } from './enqueue.ts';
 import { FailFastProducer } from './fail-fast-producer.ts';
+import { FILE_READ_BYTES, type Input, openInput } from './input.ts';
 import {
   jsonFormat,
   refusingKeptValues,
@@ -32,6 +31,8 @@ import { type LineCounts, type LineFormat, LineRecords } from './line-records.ts
 
 /** The batch limit exceeds the producer's default, so that batches of short lines also reach the maximum size. */
 const BATCH_RECORDS = 20_000;
+/** How long a batch waits for the next part of a large file. Full batches need fewer requests and flushes. */
+const FILE_LINGER_MS = 20;
 const PROGRESS_PERIOD_MS = 200;
 /** Number of skipped lines that are reported one by one. */
 const REPORTED_LINES_MAX = 20;
@@ -165,17 +166,19 @@ async function runProduce(invocation: Invocation, client: Client, plan: Plan, co
   const { process } = invocation;
   const begunMs = performance.now();
   const topic = await openTopic(client, invocation.argument('topic'), invocation.isOn('create'));
-  const producer = client.topic(topic.name).producer({ maxBatchRecords: BATCH_RECORDS, compression });
+  const stdin = openInput(process.stdin);
+  const lingerMs = (stdin.sizeBytes ?? 0) > FILE_READ_BYTES ? FILE_LINGER_MS : 0;
+  const producer = client.topic(topic.name).producer({ maxBatchRecords: BATCH_RECORDS, lingerMs, compression });
   const records = new FailFastProducer(producer, topic.streams === true, {
     onRejected: (record, line, error) => lines.rejectSent(record, line, error),
-    onFailure: (error) => process.stdin.destroy(error as Error),
+    onFailure: (error) => stdin.abort(error as Error),
   });
   const lines = new LineRecords(records, {
     format: topic.compaction === undefined ? plan.format : compactedFormatOf(invocation, plan.format, topic),
     recordBytesMax: RECORD_BYTES_MAX,
     onRejected: (error) => reportRejected(invocation, lines.counts, error),
   });
-  const input = plan.format.isWhole ? process.stdin : withoutByteOrderMark(process.stdin);
+  const input = plan.format.isWhole ? stdin : { ...stdin, chunks: withoutByteOrderMark(stdin.chunks) };
   const isInterrupted = await appendAll(input, lines, records, producer, invocation);
   const isOnePartition = plan.partition !== undefined || topic.partitions.length === 1;
   const summary: Summary = {
@@ -207,7 +210,7 @@ async function openTopic(client: Client, name: string, mayCreate: boolean): Prom
 
 /** Appends the input and waits for all acknowledgements. @returns true if an interrupt ended the input early. */
 async function appendAll(
-  input: AsyncIterable<Buffer>,
+  input: Input,
   lines: LineRecords,
   records: FailFastProducer,
   producer: Producer<Uint8Array>,
@@ -241,20 +244,19 @@ function describeLast(last: Ack | undefined): string {
 
 /** Reads stdin until its end or an interrupt. @returns true if it was interrupted. */
 async function feed(
-  input: AsyncIterable<Buffer>,
+  { chunks, sizeBytes, abort }: Input,
   lines: LineRecords,
   { terminal, process }: Invocation,
 ): Promise<boolean> {
-  const sizeBytes = inputBytes(process.stdin);
   const begunMs = performance.now();
   let shownMs = begunMs;
   let isInterrupted = false;
   const offSignals = onStopSignal(process, () => {
     isInterrupted = true;
-    process.stdin.destroy();
+    abort();
   });
   try {
-    for await (const chunk of input) {
+    for await (const chunk of chunks) {
       await lines.push(chunk);
       const nowMs = performance.now();
       if (!terminal.showsProgress || nowMs - shownMs < PROGRESS_PERIOD_MS) continue;
@@ -263,21 +265,12 @@ async function feed(
     }
     lines.end();
   } catch (error) {
-    // Destroying the stream makes the loop throw. An incomplete last line is not appended.
+    // Aborting the input makes the loop throw. An incomplete last line is not appended.
     if (!isInterrupted) throw error;
   } finally {
     offSignals();
   }
   return isInterrupted;
-}
-
-/** Size of stdin if it is a file; undefined for a pipe or a terminal. */
-function inputBytes({ fd }: CommandProcess['stdin']): number | undefined {
-  if (fd === undefined) return undefined;
-  const stat = fstatSync(fd);
-  // Node.js reads a directory like an empty file.
-  if (stat.isDirectory()) throw new UsageError('standard input is a directory; use a file or a pipe');
-  return stat.isFile() && stat.size > 0 ? stat.size : undefined;
 }
 
 function describeProgress(counts: LineCounts, sizeBytes: number | undefined, elapsedMs: number): string {
