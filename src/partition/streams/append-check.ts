@@ -54,14 +54,16 @@ export function refusalOf(
   let [name, isOther, at]: [Uint8Array | undefined, boolean, number] = [undefined, false, 0];
   let existing: { readonly version: Offset | undefined; readonly last: Offset } | undefined;
   const first = firstOffsetOf(batch);
+  let found: { readonly key: Uint8Array; readonly row: ReturnType<StreamIndex['row']> } | undefined;
   visitStreams(batch, (offset, key, mark) => {
     at = offset - first;
     name ??= key;
-    isOther ||= !isSame(name, key);
+    isOther ||= name !== key && !isSame(name, key);
     if (mark === MARKS.delete) ended.set(nameOf(key), false);
     // Such a marker adds nothing to read.
     if (mark >= MARKS.delete) return;
-    const row = streams.row(key, logStart);
+    if (found?.key !== key) found = { key, row: streams.row(key, logStart) };
+    const { row } = found;
     if (row === undefined) unknown.push(at);
     else if (!row.isDeleted) existing ??= { version: row.version, last: row.last };
     const isClosedHere = ended.size === 0 ? undefined : ended.get(nameOf(key));

@@ -3,7 +3,7 @@
  * record in any other partition would be in no stream.
  */
 import { partitionOfKey } from '../../protocol/index.ts';
-import { isStreamName, visitWhole } from './stream-records.ts';
+import { hasKey, isStreamName, visitWhole } from './stream-records.ts';
 
 /** How long a replica refuses misplaced records after it has learned of a key check. */
 export const KEY_CHECK_MS = 60_000;
@@ -28,9 +28,15 @@ export function misplacedIn(batch: Uint8Array, { partition, partitions }: Stream
   if (partitions === 1) return undefined;
   const at: number[] = [];
   let [index, first] = [0, 0];
+  /** The key of the previous record, and its partition. */
+  let key: Uint8Array | undefined;
+  let right = partition;
   // The records of a batch that cannot be decoded are in no stream.
-  const isWhole = visitWhole(batch, ({ key }) => {
-    const right = key === undefined || !isStreamName(key) ? partition : partitionOfKey(key, partitions);
+  const isWhole = visitWhole(batch, (record) => {
+    if (key === undefined || !hasKey(batch, record, key)) {
+      key = record.key;
+      right = key === undefined || !isStreamName(key) ? partition : partitionOfKey(key, partitions);
+    }
     if (right !== partition) {
       if (at.length === 0) first = right;
       at.push(index);

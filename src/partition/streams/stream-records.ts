@@ -52,17 +52,32 @@ export function visitWhole(batch: Uint8Array, visit: (record: KeyedRecord) => vo
   return true;
 }
 
-/** Calls `visit` for each record that is in a stream. A malformed or compressed batch has no such records. */
+/**
+ * Calls `visit` for each record that is in a stream. A malformed or compressed batch has no such records. Neighbors of
+ * one stream get the same array as their key, so that a visitor can look their stream up once.
+ */
 export function visitStreams(
   batch: Uint8Array,
   visit: (offset: Offset, key: Uint8Array, mark: Mark, record: KeyedRecord) => void,
 ): void {
   // If a batch is malformed at its end, none of its records count.
   if (!WHOLE.has(batch) && !visitWhole(batch, () => undefined)) return;
+  let name: Uint8Array | undefined;
   visitKeys(batch, (record) => {
-    const { offset, key } = record;
-    if (key !== undefined && isStreamName(key)) visit(offset, key, markOf(record), record);
+    if (name === undefined || !hasKey(batch, record, name)) {
+      const { key } = record;
+      name = key !== undefined && isStreamName(key) ? key : undefined;
+    }
+    if (name !== undefined) visit(record.offset, name, markOf(record), record);
   });
+}
+
+/** Compares the key of a record where it lies in its batch. */
+export function hasKey(batch: Uint8Array, { keyStart, keyBytes }: KeyedRecord, key: Uint8Array): boolean {
+  if (keyBytes !== key.length) return false;
+  // Names tend to differ at their end.
+  for (let at = keyBytes - 1; at >= 0; at -= 1) if (batch[keyStart + at] !== key[at]) return false;
+  return true;
 }
 
 /** Whether all records of a batch or bundle close, trim or delete streams. They free more than they add. */
