@@ -123,7 +123,7 @@ function fromText(text: unknown, name: string): Uint8Array {
     throw new LogError('INVALID', `${name} must be a string, not ${jsonTypeOf(text)}; ${remedy}`);
   }
   // Half a surrogate pair has no bytes in UTF-8; encoding would quietly store something else.
-  if (/\p{Surrogate}/u.test(text)) {
+  if (!text.isWellFormed()) {
     throw new LogError('INVALID', `${name} must be well-formed text; other bytes go in base64`);
   }
   return OPTIONAL.Buffer?.from(text, 'utf8') ?? ENCODER.encode(text);
@@ -167,7 +167,7 @@ function headerKey(key: unknown): string {
   if (typeof key !== 'string') {
     throw new LogError('INVALID', `the key of a header must be a string, not ${jsonTypeOf(key)}`);
   }
-  if (/\p{Surrogate}/u.test(key)) {
+  if (!key.isWellFormed()) {
     throw new LogError('INVALID', 'the key of a header must be well-formed text');
   }
   return key;

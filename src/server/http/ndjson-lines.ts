@@ -3,6 +3,7 @@ import { LogError } from '../../protocol/index.ts';
 import { GatheredBytes } from '../socket/gathered-bytes.ts';
 
 /**
+ * Yields the lines that end in each chunk together, because a promise for each line would cost as much as parsing it.
  * @throws LogError TOO_LARGE with `line` once a line is longer than `lineBytesMax`: memory stays bounded whatever is
  * sent.
  */
@@ -10,7 +11,7 @@ export async function* splitLines(
   body: AsyncIterable<Uint8Array>,
   lineBytesMax: number,
   onHalfLine: (bytes: number) => void,
-): AsyncGenerator<Uint8Array> {
+): AsyncGenerator<Iterable<Uint8Array>> {
   /** The bytes of the incomplete line. */
   const begun = new GatheredBytes(onHalfLine);
   let line = 1;
@@ -20,18 +21,19 @@ export async function* splitLines(
     begun.push(tail);
     return begun.take();
   };
-  for await (const chunk of body) {
+  function* linesOf(chunk: Uint8Array): Generator<Uint8Array> {
     let start = 0;
     for (let end = chunk.indexOf(0x0a); end !== -1; end = chunk.indexOf(0x0a, start)) {
       yield take(chunk.subarray(start, end));
       start = end + 1;
     }
-    if (start === chunk.byteLength) continue;
+    if (start === chunk.byteLength) return;
     begun.push(chunk.subarray(start));
     if (begun.byteLength > lineBytesMax) {
       const details = { limitBytes: lineBytesMax, line };
       throw new LogError('TOO_LARGE', `a line is over ${lineBytesMax} bytes`, { details });
     }
   }
-  if (begun.byteLength > 0) yield take(new Uint8Array(0));
+  for await (const chunk of body) yield linesOf(chunk);
+  if (begun.byteLength > 0) yield [take(new Uint8Array(0))];
 }

@@ -41,18 +41,17 @@ export async function appendNdjson(world: AppendDependencies, target: AppendTarg
     // JSON may spell a byte in six (\u0000); base64 takes 4/3.
     const lineBytesMax = 6 * world.recordBytesMax + 65_536;
     let line = 0;
-    for await (const text of splitLines(
-      withoutPauses(body, world.env, waiting, flush),
-      lineBytesMax,
-      world.onHalfLine,
-    )) {
-      line++;
-      if (isBlankLine(text)) continue;
-      const record = atLine(line, () => recordOfLine(world, text));
-      const tryAdd = (): boolean => waiting.tryAdd(record, placement.partitionOf(record));
-      if (atLine(line, tryAdd)) continue;
-      await flush();
-      atLine(line, tryAdd);
+    const chunks = withoutPauses(body, world.env, waiting, flush);
+    for await (const texts of splitLines(chunks, lineBytesMax, world.onHalfLine)) {
+      for (const text of texts) {
+        line++;
+        if (isBlankLine(text)) continue;
+        const record = atLine(line, () => recordOfLine(world, text));
+        const tryAdd = (): boolean => waiting.tryAdd(record, placement.partitionOf(record));
+        if (atLine(line, tryAdd)) continue;
+        await flush();
+        atLine(line, tryAdd);
+      }
     }
   };
   try {
