@@ -29,6 +29,16 @@ export function peakBytesOf(pid: number): number | undefined {
   return Number.isNaN(rssBytesPeak) ? undefined : rssBytesPeak;
 }
 
+/** The CPU time of the children of this process that have ended. */
+export function cpuSecondsOfEnded(): number {
+  return cpuSecondsOfChildren(readFileSync('/proc/self/stat', 'utf8'));
+}
+
+/** The sum of cutime and cstime. */
+function cpuSecondsOfChildren(stat: string): number {
+  return (fieldOf(stat, 16) + fieldOf(stat, 17)) / CLOCK_TICKS_PER_SECOND;
+}
+
 export async function openFilesOf(pid: number): Promise<number> {
   return (await readdir(`/proc/${pid}/fd`)).length;
 }
@@ -45,10 +55,10 @@ export function sampleGroup(groupId: number): Promise<ProcessSample> {
 
 /** Sum over a process and its children, which may be in other groups. The CPU time includes children that ended. */
 export async function sampleFamily(pid: number): Promise<ProcessSample> {
-  // ppid is field 4; cutime and cstime are fields 16 and 17.
+  // ppid is field 4.
   const sum = await sampleAll((stat) => Number.parseInt(stat, 10) === pid || fieldOf(stat, 4) === pid);
   const stat = await readFile(`/proc/${pid}/stat`, 'utf8');
-  return { ...sum, cpuSeconds: sum.cpuSeconds + (fieldOf(stat, 16) + fieldOf(stat, 17)) / CLOCK_TICKS_PER_SECOND };
+  return { ...sum, cpuSeconds: sum.cpuSeconds + cpuSecondsOfChildren(stat) };
 }
 
 async function sampleAll(isIncluded: (stat: string) => boolean): Promise<ProcessSample> {

@@ -36,6 +36,7 @@ import { mirror } from './mirror.ts';
 import { mixed } from './mixed.ts';
 import { names } from './names.ts';
 import { pack } from './pack.ts';
+import { paths } from './paths.ts';
 import { peers } from './peers.ts';
 import { pipelines } from './pipelines.ts';
 import { produce } from './produce.ts';
@@ -96,6 +97,7 @@ export const SCENARIOS: readonly Scenario[] = [
   failures,
   mirror,
   backup,
+  paths,
   memory,
   idle,
   badClients,

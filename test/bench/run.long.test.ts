@@ -166,6 +166,15 @@ test('a small run of `backup` finds an increment small and leaves no files', { t
   expect(await readdir(dir)).toEqual(['results']);
 });
 
+test('a small run of `paths` times every path and leaves no files', { timeout: 300_000 }, async () => {
+  const sizes = ['--repeats', '1', '--scale', '0.01', '--link', '2'];
+  const { code, stdout, stderr } = await bench(['paths', '--json', ...sizes, ...inDir(dir)]);
+  expect({ code, stderr }).toMatchObject({ code: 0 });
+  const { figures } = checkResult(JSON.parse(stdout), 'stdout');
+  expect(figures.filter(({ name, median }) => name.includes(', time per') && median > 0)).toHaveLength(18);
+  expect(await readdir(dir)).toEqual(['results']);
+});
+
 test('a small run of `mirror` measures every part and leaves no files', { timeout: 120_000 }, async () => {
   const sizes = ['--megabytes', '2', '--rate', '100', '--seconds', '1', '--topics', '3'];
   const { code, stdout, stderr } = await bench(['mirror', '--json', '--repeats', '1', ...sizes, ...inDir(dir)]);
