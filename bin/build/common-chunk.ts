@@ -12,6 +12,7 @@ const CLIENT = ['bin/cli/open-client.ts', 'bin/cli/documents.ts', 'bin/cli/moves
 const OF_NODE = /^src\/(?!client\/)|^bin\/commands\/serve\.ts$/;
 
 const namespace = 'common-chunk';
+const quoted = (path: string): string => JSON.stringify(`./${path}`);
 
 export function commonChunk(root: string): Plugin {
   return {
@@ -23,8 +24,8 @@ export function commonChunk(root: string): Plugin {
           : undefined,
       );
       onLoad({ filter: /./, namespace }, ({ path }) => {
-        const imports = [...PARSER, ...(OF_NODE.test(path) ? [] : CLIENT)].map((common) => `import './${common}';`);
-        return { contents: `${imports.join('')} export * from './${path}';`, resolveDir: root };
+        const imports = [...PARSER, ...(OF_NODE.test(path) ? [] : CLIENT)].map((common) => `import ${quoted(common)};`);
+        return { contents: `${imports.join('')} export * from ${quoted(path)};`, resolveDir: root };
       });
     },
   };

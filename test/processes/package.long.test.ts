@@ -94,7 +94,9 @@ const PACKED: readonly RegExp[] = [
   /^bin\/launch\.cjs$/,
   /^dist\/bin\/(logdrive\.c?js|chunks\/[\w-]+\.js)$/,
   /^dist\/browser\/client\.js$/,
-  ...['bin/chunks', 'browser', 'commonjs', 'console', 'lib'].map((at) => new RegExp(`^dist/${at}/THIRD-PARTY-NOTICES\\.txt$`)),
+  ...['bin/chunks', 'browser', 'commonjs', 'console', 'lib'].map(
+    (at) => new RegExp(`^dist/${at}/THIRD-PARTY-NOTICES\\.txt$`),
+  ),
   /^dist\/console\/[\w.-]+$/,
   /^dist\/lib\/(chunks\/)?[\w-]+\.js$/,
   /^dist\/commonjs\/([\w-]+\.cjs|types\/[\w/-]+\.d\.cts)$/,
