@@ -23,9 +23,7 @@ export function parseJson(bytes: Uint8Array, what = 'the body'): unknown {
 /** The parser's own message quotes the input, and payload must not come back in errors or reach the log. */
 export function invalidJson(bytes: Uint8Array, what = 'the body'): LogError {
   const isText = isUtf8(bytes) && !bytes.includes(0);
-  const problem = isText
-    ? describeSyntaxError(textOf(bytes))
-    : 'it is binary, or in another encoding such as UTF-16';
+  const problem = isText ? describeSyntaxError(textOf(bytes)) : 'it is binary, or in another encoding such as UTF-16';
   return new LogError('INVALID', `${what} is not valid JSON in UTF-8: ${problem}`);
 }
 

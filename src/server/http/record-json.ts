@@ -16,10 +16,11 @@ import {
 } from '../../protocol/index.ts';
 
 /** Every page begins in this buffer. Pages are written synchronously, so one is enough. */
-const SCRATCH = Buffer.allocUnsafeSlow(256 * 1024);
+const SCRATCH = Buffer.allocUnsafeSlow(1024 * 1024);
 const [QUOTE, BACKSLASH, SPACE, NOT_ASCII] = [0x22, 0x5c, 0x20, 0x80];
-/** The JSON of each ASCII character. */
-const ESCAPES = Array.from({ length: NOT_ASCII }, (_, code) => JSON.stringify(String.fromCharCode(code)).slice(1, -1));
+const CONTROL_ESCAPES = Array.from({ length: SPACE }, (_, code) =>
+  JSON.stringify(String.fromCharCode(code)).slice(1, -1),
+);
 
 /** A page of records: the elements of a JSON array, or NDJSON lines. It must be finished before the next one begins. */
 export class RecordJson {
@@ -142,27 +143,29 @@ export class RecordJson {
 
   /** Adds the content of a JSON string. Returns false, after adding a part of it, if the bytes are not UTF-8. */
   #addEscaped(batch: Uint8Array, start: number, end: number): boolean {
-    this.#reserve(end - start);
-    let bytes = this.#bytes;
-    let at = this.#at;
+    let seenBits = 0;
     let isChecked = false;
-    for (let from = start; from < end; from += 1) {
-      const byte = batch[from]!;
-      if (byte >= NOT_ASCII) {
-        if (!isChecked && !isUtf8(batch.subarray(from, end))) return false;
-        isChecked = true;
-      } else if (byte < SPACE || byte === QUOTE || byte === BACKSLASH) {
-        this.#at = at;
-        this.#addAscii(ESCAPES[byte]!);
-        this.#reserve(end - from);
-        bytes = this.#bytes;
-        at = this.#at;
-        continue;
+    // The positions of a cursor are floating-point numbers to V8, which would make the inner loop several times slower.
+    const last = end | 0;
+    for (let from = start | 0; from < last; from += 1) {
+      this.#reserve(2 * (last - from));
+      const bytes = this.#bytes;
+      let at = this.#at | 0;
+      for (; from < last; from += 1) {
+        const byte = batch[from]!;
+        if (byte < SPACE) break;
+        if (byte === QUOTE || byte === BACKSLASH) bytes[at++] = BACKSLASH;
+        bytes[at++] = byte;
+        seenBits |= byte;
       }
-      bytes[at++] = byte;
+      this.#at = at;
+      if (from === last) break;
+      // Binary values have many control characters, which take up to six bytes each.
+      if (seenBits >= NOT_ASCII && !isChecked && !isUtf8(batch.subarray(start, end))) return false;
+      isChecked ||= seenBits >= NOT_ASCII;
+      this.#addAscii(CONTROL_ESCAPES[batch[from]!]!);
     }
-    this.#at = at;
-    return true;
+    return seenBits < NOT_ASCII || isChecked || isUtf8(batch.subarray(start, end));
   }
 
   /** Appends short ASCII text byte by byte, which is faster than a call of Buffer.write(). */
