@@ -69,6 +69,23 @@ def stored(client, topic, partitions=PARTITIONS):
     return [values(client.read(topic, partition)) for partition in range(partitions)]
 
 
+def test_a_reset_reads_all_partitions_in_one_round_trip(client, monkeypatch):
+    topic = create_topic(client, partitions=PARTITIONS)
+    client.append_batch(topic, [NewRecord(0, key=key) for key in KEYS])
+    send = Transport.send
+    begun = []
+
+    async def intercept(self, request):
+        if "/records" in request.path:
+            begun.append(request.path)
+            await until(self.runtime, lambda: len(begun) == PARTITIONS)
+        return await send(self, request)
+
+    monkeypatch.setattr(Transport, "send", intercept)
+    moves = client.reset_group(topic, "latest", topic=topic, create=True)["partitions"]
+    assert [(move["partition"], move["to"]) for move in moves] == [(at, 1) for at in range(PARTITIONS)]
+
+
 def test_all_partitions_of_a_list_share_one_round_trip(node, client, monkeypatch, kind, call):
     topic = create_topic(client, partitions=PARTITIONS)
     begun = []

@@ -238,7 +238,7 @@ class Client(ScheduleCalls):
         `to` is "earliest", "latest", an offset or a time. `topic` defaults to the group's only topic. Fails with
         GROUP_IN_USE while a consumer reads one of the partitions. `create=True` accepts a group that does not exist.
         """
-        return run(reset_group(self._transport, group, to, topic, partition, dry_run, create))
+        return run(reset_group(self._transport, self._topics.senders, group, to, topic, partition, dry_run, create))
 
     def when_handled(
         self,

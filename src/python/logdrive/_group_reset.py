@@ -5,6 +5,7 @@ from typing import Literal
 
 from ._errors import LogError
 from ._records import Json
+from ._senders import Senders
 from ._transport import Request, Transport, route
 
 ResetTarget = int | datetime | Literal["earliest", "latest"]
@@ -12,6 +13,7 @@ ResetTarget = int | datetime | Literal["earliest", "latest"]
 
 async def reset_group(
     transport: Transport,
+    senders: Senders,
     group: str,
     to: ResetTarget,
     topic: str | None,
@@ -36,10 +38,14 @@ async def reset_group(
         message += " A consumer that has not drained, or that has an instance, counts until its session ends."
         raise LogError("GROUP_IN_USE", message, details={"group": group, "topic": topic})
     lost = {each["partition"]: each.get("lostOffsets", []) for each in described["partitions"]}
-    moves = [
-        await _move(transport, topic, each, start, rows.get(each, {}).get("next"), lost.get(each, []))
-        for each in wanted
-    ]
+    found = await senders.send(
+        wanted, lambda each, _: _move(transport, topic, each, start, rows.get(each, {}).get("next"), lost.get(each, []))
+    )
+    moves: list[Json] = []
+    for result in found.values():
+        if isinstance(result, LogError):
+            raise result
+        moves.append(result)
     positions = [
         {"topic": topic, "partition": move["partition"], "next": move["to"], "ifWas": move["from"]}
         for move in moves

@@ -218,7 +218,7 @@ class Client(ScheduleCalls):
         create: bool = False,
     ) -> Json:
         """Move the positions of a group in one topic, to replay or skip records. Stop its consumers first."""
-        return await reset_group(self._transport, group, to, topic, partition, dry_run, create)
+        return await reset_group(self._transport, self._topics.senders, group, to, topic, partition, dry_run, create)
 
     async def when_handled(
         self,
