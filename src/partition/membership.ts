@@ -1,6 +1,12 @@
 /** The voters and learners of a partition, and the first entry of a change; the drive loop writes the second. */
 import { ENTRY_HEADER_BYTES, encodeEntry, type Log } from '../../storage/index.ts';
-import type { Membership, MembershipTarget, ProposeMembershipResult, Raft } from '../raft/index.ts';
+import {
+  hasQuorum,
+  type Membership,
+  type MembershipTarget,
+  type ProposeMembershipResult,
+  type Raft,
+} from '../raft/index.ts';
 import type { Drive } from './replication/drive.ts';
 import { encodeMembershipEntry } from './state/control.ts';
 import type { PartitionState } from './state/partition-state.ts';
@@ -40,6 +46,11 @@ export class PartitionMembership {
   /** The last membership that is committed and applied on this replica. */
   get committed(): Membership {
     return this.#parts.state.membership ?? this.#parts.initial;
+  }
+
+  /** Whether a condition holds for so many voters that every election includes one of them. */
+  hasQuorum(holds: (voter: string) => boolean): boolean {
+    return hasQuorum(this.current, holds);
   }
 
   /** Leader: whether every voter is up to date, apart from the most recent entries. */
