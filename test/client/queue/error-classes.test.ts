@@ -1,6 +1,7 @@
 /** Handlers that tell the errors of steps apart by what a stored copy lacks, on a real broker in memory. */
 // @module-tag slow
 import { format, inspect } from 'node:util';
+import { APICallError } from 'ai';
 import { pino } from 'pino';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Job, Reject, type StepOptions } from '../../../src/client/index.ts';
@@ -144,6 +145,64 @@ test.each<[string, StepOptions['errors'], Error, readonly string[]]>([
   });
   expect([seen, failures]).toEqual([[expected, expected], []]);
 });
+
+/** Returns what each run has learned about the error of its step, and the failures of the job. */
+async function answersOf(state: string, thrown: Error, errors: StepOptions['errors'], ask: (error: Error) => boolean) {
+  const { workUntil, failures } = await scene();
+  const answers: boolean[] = [];
+  await workUntil(state, async (_step, job) => {
+    await job.step('card', () => Promise.reject(thrown), { errors }).catch((error: Error) => answers.push(ask(error)));
+    await job.sleep('grace', 1_000);
+  });
+  return { answers, failures: failures.map(String) };
+}
+
+const MARK = Symbol.for('shop.error');
+
+class Marked extends Error {
+  static override [Symbol.hasInstance](error: object): boolean {
+    return Reflect.get(error, MARK) === true;
+  }
+
+  get [MARK](): boolean {
+    return true;
+  }
+}
+
+const overloaded = new APICallError({ message: 'no', url: '', requestBodyValues: {} });
+
+test.each<[string, Error, StepOptions['errors'], (error: Error) => boolean]>([
+  ['an error of the AI SDK', overloaded, undefined, APICallError.isInstance],
+  ['an error with a listed class', overloaded, [APICallError], APICallError.isInstance],
+  ['a plain error', overloaded, [Error], APICallError.isInstance],
+  ['a class with its own instanceof', new Marked(), undefined, (error) => error instanceof Marked],
+  ['an item', new AggregateError([new Marked()]), [], (error) => (error as AggregateError).errors[0] instanceof Marked],
+])('the copy keeps the symbol that marks %s', async (_, thrown, errors, ask) => {
+  expect(await answersOf('completed', thrown, errors, ask)).toEqual({ answers: [true, true], failures: [] });
+});
+
+const newRateLimit = (): ErrorConstructor => class RateLimit extends Error {} as ErrorConstructor;
+const OurLimit = newRateLimit();
+const TheirLimit = newRateLimit();
+const isOurLimit = (error: Error): boolean => error instanceof OurLimit;
+
+test.each([[[OurLimit]], [[OurLimit, TheirLimit]]])(
+  'classes that share a name are not confused: %o',
+  async (errors) => {
+    expect(await answersOf('dead', new TheirLimit(), errors, isOurLimit)).toEqual({
+      answers: [false, false],
+      failures: [expect.stringContaining('Several classes have the name "RateLimit"')],
+    });
+  },
+);
+
+test.each([new TheirLimit(), new (class Daily extends TheirLimit {})()])(
+  'if Error is listed, a class is not replaced by another with its name: %#',
+  async (thrown) => {
+    const { answers } = await answersOf('completed', thrown, [Error, OurLimit], isOurLimit);
+    expect(answers).toEqual([false, false]);
+  },
+);
 
 test('if Error is listed, an error that leaves the handler is retried', async () => {
   const { workUntil, effects, failures } = await scene();
