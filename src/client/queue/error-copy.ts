@@ -6,7 +6,7 @@
  * A step that lists `Error` accepts the loss of classes instead. Every attempt then gets a copy, even the first.
  */
 import { captureError } from '../../base/error-info.ts';
-import { isErrorObject } from '../../protocol/index.ts';
+import { isErrorObject, LogError } from '../../protocol/index.ts';
 import type { ErrorClass } from './job.ts';
 import { decodeStored, ERROR_CLASSES, encodeStored } from './stored-value.ts';
 
@@ -57,7 +57,10 @@ export function copyOfThrown(thrown: unknown, listed: readonly ErrorClass[]): Er
 
 function copyOf(cause: unknown, thrown: unknown, listed: readonly ErrorClass[]): ErrorCopy {
   const wrapper = Object.assign(new Error('', { cause }), { stack: '' });
-  const { error } = decodeStored(encodeStored({ error: wrapper })) as ErrorCopy;
+  // Nobody has chosen to store this error, and HTTP clients attach their requests, with credentials, as plain objects.
+  const keepsObjects = (each: Error): boolean =>
+    LogError.is(each) || listed.some((one) => one !== Error && Object.getPrototypeOf(each) === one.prototype);
+  const { error } = decodeStored(encodeStored({ error: wrapper }, keepsObjects)) as ErrorCopy;
   return { error, losses: lossesOf(error.cause, () => thrown, ['cause'], listed) };
 }
 

@@ -4,7 +4,7 @@ import { format, inspect } from 'node:util';
 import { APICallError } from 'ai';
 import { pino } from 'pino';
 import { expect, onTestFinished, test } from 'vitest';
-import { type Job, Reject, type StepOptions } from '../../../src/client/index.ts';
+import { type Job, Reject, type StepOptions, utf8 } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 
@@ -42,7 +42,8 @@ function isLogged(error: unknown): boolean {
 async function scene(failing = ['card']) {
   const broker = await testBroker();
   onTestFinished(() => broker.stop());
-  const queue = await broker.client().queue<number>('orders', { maxDeliveries: 3, backoffMs: [1] });
+  const client = broker.client();
+  const queue = await client.queue<number>('orders', { maxDeliveries: 3, backoffMs: [1] });
   const { id } = await queue.enqueue({ value: 7 });
   const effects: string[] = [];
   const failures: unknown[] = [];
@@ -58,7 +59,7 @@ async function scene(failing = ['card']) {
     await eventually(async () => (await queue.getJob(id))?.state === state, { what: `the job is ${state}` });
     await worker.drain();
   };
-  return { queue, id, effects, failures, workUntil };
+  return { client, queue, id, effects, failures, workUntil };
 }
 
 /** Acts on the error only after a sleep, so only in a run that gets the copy. */
@@ -218,6 +219,28 @@ test('a logger skips a list with functions, which an HTTP client has attached to
     await job.sleep('grace', 1_000);
   });
   expect(failures).toEqual([]);
+});
+
+test.each<[StepOptions['errors'], boolean]>([
+  [[], false],
+  [[Error], false],
+  [[Declined], true],
+])('with the errors %o, the objects that a thrown error holds are stored: %s', async (errors, isStored) => {
+  const { workUntil, client } = await scene();
+  const request = { auth: { password: 'hunter2' } };
+  const thrown = Object.assign(new Declined('declined'), { status: 402, config: request, earlier: [request] });
+  let steps = '';
+  await workUntil('completed', async (_, job) => {
+    const status = await job.step('card', () => Promise.reject(thrown), { errors }).catch((error) => error.status);
+    await job.sleep('grace', 1_000);
+    expect(status).toBe(402);
+    const records = await Array.fromAsync(
+      client.topic('orders.steps', utf8).subscribe({ from: 'earliest', to: 'tail' }),
+    );
+    steps = records.map(({ value }) => value).join();
+  });
+  expect(steps).toContain('declined');
+  expect(steps.includes('hunter2')).toBe(isStored);
 });
 
 test('the causes of the copy get their classes too, and a DOMException needs no option', async () => {
