@@ -9,6 +9,7 @@ import {
   patchBatch,
   type TopicInfo,
 } from '../../src/protocol/index.ts';
+import { ModelDisk } from '../support/model-disk.ts';
 import { failure, started, THREE } from './support/clients.ts';
 import { crashAll, endLater } from './support/endings.ts';
 import { FaultyDisk } from './support/faulty-disk.ts';
@@ -85,6 +86,52 @@ test.for(['promoteTopic', 'setDemotion'] as const)(
     disks[0]!.isOutOfRoom = () => false;
     await cluster.time.advance(5_000);
     await cluster.wait(run(operation, fields));
+  },
+);
+
+test.for([1, 2, 3, 4, 5, 6])(
+  'a voter that loses its links %i ms into a demotion keeps the demotion through a crash',
+  async (afterMs) => {
+    const nodes = [...THREE, 'n4', 'n5'];
+    const cluster = new SimCluster(nodes);
+    endLater(cluster);
+    for (const node of cluster.nodes.values()) node.disk = new ModelDisk();
+    await cluster.startAll();
+    await cluster.ready();
+    await cluster.createTopic('orders', { replicas: 3 });
+    await cluster.wait(append(cluster, 'n1'));
+    const { id: topicId, partitions } = await describeOn(cluster, 'n1');
+    const { leader, replicas } = partitions[0]!;
+    const [voter, absent] = replicas.filter((node) => node !== leader) as [string, string];
+    const others = nodes.filter((node) => node !== voter && node !== absent);
+    const cutOff = (one: string): void => {
+      for (const other of others) {
+        cluster.cut.add(`${one}>${other}`).add(`${other}>${one}`);
+        cluster.disconnect(one, other);
+      }
+    };
+    await cluster.crash(absent);
+    await cluster.time.advance(5_000);
+    const fields = { ...TOPIC, topicId, epoch: 1, clusterId: 'us', reason: 'switch' };
+    const demoted = cluster.broker(leader!).run('setDemotion', fields);
+    await cluster.time.advance(afterMs);
+    cutOff(voter);
+    await cluster.time.advance(200);
+    cluster.cut.clear();
+    for (const other of others) cluster.connect(voter, other);
+    await cluster.wait(demoted);
+    cluster.kill(voter);
+    cluster.node(voter).disk = (cluster.node(voter).disk as ModelDisk).afterKill();
+    for (const node of [voter, absent]) {
+      cutOff(node);
+      await cluster.start(node);
+    }
+    await cluster.time.advance(10_000);
+    await cluster.wait(failure(append(cluster, voter)));
+    expect(await describeOn(cluster, voter)).toMatchObject({
+      demotion: { reason: 'switch' },
+      partitions: [{ tail: 1 }],
+    });
   },
 );
 
