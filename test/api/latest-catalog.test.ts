@@ -1,7 +1,8 @@
 // @module-tag slow
 /** A node whose catalog is behind gives no final answer from it. */
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { type BrokerApi, ReadScheduler } from '../../src/api/index.ts';
+import { CatalogPeers } from '../../src/node/index.ts';
 import { Partition } from '../../src/partition/index.ts';
 import { takeJobs } from '../../src/server/http/take.ts';
 import { TakeLatencies } from '../../src/server/http/take-latencies.ts';
@@ -223,6 +224,9 @@ test('a node that is cut off does not call a new topic, partition or queue missi
 
 test('a stale leader accepts an append that a current node forwards', async () => {
   withoutCatalogReports();
+  // A promotion would wait for the reports of a majority.
+  const flushes = vi.spyOn(CatalogPeers.prototype, 'flushApplied').mockResolvedValue(true);
+  onTestFinished(() => flushes.mockRestore());
   const cluster = await started(THREE);
   const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
   const [entry, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];
