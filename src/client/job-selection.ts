@@ -19,6 +19,11 @@ export interface JobSelection {
 /** A list marks an error that it has truncated with this character. */
 const CUT = '…';
 
+/** Whether a listed error may be only the beginning of the job's error. */
+export function isTruncated(listed: string | undefined): boolean {
+  return listed?.endsWith(CUT) === true;
+}
+
 /** @throws LogError NO_LEADER if a partition does not answer, because the count would not be exact. */
 export async function selectJobs(
   admin: Admin,
@@ -48,5 +53,5 @@ export async function selectJobs(
 }
 
 function mayContinueAs(listed: string, whole: string): boolean {
-  return listed === '' || (listed.endsWith(CUT) && whole.startsWith(listed.slice(0, -1)));
+  return listed === '' || (isTruncated(listed) && whole.startsWith(listed.slice(0, -1)));
 }

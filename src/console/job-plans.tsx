@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact';
 import type { Admin, JobState } from '../client/browser.ts';
-import { type JobSelection, selectJobs } from '../client/job-selection.ts';
+import { isTruncated, type JobSelection, selectJobs } from '../client/job-selection.ts';
 import type { Plan } from './action.tsx';
 import { count, counted } from './format.ts';
 import { changed, type Outcome, unchanged } from './outcome.tsx';
@@ -12,7 +12,7 @@ interface Selection {
   readonly topic: string;
   readonly queue: string;
   readonly state: JobState;
-  /** Selects the jobs whose whole error is this text. */
+  /** Selects the jobs that are listed with this error. */
   readonly error: string | undefined;
 }
 
@@ -37,7 +37,11 @@ export async function planRetry(selection: Selection, signal: AbortSignal): Prom
 }
 
 export async function planDrop(selection: Selection, signal: AbortSignal): Promise<Plan> {
-  const { admin, topic, queue, state } = selection;
+  const { admin, topic, queue, state, error } = selection;
+  if (isTruncated(error)) {
+    const remedy = 'Drop the jobs individually, or with the flag --error of the command line.';
+    return { effect: `This error is truncated, so it may match different errors. ${remedy}`, run: undefined };
+  }
   const selected = await select(selection, signal);
   const { jobs } = selected;
   const run = async () => outcomeOf('Dropped', state, jobs, await admin.dropJobs(topic, queue, { jobs, state }));
@@ -58,7 +62,7 @@ function described({ state, error }: Selection, jobs: readonly string[]): JSX.El
       {error !== undefined && (
         <>
           {' '}
-          whose error is “<bdi>{error}</bdi>”
+          whose error {isTruncated(error) ? 'begins with' : 'is'} “<bdi>{error}</bdi>”
         </>
       )}
     </>

@@ -125,6 +125,19 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await page.getByRole('dialog').getByText('This drops 130 dead jobs whose error is').waitFor();
   });
 
+  test('"Drop all" refuses a truncated error, which different errors can share', async () => {
+    await createDeadJobs('wordy', 2, new Reject(`${'x'.repeat(200)}: duplicate key`));
+    const page = await open('queues/wordy/work');
+    const dialog = page.getByRole('dialog');
+    await page.getByRole('button', { name: /^x+…/ }).click();
+    await page.getByRole('button', { name: 'Drop all' }).click();
+    await dialog.getByText('This error is truncated').waitFor();
+    expect(await dialog.getByRole('button', { name: 'Drop all' }).isDisabled()).toBe(true);
+    await page.keyboard.press('Escape');
+    await page.getByRole('button', { name: 'Retry all' }).click();
+    await dialog.getByText('This delivers 2 dead jobs whose error begins with').waitFor();
+  });
+
   /** Sends what a browser sends for the second click of a double click. */
   async function clickAgain(button: Locator): Promise<void> {
     await button.hover();
