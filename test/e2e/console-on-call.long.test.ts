@@ -138,6 +138,30 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await dialog.getByText('This delivers 2 dead jobs whose error begins with').waitFor();
   });
 
+  test('a click retries no other job after an alert has moved the table under the pointer', async () => {
+    const topic = 'pushed';
+    await createDeadJobs(topic, 4, new Reject('no address'));
+    const [, aimed] = await jobsOf(topic, 'dead');
+    const page = await open(`queues/${topic}/work`);
+    const row = page.getByRole('row', { name: aimed! });
+    const retry = row.getByRole('button', { name: 'Retry' });
+    await page.getByText('Delayed records').waitFor();
+    await retry.hover();
+    // The alert about a failed node is about as high as a row.
+    await row.evaluate((element) => {
+      const alert = element.ownerDocument.createElement('div');
+      alert.style.height = `${element.getBoundingClientRect().height}px`;
+      element.closest('.table')!.before(alert);
+      alert.style.marginBottom = `-${element.ownerDocument.defaultView!.getComputedStyle(alert.parentElement!).rowGap}`;
+    });
+    await page.mouse.down();
+    await page.mouse.up();
+    await page.getByText('Nothing was changed. The list has moved').waitFor();
+    expect(await jobsOf(topic, 'dead')).toHaveLength(4);
+    await retry.click();
+    await page.getByText(`Retried job ${aimed}.`).waitFor();
+  });
+
   /** Sends what a browser sends for the second click of a double click. */
   async function clickAgain(button: Locator): Promise<void> {
     await button.hover();
