@@ -180,9 +180,12 @@ test('retention removes old attempts, and the job stays', async () => {
   expect((page as JobExport).jobs.map(({ error, attempts }) => [error, attempts])).toEqual([['first', undefined]]);
 });
 
-test('a list marks an error that it cuts', async () => {
+test.each([
+  { where: 'at the limit', kept: 200, rest: 'x'.repeat(100) },
+  { where: 'before a surrogate pair', kept: 199, rest: '😀 timeout' },
+])('a list marks an error that it cuts $where', async ({ kept, rest }) => {
   const cluster = await withQueue(1);
-  await settle(cluster, failing(await takeOne(cluster), 'x'.repeat(300), 'reject'));
+  await settle(cluster, failing(await takeOne(cluster), 'x'.repeat(kept) + rest, 'reject'));
   const listed = await cluster.wait(cluster.broker('n1').run('listJobs', { ...QUEUE, state: 'dead' }));
-  expect(listed).toMatchObject({ jobs: [{ error: `${'x'.repeat(200)}…` }] });
+  expect(listed).toMatchObject({ jobs: [{ error: `${'x'.repeat(kept)}…` }] });
 });

@@ -113,7 +113,10 @@ function newBelow({ next, ahead }: Queue, offset: number): number {
   return Math.max(0, offset - next - ahead.sizeBelow(offset));
 }
 
-/** The state keeps only the start of an error, so one that fills its limit is taken to be cut. */
+/**
+ * The state keeps only the start of an error, so one that fills its limit is taken to be cut. A cut before a surrogate
+ * pair leaves one character less.
+ */
 function marked(error: string | undefined): string | undefined {
-  return error?.length === ERROR_CHARS_MAX ? `${error}…` : error;
+  return error !== undefined && error.length >= ERROR_CHARS_MAX - 1 ? `${error}…` : error;
 }
