@@ -2,7 +2,8 @@
  * Buttons that change the cluster.
  *
  * Invariants: every action ends with an outcome, and is busy until the screen has been refreshed. An action that cannot
- * be undone is a `plan`, so it can run only after the user has seen what it affects.
+ * be undone is a `plan`, so it can run only after the user has seen what it affects. Every action first asks in the
+ * dialog, because an alert or an earlier action can move another row under the pointer.
  */
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
@@ -59,14 +60,6 @@ interface Irreversible extends Common {
 
 type ActionProps = Reversible | Irreversible;
 
-/**
- * Whether a click is the second of a double click. The first one may have put another control under the pointer, such
- * as the button of the next row or of a dialog.
- */
-function isRepeated({ detail }: MouseEvent): boolean {
-  return detail > 1;
-}
-
 async function carryOut(run: () => Promise<Outcome>): Promise<{ outcome: Outcome; hasFailed: boolean }> {
   try {
     return { outcome: await run(), hasFailed: false };
@@ -79,22 +72,11 @@ async function carryOut(run: () => Promise<Outcome>): Promise<{ outcome: Outcome
 }
 
 export function Action(props: ActionProps): JSX.Element {
-  const { label, question, fields, obstacle, run } = props;
-  const [isBusy, setBusy] = useState(false);
-  const start = async (event: MouseEvent): Promise<void> => {
-    if (isRepeated(event) || isBusy) return;
-    if (run === undefined || question !== undefined || fields !== undefined) {
-      openDialog(label, <Question {...props} />);
-      return;
-    }
-    setBusy(true);
-    lastOutcome.value = (await carryOut(() => run({}))).outcome;
-    setBusy(false);
-  };
+  const { label, obstacle } = props;
+  const ask = (): void => openDialog(label, <Question {...props} />);
   return (
     <>
-      {/* A busy button is not `disabled`, because it would lose the focus. */}
-      <button type="button" disabled={obstacle !== undefined} aria-disabled={isBusy} onClick={start}>
+      <button type="button" disabled={obstacle !== undefined} onClick={ask}>
         {label}
       </button>
       {obstacle !== undefined && <span class="quiet">{obstacle}</span>}
@@ -198,7 +180,8 @@ function Question({ label, question, fields = [], run, plan: makePlan }: ActionP
           type="submit"
           class={plan === undefined || plan.isHarmless ? 'main' : 'main danger'}
           disabled={isBlocked}
-          onClick={(event) => isRepeated(event) && event.preventDefault()}
+          // The first click of a double click may have put this button under the pointer.
+          onClick={(event) => event.detail > 1 && event.preventDefault()}
         >
           {makePlan !== undefined && plan === undefined ? 'Preview' : label}
         </button>

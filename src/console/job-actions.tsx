@@ -63,10 +63,18 @@ export function JobActions({ client, caller, topic, queue, job }: JobActionsProp
   return (
     <>
       {state === 'dead' && mayRetry(caller, topic) && (
-        <Action label="Retry" run={() => admin.redriveQueue(topic, queue, { job: id }).then(outcomeOf('Retried'))} />
+        <Action
+          label="Retry"
+          question={`This runs job ${id} again.`}
+          run={() => admin.redriveQueue(topic, queue, { job: id }).then(outcomeOf('Retried'))}
+        />
       )}
       {waitsFor?.kind === 'time' && mayWork && !isSleeping(job) && (
-        <Action label="Run now" run={() => admin.runJob(topic, queue, id).then(outcomeOf('Ended the delay of'))} />
+        <Action
+          label="Run now"
+          question={`This ends the delay of job ${id}.`}
+          run={() => admin.runJob(topic, queue, id).then(outcomeOf('Ended the delay of'))}
+        />
       )}
       {waitsFor?.kind === 'answer' && mayWork && (
         <Action

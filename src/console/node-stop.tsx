@@ -61,7 +61,9 @@ export function StopActions({
         {caller.admin === true && state === 'member' && (
           <Action label="Drain" question={question} run={() => drain(true)} />
         )}
-        {caller.admin === true && state === 'drained' && <Action label="Undrain" run={() => drain(false)} />}
+        {caller.admin === true && state === 'drained' && (
+          <Action label="Undrain" question={`This lets ${node.id} lead partitions again.`} run={() => drain(false)} />
+        )}
       </div>
     </div>
   );

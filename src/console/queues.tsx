@@ -123,6 +123,7 @@ function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
         {value && mayManage && (
           <Action
             label={value.paused === true ? 'Resume' : 'Pause'}
+            question={`This ${value.paused === true ? 'resumes' : 'pauses'} the queue ${name}.`}
             run={() =>
               client.admin
                 .setQueue(topic, name, { paused: value.paused !== true })

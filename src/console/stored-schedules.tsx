@@ -51,6 +51,7 @@ export function StoredSchedules({ client, caller }: Session): JSX.Element {
       {status === 'paused' && (
         <Action
           label="Resume"
+          question={`This resumes the schedule ${name}.`}
           run={() => admin.resumeSchedule(name).then(() => changed(`Resumed the schedule ${name}.`))}
         />
       )}
@@ -63,6 +64,7 @@ export function StoredSchedules({ client, caller }: Session): JSX.Element {
           />
           <Action
             label="Pause"
+            question={`This pauses the schedule ${name}.`}
             run={() => admin.pauseSchedule(name).then(() => changed(`Paused the schedule ${name}.`))}
           />
         </>

@@ -2,13 +2,12 @@
  * The table of all lists.
  *
  * Invariant: an element stays with the row that has its key, and no row moves while the pointer or the focus is in the
- * table, unless the user has asked for the change. If an alert moves the whole table under a resting pointer, the
- * next click is refused.
+ * table, unless the user has asked for the change.
  */
 import type { ComponentChildren, JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { count } from './format.ts';
-import { lastOutcome, unchanged } from './outcome.tsx';
+import { lastOutcome } from './outcome.tsx';
 
 export interface Column<Row> {
   readonly title: string;
@@ -98,37 +97,6 @@ function held<Row>(before: readonly Placed<Row>[], now: readonly Placed<Row>[]):
   return [...kept, ...now.filter(({ key }) => !keys.has(key))];
 }
 
-/** A pointer that moves less than this, which is under half a row, still aims at the same row. */
-const AIM_PX = 16;
-
-/** Returns the handlers that refuse a click on a button that the layout has moved under the pointer. */
-function useAimGuard(): Record<'onPointerMove' | 'onMouseLeave' | 'onClickCapture', (event: MouseEvent) => void> {
-  /** Where the pointer came to rest, and where the table was at that time, both measured from the top of the page. */
-  const aim = useRef({ y: 0, top: 0 });
-  const aimOf = ({ pageY, currentTarget }: MouseEvent) => ({
-    y: pageY,
-    top: (currentTarget as Element).getBoundingClientRect().top + scrollY,
-  });
-  const isResting = ({ pageY }: MouseEvent): boolean => Math.abs(pageY - aim.current.y) < AIM_PX;
-  return {
-    onPointerMove(event) {
-      if (!isResting(event)) aim.current = aimOf(event);
-    },
-    onMouseLeave() {
-      aim.current.y = 0;
-    },
-    onClickCapture(event) {
-      const now = aimOf(event);
-      const hasMoved = isResting(event) && Math.abs(now.top - aim.current.top) >= AIM_PX;
-      // A click without a count comes from the keyboard, and the focus moves with its row.
-      if (!hasMoved || event.detail === 0 || !(event.target as Element).closest('button')) return;
-      aim.current = now;
-      event.stopPropagation();
-      lastOutcome.value = unchanged('The list has moved. Check the row, and click again.');
-    },
-  };
-}
-
 /** A table that renders its rows in pages, because 10,000 rows would freeze the browser. */
 export function Table<Row>(props: TableProps<Row>): JSX.Element {
   const { label, columns, rows, rowKey, problem, filter = '', more } = props;
@@ -137,7 +105,6 @@ export function Table<Row>(props: TableProps<Row>): JSX.Element {
   const [, renderAgain] = useState<object>();
   const element = useRef<HTMLElement>(null);
   const last = useRef({ choices: [] as readonly unknown[], placed: [] as readonly Placed<Row>[] });
-  const aimGuard = useAimGuard();
   if (rows === undefined) return <p class="quiet loading">Loading…</p>;
 
   const choices = [label, filter, order, lastOutcome.value];
@@ -162,7 +129,6 @@ export function Table<Row>(props: TableProps<Row>): JSX.Element {
         class="scroll"
         aria-label={label}
         tabIndex={0}
-        {...aimGuard}
         onPointerLeave={() => renderAgain({})}
         // The focus reaches its next element only after this event.
         onFocusOut={() => setTimeout(() => renderAgain({}))}

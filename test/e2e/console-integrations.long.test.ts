@@ -217,6 +217,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await client.admin.deleteSchedule('ada');
     await page.getByText('Crossed-out rows have left the list.').waitFor();
     await page.keyboard.press('Enter');
+    await button(page.getByRole('dialog'), 'Pause').click();
     await page.getByText('Paused the schedule bob.').waitFor();
     await button(page.getByRole('row', { name: /^eve/ }), 'Run now').click();
     await button(page.getByRole('dialog'), 'Run now').click();

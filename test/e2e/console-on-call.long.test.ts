@@ -138,30 +138,6 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await dialog.getByText('This delivers 2 dead jobs whose error begins with').waitFor();
   });
 
-  test('a click retries no other job after an alert has moved the table under the pointer', async () => {
-    const topic = 'pushed';
-    await createDeadJobs(topic, 4, new Reject('no address'));
-    const [, aimed] = await jobsOf(topic, 'dead');
-    const page = await open(`queues/${topic}/work`);
-    const row = page.getByRole('row', { name: aimed! });
-    const retry = row.getByRole('button', { name: 'Retry' });
-    await page.getByText('Delayed records').waitFor();
-    await retry.hover();
-    // The alert about a failed node is about as high as a row.
-    await row.evaluate((element) => {
-      const alert = element.ownerDocument.createElement('div');
-      alert.style.height = `${element.getBoundingClientRect().height}px`;
-      element.closest('.table')!.before(alert);
-      alert.style.marginBottom = `-${element.ownerDocument.defaultView!.getComputedStyle(alert.parentElement!).rowGap}`;
-    });
-    await page.mouse.down();
-    await page.mouse.up();
-    await page.getByText('Nothing was changed. The list has moved').waitFor();
-    expect(await jobsOf(topic, 'dead')).toHaveLength(4);
-    await retry.click();
-    await page.getByText(`Retried job ${aimed}.`).waitFor();
-  });
-
   /** Sends what a browser sends for the second click of a double click. */
   async function clickAgain(button: Locator): Promise<void> {
     await button.hover();
@@ -169,20 +145,21 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await button.page().mouse.up({ clickCount: 2 });
   }
 
-  test('a double click on Retry does not retry the job that moves up', async () => {
-    const topic = 'twice';
+  test('Retry names the job that has moved up, and Enter does not confirm it', async () => {
+    const topic = 'moved';
     await createDeadJobs(topic, 3, new Reject('no address'));
     const [third, second, first] = await jobsOf(topic, 'dead');
     const page = await open(`queues/${topic}/work`);
-    const rowOf = (id: string) => page.getByRole('row').filter({ has: page.getByRole('link', { name: id }) });
-    const retry = (id: string) => rowOf(id).getByRole('button', { name: 'Retry' });
+    const dialog = page.getByRole('dialog');
+    const retry = (id: string) => page.getByRole('row', { name: id }).getByRole('button', { name: 'Retry' });
     await retry(first!).click();
-    await rowOf(first!).waitFor({ state: 'detached' });
-    await clickAgain(retry(second!));
-    // Requests are sent in order, so a wrong retry would precede this one.
-    await retry(third!).click();
-    await rowOf(third!).waitFor({ state: 'detached' });
-    expect(await jobsOf(topic, 'dead')).toEqual([second]);
+    await dialog.getByRole('button', { name: 'Retry' }).click();
+    await page.getByRole('link', { name: first! }).waitFor({ state: 'detached' });
+    await retry(second!).click();
+    await dialog.getByText(`This runs job ${second} again.`).waitFor();
+    await page.keyboard.press('Enter');
+    await dialog.waitFor({ state: 'hidden' });
+    expect(await jobsOf(topic, 'dead')).toEqual([third, second]);
   });
 
   test('a double click on Drop does not confirm its own dialog', async () => {
@@ -193,6 +170,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await clickAgain(page.getByRole('dialog').getByRole('button', { name: 'Drop' }));
     await page.keyboard.press('Escape');
     await page.getByRole('row', { name: second! }).getByRole('button', { name: 'Retry' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Retry' }).click();
     await page.getByRole('link', { name: second! }).waitFor({ state: 'detached' });
     expect(await jobsOf('hasty', 'dead')).toEqual([first]);
   });
@@ -245,6 +223,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     expect(new URL(page.url()).hash).toBe(`#/queues/mails/work/${id}`);
     await expectUsable(page);
     await page.getByRole('button', { name: 'Retry' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Retry' }).click();
     await page.getByText('Waits for a worker.').waitFor();
     expect(await jobsOf('mails', 'waiting')).toEqual([id]);
     await page.getByRole('button', { name: 'Drop' }).click();
@@ -291,6 +270,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     const page = await open('queues/refunds/work');
     const list = await open('queues/refunds/work?state=postponed');
     await list.getByRole('row').getByRole('button', { name: 'Run now' }).click();
+    await list.getByRole('dialog').getByRole('button', { name: 'Run now' }).click();
     await list.getByRole('row').getByRole('button', { name: 'Answer' }).waitFor();
     await page.bringToFront();
     await page.getByLabel('Job ID, name or key').fill((await jobsOf('refunds', 'postponed'))[0]!);
@@ -465,6 +445,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await page.getByLabel('Names that begin with').fill('ad');
     await page.getByRole('row', { name: /^bob/ }).waitFor({ state: 'detached' });
     await row.getByRole('button', { name: 'Pause' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Pause' }).click();
     await row.getByRole('button', { name: 'Resume' }).waitFor();
     await expectUsable(page);
     await row.getByRole('button', { name: 'Delete' }).click();

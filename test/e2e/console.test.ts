@@ -94,6 +94,8 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.getByText('Crossed-out rows have left the list.').waitFor();
     expect(await page.locator('tbody tr').nth(1).textContent()).toContain(second);
     await page.keyboard.press('Enter');
+    await page.getByRole('dialog').getByText(`This runs job ${second} again.`).waitFor();
+    await button('Retry', page.getByRole('dialog')).click();
     await outcome.getByText(`Retried job ${second}.`).waitFor();
     expect([await jobsOf('rows', 'waiting'), await jobsOf('rows', 'dead')]).toEqual([[second], [first]]);
     expect(await page.locator('tbody tr').count()).toBe(1);
