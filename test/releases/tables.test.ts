@@ -22,7 +22,13 @@ const OTHER_ROUTES = [
 ];
 
 /** The commands and flags that this release removes on purpose. Each has an upgrade note. */
-const REMOVED = ['logdrive wal unpack', 'logdrive webhook: --job-ids'];
+const REMOVED = [
+  'logdrive wal unpack',
+  'logdrive webhook: --job-ids',
+  'logdrive queue redrive: --reason',
+  'logdrive queue drop: --reason',
+];
+const REMOVED_FIELDS = ['redriveQueue.reason', 'dropJobs.reason'];
 
 /** What `today` lacks. */
 function missing(released: readonly string[], today: readonly string[]): readonly string[] {
@@ -119,7 +125,8 @@ describe.runIf(hasReleased)('of the previous release', () => {
     for (const [name, { http, status, fields }] of Object.entries(tables.OPERATIONS ?? {})) {
       const today = OPERATIONS[name as OperationName];
       expect.soft(today, name).toMatchObject({ http, status });
-      expect.soft(Object.keys(today.fields), name).toEqual(expect.arrayContaining(Object.keys(fields)));
+      const kept = Object.keys(fields).filter((field) => !REMOVED_FIELDS.includes(`${name}.${field}`));
+      expect.soft(Object.keys(today.fields), name).toEqual(expect.arrayContaining(kept));
       expect.soft(required(fields), name).toEqual(expect.arrayContaining(required(today.fields)));
     }
   });
