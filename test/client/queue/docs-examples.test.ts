@@ -164,6 +164,18 @@ describe('the manual of queues', () => {
     await eventually(() => tables.mails!.length === 6, { what: 'all mails' });
   });
 
+  test('shows a redrive by the beginning of an error', async () => {
+    const worker = orders
+      .queue('mails')
+      .work((job) => job.reject(job.value.id === 3 ? `no address for ${job.value.id}` : 'bounced'));
+    await broker.idle();
+    await worker.drain();
+    const client = broker.client();
+    await runExample(EXAMPLES[12]!.code, { client });
+    const dead = await Array.fromAsync(client.admin.listJobs('orders', 'mails', { state: 'dead' }));
+    expect(dead.map(({ error }) => error)).toEqual(Array(5).fill('bounced'));
+  });
+
   test('shows a webhook', async () => {
     const dialled = new Set<string>();
     const network = {
@@ -175,11 +187,11 @@ describe('the manual of queues', () => {
     };
     const webhook = (options: WebhookOptions) =>
       webhookIn({ ...nodePlatform, network, breakers: new Breakers(nodePlatform) }, options);
-    await example(12, { webhook, secret: `whsec_${Buffer.alloc(24).toString('base64')}` }, []);
+    await example(13, { webhook, secret: `whsec_${Buffer.alloc(24).toString('base64')}` }, []);
     await eventually(() => dialled.has('crm.example'), { what: 'a request' });
   });
 
   test('has no other examples', () => {
-    expect(EXAMPLES).toHaveLength(13);
+    expect(EXAMPLES).toHaveLength(14);
   });
 });
