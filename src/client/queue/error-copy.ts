@@ -6,7 +6,7 @@
  * A step that lists `Error` accepts the loss of classes instead. Every attempt then gets a copy, even the first.
  */
 import { captureError } from '../../base/error-info.ts';
-import { isErrorObject, LogError } from '../../protocol/index.ts';
+import { isErrorObject } from '../../protocol/index.ts';
 import type { ErrorClass } from './job.ts';
 import { decodeStored, ERROR_CLASSES, encodeStored } from './stored-value.ts';
 
@@ -57,9 +57,9 @@ export function copyOfThrown(thrown: unknown, listed: readonly ErrorClass[]): Er
 
 function copyOf(cause: unknown, thrown: unknown, listed: readonly ErrorClass[]): ErrorCopy {
   const wrapper = Object.assign(new Error('', { cause }), { stack: '' });
-  // Nobody has chosen to store this error, and HTTP clients attach their requests, with credentials, as plain objects.
+  // The errors of HTTP clients hold their requests, with credentials, as plain objects.
   const keepsObjects = (each: Error): boolean =>
-    LogError.is(each) || listed.some((one) => one !== Error && Object.getPrototypeOf(each) === one.prototype);
+    [Error, ...ERROR_CLASSES.values(), ...listed].some(({ name }) => name === each.constructor?.name);
   const { error } = decodeStored(encodeStored({ error: wrapper }, keepsObjects)) as ErrorCopy;
   return { error, losses: lossesOf(error.cause, () => thrown, ['cause'], listed) };
 }
@@ -136,6 +136,8 @@ export function acceptsCopies(classes: readonly ErrorClass[]): boolean {
 
 /** Returns the copy of the thrown value. Each error in it gets its class again, if that is one of `classes`. */
 export function restoreThrown({ error, losses }: ErrorCopy, classes: readonly ErrorClass[], onUse: OnUse): unknown {
+  // No logger may read these, so their missing fields can stay enumerable, and report a spread too.
+  const watched = new Set<object>();
   for (const loss of losses) {
     const { path, class: lost, marks = [] } = loss;
     const owner = path.slice(0, -1).reduce<object>((part, name) => Reflect.get(part, name), error);
@@ -143,7 +145,7 @@ export function restoreThrown({ error, losses }: ErrorCopy, classes: readonly Er
     const shown = ['error', ...path.slice(1)].join('.');
     if (isMissing(loss)) {
       const use = `${shown}, which is not stored. Catch the error inside the step, and return the data that you need`;
-      watchMember(owner, name, () => onUse(use));
+      watchMember(owner, name, () => onUse(use), watched.has(owner));
       continue;
     }
     const copy: object = Reflect.get(owner, name);
@@ -154,7 +156,10 @@ export function restoreThrown({ error, losses }: ErrorCopy, classes: readonly Er
     const matches = classesFor(lost, classes);
     const isAccepted = matches.length === 0 && acceptsCopies(classes);
     if (matches.length === 1) Object.setPrototypeOf(copy, matches[0]!.prototype);
-    else if (!isAccepted) watchClass(copy, lost, () => onUse(useOfClass(shown, lost, matches)));
+    else if (!isAccepted) {
+      watchClass(copy, lost, () => onUse(useOfClass(shown, lost, matches)));
+      watched.add(copy);
+    }
   }
   return error.cause;
 }
@@ -194,11 +199,11 @@ function watchClass(copy: object, lost: LostClass, onUse: () => void): void {
   Object.setPrototypeOf(copy, new Proxy(prototype, { getPrototypeOf }));
 }
 
-function watchMember(owner: object, name: string, onUse: () => void): void {
+function watchMember(owner: object, name: string, onUse: () => void, enumerable = false): void {
   const stored: unknown = Reflect.get(owner, name);
   Object.defineProperty(owner, name, {
     configurable: true,
-    enumerable: false,
+    enumerable,
     get(): unknown {
       onUse();
       return stored;

@@ -243,6 +243,17 @@ test.each<[StepOptions['errors'], boolean]>([
   expect(steps.includes('hunter2')).toBe(isStored);
 });
 
+test('a spread of a copy that lacks an object is refused', async () => {
+  const { workUntil, effects, failures } = await scene();
+  const thrown = Object.assign(new Declined('declined'), { reason: { isFinal: true } });
+  await workUntil('dead', async (step, job) => {
+    const fields = await job.step('card', () => Promise.reject(thrown)).catch((error) => ({ ...error }));
+    await job.sleep('grace', 1_000);
+    await step(fields.reason?.isFinal ? 'cancel' : 'ship');
+  });
+  expect([effects, String(failures[0])]).toEqual([[], expect.stringContaining('which is not stored')]);
+});
+
 test('the causes of the copy get their classes too, and a DOMException needs no option', async () => {
   const { workUntil, effects } = await scene();
   const thrown = new TypeError('fetch failed', { cause: new DOMException('late', 'TimeoutError') });

@@ -81,7 +81,7 @@ describe('a caught error', () => {
     const { work, reaches } = await scene();
     const seen: unknown[] = [];
     work(async (job) => {
-      seen.push(await job.step('card', () => Promise.reject(thrown)).catch(inspect));
+      seen.push(await job.step('card', () => Promise.reject(thrown), { errors: [Declined] }).catch(inspect));
       await job.sleep('grace', 2_000);
     });
     await reaches('completed');
