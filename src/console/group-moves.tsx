@@ -59,7 +59,7 @@ async function planSkip({ client, group, topic, partition, ...seen }: SkipProps,
     effect: (
       <div class="column">
         <p>
-          The next record of the group is <strong>{`${partition}/${offset}`}</strong> of {topic}.
+          The next record of the group {group} is <strong>{`${partition}/${offset}`}</strong> of {topic}.
         </p>
         <Facts
           rows={[

@@ -79,7 +79,7 @@ export function JobActions({ client, caller, topic, queue, job }: JobActionsProp
       {waitsFor?.kind === 'answer' && mayWork && (
         <Action
           label="Answer"
-          question="The handler receives exactly this value from waitFor(), so check what it expects. An answer cannot be changed."
+          question={`The handler of job ${id} receives exactly this value from waitFor(), so check what it expects. An answer cannot be changed.`}
           fields={[
             { name: 'name', label: 'Name', choices: waitsFor.names },
             { name: 'value', label: 'Value as JSON', type: 'long text', isRequired: true },

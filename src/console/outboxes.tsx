@@ -41,7 +41,7 @@ export function Outboxes({ client: { admin }, caller }: Session): JSX.Element {
         effect: (
           <>
             This {verdict === 'commit' ? 'appends' : 'discards'} the {counted(records, 'record')} of{' '}
-            <strong>{ref || id}</strong>. Check first that its database transaction{' '}
+            <strong>{ref || id}</strong> (outbox {outbox}, id {id}). Check first that its database transaction{' '}
             {verdict === 'commit' ? 'has committed' : 'has failed'}: a verdict cannot be undone.
           </>
         ),
