@@ -1,6 +1,7 @@
 # A tag such as v0.3.0 publishes that version: the packages logdrive and logdrive-client to npm, and the image to ghcr.io.
 # npmjs.com must name this workflow as a trusted publisher of both packages, so that no token is needed.
-# After a failure, run it again: it skips what is published. docs/contributing.md describes the first publication.
+# After a failure, run it again: it skips what is published.
+# docs/internals/contributing.md describes the first publication.
 name: release
 on:
   push:

@@ -1,5 +1,5 @@
 /**
- * Brings a replica to the read level that a request needs (docs/raft.md, R7 and R8):
+ * Brings a replica to the read level that a request needs (docs/internals/raft.md, R7 and R8):
  *
  *   any           nothing is needed
  *   atLeast       the replica has applied the token's record, and it is the record that the token means

@@ -1,7 +1,7 @@
 /**
  * Sends and answers the requests of replicas that lost what they may have promised. Replicas of this node ask their
  * leader to readmit them; leaders on this node notify followers whose disks lost acknowledged entries (R19, R21).
- * src/partition/repair/rejoining.ts and docs/raft.md, "Rejoining", explain the steps and why they are safe.
+ * src/partition/repair/rejoining.ts and docs/internals/raft.md, "Rejoining", explain the steps and why they are safe.
  */
 
 import { type AnswerOf, ask, CALLS, type CallOf, type CallServer, type Leaders, serveCalls } from '../cluster/index.ts';

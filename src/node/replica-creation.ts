@@ -1,5 +1,5 @@
 /**
- * Decides when this node may create a log that is not on its disk (docs/raft.md, R18).
+ * Decides when this node may create a log that is not on its disk (docs/internals/raft.md, R18).
  *
  * When a group is deleted or moved away, the log of the replica is removed, and with it everything that the replica has
  * promised. A node that starts applies its catalog again from an earlier point, where the group may still be placed on

@@ -1,7 +1,7 @@
 /**
- * Key compaction of one partition's log (docs/storage.md, "Rewriting"): only the latest record of each key is kept, and
- * a tombstone is kept for some time. Each replica compacts its own copy, at its own pace. All copies keep the header of
- * every entry and the latest record of every key.
+ * Key compaction of one partition's log (docs/internals/storage.md, "Rewriting"): only the latest record of each key is
+ * kept, and a tombstone is kept for some time. Each replica compacts its own copy, at its own pace. All copies keep the
+ * header of every entry and the latest record of every key.
  *
  * One pass: the keys of new sealed segments are recorded in a table of fixed size, oldest first, until it is full. Then
  * all segments up to that point are rewritten, oldest first, without the records that the table has a later one for.

@@ -1,7 +1,7 @@
 /**
- * The leader's lease (docs/raft.md, R8; Raft thesis 6.4.1): the time in which no other node can have been elected, so
- * that a read needs no heartbeat round. A voter that answers a heartbeat promises to help no other node to lead for
- * promiseMs on its own clock (src/raft/election.ts). The promises of a quorum are the lease.
+ * The leader's lease (docs/internals/raft.md, R8; Raft thesis 6.4.1): the time in which no other node can have been
+ * elected, so that a read needs no heartbeat round. A voter that answers a heartbeat promises to help no other node to
+ * lead for promiseMs on its own clock (src/raft/election.ts). The promises of a quorum are the lease.
  *
  *   until = the time at which the round was *sent* + promiseMs, less the drift bound, for a quorum of voters
  *

@@ -1,6 +1,6 @@
 /**
- * The leader's part of linearizable reads (docs/raft.md, R7; Raft thesis 6.4). The result is a commit index that covers
- * everything that was acknowledged anywhere before the request:
+ * The leader's part of linearizable reads (docs/internals/raft.md, R7; Raft thesis 6.4). The result is a commit index
+ * that covers everything that was acknowledged anywhere before the request:
  *
  *   1. The no-op of the term must be committed: before that, commits of earlier terms may be unknown here (R4).
  *   2. The commit index is recorded, then a heartbeat round begins.

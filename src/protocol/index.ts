@@ -1,6 +1,6 @@
 /**
  * Everything that clients, servers and tools agree on. The code is pure and the same in Node and in browsers: it uses
- * no clock, no randomness and no connection. docs/protocol.md is its specification.
+ * no clock, no randomness and no connection. docs/internals/protocol.md is its specification.
  */
 export * from './access.ts';
 export * from './acked-batch.ts';

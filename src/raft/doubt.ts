@@ -1,6 +1,7 @@
 /**
- * Elections among replicas that may have lost the end of their log (docs/raft.md, "A log end in doubt"). Such a replica
- * may vote for a candidate that lacks an entry which the replica once acknowledged, so a majority is not enough.
+ * Elections among replicas that may have lost the end of their log (docs/internals/raft.md, "A log end in doubt"). Such
+ * a replica may vote for a candidate that lacks an entry which the replica once acknowledged, so a majority is not
+ * enough.
  */
 import { majorityOf } from './quorum.ts';
 import type { Campaign, RaftState } from './state.ts';

@@ -1,4 +1,4 @@
-/** The objects of an archive: their names and their format. See docs/storage.md. */
+/** The objects of an archive: their names and their format. See docs/internals/storage.md. */
 
 export * from './coder.ts';
 export * from './object-format.ts';

@@ -1,6 +1,6 @@
 /**
  * The lock of a data directory: at most one process writes there, also when several containers share the directory.
- * docs/storage.md explains why this holds. In short:
+ * docs/internals/storage.md explains why this holds. In short:
  *
  * - The holder listens on a socket beside the lock (lock-socket.ts). Each process first listens and then looks for
  *   others, so of two that start together, at least one finds the other.

@@ -1,7 +1,7 @@
 /**
  * The journal of a data directory makes the small appends of all logs durable with one flush. The entries stay in the
  * write queue of their log, which later writes them back to its segment. A checkpoint has all logs do so, and then
- * removes the old files. docs/storage.md has the crash argument.
+ * removes the old files. docs/internals/storage.md has the crash argument.
  *
  * Invariant: the records of one segment never contradict each other. So after a restart, a failed write or the
  * reopening of a log, nothing is journaled until all files are released.

@@ -1,8 +1,8 @@
 /**
  * The start of a log, and what moves it: storing a snapshot, trimming the prefix below one, and replacing the whole log
  * by a snapshot from a peer. First the snapshot is durable and verified, then the manifest makes it the base of the
- * log, then old files are deleted in the background. A crash between two steps leaves a complete log (docs/storage.md).
- * The manifest changes in a step of the write queue, so no flush is in flight.
+ * log, then old files are deleted in the background. A crash between two steps leaves a complete log
+ * (docs/internals/storage.md). The manifest changes in a step of the write queue, so no flush is in flight.
  *
  * Invariant: a log that does not begin at index 1 has a snapshot of exactly its base.
  */

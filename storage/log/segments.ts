@@ -2,10 +2,10 @@
  * The segments of one log on disk, and the manifest that lists them. Every method runs as a step of the write queue
  * (group-commit.ts): one at a time, and never during a flush of entries.
  *
- * Each change has the same form; docs/storage.md argues why a crash is harmless. First the new parts (a segment with
- * its header) are made durable while nothing refers to them. Then the manifest is replaced, which makes the change take
- * effect. Then the files that are no longer listed are handed over for deletion (unlisted-files.ts). Recovery finds
- * what a crash leaves at either side.
+ * Each change has the same form; docs/internals/storage.md argues why a crash is harmless. First the new parts (a
+ * segment with its header) are made durable while nothing refers to them. Then the manifest is replaced, which makes
+ * the change take effect. Then the files that are no longer listed are handed over for deletion (unlisted-files.ts).
+ * Recovery finds what a crash leaves at either side.
  */
 
 import assert from 'node:assert/strict';

@@ -19,10 +19,11 @@ import {
 } from '../../src/index.ts';
 import { crc32cPortable, encodeRecordBatch } from '../../src/protocol/index.ts';
 import { eventually } from '../support/eventually.ts';
+import { pagesIn } from '../support/pages.ts';
 import { examplesOf, runExample } from './support/document-examples.ts';
 
 /** By heading. */
-const PAGES = ['docs/client.md', 'docs/client-reference.md'];
+const PAGES = ['docs/client.md', 'docs/client-reference.md', ...pagesIn('docs/reference/client')];
 const EXAMPLES = new Map(PAGES.flatMap(examplesOf).map(({ heading, code }) => [heading, code]));
 
 type Order = { readonly id: number };

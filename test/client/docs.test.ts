@@ -1,4 +1,4 @@
-/** docs/client-reference.md lists every option, with the default the code has, and no option that is not there. */
+/** docs/reference/client lists every option, with the default the code has, and no option that is not there. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { CONNECT_DEFAULTS } from '../../src/client/connection/options.ts';
@@ -10,9 +10,10 @@ import {
 } from '../../src/client/consumer/subscription.ts';
 import { PRODUCER_DEFAULTS } from '../../src/client/producer/producer-options.ts';
 import { READ_DEFAULTS } from '../../src/client/topic.ts';
+import { textIn } from '../support/pages.ts';
 
 const ROOT = new URL('../../', import.meta.url);
-const DOCUMENT = readFileSync(new URL('docs/client-reference.md', ROOT), 'utf8');
+const DOCUMENT = textIn('docs/reference/client');
 
 /** Option -> default, of the table marked with the name of the interface. */
 function documented(name: string): Map<string, string> {

@@ -1,4 +1,7 @@
-/** The times of "When a node fails" in docs/client-reference.md, for each failure, way to connect and kind of work. */
+/**
+ * The times of "When a node fails" in docs/reference/client/connecting.md, for each failure, way to connect and kind of
+ * work.
+ */
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';

@@ -1,16 +1,22 @@
-/** docs/api.md matches the public types and their doc comments. `UPDATE_DOCS=1` regenerates it. */
-import { readFileSync, writeFileSync } from 'node:fs';
+/** docs/reference/api matches the public types and their doc comments. `UPDATE_DOCS=1` regenerates it. */
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { parseDocComment, splitDefault } from './api/doc-comment.ts';
-import { renderPage } from './api/page.ts';
+import { renderPages } from './api/page.ts';
 import { readPublicApi } from './api/public-api.ts';
 
-const PAGE = 'docs/api.md';
+const FOLDER = 'docs/reference/api';
 
-test('docs/api.md matches the public types', { tags: 'slow' }, () => {
-  const page = renderPage(readPublicApi());
-  if (process.env.UPDATE_DOCS === '1') writeFileSync(PAGE, page);
-  expect(readFileSync(PAGE, 'utf8'), `UPDATE_DOCS=1 regenerates ${PAGE}`).toBe(page);
+test('docs/reference/api matches the public types', { tags: 'slow' }, () => {
+  const pages = renderPages(readPublicApi());
+  if (process.env.UPDATE_DOCS === '1') {
+    rmSync(FOLDER, { recursive: true, force: true });
+    mkdirSync(FOLDER);
+    for (const [name, text] of pages) writeFileSync(`${FOLDER}/${name}`, text);
+  }
+  const advice = `UPDATE_DOCS=1 regenerates ${FOLDER}`;
+  expect(readdirSync(FOLDER).toSorted(), advice).toEqual([...pages.keys()].toSorted());
+  for (const [name, text] of pages) expect(readFileSync(`${FOLDER}/${name}`, 'utf8'), advice).toBe(text);
 });
 
 describe('a doc comment', () => {

@@ -1,4 +1,4 @@
-/** docs/raft.md names existing tests for each of the rules R1 to R29. */
+/** docs/internals/raft.md names existing tests for each of the rules R1 to R29. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -9,7 +9,7 @@ const SCENARIOS = 'test/raft/scenarios';
 /** Short names of whole files in the rows; the paragraph above the table explains them. */
 const SHORT = /\b(paper|thesis|members|random)\b/;
 
-const document = readFileSync(join(ROOT, 'docs/raft.md'), 'utf8');
+const document = readFileSync(join(ROOT, 'docs/internals/raft.md'), 'utf8');
 /** Rules that the document announces for later. */
 const toCome: readonly string[] = /^(R\d+(?:(?:, | and )R\d+)*) come with /m.exec(document)?.[1]?.match(/R\d+/g) ?? [];
 
@@ -20,7 +20,7 @@ const rows = document.split('\n').flatMap((line) => {
 
 /** The files in a row: scenarios and tests of the core by name, others with their path. */
 function filesOf(heldBy: string): string[] {
-  const paths = [...heldBy.matchAll(/\]\(\.\.\/([^)]+)\)/g)].map((match) => match[1]!);
+  const paths = [...heldBy.matchAll(/\]\(\.\.\/\.\.\/([^)]+)\)/g)].map((match) => match[1]!);
   const named = [...heldBy.replace(/\[[^\]]*\]\([^)]*\)/g, '').matchAll(/`([\w-]+\.(?:txt|test\.ts))`/g)];
   return [
     ...paths,

@@ -309,7 +309,8 @@ test.each(['esm', 'cjs'] as const)('a broker that esbuild has bundled as %s serv
       console.log(await (await fetch('http://' + new URL(broker.url).host + '/openapi.json')).text());
       await broker.stop();
     });`;
-  const js = format === 'esm' ? /--banner:js="(.*)"/.exec(readFileSync('docs/client-reference.md', 'utf8'))![1]! : '';
+  const manual = readFileSync('docs/reference/client/process.md', 'utf8');
+  const js = format === 'esm' ? /--banner:js="(.*)"/.exec(manual)![1]! : '';
   // The bundle is outside of the project, so it cannot find the package.
   const outfile = join(folder, format === 'esm' ? 'broker.mjs' : 'broker.cjs');
   await build({

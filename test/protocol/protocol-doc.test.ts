@@ -1,4 +1,4 @@
-/** docs/protocol.md is a specification: its tables and bytes are compared with the code. */
+/** docs/internals/protocol.md is a specification: its tables and bytes are compared with the code. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import * as protocol from '../../src/protocol/index.ts';
@@ -6,12 +6,12 @@ import { murmur2 } from '../../src/protocol/key-partition.ts';
 import { MESSAGES } from '../../src/protocol/messages.ts';
 import { bytesOfHex } from './support/golden.ts';
 
-const DOCUMENT = readFileSync(new URL('../../docs/protocol.md', import.meta.url), 'utf8');
+const DOCUMENT = readFileSync(new URL('../../docs/internals/protocol.md', import.meta.url), 'utf8');
 
 /** The part under a heading, up to the next one. */
 function section(heading: string): string {
   const start = DOCUMENT.indexOf(`\n${heading}\n`);
-  if (start === -1) throw new Error(`docs/protocol.md has no heading "${heading}"`);
+  if (start === -1) throw new Error(`docs/internals/protocol.md has no heading "${heading}"`);
   const body = DOCUMENT.slice(start + heading.length + 2);
   return body.slice(0, body.search(/^#|$(?![\s\S])/m));
 }
@@ -28,7 +28,7 @@ function hexBlock(name: string): Uint8Array {
   return bytesOfHex(block![1]!);
 }
 
-describe('docs/protocol.md', () => {
+describe('docs/internals/protocol.md', () => {
   test('lists every kind with its number, sender, channel and payload', () => {
     const documented = rows('### 4.1 Kinds');
     const actual = Object.entries(MESSAGES).map(([name, { frame }]) => {

@@ -1,4 +1,7 @@
-/** The seeds of the gate. `npm run sim -- --suggest FILE` chooses them again (docs/simulation.md#the-gates-seeds). */
+/**
+ * The seeds of the gate. `npm run sim -- --suggest FILE` chooses them again
+ * (docs/internals/simulation.md#the-gates-seeds).
+ */
 
 /** These find the mutants of mutants/gate.long.test.ts, so every choice keeps them. */
 export const MUTANT_SEEDS: readonly number[] = [174, 4488, 4575];

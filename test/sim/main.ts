@@ -1,5 +1,6 @@
 /**
- * `npm run sim`: many seeds, or one with its trace. docs/simulation.md describes its options, output and exit codes.
+ * `npm run sim`: many seeds, or one with its trace. docs/internals/simulation.md describes its options, output and exit
+ * codes.
  *
  * Ctrl-C ends it after the current seeds, and a second one at once. With --ledger, what was run until then is recorded.
  */
@@ -193,7 +194,7 @@ async function main(): Promise<number> {
   try {
     all = settings();
   } catch (error) {
-    console.error(`${(error as Error).message}. docs/simulation.md shows the options, under "Running it".`);
+    console.error(`${(error as Error).message}. docs/internals/simulation.md shows the options, under "Running it".`);
     return 2;
   }
   if (all.costsFile !== undefined) {

@@ -1,7 +1,7 @@
 /**
  * One run of the simulator: it takes a seed and returns a report, or throws the first broken promise. Clients work
  * while faults occur, and the invariants check every step. Then some nodes recover and must make progress, then all. At
- * the end the history checker examines what clients saw, and all replicas are compared (docs/simulation.md).
+ * the end the history checker examines what clients saw, and all replicas are compared (docs/internals/simulation.md).
  */
 
 import { CATALOG_GROUP } from '../../src/machines/catalog/catalog.ts';

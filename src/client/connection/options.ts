@@ -1,6 +1,6 @@
 /**
  * The options of connect(), with defaults and checks. The rest of the client uses only Settings, where every value is
- * set. A test compares these options with docs/client-reference.md.
+ * set. A test compares these options with docs/reference/client/connecting.md.
  */
 import { tokenIn } from '../../config/text.ts';
 import { LogError, shown } from '../../protocol/index.ts';

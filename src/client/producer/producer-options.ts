@@ -1,4 +1,4 @@
-/** The options of topic.producer(), with defaults and checks. A test compares them with docs/client-reference.md. */
+/** The options of topic.producer(), with defaults and checks. A test compares them with docs/reference/client. */
 import {
   BATCH_BYTES_MAX,
   BATCH_RECORDS_MAX,

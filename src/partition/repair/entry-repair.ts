@@ -1,7 +1,7 @@
 /**
- * Repairs damaged entries from peers (docs/raft.md, R19). They are requested by index and term from any peer, with or
- * without a leader; entry-supply.ts says what a peer supplies. Storage accepts an entry only where its term, size and
- * chain checksum fit.
+ * Repairs damaged entries from peers (docs/internals/raft.md, R19). They are requested by index and term from any peer,
+ * with or without a leader; entry-supply.ts says what a peer supplies. Storage accepts an entry only where its term,
+ * size and chain checksum fit.
  *
  * Entries of one damaged region are repaired in index order, since the size of each one says where the next begins. A
  * large region, for example a lost file, is repaired by rewriting its whole segment: in place, each entry would take

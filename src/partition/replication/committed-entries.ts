@@ -1,7 +1,7 @@
 /**
- * Passes committed entries from any replica to another that cannot get them from the leader (docs/raft.md, R29). They
- * travel as an ordinary append, or as a snapshot if the sender has trimmed them. The receiver stores them as it stores
- * the leader's, so a crash needs no other argument: they are a prefix of every later leader's log.
+ * Passes committed entries from any replica to another that cannot get them from the leader (docs/internals/raft.md,
+ * R29). They travel as an ordinary append, or as a snapshot if the sender has trimmed them. The receiver stores them as
+ * it stores the leader's, so a crash needs no other argument: they are a prefix of every later leader's log.
  *
  * The sender has no authority. If the two logs disagree, neither is known to be right, so the message is dropped and
  * the next leader that reaches this replica decides.

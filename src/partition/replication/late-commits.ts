@@ -1,5 +1,5 @@
 /**
- * Hides from readers that a follower without readers learns of commits late (docs/raft.md, "Commit notices").
+ * Hides from readers that a follower without readers learns of commits late (docs/internals/raft.md, "Commit notices").
  *
  * Invariant: a read that has waited for beginRead() sees every commit whose notice a leader has held back, unless no
  * leader has announced it within NOTICE_WAIT_MS. The first reader asks the leader and waits, and readers that arrive

@@ -1,4 +1,4 @@
-/** Decides which snapshots of a log are not worth their space (docs/decisions/0002-few-snapshots.md). */
+/** Decides which snapshots of a log are not worth their space (docs/internals/decisions/0002-few-snapshots.md). */
 import type { LogIndex } from '../../../storage/index.ts';
 
 /** Minimum length of the log between two snapshots that stay: half a segment of the default size. */

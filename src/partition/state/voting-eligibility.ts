@@ -1,6 +1,6 @@
 /**
  * What a replica may do when its disk is full or its log damaged: accept entries, vote and acknowledge, campaign
- * (docs/raft.md, R19). The Raft core is updated after every change.
+ * (docs/internals/raft.md, R19). The Raft core is updated after every change.
  */
 import type { Log } from '../../../storage/index.ts';
 import type { Raft } from '../../raft/index.ts';

@@ -1,6 +1,6 @@
 /**
- * /v1/stream/{path}: the Durable Streams protocol (docs/durable-streams.md). This file has its requests and responses;
- * src/server/durable-streams has the streams.
+ * /v1/stream/{path}: the Durable Streams protocol (docs/reference/durable-streams.md). This file has its requests and
+ * responses; src/server/durable-streams has the streams.
  */
 import { Readable } from 'node:stream';
 import { LogError, type StreamRight } from '../../protocol/index.ts';

@@ -134,7 +134,7 @@ async function recordsOf(
   const { term: termMax = Number.POSITIVE_INFINITY } = need.topic.partitions[need.partition]!;
   async function* batches(from: number): AsyncGenerator<SourceBatch> {
     for await (const { batch, firstOffset, nextOffset, term, appendTimeMs } of read(Math.max(from, earliest))) {
-      // Terms do not repeat after an accepted loss or a rollback of volumes (docs/raft.md).
+      // Terms do not repeat after an accepted loss or a rollback of volumes (docs/internals/raft.md).
       if (term > termMax || nextOffset > need.nextOffset) {
         const what = `The archive has other records of ${nameOf(need)} from offset ${firstOffset} on than the backup`;
         throw new LogError('STALE_TOKEN', `${what} has skipped: the cluster lost those later. Use a newer backup.`);

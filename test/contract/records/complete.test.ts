@@ -6,6 +6,7 @@ import { OPERATIONS } from '../../../src/protocol/index.ts';
 import { MESSAGES } from '../../../src/protocol/messages.ts';
 import { Routes, type RoutesWorld } from '../../../src/server/http/routes.ts';
 import { APIS } from '../../../src/server/kafka/wire/messages.ts';
+import { textIn } from '../../support/pages.ts';
 import { ENTRANCES } from './entrances.ts';
 import type { Json } from './forms.ts';
 import { GAPS, LIST_OF_GAPS } from './gaps.ts';
@@ -89,7 +90,7 @@ function commands(list: readonly LazyCommand[] = COMMANDS, parent = 'logdrive'):
 
 /** The methods whose signatures in the API reference, which is generated from the types, have a type with records. */
 function clientMethods(): string[] {
-  const sections = readFileSync('docs/api.md', 'utf8').split(/^#{3,4} /m);
+  const sections = textIn('docs/reference/api').split(/^#{1,3} /m);
   const codeIn = (section: string): string => (section.match(/^```ts\n[^`]*|^\| `.*?\| .*?\|/gm) ?? []).join();
   const types = new Set(['NewRecord', 'LogRecord', 'PreparedRecord', 'JobRecord', 'ReceivedBatch', 'BatchAppender']);
   const usesType = (section: string): boolean =>

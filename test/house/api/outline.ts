@@ -10,11 +10,13 @@ export interface Entry {
 
 export interface Chapter {
   readonly section: Section;
+  /** The file name of the chapter's page. */
+  readonly page: string;
   readonly entries: readonly Entry[];
 }
 
 /** The anchor that GitHub gives a heading. */
-export function anchorOf(heading: string): string {
+function anchorOf(heading: string): string {
   return heading
     .toLowerCase()
     .replace(/[^\w -]/g, '')
@@ -53,7 +55,11 @@ export function outlineOf(exported: readonly Item[], sections: readonly Section[
       ...[...ordered, ...item.methods].filter((next) => !listed.has(next)).flatMap(place),
     ];
   };
-  return sections.map((section, at) => ({ section, entries: lists[at]!.flatMap(place) }));
+  return sections.map((section, at) => ({
+    section,
+    page: `${anchorOf(section.title)}.md`,
+    entries: lists[at]!.flatMap(place),
+  }));
 }
 
 /** The heading of an item, and an alternative for the case that its anchor is taken. */

@@ -15,8 +15,8 @@ export interface Section {
 
 export const INTRODUCTION = `# API reference
 
-This page lists the functions, methods, options and types of the JavaScript API, grouped by task. It is generated from the
-doc comments, which your editor shows too. If you are new to logdrive, start with the [tutorial](tutorial.md).
+These pages list the functions, methods, options and types of the JavaScript API, grouped by task. They are generated from
+the doc comments, which your editor shows too. If you are new to logdrive, start with the [tutorial](../../tutorial.md).
 
 | Import from | To | Runs in |
 | --- | --- | --- |
@@ -27,14 +27,14 @@ doc comments, which your editor shows too. If you are new to logdrive, start wit
 | \`logdrive/webhook\` | deliver jobs to an HTTP endpoint | Node.js |
 
 A name that ends in \`?\` is optional, \`Ms\` means milliseconds, and \`AtMs\` means milliseconds since the Unix epoch. \`V\` is the
-type of a topic's values, and a \`signal\` aborts the call. Failed operations throw a [\`LogError\`](#logerror).`;
+type of a topic's values, and a \`signal\` aborts the call. Failed operations throw a [\`LogError\`](handling-errors.md#logerror).`;
 
 const admin = (methods: string): string => methods.replace(/\w+/g, 'Admin.$&');
 
 export const SECTIONS: readonly Section[] = [
   {
     title: 'Connecting',
-    introduction: 'One client serves a whole process. See the [client guide](client.md).',
+    introduction: 'One client serves a whole process. See the [client guide](../../client.md).',
     example: 'connecting',
     items: 'connect Client Client.topic Topic Client.drain Client.close Client.events',
   },
@@ -59,33 +59,33 @@ export const SECTIONS: readonly Section[] = [
   {
     title: 'Running jobs',
     introduction:
-      'A [work queue](work-queues.md) delivers each record of a topic to one worker. Jobs can have [steps](steps.md).',
+      'A [work queue](../../work-queues.md) delivers each record of a topic to one worker. Jobs can have [steps](../../steps.md).',
     example: 'working',
     items:
       'Client.queue QueueOptions WorkQueue WorkQueue.work Worker WorkQueue.jobs WorkQueue.answer Answered Job Reject Client.work Topic.queue Topic.enqueue NewJobOptions PartlyEnqueued webhook continueTrace',
   },
   {
     title: 'Using streams',
-    introduction: 'A [stream](streams.md) is the log of one key, with a version for conditional appends.',
+    introduction: 'A [stream](../../streams.md) is the log of one key, with a version for conditional appends.',
     example: 'streaming',
     items: 'Topic.stream',
   },
   {
     title: 'Projecting into a database',
-    introduction: 'A [projection](event-sourcing.md#the-table) keeps tables in step with a topic.',
+    introduction: 'A [projection](../../event-sourcing.md#the-table) keeps tables in step with a topic.',
     items: 'Topic.project postgres sqlite',
   },
   {
     title: 'Schedules, locks and outboxes',
     introduction:
-      'Run code on a [schedule](schedules.md), elect one owner with a lock, or append together with a database transaction through an [outbox](outbox.md).',
+      'Run code on a [schedule](../../schedules.md), elect one owner with a lock, or append together with a database transaction through an [outbox](../../outbox.md).',
     example: 'coordinating',
     items: 'Client.schedule Client.schedules Client.runSchedule Client.lock Client.outbox',
   },
   {
     title: 'Storing schedules',
     introduction:
-      'The cluster appends the runs of a [stored schedule](schedules.md#stored-schedules), without any client.',
+      'The cluster appends the runs of a [stored schedule](../../schedules.md#stored-schedules), without any client.',
     items: admin('storeSchedule describeSchedule listSchedules pauseSchedule resumeSchedule deleteSchedule'),
   },
   {
@@ -95,7 +95,8 @@ export const SECTIONS: readonly Section[] = [
   },
   {
     title: 'Managing queues and delayed records',
-    introduction: 'Create and inspect queues, handle dead jobs, and manage [delayed](later.md) and prepared records.',
+    introduction:
+      'Create and inspect queues, handle dead jobs, and manage [delayed](../../later.md) and prepared records.',
     example: 'redriving',
     items: admin(
       'ensureQueue setQueue listQueues describeQueue queueThroughput deleteQueue listJobs getJob findJobs runJob redriveQueue dropJobs removeCompletedJobs resolveDeadLetters listLater cancelLater resolveLater listPrepared decidePrepared',
@@ -108,25 +109,25 @@ export const SECTIONS: readonly Section[] = [
   },
   {
     title: 'Managing the cluster',
-    introduction: 'See [operations](operations.md) and [growing a cluster](growing.md).',
+    introduction: 'See [operations](../../operations.md) and [growing a cluster](../../growing.md).',
     items: admin(
       'cluster overview replicaLag canStop addNode removeNode replaceNode drainNode emptyNode listLogEnds acceptLogEnd upgradeCluster planBalance startBalance stopBalance describeBalance moveReplica transferLeader snapshot',
     ),
   },
   {
     title: 'Managing users and tokens',
-    introduction: 'See [security](security.md).',
+    introduction: 'See [security](../../security.md).',
     items: `${admin('whoami setUser listUsers deleteUser createToken deleteToken exportUser importUser setIssuer listIssuers deleteIssuer revokeSubject createSession endSession')} tokenMinter`,
   },
   {
     title: 'Embedding and testing',
-    introduction: 'Run a broker in your own process, in production or in [tests](testing.md).',
+    introduction: 'Run a broker in your own process, in production or in [tests](../../testing.md).',
     example: 'embedding',
     items: 'createBroker ConfigError testBroker',
   },
   {
     title: 'Handling errors',
-    introduction: 'The [error reference](errors.md) explains every code.',
+    introduction: 'The [error reference](../../errors.md) explains every code.',
     items: 'LogError isErrorCode ERROR_TABLE',
   },
   {

@@ -10,7 +10,7 @@ import type { Rows } from '../../../src/protocol/wire.ts';
 
 export const PROTO: string = fileURLToPath(new URL('../../../docs/protocol.proto', import.meta.url));
 
-const HEAD = `// Headers of logdrive's WebSocket messages, version 1. docs/protocol.md says when each may be sent.
+const HEAD = `// Headers of logdrive's WebSocket messages, version 1. docs/internals/protocol.md says when to send each.
 // Record batches follow the header in the same frame as raw bytes, outside protobuf.
 //
 // Where a message has topic and topic_id, exactly one is given: a name, or an id above 0. All uint64 are safe integers

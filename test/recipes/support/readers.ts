@@ -21,7 +21,7 @@ import { blockOf, follow, programOf, valuesOf } from './manual.ts';
 import type { App, Order, Recipe } from './recipe.ts';
 
 const GUIDE = 'docs/client.md';
-const REFERENCE = 'docs/client-reference.md';
+const GROUPS = 'docs/reference/client/groups.md';
 
 const READER = { role: 'reader', delivery: 'at least once', order: ['key', 'partition'], survives: 'crash' } as const;
 const GROUP = { ...READER, processes: 2 } as const;
@@ -104,7 +104,7 @@ export const READERS: readonly Recipe[] = [
   },
   {
     ...STEADY_READER,
-    name: 'client-reference.md: responses from the latest record',
+    name: 'reading.md: responses from the latest record',
     skipsOlder: true,
     async run({ orders, handle, onStarted }) {
       const answers = orders.subscribe({ from: 'latest' });
@@ -130,7 +130,7 @@ export const READERS: readonly Recipe[] = [
   },
   {
     ...READER,
-    name: 'client-reference.md: pages of read()',
+    name: 'reading.md: pages of read()',
     order: ['partition'],
     async run({ client, orders, disk, handle }) {
       for (const { partition } of (await client.admin.describeTopic('orders')).partitions) {
@@ -164,7 +164,7 @@ export const READERS: readonly Recipe[] = [
   },
   {
     ...GROUP,
-    name: 'client-reference.md: a group from the latest record',
+    name: 'groups.md: a group from the latest record',
     skipsOlder: true,
     async run({ orders, handle, onStarted }) {
       const subscription = orders.subscribe({ group: 'billing', from: 'latest' });
@@ -175,24 +175,24 @@ export const READERS: readonly Recipe[] = [
   },
   {
     ...GROUP,
-    name: 'client-reference.md: a group in a loop',
-    run: (app) => follow(app, blockOf(REFERENCE, 'A group in a loop')),
+    name: 'groups.md: a group in a loop',
+    run: (app) => follow(app, blockOf(GROUPS, 'A group in a loop')),
   },
   {
     ...GROUP,
-    name: 'client-reference.md: save positions yourself',
-    run: (app) => follow(app, blockOf(REFERENCE, 'Save positions yourself')),
+    name: 'groups.md: save positions yourself',
+    run: (app) => follow(app, blockOf(GROUPS, 'Save positions yourself')),
   },
   {
     ...GROUP,
-    name: 'client-reference.md: pipe a group through streams',
-    run: (app) => follow(app, blockOf(REFERENCE, 'Pipe a group through streams'), { Writable, pipeline }),
+    name: 'groups.md: pipe a group through streams',
+    run: (app) => follow(app, blockOf(GROUPS, 'Pipe a group through streams'), { Writable, pipeline }),
   },
   {
     ...GROUP,
     name: 'client-reference.md: retry a failed record',
     run: (app) =>
-      follow(app, blockOf(REFERENCE, 'Giving up on a record'), {
+      follow(app, blockOf('docs/client-reference.md', 'Giving up on a record'), {
         async handle({ value }: { value: Order }) {
           const isFirst = value.id % 10 === 0 && !app.disk.has(`failed ${value.id}`);
           app.disk.set(`failed ${value.id}`, true);

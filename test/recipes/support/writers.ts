@@ -17,7 +17,7 @@ export const WRITERS: readonly Recipe[] = [
   },
   {
     ...WRITER,
-    name: 'client-reference.md: concurrent calls of append()',
+    name: 'records.md: concurrent calls of append()',
     order: [],
     async run({ input, orders }) {
       const calls: Promise<unknown>[] = [];
@@ -47,7 +47,7 @@ export const WRITERS: readonly Recipe[] = [
   },
   {
     ...WRITER,
-    name: 'client-reference.md: producer.writable',
+    name: 'producers.md: producer.writable',
     async run(app) {
       const writer = app.orders.producer().writable.getWriter();
       for await (const order of ordersOf(app)) await writer.write(order);
@@ -56,7 +56,7 @@ export const WRITERS: readonly Recipe[] = [
   },
   {
     ...WRITER,
-    name: 'client-reference.md: a producer with an id replays its input',
+    name: 'producers.md: a producer with an id replays its input',
     survives: 'crash',
     refusal: 'PRODUCER_FENCED',
     async run(app) {
@@ -67,7 +67,7 @@ export const WRITERS: readonly Recipe[] = [
   },
   {
     ...WRITER,
-    name: 'client-reference.md: a higher epoch for new input',
+    name: 'producers.md: a higher epoch for new input',
     survives: 'crash',
     async run(app) {
       const epoch = ((app.disk.get('epoch') as number) ?? 0) + 1_000;
@@ -89,7 +89,7 @@ export const WRITERS: readonly Recipe[] = [
   },
   {
     ...WRITER,
-    name: 'client-reference.md: autoResume',
+    name: 'producers.md: autoResume',
     survives: 'outage',
     order: [],
     async run(app) {

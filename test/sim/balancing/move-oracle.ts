@@ -1,5 +1,5 @@
 /**
- * Checks every change of the placement in the catalog (docs/raft.md, "Returning to a node"):
+ * Checks every change of the placement in the catalog (docs/internals/raft.md, "Returning to a node"):
  *
  * - No data moves unasked: each move has a request behind it.
  * - A partition moves to a node only when that has no log of it.

@@ -1,6 +1,7 @@
 /**
  * After the other faults, one node hangs, is cut off or is killed, and stays so. Clients with default settings must
- * continue within the time that docs/client-reference.md states, whether they have a list, one address or a balancer.
+ * continue within the time that docs/reference/client/connecting.md states, whether they have a list, one address or a
+ * balancer.
  */
 import { type Client, createClient } from '../../../src/client/client.ts';
 import { CONNECT_DEFAULTS } from '../../../src/client/connection/options.ts';

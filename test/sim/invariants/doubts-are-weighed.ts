@@ -1,6 +1,6 @@
 /**
- * The rules for a log end in doubt (docs/raft.md). Breaking one loses an entry or blocks an election only if several
- * more faults follow, so each is checked where it applies.
+ * The rules for a log end in doubt (docs/internals/raft.md). Breaking one loses an entry or blocks an election only if
+ * several more faults follow, so each is checked where it applies.
  */
 import { isGrowing } from '../../../src/raft/index.ts';
 import type { RaftState } from '../../../src/raft/state.ts';

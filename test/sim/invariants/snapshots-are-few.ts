@@ -1,4 +1,4 @@
-/** A short log keeps the snapshot of its base, and few others (docs/decisions/0002-few-snapshots.md). */
+/** A short log keeps the snapshot of its base, and few others (docs/internals/decisions/0002-few-snapshots.md). */
 import type { Log } from '../../../storage/index.ts';
 import { type Invariant, Violation } from './view.ts';
 

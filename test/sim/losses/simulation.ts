@@ -1,4 +1,7 @@
-/** One run with damage to groups of one and two replicas (docs/simulation.md#losses). It returns a report or throws. */
+/**
+ * One run with damage to groups of one and two replicas (docs/internals/simulation.md#losses). It returns a report or
+ * throws.
+ */
 import { LivenessFailure, type Report, type SimulationOptions } from '../simulation.ts';
 import { guarded } from '../world/guard.ts';
 import { quietProcess } from '../world/unhandled-rejections.ts';

@@ -1,7 +1,7 @@
 /**
- * `npm run mutants` runs mutants one after the other, and prints what found each. docs/simulation.md has its options.
- * Without --only or --slice, it skips those that the ledger has for the current code, so an interrupted run continues.
- * Exit code 1: at least one of the mutants that ran was not found.
+ * `npm run mutants` runs mutants one after the other, and prints what found each. docs/internals/simulation.md has its
+ * options. Without --only or --slice, it skips those that the ledger has for the current code, so an interrupted run
+ * continues. Exit code 1: at least one of the mutants that ran was not found.
  */
 import { execFileSync } from 'node:child_process';
 import { parseArgs } from 'node:util';

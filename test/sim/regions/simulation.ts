@@ -1,4 +1,7 @@
-/** One run with two clusters (docs/simulation.md#two-clusters). Like simulate(), it returns a report or throws. */
+/**
+ * One run with two clusters (docs/internals/simulation.md#two-clusters). Like simulate(), it returns a report or
+ * throws.
+ */
 import { effectsOn } from '../end/effects.ts';
 import type { Report, SimulationOptions } from '../simulation.ts';
 import { guarded } from '../world/guard.ts';

@@ -12,7 +12,7 @@ import type { SimProcess } from './process.ts';
 /** No public function runs all pending promise jobs. Node.js calls this one after every callback. */
 const drainPromises: () => void = (process as unknown as { _tickCallback(): void })._tickCallback.bind(process);
 
-/** The kinds of simulated events (docs/simulation.md). */
+/** The kinds of simulated events (docs/internals/simulation.md). */
 export type EventKind = 'timer' | 'message' | 'disk' | 'client' | 'world';
 
 const KIND_CODES: Readonly<Record<EventKind, number>> = { timer: 1, message: 2, disk: 3, client: 4, world: 5 };

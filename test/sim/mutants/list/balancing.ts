@@ -1,4 +1,4 @@
-/** Mistakes in moving replicas between nodes that stay (docs/raft.md, "Returning to a node"). */
+/** Mistakes in moving replicas between nodes that stay (docs/internals/raft.md, "Returning to a node"). */
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const HOST = 'src/node/host.ts';

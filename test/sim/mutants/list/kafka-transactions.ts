@@ -1,4 +1,4 @@
-/** Mistakes in Kafka's transactions, in the order of their rules (docs/feature-internals.md#kafkas-transactions). */
+/** Mistakes in Kafka's transactions, in the order of their rules (docs/internals/features.md#kafkas-transactions). */
 import type { Edit, Mutant, TestedMutant } from '../mutant.ts';
 
 const FEATURE = 'src/features/transactions';

@@ -1,6 +1,6 @@
 /**
- * Mistakes that no seed can show: they lie below what is simulated (docs/simulation.md), or another rule prevents the
- * harm. Each names the test that fails with it.
+ * Mistakes that no seed can show: they lie below what is simulated (docs/internals/simulation.md), or another rule
+ * prevents the harm. Each names the test that fails with it.
  */
 import type { TestedMutant } from '../mutant.ts';
 

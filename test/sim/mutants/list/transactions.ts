@@ -1,4 +1,4 @@
-/** Mistakes in transactions, in the order of the crash argument (docs/feature-internals.md#transactions). */
+/** Mistakes in transactions, in the order of the crash argument (docs/internals/features.md#transactions). */
 import type { Edit, Mutant, TestedMutant } from '../mutant.ts';
 
 const FEATURE = 'src/features/transactions';
