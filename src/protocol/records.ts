@@ -20,6 +20,7 @@ import type { Bytes } from './bytes.ts';
 import { LogError } from './errors.ts';
 import { NUMBER_MAX } from './limits.ts';
 import { BATCH_OVERHEAD_BYTES, type BatchHeader, checkAttributes, readBatchHeader } from './record-batch.ts';
+import { type Assignable, plainConstructor } from './young-objects.ts';
 
 export interface RecordHeader {
   readonly key: string;
@@ -55,9 +56,31 @@ export function nullnessOf(attributes: number, valueBytes: number): boolean | un
 const HEADER_BYTES_MIN = 2;
 const VARINT_BYTES_MAX = 10;
 const NO_HEADERS: readonly DecodedHeader[] = Object.freeze([]);
+/** Copied in place of an array literal (young-objects.ts). It is not frozen, because that makes the copy slow. */
+const EMPTY_LIST: readonly DecodedHeader[] = [];
 const EMPTY: Bytes = new Uint8Array(0);
 /** The decoder is lenient: one invalid header key of a foreign producer must not make a partition unreadable. */
 const TEXT = new TextDecoder('utf-8', { ignoreBOM: true });
+
+const PlainRecord = plainConstructor(function (
+  this: Assignable<DecodedRecord>,
+  offset: number,
+  timestampMs: number,
+  key: Bytes | undefined,
+  value: Bytes,
+  headers: readonly DecodedHeader[],
+) {
+  this.offset = offset;
+  this.timestampMs = timestampMs;
+  this.key = key;
+  this.value = value;
+  this.headers = headers;
+});
+
+const PlainHeader = plainConstructor(function (this: Assignable<DecodedHeader>, key: string, value: Bytes) {
+  this.key = key;
+  this.value = value;
+});
 
 /**
  * The records of one whole batch, in order: all, or at most `max` from `fromOffset` on. Later records are not read, and
@@ -120,7 +143,7 @@ export class RecordDecoder {
       const stored = cursor.optionalBytes();
       const headers = decodeHeaders(cursor, end);
       if (cursor.at !== end) throw new LogError('INVALID', `A record of ${length} bytes ends at the wrong one.`);
-      const record = { offset: header.baseOffset + offsetDelta, timestampMs, key, value: stored ?? EMPTY, headers };
+      const record = new PlainRecord(header.baseOffset + offsetDelta, timestampMs, key, stored ?? EMPTY, headers);
       const isNull = nullnessOf(attributes, stored?.length ?? -1);
       records.push(isNull === undefined ? record : { ...record, isNull });
       if (records.length === max) {
@@ -142,12 +165,13 @@ export function decodeHeaders(cursor: Cursor, end: number): readonly DecodedHead
   if (count < 0 || count * HEADER_BYTES_MIN > end - cursor.at) {
     throw new LogError('INVALID', `A record claims ${count} headers in ${end - cursor.at} bytes.`);
   }
-  const headers: DecodedHeader[] = [];
+  const headers = EMPTY_LIST.slice();
   for (let left = count; left > 0; left--) {
     const key = cursor.optionalBytes();
     if (key === undefined) throw new LogError('INVALID', 'A record header has no key.');
-    const [name, value] = [TEXT.decode(key), cursor.optionalBytes()];
-    headers.push(value === undefined ? { key: name, value: EMPTY, isNull: true } : { key: name, value });
+    const value = cursor.optionalBytes();
+    const header = new PlainHeader(TEXT.decode(key), value ?? EMPTY);
+    headers.push(value === undefined ? { ...header, isNull: true } : header);
   }
   return headers;
 }
@@ -157,6 +181,8 @@ export class Cursor {
   at: number;
   readonly #bytes: Uint8Array;
   readonly #end: number;
+  /** The buffer of the bytes, once a view needs it. Its getter is too slow to call for each record. */
+  #buffer: ArrayBuffer | undefined;
 
   constructor(bytes: Uint8Array, at: number, end: number) {
     this.#bytes = bytes;
@@ -222,7 +248,8 @@ export class Cursor {
     const bytes = this.#bytes;
     // This avoids subarray(): on a Buffer it returns a Buffer, whose slice() shares memory where a Uint8Array's copies.
     // What came from a socket or a file is never shared memory.
-    const view = new Uint8Array(bytes.buffer as ArrayBuffer, bytes.byteOffset + this.at, length);
+    this.#buffer ??= bytes.buffer as ArrayBuffer;
+    const view = new Uint8Array(this.#buffer, bytes.byteOffset + this.at, length);
     this.at += length;
     return view;
   }

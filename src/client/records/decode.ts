@@ -8,6 +8,7 @@ import {
   RecordDecoder,
   shown,
 } from '../../protocol/index.ts';
+import { type Assignable, plainConstructor } from '../../protocol/young-objects.ts';
 import type { ReceivedBatch } from '../connection/received-data.ts';
 import { type Decoder, encodesJson } from './codec.ts';
 import { type LogRecord, withAssumedMark } from './record.ts';
@@ -114,6 +115,25 @@ export async function inOrder<T>(values: readonly (T | Promise<T>)[]): Promise<r
   });
 }
 
+const PlainRecord = plainConstructor(function (
+  this: Assignable<LogRecord<unknown, unknown>>,
+  topic: string,
+  partition: number,
+  record: DecodedRecord,
+  appendTime: number | undefined,
+  key: unknown,
+  value: unknown,
+) {
+  this.topic = topic;
+  this.partition = partition;
+  this.offset = record.offset;
+  this.timestamp = record.timestampMs;
+  this.appendTime = appendTime;
+  this.key = key;
+  this.value = value;
+  this.headers = record.headers;
+});
+
 /**
  * Returns a promise if the codec needs time to convert the value.
  * @param isJob For a job, an empty value is not a tombstone, and is converted like any other.
@@ -140,7 +160,7 @@ export function decodeRecord<V, K>(
       marker === undefined
         ? codec.decodeValue(record.value, { topic, partition, offset, timestamp, headers })
         : undefined;
-    let whole = { topic, partition, offset, timestamp, appendTime, key, value, headers } as LogRecord<V, K>;
+    let whole = new PlainRecord(topic, partition, record, appendTime, key, value) as LogRecord<V, K>;
     if (isJob && record.isNull === true) whole = { ...whole, isNull: true };
     if (marker !== undefined) return { ...whole, marker };
     if (record.value.length === 0 && !isJob) {
