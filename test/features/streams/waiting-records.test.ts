@@ -5,6 +5,8 @@ import { Cells } from '../../../src/bullmq/cells.ts';
 import { utf8 } from '../../../src/client/index.ts';
 import { BucketCache } from '../../../src/features/later/bucket-cache.ts';
 import { DelayedRecords } from '../../../src/features/later/delayed-records.ts';
+import { LATER_TOPIC } from '../../../src/features/later/later-topic.ts';
+import { LaterLeader } from '../../../src/features/later/leader.ts';
 import { WaitingOfStreams } from '../../../src/features/streams/waiting.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
@@ -97,6 +99,34 @@ test('a batch for several streams refuses the deletion of one, before anything i
   expect(await waiting()).toHaveLength(2);
   await customers.appendBatch(keys.map((key) => ({ key, value: '', ...DELETION })));
   expect(await waiting()).toEqual([]);
+});
+
+test('concurrent deletions share one search of each partition of the delayed records', async () => {
+  const { client, customers, ann } = await setUp();
+  await ann.appendLater('timeout', HOUR);
+  const keys = Array.from({ length: 40 }, (_, at) => `guest-${at}`);
+  await customers.appendBatch(keys.map((key) => ({ key, value: 'visited' })));
+  await customers.stream(keys[0]!).delete();
+  const search = vi.spyOn(LaterLeader.prototype, 'findWaiting');
+  onTestFinished(() => search.mockRestore());
+  await Promise.all(keys.slice(1).map((key) => customers.stream(key).delete()));
+  expect(search).toHaveBeenCalledTimes(LATER_TOPIC.partitions);
+  expect(await Array.fromAsync(client.admin.listStreams('customers'), ({ stream }) => stream)).toEqual(['ann']);
+});
+
+test('each of several concurrent deletions has the outcome that it would have alone', async () => {
+  const { customers, waiting } = await setUp();
+  await customers.appendLater(
+    ['ann', 'bob'].map((key) => ({ key, value: 'both' })),
+    HOUR,
+  );
+  await customers.stream('cem').appendLater('timeout', HOUR);
+  await customers.stream('dan').append('registered');
+  const deletions = ['ann', 'bob', 'cem', 'dan', 'eve'].map((key) => customers.stream(key).delete());
+  const errors = await Promise.all(deletions.map((deletion) => deletion.catch((error: unknown) => error)));
+  const refusal = { code: 'INVALID', outcome: 'none' };
+  expect(errors).toMatchObject([refusal, refusal, undefined, undefined, { code: 'NOT_FOUND' }]);
+  expect(await waiting()).toEqual(['ann']);
 });
 
 test('the record of an outbox arrives before the deletion', async () => {

@@ -1,0 +1,59 @@
+/**
+ * Merges the searches for the waiting records of single streams that begin in one event-loop tick. A search asks every
+ * partition of `.later`, whose leader compares all keys and confirms its leadership: most of the work of a deletion.
+ *
+ * Invariant: a caller's result comes from a search that began after its call, and is what a search of its own would
+ * find. Whether a batch is shared with other streams depends on the set that is searched. So a merged search only shows
+ * that nothing is waiting, and a caller for whom it finds a record searches again alone.
+ */
+import type { Timers } from '../../base/env.ts';
+import { endOfTick } from '../../base/waits.ts';
+import type { Waiting } from '../../broker/waiting-records.ts';
+import type { CatalogTopic } from '../../machines/index.ts';
+import { STREAM_NAME_BYTES_MAX } from '../../protocol/index.ts';
+
+type Search = (topic: CatalogTopic, streams: readonly string[]) => Promise<readonly Waiting[]>;
+
+interface MergedSearch {
+  readonly streams: Set<string>;
+  readonly found: Promise<readonly Waiting[]>;
+}
+
+export class MergedSearches {
+  readonly #timers: Timers;
+  readonly #search: Search;
+  /** The searches that have not begun yet. */
+  readonly #open = new Map<CatalogTopic, MergedSearch>();
+
+  constructor(timers: Timers, search: Search) {
+    this.#timers = timers;
+    this.#search = search;
+  }
+
+  async find(topic: CatalogTopic, streams: readonly string[]): Promise<readonly Waiting[]> {
+    const [stream] = streams;
+    if (streams.length !== 1 || !isMergeable(stream!)) return await this.#search(topic, streams);
+    const merged = this.#open.getOrInsertComputed(topic, () => this.#plan(topic));
+    merged.streams.add(stream!);
+    const found = await merged.found;
+    if (merged.streams.size === 1) return found;
+    return found.some((waiting) => waiting.stream === stream) ? await this.#search(topic, streams) : [];
+  }
+
+  #plan(topic: CatalogTopic): MergedSearch {
+    const streams = new Set<string>();
+    const found = endOfTick(this.#timers).then(() => {
+      this.#open.delete(topic);
+      return this.#search(topic, [...streams]);
+    });
+    return { streams, found };
+  }
+}
+
+/**
+ * An invalid name must not affect other callers. Long names could make the request too large, and a malformed name has
+ * the same bytes as another name, whose records would be reported under the wrong one.
+ */
+function isMergeable(stream: string): boolean {
+  return stream.isWellFormed() && Buffer.byteLength(stream) <= STREAM_NAME_BYTES_MAX;
+}
