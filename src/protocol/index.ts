@@ -49,3 +49,4 @@ export * from './topic-id.ts';
 export * from './topics.ts';
 export * from './transactions.ts';
 export * from './values.ts';
+export { type Assignable, plainConstructor } from './young-objects.ts';

@@ -1,14 +1,15 @@
 /** Decodes checked batches to records of the application. */
 import {
+  type Assignable,
   type DecodedRecord,
   jobMarkIn,
   LogError,
   MARKER_HEADER,
   markerOf,
+  plainConstructor,
   RecordDecoder,
   shown,
 } from '../../protocol/index.ts';
-import { type Assignable, plainConstructor } from '../../protocol/young-objects.ts';
 import type { ReceivedBatch } from '../connection/received-data.ts';
 import { type Decoder, encodesJson } from './codec.ts';
 import { type LogRecord, withAssumedMark } from './record.ts';
