@@ -2,8 +2,8 @@
 
 import { formatDuration } from '../../src/base/format.ts';
 import { UsageError } from '../../src/base/usage-error.ts';
+import { type Loss, previewCompaction } from '../../src/client/admin/loss-preview.ts';
 import type { Client, CompactionChange, TopicInfo, TopicSpec } from '../../src/client/index.ts';
-import { type Loss, previewCompaction } from '../../src/client/loss-preview.ts';
 import { checkedFields } from '../../src/protocol/index.ts';
 import { ifSet, reportChanges, type Settings } from '../cli/changes.ts';
 import type { Flags, Invocation } from '../cli/command.ts';

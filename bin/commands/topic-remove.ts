@@ -1,6 +1,6 @@
 /** `logdrive topic rm`. Without --yes it shows what would be lost, and asks. With --yes it sends only the deletion. */
 import { UsageError } from '../../src/base/usage-error.ts';
-import { previewDeletion } from '../../src/client/deletion-preview.ts';
+import { previewDeletion } from '../../src/client/admin/deletion-preview.ts';
 import { type Client, LogError } from '../../src/client/index.ts';
 import { relatedTopicsOf } from '../../src/protocol/index.ts';
 import { CLIENT_FLAGS, type Command, type Invocation } from '../cli/command.ts';

@@ -5,7 +5,7 @@
  * The same holds for a request that another node forwards here. If this node cannot catch up, it still refuses the
  * request, but with a retriable error wherever a final one would end a producer, worker or subscription for good.
  */
-import { type CatalogContext, catchUp } from '../broker/catalog-sync.ts';
+import { type CatalogContext, catchUp } from '../broker/nodes/catalog-sync.ts';
 import { type ErrorCode, LogError } from '../protocol/index.ts';
 
 /** The refusals that end a producer, worker or subscription. */

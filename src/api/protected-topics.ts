@@ -2,8 +2,9 @@
  * Enforces the setting `topics.protected`. The node that receives a deletion checks it. The catalog never does, because
  * its replicas must agree even if their settings differ.
  */
-import { expectCurrentCatalog } from '../broker/catalog-sync.ts';
-import { parseCopyCondition } from '../broker/mirrored-topic.ts';
+
+import { parseCopyCondition } from '../broker/copies/mirrored-topic.ts';
+import { expectCurrentCatalog } from '../broker/nodes/catalog-sync.ts';
 import { isCovered, LogError } from '../protocol/index.ts';
 import { isBeingRestored } from '../protocol/restores.ts';
 import type { ApiContext } from './context.ts';

@@ -1,6 +1,6 @@
 /** Lets the runs of stored schedules pass the guard of their author, like the appends of a connected client. */
 import type { AppendRequest } from '../broker/api.ts';
-import { countForNode } from '../broker/cluster-appends.ts';
+import { countForNode } from '../broker/appends/cluster-appends.ts';
 import type { Author, Authors, RunResources } from '../features/stored-schedules/index.ts';
 import { LogError } from '../protocol/index.ts';
 import { Permissions } from './access/permissions.ts';

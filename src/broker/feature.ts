@@ -9,15 +9,15 @@ import type {
   TopicMachine,
 } from '../node/index.ts';
 import type { FieldsOf, OperationName, ResultOf } from '../protocol/index.ts';
-import type { Admission } from './admission.ts';
-import type { FeatureLevelParts } from './feature-level.ts';
-import type { Produce } from './produce.ts';
+import type { Admission } from './appends/admission.ts';
+import type { Produce } from './appends/produce.ts';
+import type { FeatureLevelParts } from './nodes/feature-level.ts';
+import type { RemovalClock } from './nodes/removal-clock.ts';
+import type { Shedding } from './nodes/shedding.ts';
 import type { Fetch } from './reads/fetch.ts';
-import type { RemovalClock } from './removal-clock.ts';
-import type { Shedding } from './shedding.ts';
-import type { CatalogHooks } from './topic-changes.ts';
-import type { TopicUsages } from './topic-usage.ts';
-import type { Topics } from './topics.ts';
+import type { CatalogHooks } from './topics/topic-changes.ts';
+import type { TopicUsages } from './topics/topic-usage.ts';
+import type { Topics } from './topics/topics.ts';
 
 /** The dependencies of every feature. A part that needs few of them takes `Pick<Context, ...>`. */
 export interface Context extends NodeContext {

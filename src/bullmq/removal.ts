@@ -1,7 +1,7 @@
 /** Removes jobs, and frees their ids. Only obliterate() removes the next run of a scheduler. */
 
 import { mapBounded, REQUESTS_AT_ONCE } from '../base/map-bounded.ts';
-import { lostRangesOf, offsetBefore, offsetsBetween } from '../client/record-counts.ts';
+import { lostRangesOf, offsetBefore, offsetsBetween } from '../client/records/record-counts.ts';
 import { CLAIMS, endClaim } from './claims.ts';
 import { ownedByScheduler } from './errors.ts';
 import { HOLD } from './hold.ts';

@@ -14,7 +14,7 @@
 
 import type { JobsOptions, RepeatableOptions } from 'bullmq';
 import { mapBounded } from '../base/map-bounded.ts';
-import { expectZoneName } from '../client/zone-names.ts';
+import { expectZoneName } from '../client/schedule/zone-names.ts';
 import { addJob, announceJob } from './adding.ts';
 import type { Cell } from './cells.ts';
 import { runExists, unsupported } from './errors.ts';

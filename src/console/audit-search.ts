@@ -5,7 +5,7 @@
  * range, so the cost of a poll does not grow with the log.
  */
 import { type Client, json, LogError, type TopicInfo } from '../client/browser.ts';
-import { offsetBefore, offsetsBetween } from '../client/record-counts.ts';
+import { offsetBefore, offsetsBetween } from '../client/records/record-counts.ts';
 
 const TOPIC = '.audit';
 /** The offsets that one step reads in each direction. */

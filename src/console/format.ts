@@ -2,7 +2,7 @@
 
 import { formatDuration, formatSize } from '../base/format.ts';
 import type { TopicInfo } from '../client/browser.ts';
-import { recordsIn as recordsInPartition } from '../client/record-counts.ts';
+import { recordsIn as recordsInPartition } from '../client/records/record-counts.ts';
 
 const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 

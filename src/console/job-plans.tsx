@@ -1,8 +1,8 @@
 /** Plans the retry or the drop of many jobs. A plan lists its jobs, and then changes only those. */
 
 import type { JSX } from 'preact';
+import { isTruncated, type JobSelection, selectJobs } from '../client/admin/job-selection.ts';
 import type { Admin, JobState } from '../client/browser.ts';
-import { isTruncated, type JobSelection, selectJobs } from '../client/job-selection.ts';
 import type { Plan } from './action.tsx';
 import { count, counted } from './format.ts';
 import { changed, type Outcome, unchanged } from './outcome.tsx';

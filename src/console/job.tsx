@@ -4,7 +4,7 @@ import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { formatDuration } from '../base/format.ts';
 import type { JobDetails } from '../client/browser.ts';
-import { OPTIONS_HEADER } from '../client/wire-constants.ts';
+import { OPTIONS_HEADER } from '../client/connection/wire-constants.ts';
 import { Excerpt } from './excerpt.tsx';
 import { count, counted, dateTime, size } from './format.ts';
 import { JobActions, type JobRef } from './job-actions.tsx';

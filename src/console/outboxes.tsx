@@ -3,7 +3,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { PreparedInfo } from '../client/browser.ts';
-import { DELIVERY_WAIT_MS_MAX, type Delivery } from '../client/wire-constants.ts';
+import { DELIVERY_WAIT_MS_MAX, type Delivery } from '../client/connection/wire-constants.ts';
 import { Action } from './action.tsx';
 import { count, counted } from './format.ts';
 import { changed, type Outcome, unchanged } from './outcome.tsx';

@@ -7,8 +7,8 @@
 
 import { Slots } from '../base/slots.ts';
 import { LogError, type StartAt, type Topic, type TopicInfo } from '../client/browser.ts';
-import { recordsOfPage } from '../client/page-records.ts';
-import { type LostRange, offsetsBetween } from '../client/record-counts.ts';
+import { recordsOfPage } from '../client/records/page-records.ts';
+import { type LostRange, offsetsBetween } from '../client/records/record-counts.ts';
 import {
   appendTimeOf,
   copyOf,

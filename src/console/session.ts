@@ -9,7 +9,7 @@
 import { signal } from '@preact/signals';
 import { pageOriginOf } from '../base/url.ts';
 import { type CallerInfo, type Client, connect, LogError } from '../client/browser.ts';
-import { LOOPBACK_HOST } from '../client/wire-constants.ts';
+import { LOOPBACK_HOST } from '../client/connection/wire-constants.ts';
 
 /** The props that every screen receives. */
 export interface Session {

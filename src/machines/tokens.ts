@@ -1,7 +1,7 @@
 /**
  * The fencing tokens of a state machine. A token is the index of the entry that grants it, plus a shift. The shift is 0
  * until a command carries a *floor*: the tokens then continue at that floor. Leaders add the floor to their commands
- * after a restore, a promotion or an accepted loss (broker/token-floor.ts).
+ * after a restore, a promotion or an accepted loss (broker/copies/token-floor.ts).
  *
  * Invariant: a later entry has a higher token, which is at least every floor that was applied before.
  */

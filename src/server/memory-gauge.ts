@@ -11,7 +11,7 @@ import { getHeapStatistics } from 'node:v8';
 const UNREPORTED_BYTES_MAX = 96 * 1024 * 1024;
 /** The same limit as a fraction of a small container. */
 const UNREPORTED_SHARE_MAX = 0.4;
-/** Above this fraction of a container, the node sheds load (broker/shedding.ts). */
+/** Above this fraction of a container, the node sheds load (broker/nodes/shedding.ts). */
 const USABLE_SHARE = 0.8;
 
 export function memoryGauge(): () => number {

@@ -1,7 +1,7 @@
 /** Kafka's settings of tiered storage. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { declarationsOf } from '../../src/client/kafka-declarations.ts';
+import { declarationsOf } from '../../src/client/admin/kafka-declarations.ts';
 import { CODES } from '../../src/server/kafka/wire/errors.ts';
 import { startNode } from '../server/kafka/support/connect.ts';
 import { type Texts, TopicAdmin } from '../server/kafka/support/topic-admin.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Admission } from '../../src/broker/admission.ts';
+import { Admission } from '../../src/broker/appends/admission.ts';
 import { CONNECTION_INFLIGHT_BYTES_MAX, LogError, NODE_INFLIGHT_BYTES_MAX } from '../../src/protocol/index.ts';
 
 function refused(act: () => void): LogError {

@@ -1,7 +1,7 @@
 /** Concurrent calls of one sender reach a partition in call order, although jobs are checked first. */
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
-import { AppendTurns, type Turn } from '../../src/broker/append-turns.ts';
+import { AppendTurns, type Turn } from '../../src/broker/appends/append-turns.ts';
 import { utf8 } from '../../src/client/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import { HandTimers } from '../server/support/world.ts';

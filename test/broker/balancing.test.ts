@@ -1,7 +1,7 @@
 /** Balancing, emptying, single moves and fewer replicas: whole brokers in simulated time. */
 // @module-tag slow
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Topics } from '../../src/broker/topics.ts';
+import { Topics } from '../../src/broker/topics/topics.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { killAll } from './support/endings.ts';
 import { Growing, MIB } from './support/growth.ts';

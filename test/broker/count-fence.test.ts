@@ -1,9 +1,9 @@
 /** The fence in a partition's log decides, even if no leader's catalog shows the added partitions. */
 // @module-tag slow
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { isClusterProducer } from '../../src/broker/cluster-producers.ts';
-import { Produce } from '../../src/broker/produce.ts';
-import { Topics } from '../../src/broker/topics.ts';
+import { isClusterProducer } from '../../src/broker/appends/cluster-producers.ts';
+import { Produce } from '../../src/broker/appends/produce.ts';
+import { Topics } from '../../src/broker/topics/topics.ts';
 import { utf8 } from '../../src/client/index.ts';
 import { Partition } from '../../src/partition/index.ts';
 import { countFenceOf } from '../../src/partition/state/count-fence.ts';

@@ -1,8 +1,8 @@
 /** A demoted topic no longer changes, and each of its delayed records is either delivered or pending. */
 // @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
-import { PROBE_SEQUENCE } from '../../src/broker/delivery.ts';
-import { Produce } from '../../src/broker/produce.ts';
+import { PROBE_SEQUENCE } from '../../src/broker/appends/delivery.ts';
+import { Produce } from '../../src/broker/appends/produce.ts';
 import { LaterLeader } from '../../src/features/later/leader.ts';
 import { OutboxLeader } from '../../src/features/later/outbox/leader.ts';
 import { type LaterList, LogError } from '../../src/protocol/index.ts';

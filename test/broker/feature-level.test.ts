@@ -2,7 +2,7 @@
  * The feature level of new clusters, and the rules for a rise. test/releases/floor.test.ts has the rise of old data.
  */
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { availableUpgrade, mustRaise } from '../../src/broker/feature-level.ts';
+import { availableUpgrade, mustRaise } from '../../src/broker/nodes/feature-level.ts';
 import { Catalog } from '../../src/machines/index.ts';
 import { LEVEL_MIN } from '../../src/protocol/feature-level.ts';
 import { FEATURE_LEVEL } from '../../src/protocol/index.ts';

@@ -1,8 +1,8 @@
 /** Appends that are forwarded to a leader: which are retried, and which result the client gets. */
 import { describe, expect, test } from 'vitest';
-import { Admission } from '../../src/broker/admission.ts';
 import type { Caller } from '../../src/broker/api.ts';
-import { Produce, type ProduceParts } from '../../src/broker/produce.ts';
+import { Admission } from '../../src/broker/appends/admission.ts';
+import { Produce, type ProduceParts } from '../../src/broker/appends/produce.ts';
 import { type AnswerOf, decodeHead, encodeCall } from '../../src/cluster/index.ts';
 import type { AppendOutcome } from '../../src/partition/index.ts';
 import { crc32cPortable, FEATURE_LEVEL, LogError, verifyBatch } from '../../src/protocol/index.ts';

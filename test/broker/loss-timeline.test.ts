@@ -1,7 +1,7 @@
 /** An accepted loss starts a timeline before its log opens. */
 // @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
-import { Topics } from '../../src/broker/topics.ts';
+import { Topics } from '../../src/broker/topics/topics.ts';
 import { followsLoss, LOSS_TIMELINES_MAX, LogError, NEVER, seenIn, TIMELINES_MAX } from '../../src/protocol/index.ts';
 import { acceptEnd } from '../../storage/index.ts';
 import { withoutCatalogReports } from './support/catalog-reports.ts';

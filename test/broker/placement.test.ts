@@ -1,7 +1,7 @@
 /** Where new replicas go while nodes are down, and what becomes of the temporary drains of old logs. */
 
 import { afterEach, describe, expect, test } from 'vitest';
-import { Placement } from '../../src/broker/placement.ts';
+import { Placement } from '../../src/broker/topics/placement.ts';
 import { Catalog, type CatalogCommand } from '../../src/machines/catalog/catalog.ts';
 import { LEVEL_MIN } from '../../src/protocol/feature-level.ts';
 import { encodeMachine } from '../machines/support/machine-bytes.ts';

@@ -1,9 +1,9 @@
 /** The append operation in isolation: what it passes to the partition, when, and who owns the bytes. */
 import { expect, test } from 'vitest';
 import type { TimerHandle } from '../../src/base/env.ts';
-import { Admission } from '../../src/broker/admission.ts';
 import type { AppendRequest, Caller } from '../../src/broker/api.ts';
-import { Produce, type ProduceParts } from '../../src/broker/produce.ts';
+import { Admission } from '../../src/broker/appends/admission.ts';
+import { Produce, type ProduceParts } from '../../src/broker/appends/produce.ts';
 import type { AppendOutcome } from '../../src/partition/index.ts';
 import { FEATURE_LEVEL, LogError } from '../../src/protocol/index.ts';
 import { batchOf } from './support/sim-cluster.ts';

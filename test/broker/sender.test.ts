@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Sender, type SenderContext, type Source } from '../../src/broker/delivery.ts';
+import { Sender, type SenderContext, type Source } from '../../src/broker/appends/delivery.ts';
 import { type LogLine, SimTime, simEnv } from './support/sim-env.ts';
 
 test('a broken invariant in the source stalls its sender and is logged', async () => {

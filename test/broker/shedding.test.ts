@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Env } from '../../src/base/env.ts';
 import type { Metrics } from '../../src/base/metrics.ts';
-import { Shedding, type ShedWork } from '../../src/broker/shedding.ts';
+import { Shedding, type ShedWork } from '../../src/broker/nodes/shedding.ts';
 
 const ORDER: readonly ShedWork[] = [
   'reads from disk',

@@ -1,7 +1,7 @@
 // @module-tag slow
 /** A node is removed after an operation has chosen its replica count, and before the catalog applies that count. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { Topics } from '../../src/broker/topics.ts';
+import { Topics } from '../../src/broker/topics/topics.ts';
 import type { CatalogCommand } from '../../src/machines/index.ts';
 import { SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { failure, started, THREE } from './support/clients.ts';

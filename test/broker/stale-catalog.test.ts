@@ -2,8 +2,8 @@
 // @module-tag slow
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { BrokerApi } from '../../src/api/index.ts';
-import { LeaderRequests } from '../../src/broker/leader-requests.ts';
-import { Produce } from '../../src/broker/produce.ts';
+import { Produce } from '../../src/broker/appends/produce.ts';
+import { LeaderRequests } from '../../src/broker/leaders/leader-requests.ts';
 import { CATALOG_GROUP } from '../../src/machines/index.ts';
 import { Host, LeadershipTransfer } from '../../src/node/index.ts';
 import { KEY_CHECK_MS } from '../../src/partition/index.ts';

@@ -7,7 +7,7 @@ import { Fetch } from '../../src/broker/reads/fetch.ts';
 import { LocalReader } from '../../src/broker/reads/readers.ts';
 import { ReplicaReads } from '../../src/broker/reads/replica-reads.ts';
 import { type Follower, TailDelivery } from '../../src/broker/reads/tail-delivery.ts';
-import { TopicUsages } from '../../src/broker/topic-usage.ts';
+import { TopicUsages } from '../../src/broker/topics/topic-usage.ts';
 import { type Client, utf8 } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { eventually } from '../support/eventually.ts';

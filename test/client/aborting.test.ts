@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { connectWith, createClient } from '../../src/client/client.ts';
 import { utf8 } from '../../src/client/records/codec.ts';
-import type { Topic } from '../../src/client/topic.ts';
+import type { Topic } from '../../src/client/topic/topic.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 import { batches, subscribe, values } from './support/reading.ts';
 import { fill, outcomeOf, type Scene, scene } from './support/setup.ts';

@@ -2,8 +2,8 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
-import { GrowthTails } from '../../src/broker/growth-tails.ts';
-import { Topics } from '../../src/broker/topics.ts';
+import { GrowthTails } from '../../src/broker/topics/growth-tails.ts';
+import { Topics } from '../../src/broker/topics/topics.ts';
 import { Requests } from '../../src/client/connection/requests.ts';
 import { LogError, type Subscription } from '../../src/client/index.ts';
 import { eventually } from '../support/eventually.ts';

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test, vi } from 'vitest';
-import { PartitionCounts } from '../../src/broker/partition-counts.ts';
+import { PartitionCounts } from '../../src/broker/topics/partition-counts.ts';
 import { Projection, startTopic } from './support/grown-topic.ts';
 
 describe.each([{ from: 'earliest' }, { from: 'earliest', group: 'balances' }] as const)(

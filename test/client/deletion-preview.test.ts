@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { previewDeletion } from '../../src/client/deletion-preview.ts';
+import { previewDeletion } from '../../src/client/admin/deletion-preview.ts';
 import { LogError } from '../../src/client/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
 

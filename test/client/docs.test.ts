@@ -9,7 +9,7 @@ import {
   SUBSCRIBE_DEFAULTS,
 } from '../../src/client/consumer/subscription.ts';
 import { PRODUCER_DEFAULTS } from '../../src/client/producer/producer-options.ts';
-import { READ_DEFAULTS } from '../../src/client/topic.ts';
+import { READ_DEFAULTS } from '../../src/client/topic/topic.ts';
 import { textIn } from '../support/pages.ts';
 
 const ROOT = new URL('../../', import.meta.url);
@@ -43,7 +43,7 @@ describe.each([
   { name: 'GroupSubscribeOptions', file: 'consumer/subscription.ts', defaults: GROUP_SUBSCRIBE_DEFAULTS },
   { name: 'BatchOptions', file: 'consumer/subscription.ts', defaults: BATCH_DEFAULTS },
   { name: 'RunOptions', file: 'consumer/subscription.ts', defaults: RUN_DEFAULTS },
-  { name: 'ReadOptions', file: 'topic.ts', defaults: READ_DEFAULTS },
+  { name: 'ReadOptions', file: 'topic/topic.ts', defaults: READ_DEFAULTS },
 ])('the table of $name', ({ name, file, defaults }) => {
   test('lists the options of the code, in the same order', () => {
     expect(declared(file, name)).not.toEqual([]);

@@ -6,7 +6,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Producer } from '../../src/client/producer/producer.ts';
 import { utf8 } from '../../src/client/records/codec.ts';
-import type { Topic } from '../../src/client/topic.ts';
+import type { Topic } from '../../src/client/topic/topic.ts';
 import { fill, outcomeOf, type Scene, scene } from './support/setup.ts';
 
 type Call = (topic: Topic<string, string>, it: Scene) => Promise<unknown>;

@@ -1,7 +1,7 @@
 /** Failures of jobs, as applications and developers see them. */
 import { expect, test } from 'vitest';
+import { Failures } from '../../src/client/callbacks/failures.ts';
 import { EventHub } from '../../src/client/connection/events.ts';
-import { Failures } from '../../src/client/failures.ts';
 import { type ClientEvent, Reject, utf8 } from '../../src/client/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { connect, shareBroker } from './support/shared-broker.ts';

@@ -1,9 +1,9 @@
 /** The counts that the console and the command line show before records or jobs are given up. */
 import { expect, test } from 'vitest';
 import { parseLossless } from '../../src/base/json-text.ts';
+import { selectJobs } from '../../src/client/admin/job-selection.ts';
+import { previewCompaction, previewRetention } from '../../src/client/admin/loss-preview.ts';
 import { Reject, utf8 } from '../../src/client/index.ts';
-import { selectJobs } from '../../src/client/job-selection.ts';
-import { previewCompaction, previewRetention } from '../../src/client/loss-preview.ts';
 import { testBroker } from '../../src/testing/index.ts';
 
 test('a lower retention counts the records beyond it, and the keys that lose their last value', async () => {

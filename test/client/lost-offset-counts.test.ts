@@ -2,7 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { previewDeletion } from '../../src/client/deletion-preview.ts';
+import { previewDeletion } from '../../src/client/admin/deletion-preview.ts';
 import { connect, json } from '../../src/client/index.ts';
 import { recordsIn } from '../../src/console/format.ts';
 import { Site } from '../contract/records/site.ts';

@@ -1,6 +1,6 @@
 /** Many reads at once: a node refuses more than 16 of a connection, so the client sends the others later. */
 import { expect, test } from 'vitest';
-import type { ReadOptions } from '../../src/client/topic.ts';
+import type { ReadOptions } from '../../src/client/topic/topic.ts';
 import { type Frame, failureOf, LogError } from '../../src/protocol/index.ts';
 import type { FakeSession } from './support/fake-node.ts';
 import { fill, outcomeOf, type Scene, scene } from './support/setup.ts';

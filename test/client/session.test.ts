@@ -1,6 +1,6 @@
 /** Until when something is surely this client's. */
 import { expect, test, vi } from 'vitest';
-import { Session } from '../../src/client/session.ts';
+import { Session } from '../../src/client/leases/session.ts';
 import { World } from './support/world.ts';
 
 test('it counts from the last request that was answered in time, in whatever order the answers come', async () => {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Timers } from '../../src/base/env.ts';
-import { warnIfSlow } from '../../src/client/slow-callback.ts';
+import { warnIfSlow } from '../../src/client/callbacks/slow-callback.ts';
 import { SimTime } from '../../src/testing/sim-time.ts';
 
 test('only a callback that is pending for a minute causes a warning, and only one', async () => {

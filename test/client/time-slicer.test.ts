@@ -1,6 +1,6 @@
 /** How loops of an application share the event loop with everything else. */
 import { expect, test } from 'vitest';
-import { TimeSlicer } from '../../src/client/time-slicer.ts';
+import { TimeSlicer } from '../../src/client/waiting/time-slicer.ts';
 import { SimTime } from '../../src/testing/sim-time.ts';
 
 const TICK_MS = 1;

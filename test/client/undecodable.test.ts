@@ -11,8 +11,8 @@ import {
   type Subscription,
   utf8,
 } from '../../src/client/index.ts';
-import { TimeSlicer } from '../../src/client/time-slicer.ts';
-import { ClientTopic } from '../../src/client/topic.ts';
+import { ClientTopic } from '../../src/client/topic/topic.ts';
+import { TimeSlicer } from '../../src/client/waiting/time-slicer.ts';
 import { crc32cPortable, encodeRecordBatch } from '../../src/protocol/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { connect, shareBroker } from './support/shared-broker.ts';

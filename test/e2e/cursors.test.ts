@@ -1,7 +1,7 @@
 /** A position names its log: no way to resume continues silently in another one (P4). */
 // @module-tag slow
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Topics } from '../../src/broker/topics.ts';
+import { Topics } from '../../src/broker/topics/topics.ts';
 import { utf8 } from '../../src/client/index.ts';
 import { Scene } from '../tools/backup/support/scene.ts';
 import { copy, Region } from '../tools/mirror/support.ts';

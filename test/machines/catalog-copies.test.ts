@@ -1,7 +1,7 @@
 /** The history of a topic in the catalog, and the job ids that come from it. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { findJob, jobIdAt } from '../../src/features/queues/job-ids.ts';
+import { findJob, jobIdAt } from '../../src/features/queues/jobs/job-ids.ts';
 import { Catalog, type CatalogCommand, type CatalogTopic } from '../../src/machines/index.ts';
 import { forkOf, historyOf, TIMELINES_MAX, type Timeline } from '../../src/protocol/index.ts';
 import { encodeMachine, restoreMachine } from './support/machine-bytes.ts';

@@ -1,7 +1,7 @@
 /** The timeline of an accepted loss, and the ids that depend on it. */
 import { expect, test } from 'vitest';
 import { timelineOf } from '../../src/features/later/ids.ts';
-import { answeredIdsAt, findJob, jobIdAt } from '../../src/features/queues/job-ids.ts';
+import { answeredIdsAt, findJob, jobIdAt } from '../../src/features/queues/jobs/job-ids.ts';
 import { Catalog, type CatalogCommand, type CatalogTopic } from '../../src/machines/index.ts';
 import { LOSS_NUMBER_MIN, TIMELINES_MAX } from '../../src/protocol/index.ts';
 import { lineageOf } from '../../src/protocol/lineage.ts';

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/byte-fields.ts';
-import { clusterProducerId, isClusterProducer, isSlotProducer } from '../../src/broker/cluster-producers.ts';
+import { clusterProducerId, isClusterProducer, isSlotProducer } from '../../src/broker/appends/cluster-producers.ts';
 import { countFenceOf, nextFenceIn } from '../../src/partition/state/count-fence.ts';
 import { PRODUCER_EXPIRY_MS, ProducerTable } from '../../src/partition/state/producer-table.ts';
 import { slotProducer } from '../../src/partition/state/slot-producers.ts';

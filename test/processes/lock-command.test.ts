@@ -3,7 +3,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { RunningTime, TICK_MS } from '../../src/broker/running-time.ts';
+import { RunningTime, TICK_MS } from '../../src/broker/nodes/running-time.ts';
 import { nodePlatform } from '../../src/client/index.ts';
 import { IS_LONG } from '../support/amount.ts';
 import { logdriveOk } from '../support/command.ts';

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { TopicUsages } from '../../src/broker/topic-usage.ts';
+import { TopicUsages } from '../../src/broker/topics/topic-usage.ts';
 import { createBroker, utf8 } from '../../src/index.ts';
 import { Reads } from '../../src/partition/reads.ts';
 

@@ -2,8 +2,8 @@
 // @module-tag slow
 import zlib from 'node:zlib';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Admission } from '../../src/broker/admission.ts';
-import { Shedding } from '../../src/broker/shedding.ts';
+import { Admission } from '../../src/broker/appends/admission.ts';
+import { Shedding } from '../../src/broker/nodes/shedding.ts';
 import { nodeCompression } from '../../src/client/connection/compression-node.ts';
 import { type Client, connect } from '../../src/client/index.ts';
 import { codecIn, withRecords } from '../../src/protocol/batch-codec.ts';

@@ -3,8 +3,8 @@
 import { escapeControls } from '../../../src/base/control-characters.ts';
 import { countOf } from '../../../src/base/format.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
+import { type SelectionOptions, selectJobs } from '../../../src/client/admin/job-selection.ts';
 import type { Client, JobFilter } from '../../../src/client/index.ts';
-import { type SelectionOptions, selectJobs } from '../../../src/client/job-selection.ts';
 import { JOB_LISTS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { Invocation } from '../../cli/command.ts';
 import { askForName } from '../topic-remove.ts';

@@ -1,6 +1,6 @@
 /** The record and the dead letter of a job keep its options, so a copy in the job's topic would claim its name. */
-import { mayHaveOptions } from '../../broker/job-appends.ts';
-import { expectNoCopiedName } from '../../broker/job-record.ts';
+import { mayHaveOptions } from '../../broker/appends/job-appends.ts';
+import { expectNoCopiedName } from '../../broker/appends/job-record.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import { type AnyBatch, HollowBatch } from '../../protocol/hollow-batch.ts';
 import { recordsOfJobs } from '../../protocol/index.ts';

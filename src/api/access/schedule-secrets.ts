@@ -3,7 +3,7 @@
  * through `monitor`. Both are for those who may run the schedule.
  */
 import type { ReadResult } from '../../broker/api.ts';
-import { recordsOf } from '../../broker/stored-records.ts';
+import { recordsOf } from '../../broker/reads/stored-records.ts';
 import { crc32c } from '../../partition/index.ts';
 import { correctBatchHeader, isCovered, type Rights, readBatchHeader } from '../../protocol/index.ts';
 import { isSharedId } from '../../protocol/schedule/index.ts';

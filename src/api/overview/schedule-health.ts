@@ -8,7 +8,7 @@ import { captureError, shortReason, summarizeError } from '../../base/error-info
 import { sleep } from '../../base/sleep.ts';
 import type { Caller } from '../../broker/api.ts';
 import type { Context } from '../../broker/feature.ts';
-import { recordsOf } from '../../broker/stored-records.ts';
+import { recordsOf } from '../../broker/reads/stored-records.ts';
 import type { StoredSchedules } from '../../features/stored-schedules/index.ts';
 import type { Streams } from '../../features/streams/index.ts';
 import { SCHEDULES_TOPIC, STREAMS_PER_PAGE_MAX } from '../../protocol/index.ts';

@@ -1,7 +1,7 @@
 /** Describes a plan, and the moves that are under way, for operators. */
 import type { Catalog, CatalogPartition, Plan } from '../../machines/index.ts';
 import type { BalancePlan, BalanceStatus, MovingReplica, NodeBalance } from '../../protocol/index.ts';
-import { dueRaises } from '../replica-counts.ts';
+import { dueRaises } from '../topics/replica-counts.ts';
 import { bytesOf } from './balancer.ts';
 import type { Inventory, LogReport } from './inventory.ts';
 import { hasWork } from './survey.ts';

@@ -13,7 +13,7 @@ import {
   replicasAfterMove,
   replicasWanted,
 } from '../../machines/index.ts';
-import { topicsWithExtraReplicas } from '../replica-counts.ts';
+import { topicsWithExtraReplicas } from '../topics/replica-counts.ts';
 import type { Inventory } from './inventory.ts';
 
 export interface Survey extends Plan {

@@ -20,11 +20,11 @@ import {
 } from '../../protocol/index.ts';
 import { expectOnePartition } from '../../protocol/read-defaults.ts';
 import type { Caller, Reader, ReadRequest, ReadResult, SubscribeRequest, TailRequest, TailResult } from '../api.ts';
-import { expectNoLostOffsets } from '../lost-positions.ts';
 import { CatchUpReader, type CatchUpReaders, REMOTE_POLLS_MAX } from './catch-up-reader.ts';
 import { Forwarding } from './forwarding.ts';
 import { KafkaReads } from './kafka-reads.ts';
 import { LeaderTails, type Reached } from './leader-tails.ts';
+import { expectNoLostOffsets } from './lost-positions.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 import { expectOrigin, LocalReader, type ReadSource, RemoteReader } from './readers.ts';
 import { ReplicaReads, type ReplicaReadsParts } from './replica-reads.ts';

@@ -2,7 +2,7 @@
 import { overloaded, type Route, type Routes } from '../../node/index.ts';
 import { ArchiveAway, type OffsetOutcome, type Unreadable } from '../../partition/index.ts';
 import { LogError } from '../../protocol/index.ts';
-import { notIndexed, withoutStreams } from '../append-errors.ts';
+import { notIndexed, withoutStreams } from '../appends/append-errors.ts';
 
 export function outOfRange(route: Route, offset: number, earliest: number, tail: number): LogError {
   const details = { topic: route.topic.name, partition: route.partition.partition, offset, earliest, tail };

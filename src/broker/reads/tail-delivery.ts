@@ -12,7 +12,7 @@ import { Fifo } from '../../base/fifo.ts';
 import { endOfTick } from '../../base/waits.ts';
 import type { FeedWaiter, Replica } from '../../partition/index.ts';
 import type { ReadResult } from '../api.ts';
-import type { TopicUsages } from '../topic-usage.ts';
+import type { TopicUsages } from '../topics/topic-usage.ts';
 
 /** The largest shared read. For more bytes, the cost of a read of its own hardly matters to a reader. */
 export const SHARED_BYTES_MAX: number = 64 * 1024;

@@ -2,7 +2,7 @@
  * Collects the promises that the callbacks of forEach() return, for an array and for the arrays that its methods derive
  * from it. They all remain plain arrays: the added methods are not enumerable, so cloning and comparing ignore them.
  */
-import { finishedWork } from '../returned-work.ts';
+import { finishedWork } from '../callbacks/returned-work.ts';
 
 /** The methods that return a new array. Older runtimes lack some of them. */
 const DERIVING_METHODS = 'concat filter flat flatMap map slice splice toReversed toSorted toSpliced with'

@@ -1,6 +1,6 @@
 /**
  * Holds back the first record of an added partition until the records that preceded it are handled, so that the keys
- * that have moved keep their order. broker/growth-tails.ts stores the offsets to pass.
+ * that have moved keep their order. broker/topics/growth-tails.ts stores the offsets to pass.
  *
  * Invariant: a reader waits only for partitions with lower numbers, so no cycle can form. It waits at most once after
  * each start or seek, and time alone ends no wait. A reader that resumes within its partition does not wait for other

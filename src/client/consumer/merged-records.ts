@@ -8,14 +8,14 @@
 
 import { type CursorParts, FIELD_CHECKS, formatCursor, LogError, shown, type TopicInfo } from '../../protocol/index.ts';
 import { offsetsBetween } from '../../protocol/lost-offsets.ts';
-import { Changes } from '../changes.ts';
 import { closedError } from '../connection/operation.ts';
 import { checkOptions } from '../connection/options.ts';
 import { checkedCount } from '../connection/start-at.ts';
 import type { Decoder } from '../records/codec.ts';
 import type { RecordBatch } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
-import type { TimeSlicer } from '../time-slicer.ts';
+import { Changes } from '../waiting/changes.ts';
+import type { TimeSlicer } from '../waiting/time-slicer.ts';
 import { batchIterator } from './batch-iterator.ts';
 import { Batcher, batchSizeOf } from './batcher.ts';
 import { CatchUp } from './catch-up.ts';

@@ -1,7 +1,7 @@
 /** What the iterators of a subscription need from it. */
 import { LogError } from '../../protocol/index.ts';
 import type { Platform } from '../connection/platform.ts';
-import type { TimeSlicer } from '../time-slicer.ts';
+import type { TimeSlicer } from '../waiting/time-slicer.ts';
 import type { PartitionReader } from './partition-reader.ts';
 import type { PassOver } from './undecodable.ts';
 

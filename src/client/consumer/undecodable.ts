@@ -16,10 +16,10 @@ import {
   shown,
   topicNameProblem,
 } from '../../protocol/index.ts';
+import type { Failures } from '../callbacks/failures.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { checkOptions } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
-import type { Failures } from '../failures.ts';
 import { utf8 } from '../records/codec.ts';
 import type { UndecodableRecord } from '../records/decode.ts';
 import type { NewRecord } from '../records/record.ts';

@@ -4,9 +4,9 @@
  */
 import { baseOffsetOf } from '../../protocol/copied-batch.ts';
 import { type AckMessage, LogError, PRODUCER_WINDOW_BATCHES } from '../../protocol/index.ts';
-import { Changes } from '../changes.ts';
 import { closedError } from '../connection/operation.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
+import { Changes } from '../waiting/changes.ts';
 import { PartitionSender, type SenderIdentity } from './partition-sender.ts';
 import type { OpenProducer, ProducerHost } from './topic-producer.ts';
 

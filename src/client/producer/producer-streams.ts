@@ -2,7 +2,7 @@
 
 import type { AckMessage, LogError } from '../../protocol/index.ts';
 import type { Ack, NewRecord } from '../records/record.ts';
-import type { TimeSlicer } from '../time-slicer.ts';
+import type { TimeSlicer } from '../waiting/time-slicer.ts';
 import { ackOf } from './open-batch.ts';
 
 /** The methods of the producer that the sink uses. */

@@ -24,6 +24,7 @@ import {
   shown,
   type TopicInfo,
 } from '../../protocol/index.ts';
+import { HANDLED_TIMEOUT_MS_MAX, whenHandled } from '../admin/when-handled.ts';
 import { Backoff } from '../connection/backoff.ts';
 import { closedError } from '../connection/operation.ts';
 import { checkOptions, integer } from '../connection/options.ts';
@@ -34,11 +35,10 @@ import type { OwnedPartition } from '../consumer/owned-partition.ts';
 import type { ReaderStart } from '../consumer/partition-reader.ts';
 import type { RunningBatch } from '../consumer/subscription.ts';
 import type { SubscriptionHost } from '../consumer/topic-subscription.ts';
-import type { DrainOptions } from '../ending.ts';
 import { asError } from '../queue/failure.ts';
 import type { Decoder } from '../records/codec.ts';
 import { isDeletion } from '../records/decode.ts';
-import { HANDLED_TIMEOUT_MS_MAX, whenHandled } from '../when-handled.ts';
+import type { DrainOptions } from '../waiting/ending.ts';
 import { CursorTable, type StoredCursors } from './cursor-table.ts';
 import { type ProjectionDatabase, withTimeLimit } from './databases.ts';
 import {

@@ -3,7 +3,7 @@
  * partition 0 commits with the application's setup. Only the application deletes rows, together with its tables.
  */
 import { LogError } from '../../protocol/index.ts';
-import { finishedWork } from '../returned-work.ts';
+import { finishedWork } from '../callbacks/returned-work.ts';
 import type { ProjectionDatabase } from './databases.ts';
 
 /** The cursors by partition. A cursor is empty until the projection has found the partition's start. */

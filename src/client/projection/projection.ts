@@ -1,8 +1,8 @@
 /** The interface of a projection, implemented by client-projection.ts. */
 import type { OptionNames } from '../connection/options.ts';
 import type { GroupSubscribeOptions, RunOptions } from '../consumer/subscription.ts';
-import type { DrainOptions } from '../ending.ts';
 import type { LogRecord } from '../records/record.ts';
+import type { DrainOptions } from '../waiting/ending.ts';
 import type { ProjectionDatabase } from './databases.ts';
 
 /** The options of `project()`. A batch exceeds `maxRecords` rather than divide records that were appended together. */

@@ -11,7 +11,7 @@ import type { TimerHandle } from '../../base/env.ts';
 import { type FieldsOf, LogError } from '../../protocol/index.ts';
 import type { Platform } from '../connection/platform.ts';
 import type { Requests } from '../connection/requests.ts';
-import type { Ending } from '../ending.ts';
+import type { Ending } from '../waiting/ending.ts';
 
 interface QueueName {
   readonly topic: string;

@@ -15,17 +15,17 @@ import {
   timelinesIn,
   WORKER_JOBS_MAX,
 } from '../../protocol/index.ts';
-import { Changes } from '../changes.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { closedError } from '../connection/operation.ts';
 import { checkOptions, integer, number } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { OpenSubscription } from '../consumer/topic-subscription.ts';
-import type { Ending } from '../ending.ts';
 import { decodeRecord } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
 import { isPromise } from '../records/schema.ts';
 import type { StreamHost } from '../stream/stream.ts';
+import { Changes } from '../waiting/changes.ts';
+import type { Ending } from '../waiting/ending.ts';
 import { HeldJob } from './client-job.ts';
 import {
   checkedFlag,

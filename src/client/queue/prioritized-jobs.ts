@@ -7,9 +7,9 @@
  * of those would seem empty.
  */
 import type { LogError } from '../../protocol/index.ts';
-import { Changes } from '../changes.ts';
-import type { Ending } from '../ending.ts';
 import type { StreamHost } from '../stream/stream.ts';
+import { Changes } from '../waiting/changes.ts';
+import type { Ending } from '../waiting/ending.ts';
 import type { ClientJob } from './client-job.ts';
 import { type QueueRef, TakenJobs, type Taker } from './taken-jobs.ts';
 

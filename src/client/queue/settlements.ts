@@ -7,8 +7,8 @@ import {
   REASON_CHARS_MAX,
   WORKER_JOBS_MAX,
 } from '../../protocol/index.ts';
+import { errorJsonOf } from '../callbacks/failures.ts';
 import type { Platform } from '../connection/platform.ts';
-import { errorJsonOf } from '../failures.ts';
 
 /** A settlement as it is sent, without its jobs. */
 type SentSettlement = Omit<JobSettlement, keyof JobRange>;

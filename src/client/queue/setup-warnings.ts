@@ -1,6 +1,6 @@
 /** What client.queue() accepts in an existing queue, but the application may not expect. Each client warns once. */
 import { LogError } from '../../protocol/index.ts';
-import type { Admin } from '../admin.ts';
+import type { Admin } from '../admin/admin.ts';
 import type { Platform } from '../connection/platform.ts';
 
 export class SetupWarnings {

@@ -7,17 +7,17 @@
  */
 import type { Random, TimerHandle } from '../../base/env.ts';
 import { isForQueue, LogError, type TopicInfo } from '../../protocol/index.ts';
-import { Changes } from '../changes.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import type { ReceivedBatch } from '../connection/received-data.ts';
 import { asLogError } from '../connection/requests.ts';
-import type { Ending } from '../ending.ts';
+import { RoundTrip } from '../leases/round-trip.ts';
 import type { Decoder } from '../records/codec.ts';
 import { decodeRecord } from '../records/decode.ts';
 import { isPromise } from '../records/schema.ts';
-import { RoundTrip } from '../round-trip.ts';
 import type { StreamHost } from '../stream/stream.ts';
+import { Changes } from '../waiting/changes.ts';
+import type { Ending } from '../waiting/ending.ts';
 import { ClientJob, type HeldJob } from './client-job.ts';
 import { GRACE_MS, leadMsOf } from './lead-time.ts';
 import { PartitionJobs } from './partition-jobs.ts';

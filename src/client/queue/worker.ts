@@ -6,19 +6,19 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { TimerHandle } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
-import { inCurrentContext } from '../async-context.ts';
+import { inCurrentContext } from '../callbacks/async-context.ts';
+import type { Failure } from '../callbacks/failures.ts';
+import { finishedWork } from '../callbacks/returned-work.ts';
+import { warnIfSlow } from '../callbacks/slow-callback.ts';
+import { continueTrace } from '../callbacks/trace.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { closedError } from '../connection/operation.ts';
 import { integer } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { OpenSubscription } from '../consumer/topic-subscription.ts';
-import { type DrainOptions, type Ending, isEnding } from '../ending.ts';
-import type { Failure } from '../failures.ts';
-import { finishedWork } from '../returned-work.ts';
-import type { Shutdown } from '../shutdown-waits.ts';
-import { warnIfSlow } from '../slow-callback.ts';
 import type { StreamHost } from '../stream/stream.ts';
-import { continueTrace } from '../trace.ts';
+import { type DrainOptions, type Ending, isEnding } from '../waiting/ending.ts';
+import type { Shutdown } from '../waiting/shutdown-waits.ts';
 import type { HandlerEnd, Outcome } from './attempt.ts';
 import type { ClientJob } from './client-job.ts';
 import { asError, textOf } from './failure.ts';

@@ -12,8 +12,8 @@ import {
   shown,
   textProblem,
 } from '../../protocol/index.ts';
+import { withTrace } from '../callbacks/trace.ts';
 import type { SenderHost } from '../producer/partition-sender.ts';
-import { withTrace } from '../trace.ts';
 import type { Encoder } from './codec.ts';
 import { isPromise } from './schema.ts';
 

@@ -6,8 +6,6 @@
 import { expectEmptyIfNull, isUnmarked } from '../../protocol/empty-values.ts';
 import { encodeRecordBatch, isBytes, LogError, routingKeyOf, type TopicInfo } from '../../protocol/index.ts';
 import { epochOf, newTarget, type Target } from '../../protocol/schedule/index.ts';
-import { jobOptionsOf, type NewJobOptions, withNameRule } from '../enqueue.ts';
-import { encodeJobList } from '../job-list.ts';
 import { PartitionSender, type SenderHost } from '../producer/partition-sender.ts';
 import {
   encodeContent,
@@ -18,7 +16,9 @@ import {
   type RecordScratch,
   typeNameOf,
 } from '../records/record.ts';
-import { type KeyOf, type TopicOrName, typedTopicOf, type ValueOf } from '../topic-record.ts';
+import { jobOptionsOf, type NewJobOptions, withNameRule } from '../topic/enqueue.ts';
+import { encodeJobList } from '../topic/job-list.ts';
+import { type KeyOf, type TopicOrName, typedTopicOf, type ValueOf } from '../topic/topic-record.ts';
 
 /**
  * What is appended to a topic at each run. The codec of a topic handle encodes and checks the key and the value. With

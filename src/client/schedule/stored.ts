@@ -6,8 +6,8 @@ import { type FieldsOf, JOB_OPTION_NAMES, LogError, shown, TIME_MS_MAX } from '.
 import { expectZoneName, type Times } from '../../protocol/schedule/index.ts';
 import { checkOptions, type OptionNames } from '../connection/options.ts';
 import type { TopicDirectory } from '../connection/topic-directory.ts';
-import { jobOptionsOf } from '../enqueue.ts';
 import { expectUncompacted } from '../records/unmarked.ts';
+import { jobOptionsOf } from '../topic/enqueue.ts';
 import { type AnyScheduledRecord, contentOf } from './scheduled-record.ts';
 
 /** The times are those of `schedule()`. */

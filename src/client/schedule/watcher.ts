@@ -4,7 +4,7 @@
  */
 import type { TimerHandle } from '../../base/env.ts';
 import { LogError, SCHEDULES_TOPIC, STREAMS_PER_PAGE_MAX } from '../../protocol/index.ts';
-import { withoutTrace } from '../trace.ts';
+import { withoutTrace } from '../callbacks/trace.ts';
 import type { Runner, RunnerHost } from './runner.ts';
 
 const POLL_MS = 5_000;

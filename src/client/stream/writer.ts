@@ -4,10 +4,10 @@
  */
 import type { TimerHandle } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
+import type { Failures } from '../callbacks/failures.ts';
 import { closedError } from '../connection/operation.ts';
 import { checkOptions, integer } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
-import type { Failures } from '../failures.ts';
 import type { OpenProducer, ProducerHost } from '../producer/topic-producer.ts';
 
 export interface WriterOptions {

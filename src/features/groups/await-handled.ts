@@ -1,8 +1,9 @@
 /** Serves awaitHandled on any node: finds the offsets that the group must reach, and asks the group's coordinator. */
-import { expectCurrentCatalog } from '../../broker/catalog-sync.ts';
+
 import type { Context } from '../../broker/feature.ts';
-import { expectLevel } from '../../broker/feature-level.ts';
-import { REQUEST_MS } from '../../broker/leader-requests.ts';
+import { REQUEST_MS } from '../../broker/leaders/leader-requests.ts';
+import { expectCurrentCatalog } from '../../broker/nodes/catalog-sync.ts';
+import { expectLevel } from '../../broker/nodes/feature-level.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import { HANDLED_WAITS_LEVEL } from '../../protocol/feature-level.ts';
 import {

@@ -5,7 +5,7 @@
 import { onLogError } from '../../base/background.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Context } from '../../broker/feature.ts';
-import { isLeaderLost, LEADER_WAIT_MS, REQUEST_MS } from '../../broker/leader-requests.ts';
+import { isLeaderLost, LEADER_WAIT_MS, REQUEST_MS } from '../../broker/leaders/leader-requests.ts';
 import { type AnswerOf, type CallOf, sendCall } from '../../cluster/index.ts';
 import type { CatalogPartition } from '../../machines/index.ts';
 import { LogError, type Rights, SESSION_MS_MAX } from '../../protocol/index.ts';

@@ -4,7 +4,7 @@ import { runInChunks } from '../../base/chunks.ts';
 import type { Timers } from '../../base/env.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { endOfTick } from '../../base/waits.ts';
-import { recordsOf, unreadable } from '../../broker/stored-records.ts';
+import { recordsOf, unreadable } from '../../broker/reads/stored-records.ts';
 import type { StreamLog } from '../../node/index.ts';
 import { BATCH_RECORDS_MAX, type DecodedRecord, LogError, readBatchHeader } from '../../protocol/index.ts';
 import { type BucketEntry, BucketRows, type CacheUsage, NO_BATCHES } from './bucket-rows.ts';

@@ -1,5 +1,5 @@
 /** The calls to the leader of a partition of `.later` about delayed records. A target is named by its Raft group. */
-import { WAITING_KINDS, type Waiting } from '../../broker/waiting-records.ts';
+import { WAITING_KINDS, type Waiting } from '../../broker/appends/waiting-records.ts';
 import {
   CALL_CHECKS,
   type CallTable,

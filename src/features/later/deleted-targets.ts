@@ -4,7 +4,7 @@
  * newer catalog before any response over those links, so it checks again before it answers.
  */
 import type { Context } from '../../broker/feature.ts';
-import { failAsUnknown } from '../../broker/leader-requests.ts';
+import { failAsUnknown } from '../../broker/leaders/leader-requests.ts';
 import { LogError } from '../../protocol/index.ts';
 
 /**

@@ -9,7 +9,7 @@
  * An overdue batch goes into the current bucket. Once that is deleted, a repeated request imports the batch again.
  */
 import { SerialQueue } from '../../base/serial-queue.ts';
-import { expectLeading } from '../../broker/leader-requests.ts';
+import { expectLeading } from '../../broker/leaders/leader-requests.ts';
 import type { InternalLog } from '../../node/index.ts';
 import type { BucketCache } from './bucket-cache.ts';
 import { publicIdOf } from './ids.ts';

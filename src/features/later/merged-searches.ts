@@ -8,7 +8,7 @@
  */
 import type { Timers } from '../../base/env.ts';
 import { endOfTick } from '../../base/waits.ts';
-import type { Waiting } from '../../broker/waiting-records.ts';
+import type { Waiting } from '../../broker/appends/waiting-records.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import { STREAM_NAME_BYTES_MAX } from '../../protocol/index.ts';
 

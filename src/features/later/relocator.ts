@@ -12,7 +12,7 @@
  */
 import { onLogError } from '../../base/background.ts';
 import type { Env } from '../../base/env.ts';
-import { unreadable } from '../../broker/stored-records.ts';
+import { unreadable } from '../../broker/reads/stored-records.ts';
 import type { StreamLog } from '../../node/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import { type DecodedRecord, decodeRecords, encodeRecordBatch, readBatchHeader } from '../../protocol/index.ts';

@@ -3,7 +3,7 @@
  * since partitions may have been added. A record without a key stays, and so does a batch with an explicit partition.
  * The name of a job counts as the key of a record that has none.
  */
-import { mayHaveOptions } from '../../broker/job-appends.ts';
+import { mayHaveOptions } from '../../broker/appends/job-appends.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import {

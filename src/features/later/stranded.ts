@@ -8,7 +8,7 @@
  * Batches that are due within SKEW_MS_MAX stay. The others move to the end of that period, earliest first, so that none
  * overtakes another.
  */
-import { unreadable } from '../../broker/stored-records.ts';
+import { unreadable } from '../../broker/reads/stored-records.ts';
 import type { LaterReads } from './bucket.ts';
 import type { BucketCache } from './bucket-cache.ts';
 import { isOutOfOrder, type LaterPartition } from './due-batches.ts';

@@ -1,5 +1,5 @@
 /** The streams whose waiting records are searched, and what the search has found. */
-import type { Waiting } from '../../broker/waiting-records.ts';
+import type { Waiting } from '../../broker/appends/waiting-records.ts';
 import { visitKeys } from '../../protocol/index.ts';
 import { hashOf } from './key-index.ts';
 

@@ -7,12 +7,12 @@
  */
 import { onLogError } from '../../base/background.ts';
 import { runInChunks } from '../../base/chunks.ts';
-import { expectCurrentCatalog } from '../../broker/catalog-sync.ts';
+import { expectWriter } from '../../broker/copies/mirrored-topic.ts';
 import type { Context } from '../../broker/feature.ts';
-import { expectLeading } from '../../broker/leader-requests.ts';
-import type { Leader } from '../../broker/leaders.ts';
-import { expectWriter } from '../../broker/mirrored-topic.ts';
-import { topicNotFound } from '../../broker/topics.ts';
+import { expectLeading } from '../../broker/leaders/leader-requests.ts';
+import type { Leader } from '../../broker/leaders/leaders.ts';
+import { expectCurrentCatalog } from '../../broker/nodes/catalog-sync.ts';
+import { topicNotFound } from '../../broker/topics/topics.ts';
 import type { AnswerOf, CallOf } from '../../cluster/index.ts';
 import { type CatalogTopic, isReadOnly, mirrorOf } from '../../machines/index.ts';
 import type { InternalLog } from '../../node/index.ts';

@@ -1,7 +1,7 @@
 /** Reads and writes the rows of stored schedules, on the leader of their table and within its term. */
 import { usedFraction } from '../../base/shares.ts';
 import type { Context } from '../../broker/feature.ts';
-import { expectAppended } from '../../broker/leader-requests.ts';
+import { expectAppended } from '../../broker/leaders/leader-requests.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import type { InternalLog } from '../../node/index.ts';
 import { LogError, STORED_SCHEDULES_BYTES_MAX } from '../../protocol/index.ts';

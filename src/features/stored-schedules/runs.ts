@@ -10,15 +10,15 @@
  *   - Before 1, nothing was sent.
  *   - From 1 on the row has a target, until it is known whether the record arrived. Nothing else is attempted
  *     meanwhile, so a later run cannot supersede one that may be done. A leader writes only within its term.
- *   - Whoever finds a target asks that partition with a fence (broker/delivery.ts). If the record has arrived, the run
+ *   - Whoever finds a target asks that partition with a fence (delivery.ts). If the record has arrived, the run
  *     is done. Otherwise it never will, even from a deposed leader, and the next attempt uses a new producer id.
  *   - If the table has lost entries, a later run may make the partition refuse the fence. Those entries had gone
  *     past this run, so it is done.
  */
 import { onLogError } from '../../base/background.ts';
 import type { AppendRequest, Caller } from '../../broker/api.ts';
-import { expectCurrentCatalog } from '../../broker/catalog-sync.ts';
 import type { Context } from '../../broker/feature.ts';
+import { expectCurrentCatalog } from '../../broker/nodes/catalog-sync.ts';
 import { type CatalogTopic, isReadOnly, mirrorOf } from '../../machines/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import { encodeRecordBatch, LogError, routingKeyOf } from '../../protocol/index.ts';

@@ -2,9 +2,9 @@
 import { recordOfJson, withContent } from '../../base/record-json.ts';
 import { withMoment } from '../../base/times.ts';
 import type { AppendRequest } from '../../broker/api.ts';
+import { jobRecord, type NewJob } from '../../broker/appends/job-record.ts';
+import { checkBatch, checkRecordSize, expectMarkedValues } from '../../broker/appends/record-check.ts';
 import type { Context } from '../../broker/feature.ts';
-import { jobRecord, type NewJob } from '../../broker/job-record.ts';
-import { checkBatch, checkRecordSize, expectMarkedValues } from '../../broker/record-check.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import {

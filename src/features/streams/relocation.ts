@@ -11,7 +11,7 @@
  *     event. Each copy names its original, so the next relocation skips them.
  */
 import type { Context } from '../../broker/feature.ts';
-import { recordsOf, unreadable } from '../../broker/stored-records.ts';
+import { recordsOf, unreadable } from '../../broker/reads/stored-records.ts';
 import { crc32c, type KnownStream, type Partition } from '../../partition/index.ts';
 import {
   BATCH_BYTES_MAX,

@@ -2,10 +2,10 @@
 import { Background } from '../../base/background.ts';
 import { sleep } from '../../base/sleep.ts';
 import { withDeadline } from '../../base/waits.ts';
-import { expectNoArchive } from '../../broker/archive-checks.ts';
 import type { Context } from '../../broker/feature.ts';
-import { layoutOf } from '../../broker/topic-changes.ts';
-import { OPERATION_TIMEOUT_MS, topicNotFound } from '../../broker/topics.ts';
+import { expectNoArchive } from '../../broker/topics/archive-checks.ts';
+import { layoutOf } from '../../broker/topics/topic-changes.ts';
+import { OPERATION_TIMEOUT_MS, topicNotFound } from '../../broker/topics/topics.ts';
 import { CATALOG_GROUP, type CatalogOutcome, type CatalogTopic } from '../../machines/index.ts';
 import { type FieldsOf, LogError } from '../../protocol/index.ts';
 import type { CheckedKeys } from './calls.ts';

@@ -12,9 +12,9 @@
  */
 import { Backoff } from '../../base/backoff.ts';
 import { sleep } from '../../base/sleep.ts';
+import type { Waiting, WaitingRecords } from '../../broker/appends/waiting-records.ts';
 import type { Context } from '../../broker/feature.ts';
-import { failAsUnknown } from '../../broker/leader-requests.ts';
-import type { Waiting, WaitingRecords } from '../../broker/waiting-records.ts';
+import { failAsUnknown } from '../../broker/leaders/leader-requests.ts';
 import { type CatalogTopic, isReadOnly } from '../../machines/index.ts';
 import { assert, jobsTopicOf, LogError } from '../../protocol/index.ts';
 

@@ -1,6 +1,6 @@
 /** Makes a change of a topic wait for its transactions in all homes. target-gate.ts has the argument. */
 import type { Context } from '../../broker/feature.ts';
-import { askAll } from '../../broker/leader-requests.ts';
+import { askAll } from '../../broker/leaders/leader-requests.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import { LogError } from '../../protocol/index.ts';
 import type { HomeCalls } from './home-calls.ts';

@@ -1,7 +1,7 @@
 /** What the leader of a home knows about Kafka's open transactions beyond its log: timeouts and tails. */
 
 import type { Context } from '../../broker/feature.ts';
-import { RunningTime } from '../../broker/running-time.ts';
+import { RunningTime } from '../../broker/nodes/running-time.ts';
 import { LogError } from '../../protocol/index.ts';
 import { lostRangesOf } from '../../protocol/lost-offsets.ts';
 import type { Home } from './home.ts';

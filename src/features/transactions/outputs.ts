@@ -4,9 +4,9 @@
  */
 import { recordOfJson } from '../../base/record-json.ts';
 import { withMoment } from '../../base/times.ts';
+import { jobRecord, listedJob } from '../../broker/appends/job-record.ts';
+import { checkBatch, checkRecordSize, expectMarkedValues } from '../../broker/appends/record-check.ts';
 import type { Context } from '../../broker/feature.ts';
-import { jobRecord, listedJob } from '../../broker/job-record.ts';
-import { checkBatch, checkRecordSize, expectMarkedValues } from '../../broker/record-check.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import type { Route } from '../../node/index.ts';
 import { crc32c } from '../../partition/index.ts';

@@ -2,7 +2,7 @@
  * What a home refuses or forgets, so that Kafka's producers take bounded space. These rules are the leader's, so a
  * release may change them. None of them aborts a transaction, because Flink would lose the data of a checkpoint.
  */
-import type { RemovalClock } from '../../broker/removal-clock.ts';
+import type { RemovalClock } from '../../broker/nodes/removal-clock.ts';
 import type { Home } from './home.ts';
 import { isFull } from './limits.ts';
 import {

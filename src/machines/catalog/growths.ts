@@ -1,6 +1,6 @@
 /**
  * The growths of a topic: when partitions were added, and the tails that readers pass before they start those
- * partitions. broker/growth-tails.ts explains the rule. A topic keeps its last GROWTHS_MAX growths until it is deleted.
+ * partitions. growth-tails.ts explains the rule. A topic keeps its last GROWTHS_MAX growths until it is deleted.
  */
 import { GROWTHS_MAX, type Growth, mergedGrowths, type SourceGrowths } from '../../protocol/index.ts';
 import type { CatalogOutcome, CatalogTopic } from './types.ts';

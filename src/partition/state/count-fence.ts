@@ -22,7 +22,7 @@
  */
 import type { ProducerTuple } from '../../../storage/index.ts';
 
-/** The id that broker/cluster-producers.ts reserves for the Raft group 2^32 - 1, which no cluster reaches. */
+/** The id that broker/appends/cluster-producers.ts reserves for the Raft group 2^32 - 1, which no cluster reaches. */
 const FENCE_ID = '00000000ffffffff0000000000000000';
 
 /** The sequence number of a fence that marks the log. */

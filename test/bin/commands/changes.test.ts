@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { ClientAdmin } from '../../../src/client/admin.ts';
+import { ClientAdmin } from '../../../src/client/admin/admin.ts';
 import { connect, LogError, utf8 } from '../../../src/client/index.ts';
 import { closeAll } from '../../server/support/closing.ts';
 import { call, metricOf, node, OPEN, openCluster, openNode, startNode } from '../../server/support/real-node.ts';

@@ -1,7 +1,7 @@
 /** A growth keeps the order of each key, or the node refuses it, for the command line and the client alike. */
 // @module-tag slow
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Topics } from '../../../src/broker/topics.ts';
+import { Topics } from '../../../src/broker/topics/topics.ts';
 import { utf8 } from '../../../src/client/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';

@@ -1,7 +1,7 @@
 /** Locks, as applications use them, on a real broker in memory. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Client, LogError } from '../../../src/client/index.ts';
-import { acquireLock, type LockHost } from '../../../src/client/lock.ts';
+import { acquireLock, type LockHost } from '../../../src/client/leases/lock.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { World } from '../support/world.ts';
 

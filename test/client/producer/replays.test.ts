@@ -2,7 +2,7 @@
 // @module-tag slow
 import { Readable } from 'node:stream';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Topics } from '../../../src/broker/topics.ts';
+import { Topics } from '../../../src/broker/topics/topics.ts';
 import { Connection } from '../../../src/client/connection/connection.ts';
 import { Requests } from '../../../src/client/connection/requests.ts';
 import { json, LogError, type NewRecord, type ProducerOptions } from '../../../src/client/index.ts';

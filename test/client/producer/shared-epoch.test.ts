@@ -1,7 +1,7 @@
 /** Two new producers with one id and epoch have both found the epoch unused. */
 // @module-tag slow
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Topics } from '../../../src/broker/topics.ts';
+import { Topics } from '../../../src/broker/topics/topics.ts';
 import { Connection } from '../../../src/client/connection/connection.ts';
 import { LogError, type NewRecord, type ProducerOptions, utf8 } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';

@@ -3,9 +3,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { type Job, json, type QueueOptions } from '../../../src/client/index.ts';
+import { RoundTrip } from '../../../src/client/leases/round-trip.ts';
 import { leadMsOf } from '../../../src/client/queue/lead-time.ts';
 import { Pace } from '../../../src/client/queue/pace.ts';
-import { RoundTrip } from '../../../src/client/round-trip.ts';
 import { eventually } from '../../support/eventually.ts';
 import { distantClient, listeningBroker } from '../support/distant.ts';
 

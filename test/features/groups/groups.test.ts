@@ -1,6 +1,6 @@
 /** Consumer groups through the operations of the broker, on simulated nodes. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { TICK_MS } from '../../../src/broker/running-time.ts';
+import { TICK_MS } from '../../../src/broker/nodes/running-time.ts';
 import type { Assignment } from '../../../src/protocol/index.ts';
 import { append, failure, leaderOf, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';

@@ -3,7 +3,7 @@
 
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import type { AppendResult, BrokerApi } from '../../../src/api/index.ts';
-import { clusterProducerId } from '../../../src/broker/cluster-producers.ts';
+import { clusterProducerId } from '../../../src/broker/appends/cluster-producers.ts';
 import { Catalog } from '../../../src/machines/index.ts';
 import { crc32c } from '../../../src/partition/index.ts';
 import { encodeRecordBatch, laterId, partitionOfKey } from '../../../src/protocol/index.ts';

@@ -1,6 +1,6 @@
 /** Producer ids of delayed batches, which are scoped to their target. */
 import { expect, test, vi } from 'vitest';
-import { scopedProducer } from '../../../src/broker/cluster-producers.ts';
+import { scopedProducer } from '../../../src/broker/appends/cluster-producers.ts';
 import { crc32c } from '../../../src/partition/index.ts';
 import { encodeRecordBatch } from '../../../src/protocol/index.ts';
 import { LaterLogs } from './support/later-logs.ts';

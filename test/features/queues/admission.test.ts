@@ -1,7 +1,7 @@
 // @module-tag slow
 /** The scanner that admits jobs with options, on records that any writer may have appended. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { TICK_MS } from '../../../src/broker/running-time.ts';
+import { TICK_MS } from '../../../src/broker/nodes/running-time.ts';
 import { PartitionLeader } from '../../../src/features/queues/leader/partition-leader.ts';
 import { crc32c } from '../../../src/partition/index.ts';
 import { Reads } from '../../../src/partition/reads.ts';

@@ -1,7 +1,7 @@
 /** The search for dead jobs whose dead letters are gone. */
 import { expect, test } from 'vitest';
-import { DeadJobPruner } from '../../../src/features/queues/dead-job-pruner.ts';
 import { JobTable } from '../../../src/features/queues/machine/job-table.ts';
+import { DeadJobPruner } from '../../../src/features/queues/retention/dead-job-pruner.ts';
 import { SimTime, simEnv } from '../../broker/support/sim-env.ts';
 
 test('looks at the dead jobs of each partition in a tick of its own, also if they are few', async () => {

@@ -3,7 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Topics } from '../../../src/broker/topics.ts';
+import { Topics } from '../../../src/broker/topics/topics.ts';
 import { type Job, Reject, utf8 } from '../../../src/client/index.ts';
 import { JobAdmission } from '../../../src/features/queues/leader/options/job-admission.ts';
 import { Partition } from '../../../src/partition/index.ts';

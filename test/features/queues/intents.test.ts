@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { decodeSettlement } from '../../../src/features/queues/intents.ts';
+import { decodeSettlement } from '../../../src/features/queues/jobs/intents.ts';
 import { type JobSettlement, REASON_CHARS_MAX } from '../../../src/protocol/index.ts';
 
 const CUT = 'waits for "a", "'.padEnd(REASON_CHARS_MAX, 'b');

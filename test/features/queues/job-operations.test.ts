@@ -1,7 +1,7 @@
 /** Attempts, postponed jobs, and how operators list, redrive and drop jobs, on simulated nodes. */
 // @module-tag slow
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { LeaderRequests } from '../../../src/broker/leader-requests.ts';
+import { LeaderRequests } from '../../../src/broker/leaders/leader-requests.ts';
 import { changeJobs } from '../../../src/features/queues/leader/jobs/job-changes.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import {

@@ -1,7 +1,7 @@
 /** Whether a growth needs a cut depends on the catalog, which may lag or change during the request. */
 // @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
-import { Topics } from '../../../src/broker/topics.ts';
+import { Topics } from '../../../src/broker/topics/topics.ts';
 import { THREE } from '../../broker/support/clients.ts';
 import { withQueue } from './workers.ts';
 

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Job, Reject, utf8 } from '../../../src/client/index.ts';
-import { JobOperations } from '../../../src/features/queues/job-operations.ts';
+import { JobOperations } from '../../../src/features/queues/jobs/job-operations.ts';
 import { LogError, type QueueSettings } from '../../../src/protocol/index.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { examplesOf, runExample } from '../../client/support/document-examples.ts';

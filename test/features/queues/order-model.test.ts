@@ -4,7 +4,7 @@
  */
 // @module-tag slow
 import { afterEach, expect, test } from 'vitest';
-import { TICK_MS } from '../../../src/broker/running-time.ts';
+import { TICK_MS } from '../../../src/broker/nodes/running-time.ts';
 import {
   crc32cPortable,
   encodeRecordBatch,

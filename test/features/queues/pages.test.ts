@@ -3,10 +3,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Broker } from '../../../src/api/index.ts';
-import { Produce } from '../../../src/broker/produce.ts';
+import { Produce } from '../../../src/broker/appends/produce.ts';
 import { type Job, type JobPageOptions, type QueueSpec, type TopicSpec, utf8 } from '../../../src/client/index.ts';
 import { SortedRows } from '../../../src/features/queues/history/sorted-rows.ts';
-import { JobOperations } from '../../../src/features/queues/job-operations.ts';
+import { JobOperations } from '../../../src/features/queues/jobs/job-operations.ts';
 import { crc32c } from '../../../src/partition/index.ts';
 import { Reads } from '../../../src/partition/reads.ts';
 import { encodeRecordBatch, type LogError, type Rights } from '../../../src/protocol/index.ts';

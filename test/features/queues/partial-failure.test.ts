@@ -1,6 +1,6 @@
 /** Requests that fail after they have changed the settings of a queue. */
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { Topics } from '../../../src/broker/topics.ts';
+import { Topics } from '../../../src/broker/topics/topics.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';

@@ -1,7 +1,7 @@
 /** The order in which jobs with priorities and delays are dispatched. */
 // @module-tag slow
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Topics } from '../../../src/broker/topics.ts';
+import { Topics } from '../../../src/broker/topics/topics.ts';
 import { Reads } from '../../../src/partition/reads.ts';
 import { partitionOfKey } from '../../../src/protocol/index.ts';
 import { THREE } from '../../broker/support/clients.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { RateLimit, SlotAllocator } from '../../../src/features/queues/rate.ts';
-import { SlowSlots } from '../../../src/features/queues/slow-slots.ts';
+import { RateLimit, SlotAllocator } from '../../../src/features/queues/rates/rate.ts';
+import { SlowSlots } from '../../../src/features/queues/rates/slow-slots.ts';
 import { SimTime, simEnv } from '../../broker/support/sim-env.ts';
 
 interface Jobs {

@@ -3,7 +3,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Topics } from '../../../src/broker/topics.ts';
+import { Topics } from '../../../src/broker/topics/topics.ts';
 import { type Client, type QueueOptions, Reject, utf8 } from '../../../src/client/index.ts';
 import { QueueEnds } from '../../../src/features/queues/leader/queue-ends.ts';
 import { LogError } from '../../../src/protocol/index.ts';

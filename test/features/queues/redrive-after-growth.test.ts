@@ -3,7 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Topics } from '../../../src/broker/topics.ts';
+import { Topics } from '../../../src/broker/topics/topics.ts';
 import { utf8 } from '../../../src/client/index.ts';
 import { Dispatcher } from '../../../src/features/queues/leader/dispatch/dispatcher.ts';
 import { PartitionLeader } from '../../../src/features/queues/leader/partition-leader.ts';

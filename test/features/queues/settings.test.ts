@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { changedSettings, differencesOf, newSettings } from '../../../src/features/queues/settings.ts';
+import { changedSettings, differencesOf, newSettings } from '../../../src/features/queues/settings/settings.ts';
 
 const queue = { topic: 'orders', queue: 'mails' };
 

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type QueueSpec, utf8 } from '../../../src/client/index.ts';
-import { SlowSlots } from '../../../src/features/queues/slow-slots.ts';
+import { SlowSlots } from '../../../src/features/queues/rates/slow-slots.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { COARSE_TICKS, startNodesWith } from '../support/node-options.ts';
 

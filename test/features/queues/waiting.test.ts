@@ -1,8 +1,8 @@
 /** Jobs that wait for an answer, on simulated nodes. */
 
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { REQUEST_MS } from '../../../src/broker/leader-requests.ts';
-import { awaitedIn } from '../../../src/features/queues/intents.ts';
+import { REQUEST_MS } from '../../../src/broker/leaders/leader-requests.ts';
+import { awaitedIn } from '../../../src/features/queues/jobs/intents.ts';
 import { AnswerWatcher } from '../../../src/features/queues/leader/workers/answer-watcher.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import {

@@ -1,5 +1,5 @@
 /** Workers of a queue, as requests to the broker of a simulated node. */
-import { TICK_MS } from '../../../src/broker/running-time.ts';
+import { TICK_MS } from '../../../src/broker/nodes/running-time.ts';
 import { decodeRecords, type JobSettlement, type TakenRange } from '../../../src/protocol/index.ts';
 import { append, started, THREE } from '../../broker/support/clients.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';

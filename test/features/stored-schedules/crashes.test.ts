@@ -2,7 +2,7 @@
 // @module-tag slow
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { ScheduleAuthors } from '../../../src/api/schedule-authors.ts';
-import { Produce } from '../../../src/broker/produce.ts';
+import { Produce } from '../../../src/broker/appends/produce.ts';
 import { LogError } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { HOUR_MS, HOURLY, MAIL, type Scene, startScene } from './support.ts';

@@ -1,7 +1,7 @@
 /** A topic changes while it is switched to streams. The keys must be checked against its final partitions. */
 // @module-tag slow
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { Topics } from '../../../src/broker/topics.ts';
+import { Topics } from '../../../src/broker/topics/topics.ts';
 import { KeyCheck } from '../../../src/features/streams/key-check.ts';
 import {
   crc32cPortable,

@@ -2,7 +2,7 @@
 // @module-tag slow
 
 import { expect, test } from 'vitest';
-import type { RemovalClock } from '../../../src/broker/removal-clock.ts';
+import type { RemovalClock } from '../../../src/broker/nodes/removal-clock.ts';
 import { Home } from '../../../src/features/transactions/home.ts';
 import { awaitsRoom, HOME_BYTES_MAX } from '../../../src/features/transactions/limits.ts';
 import {

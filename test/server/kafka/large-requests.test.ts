@@ -2,7 +2,7 @@
 // @module-tag slow
 import { gzipSync } from 'node:zlib';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Produce } from '../../../src/broker/produce.ts';
+import { Produce } from '../../../src/broker/appends/produce.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { type KafkaNode, startNode } from './support/connect.ts';

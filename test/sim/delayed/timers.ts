@@ -1,6 +1,7 @@
 /** An application that sets timers with appendLater() and cancels some of them, often too late. */
-import type { Later } from '../../../src/client/later.ts';
+
 import { utf8 } from '../../../src/client/records/codec.ts';
+import type { Later } from '../../../src/client/topic/later.ts';
 import { isRefusal, orUndefined, type SimClient } from '../clients/client-world.ts';
 import { HOUR_MS, MINUTE_MS } from '../workloads/skip-time.ts';
 import type { DelayedCall, DelayedOracle } from './delayed-oracle.ts';

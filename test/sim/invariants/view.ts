@@ -3,7 +3,7 @@
  * events of the observer (test/sim/world/observer.ts) update it.
  */
 
-import { jobSourceOf } from '../../../src/features/queues/job-ids.ts';
+import { jobSourceOf } from '../../../src/features/queues/jobs/job-ids.ts';
 import { CATALOG_GROUP, Catalog } from '../../../src/machines/catalog/catalog.ts';
 import type { CompactionRun } from '../../../src/partition/compactor.ts';
 import type { CompactionOutcome, ReadIndexOutcome } from '../../../src/partition/index.ts';

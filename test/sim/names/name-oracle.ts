@@ -1,6 +1,7 @@
 /** Checks P27 and P30 to P32 by the committed records of a topic, and by what its producers and workers see. */
-import type { Enqueued } from '../../../src/client/enqueue.ts';
+
 import type { Job } from '../../../src/client/queue/job.ts';
+import type { Enqueued } from '../../../src/client/topic/enqueue.ts';
 import { storedOptionsOf } from '../options/log-follower.ts';
 import type { Committed } from '../regions/committed-records.ts';
 

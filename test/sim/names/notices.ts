@@ -4,7 +4,7 @@
  * Its reminders are the marked records of old data, which replace each other. In half of the runs it also enqueues
  * receipts, whose names are unique. These switch admission on. The name of either kind is also the key of its record.
  */
-import type { Outbox } from '../../../src/client/outbox.ts';
+import type { Outbox } from '../../../src/client/outbox/outbox.ts';
 import type { Job } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { JOB_DELAY_MS_MAX, LogError } from '../../../src/protocol/index.ts';

@@ -2,7 +2,7 @@
  * A name has one unfinished job per key. It is refused while it is taken or within `keepNameMs`, and only then. The
  * oracle gives each admitted job its verdict. Where the rules leave it open, the log tells whether a job has its name.
  */
-import type { Enqueued } from '../../../src/client/enqueue.ts';
+import type { Enqueued } from '../../../src/client/topic/enqueue.ts';
 import { reserveOf } from '../../../src/features/queues/leader/limits.ts';
 import { type Call, isPending, type Job, type Moment, type StoryWorld, shown } from './story.ts';
 

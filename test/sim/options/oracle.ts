@@ -2,7 +2,7 @@
  * Keeps the story of the jobs of one topic, and tells it to each oracle. It checks itself that no job is lost or
  * doubled: a request has at most one record, which each queue completes or rejects unless it was replaced or canceled.
  */
-import type { Enqueued } from '../../../src/client/enqueue.ts';
+import type { Enqueued } from '../../../src/client/topic/enqueue.ts';
 import { Budgets } from './budgets.ts';
 import { Contents } from './contents.ts';
 import { DueTimes } from './due-times.ts';

@@ -1,5 +1,5 @@
 /** Sends jobs through single calls, lists and an outbox, and cancels some. */
-import type { Outbox } from '../../../src/client/outbox.ts';
+import type { Outbox } from '../../../src/client/outbox/outbox.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
 import type { RecordHeader } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';

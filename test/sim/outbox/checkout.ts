@@ -3,7 +3,7 @@
  * again with the same `ref`, also while another process does, and with the same or other records. Its checks throw and
  * hang until the faults end. Its calls of transaction() follow the manual: they fail after a check's rollback.
  */
-import type { Outbox, Prepared } from '../../../src/client/outbox.ts';
+import type { Outbox, Prepared } from '../../../src/client/outbox/outbox.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { CHECK_MS_MAX, type LogError, type Verdict } from '../../../src/protocol/index.ts';
 import { failure, isRefusal, orUndefined, type SimClient } from '../clients/client-world.ts';

@@ -5,7 +5,7 @@
  * - Once things are quiet, it has every other completed job once, and their count equals its length.
  * - No removal takes a dropped job from the history.
  */
-import type { Admin } from '../../../src/client/admin.ts';
+import type { Admin } from '../../../src/client/admin/admin.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';

@@ -3,7 +3,7 @@
  * the faults have ended. Then the dead ones are redriven, and a worker has to get every job that no filter selected.
  * In half of the runs, some jobs have a delay that outlasts the run, until the operator ends it.
  */
-import type { DropOptions } from '../../../src/client/admin.ts';
+import type { DropOptions } from '../../../src/client/admin/admin.ts';
 import { type Job, Reject } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { JOB_STATES, type JobState, type QueueInfo, sumOfCounts } from '../../../src/protocol/index.ts';

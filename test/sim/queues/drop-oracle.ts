@@ -6,7 +6,7 @@
  * - A job that was dropped by its id does not reach the last worker.
  * - A job with a delay is postponed from its acknowledgment on: no other state selects it, or lists it.
  */
-import type { DropOptions } from '../../../src/client/admin.ts';
+import type { DropOptions } from '../../../src/client/admin/admin.ts';
 import { Violation } from '../invariants/view.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 

@@ -3,7 +3,7 @@
  * and hold back others. Once the faults are over, a job without a blocker must reach the worker, and each remaining
  * blocker must follow from the states of the other jobs.
  */
-import type { QueueSpec } from '../../../src/client/admin.ts';
+import type { QueueSpec } from '../../../src/client/admin/admin.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
 import type { JobInfo } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';

@@ -2,7 +2,7 @@
  * The settings of a queue and its workers come from their whole ranges, and an operator changes them while jobs run.
  * No worker may fail, LeaseOracle must hold, and after the faults every job must be completed or dead.
  */
-import type { QueueChanges } from '../../../src/client/admin.ts';
+import type { QueueChanges } from '../../../src/client/admin/admin.ts';
 import type { Job } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { LogError, SESSION_MS_MAX, SESSION_MS_MIN, WORKER_JOBS_MAX } from '../../../src/protocol/index.ts';

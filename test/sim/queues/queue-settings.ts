@@ -4,7 +4,7 @@
  * They also ask for different retention limits with ensureTopic(), of which the highest must remain.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { QueueChanges } from '../../../src/client/admin.ts';
+import type { QueueChanges } from '../../../src/client/admin/admin.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import type { Workload, WorkloadContext } from '../workloads/workload.ts';

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Topics } from '../../../src/broker/topics.ts';
+import { Topics } from '../../../src/broker/topics/topics.ts';
 import { type Client, LogError, type TopicInfo, utf8 } from '../../../src/client/index.ts';
 import { MIRROR_STATE_TOPIC } from '../../../src/protocol/index.ts';
 import { MirrorState, stateRows } from '../../../src/tools/mirror/state.ts';

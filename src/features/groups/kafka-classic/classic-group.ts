@@ -12,7 +12,7 @@
 import assert from 'node:assert';
 import { Background } from '../../../base/background.ts';
 import type { Env, TimerHandle } from '../../../base/env.ts';
-import { isSilent } from '../../../broker/running-time.ts';
+import { isSilent } from '../../../broker/nodes/running-time.ts';
 import { LogError } from '../../../protocol/index.ts';
 import {
   type ClassicState,

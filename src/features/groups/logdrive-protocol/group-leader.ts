@@ -11,7 +11,7 @@ import { type Chunked, runInChunks } from '../../../base/chunks.ts';
 import type { Env, TimerHandle } from '../../../base/env.ts';
 import type { Metrics } from '../../../base/metrics.ts';
 import { limitReached } from '../../../broker/limit-reached.ts';
-import { isSilent, TICK_MS } from '../../../broker/running-time.ts';
+import { isSilent, TICK_MS } from '../../../broker/nodes/running-time.ts';
 import { GROUP_CONSUMERS_MAX, type GrowthWait, LogError } from '../../../protocol/index.ts';
 import type { KnownTopics } from '../known-topics.ts';
 import {

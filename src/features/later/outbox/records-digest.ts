@@ -1,6 +1,6 @@
 /** Tells a retry of a transaction from another transaction with the same ref. */
 import { createHash } from 'node:crypto';
-import type { NewJob } from '../../../broker/job-record.ts';
+import type { NewJob } from '../../../broker/appends/job-record.ts';
 
 /** The headers of OpenTelemetry's propagators. They do not count, because a retry belongs to another trace. */
 const TRACE_HEADER =

@@ -1,7 +1,7 @@
 /** Turns what a queue's leader learns into failed attempts: the settlements of workers, and expired leases. */
 import { captureError } from '../../../base/error-info.ts';
 import type { JobSettlement } from '../../../protocol/index.ts';
-import { isGivenUp } from '../intents.ts';
+import { isGivenUp } from '../jobs/intents.ts';
 import { type OffsetRange, offsetsOf, type Queue } from '../machine/index.ts';
 import { bounded, type PackedError, pack } from './packed-error.ts';
 import type { JobAttempt } from './records.ts';

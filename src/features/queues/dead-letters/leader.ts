@@ -3,15 +3,15 @@
  * target partition has its own sender, so a target that is full or has no leader stalls no other.
  */
 import { Background, onLogError } from '../../../base/background.ts';
-import { Sender } from '../../../broker/delivery.ts';
-import { expectAppended, expectLeading } from '../../../broker/leader-requests.ts';
-import { recordsOf, unreadable } from '../../../broker/stored-records.ts';
+import { Sender } from '../../../broker/appends/delivery.ts';
+import { expectAppended, expectLeading } from '../../../broker/leaders/leader-requests.ts';
+import { recordsOf, unreadable } from '../../../broker/reads/stored-records.ts';
 import type { AnswerOf } from '../../../cluster/index.ts';
 import { deadLettersOf, LogError, type QueueSettings, readDeadLetter } from '../../../protocol/index.ts';
-import { findJob, isOfHistory } from '../job-ids.ts';
+import { findJob, isOfHistory } from '../jobs/job-ids.ts';
 import { keyHashOf } from '../key-hash.ts';
 import { type Adopted, encodeQueueCommand, offsetsOf, type Queue, REDRIVE } from '../machine/index.ts';
-import { queueIn } from '../settings.ts';
+import { queueIn } from '../settings/settings.ts';
 import type { DeadLetterCalls, LetterScan } from './calls.ts';
 import { type LetterBatch, type QueuePartition, RejectedRecords } from './rejected-records.ts';
 

@@ -1,5 +1,5 @@
 /** Converts records to dead letters and back. The key, value, timestamp and headers of the application are kept. */
-import { recordsOf, unreadable } from '../../../broker/stored-records.ts';
+import { recordsOf, unreadable } from '../../../broker/reads/stored-records.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import { crc32c } from '../../../partition/index.ts';
 import {

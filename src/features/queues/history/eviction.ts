@@ -12,9 +12,9 @@ import { type CatalogTopic, isReadOnly } from '../../../machines/index.ts';
 import type { Partition } from '../../../partition/index.ts';
 import { isFinishedState, isHistoryStream, stepsTopicOf } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
-import { inspectJobs } from '../job-details.ts';
-import { findJobOfStream } from '../job-ids.ts';
-import { queueIn } from '../settings.ts';
+import { inspectJobs } from '../jobs/job-details.ts';
+import { findJobOfStream } from '../jobs/job-ids.ts';
+import { queueIn } from '../settings/settings.ts';
 import { OldestStreams, type OldStream } from './oldest-streams.ts';
 import { deleteStreams } from './steps-topic.ts';
 

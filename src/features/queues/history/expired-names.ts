@@ -2,8 +2,9 @@
  * Frees the names that outlast the history of their jobs. No list has these jobs, so only the table of names can find
  * them. A job that is unfinished, dead or listed as completed always keeps its name.
  */
-import { REQUEST_MS, sumOfChanges } from '../../../broker/leader-requests.ts';
-import { expectJobsChangeable } from '../../../broker/mirrored-topic.ts';
+
+import { expectJobsChangeable } from '../../../broker/copies/mirrored-topic.ts';
+import { REQUEST_MS, sumOfChanges } from '../../../broker/leaders/leader-requests.ts';
 import type { FieldsOf, ResultOf } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import type { PartitionLeader } from '../leader/partition-leader.ts';

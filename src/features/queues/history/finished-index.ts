@@ -3,12 +3,12 @@
  * the committed log, and is never stored. So it agrees with the history whoever writes, deletes, trims or restores
  * that, and a crash cannot damage it. A node that starts reads the log once.
  */
-import { recordsOf, unreadable } from '../../../broker/stored-records.ts';
+import { recordsOf, unreadable } from '../../../broker/reads/stored-records.ts';
 import type { CatalogTopic } from '../../../machines/index.ts';
 import type { Partition } from '../../../partition/index.ts';
 import { type DecodedRecord, firstLeftBy, markerOf } from '../../../protocol/index.ts';
-import { type JobPosition, jobIdAt } from '../job-ids.ts';
-import { queueIn } from '../settings.ts';
+import { type JobPosition, jobIdAt } from '../jobs/job-ids.ts';
+import { queueIn } from '../settings/settings.ts';
 import { decodeEnding, type HistoryState, stateAfter } from './entries.ts';
 import { SortedRows } from './sorted-rows.ts';
 

@@ -3,7 +3,7 @@
  * keep theirs current too, so that an election costs no scan.
  */
 import { Background } from '../../../base/background.ts';
-import { expectLeading } from '../../../broker/leader-requests.ts';
+import { expectLeading } from '../../../broker/leaders/leader-requests.ts';
 import type { AnswerOf, CallOf } from '../../../cluster/index.ts';
 import type { CatalogTopic } from '../../../machines/index.ts';
 import type { TopicLog } from '../../../node/index.ts';

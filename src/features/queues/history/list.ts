@@ -11,9 +11,9 @@ import {
 } from '../../../protocol/index.ts';
 import type { InspectedJob } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
-import { inspectJobs } from '../job-details.ts';
-import { findJob, type JobPosition, jobIdAt } from '../job-ids.ts';
-import { type JobOfPartition, summaryOf, withKeys } from '../job-records.ts';
+import { inspectJobs } from '../jobs/job-details.ts';
+import { findJob, type JobPosition, jobIdAt } from '../jobs/job-ids.ts';
+import { type JobOfPartition, summaryOf, withKeys } from '../jobs/job-records.ts';
 import { expectHistory, flushHistory } from './finished-jobs.ts';
 import { findEarlierJob, withHistory } from './read.ts';
 import type { QueuePlace } from './steps-topic.ts';

@@ -1,5 +1,5 @@
 /** Yields the live streams of one replica of a steps topic, in the order of their last records. */
-import { recordsOf, unreadable } from '../../../broker/stored-records.ts';
+import { recordsOf, unreadable } from '../../../broker/reads/stored-records.ts';
 import type { Partition } from '../../../partition/index.ts';
 
 export interface OldStream {

@@ -5,9 +5,9 @@
 import { historyStreamOf, isFinishedState, stepsTopicOf } from '../../../protocol/index.ts';
 import type { InspectedJob } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
-import { jobIdAt } from '../job-ids.ts';
-import { recordsIn } from '../job-timeline.ts';
-import { queueIn } from '../settings.ts';
+import { jobIdAt } from '../jobs/job-ids.ts';
+import { recordsIn } from '../jobs/job-timeline.ts';
+import { queueIn } from '../settings/settings.ts';
 import { decodeEntry, describes, type HistoryEntry, stateAfter } from './entries.ts';
 import type { QueuePlace } from './steps-topic.ts';
 

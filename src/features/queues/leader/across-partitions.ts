@@ -1,14 +1,15 @@
 /** Asks all partitions of a queue for their state, and deletes a queue that none of them has used. */
-import { expectCurrentCatalog } from '../../../broker/catalog-sync.ts';
-import { askAll } from '../../../broker/leader-requests.ts';
+
+import { askAll } from '../../../broker/leaders/leader-requests.ts';
+import { expectCurrentCatalog } from '../../../broker/nodes/catalog-sync.ts';
 import type { AnswerOf } from '../../../cluster/index.ts';
 import type { CatalogPartition } from '../../../machines/index.ts';
 import { isBeingRestored } from '../../../protocol/restores.ts';
 import type { QueueCalls } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import { flushHistory } from '../history/finished-jobs.ts';
-import { queueIn } from '../settings.ts';
-import { queueVersionOf } from '../versions.ts';
+import { queueIn } from '../settings/settings.ts';
+import { queueVersionOf } from '../settings/versions.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
 
 /**

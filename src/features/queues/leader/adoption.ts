@@ -3,11 +3,11 @@
  * partition scans the dead-letter topic once. If it is interrupted, the next leader starts over, which is harmless
  * because a job that is already dead stays as it is.
  */
-import { expectAppended } from '../../../broker/leader-requests.ts';
+import { expectAppended } from '../../../broker/leaders/leader-requests.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import type { QueueContext } from '../context.ts';
 import { type Adopted, encodeQueueCommand } from '../machine/index.ts';
-import { queueIn } from '../settings.ts';
+import { queueIn } from '../settings/settings.ts';
 
 /**
  * @param target The queue in the state machine that gets the dead jobs: `queue` itself, or its archive.

@@ -3,7 +3,7 @@
  * records use in its log, so that the time survives an election. The leader of the first partition asks the others
  * before it deletes the queue. That takes time, so the queue's jobs end where its period has run out.
  */
-import type { RemovalClock } from '../../../broker/removal-clock.ts';
+import type { RemovalClock } from '../../../broker/nodes/removal-clock.ts';
 
 export interface ExpiryParts {
   readonly clock: RemovalClock;

@@ -10,7 +10,7 @@
  * Crash argument: the end is committed before its queue is closed, so a leader that finds the deleted queue finds its
  * end too, or stores one. That leader takes the tail at its election, because it has started no job of the queue.
  */
-import { expectAppended } from '../../../broker/leader-requests.ts';
+import { expectAppended } from '../../../broker/leaders/leader-requests.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import { QUEUES_PER_TOPIC_MAX, type QueueEnd } from '../../../protocol/index.ts';
 import { END_PREFIX, encodeQueueCommand, type Queue, type QueueCommand, type Queues } from '../machine/index.ts';

@@ -1,7 +1,7 @@
 /**
  * The carried jobs of a partition: those whose records have a copy in a *parcel*, a later entry of the same log. All
  * queues share the table. Finishing a job does not change it, so a parcel lists its jobs until the leader replaces or
- * frees it (leader/carrier.ts).
+ * frees it (leader/carrying/carrier.ts).
  */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';

@@ -1,13 +1,13 @@
 /** Lists the jobs in the history of a queue by the time at which they ended, on any node. */
 import type { DecodedRecord, JobList, ListedJob, MissingJobPart, MissingPartition } from '../../../protocol/index.ts';
 import { LogError } from '../../../protocol/index.ts';
-import { CarriedReader } from '../carried-jobs.ts';
 import type { QueueContext } from '../context.ts';
 import { decodeEntry, type HistoryState } from '../history/entries.ts';
 import { type FinishedJob, FinishedJobs } from '../history/finished-jobs.ts';
-import { jobIdAt } from '../job-ids.ts';
-import { textOf } from '../job-records.ts';
-import { unreadablePart } from '../unreadable-part.ts';
+import { CarriedReader } from '../jobs/carried-jobs.ts';
+import { jobIdAt } from '../jobs/job-ids.ts';
+import { textOf } from '../jobs/job-records.ts';
+import { unreadablePart } from '../jobs/unreadable-part.ts';
 import { firstRows, type Place } from './merge.ts';
 import { invalidCursor, Page, type PageRequest, unlessTransient } from './page.ts';
 import { RecordReader, type StoredRecord } from './record-reader.ts';

@@ -8,8 +8,8 @@ import {
   stringifyExact,
 } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
-import { recordFields, wholeRecordOf } from '../job-records.ts';
-import { unreadablePart } from '../unreadable-part.ts';
+import { recordFields, wholeRecordOf } from '../jobs/job-records.ts';
+import { unreadablePart } from '../jobs/unreadable-part.ts';
 
 /** The record of a job, undefined if it is gone, or the error that keeps it from being read. */
 export type FoundRecord = DecodedRecord | LogError | undefined;

@@ -11,7 +11,7 @@ import {
   readBatchHeader,
 } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
-import { inTime, readLog } from '../job-records.ts';
+import { inTime, readLog } from '../jobs/job-records.ts';
 
 export interface StoredRecord {
   readonly record: DecodedRecord;

@@ -2,7 +2,7 @@
  * Lists the jobs of a queue in one state by the time at which they were appended, on any node. The cursor has an offset
  * for each partition, so no job is listed twice, whatever the clocks of the leaders say.
  */
-import { type Ask, askOne } from '../../../broker/leader-requests.ts';
+import { type Ask, askOne } from '../../../broker/leaders/leader-requests.ts';
 import type { AnswerOf } from '../../../cluster/index.ts';
 import type { CatalogPartition } from '../../../machines/index.ts';
 import {
@@ -15,10 +15,10 @@ import {
   NUMBER_MAX,
 } from '../../../protocol/index.ts';
 import type { PartitionJob, QueueCalls, UnsettledQuery } from '../calls.ts';
-import { CarriedReader } from '../carried-jobs.ts';
 import type { QueueContext } from '../context.ts';
 import { recordIn } from '../dead-letters/index.ts';
-import { placedJob } from '../job-records.ts';
+import { CarriedReader } from '../jobs/carried-jobs.ts';
+import { placedJob } from '../jobs/job-records.ts';
 import { placeKeyOf } from '../leader/jobs/job-ranks.ts';
 import type { DeadLetterRef } from '../machine/index.ts';
 import { type ListSource, mergedRows, type Place, type Placed } from './merge.ts';

@@ -1,8 +1,8 @@
 /** The leader's side of the coordinator on simulated time, with a log that a test can stop. */
 
 import { SerialQueue } from '../../../../src/base/serial-queue.ts';
-import { RemovalClock } from '../../../../src/broker/removal-clock.ts';
-import { TICK_MS } from '../../../../src/broker/running-time.ts';
+import { RemovalClock } from '../../../../src/broker/nodes/removal-clock.ts';
+import { TICK_MS } from '../../../../src/broker/nodes/running-time.ts';
 import { CoordinatorLeader } from '../../../../src/features/groups/coordinator-leader.ts';
 import type { KnownTopics } from '../../../../src/features/groups/known-topics.ts';
 import { Coordinator } from '../../../../src/features/groups/machine/index.ts';

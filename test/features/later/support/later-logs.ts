@@ -4,7 +4,7 @@
  */
 
 import type { AppendRequest } from '../../../../src/api/index.ts';
-import { PROBE_SEQUENCE } from '../../../../src/broker/delivery.ts';
+import { PROBE_SEQUENCE } from '../../../../src/broker/appends/delivery.ts';
 import { type Accepted, LaterLeader } from '../../../../src/features/later/leader.ts';
 import { LaterMachine } from '../../../../src/features/later/machine/index.ts';
 import { OutboxLeader } from '../../../../src/features/later/outbox/leader.ts';

@@ -1,7 +1,7 @@
 /** Concurrent changes of a queue's settings, and its expiry, on simulated nodes. */
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { RemovalClock } from '../../../../src/broker/removal-clock.ts';
-import { Topics } from '../../../../src/broker/topics.ts';
+import { RemovalClock } from '../../../../src/broker/nodes/removal-clock.ts';
+import { Topics } from '../../../../src/broker/topics/topics.ts';
 import { Expiry } from '../../../../src/features/queues/leader/expiry.ts';
 import { PartitionLeader } from '../../../../src/features/queues/leader/partition-leader.ts';
 import type { QueueSettings } from '../../../../src/protocol/index.ts';

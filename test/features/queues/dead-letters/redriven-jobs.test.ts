@@ -3,8 +3,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Job, utf8 } from '../../../../src/client/index.ts';
-import { DeadJobPruner } from '../../../../src/features/queues/dead-job-pruner.ts';
 import { DeadLetters } from '../../../../src/features/queues/dead-letters/dead-letters.ts';
+import { DeadJobPruner } from '../../../../src/features/queues/retention/dead-job-pruner.ts';
 import { LogError } from '../../../../src/protocol/index.ts';
 import { testBroker } from '../../../../src/testing/index.ts';
 import { listOf } from '../../../support/copies.ts';

@@ -2,7 +2,7 @@
 /** A stream name that a node of 0.11.0 forwards is free while that stream has only ordinary records. */
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Produce } from '../../../../src/broker/produce.ts';
+import { Produce } from '../../../../src/broker/appends/produce.ts';
 import { utf8 } from '../../../../src/client/index.ts';
 import { Partition } from '../../../../src/partition/partition.ts';
 import { testBroker } from '../../../../src/testing/index.ts';

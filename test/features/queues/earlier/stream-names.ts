@@ -1,7 +1,7 @@
 /** Appends jobs with stream names, as releases up to 0.11.0 stored them, and as nodes of 0.11.0 forward them. */
 import { randomBytes } from 'node:crypto';
 import { vi } from 'vitest';
-import { Produce } from '../../../../src/broker/produce.ts';
+import { Produce } from '../../../../src/broker/appends/produce.ts';
 import { utf8 } from '../../../../src/client/index.ts';
 import { crc32c } from '../../../../src/partition/index.ts';
 import {

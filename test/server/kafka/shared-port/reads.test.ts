@@ -2,8 +2,8 @@
 // @module-tag slow
 import { gzipSync } from 'node:zlib';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Shedding } from '../../../../src/broker/nodes/shedding.ts';
 import { Fetch } from '../../../../src/broker/reads/fetch.ts';
-import { Shedding } from '../../../../src/broker/shedding.ts';
 import { Reads } from '../../../../src/partition/reads.ts';
 import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
 import { Consumer } from '../support/consumer.ts';

@@ -1,13 +1,15 @@
 /** Mistakes towards clients: appends that are forwarded twice, failures with a wrong outcome. */
 import type { Mutant } from '../mutant.ts';
 
-const PRODUCE = 'src/broker/produce.ts';
+const PRODUCE = 'src/broker/appends/produce.ts';
 
 export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     id: 'merged-posts-share-offset',
     mistake: 'The offsets of merged POSTs count requests instead of records.',
-    edits: [{ file: 'src/broker/merged-appends.ts', from: 'offset += header.recordCount;', to: 'offset += 1;' }],
+    edits: [
+      { file: 'src/broker/appends/merged-appends.ts', from: 'offset += header.recordCount;', to: 'offset += 1;' },
+    ],
     alone: ['merged-posts'],
   },
   {

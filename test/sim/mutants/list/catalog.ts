@@ -3,7 +3,7 @@ import type { Edit, Mutant, TestedMutant } from '../mutant.ts';
 
 const LAG = 'src/node/catalog-lag.ts';
 const PEERS = 'src/node/catalog-peers.ts';
-const CHANGES = 'src/broker/topic-changes.ts';
+const CHANGES = 'src/broker/topics/topic-changes.ts';
 
 const NO_LEARNING: Edit = { file: LAG, from: 'if (index <= this.#applied) return;', to: 'if (index >= 0) return;' };
 const NO_FETCH: Edit = { file: PEERS, from: 'ahead.length === 0', to: 'ahead.length >= 0' };
@@ -14,7 +14,7 @@ export const CATALOG_MUTANTS: readonly Mutant[] = [
     mistake: 'A topic and its related topics are deleted by two entries, so a crash can leave a part.',
     edits: [
       {
-        file: 'src/broker/topics.ts',
+        file: 'src/broker/topics/topics.ts',
         from: "const outcome = await this.change({ kind: 'delete-topic', name: topic, withRelated: true }",
         to: `await this.change({ kind: 'delete-topic', name: topic }, this.#deadline());
           const outcome = await this.change({ kind: 'delete-topic', name: topic, withRelated: true }`,
@@ -29,7 +29,7 @@ export const CATALOG_MUTANTS: readonly Mutant[] = [
   {
     id: 'catalog-change-unannounced',
     mistake: 'A change of the catalog returns before the other nodes have heard of it.',
-    edits: [{ file: 'src/broker/topics.ts', from: ', this.#parts.catalogPeers.announce(head.index)', to: '' }],
+    edits: [{ file: 'src/broker/topics/topics.ts', from: ', this.#parts.catalogPeers.announce(head.index)', to: '' }],
   },
   {
     id: 'catalog-not-fetched',
@@ -92,7 +92,7 @@ export const TESTED_CATALOG_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'stale-leader-places-keys',
     mistake: 'A leader checks the keys of a forwarded append with its own, older number of partitions.',
-    edits: [{ file: 'src/broker/produce.ts', from: 'catalogIndex > lag.appliedIndex ?', to: 'false ?' }],
+    edits: [{ file: 'src/broker/appends/produce.ts', from: 'catalogIndex > lag.appliedIndex ?', to: 'false ?' }],
     test: 'test/broker/stale-catalog.test.ts',
   },
 ];

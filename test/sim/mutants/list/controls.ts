@@ -50,7 +50,7 @@ export const CONTROL_MUTANTS: readonly Mutant[] = [
   {
     id: 'slow-slot-forgotten',
     mistake: 'A new leader starts a job at once, although the interval of a slow rate has not passed.',
-    edits: [{ file: `${QUEUES}/slow-slots.ts`, from: 'storedMs === 0 ?', to: 'true ?' }],
+    edits: [{ file: `${QUEUES}/rates/slow-slots.ts`, from: 'storedMs === 0 ?', to: 'true ?' }],
   },
   {
     id: 'slow-key-forgotten',

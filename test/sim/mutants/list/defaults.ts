@@ -8,7 +8,11 @@ export const DEFAULT_MUTANTS: readonly Mutant[] = [
     id: 'default-read-lags',
     mistake: 'A read that names no level gets whatever its replica has.',
     edits: [
-      { file: 'src/client/topic.ts', from: "waitMs: 0,\n  level: 'linearizable',", to: "waitMs: 0,\n  level: 'any'," },
+      {
+        file: 'src/client/topic/topic.ts',
+        from: "waitMs: 0,\n  level: 'linearizable',",
+        to: "waitMs: 0,\n  level: 'any',",
+      },
     ],
     alone: ['isolate'],
   },
@@ -35,7 +39,9 @@ export const DEFAULT_MUTANTS: readonly Mutant[] = [
   {
     id: 'growth-to-any-count',
     mistake: 'A topic with records grows to a count that is no multiple, so keys move between its old partitions.',
-    edits: [{ file: 'src/broker/key-order-checks.ts', from: 'if (partitions % count === 0) return;', to: 'return;' }],
+    edits: [
+      { file: 'src/broker/topics/key-order-checks.ts', from: 'if (partitions % count === 0) return;', to: 'return;' },
+    ],
     alone: ['rebuilds'],
   },
   {

@@ -6,7 +6,7 @@ const CURSOR = 'src/tools/mirror/source-cursor.ts';
 const ELECTION = 'src/raft/election.ts';
 const HOST = 'src/node/host.ts';
 const ROUND = 'src/tools/mirror/round.ts';
-const TIMELINE = 'src/broker/loss-timeline.ts';
+const TIMELINE = 'src/broker/replicas/loss-timeline.ts';
 const BACKUP_TEST = 'test/tools/backup/source-loss.test.ts';
 const MIRROR_TEST = 'test/tools/mirror/source-loss.test.ts';
 const RUNNING_TEST = 'test/tools/mirror/running-through-loss.test.ts';
@@ -61,7 +61,7 @@ export const FORK_MUTANTS: readonly Mutant[] = [
     mistake: 'A new leader continues the stored sequence, so its dead letters count as duplicates of lost ones.',
     edits: [
       {
-        file: 'src/broker/delivery.ts',
+        file: 'src/broker/appends/delivery.ts',
         from: 'env.clock.nowMs(), epochMin)',
         to: 'env.clock.nowMs(), source.firstEpoch?.() ?? 0)',
       },
@@ -128,7 +128,7 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'lost-id-names-new-job',
     mistake: "The id of a lost job is taken for an old worker's id of the new one.",
-    edits: [{ file: 'src/features/queues/job-ids.ts', from: 'followsLoss(one)', to: 'false' }],
+    edits: [{ file: 'src/features/queues/jobs/job-ids.ts', from: 'followsLoss(one)', to: 'false' }],
     test: CATALOG_TEST,
   },
   {
@@ -152,7 +152,9 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'enqueue-returns-lost-id',
     mistake: 'A job whose append has waited for an accepted loss is given the id of a lost one.',
-    edits: [{ file: 'src/features/queues/enqueue.ts', from: 'context.host.catalog.topicById(topic.id) ?? ', to: '' }],
+    edits: [
+      { file: 'src/features/queues/jobs/enqueue.ts', from: 'context.host.catalog.topicById(topic.id) ?? ', to: '' },
+    ],
     test: LOSS_TEST,
   },
   {
@@ -166,13 +168,13 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'old-worker-gets-no-answer',
     mistake: 'After a loss, the jobs of a worker before 0.4.0 cannot be answered.',
-    edits: [{ file: 'src/features/queues/job-operations.ts', from: 'id, findJobOfStream)', to: 'id)' }],
+    edits: [{ file: 'src/features/queues/jobs/job-operations.ts', from: 'id, findJobOfStream)', to: 'id)' }],
     test: LOSS_TEST,
   },
   {
     id: 'loss-leaves-batch-in-doubt',
     mistake: 'A batch that a loss has put back in flight blocks all later dead letters.',
-    edits: [{ file: 'src/broker/delivery.ts', from: "result.code === 'PRODUCER_FENCED'", to: 'false' }],
+    edits: [{ file: 'src/broker/appends/delivery.ts', from: "result.code === 'PRODUCER_FENCED'", to: 'false' }],
     test: 'test/features/queues/dead-letters/exactly-once.test.ts',
   },
   {
@@ -275,7 +277,11 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
     id: 'sender-skips-probe',
     mistake: 'A new sender does not ask which epoch its target has seen.',
     edits: [
-      { file: 'src/broker/delivery.ts', from: 'this.#probed.producerId !== source.producerId(id.epoch)', to: 'false' },
+      {
+        file: 'src/broker/appends/delivery.ts',
+        from: 'this.#probed.producerId !== source.producerId(id.epoch)',
+        to: 'false',
+      },
     ],
     test: 'test/features/queues/dead-letters/exactly-once.test.ts',
   },

@@ -102,7 +102,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
   {
     id: 'growth-tails-never-stored',
     mistake: 'No leader stores the tails of a growth, so the readers of its added partitions wait forever.',
-    edits: [{ file: 'src/broker/topics.ts', from: 'this.#growthTails.tick();', to: '' }],
+    edits: [{ file: 'src/broker/topics/topics.ts', from: 'this.#growthTails.tick();', to: '' }],
     alone: ['rebuilds'],
   },
 ];
@@ -114,7 +114,7 @@ export const TESTED_GROUP_MUTANTS: readonly TestedMutant[] = [
     id: 'session-ignores-drift',
     mistake:
       'A client relies on its lock or its jobs for the whole session, although the clock of a node may be faster.',
-    edits: [{ file: 'src/client/session.ts', from: 'SAFE_SHARE = 0.9', to: 'SAFE_SHARE = 1' }],
+    edits: [{ file: 'src/client/leases/session.ts', from: 'SAFE_SHARE = 0.9', to: 'SAFE_SHARE = 1' }],
     test: 'test/client/session.test.ts',
   },
   {
@@ -154,6 +154,6 @@ export const TESTED_GROUP_MUTANTS: readonly TestedMutant[] = [
     id: 'kept-in-silence',
     mistake: 'A client relies on its jobs, locks and partitions although no node has confirmed them for a session.',
     test: 'test/client/groups/lock.test.ts',
-    edits: [{ file: 'src/client/session.ts', from: 'const SAFE_SHARE = 0.9;', to: 'const SAFE_SHARE = 5;' }],
+    edits: [{ file: 'src/client/leases/session.ts', from: 'const SAFE_SHARE = 0.9;', to: 'const SAFE_SHARE = 5;' }],
   },
 ];

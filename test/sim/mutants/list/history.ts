@@ -72,7 +72,9 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
   {
     id: 'kept-attempts-expire',
     mistake: 'The attempts of a dead job are removed by age.',
-    edits: [{ file: 'src/features/queues/kept-attempts.ts', from: "set(stream, 'needed')", to: 'get(stream)' }],
+    edits: [
+      { file: 'src/features/queues/retention/kept-attempts.ts', from: "set(stream, 'needed')", to: 'get(stream)' },
+    ],
   },
 ];
 

@@ -15,7 +15,7 @@ export const IMPORT_MUTANTS: readonly Mutant[] = [
   {
     id: 'replay-across-growth',
     mistake: 'A producer may replay records that it has stored before partitions were added.',
-    edits: [{ file: 'src/broker/replay-check.ts', from: 'head.precedesMark === true', to: 'false' }],
+    edits: [{ file: 'src/broker/appends/replay-check.ts', from: 'head.precedesMark === true', to: 'false' }],
     alone: ['imports'],
   },
   {

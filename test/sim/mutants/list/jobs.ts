@@ -9,7 +9,11 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     id: 'living-jobs-have-age-zero',
     mistake: 'An age filter takes every job that is not dead for zero seconds old.',
     edits: [
-      { file: 'src/features/queues/job-operations.ts', from: "hasAgeFilter(fields) ? 'dead' : state", to: 'state' },
+      {
+        file: 'src/features/queues/jobs/job-operations.ts',
+        from: "hasAgeFilter(fields) ? 'dead' : state",
+        to: 'state',
+      },
       { file: JOB_CHANGES, from: "state === undefined || state === 'dead') return;", to: 'true) return;' },
       { file: JOB_CHANGES, from: 'if (job.deadSinceMs === undefined) return false;', to: '' },
       { file: JOB_CHANGES, from: 'view().nowMs - job.deadSinceMs', to: 'view().nowMs - (job.deadSinceMs ?? Infinity)' },

@@ -23,14 +23,14 @@ export const KAFKA_MUTANTS: readonly Mutant[] = [
   mutant(
     'kafka-duplicate-is-not-compared',
     'Other records with a used sequence number are acknowledged, and not stored.',
-    'src/broker/same-records.ts',
+    'src/broker/appends/same-records.ts',
     'return false;',
     'return true;',
   ),
   mutant(
     'kafka-retry-is-stored-again',
     'A repeated batch is stored twice.',
-    'src/broker/same-records.ts',
+    'src/broker/appends/same-records.ts',
     'return true;',
     'return false;',
   ),
@@ -51,7 +51,7 @@ export const KAFKA_MUTANTS: readonly Mutant[] = [
   mutant(
     'kafka-forwarded-duplicate-is-not-compared',
     'A leader acknowledges forwarded records with a used sequence number, and does not store them.',
-    'src/broker/produce.ts',
+    'src/broker/appends/produce.ts',
     "outcome.kind !== 'appended' || !outcome.isDuplicate",
     'true',
   ),
@@ -86,7 +86,7 @@ export const KAFKA_MUTANTS: readonly Mutant[] = [
   mutant(
     'kafka-settings-overwrite-each-other',
     'A change of settings is stored although another change came after its read.',
-    'src/broker/topic-changes.ts',
+    'src/broker/topics/topic-changes.ts',
     'settingsVersionOf(topic) === version',
     'true',
   ),

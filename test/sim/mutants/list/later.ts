@@ -57,7 +57,7 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     test,
     edits: [
       {
-        file: 'src/broker/delivery.ts',
+        file: 'src/broker/appends/delivery.ts',
         from: 'const result = await append();',
         to: 'await source.complete(batch, id, undefined); const result = await append();',
       },
@@ -102,7 +102,7 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     id: 'aborted-without-fence',
     mistake: 'A batch is aborted although an earlier request may still append it.',
     test: 'test/broker/delivery.test.ts',
-    edits: [{ file: 'src/broker/delivery.ts', from: "isFirst && result.outcome === 'none'", to: 'true' }],
+    edits: [{ file: 'src/broker/appends/delivery.ts', from: "isFirst && result.outcome === 'none'", to: 'true' }],
   },
   {
     id: 'later-key-overtaken',
@@ -128,13 +128,15 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     id: 'outbox-unknown-while-recovering',
     mistake: 'A node that is still recovering reports a prepared transaction as missing.',
     test: 'test/features/later/outbox-recovery.test.ts',
-    edits: [{ file: 'src/broker/find-internal-topic.ts', from: 'routes.expectMember();', to: '' }],
+    edits: [{ file: 'src/broker/topics/find-internal-topic.ts', from: 'routes.expectMember();', to: '' }],
   },
   {
     id: 'outbox-unknown-while-lagging',
     mistake: 'A node whose catalog lags reports a prepared transaction as missing.',
     test: 'test/broker/find-internal-topic.test.ts',
-    edits: [{ file: 'src/broker/find-internal-topic.ts', from: '|| (await catchUp(context));', to: '|| name !== "";' }],
+    edits: [
+      { file: 'src/broker/topics/find-internal-topic.ts', from: '|| (await catchUp(context));', to: '|| name !== "";' },
+    ],
   },
   {
     id: 'outbox-two-batches',
@@ -158,7 +160,7 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     id: 'outbox-late-commit-refused',
     mistake: 'commit() gives up on records that an operator has rolled back.',
     test: 'test/testing/outbox-transactions.test.ts',
-    edits: [{ file: 'src/client/prepared.ts', from: '!isDecided(error) || this.#isRolledBack', to: 'error' }],
+    edits: [{ file: 'src/client/outbox/prepared.ts', from: '!isDecided(error) || this.#isRolledBack', to: 'error' }],
   },
   {
     id: 'outbox-trimmed',

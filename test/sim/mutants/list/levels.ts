@@ -1,7 +1,7 @@
 /** Mistakes in the rules by which the feature level rises (docs/upgrading.md). */
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
-const RULES = 'src/broker/feature-level.ts';
+const RULES = 'src/broker/nodes/feature-level.ts';
 
 export const LEVEL_MUTANTS: readonly Mutant[] = [
   {

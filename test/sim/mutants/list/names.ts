@@ -64,7 +64,11 @@ export const TESTED_NAME_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A new queue runs the named jobs from before a growth by default.',
     test: 'test/features/queues/names-and-key-limits.test.ts',
     edits: [
-      { file: 'src/features/queues/queue-start.ts', from: '({ hasMovedNames }) => hasMovedNames', to: '() => false' },
+      {
+        file: 'src/features/queues/settings/queue-start.ts',
+        from: '({ hasMovedNames }) => hasMovedNames',
+        to: '() => false',
+      },
     ],
   },
   {

@@ -26,7 +26,7 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
   {
     id: 'idle-stream-takes-its-jobs',
     mistake: 'An idle stream is deleted with its unfinished jobs.',
-    edits: [{ file: `${QUEUES}/unfinished-streams.ts`, from: 'after < last', to: 'false' }],
+    edits: [{ file: `${QUEUES}/retention/unfinished-streams.ts`, from: 'after < last', to: 'false' }],
     alone: ['redrives'],
   },
   {

@@ -2,7 +2,7 @@
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const FORGOTTEN = 'src/node/forgotten-topics.ts';
-const OPERATIONS = 'src/broker/log-end-operations.ts';
+const OPERATIONS = 'src/broker/replicas/log-end-operations.ts';
 const REJOINING = 'src/partition/repair/rejoining.ts';
 const test = 'test/broker/proven-loss.test.ts';
 
@@ -121,14 +121,18 @@ export const TESTED_PROVEN_LOSS_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'sender-reuses-lost-sequences',
     mistake: 'A sender continues its epoch after a loss.',
-    edits: [{ file: 'src/broker/delivery.ts', from: ' || state.epoch < epochMin', to: '' }],
+    edits: [{ file: 'src/broker/appends/delivery.ts', from: ' || state.epoch < epochMin', to: '' }],
     test,
   },
   {
     id: 'second-loss-reuses-epoch',
     mistake: 'A sender skips to the same epoch after every loss.',
     edits: [
-      { file: 'src/broker/delivery.ts', from: 'Math.floor(context.env.clock.nowMs() / 1_000) % 2 ** 32', to: '1_000' },
+      {
+        file: 'src/broker/appends/delivery.ts',
+        from: 'Math.floor(context.env.clock.nowMs() / 1_000) % 2 ** 32',
+        to: '1_000',
+      },
     ],
     test: 'test/features/queues/dead-letters/exactly-once.test.ts',
   },

@@ -9,7 +9,7 @@ const WORKER = 'src/features/queues/leader/workers/worker.ts';
 const KEYED = 'src/features/queues/leader/keys/keyed-candidates.ts';
 const INHERITED = 'src/features/queues/leader/keys/inherited-jobs.ts';
 const PRIORITIES = 'src/client/queue/prioritized-jobs.ts';
-const SENDER = 'src/broker/delivery.ts';
+const SENDER = 'src/broker/appends/delivery.ts';
 
 export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
@@ -61,7 +61,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     id: 'run-now-needs-an-answer',
     mistake: '`runJob()` ends the delay of a job only if the job has an answer.',
-    edits: [{ file: 'src/features/queues/job-operations.ts', from: 'isForced: true }', to: 'isForced: false }' }],
+    edits: [{ file: 'src/features/queues/jobs/job-operations.ts', from: 'isForced: true }', to: 'isForced: false }' }],
     alone: ['on-call'],
   },
   {
@@ -96,7 +96,9 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     id: 'copy-obeys-batch-limit',
     mistake: 'A restore or mirror stops at a stored batch that exceeds the limit for new batches.',
-    edits: [{ file: 'src/broker/produce.ts', from: '(producer) || mirrorEpoch !== undefined;', to: '(producer);' }],
+    edits: [
+      { file: 'src/broker/appends/produce.ts', from: '(producer) || mirrorEpoch !== undefined;', to: '(producer);' },
+    ],
     regions: [],
     alone: ['extreme-sizes'],
   },

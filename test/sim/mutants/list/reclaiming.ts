@@ -2,7 +2,7 @@
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const RELOCATION = 'src/features/streams/relocation.ts';
-const JOB_STREAMS = 'src/features/queues/job-streams.ts';
+const JOB_STREAMS = 'src/features/queues/retention/job-streams.ts';
 const TEST = 'test/features/queues/steps-retention.test.ts';
 
 export const RECLAIMING_MUTANTS: readonly Mutant[] = [

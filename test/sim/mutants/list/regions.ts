@@ -10,7 +10,9 @@ export const REGION_MUTANTS: readonly Mutant[] = [
   {
     id: 'tokens-start-over',
     mistake: 'A promotion or restore leaves the floor of fencing tokens where it is.',
-    edits: [{ file: 'src/broker/promotion.ts', from: 'await raiseTokenFloor(parts).catch(failAsUnknown);', to: '' }],
+    edits: [
+      { file: 'src/broker/copies/promotion.ts', from: 'await raiseTokenFloor(parts).catch(failAsUnknown);', to: '' },
+    ],
     regions: [],
     alone: ['locks'],
   },
@@ -191,7 +193,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     mistake: 'Job ids come from the local topic id, so they change with the cluster.',
     edits: [
       {
-        file: 'src/features/queues/job-ids.ts',
+        file: 'src/features/queues/jobs/job-ids.ts',
         from: 'timelines && timelinesIn(timelines, partition)',
         to: 'undefined',
       },

@@ -6,7 +6,11 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
     id: 'restore-reuses-offsets',
     mistake: 'After a restore or a forced promotion, new records get the offsets of lost ones.',
     edits: [
-      { file: 'src/broker/promotion.ts', from: 'const resumesAt = keepOffsets ?', to: 'const resumesAt = true ?' },
+      {
+        file: 'src/broker/copies/promotion.ts',
+        from: 'const resumesAt = keepOffsets ?',
+        to: 'const resumesAt = true ?',
+      },
     ],
     regions: ['restore'],
     alone: ['groups'],

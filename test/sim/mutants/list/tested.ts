@@ -6,7 +6,7 @@ import type { TestedMutant } from '../mutant.ts';
 
 const LEASE = 'src/partition/lease.ts';
 const REJOINING = 'src/partition/repair/rejoining.ts';
-const SENDER = 'src/broker/delivery.ts';
+const SENDER = 'src/broker/appends/delivery.ts';
 
 export const TESTED_MUTANTS: readonly TestedMutant[] = [
   {
@@ -145,7 +145,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     test: 'test/api/latest-catalog.test.ts',
     edits: [
       {
-        file: 'src/broker/incoming-calls.ts',
+        file: 'src/broker/leaders/incoming-calls.ts',
         from: 'this.#confirm(() => served.answer(from, body))',
         to: 'served.answer(from, body)',
       },

@@ -99,7 +99,7 @@ export const TESTED_TRANSACTION_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'demoted-target-refuses-its-part',
     mistake: 'A demoted target refuses the records of a running commit.',
-    edits: [edit('src/broker/mirrored-topic.ts', '&& isSlotProducer(producer)', '&& false')],
+    edits: [edit('src/broker/copies/mirrored-topic.ts', '&& isSlotProducer(producer)', '&& false')],
     test: 'test/features/transactions/targets.test.ts',
   },
   {

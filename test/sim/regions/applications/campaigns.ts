@@ -3,7 +3,7 @@
  * surviving records alone say which jobs are duplicates. Those never run, and all others that were not replaced do,
  * with their options, id, key, name and value.
  */
-import type { Outbox } from '../../../../src/client/outbox.ts';
+import type { Outbox } from '../../../../src/client/outbox/outbox.ts';
 import type { Job } from '../../../../src/client/queue/job.ts';
 import { utf8 } from '../../../../src/client/records/codec.ts';
 import { JOB_DELAY_MS_MAX, JOB_DELIVERIES_MAX } from '../../../../src/protocol/index.ts';

@@ -2,7 +2,7 @@
  * Delayed records and an outbox (P22, P23), checked by the oracle of the `delayed` workload. Near reminders become due
  * within the run. Far ones wait through all moves, and are canceled by the ids that they got in any region.
  */
-import type { Outbox } from '../../../../src/client/outbox.ts';
+import type { Outbox } from '../../../../src/client/outbox/outbox.ts';
 import { utf8 } from '../../../../src/client/records/codec.ts';
 import { decodeRecords } from '../../../../src/protocol/index.ts';
 import type { SimClient } from '../../clients/client-world.ts';

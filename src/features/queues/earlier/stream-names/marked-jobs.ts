@@ -29,7 +29,7 @@ import { KEY_READ_BYTES } from '../../leader/keys/record-keys.ts';
 import { mayHaveOptions } from '../../leader/options/scanned-jobs.ts';
 import type { QueueLog, QueuePartition } from '../../leader/queue-log.ts';
 import { countOf, isFree, type OffsetRange, rangesOf } from '../../machine/index.ts';
-import { mayImport } from '../../settings.ts';
+import { mayImport } from '../../settings/settings.ts';
 import { indexedReads, jobsNamed } from './name-index.ts';
 
 export interface MarkedJob extends JobMark {

@@ -1,5 +1,5 @@
 /** Reads the jobs of a name from the stream index of a partition that this node leads. */
-import { notIndexed } from '../../../../broker/append-errors.ts';
+import { notIndexed } from '../../../../broker/appends/append-errors.ts';
 import type { Reads } from '../../../../partition/index.ts';
 import { type DecodedRecord, jobMarkIn, LogError, markerOf } from '../../../../protocol/index.ts';
 import type { QueueContext } from '../../context.ts';

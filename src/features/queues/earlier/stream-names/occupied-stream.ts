@@ -7,8 +7,8 @@
  * version, so the search covers it, and any later record makes the next attempt fail.
  */
 
-import type { JobAppend, JobAppendOutcome } from '../../../../broker/job-appends.ts';
-import { withoutEffect } from '../../../../broker/without-effect.ts';
+import type { JobAppend, JobAppendOutcome } from '../../../../broker/appends/job-appends.ts';
+import { withoutEffect } from '../../../../broker/reads/without-effect.ts';
 import type { Partition } from '../../../../partition/index.ts';
 import { decodeRecords, LogError } from '../../../../protocol/index.ts';
 import type { QueueContext } from '../../context.ts';

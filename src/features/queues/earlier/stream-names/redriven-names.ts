@@ -5,12 +5,12 @@
  *
  * The command precedes the parcel or the new job, and repeating it changes nothing.
  */
-import { expectAppended } from '../../../../broker/leader-requests.ts';
+import { expectAppended } from '../../../../broker/leaders/leader-requests.ts';
 import { crc32c } from '../../../../partition/index.ts';
 import { type DecodedRecord, LogError, optionsIn } from '../../../../protocol/index.ts';
 import type { QueueContext } from '../../context.ts';
 import { readRecords } from '../../dead-letters/letters.ts';
-import { recordInLetter } from '../../job-records.ts';
+import { recordInLetter } from '../../jobs/job-records.ts';
 import { keyHashOf } from '../../key-hash.ts';
 import { type NamesLeader, readJobRecord } from '../../leader/options/named-records.ts';
 import { jobsWithStreamNamesIn, recordsIfNamed } from '../../leader/options/scanned-jobs.ts';

@@ -2,9 +2,9 @@
 import { onLogError } from '../../../../base/background.ts';
 import { crc32c } from '../../../../partition/index.ts';
 import { encodeRecordBatch, jobIdOf, ORIGIN_HEADER, patchBatch } from '../../../../protocol/index.ts';
-import { CarriedRecords } from '../../carried-records.ts';
 import type { QueueContext } from '../../context.ts';
-import { jobIdAt, jobSourceOf } from '../../job-ids.ts';
+import { CarriedRecords } from '../../jobs/carried-records.ts';
+import { jobIdAt, jobSourceOf } from '../../jobs/job-ids.ts';
 import type { QueuePartition } from '../queue-log.ts';
 import { LetterReader } from './letter-reader.ts';
 import type { Copies } from './range-reader.ts';

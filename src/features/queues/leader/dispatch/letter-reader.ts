@@ -6,7 +6,7 @@ import { onLogError } from '../../../../base/background.ts';
 import { withDeadline } from '../../../../base/waits.ts';
 import { type DecodedRecord, LogError } from '../../../../protocol/index.ts';
 import type { QueueContext } from '../../context.ts';
-import { recordInLetter } from '../../job-records.ts';
+import { recordInLetter } from '../../jobs/job-records.ts';
 import type { DeadLetterRef } from '../../machine/index.ts';
 
 /** How much longer than the last successful read a read may take. A slow partition is therefore still read. */

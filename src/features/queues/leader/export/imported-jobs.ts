@@ -19,12 +19,12 @@
  * not show whether a job was a duplicate or was replaced, it runs. That includes the jobs that meet a holder without a
  * row, which a new queue has revived between the exports. They were appended after the recovery point.
  */
-import { recordsOf, unreadable } from '../../../../broker/stored-records.ts';
+import { recordsOf, unreadable } from '../../../../broker/reads/stored-records.ts';
 import type { TopicLog } from '../../../../node/index.ts';
 import { type DecodedRecord, LogError } from '../../../../protocol/index.ts';
-import { CarriedRecords } from '../../carried-records.ts';
 import type { QueueContext } from '../../context.ts';
 import { recordIn } from '../../dead-letters/letters.ts';
+import { CarriedRecords } from '../../jobs/carried-records.ts';
 import type { AdmittedJob, DeadLetterRef, Queue, Queues, RecoveredJobs } from '../../machine/index.ts';
 import { jobsWithRowsIn, type Source } from '../options/scanned-jobs.ts';
 

@@ -1,6 +1,6 @@
 /** The leader's side of partition-transfer.ts. */
 import { base64Of } from '../../../../base/record-json.ts';
-import { expectLeading } from '../../../../broker/leader-requests.ts';
+import { expectLeading } from '../../../../broker/leaders/leader-requests.ts';
 import { type AnswerOf, type CallOf, WithBytes } from '../../../../cluster/index.ts';
 import { mirrorOf } from '../../../../machines/index.ts';
 import { crc32c } from '../../../../partition/index.ts';

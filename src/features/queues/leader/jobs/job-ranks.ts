@@ -1,5 +1,5 @@
 /** Selects the jobs of a state by their rank in a partition, from either end, without visiting those in between. */
-import { unreadable } from '../../../../broker/stored-records.ts';
+import { unreadable } from '../../../../broker/reads/stored-records.ts';
 import type { Partition } from '../../../../partition/index.ts';
 import { type JobState, PARTITIONS_PER_TOPIC_MAX } from '../../../../protocol/index.ts';
 import type { UnsettledQuery } from '../../calls.ts';

@@ -10,7 +10,7 @@ import {
 } from '../../../../protocol/index.ts';
 import type { InspectedJob, PartitionJob } from '../../calls.ts';
 import { decodeEntry, describes, encodeEntry, stateAfter } from '../../history/entries.ts';
-import { awaitedNames } from '../../intents.ts';
+import { awaitedNames } from '../../jobs/intents.ts';
 import { ERROR_CHARS_MAX, type JobRow, type Queue } from '../../machine/index.ts';
 import { firstOf, neverDispatched, offsetsIn, type QueueMoment, stateOf } from './job-state.ts';
 

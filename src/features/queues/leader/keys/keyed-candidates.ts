@@ -24,7 +24,7 @@ import {
   type Queue,
   type WantedRange,
 } from '../../machine/index.ts';
-import { isSlowRate } from '../../rate.ts';
+import { isSlowRate } from '../../rates/rate.ts';
 import { type Block, blockBy } from '../dispatch/blockers.ts';
 import {
   Candidates,

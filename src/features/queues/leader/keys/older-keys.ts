@@ -1,5 +1,5 @@
 /** Asks the other partitions of an ordered queue which keys have unfinished jobs below given tails. */
-import { REQUEST_MS } from '../../../../broker/leader-requests.ts';
+import { REQUEST_MS } from '../../../../broker/leaders/leader-requests.ts';
 import type { QueueContext } from '../../context.ts';
 import type { Queue } from '../../machine/index.ts';
 import type { QueueLog, QueuePartition } from '../queue-log.ts';

@@ -1,5 +1,5 @@
 /** Finds the jobs of a request whose names are taken: in the table, in a stream, or earlier in the same list. */
-import { expectLeading } from '../../../../broker/leader-requests.ts';
+import { expectLeading } from '../../../../broker/leaders/leader-requests.ts';
 import type { CatalogTopic } from '../../../../machines/index.ts';
 import { overloaded } from '../../../../node/index.ts';
 import type { LogError } from '../../../../protocol/index.ts';

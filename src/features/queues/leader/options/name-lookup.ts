@@ -1,11 +1,11 @@
 /** Answers a lookup by name, on the leader of the partition. */
-import { expectLeading } from '../../../../broker/leader-requests.ts';
+import { expectLeading } from '../../../../broker/leaders/leader-requests.ts';
 import type { AnswerOf, CallOf } from '../../../../cluster/index.ts';
 import { LogError } from '../../../../protocol/index.ts';
 import type { QueueCalls } from '../../calls.ts';
 import type { QueueContext } from '../../context.ts';
 import { findInStream } from '../../earlier/stream-names/index.ts';
-import type { JobName } from '../../job-names.ts';
+import type { JobName } from '../../jobs/job-names.ts';
 import { type NamesLeader, namedRecordOf, nameIdOf, readJobRecord, storedOptionsOf } from './named-records.ts';
 
 export async function findName(

@@ -13,7 +13,7 @@ import {
   type StoredOptions,
 } from '../../../../protocol/index.ts';
 import { readRecords } from '../../dead-letters/letters.ts';
-import type { JobName } from '../../job-names.ts';
+import type { JobName } from '../../jobs/job-names.ts';
 import type { Queues } from '../../machine/index.ts';
 import type { Carrier } from '../carrying/carrier.ts';
 import type { JobAdmission } from './job-admission.ts';

@@ -8,9 +8,9 @@
  * waiting jobs when it takes over, again when the answers that were in flight have arrived, and then once per hour.
  */
 import type { Env } from '../../../../base/env.ts';
-import { REQUEST_MS } from '../../../../broker/leader-requests.ts';
+import { REQUEST_MS } from '../../../../broker/leaders/leader-requests.ts';
 import { LogError } from '../../../../protocol/index.ts';
-import { awaitedNames } from '../../intents.ts';
+import { awaitedNames } from '../../jobs/intents.ts';
 import type { Queue } from '../../machine/index.ts';
 
 export interface AnswerWatcherParts {

@@ -5,7 +5,7 @@
  * The longest such duration is stored before any worker learns it, and is lowered only after it has run out. A new
  * leader therefore knows how long to wait, whatever its own catalog says.
  */
-import { isSilent } from '../../../../broker/running-time.ts';
+import { isSilent } from '../../../../broker/nodes/running-time.ts';
 
 export interface LeaseDurationsParts {
   /** The duration that earlier leaders have stored, or 0. */

@@ -6,9 +6,9 @@ import { onLogError } from '../../../../base/background.ts';
 import { withDeadline } from '../../../../base/waits.ts';
 import { LogError } from '../../../../protocol/index.ts';
 import type { QueueContext } from '../../context.ts';
-import type { DecodedSettlement } from '../../intents.ts';
-import { jobIdAt } from '../../job-ids.ts';
-import { readOpenWaits } from '../../job-timeline.ts';
+import type { DecodedSettlement } from '../../jobs/intents.ts';
+import { jobIdAt } from '../../jobs/job-ids.ts';
+import { readOpenWaits } from '../../jobs/job-timeline.ts';
 import { offsetsOf } from '../../machine/index.ts';
 import type { QueuePartition } from '../queue-log.ts';
 

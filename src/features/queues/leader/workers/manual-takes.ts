@@ -7,7 +7,7 @@
  */
 import type { JobRange, TakenRange } from '../../../../protocol/index.ts';
 import type { TakeRequest } from '../../calls.ts';
-import { type DecodedSettlement, isGivenUp } from '../../intents.ts';
+import { type DecodedSettlement, isGivenUp } from '../../jobs/intents.ts';
 import { isFree, offsetsOf, type Queue, type QueueCommand } from '../../machine/index.ts';
 import { attemptsOf } from './retry-policy.ts';
 

@@ -2,7 +2,7 @@
  * The jobs that a trim or an operator has removed while they were leased. Their handlers run until a response tells the
  * worker, so each job still counts toward the limit of its key. The next leader starts from the state's RemovedJobs.
  */
-import { isSilent } from '../../../../broker/running-time.ts';
+import { isSilent } from '../../../../broker/nodes/running-time.ts';
 import type { JobRange } from '../../../../protocol/index.ts';
 import type { TakeRequest } from '../../calls.ts';
 import type { GrantedJob } from '../../machine/index.ts';

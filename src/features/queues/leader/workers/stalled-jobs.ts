@@ -3,7 +3,7 @@
  * memory has them. A new leader recovers those that still wait for a worker from their count of lost leases.
  */
 import type { JobRange, TakenRange } from '../../../../protocol/index.ts';
-import type { DecodedSettlement } from '../../intents.ts';
+import type { DecodedSettlement } from '../../jobs/intents.ts';
 import { offsetsOf, type Queue } from '../../machine/index.ts';
 
 export class StalledJobs {

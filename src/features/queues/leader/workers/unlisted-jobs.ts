@@ -5,7 +5,7 @@
  * worker may have started them, and then crashed or given up. Such a job is sent again at most once. After that its
  * lease is no longer renewed, and expires like that of a silent worker.
  */
-import { isSilent } from '../../../../broker/running-time.ts';
+import { isSilent } from '../../../../broker/nodes/running-time.ts';
 import type { TakenRange } from '../../../../protocol/index.ts';
 import type { TakeRequest } from '../../calls.ts';
 import { type OpenRecord, offsetsOf } from '../../machine/index.ts';

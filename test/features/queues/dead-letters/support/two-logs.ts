@@ -6,7 +6,7 @@
 
 import type { AppendRequest } from '../../../../../src/api/index.ts';
 import { runInChunks } from '../../../../../src/base/chunks.ts';
-import { PROBE_SEQUENCE } from '../../../../../src/broker/delivery.ts';
+import { PROBE_SEQUENCE } from '../../../../../src/broker/appends/delivery.ts';
 import { DeadLetterLeader } from '../../../../../src/features/queues/dead-letters/leader.ts';
 import { encodeQueueCommand, type QueueCommand, Queues } from '../../../../../src/features/queues/machine/index.ts';
 import { Catalog } from '../../../../../src/machines/index.ts';
