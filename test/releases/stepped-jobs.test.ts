@@ -41,17 +41,14 @@ async function scene() {
 }
 
 describe.runIf(hasReleased)('a worker of the previous release', () => {
-  test.each([new Error('declined'), 'declined'])('neither passes nor repeats a step that threw %o', async (thrown) => {
+  test('neither passes nor repeats a step that returned an error', async () => {
     const { previous, today, id, runUntil } = await scene();
     const effects: string[] = [];
     const handler: Handler = async (job) => {
-      const card = job.step('card', () => (effects.push('card') === 1 ? Promise.reject(thrown) : 'card'));
-      const payment = await card.then(
-        () => 'card',
-        () => job.step('wallet', () => effects.push('wallet')).then(() => 'wallet'),
-      );
+      const card = await job.step('card', () => (effects.push('card') === 1 ? new Error('declined') : 'card'));
+      if (card instanceof Error) await job.step('wallet', () => effects.push('wallet'));
       await job.waitFor('approval');
-      return payment;
+      return card instanceof Error ? 'wallet' : card;
     };
     await runUntil(today, handler, /waits for/);
     await today.answer(id, 'approval', true);
@@ -59,6 +56,26 @@ describe.runIf(hasReleased)('a worker of the previous release', () => {
     today.work(handler);
     await today.runJob(id);
     expect([await today.result(id), effects]).toEqual(['wallet', ['card', 'wallet']]);
+  });
+
+  test('suspends a job after a caught error, which continues once the step catches it', async () => {
+    const { previous, today, id, runUntil } = await scene();
+    const effects: string[] = [];
+    const charge = (): Promise<boolean> => Promise.reject(new Error('declined'));
+    const paying = (card: Handler): Handler => {
+      return async (job) => {
+        if (!(await card(job))) await job.step('wallet', () => effects.push('wallet'));
+        await job.waitFor('end');
+        return await job.step('ship', () => effects.push('ship'));
+      };
+    };
+    const outside = paying((job) => job.step('card', charge).catch(() => false));
+    await runUntil(previous, outside, /waits for/);
+    await today.answer(id, 'end', true);
+    await runUntil(today, outside, /catch it inside the step/);
+    today.work(paying((job) => job.step('card', () => charge().catch(() => false))));
+    await today.runJob(id);
+    expect([await today.result(id), effects]).toEqual([2, ['wallet', 'ship']]);
   });
 
   const both: Handler = (job) => Promise.all([job.waitFor('ann'), job.waitFor('bob')]);
@@ -70,7 +87,6 @@ describe.runIf(hasReleased)('a worker of the previous release', () => {
     ['a race of waits', (job) => Promise.race([job.waitFor('bob'), job.waitFor('ann')]), 'ann'],
     ['a race of steps', (job) => Promise.race([quote(job, 500), quote(job, 0)]), 0],
     ['a race of a step and a wait', (job) => Promise.race([quote(job, 0), job.waitFor('canceled')]), 0],
-    ['a caught error', (job) => job.step('card', () => Promise.reject(new Error('no'))).catch(() => quote(job, 1)), 1],
   ])('suspends a job with %s, which continues today', async (_, flow, expected) => {
     const { previous, today, id, runUntil } = await scene();
     const effects: string[] = [];

@@ -224,12 +224,12 @@ describe('waitFor()', () => {
     expect([asked, failures]).toEqual([2, ['no mail']]);
   });
 
-  test('waits after a caught failure that came before it, or beside a call with an answer', async () => {
+  test('waits after a step that has returned its failure beside a call with an answer', async () => {
     const { work, queue, id, waitsFor, failures } = await scene();
     await queue.answer(id, 'ann', 1);
     work(async (job) => {
       await job.step('prepare', () => undefined);
-      await Promise.allSettled([job.step('notify', () => Promise.reject(new Error('no chat'))), job.waitFor('ann')]);
+      await Promise.allSettled([job.step('notify', () => new Error('no chat')), job.waitFor('ann')]);
       await job.waitFor('bob');
     });
     await waitsFor('"bob"');

@@ -1,8 +1,8 @@
 /** Handlers that catch the errors of steps, race steps, or wait twice, on a real broker in memory. */
 // @module-tag slow
 import { setTimeout as pause } from 'node:timers/promises';
-import { describe, expect, onTestFinished, test } from 'vitest';
-import { type Job, LogError, Reject } from '../../../src/client/index.ts';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { type Job, Reject } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 
@@ -10,7 +10,6 @@ type Handler = (job: Job<number, unknown>) => unknown;
 
 class Declined extends Error {
   override name = 'Declined';
-  readonly reason = { isFinal: true };
 }
 
 async function scene() {
@@ -43,80 +42,99 @@ async function scene() {
 }
 
 describe('a caught error', () => {
-  test('is thrown again in later runs, so that the fallback stays the only payment', async () => {
+  const refusal = (call: string) =>
+    expect.objectContaining({
+      message: expect.stringMatching(new RegExp(`was declined\\. .* ${call}, which was refused.*inside the step`)),
+      cause: expect.any(Declined),
+    });
+
+  test('starts no fallback, so that the retry makes the only payment', async () => {
     const { work, step, effects, failures, reaches } = await scene();
     work(async (job) => {
       await step(job, 'card', { fails: 1 }).catch(() => step(job, 'wallet'));
       await job.sleep('grace', 2_000);
     });
     await reaches('completed');
-    expect([effects, failures]).toEqual([['card', 'wallet'], []]);
+    expect([effects, failures]).toEqual([['card', 'card'], [refusal('step "wallet"')]]);
   });
 
-  test('is stored before the fallback begins', async () => {
-    const { work, step, effects, reaches } = await scene();
-    work((job) => step(job, 'card', { fails: 1 }).catch(() => step(job, 'wallet', { fails: 1 })));
-    await reaches('completed');
-    expect(effects).toEqual(['card', 'wallet', 'wallet']);
-  });
-
-  test.each<[string, unknown, (caught: unknown) => unknown, unknown]>([
-    [
-      'an error with fields and a cause',
-      new Declined('no', { cause: new TypeError('expired') }),
-      (caught) => [String(caught), { ...(caught as Error) }, String((caught as Error).cause)],
-      ['Declined: no', { name: 'Declined', reason: { isFinal: true } }, 'TypeError: expired'],
-    ],
-    ['a LogError', new LogError('OVERLOADED'), (caught) => LogError.is(caught) && caught.retriable, true],
-    [
-      'a LogError as a cause',
-      new Declined('no', { cause: new LogError('OVERLOADED') }),
-      (caught) => LogError.is((caught as Error).cause),
-      true,
-    ],
-    ['a Reject', new Reject('no'), (caught) => caught instanceof Reject, true],
-    ['a string', 'no', (caught) => caught, 'no'],
-    ['a huge error', new Declined('x'.repeat(2_000_000)), (caught) => (caught as Error).name, 'Declined'],
-  ])('is the same in the first run as in the next: %s', async (_, thrown, inspect, expected) => {
-    const { work, reaches } = await scene();
-    const seen: unknown[] = [];
-    work(async (job) => {
-      seen.push(await job.step('card', () => Promise.reject(thrown), { errors: [Declined] }).catch(inspect));
-      await job.sleep('grace', 2_000);
-    });
-    await reaches('completed');
-    expect(seen).toEqual([expected, expected]);
-  });
-
-  test('is repeated as often as the handler has called the step', async () => {
-    const { work, step, effects, reaches } = await scene();
-    const tries: number[] = [];
-    work(async (job) => {
-      let count = 1;
-      while (!(await step(job, 'card', { fails: 2 }).catch(() => false))) count += 1;
-      tries.push(count);
-      await job.sleep('grace', 2_000);
-    });
-    await reaches('completed');
-    expect([tries, effects.length]).toEqual([[3, 3], 3]);
-  });
-
-  test('that is rethrown after a compensation ends the job, and says why', async () => {
-    const { work, step, effects, failures, reaches } = await scene();
-    work((job) =>
-      step(job, 'ship', { fails: 1 }).catch((error) => step(job, 'refund').then(() => Promise.reject(error))),
-    );
+  test.each<[string, string, (job: Job<number, unknown>) => unknown]>([
+    ['a sleep', 'sleep "grace"', (job) => job.sleep('grace', 1)],
+    ['a wait', 'wait "approval"', (job) => job.waitFor('approval')],
+    ['the same step', 'step "card"', (job) => job.step('card', () => 1)],
+    ['a step whose refusal is caught', 'step "alert"', (job) => job.step('alert', () => 1).catch(() => undefined)],
+    ['a step that is not awaited', 'step "alert"', (job) => void job.step('alert', () => 1).catch(() => undefined)],
+  ])('fails each attempt if %s follows it', async (_, call, next) => {
+    const { work, step, failures, reaches } = await scene();
+    work((job) => step(job, 'card', { fails: 9 }).catch(() => next(job)));
     await reaches('dead');
-    expect(effects).toEqual(['ship', 'refund']);
-    expect(failures.map(String)).toEqual([expect.stringMatching(/ship was declined\. It is not retried, because/)]);
+    expect(failures).toEqual([refusal(call), refusal(call), refusal(call)]);
   });
 
-  test('that passes a step in `finally` ends the job, because a retry would skip that step', async () => {
+  test('is retried after a step in `finally`, which runs once the attempt succeeds', async () => {
     const { work, step, effects, failures, reaches } = await scene();
     work((job) => step(job, 'render', { fails: 1 }).finally(() => step(job, 'unlock')));
+    await reaches('completed');
+    expect([effects, failures]).toEqual([['render', 'render', 'unlock'], [refusal('step "unlock"')]]);
+  });
+
+  test('stays final if it is a Reject', async () => {
+    const { work, step, effects, failures, reaches } = await scene();
+    work((job) => job.step('card', () => Promise.reject(new Reject('no'))).catch(() => step(job, 'wallet')));
     await reaches('dead');
-    expect(effects).toEqual(['render', 'unlock']);
-    expect(failures.map(String)).toEqual([expect.stringContaining('move `try` and `finally` inside one step')]);
+    expect([effects, failures]).toEqual([[], [expect.any(Reject)]]);
+  });
+
+  test('is the error itself, and lets the job complete if no call follows', async () => {
+    const { work, step, queue, id } = await scene();
+    work((job) => step(job, 'mail', { fails: 9 }).catch((error) => error instanceof Declined));
+    expect(await queue.result(id)).toBe(true);
+  });
+
+  test('in a loop of retries is logged at once, and does not block the process', async () => {
+    const { work, step, reaches } = await scene();
+    const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    onTestFinished(() => write.mockRestore());
+    const seen: unknown[] = [];
+    work(async (job) => {
+      if (await step(job, 'poll', { fails: 1 }).catch(() => false)) return;
+      await step(job, 'poll').catch(() => undefined);
+      let hasYielded = false;
+      setImmediate(() => (hasYielded = true));
+      await step(job, 'poll').catch(() => undefined);
+      seen.push(hasYielded, write.mock.calls.join());
+    });
+    await reaches('completed');
+    expect(seen).toEqual([true, expect.stringContaining('step "poll", which was refused')]);
+  });
+
+  test('starts the fallback if the step returns it, and a redrive continues after that correction', async () => {
+    const { work, step, queue, effects, reaches } = await scene();
+    const wrong = work((job) => step(job, 'card', { fails: 9 }).catch(() => step(job, 'wallet')));
+    await reaches('dead');
+    await wrong.drain();
+    work(async (job) => {
+      const card = await job.step('card', () => Promise.reject(new Declined()).catch((error: Error) => error));
+      if (card instanceof Error) await step(job, 'wallet');
+      await job.sleep('grace', 2_000);
+    });
+    await queue.redrive();
+    await reaches('completed');
+    expect(effects).toEqual(['card', 'card', 'card', 'wallet']);
+  });
+
+  test('keeps the retries if the step returns it only in the last attempt', async () => {
+    const { work, step, effects, reaches } = await scene();
+    const ship = async (): Promise<boolean> => {
+      effects.push('ship');
+      throw new Declined();
+    };
+    work(async (job) => {
+      const isShipped = await job.step('ship', () => (job.isLastAttempt ? ship().catch(() => false) : ship()));
+      if (!isShipped) await step(job, 'refund');
+    });
+    await reaches('completed');
+    expect(effects).toEqual(['ship', 'ship', 'ship', 'refund']);
   });
 
   test('of the cluster starts no fallback, because the step has had its effect', async () => {
@@ -153,7 +171,7 @@ describe.each(['race', 'any'] as const)('Promise.%s()', (kind) => {
   const first = <T>(members: Promise<T>[]): Promise<T> =>
     kind === 'race' ? Promise.race(members) : Promise.any(members);
 
-  test.each([0, 9])('of steps keeps its winner, if the loser fails %i times', async (fails) => {
+  test.each([0, 1])('of steps keeps its winner, if the loser fails %i times', async (fails) => {
     const { work, step, failures, reaches } = await scene();
     const winners = new Set<string>();
     work(async (job) => {
@@ -161,7 +179,7 @@ describe.each(['race', 'any'] as const)('Promise.%s()', (kind) => {
       await job.sleep('pickup', 2_000);
     });
     await reaches('completed');
-    expect([[...winners], failures]).toEqual([['fast'], []]);
+    expect([[...winners], failures.length]).toEqual([['fast'], fails]);
   });
 
   test('of a step and a wait is refused before the step runs, even if the handler catches that', async () => {

@@ -57,11 +57,13 @@ test('an error keeps its name, message, stack, cause and fields', () => {
   expect(again(new DOMException('late', 'TimeoutError'))).toMatchObject({ name: 'TimeoutError', code: 23 });
 });
 
-test('an error is stored without the functions, class instances and cycles that a library has attached', () => {
-  const error = new Error('status 402');
-  const headers = new Headers({ authorization: 'secret' });
-  Object.assign(error, { cause: error, response: { status: 402, headers, retry: () => 1, all: [error, 1] } });
-  expect({ ...(again(error) as Error) }).toStrictEqual({ response: { status: 402, all: [undefined, 1] } });
+test("an HTTP client's error is refused, so that the credentials of its request are not stored", () => {
+  const config = { auth: { password: 'secret' }, validateStatus: () => true };
+  const error = Object.assign(new Error('status 402'), { config, toJSON: () => config });
+  expect(() => again(error)).toThrow('result.config.validateStatus is a function');
+  expect(() => again(new Error('failed', { cause: new Response() }))).toThrow(
+    'result.cause is an instance of Response',
+  );
 });
 
 test('what cannot be stored is refused with its path', () => {

@@ -70,7 +70,7 @@ export class OrderWorker implements Work {
       case 'beside':
         return await Promise.all([this.#step(attempt, name), this.#waitFor(attempt, name)]);
       case 'fallback':
-        return await this.#step(attempt, name, 0.8).catch(() => this.#waitFor(attempt, name));
+        return await this.#step(attempt, name, 0.5).catch(() => this.#waitFor(attempt, name));
       case 'nap':
         return random.chance(0.5) && (await this.#postpone(attempt, random.below(200)));
       case 'park':
@@ -139,7 +139,7 @@ export class OrderWorker implements Work {
       attempt.running -= 1;
       // The oracle does not learn of this result, so step() must never return it.
       if (attempt.job.signal.aborted && random.chance(0.7)) return 'half done';
-      if (!world.isOver && random.chance(failureChance)) throw failureOf(name);
+      if (!world.isOver && random.chance(failureChance)) throw new Error(`${name} has failed`);
       const make = random.pick(this.#results);
       this.#oracle.stepReturns(attempt, name, make(run));
       return make(run);
@@ -155,9 +155,4 @@ export class OrderWorker implements Work {
       throw error;
     });
   }
-}
-
-/** The error may be stored, and a stack would differ between machines. */
-function failureOf(step: string): Error {
-  return Object.assign(new Error(`${step} has failed`), { stack: '' });
 }

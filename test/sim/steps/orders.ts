@@ -7,7 +7,7 @@ export const QUEUE = 'ship';
 /**
  * - `step`: one step. `parallel`: steps in Promise.all().
  * - `wait`: one answer. `either`: the first of two answers. `beside`: an answer and a step in Promise.all().
- * - `fallback`: a step whose failure is caught, and then an answer.
+ * - `fallback`: a step whose failure is caught, and then an answer. The worker refuses that wait.
  * - `nap`: the job is postponed for a moment. `park`: it is postponed beyond the end of the run.
  * - `sleep`: a sleep. `timeout`: an answer with a timeout. `remind`: an answer and a sleep in Promise.race().
  * - `deadline`, `quorum`: an all() that loses or wins a race(). `both`: a race() in an all().

@@ -164,7 +164,7 @@ export class StepOracle {
     };
   }
 
-  /** The handler has caught the step's failure, and its next call shows that this failure is stored. */
+  /** The handler has caught the step's failure, and the worker has not refused its next call. */
   protected fellBack(step: StepStory): void {
     step.hasFallenBack = true;
   }

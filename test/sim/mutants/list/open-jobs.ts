@@ -65,6 +65,12 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
     alone: ['deleted-queues'],
   },
   {
+    id: 'fallback-follows-a-caught-step',
+    mistake: 'A wait begins after the handler has caught the error of a step, and that step then runs again.',
+    edits: [{ file: 'src/client/queue/attempt.ts', from: ' || this.#failures.length > 0', to: '' }],
+    alone: ['steps'],
+  },
+  {
     id: 'nested-race-loser-blocks',
     mistake: 'A wait that has lost a nested race still blocks its job.',
     edits: [{ file: 'src/client/queue/attempt.ts', from: 'outcomes < size', to: 'false' }],

@@ -284,12 +284,4 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     edits: [{ file: 'src/client/queue/attempt.ts', from: 'await this.#lateCalls.before(position);', to: '' }],
     test: 'test/client/queue/branches.test.ts',
   },
-  {
-    id: 'copy-denies-its-class',
-    mistake: 'The stored copy of an error answers `instanceof` for its lost class with false, and the job continues.',
-    edits: [
-      { file: 'src/client/queue/error-copy.ts', from: 'new Proxy(prototype, { getPrototypeOf })', to: 'prototype' },
-    ],
-    test: 'test/client/queue/branches.test.ts',
-  },
 ];
