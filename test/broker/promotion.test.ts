@@ -1,6 +1,6 @@
 /** A promotion starts its timeline exactly where the copy ends, whatever is in progress or fails. */
 // @module-tag slow
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import {
   crc32cPortable,
   encodeRecordBatch,
@@ -9,6 +9,7 @@ import {
   patchBatch,
   type TopicInfo,
 } from '../../src/protocol/index.ts';
+import { Log } from '../../storage/index.ts';
 import { ModelDisk } from '../support/model-disk.ts';
 import { failure, started, THREE } from './support/clients.ts';
 import { crashAll, endLater } from './support/endings.ts';
@@ -63,10 +64,14 @@ test.each(THREE)('a mirror that never pauses appends nothing after the fork, wit
   expect(mirror).toEqual({ ...MARK, isPromoted: true });
 });
 
-test.for(['promoteTopic', 'setDemotion'] as const)(
-  '%s reports no final tail while two of five nodes could miss it, and elect a leader',
-  async (operation) => {
-    const cluster = new SimCluster([...THREE, 'n4', 'n5']);
+describe.for(['promoteTopic', 'setDemotion'] as const)('%s on five nodes', (operation) => {
+  let cluster: SimCluster;
+  let leader: string;
+  let followers: readonly string[];
+  let fields: object;
+
+  beforeEach(async () => {
+    cluster = new SimCluster([...THREE, 'n4', 'n5']);
     endLater(cluster);
     for (const node of cluster.nodes.values()) node.disk = new FaultyDisk();
     await cluster.startAll();
@@ -74,20 +79,75 @@ test.for(['promoteTopic', 'setDemotion'] as const)(
     const copy = operation === 'promoteTopic' && { mirror: MARK, timelines: TIMELINES };
     await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'orders', replicas: 3, ...copy }));
     const { id: topicId, partitions } = await describeOn(cluster, 'n1');
-    const { leader, replicas } = partitions[0]!;
-    const run = (name: string, fields: object) => cluster.broker(leader!).run(name, { ...TOPIC, ...fields });
-    const disks = replicas.filter((node) => node !== leader).map((node) => cluster.node(node).disk as FaultyDisk);
-    for (const disk of disks) disk.isOutOfRoom = (_, path) => path.startsWith(CATALOG_LOG);
-    // The entry whose write fails is still applied.
-    await cluster.wait(run('setRetention', { maxRecords: 1_000 }));
-    await cluster.time.advance(3_000);
-    const fields = copy ? PROMOTE : { topicId, epoch: 1, clusterId: 'us', reason: 'switch' };
-    expect(await cluster.wait(failure(run(operation, fields)))).toMatchObject({ retriable: true, outcome: 'unknown' });
-    disks[0]!.isOutOfRoom = () => false;
+    leader = partitions[0]!.leader!;
+    followers = partitions[0]!.replicas.filter((node) => node !== leader);
+    // A full disk of the catalog's leader would fail the operation for another reason.
+    expect(followers).not.toContain(cluster.broker('n1').cluster().catalogLeader);
+    fields = copy ? PROMOTE : { topicId, epoch: 1, clusterId: 'us', reason: 'switch' };
     await cluster.time.advance(5_000);
-    await cluster.wait(run(operation, fields));
-  },
-);
+  });
+  afterEach(() => vi.restoreAllMocks());
+
+  function run(name: string = operation, given: object = fields): Promise<unknown> {
+    return cluster.broker(leader).run(name, { ...TOPIC, ...given });
+  }
+
+  function setCatalogFull(node: string, isFull: boolean): void {
+    (cluster.node(node).disk as FaultyDisk).isOutOfRoom = (_, path) => isFull && path.startsWith(CATALOG_LOG);
+  }
+
+  /** Delays each flush of a commit index, on every node. */
+  function delayFlushes(delay: () => Promise<void>): void {
+    const { flushCommitHint } = Log.prototype;
+    vi.spyOn(Log.prototype, 'flushCommitHint').mockImplementation(async function (this: Log) {
+      await delay();
+      await flushCommitHint.call(this);
+    });
+  }
+
+  async function expectNoFinalTail(): Promise<void> {
+    expect(await cluster.wait(failure(run()))).toMatchObject({ retriable: true, outcome: 'unknown' });
+  }
+
+  test.for(['miss it', 'apply it without a flush'])(
+    'reports no final tail while two voters with full disks %s',
+    async (fault) => {
+      for (const node of followers) setCatalogFull(node, true);
+      if (fault === 'miss it') {
+        // The entry whose write fails is still applied.
+        await cluster.wait(run('setRetention', { maxRecords: 1_000 }));
+        await cluster.time.advance(3_000);
+      }
+      await expectNoFinalTail();
+      setCatalogFull(followers[0]!, false);
+      await cluster.time.advance(5_000);
+      await cluster.wait(run());
+    },
+  );
+
+  test('reports no final tail while the flushes are stalled', async () => {
+    const stall = Promise.withResolvers<void>();
+    delayFlushes(() => stall.promise);
+    await expectNoFinalTail();
+    stall.resolve();
+    await cluster.wait(run());
+  });
+
+  test('waits for flushes that take two seconds', async () => {
+    delayFlushes(() => new Promise((resolve) => cluster.time.add(2_000, undefined, resolve)));
+    const beganMs = cluster.time.nowMs;
+    await cluster.wait(run());
+    expect(cluster.time.nowMs - beganMs).toBeGreaterThanOrEqual(2_000);
+  });
+});
+
+test('the only replica reports no final tail while its flush is stalled', async () => {
+  const cluster = await withCopy({ replicas: 1 });
+  const flushes = vi.spyOn(Log.prototype, 'flushCommitHint').mockReturnValue(new Promise(() => undefined));
+  onTestFinished(() => flushes.mockRestore());
+  const promotion = cluster.broker('n1').run('promoteTopic', PROMOTE);
+  expect(await cluster.wait(failure(promotion))).toMatchObject({ retriable: true, outcome: 'unknown' });
+});
 
 test.for([1, 2, 3, 4, 5, 6])(
   'a voter that loses its links %i ms into a demotion keeps the demotion through a crash',

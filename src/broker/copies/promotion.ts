@@ -2,9 +2,9 @@
  * Promotes the copy of a topic, and starts a new timeline at its tails.
  *
  *   1. A catalog entry fences the mirror. Applications are still refused.
- *   2. The leader of each partition waits until it and a majority of the voters have applied and flushed that entry,
- *      and then commits an entry of its own. Every append that it admitted before is ordered before that one, so the
- *      tail that it reports is final.
+ *   2. The leader of each partition waits until it has applied that entry and a majority of the voters have flushed
+ *      it, and then commits an entry of its own. Every append that it admitted before is ordered before that one, so
+ *      the tail that it reports is final.
  *   3. A catalog entry raises the floor of fencing tokens. The next one adds the timeline, and admits applications.
  *
  * After a crash between 1 and 3 nobody can write, and a repeated call continues at 2. Of two concurrent calls, the
@@ -13,8 +13,7 @@
  *
  * A replica that has not applied 1 may become the leader after 2, but only with the vote of a node that has. That node
  * reports its catalog first, and the new leader then admits no append until it has caught up (produce.ts). So no record
- * ever lies between the reported tail and the new timeline. The exception is a voter whose disk is full or stalled: it
- * counts without its flush, and can forget the entry in a crash (docs/limits/copies.md).
+ * ever lies between the reported tail and the new timeline.
  */
 import type { Random } from '../../base/env.ts';
 import type { Catalog, CatalogCommand, CatalogOutcome, CatalogTopic } from '../../machines/index.ts';

@@ -101,14 +101,14 @@ export class TopicLeader {
     return { tail: expectAppended(await this.#led(groupId).proposeTrim(0)).baseOffset! };
   }
 
-  /** Whether this node and a quorum of the group have applied a catalog entry, and keep it through a restart. */
+  /** Whether this node has applied a catalog entry, and a quorum of the group keeps the entry through a restart. */
   async #isKnownToQuorum(groupId: number, catalogIndex: number): Promise<boolean> {
-    const { nodeId, catalogPeers } = this.#parts;
+    const { lag, catalogPeers } = this.#parts;
     const { voters, votersOutgoing } = this.#led(groupId).membership.current;
-    const nodes = [...new Set([nodeId, ...voters, ...votersOutgoing])];
+    const nodes = [...new Set([...voters, ...votersOutgoing])];
     const answers = await Promise.all(nodes.map((node) => catalogPeers.flushApplied(node, catalogIndex)));
     const knows = (node: string): boolean => answers[nodes.indexOf(node)] === true;
-    return knows(nodeId) && this.#led(groupId).membership.hasQuorum(knows);
+    return lag.appliedIndex >= catalogIndex && this.#led(groupId).membership.hasQuorum(knows);
   }
 
   async #fenceCount(partition: Partition, request: CallOf<'fence-count'>): Promise<AnswerOf<'fence-count'>> {

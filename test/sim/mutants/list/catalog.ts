@@ -90,6 +90,12 @@ export const TESTED_CATALOG_MUTANTS: readonly TestedMutant[] = [
     test: 'test/broker/restarted-catalog.test.ts',
   },
   {
+    id: 'unflushed-voter-counts',
+    mistake: 'A demotion or promotion counts a voter whose full or stalled disk has not stored it.',
+    edits: [{ file: PEERS, from: 'head.isFlushed ?? true', to: 'true' }],
+    test: 'test/broker/promotion.test.ts',
+  },
+  {
     id: 'stale-leader-places-keys',
     mistake: 'A leader checks the keys of a forwarded append with its own, older number of partitions.',
     edits: [{ file: 'src/broker/appends/produce.ts', from: 'catalogIndex > lag.appliedIndex ?', to: 'false ?' }],
