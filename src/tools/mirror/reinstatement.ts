@@ -3,11 +3,14 @@
  * topic, so this holds the lock of promotions, under which a switch also confirms that its topics are still demoted.
  */
 import type { Client, TopicInfo } from '../../client/index.ts';
+import { TOKEN_FLOOR_LEVEL } from '../../protocol/feature-level.ts';
 import { LogError } from '../../protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { setDemotion } from '../copy/demotion.ts';
+import { hasFeatureLevel } from '../copy/level-check.ts';
 import { ignoring } from '../copy/refusal.ts';
 import { type LockParts, withPromotionLock } from './promotion.ts';
+import { raiseSourceTokens } from './source-tokens.ts';
 import { clusterIdOf, currentTopicsOf, isCopy, isWanted } from './topics.ts';
 
 /** The demoted topics among `patterns`, except those that have become copies. */
@@ -41,10 +44,16 @@ export async function reinstate(
   await withPromotionLock(parts, async (signal) => {
     await expectNoPromotion();
     signal?.throwIfAborted();
-    await reinstateUnchecked(source, topics);
+    await endDemotions(source, topics);
   });
 }
 
+/** Reinstates the topics without asking the target, which may have promoted them. */
 export async function reinstateUnchecked(source: Client, topics: readonly TopicInfo[]): Promise<void> {
+  if (await hasFeatureLevel(source, TOKEN_FLOOR_LEVEL)) await raiseSourceTokens(source);
+  await endDemotions(source, topics);
+}
+
+async function endDemotions(source: Client, topics: readonly TopicInfo[]): Promise<void> {
   await concurrently(topics, (topic) => setDemotion(source, topic, undefined).catch(ignoring('TOPIC_NOT_FOUND')));
 }

@@ -156,6 +156,7 @@ describe('mirror reinstate', () => {
     const { code, stdout } = await reinstate('--to', us.url);
     expect([code, stdout.toString()]).toEqual([0, 'orders is reinstated: applications can write to it\n']);
     await eu.append('orders', 'a');
+    expect(await eu.lockToken()).toBeLessThan(1_000);
   });
 
   test.each(['fenced', 'promoted', 'deleted'])('needs --force if the copy was %s', async (fate) => {
@@ -164,6 +165,7 @@ describe('mirror reinstate', () => {
     expect((await reinstate('--to', us.url)).stderr).toContain('Nothing was reinstated');
     expect(await demotionIn(eu)).toBe('switch');
     expect([(await reinstate('--force')).code, await demotionIn(eu)]).toEqual([0, undefined]);
+    expect(await eu.lockToken()).toBeGreaterThan(await us.lockToken());
   });
 });
 

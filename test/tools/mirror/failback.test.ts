@@ -1,11 +1,11 @@
 /** An existing topic becomes a copy without losing anything that its source never had. */
 // @module-tag slow
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Client, nodePlatform, type TopicInfo, utf8 } from '../../../src/client/index.ts';
-import { MARKER_HEADER } from '../../../src/protocol/index.ts';
+import { LogError, MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
 import { tailOf } from '../../../src/tools/mirror/topics.ts';
-import { copy, Death, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
+import { atOldLevel, copy, Death, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
 
 let eu: Region;
 let us: Region;
@@ -266,6 +266,55 @@ test('does not undo a promotion, and a flag is void after the next one', async (
   await copy(eu, us, ['orders'], { discarded: flags });
   await us.promote();
   expect(await flagsOf(flags)).not.toEqual(flags);
+});
+
+describe('undoing a promotion', () => {
+  let discarded: readonly string[];
+  let promotedToken: number;
+
+  beforeEach(async () => {
+    await eu.admin.createTopic({ name: 'orders' });
+    await failOver('orders');
+    promotedToken = await us.lockToken();
+    await using mirror = new Mirror(eu, us);
+    discarded = await mirror.flags();
+  });
+
+  function withoutAdmin(client: Client): Client {
+    return intercepted(client, (_, [operation], call) =>
+      operation === 'raiseFencingTokens' ? Promise.reject(new LogError('FORBIDDEN')) : call(),
+    );
+  }
+
+  test('raises the fencing tokens of the source, but only with the flags', async () => {
+    // A process that still runs in the first cluster must not fence the applications of the promoted topic.
+    expect(await eu.lockToken()).toBeLessThan(promotedToken);
+    await copy(eu, us, ['orders'], { discarded });
+    expect(await eu.lockToken()).toBeGreaterThan(await us.lockToken());
+  });
+
+  test.for([
+    ['the token of an administrator', withoutAdmin],
+    ['feature level 17 in the source', atOldLevel],
+  ] as const)('keeps the promotion without %s', async ([needed, source]) => {
+    {
+      await using mirror = new Mirror(eu, us, { discarded, source });
+      await mirror.logged(needed);
+    }
+    expect((await us.admin.describeTopic('orders')).mirror).toMatchObject({ isPromoted: true });
+    await copy(eu, us, ['orders'], { discarded });
+    expect(await eu.lockToken()).toBeGreaterThan(promotedToken);
+  });
+
+  test('needs no administrator if the target is below feature level 17', async () => {
+    await copy(eu, us, ['orders'], { discarded, source: withoutAdmin, target: atOldLevel });
+  });
+
+  test('differs from a failback, which needs no administrator', async () => {
+    await copy(us, eu, ['orders'], { source: withoutAdmin });
+    await eu.promote();
+    await copy(eu, us, ['orders'], { source: withoutAdmin });
+  });
 });
 
 test('asks before it cancels a delayed record that the source never received', async () => {

@@ -88,6 +88,13 @@ export class Region implements AsyncDisposable {
     return (await listOf(this.admin.listQueues(topic))).map(({ name }) => name).sort();
   }
 
+  /** Acquires and releases a lock. @returns its fencing token. */
+  async lockToken(): Promise<number> {
+    const lock = await this.client.lock('nightly');
+    await lock.release();
+    return lock.token;
+  }
+
   /** Acknowledges the next jobs of a queue. @returns their values. */
   async work(topic: string, queue: string, count: number): Promise<readonly string[]> {
     const values: string[] = [];
