@@ -8,7 +8,7 @@ import * as today from '../../src/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, PREVIOUS, Released } from '../support/released.ts';
 
-test.runIf(hasReleased)('it reads a Set, and fails instead of taking an error or a bigint for an object', async () => {
+test.runIf(hasReleased)('it reads a Set, and fails instead of taking a bigint or NaN for an object', async () => {
   const previous: typeof today = await (await Released.build(PREVIOUS)).module('logdrive');
   const dataDir = mkdtempSync(join(tmpdir(), 'logdrive-steps-'));
   const broker = await today.createBroker({ dataDir, listen: '127.0.0.1:0', log: { level: 'silent' } });
@@ -19,7 +19,7 @@ test.runIf(hasReleased)('it reads a Set, and fails instead of taking an error or
     await broker.stop();
     rmSync(dataDir, { recursive: true });
   });
-  const results = [new Set([1]), new Error('card declined'), 5n, Number.NaN];
+  const results = [new Set([1]), 5n, Number.NaN];
   const queue = await client.queue<number>('orders');
   const jobs = await Promise.all(results.map((_, value) => queue.enqueue({ value })));
   let stored = 0;

@@ -41,23 +41,6 @@ async function scene() {
 }
 
 describe.runIf(hasReleased)('a worker of the previous release', () => {
-  test('neither passes nor repeats a step that returned an error', async () => {
-    const { previous, today, id, runUntil } = await scene();
-    const effects: string[] = [];
-    const handler: Handler = async (job) => {
-      const card = await job.step('card', () => (effects.push('card') === 1 ? new Error('declined') : 'card'));
-      if (card instanceof Error) await job.step('wallet', () => effects.push('wallet'));
-      await job.waitFor('approval');
-      return card instanceof Error ? 'wallet' : card;
-    };
-    await runUntil(today, handler, /waits for/);
-    await today.answer(id, 'approval', true);
-    await runUntil(previous, handler, /needs a worker of logdrive 0\.12\.0/);
-    today.work(handler);
-    await today.runJob(id);
-    expect([await today.result(id), effects]).toEqual(['wallet', ['card', 'wallet']]);
-  });
-
   test('suspends a job after a caught error, which continues once the step catches it', async () => {
     const { previous, today, id, runUntil } = await scene();
     const effects: string[] = [];

@@ -398,10 +398,9 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
         outcome = afterSteps;
         void attempt.close().then(() => finish(afterSteps()));
       };
-      void Promise.resolve(result).then(
-        (value) => onEnd({ kind: 'done', result: value }),
-        (error: unknown) => onEnd({ kind: 'failed', error }),
-      );
+      const onError = (error: unknown): void => onEnd({ kind: 'failed', error });
+      job.onAbandoned = onError;
+      void Promise.resolve(result).then((value) => onEnd({ kind: 'done', result: value }), onError);
     });
   }
 

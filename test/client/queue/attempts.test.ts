@@ -229,7 +229,7 @@ describe('waitFor()', () => {
     await queue.answer(id, 'ann', 1);
     work(async (job) => {
       await job.step('prepare', () => undefined);
-      await Promise.allSettled([job.step('notify', () => new Error('no chat')), job.waitFor('ann')]);
+      await Promise.allSettled([job.step('notify', () => false), job.waitFor('ann')]);
       await job.waitFor('bob');
     });
     await waitsFor('"bob"');

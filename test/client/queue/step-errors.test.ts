@@ -108,14 +108,55 @@ describe('a caught error', () => {
     expect(seen).toEqual([true, expect.stringContaining('step "poll", which was refused')]);
   });
 
-  test('starts the fallback if the step returns it, and a redrive continues after that correction', async () => {
+  test('in a loop without a limit ends the attempt, so that the retry can succeed', async () => {
+    const { queue, id, work, step, effects, failures } = await scene();
+    work(async (job) => {
+      while (!(await step(job, 'card', { fails: 1 }).catch(() => false))) await pause(5_000);
+    });
+    await queue.result(id);
+    expect([effects, failures]).toEqual([['card', 'card'], [refusal('step "card"')]]);
+  });
+
+  test("gives way to the handler's own Reject, if a sibling was refused meanwhile", async () => {
+    const { work, step, effects, failures, reaches } = await scene();
+    work((job) =>
+      Promise.all([
+        step(job, 'card', { fails: 1 }),
+        step(job, 'pack', { ms: 100 }).then(() => step(job, 'ship')),
+      ]).catch(() => pause(1_000).then(() => Promise.reject(new Reject('declined')))),
+    );
+    await reaches('dead');
+    expect([effects, failures.map(String)]).toEqual([['card', 'pack'], ['Reject: declined']]);
+  });
+
+  test.each(['a step', 'a sleep'])('is final if its step has lost to a timer, before %s', async (next) => {
+    const { work, step, effects, failures, reaches } = await scene();
+    work(async (job) => {
+      if (await Promise.race([step(job, 'card', { fails: 1, ms: 2_000 }), pause(1_000)])) return;
+      await step(job, 'wallet', { ms: next === 'a step' ? 3_000 : 0 });
+      await job.sleep('grace', 10_000);
+    });
+    await reaches('dead');
+    expect([effects, failures]).toEqual([['card', 'wallet'], [expect.any(Reject)]]);
+  });
+
+  test('that the step returns makes a dead letter, because a copy would lose its class', async () => {
+    const { work, step, effects, failures, reaches } = await scene();
+    work(async (job) => {
+      if (!((await job.step('card', () => new Declined())) instanceof Declined)) await step(job, 'ship');
+    });
+    await reaches('dead');
+    expect([effects, String(failures)]).toEqual([[], expect.stringContaining('result is an instance of Declined')]);
+  });
+
+  test('starts the fallback if the step catches it, and a redrive continues after that correction', async () => {
     const { work, step, queue, effects, reaches } = await scene();
     const wrong = work((job) => step(job, 'card', { fails: 9 }).catch(() => step(job, 'wallet')));
     await reaches('dead');
     await wrong.drain();
     work(async (job) => {
-      const card = await job.step('card', () => Promise.reject(new Declined()).catch((error: Error) => error));
-      if (card instanceof Error) await step(job, 'wallet');
+      const card = await job.step('card', () => Promise.reject(new Declined()).catch(() => false));
+      if (!card) await step(job, 'wallet');
       await job.sleep('grace', 2_000);
     });
     await queue.redrive();
@@ -123,7 +164,7 @@ describe('a caught error', () => {
     expect(effects).toEqual(['card', 'card', 'card', 'wallet']);
   });
 
-  test('keeps the retries if the step returns it only in the last attempt', async () => {
+  test('keeps the retries if the step catches it only in the last attempt', async () => {
     const { work, step, effects, reaches } = await scene();
     const ship = async (): Promise<boolean> => {
       effects.push('ship');
@@ -144,6 +185,28 @@ describe('a caught error', () => {
     );
     await reaches('dead');
     expect(effects).toEqual([]);
+  });
+});
+
+describe('a step that catches the error of a call inside it is not stored', () => {
+  test('if that call is a sleep, for which the job waits', async () => {
+    const { work, step, effects, failures, reaches } = await scene();
+    work(async (job) => {
+      const pay = () => step(job, 'card').then(() => job.sleep('settle', 2_000).then(() => true));
+      await step(job, (await job.step('pay', () => pay().catch(() => false))) ? 'ship' : 'wallet');
+    });
+    await reaches('completed');
+    expect([effects, failures]).toEqual([['card', 'ship'], []]);
+  });
+
+  test('if that call is a step, which is retried', async () => {
+    const { work, step, effects, failures, reaches } = await scene();
+    work(async (job) => {
+      const isPaid = await job.step('pay', () => step(job, 'card', { fails: 1 }).catch(() => false));
+      await step(job, isPaid ? 'ship' : 'wallet');
+    });
+    await reaches('completed');
+    expect([effects, String(failures)]).toEqual([['card', 'card', 'ship'], expect.stringContaining('innermost step')]);
   });
 });
 
@@ -171,15 +234,18 @@ describe.each(['race', 'any'] as const)('Promise.%s()', (kind) => {
   const first = <T>(members: Promise<T>[]): Promise<T> =>
     kind === 'race' ? Promise.race(members) : Promise.any(members);
 
-  test.each([0, 1])('of steps keeps its winner, if the loser fails %i times', async (fails) => {
-    const { work, step, failures, reaches } = await scene();
+  test.each([
+    [0, 'completed', ''],
+    [1, 'dead', expect.stringContaining('catch it inside the step')],
+  ])('of steps keeps its winner, and runs a loser that fails %i times once', async (fails, state, failure) => {
+    const { work, step, effects, failures, reaches } = await scene();
     const winners = new Set<string>();
     work(async (job) => {
       winners.add(await first([step(job, 'slow', { ms: 1_000, fails }), step(job, 'fast')]));
       await job.sleep('pickup', 2_000);
     });
-    await reaches('completed');
-    expect([[...winners], failures.length]).toEqual([['fast'], fails]);
+    await reaches(state);
+    expect([[...winners], effects, String(failures)]).toEqual([['fast'], ['slow', 'fast'], failure]);
   });
 
   test('of a step and a wait is refused before the step runs, even if the handler catches that', async () => {

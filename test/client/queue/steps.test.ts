@@ -203,13 +203,6 @@ test('an answer is found at whatever moment it comes', async () => {
   expect(results.sort()).toEqual(values.sort());
 });
 
-test('a step that returns an error gives the handler an error', async () => {
-  const declined = Object.assign(new Error('card declined'), { status: 402 });
-  const [payment] = await work(await queueWith(['book']), 1, (job) => job.step('charge', () => declined));
-  expect(payment).toBeInstanceOf(Error);
-  expect(payment).toMatchObject({ message: 'card declined', status: 402 });
-});
-
 test('a Set that cannot be stored is refused, and never becomes an empty object', async () => {
   const circle = new Set<unknown>();
   const sets = [new Set([() => 1]), new Set(['x'.repeat(2_000_000)]), circle.add(circle)];

@@ -42,28 +42,12 @@ test('the exact types stand beside the plain form that 0.3.0 stored', () => {
   expect(decodeStored(old)).toStrictEqual({ result: [Uint8Array.of(104, 105), {}] });
 });
 
-test('an error keeps its name, message, stack, cause and fields', () => {
+test('an error is refused, because it would lose its class, and its toJSON() can hold credentials', () => {
   class Declined extends Error {
-    override name = 'Declined';
-    card = { last: new Set(['4242']), cents: 5n };
+    toJSON = () => ({ password: 'secret' });
   }
-  const error = new Declined('no funds', { cause: new AggregateError([new TypeError('inner')], 'all failed') });
-  const [copy, after] = again([error, new Set([1])]) as [Declined, unknown];
-  expect(copy).toBeInstanceOf(Error);
-  expect([copy.name, copy.message, copy.stack]).toEqual(['Declined', 'no funds', error.stack]);
-  expect({ ...copy }).toStrictEqual({ ...error });
-  expect((copy.cause as AggregateError).errors[0]).toBeInstanceOf(TypeError);
-  expect(after).toStrictEqual(new Set([1]));
-  expect(again(new DOMException('late', 'TimeoutError'))).toMatchObject({ name: 'TimeoutError', code: 23 });
-});
-
-test("an HTTP client's error is refused, so that the credentials of its request are not stored", () => {
-  const config = { auth: { password: 'secret' }, validateStatus: () => true };
-  const error = Object.assign(new Error('status 402'), { config, toJSON: () => config });
-  expect(() => again(error)).toThrow('result.config.validateStatus is a function');
-  expect(() => again(new Error('failed', { cause: new Response() }))).toThrow(
-    'result.cause is an instance of Response',
-  );
+  expect(() => again(new Declined())).toThrow('result is an instance of Declined');
+  expect(() => again([{ reason: new TypeError('no') }])).toThrow('result[0].reason is an instance of TypeError');
 });
 
 test('what cannot be stored is refused with its path', () => {

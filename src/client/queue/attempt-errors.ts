@@ -1,0 +1,63 @@
+/** The errors with which an attempt refuses a handler that could take another branch in its next run. */
+import { isReject, textOf } from './failure.ts';
+import { Reject } from './job.ts';
+
+/** An error that a step has thrown in this attempt. */
+export interface Failure {
+  readonly step: string;
+  readonly thrown: unknown;
+  /** Whether the step may have lost a race, so that the job has done other work in its place. */
+  readonly mayHaveLost: boolean;
+}
+
+const CATCH_INSIDE =
+  'To continue after an error, catch it inside the step and return a value, as in ' +
+  'job.step(name, () => work().catch(() => false)).';
+
+/** Nothing interrupts a running step, so the wait could never win while the step runs. */
+export function raceOfStep(name: string): Reject {
+  return new Reject(
+    `Step ${JSON.stringify(name)} cannot race a wait or sleep, so await it by itself. To limit its time, use ` +
+      'AbortSignal.timeout() inside the step. To cancel it, cancel the job, and stop the step when job.signal aborts.',
+  );
+}
+
+/** The next attempt may load the outcome in time. */
+export function overtakenWinner(name: string, call: string): Error {
+  return new Error(
+    `The handler has called ${call} before the stored outcome of step ${JSON.stringify(name)} was loaded, so a race ` +
+      'could change its winner. Combine a step only with other steps: move the other work into a step, or replace a ' +
+      'timer with AbortSignal.timeout() inside the step.',
+  );
+}
+
+export function unclearWait(reason: string): Reject {
+  return new Reject(
+    `The job ${reason}, but its handler has continued. If the wait has lost a race, pass it directly to ` +
+      'Promise.race(), or move all other asynchronous work of the handler into steps. If the handler has caught the ' +
+      'error of the wait, rethrow that error, and use Promise.all() instead of Promise.allSettled().',
+  );
+}
+
+/** The call has not begun, so the failed step is retried as usual, unless other work may have taken its place. */
+export function callAfterFailure(call: string, failure: Failure): Error {
+  const message = `${failureText(failure)} The handler has then called ${call}, which was refused. ${CATCH_INSIDE}`;
+  const isFinal = failure.mayHaveLost || isReject(failure.thrown);
+  return new (isFinal ? Reject : Error)(message, { cause: failure.thrown });
+}
+
+export function caughtAroundCall(name: string, cause: unknown): Error {
+  const message =
+    `Step ${JSON.stringify(name)} is not stored, because it has caught the error of a step or wait inside it. Catch ` +
+    'the error inside the innermost step, and return a value.';
+  return new (isReject(cause) ? Reject : Error)(message, { cause });
+}
+
+export function failureBesideWait(failure: Failure): Reject {
+  const rule = 'A step that fails beside a wait fails the attempt, even if the handler ignores the error.';
+  return new Reject(`${failureText(failure)} ${rule} ${CATCH_INSIDE}`, { cause: failure.thrown });
+}
+
+function failureText({ step, thrown }: Failure): string {
+  return `Step ${JSON.stringify(step)} has failed: ${textOf(thrown).replace(/\.?$/, '.')}`;
+}
