@@ -50,6 +50,21 @@ export function captureError(thrown: unknown, bytesMax: number = ERROR_BYTES_MAX
   }
 }
 
+/** The thrown value if it is an Error, and otherwise an Error that describes it. */
+export function asError(thrown: unknown): Error {
+  return isInstance(thrown, Error) ? thrown : new Error(summarizeError(captureError(thrown)), { cause: thrown });
+}
+
+/** Like `instanceof`, but never throws. */
+export function isInstance(thrown: unknown, type: new (message: string) => Error): thrown is Error {
+  try {
+    return thrown instanceof type;
+  } catch {
+    // A revoked proxy has no prototype to compare.
+    return false;
+  }
+}
+
 /** The message of an error, followed by what its causes add to it. It has no stack. */
 export function summarizeError({ name, message, code, cause, errors = [] }: ErrorInfo): string {
   const addedBy = (one: ErrorInfo): string => {

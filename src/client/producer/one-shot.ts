@@ -9,9 +9,10 @@
 import { type AckMessage, assert, type JobOptions, LogError } from '../../protocol/index.ts';
 import { closedError } from '../connection/operation.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
+import type { When } from '../connection/when.ts';
 import type { MergeKind } from './merging.ts';
 import type { SenderHost } from './partition-sender.ts';
-import type { SealedBatch, When } from './send-queue.ts';
+import type { SealedBatch } from './send-queue.ts';
 import { SlotPool, type Wanted } from './slot-pool.ts';
 
 /**

@@ -13,6 +13,8 @@
  *
  * The positions of the group only follow. They show the lag, and answer whenHandled().
  */
+
+import { asError } from '../../base/error-info.ts';
 import { sleep } from '../../base/sleep.ts';
 import { keepsLiveRecords } from '../../protocol/fold-start.ts';
 import {
@@ -35,7 +37,6 @@ import type { OwnedPartition } from '../consumer/owned-partition.ts';
 import type { ReaderStart } from '../consumer/partition-reader.ts';
 import type { RunningBatch } from '../consumer/subscription.ts';
 import type { SubscriptionHost } from '../consumer/topic-subscription.ts';
-import { asError } from '../queue/failure.ts';
 import type { Decoder } from '../records/codec.ts';
 import { isDeletion } from '../records/decode.ts';
 import type { DrainOptions } from '../waiting/ending.ts';

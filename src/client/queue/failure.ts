@@ -1,5 +1,5 @@
 /** Chooses the settlement of a job whose handler or step has thrown. Applications can throw anything. */
-import { captureError, summarizeError } from '../../base/error-info.ts';
+import { captureError, isInstance, summarizeError } from '../../base/error-info.ts';
 import { Reject } from './job.ts';
 import type { HowSettled } from './settlements.ts';
 
@@ -23,18 +23,4 @@ export function rejectionOf(thrown: unknown): HowSettled {
 /** Describes any thrown value in one string. */
 export function textOf(thrown: unknown): string {
   return summarizeError(captureError(thrown));
-}
-
-/** The thrown value if it is an Error, and otherwise an Error that describes it. */
-export function asError(thrown: unknown): Error {
-  return isInstance(thrown, Error) ? thrown : new Error(textOf(thrown), { cause: thrown });
-}
-
-function isInstance(thrown: unknown, type: new (message: string) => Error): thrown is Error {
-  try {
-    return thrown instanceof type;
-  } catch {
-    // A revoked proxy has no prototype to compare.
-    return false;
-  }
 }

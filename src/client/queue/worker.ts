@@ -5,6 +5,7 @@
 // The declarations need AsyncDisposable, which the ES2022 library lacks.
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { TimerHandle } from '../../base/env.ts';
+import { asError } from '../../base/error-info.ts';
 import { LogError } from '../../protocol/index.ts';
 import { inCurrentContext } from '../callbacks/async-context.ts';
 import type { Failure } from '../callbacks/failures.ts';
@@ -21,7 +22,7 @@ import { type DrainOptions, type Ending, isEnding } from '../waiting/ending.ts';
 import type { Shutdown } from '../waiting/shutdown-waits.ts';
 import type { HandlerEnd, Outcome } from './attempt.ts';
 import type { ClientJob } from './client-job.ts';
-import { asError, textOf } from './failure.ts';
+import { textOf } from './failure.ts';
 import type { Job } from './job.ts';
 import { Pace } from './pace.ts';
 import { PrioritizedJobs } from './prioritized-jobs.ts';

@@ -4,7 +4,7 @@ import { momentOf } from '../../base/times.ts';
 import { type AckMessage, LATER_MS_MAX, LogError, laterId, shown } from '../../protocol/index.ts';
 import { checkOptions, integer } from '../connection/options.ts';
 import type { Requests } from '../connection/requests.ts';
-import type { When } from '../producer/send-queue.ts';
+import type { When } from '../connection/when.ts';
 
 /** When to append: after a delay or at a time, at most 90 days from now. */
 export type LaterOptions = (

@@ -16,8 +16,8 @@ import {
 import type { InspectedJob } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import { findEarlierJob, withHistory } from '../history/read.ts';
-import { storedOptionsOf } from '../leader/options/named-records.ts';
 import { expectQueue } from '../settings/settings.ts';
+import { storedOptionsOf } from '../stored-options.ts';
 import { readCarried } from './carried-jobs.ts';
 import { expectJob, jobSourceOf } from './job-ids.ts';
 import { jobIdIn } from './job-names.ts';

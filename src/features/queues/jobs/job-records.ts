@@ -17,7 +17,7 @@ import type { InspectedJob, PartitionJob } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import { recordIn } from '../dead-letters/index.ts';
 import { withoutCause } from '../history/entries.ts';
-import { storedOptionsOf } from '../leader/options/named-records.ts';
+import { storedOptionsOf } from '../stored-options.ts';
 import { readCarried } from './carried-jobs.ts';
 import { jobIdAt } from './job-ids.ts';
 

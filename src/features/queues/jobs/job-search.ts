@@ -24,8 +24,8 @@ import { lostRangesOf, offsetBefore, offsetsBetween } from '../../../protocol/lo
 import type { InspectedJob } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import { recordIn } from '../dead-letters/index.ts';
-import { storedOptionsOf } from '../leader/options/named-records.ts';
 import { expectQueue } from '../settings/settings.ts';
+import { storedOptionsOf } from '../stored-options.ts';
 import { carriedOfKey, readCarried } from './carried-jobs.ts';
 import { inspectJobs, isJobOf } from './job-details.ts';
 import { findJob } from './job-ids.ts';

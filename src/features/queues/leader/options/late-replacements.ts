@@ -6,7 +6,8 @@ import type { CatalogTopic } from '../../../../machines/index.ts';
 import { crc32c } from '../../../../partition/index.ts';
 import { type DecodedRecord, encodeRecordBatch } from '../../../../protocol/index.ts';
 import type { QueueContext } from '../../context.ts';
-import { type NamedRecord, type NamesLeader, readJobRecord, storedOptionsOf, withOptions } from './named-records.ts';
+import { storedOptionsOf } from '../../stored-options.ts';
+import { type NamedRecord, type NamesLeader, readJobRecord, withOptions } from './named-records.ts';
 
 /** Jobs that were asked for within this time keep the order of their commits, because the clocks of nodes differ. */
 const SKEW_MS = 1_000;

@@ -6,7 +6,8 @@ import type { QueueCalls } from '../../calls.ts';
 import type { QueueContext } from '../../context.ts';
 import { findInStream } from '../../earlier/stream-names/index.ts';
 import type { JobName } from '../../jobs/job-names.ts';
-import { type NamesLeader, namedRecordOf, nameIdOf, readJobRecord, storedOptionsOf } from './named-records.ts';
+import { storedOptionsOf } from '../../stored-options.ts';
+import { type NamesLeader, namedRecordOf, nameIdOf, readJobRecord } from './named-records.ts';
 
 export async function findName(
   context: QueueContext,

@@ -8,8 +8,6 @@ import {
   decodeRecords,
   OPTIONS_HEADER,
   optionsHeaderOf,
-  optionsIn,
-  releasedOptionsIn,
   type StoredOptions,
 } from '../../../../protocol/index.ts';
 import { readRecords } from '../../dead-letters/letters.ts';
@@ -44,10 +42,6 @@ export async function readJobRecord({ log, carrier }: NamesLeader, offset: numbe
   if (typeof found === 'object') return found;
   const [batch] = (await carrier.read({ offsets: [offset] })).batches;
   return batch && decodeRecords(batch)[0];
-}
-
-export function storedOptionsOf(topic: CatalogTopic, record: DecodedRecord): StoredOptions | undefined {
-  return optionsIn(record, topic.name, crc32c) ?? (topic.streams === true ? releasedOptionsIn(record) : undefined);
 }
 
 /**
