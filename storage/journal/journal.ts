@@ -6,6 +6,7 @@
  * Invariant: the records of one segment never contradict each other. So after a restart, a failed write or the
  * reopening of a log, nothing is journaled until all files are released.
  */
+import assert from 'node:assert/strict';
 import { isStorageError, isTransient, isUnreadable, StorageError } from '../disk/errors.ts';
 import { Semaphore } from '../disk/semaphore.ts';
 import type { ListedJournalFile } from '../log/identity.ts';
@@ -232,6 +233,7 @@ export class Journal {
     if (options === undefined || !this.isEnabled || isSuspended) return false;
     const target = await this.#files.create(options.randomSeed(), options.fileBytes);
     if (target === undefined || this.#failure !== undefined) return false;
+    assert(this.#writer !== undefined || this.#files.all.length === 1, 'journaling resumes only without old files');
     this.#writer ??= new BlockWriter(this.#home, options, target, {
       onCheckpointDue: () => this.#requestCheckpoint(true),
       onFatal: (error) => this.#fail(error),

@@ -18,6 +18,7 @@
  * Invariants: each segment's `before` is the `last` of the previous one. Segment ids are distinct and below the next
  * id.
  */
+import assert from 'node:assert/strict';
 import { type Disk, joinPath } from '../disk/disk.ts';
 import type { EnvelopeKind } from '../disk/envelope.ts';
 import { isTransient, StorageError } from '../disk/errors.ts';
@@ -99,6 +100,8 @@ export async function loadManifest(
 }
 
 export async function storeManifest(disk: Disk, directory: string, manifest: Manifest): Promise<void> {
+  const disorder = whyDisordered(manifest);
+  assert(disorder === undefined, `a stored manifest is in order, but this one has a fault: ${disorder}`);
   const sync = async (): Promise<void> => {
     try {
       await disk.syncDirectory(directory);

@@ -450,7 +450,12 @@ export class Segments {
     this.#manifest = next;
   }
 
-  #unlist(segments: readonly Pick<StoredSegment, 'path'>[]): void {
+  #unlist(segments: readonly Pick<StoredSegment, 'segmentId' | 'path'>[]): void {
+    const { sealed, active, nextSegmentId } = this.#manifest;
+    const listed = new Set([...sealed, active].map(({ segmentId }) => segmentId));
+    for (const { segmentId } of segments) {
+      assert(!listed.has(segmentId) && segmentId < nextSegmentId, 'a log never uses a deleted segment again');
+    }
     this.#deleteLater(segments.flatMap(({ path }) => (this.#withCopy.delete(path) ? [temporaryOf(path), path] : path)));
   }
 }

@@ -8,7 +8,14 @@
  */
 import type { TimerHandle } from '../../base/env.ts';
 import { describeGrowthWait } from '../../base/failure-text.ts';
-import type { Growth, GrowthWait, LogError, PartitionProgress, TopicInfo } from '../../protocol/index.ts';
+import {
+  assert,
+  type Growth,
+  type GrowthWait,
+  type LogError,
+  type PartitionProgress,
+  type TopicInfo,
+} from '../../protocol/index.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { PartitionReader, ReaderHost } from './partition-reader.ts';
 
@@ -92,6 +99,7 @@ export class GrowthGate {
 
   /** Returns what the reader waits for, or lets it pass. */
   #waitOf(reader: PartitionReader, growth: Growth): GrowthWait | undefined {
+    assert(this.#passed.get(reader) !== reader.generation, 'a reader waits once for each start');
     const known = this.#laggards.get(growth.from);
     const isStillBehind = known !== undefined && this.#isBehind(reader, growth, known);
     const partition = isStillBehind ? known : this.#findLaggard(reader, growth);
@@ -99,6 +107,7 @@ export class GrowthGate {
       this.#passed.set(reader, reader.generation);
       return undefined;
     }
+    assert(partition < reader.partition, 'a reader waits only for lower partitions');
     this.#laggards.set(growth.from, partition);
     return { partition, offset: growth.tails?.[partition] };
   }

@@ -15,6 +15,7 @@
  * Both bounds hold together. A full disk takes no records, and evicts all that is listed. Each replica then keeps only
  * an active segment below SEAL_BYTES_MIN, until its next turn and that of its leader, which come within the hour.
  */
+import assert from 'node:assert/strict';
 import { mirrorOf } from '../../machines/index.ts';
 import type { EvictionRules, Partition } from '../../partition/index.ts';
 import type { ArchiveSettings } from '../../protocol/index.ts';
@@ -129,10 +130,12 @@ export class LocalLimits {
   }
 
   #sealForSpace(partition: Partition, bytes: number): void {
+    assert(isListedUpToActive(partition), 'no seal for space precedes the listing of the earlier segments');
     void (bytes >= this.#sealBytesMin ? partition.archive.seal() : this.#sealInTurn(partition));
   }
 
   async #sealInTurn(partition: Partition): Promise<void> {
+    assert(this.#hasTurn(partition), 'a replica has one turn in each period');
     const { env, options } = this.#parts;
     const nowMs = env.clock.monotonicMs();
     const periodMs = options.archivePeriods?.sealMs ?? HOUR_MS;
@@ -159,6 +162,7 @@ export class LocalLimits {
       isStuck: isStuck(partition),
     }));
     const { due, sealed } = planRelief(replicas, bytes);
+    for (const [{ listedTo }, offset] of due) assert(offset <= listedTo, 'only listed records are due for space');
     this.#dueForSpace = new Map([...due].map(([{ partition }, offset]) => [partition, offset]));
     for (const { partition } of sealed) this.#sealForSpace(partition, activeBytesOf(partition));
     if (due.size === 0) return;
@@ -201,6 +205,11 @@ export class LocalLimits {
 
 function readableOf(partition: Partition): ReliefReplica['segments'] {
   return partition.segments().filter(({ nextOffset }) => nextOffset > partition.reads.earliest);
+}
+
+function isListedUpToActive(partition: Partition): boolean {
+  const { end } = partition.archive;
+  return readableOf(partition).every(({ isSealed, nextOffset }) => !isSealed || nextOffset <= end);
 }
 
 function activeBytesOf(partition: Partition): number {

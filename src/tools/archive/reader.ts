@@ -5,6 +5,7 @@
  * decrease. Objects may overlap, because a leader can die between an upload and its row. Such objects have the same
  * records, unless a rollback or an accepted loss has given up the history of one of them. That object is the older one.
  */
+import assert from 'node:assert/strict';
 import { allBlocks, damaged, entriesIn, INLINE_CODER, readTrailer } from '../../../storage/archive/index.ts';
 import type { Store } from '../../base/store.ts';
 import { plainOf } from '../../partition/index.ts';
@@ -48,6 +49,7 @@ export async function* batchesOf(
       try {
         for await (const batch of batchesIn(store, object, next)) {
           if (batch.appendTimeMs < appendTimeMs) break;
+          assert(batch.firstOffset === next && batch.nextOffset > next, 'batches have no gap and no repetition');
           yield batch;
           [next, appendTimeMs] = [batch.nextOffset, batch.appendTimeMs];
           if (next >= to) return;
