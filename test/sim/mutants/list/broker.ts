@@ -36,7 +36,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
       {
         file: 'src/client/producer/topic-producer.ts',
         from: 'open.rejectAll(error);',
-        to: `if (!this.#settings.autoResume || error.outcome === 'none' || this.#isClosed) open.rejectAll(error);
+        to: `if (!this.#settings.autoResume || error.outcome === 'none' || this.#phase === 'closed') open.rejectAll(error);
           else queueMicrotask(() => { sender.resume(); this.#submit([partition!], sent); });`,
       },
     ],

@@ -63,8 +63,8 @@ export const DEFAULT_MUTANTS: readonly Mutant[] = [
     mistake: 'A producer may reuse an epoch without declaring a replay, so its new records are skipped.',
     edits: [
       {
-        file: 'src/client/producer/topic-producer.ts',
-        from: 'this.#settings.id !== undefined && !this.#settings.replay;',
+        file: 'src/client/producer/replay-check.ts',
+        from: 'parts.settings.id !== undefined && !parts.settings.replay;',
         to: 'false;',
       },
     ],
