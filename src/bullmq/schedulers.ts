@@ -68,10 +68,7 @@ export function upsertScheduler(
       checkZone(times, old?.definition.times);
       const previous = old && (await findJob(store, runIdOf(old)));
       const queued = previous && isQueued(previous) ? previous : undefined;
-      let nextMs = patternMs;
-      if (times.every && old && Number(old.definition.times.every) === Number(times.every)) {
-        nextMs = queued ? old.nextMs : slotAfter(old.nextMs, times.every, old.offset, plannedMs);
-      } else if (times.every) nextMs = firstSlot(times.every, times, plannedMs);
+      let nextMs = times.every ? slotOf(times.every, times, old, queued !== undefined, plannedMs) : patternMs;
       while (!(queued && nextMs === old?.nextMs) && (await findJob(store, runIdOf({ key, nextMs })))) {
         // The run of this time was promoted, which must not fail the next upsert.
         // If another process has just planned it, the swap below fails.
@@ -93,6 +90,18 @@ export function upsertScheduler(
       return result;
     }
   });
+}
+
+/** The time of the next run of a scheduler with an interval. An unchanged interval keeps its slots. */
+function slotOf(
+  every: number,
+  times: Definition['times'],
+  old: Scheduler | undefined,
+  isRunQueued: boolean,
+  plannedMs: number,
+): number {
+  if (!old || Number(old.definition.times.every) !== Number(every)) return firstSlot(every, times, plannedMs);
+  return isRunQueued ? old.nextMs : slotAfter(old.nextMs, every, old.offset, plannedMs);
 }
 
 /** Refuses an abbreviation as `tz`, unless the scheduler is stored with these times. @throws LogError INVALID */

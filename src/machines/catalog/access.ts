@@ -122,17 +122,8 @@ function changesBy(
       if (user === undefined || sessions.length === (user.sessions?.length ?? 0)) return 'not-found';
       return { users: replaced(users, user, { ...user, sessions }) };
     }
-    case 'add-session': {
-      const { session, instead } = command;
-      // The token may have been deleted meanwhile, or the session exchanged by somebody else.
-      if (user?.tokens.some(({ id }) => id === session.madeWith) !== true) return 'not-found';
-      if (isTaken(users, session.id)) return 'exists';
-      const { sessions = [] } = user;
-      if (instead !== undefined && !sessions.some(({ id }) => id === instead)) return 'not-found';
-      const valid = sessions.filter(({ id, expiresAtMs }) => id !== instead && expiresAtMs > appendTimeMs);
-      const kept = [...valid, session].slice(-SESSIONS_PER_USER_MAX);
-      return { users: replaced(users, user, { ...user, sessions: kept }) };
-    }
+    case 'add-session':
+      return withSession(users, user, command, appendTimeMs);
     case 'set-issuer': {
       const before = issuers.find(({ name }) => name === command.issuer.name);
       if (before === undefined && issuers.length >= ISSUERS_MAX) return 'too-many';
@@ -145,21 +136,43 @@ function changesBy(
       const kept = issuers.filter(({ name }) => name !== command.name);
       return kept.length === issuers.length ? 'not-found' : { issuers: kept };
     }
-    case 'revoke-subject': {
-      const { revocation } = command;
-      if (!issuers.some(({ name }) => name === revocation.issuer)) return 'not-found';
-      const isSame = ({ issuer, subject }: Revocation): boolean =>
-        issuer === revocation.issuer && subject === revocation.subject;
-      const others = revocations.filter((other) => other.endsAtMs > appendTimeMs && !isSame(other));
-      if (others.length >= REVOCATIONS_MAX) return 'too-many';
-      // The clocks of nodes differ, and what was revoked stays revoked.
-      const before = revocations.find(isSame);
-      const isLater = before === undefined || before.issuedBeforeMs <= revocation.issuedBeforeMs;
-      return { revocations: [...others, isLater ? revocation : before] };
-    }
+    case 'revoke-subject':
+      return withRevocation({ issuers, revocations }, command.revocation, appendTimeMs);
     default:
       return command satisfies never;
   }
+}
+
+function withSession(
+  users: AccessState['users'],
+  user: StoredUser | undefined,
+  { session, instead }: Extract<AccessCommand, { readonly kind: 'add-session' }>,
+  appendTimeMs: number,
+): Partial<AccessState> | CatalogOutcome {
+  // The token may have been deleted meanwhile, or the session exchanged by somebody else.
+  if (user?.tokens.some(({ id }) => id === session.madeWith) !== true) return 'not-found';
+  if (isTaken(users, session.id)) return 'exists';
+  const { sessions = [] } = user;
+  if (instead !== undefined && !sessions.some(({ id }) => id === instead)) return 'not-found';
+  const valid = sessions.filter(({ id, expiresAtMs }) => id !== instead && expiresAtMs > appendTimeMs);
+  const kept = [...valid, session].slice(-SESSIONS_PER_USER_MAX);
+  return { users: replaced(users, user, { ...user, sessions: kept }) };
+}
+
+function withRevocation(
+  { issuers, revocations }: Pick<AccessState, 'issuers' | 'revocations'>,
+  revocation: Revocation,
+  appendTimeMs: number,
+): Partial<AccessState> | CatalogOutcome {
+  if (!issuers.some(({ name }) => name === revocation.issuer)) return 'not-found';
+  const isSame = ({ issuer, subject }: Revocation): boolean =>
+    issuer === revocation.issuer && subject === revocation.subject;
+  const others = revocations.filter((other) => other.endsAtMs > appendTimeMs && !isSame(other));
+  if (others.length >= REVOCATIONS_MAX) return 'too-many';
+  // The clocks of nodes differ, and what was revoked stays revoked.
+  const before = revocations.find(isSame);
+  const isLater = before === undefined || before.issuedBeforeMs <= revocation.issuedBeforeMs;
+  return { revocations: [...others, isLater ? revocation : before] };
 }
 
 /** Returns the user's `sessions` field with only the sessions that were created with one of these tokens. */

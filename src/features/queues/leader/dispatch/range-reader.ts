@@ -68,6 +68,7 @@ export class RangeReader {
     let copies = 0;
     let isFull = false;
     let left = ranges;
+    const exceedsLimit = (next: Uint8Array): boolean => batches.length > 0 && bytes + next.length > bytesMax;
     while (left.length > 0 && bytes < bytesMax) {
       const { first: head, last: headLast } = left[0]!;
       const { earliest } = this.#reads;
@@ -84,7 +85,7 @@ export class RangeReader {
         if (copy === undefined) erased.push({ first: head, last: head });
         else if (copy === 'unavailable') unavailable.push(head);
         else {
-          isFull = batches.length > 0 && bytes + copy.length > bytesMax;
+          isFull = exceedsLimit(copy);
           if (isFull) break;
           batches.push(copy);
           bytes += copy.length;
@@ -96,36 +97,21 @@ export class RangeReader {
       if (head < earliest) break;
       if (typeof batch === 'number') {
         gaps.push({ first: head, last: batch - 1 });
-        const end = (missing ?? batch) - 1;
-        for (const { first, last } of left) if (first <= end) erased.push({ first, last: Math.min(last, end) });
+        addRangesUpTo(left, (missing ?? batch) - 1, erased);
         break;
       }
-      const begin = batch.first;
       const end = missing === undefined ? batch.last : missing - 1;
-      if (begin > head) gaps.push({ first: head, last: begin - 1 });
-      const inside: OffsetRange[] = [];
-      let at = 0;
-      for (; at < left.length && left[at]!.first <= end; at += 1) {
-        const { first, last } = left[at]!;
-        const range = { first, last: Math.min(last, end) };
-        // A read at an erased batch returns the next batch.
-        if (batch.isWhole && first >= begin) inside.push(range);
-        else split(range, (offset) => offset >= begin && batch.has(offset), inside, erased);
-        if (last > end) break;
-      }
+      if (batch.first > head) gaps.push({ first: head, last: batch.first - 1 });
+      const inside = rangesIn(batch, left, end, erased);
       if (inside.length > 0) {
         const part = batch.records(inside, crc32c);
-        isFull = batches.length > 0 && bytes + part.length > bytesMax;
+        isFull = exceedsLimit(part);
         if (isFull) break;
         batches.push(part);
         bytes += part.length;
         found.push(...inside);
       }
-      const rest = left[at];
-      left =
-        rest !== undefined && rest.first <= end
-          ? [{ first: end + 1, last: rest.last }, ...left.slice(at + 1)]
-          : left.slice(at);
+      left = rangesAfter(left, end);
     }
     isFull ||= left.length > 0 && bytes >= bytesMax;
     return { batches, ranges: found, isFull, erased, unavailable, gaps };
@@ -199,4 +185,37 @@ function split(
     if (run?.last === offset - 1 && run.first >= first) runs[runs.length - 1] = { first: run.first, last: offset };
     else runs.push({ first: offset, last: offset });
   }
+}
+
+/** Returns the offsets up to `end` that have a record in the batch, and adds the others to `erased`. */
+function rangesIn(
+  batch: IndexedBatch,
+  ranges: readonly OffsetRange[],
+  end: number,
+  erased: OffsetRange[],
+): OffsetRange[] {
+  const begin = batch.first;
+  const inside: OffsetRange[] = [];
+  for (const { first, last } of ranges) {
+    if (first > end) break;
+    const range = { first, last: Math.min(last, end) };
+    // A read at an erased batch returns the next batch.
+    if (batch.isWhole && first >= begin) inside.push(range);
+    else split(range, (offset) => offset >= begin && batch.has(offset), inside, erased);
+    if (last > end) break;
+  }
+  return inside;
+}
+
+function addRangesUpTo(ranges: readonly OffsetRange[], end: number, target: OffsetRange[]): void {
+  for (const { first, last } of ranges) if (first <= end) target.push({ first, last: Math.min(last, end) });
+}
+
+/** Returns the offsets above `end`. */
+function rangesAfter(ranges: readonly OffsetRange[], end: number): readonly OffsetRange[] {
+  let at = 0;
+  while (at < ranges.length && ranges[at]!.last <= end) at += 1;
+  const rest = ranges[at];
+  if (rest === undefined || rest.first > end) return ranges.slice(at);
+  return [{ first: end + 1, last: rest.last }, ...ranges.slice(at + 1)];
 }

@@ -79,14 +79,10 @@ export class NameCheck {
         }
         const held = latest?.isTaken === true ? undefined : this.#held.get(job.id);
         if (held !== undefined) return held;
-        if (latest?.isTaken === true || (withStreams && isNameKey === true && this.#hasStream(job.name))) {
-          const isKnown = latest !== undefined && (latest.isTaken || this.#isInStream(job.name, latest));
-          const holder = isKnown ? latest.offset : this.#inStreams.get(job);
-          const isFree = holder === undefined && this.#inStreams.has(job);
-          if (holder !== undefined) duplicates.push({ index, isInList: false, holder: latest?.offset ?? holder });
-          else if (!isFree) unread.push(job);
-          if (!isFree) continue;
-        }
+        const holder = this.#holderOf(job, latest, withStreams);
+        if (holder === 'unread') unread.push(job);
+        else if (holder !== undefined) duplicates.push({ index, isInList: false, holder });
+        if (holder !== undefined) continue;
       }
       if (isNameKey !== true && latest?.isTaken !== true && added.size >= room) {
         const what = `a partition of topic "${topic.name}" holds at most ${namesMax} taken job names`;
@@ -95,6 +91,16 @@ export class NameCheck {
       added.set(job.id, index);
     }
     return unread.length === 0 ? duplicates : this.#readStreams(unread);
+  }
+
+  /** Returns the offset of the job that has this name, or 'unread' if only a read of the name's stream can tell. */
+  #holderOf(job: NamedRecord, latest: NamedJob | undefined, withStreams: boolean): number | 'unread' | undefined {
+    if (latest?.isTaken === true) return latest.offset;
+    if (!withStreams || job.options.isNameKey !== true || !this.#hasStream(job.name)) return undefined;
+    if (latest !== undefined && this.#isInStream(job.name, latest)) return latest.offset;
+    if (!this.#inStreams.has(job)) return 'unread';
+    const inStream = this.#inStreams.get(job);
+    return inStream === undefined ? undefined : (latest?.offset ?? inStream);
   }
 
   /** Holds names that are being appended. @returns the function that releases them. */
