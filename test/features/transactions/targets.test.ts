@@ -164,6 +164,9 @@ describe('for the open transaction of a Kafka producer', () => {
     await billing.cluster.createTopic('invoices');
     await open.commit();
     expect([await billing.values('invoices'), await billing.values('mails')]).toEqual([[], ['a']]);
+    const lines = THREE.flatMap((id) => billing.cluster.node(id).lines);
+    const warnings = lines.filter(({ message }) => message.includes('a commit has dropped its records'));
+    expect(warnings).toMatchObject([{ level: 'warn', fields: { batches: 1 } }]);
   });
 
   test('a demotion does not wait, and the commit waits instead', async () => {
