@@ -9,9 +9,10 @@
 import { unreadable } from '../../../broker/reads/stored-records.ts';
 import type { AnswerOf } from '../../../cluster/index.ts';
 import type { CatalogTopic } from '../../../machines/index.ts';
-import { followsLoss, isFinishedState, LogError } from '../../../protocol/index.ts';
+import { followsLoss, isFinishedState, LogError, STREAMS_PER_PAGE_MAX, stepsTopicOf } from '../../../protocol/index.ts';
 import type { InspectedJob, QueueCalls } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
+import { findJobOfStream } from '../jobs/job-ids.ts';
 import type { PartitionLeader } from '../leader/partition-leader.ts';
 import { queueIn } from './settings.ts';
 
@@ -53,6 +54,34 @@ function riskOfStart(topic: CatalogTopic, queue: string, partitions: readonly Pa
     return 'the jobs from before the topic gained partitions would run without their names';
   }
   return undefined;
+}
+
+/** Returns the warnings for a new queue with `from: 'earliest'`. Call it before a worker can store new steps. */
+export async function warningsOfRewind(
+  context: QueueContext,
+  topic: CatalogTopic,
+  queue: string,
+  partitions: readonly PartitionStart[],
+): Promise<readonly string[]> {
+  const warnings: string[] = [];
+  if (partitions.some((partition) => partition.hasMovedNames)) {
+    warnings.push('a new queue runs the jobs from before its topic gained partitions without their names');
+  }
+  if (await hasEarlierSteps(context, topic, queue)) {
+    warnings.push('the jobs of a recreated queue skip the steps that the deleted queue has stored for them');
+  }
+  return warnings;
+}
+
+/** Only the newest streams are searched, because a history can have millions. */
+async function hasEarlierSteps({ host, streams }: QueueContext, topic: CatalogTopic, queue: string): Promise<boolean> {
+  const steps = host.catalog.topic(stepsTopicOf(topic.name));
+  if (topic.hasDeletedQueues !== true || steps?.streams !== true) return false;
+  const page = await streams.listStreams({ topic: steps.name, max: STREAMS_PER_PAGE_MAX, partial: true });
+  return page.streams.some(({ stream }) => {
+    const [owner, id = ''] = stream.split('/', 2);
+    return owner === queue && findJobOfStream(host.catalog, topic, id) !== undefined;
+  });
 }
 
 /** Leaves out the finished jobs whose records precede such a queue in the log. */
