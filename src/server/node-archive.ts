@@ -1,5 +1,6 @@
 /** Opens the store of a node's archive from its configuration. Each cluster has its own folder below `archive.url`. */
-import { join, resolve, sep } from 'node:path';
+import { stat } from 'node:fs/promises';
+import { join, parse, resolve, sep } from 'node:path';
 import type { Logger } from '../base/env.ts';
 import type { Metrics } from '../base/metrics.ts';
 import type { Store } from '../base/store.ts';
@@ -13,6 +14,8 @@ import { MeteredStore } from '../stores/metered-store.ts';
 const BUCKET_READS_MAX = 32;
 /** A mount that hangs keeps a thread of the pool for each call, and flushes need that pool. */
 const FOLDER_CALLS_MAX = 2;
+/** A mount point on which nothing is mounted belongs to the root file system, or to that of the data directory. */
+const LOCAL_FOLDER = "archive.url is on this machine's own disk: if it names a mount point, nothing is mounted there";
 
 export interface NodeArchiveParts {
   readonly logger: Logger;
@@ -40,7 +43,7 @@ export class NodeArchive {
     const { url } = config.archive;
     if (simulated !== undefined) return new NodeArchive({ isFolder: false, open: () => simulated }, metrics);
     if (url === undefined) return undefined;
-    const place = isBucketUrl(url) ? await bucketOf(url, config, logger) : folderOf(resolve(url), config);
+    const place = isBucketUrl(url) ? await bucketOf(url, config, logger) : folderOf(resolve(url), config, logger);
     return new NodeArchive(place, metrics);
   }
 
@@ -69,12 +72,18 @@ export class NodeArchive {
 }
 
 /** Compares paths as text, because resolving a link could hang on the mount. */
-function folderOf(folder: string, { storage, dataDir }: Config): Place {
+function folderOf(folder: string, { storage, dataDir }: Config, logger: Logger): Place {
   if (storage === 'disk' && join(folder, sep).startsWith(join(resolve(dataDir), sep))) {
     const why = 'so its records would be lost with this disk. Use a bucket, or a folder that all nodes share';
     throw new ConfigError([`archive.url (${folder}) is inside dataDir, ${why}`]);
   }
-  return { isFolder: true, open: (clusterId, notes) => new ArchiveFolder(join(folder, clusterId), notes) };
+  const warnIfLocal = async (): Promise<void> => {
+    const ownPaths = [parse(process.cwd()).root, ...(storage === 'disk' ? [dataDir] : [])];
+    const { dev } = await stat(folder);
+    const ownDisks = await Promise.all(ownPaths.map((path) => stat(path)));
+    if (ownDisks.some((disk) => disk.dev === dev)) logger.warn({ archive: folder }, LOCAL_FOLDER);
+  };
+  return { isFolder: true, open: (clusterId, notes) => new ArchiveFolder(join(folder, clusterId), notes, warnIfLocal) };
 }
 
 async function bucketOf(url: string, { archive }: Config, logger: Logger): Promise<Place> {

@@ -20,12 +20,17 @@ export interface Notes {
 
 export class ArchiveFolder extends FolderStore {
   readonly #notes: Notes;
+  readonly #onFirstUse: () => Promise<void>;
   #creation: Promise<void> | undefined;
 
-  /** @param folder The absolute path of the cluster's folder below `archive.url`. */
-  constructor(folder: string, notes: Notes) {
+  /**
+   * @param folder The absolute path of the cluster's folder below `archive.url`.
+   * @param onFirstUse Is called when that folder exists, and this node has never written to it.
+   */
+  constructor(folder: string, notes: Notes, onFirstUse: () => Promise<void>) {
     super(folder);
     this.#notes = notes;
+    this.#onFirstUse = onFirstUse;
   }
 
   protected override async makeFolder(): Promise<void> {
@@ -56,6 +61,7 @@ export class ArchiveFolder extends FolderStore {
       if (error.code !== 'EEXIST') throw error;
     });
     await syncFolder(dirname(this.location));
+    await this.#onFirstUse();
     await this.#notes.writeNote(NOTE, this.location);
   }
 

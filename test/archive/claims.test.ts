@@ -249,6 +249,14 @@ describe('another copy', () => {
     expect(await scene.contested()).toEqual(['n1']);
   });
 
+  test('cannot notice an original that has stopped, which logs an error when it starts again', async () => {
+    const { scene, volume, copy } = await copied();
+    await scene.run(3, copy);
+    expect([copy.claims.aloneForMs, scene.lines]).toEqual([2_000, []]);
+    await scene.run(1, scene.start(volume));
+    expect(scene.lines).toMatchObject([{ level: 'error', message: expect.stringContaining('another copy') }]);
+  });
+
   test('gets the whole delay to claim again after a release, also from a node that never saw its claim', async () => {
     const { scene, original, copy } = await copied();
     await scene.run(1, copy);

@@ -14,7 +14,7 @@ function setUp() {
     writeNote: async (name: string, text: string) => void texts.set(name, text),
   };
   mkdirSync(join(root, 'share'));
-  const open = (share: string): ArchiveFolder => new ArchiveFolder(join(root, share, 'cluster'), notes);
+  const open = (share: string): ArchiveFolder => new ArchiveFolder(join(root, share, 'cluster'), notes, async () => {});
   return { root, open };
 }
 
