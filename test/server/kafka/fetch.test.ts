@@ -46,14 +46,40 @@ test('a consumer that ignores fillers waits at the tail, and misses no record wh
 });
 
 test('a consumer of lost records gets every new one, without a reset of its offset', async () => {
-  const { client, connect } = await startNode();
+  const { client, connect, log } = await startNode();
   const wire = await connect();
   await produce(wire, 'orders', batchOf([{ value: 'kept' }]));
   await skipOffsets(client, 'orders');
+  await fetchFrom(wire, 'orders', 1);
+  expect(log()).not.toContain('has lost');
   expect(await fetchFrom(wire, 'orders', 3)).toMatchObject({ errorCode: 0, offsets: [] });
   const { offset } = await client.topic('orders', utf8).append({ value: 'new' });
   for (const from of [1, 3]) expect(await fetchFrom(wire, 'orders', from)).toMatchObject({ offsets: [offset] });
   expect(await fetchFrom(wire, 'orders', 0)).toMatchObject({ values: ['kept', 'new'] });
+  await fetchFrom(wire, 'orders', 4);
+  expect(log().match(/offset \d+ of orders\/0.*has lost/g)).toEqual([expect.stringContaining('offset 3')]);
+});
+
+test('the node warns of a consumer that resumes below a removed tombstone, but not of a first read', async () => {
+  const { client, connect, log } = await startNode({ compaction: { lagMsMax: 1_000 } });
+  const [first, resumed] = [await connect(), await connect()];
+  await client.admin.createTopic({ name: 'table', compaction: { tombstoneRetentionMs: 1_000 } });
+  const rows = [
+    ['a', '1'],
+    ['b', '1'],
+    ['gone', '1'],
+    ['gone', null],
+    ['c', '1'],
+  ] as const;
+  for (const [key, value] of rows) await produce(first, 'table', batchOf([{ key, value }]));
+  const isCompacted = async () => (await fetchFrom(first, 'table')).offsets.length === 3;
+  await eventually(isCompacted, { what: 'compaction', timeoutMs: 60_000 });
+  await sleep(1_000);
+  for (const offset of [0, 1, 2, 4]) await fetchFrom(first, 'table', offset, { maxBytes: 1 });
+  await fetchFrom(resumed, 'table', 4);
+  expect(log()).not.toContain('missed deletions');
+  for (const offset of [1, 2]) await fetchFrom(resumed, 'table', offset);
+  expect(log().match(/offset \d of table\/0.*missed deletions/g)).toEqual([expect.stringContaining('offset 1')]);
 });
 
 test('a search by time uses the timestamps of the records, also if a restore has not kept their append times', async () => {
