@@ -497,3 +497,24 @@ test.each(DEFERRED)('a %s record does not wait for a catalog that has no leader'
   await cluster.wait(defer(cluster.broker(third)));
   expect(cluster.time.nowMs - beganMs).toBeLessThanOrEqual(20);
 });
+
+test('a node warns if it has acknowledged records for a topic that was deleted while it was cut off', async () => {
+  const { cluster, head, stale, third, run, cut, heal } = await scene();
+  const local: string[] = [];
+  for (let at = 0; local.length < 3; at += 1) {
+    await run('createTopic', { name: `topic-${at}`, replicas: 1 });
+    if ((await leaderOf(cluster, `topic-${at}`, third)) === stale) local.push(`topic-${at}`);
+  }
+  const [written, idle, deletedLater] = local as [string, string, string];
+  await cluster.wait(append(cluster, idle, ['before'], { on: stale }));
+  for (const other of [head, third]) cut(other);
+  await cluster.time.advance(3_000);
+  for (const topic of [written, idle]) await run('deleteTopic', { topic });
+  for (const topic of [written, deletedLater]) await cluster.wait(append(cluster, topic, ['late'], { on: stale }));
+  await cluster.time.advance(2_000);
+  heal();
+  await cluster.time.advance(10_000);
+  await run('deleteTopic', { topic: deletedLater });
+  const warnings = cluster.node(stale).lines.filter(({ message }) => message.includes('this node was cut off'));
+  expect(warnings).toMatchObject([{ level: 'warn', fields: { topic: written, fromOffset: 0 } }]);
+});
