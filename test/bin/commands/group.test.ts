@@ -99,6 +99,17 @@ test('reset needs no topic for a group that has one', async () => {
   expect(await resultOf('reset', 'single', '--to', 'earliest')).toMatchObject({ topic: TOPIC, dryRun: false });
 });
 
+test('reset warns if a group that commits output repeats records', async () => {
+  const warns = async (to: string): Promise<boolean> => {
+    const { stderr } = await logdriveOk(['group', 'reset', 'copier', '-p', '0', '--to', to, '-s', node.httpUrl!]);
+    return stderr.includes('commits output to orders. The output of each record that it repeats is appended again');
+  };
+  await save('copier', [40]);
+  expect(await warns('30')).toBe(false);
+  await send('POST /v1/groups/copier/targets', { targets: [TOPIC] });
+  expect([await warns('50'), await warns('20')]).toEqual([false, true]);
+});
+
 test('set has a group expire, or not any more', async () => {
   await save('previews', [1]);
   for (const [text, expiresAfterMs] of [

@@ -38,7 +38,9 @@ test('transactions are listed and decided', async () => {
     ['shop', second.id, second.id, '2', '0'],
   ]);
   expect(await run('commit', 'shop', first.id)).toBe(`${first.id} is committed\n`);
-  expect(await run('rollback', 'shop', second.id)).toBe(`${second.id} is rolled back\n`);
+  const { stdout, stderr } = await logdriveOk(['outbox', 'rollback', 'shop', second.id, '-s', node.httpUrl!]);
+  expect(stdout.toString()).toBe(`${second.id} is rolled back\n`);
+  expect(stderr).toContain('if the database transaction still commits');
   expect(JSON.parse(await run('ls', '--output', 'json'))).toEqual([]);
   await eventually(async () => (await lastOf('orders')) === 'a', { what: 'the record' });
   const [decided, unknown] = await Promise.all(
