@@ -75,12 +75,12 @@ test.runIf(hasReleased)('the messages and alerts of the previous release still l
   expect(brokenReferences(withoutComments)).toEqual([]);
 });
 
-test('the table of known limits leads to every page of limits, and says what the user gets', () => {
+test('the table of known limits leads to every page of limits, and says what the user gets and why', () => {
   const rows = proseOf('docs/known-limits.md')
     .split('\n## Limits that affect data\n')[1]!
     .split('\n')
     .filter((line) => /^\| (?!If |-)/.test(line));
-  expect(rows.filter((row) => !/\]\(.*\|[^|]*(error|warning|nothing)[^|]*\|$/.test(row))).toEqual([]);
+  expect(rows.filter((row) => !/\]\(.*\|[^|]*(error|warning|nothing)[^|]*\| [A-Z][^|]+\. \|$/.test(row))).toEqual([]);
   const pages = readdirSync(join(ROOT, 'docs/limits'));
   expect(pages.filter((page) => !rows.some((row) => row.includes(`](limits/${page}#`)))).toEqual([]);
 });
