@@ -8,11 +8,18 @@ import type { Plugin } from 'esbuild';
 
 const PARSER = ['bin/run-command.ts'];
 const CLIENT = ['bin/cli/open-client.ts', 'bin/cli/documents.ts', 'bin/cli/moves.ts'];
-/** The modules that a node loads. They do not get the client, which would only take a node's memory. */
-const OF_NODE = /^src\/(?!client\/)|^bin\/commands\/serve\.ts$/;
+const SERVER = ['src/server/index.ts'];
+/** The parts of a node that it loads on demand. They also run in the library, which must not load the parser. */
+const OF_NODE = /^src\/(?!client\/)/;
 
 const namespace = 'common-chunk';
 const quoted = (path: string): string => JSON.stringify(`./${path}`);
+
+function commonModulesOf(path: string): readonly string[] {
+  if (OF_NODE.test(path)) return SERVER;
+  // The client would only take a node's memory.
+  return path === 'bin/commands/serve.ts' ? PARSER : [...PARSER, ...CLIENT];
+}
 
 export function commonChunk(root: string): Plugin {
   return {
@@ -24,7 +31,7 @@ export function commonChunk(root: string): Plugin {
           : undefined,
       );
       onLoad({ filter: /./, namespace }, ({ path }) => {
-        const imports = [...PARSER, ...(OF_NODE.test(path) ? [] : CLIENT)].map((common) => `import ${quoted(common)};`);
+        const imports = commonModulesOf(path).map((common) => `import ${quoted(common)};`);
         return { contents: `${imports.join('')} export * from ${quoted(path)};`, resolveDir: root };
       });
     },

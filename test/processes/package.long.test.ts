@@ -92,11 +92,9 @@ const PACKED: readonly RegExp[] = [
   /^docs\/examples\/[\w-]+\.ts$/,
   /^(package\.json|README\.md|LICENSE|CHANGELOG\.md)$/,
   /^bin\/launch\.cjs$/,
-  /^dist\/bin\/(logdrive\.c?js|chunks\/[\w-]+\.js)$/,
+  /^dist\/bin\/logdrive\.c?js$/,
   /^dist\/browser\/client\.js$/,
-  ...['bin/chunks', 'browser', 'commonjs', 'console', 'lib'].map(
-    (at) => new RegExp(`^dist/${at}/THIRD-PARTY-NOTICES\\.txt$`),
-  ),
+  ...['browser', 'commonjs', 'console', 'lib'].map((at) => new RegExp(`^dist/${at}/THIRD-PARTY-NOTICES\\.txt$`)),
   /^dist\/console\/[\w.-]+$/,
   /^dist\/lib\/(chunks\/)?[\w-]+\.js$/,
   /^dist\/commonjs\/([\w-]+\.cjs|types\/[\w/-]+\.d\.cts)$/,

@@ -1,59 +1,17 @@
 /**
- * Build step: bundles the library into dist/lib. From dist/src, a test would load 1,800 modules for its first broker.
- * The package has only the declarations of dist/src. Native modules are not part of any bundle.
- *
- * The library is also bundled as dist/commonjs for Jest, whose own require() cannot load ES modules. Node.js loads
+ * Build step: bundles the library as dist/commonjs for Jest, whose own require() cannot load ES modules. Node.js loads
  * dist/lib for require() as well (`module-sync` in package.json), so a process never has two copies of the client.
  */
 import { rm } from 'node:fs/promises';
-import { fileURLToPath } from 'node:url';
 import { type BuildOptions, build, type Plugin, type StdinOptions } from 'esbuild';
 import { bullmqBundles } from './bullmq.ts';
+import { COMMON_OPTIONS, ENTRIES, ROOT } from './bundles.ts';
 import { copyDeclarations } from './declarations.ts';
 import { HOST_GLOBAL, IS_JSDOM, NODE_GLOBALS, WEB_GLOBALS } from './jsdom.ts';
 import { writeNotices } from './notices.ts';
 
-/** The entry modules, by the names of their files in dist/lib. */
-const ENTRIES = {
-  index: 'src/index',
-  testing: 'src/testing/index',
-  client: 'src/client/index',
-  tokens: 'src/client/tokens/index',
-  webhook: 'src/client/webhook/index',
-  bullmq: 'src/bullmq/index',
-  'bullmq-register': 'src/bullmq/register',
-};
-
-const root = fileURLToPath(new URL('../../../', import.meta.url));
 // Files of an earlier build would be published.
-for (const folder of ['lib', 'commonjs']) await rm(`${root}dist/${folder}`, { recursive: true, force: true });
-
-const common: BuildOptions = {
-  absWorkingDir: root,
-  bundle: true,
-  metafile: true,
-  platform: 'node',
-  target: 'node26',
-  minifyWhitespace: true,
-  minifySyntax: true,
-  lineLimit: 120,
-  legalComments: 'eof',
-  logLevel: 'warning',
-};
-
-const modules = await build({
-  ...common,
-  entryPoints: Object.entries(ENTRIES).map(([out, path]) => ({ in: `${path}.ts`, out })),
-  outdir: 'dist/lib',
-  chunkNames: 'chunks/[name]-[hash]',
-  format: 'esm',
-  // All entry points share one copy of each class.
-  splitting: true,
-  // The loggers, prom-client and ws call require(). A banner that defines it would break the applications that bundle
-  // the library as CommonJS.
-  external: ['@node-rs/crc32', 'bullmq', 'jose', 'pino', 'pino-pretty', 'prom-client', 'ws'],
-});
-await writeNotices(root, `${root}dist/lib`, [modules]);
+await rm(`${ROOT}dist/commonjs`, { recursive: true, force: true });
 
 /** The test broker returns clients, whose errors must be instances of the class that `logdrive/client` exports. */
 const sharedClient: Plugin = {
@@ -69,7 +27,7 @@ const sharedClient: Plugin = {
 };
 
 const commonJs: BuildOptions = {
-  ...common,
+  ...COMMON_OPTIONS,
   outdir: 'dist/commonjs',
   outExtension: { '.js': '.cjs' },
   format: 'cjs',
@@ -81,7 +39,7 @@ const commonJs: BuildOptions = {
 /** One module with the exports of several entry points, which then share their code and their classes. */
 function allOf(...entries: readonly string[]): StdinOptions {
   const contents = entries.map((entry) => `export * from './${entry}.ts';`).join('');
-  return { contents, resolveDir: root, sourcefile: 'entries.js' };
+  return { contents, resolveDir: ROOT, sourcefile: 'entries.js' };
 }
 
 const clients = await build({
@@ -107,9 +65,9 @@ await build({
   define: WEB_GLOBALS,
   banner: { js: `'use strict'; ${HOST_GLOBAL}` },
 });
-await writeNotices(root, `${root}dist/commonjs`, [clients, broker, bullmq]);
+await writeNotices(ROOT, `${ROOT}dist/commonjs`, [clients, broker, bullmq]);
 await copyDeclarations({
-  from: `${root}dist`,
-  to: `${root}dist/commonjs/types`,
+  from: `${ROOT}dist`,
+  to: `${ROOT}dist/commonjs/types`,
   entries: [...Object.values(ENTRIES), 'src/client/browser'],
 });
