@@ -1,5 +1,5 @@
 /**
- * A promotion raises the fencing tokens of the target (broker/token-floor.ts). Whoever undoes a promotion sends the
+ * A promotion raises the fencing tokens of the target (token-floor.ts). Whoever undoes a promotion sends the
  * applications back to the source, so the tokens of the source must first rise above those of the target. The clock is
  * enough for that, because tokens grow more slowly than the clock.
  */

@@ -89,13 +89,11 @@ export async function linkDeadLetters(
       const name = letter.topic ?? String(deadLetters);
       const shared = sharedIn.get(name);
       if (letter.offset < (shared?.[letter.partition]?.end ?? 0)) continue;
-      const isDead = job.state === 'dead';
-      const needsLetter = shared === undefined && (job.offset < earliest || (isDead && removesSettled));
-      if (needsLetter && !(await isCarried(job.offset))) {
+      if (shared === undefined && needsLetter(job, earliest, removesSettled) && !(await isCarried(job.offset))) {
         jobs.delete(job.offset);
         if (name === deadLetters) unscannedBelow = Math.max(unscannedBelow ?? 0, job.offset + 1);
         unlinked.set(name, (unlinked.get(name) ?? 0) + 1);
-      } else jobs.set(job.offset, isDead && shared !== undefined ? { ...job, state: 'rejected' } : job);
+      } else jobs.set(job.offset, shared === undefined ? job : awaitingLetter(job));
     }
     const isLost = (offset: number): boolean => {
       if (offset >= earliest) return false;
@@ -111,6 +109,16 @@ export async function linkDeadLetters(
     partitions.push({ partition, jobs: [...jobs.values()], dispatched, unscannedBelow });
   }
   return { partitions, unlinked };
+}
+
+/** Whether the dead letter may be the only copy of the job's record. */
+function needsLetter({ offset, state }: ExportedJob, earliest: number, removesSettled: boolean): boolean {
+  return offset < earliest || (state === 'dead' && removesSettled);
+}
+
+/** A dead job whose letter was not copied gets a new one. */
+function awaitingLetter(job: ExportedJob): ExportedJob {
+  return job.state === 'dead' ? { ...job, state: 'rejected' } : job;
 }
 
 /** @returns undefined if the dead-letter topic here is not a copy of the one in the source. */
