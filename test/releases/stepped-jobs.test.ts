@@ -55,9 +55,11 @@ describe.runIf(hasReleased)('a worker of the previous release', () => {
     const outside = paying((job) => job.step('card', charge).catch(() => false));
     await runUntil(previous, outside, /waits for/);
     await today.answer(id, 'end', true);
-    await runUntil(today, outside, /catch it inside the step/);
+    const unchanged = today.work(outside, { onFailed: () => undefined });
+    await expect(today.result(id)).rejects.toThrow('catch it inside the step');
+    await unchanged.drain();
     today.work(paying((job) => job.step('card', () => charge().catch(() => false))));
-    await today.runJob(id);
+    await today.redrive();
     expect([await today.result(id), effects]).toEqual([2, ['wallet', 'ship']]);
   });
 

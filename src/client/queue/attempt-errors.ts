@@ -1,13 +1,13 @@
 /** The errors with which an attempt refuses a handler that could take another branch in its next run. */
-import { isReject, textOf } from './failure.ts';
+import { textOf } from './failure.ts';
 import { Reject } from './job.ts';
 
 /** An error that a step has thrown in this attempt. */
 export interface Failure {
   readonly step: string;
   readonly thrown: unknown;
-  /** Whether the step may have lost a race, so that the job has done other work in its place. */
-  readonly mayHaveLost: boolean;
+  /** The step whose function has called this one. */
+  readonly outer: object | undefined;
 }
 
 const CATCH_INSIDE =
@@ -39,18 +39,15 @@ export function unclearWait(reason: string): Reject {
   );
 }
 
-/** The call has not begun, so the failed step is retried as usual, unless other work may have taken its place. */
-export function callAfterFailure(call: string, failure: Failure): Error {
+/** A retry would run the failed step again, although the handler has chosen to go on without it. */
+export function callAfterFailure(call: string, failure: Failure): Reject {
   const message = `${failureText(failure)} The handler has then called ${call}, which was refused. ${CATCH_INSIDE}`;
-  const isFinal = failure.mayHaveLost || isReject(failure.thrown);
-  return new (isFinal ? Reject : Error)(message, { cause: failure.thrown });
+  return new Reject(message, { cause: failure.thrown });
 }
 
-export function caughtAroundCall(name: string, cause: unknown): Error {
-  const message =
-    `Step ${JSON.stringify(name)} is not stored, because it has caught the error of a step or wait inside it. Catch ` +
-    'the error inside the innermost step, and return a value.';
-  return new (isReject(cause) ? Reject : Error)(message, { cause });
+export function endlessLoop(cause: unknown): Reject {
+  const message = 'The handler keeps calling steps or waits that fail. Let the error of such a call leave the handler.';
+  return new Reject(message, { cause });
 }
 
 export function failureBesideWait(failure: Failure): Reject {

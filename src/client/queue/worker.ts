@@ -399,9 +399,14 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
         outcome = afterSteps;
         void attempt.close().then(() => finish(afterSteps()));
       };
-      const onError = (error: unknown): void => onEnd({ kind: 'failed', error });
-      job.onAbandoned = onError;
-      void Promise.resolve(result).then((value) => onEnd({ kind: 'done', result: value }), onError);
+      job.onAbandoned = (error) => {
+        late = { kind: 'failed', error };
+        finish(late);
+      };
+      void Promise.resolve(result).then(
+        (value) => onEnd({ kind: 'done', result: value }),
+        (error: unknown) => onEnd({ kind: 'failed', error }),
+      );
     });
   }
 

@@ -48,14 +48,14 @@ describe('a caught error', () => {
       cause: expect.any(Declined),
     });
 
-  test('starts no fallback, so that the retry makes the only payment', async () => {
+  test('starts no fallback, and ends the job, so that no retry can make a second payment', async () => {
     const { work, step, effects, failures, reaches } = await scene();
     work(async (job) => {
       await step(job, 'card', { fails: 1 }).catch(() => step(job, 'wallet'));
       await job.sleep('grace', 2_000);
     });
-    await reaches('completed');
-    expect([effects, failures]).toEqual([['card', 'card'], [refusal('step "wallet"')]]);
+    await reaches('dead');
+    expect([effects, failures]).toEqual([['card'], [refusal('step "wallet"')]]);
   });
 
   test.each<[string, string, (job: Job<number, unknown>) => unknown]>([
@@ -63,26 +63,17 @@ describe('a caught error', () => {
     ['a wait', 'wait "approval"', (job) => job.waitFor('approval')],
     ['the same step', 'step "card"', (job) => job.step('card', () => 1)],
     ['a step whose refusal is caught', 'step "alert"', (job) => job.step('alert', () => 1).catch(() => undefined)],
+    [
+      'a step whose refusal is replaced',
+      'step "alert"',
+      (job) => job.step('alert', () => 1).catch(() => Promise.reject('no')),
+    ],
     ['a step that is not awaited', 'step "alert"', (job) => void job.step('alert', () => 1).catch(() => undefined)],
-  ])('fails each attempt if %s follows it', async (_, call, next) => {
+  ])('ends the job if %s follows it', async (_, call, next) => {
     const { work, step, failures, reaches } = await scene();
     work((job) => step(job, 'card', { fails: 9 }).catch(() => next(job)));
     await reaches('dead');
-    expect(failures).toEqual([refusal(call), refusal(call), refusal(call)]);
-  });
-
-  test('is retried after a step in `finally`, which runs once the attempt succeeds', async () => {
-    const { work, step, effects, failures, reaches } = await scene();
-    work((job) => step(job, 'render', { fails: 1 }).finally(() => step(job, 'unlock')));
-    await reaches('completed');
-    expect([effects, failures]).toEqual([['render', 'render', 'unlock'], [refusal('step "unlock"')]]);
-  });
-
-  test('stays final if it is a Reject', async () => {
-    const { work, step, effects, failures, reaches } = await scene();
-    work((job) => job.step('card', () => Promise.reject(new Reject('no'))).catch(() => step(job, 'wallet')));
-    await reaches('dead');
-    expect([effects, failures]).toEqual([[], [expect.any(Reject)]]);
+    expect(failures).toEqual([refusal(call)]);
   });
 
   test('is the error itself, and lets the job complete if no call follows', async () => {
@@ -91,30 +82,17 @@ describe('a caught error', () => {
     expect(await queue.result(id)).toBe(true);
   });
 
-  test('in a loop of retries is logged at once, and does not block the process', async () => {
-    const { work, step, reaches } = await scene();
+  test('is retried if it leaves the handler, although a sibling was refused meanwhile', async () => {
+    const { work, step, effects, failures, reaches } = await scene();
     const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
     onTestFinished(() => write.mockRestore());
-    const seen: unknown[] = [];
-    work(async (job) => {
-      if (await step(job, 'poll', { fails: 1 }).catch(() => false)) return;
-      await step(job, 'poll').catch(() => undefined);
-      let hasYielded = false;
-      setImmediate(() => (hasYielded = true));
-      await step(job, 'poll').catch(() => undefined);
-      seen.push(hasYielded, write.mock.calls.join());
+    work((job) => {
+      const shipping = step(job, 'pack', { ms: 100 }).then(() => step(job, 'ship'));
+      return Promise.all([step(job, 'card', { fails: 1 }), shipping]).finally(() => pause(1_000));
     });
     await reaches('completed');
-    expect(seen).toEqual([true, expect.stringContaining('step "poll", which was refused')]);
-  });
-
-  test('in a loop without a limit ends the attempt, so that the retry can succeed', async () => {
-    const { queue, id, work, step, effects, failures } = await scene();
-    work(async (job) => {
-      while (!(await step(job, 'card', { fails: 1 }).catch(() => false))) await pause(5_000);
-    });
-    await queue.result(id);
-    expect([effects, failures]).toEqual([['card', 'card'], [refusal('step "card"')]]);
+    expect([effects, failures]).toEqual([['pack', 'card', 'card', 'ship'], [expect.any(Declined)]]);
+    expect(write.mock.calls.join()).toContain('step "ship", which was refused');
   });
 
   test("gives way to the handler's own Reject, if a sibling was refused meanwhile", async () => {
@@ -129,11 +107,11 @@ describe('a caught error', () => {
     expect([effects, failures.map(String)]).toEqual([['card', 'pack'], ['Reject: declined']]);
   });
 
-  test.each(['a step', 'a sleep'])('is final if its step has lost to a timer, before %s', async (next) => {
+  test('is final if its step has lost to a timer', async () => {
     const { work, step, effects, failures, reaches } = await scene();
     work(async (job) => {
       if (await Promise.race([step(job, 'card', { fails: 1, ms: 2_000 }), pause(1_000)])) return;
-      await step(job, 'wallet', { ms: next === 'a step' ? 3_000 : 0 });
+      await step(job, 'wallet', { ms: 3_000 });
       await job.sleep('grace', 10_000);
     });
     await reaches('dead');
@@ -161,7 +139,7 @@ describe('a caught error', () => {
     });
     await queue.redrive();
     await reaches('completed');
-    expect(effects).toEqual(['card', 'card', 'card', 'wallet']);
+    expect(effects).toEqual(['card', 'wallet']);
   });
 
   test('keeps the retries if the step catches it only in the last attempt', async () => {
@@ -188,8 +166,38 @@ describe('a caught error', () => {
   });
 });
 
-describe('a step that catches the error of a call inside it is not stored', () => {
-  test('if that call is a sleep, for which the job waits', async () => {
+describe.each<[string, (job: Job<number, unknown>) => Promise<unknown>]>([
+  ['a failed step', (job) => job.step('card', () => Promise.reject(new Declined()))],
+  ['a sleep', (job) => job.sleep('poll', 86_400_000)],
+])('a loop that catches the errors of %s', (_, call) => {
+  const loop = async (job: Job<number, unknown>): Promise<never> => {
+    for (;;) await call(job).catch(() => pause(5_000));
+  };
+
+  test.each<[string, Handler]>([
+    ['in the handler', loop],
+    ['in a step', (job) => job.step('loop', () => loop(job))],
+  ])('%s makes a dead letter', async (_, handler) => {
+    const { queue, id, work, failures } = await scene();
+    work(handler);
+    await expect(queue.result(id)).rejects.toThrow();
+    expect(failures.map(String)).toEqual([expect.stringContaining('keeps calling steps or waits')]);
+  });
+
+  test('does not block the process', async () => {
+    const { work } = await scene();
+    const hasYielded = Promise.withResolvers<boolean>();
+    work(async (job) => {
+      for (let count = 0; count < 2; count += 1) await call(job).catch(() => undefined);
+      setImmediate(() => hasYielded.resolve(true));
+      await call(job).catch(() => hasYielded.resolve(false));
+    });
+    expect(await hasYielded.promise).toBe(true);
+  });
+});
+
+describe('a step that catches the error of a call inside it', () => {
+  test('is not stored if that call is a sleep, for which the job waits', async () => {
     const { work, step, effects, failures, reaches } = await scene();
     work(async (job) => {
       const pay = () => step(job, 'card').then(() => job.sleep('settle', 2_000).then(() => true));
@@ -199,14 +207,15 @@ describe('a step that catches the error of a call inside it is not stored', () =
     expect([effects, failures]).toEqual([['card', 'ship'], []]);
   });
 
-  test('if that call is a step, which is retried', async () => {
+  test('is stored if that call is a step, which never runs again', async () => {
     const { work, step, effects, failures, reaches } = await scene();
     work(async (job) => {
       const isPaid = await job.step('pay', () => step(job, 'card', { fails: 1 }).catch(() => false));
       await step(job, isPaid ? 'ship' : 'wallet');
+      await job.sleep('grace', 2_000);
     });
     await reaches('completed');
-    expect([effects, String(failures)]).toEqual([['card', 'card', 'ship'], expect.stringContaining('innermost step')]);
+    expect([effects, failures]).toEqual([['card', 'wallet'], []]);
   });
 });
 
@@ -234,18 +243,15 @@ describe.each(['race', 'any'] as const)('Promise.%s()', (kind) => {
   const first = <T>(members: Promise<T>[]): Promise<T> =>
     kind === 'race' ? Promise.race(members) : Promise.any(members);
 
-  test.each([
-    [0, 'completed', ''],
-    [1, 'dead', expect.stringContaining('catch it inside the step')],
-  ])('of steps keeps its winner, and runs a loser that fails %i times once', async (fails, state, failure) => {
-    const { work, step, effects, failures, reaches } = await scene();
+  test.each([0, 1])('of steps keeps its winner, if the loser fails %i times', async (fails) => {
+    const { work, step, failures, reaches } = await scene();
     const winners = new Set<string>();
     work(async (job) => {
       winners.add(await first([step(job, 'slow', { ms: 1_000, fails }), step(job, 'fast')]));
       await job.sleep('pickup', 2_000);
     });
-    await reaches(state);
-    expect([[...winners], effects, String(failures)]).toEqual([['fast'], ['slow', 'fast'], failure]);
+    await reaches('completed');
+    expect([[...winners], failures.length]).toEqual([['fast'], fails]);
   });
 
   test('of a step and a wait is refused before the step runs, even if the handler catches that', async () => {

@@ -70,7 +70,10 @@ export class OrderWorker implements Work {
       case 'beside':
         return await Promise.all([this.#step(attempt, name), this.#waitFor(attempt, name)]);
       case 'fallback':
-        return await this.#step(attempt, name, 0.5).catch(() => this.#waitFor(attempt, name));
+        // The refusal of the wait would end the job, unless the step's own error leaves the handler.
+        return await this.#step(attempt, name, 0.5).catch((error) =>
+          this.#waitFor(attempt, name).catch(() => Promise.reject(error)),
+        );
       case 'nap':
         return random.chance(0.5) && (await this.#postpone(attempt, random.below(200)));
       case 'park':
