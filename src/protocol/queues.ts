@@ -22,7 +22,10 @@ export interface QueueSettings {
   readonly backoffMs: readonly number[];
   /** Shortens each delay of `backoffMs` by a random part of up to this percentage, from 0 to 100. Default: 0. */
   readonly jitterPercent?: number | undefined;
-  /** The scope of `maxDeliveries` and `backoffMs`. With `'step'`, storing a new step resets them. Default: `'job'`. */
+  /**
+   * The scope of `maxDeliveries` and `backoffMs`. With `'step'`, storing a new step resets them. Default: `'step'` with
+   * `client.queue()`, otherwise `'job'`.
+   */
   readonly retries?: 'job' | 'step' | undefined;
   /** How many expired leases a job survives. They then do not count toward `maxDeliveries`. Default: they count. */
   readonly maxCrashes?: number | undefined;
@@ -44,7 +47,7 @@ export interface QueueSettings {
   readonly paused?: true | undefined;
   /** Deletes the queue after this long without workers. Default: never. */
   readonly expiresAfterMs?: number | undefined;
-  /** Keeps the outcome, result and steps of finished jobs in `TOPIC.steps`. Default: false. */
+  /** Keeps the outcome, result and steps of finished jobs in `TOPIC.steps`. Default: true only with `client.queue()`. */
   readonly history?: boolean | undefined;
 }
 

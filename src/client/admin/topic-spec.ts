@@ -46,8 +46,8 @@ export interface TopicSpec {
   /** When old records are deleted. Default: never. */
   readonly retention?: RetentionSpec;
   /**
-   * Keeps only the latest record of each key, so every record needs a key. An empty value is a tombstone that deletes
-   * its key. `retention` also applies. Default: off.
+   * Keeps only the latest record of each key, so every record needs a key. A tombstone deletes its key.
+   * `retention` also applies. Default: off.
    */
   readonly compaction?: CompactionOptions & {
     /** How long tombstones are kept. Default: 24 hours. */
