@@ -132,8 +132,9 @@ interface Enqueued extends Partial<EnqueuedJob> {
 
 interface AppendRequest {
   records: NewRecord[];
+  // For a map, generated Java clients would send `{}` with every append, which a node refuses.
   /** For an append to a topic: the version that each of these streams must have, as an offset or `new`. */
-  ifVersions?: Record<string, unknown>;
+  ifVersions?: unknown;
 }
 
 interface StoredRecord extends ShownRecord, Content {}
