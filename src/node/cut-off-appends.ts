@@ -9,7 +9,7 @@ import type { Host } from './host.ts';
 const OUTAGE_MS_MIN = 2_000;
 /** A deletion that arrives this soon after the outage counts as one that the node has missed. */
 const CATCH_UP_MS = 5_000;
-const WARNING = 'records were acknowledged for a topic that was deleted while this node was cut off';
+const WARNING = 'records were acknowledged for a topic that was deleted while this node was cut off, or just afterward';
 
 interface Outage {
   readonly beganAtMs: number;

@@ -78,7 +78,7 @@ function folderOf(folder: string, { storage, dataDir }: Config, logger: Logger):
     throw new ConfigError([`archive.url (${folder}) is inside dataDir, ${why}`]);
   }
   const warnIfLocal = async (): Promise<void> => {
-    const ownPaths = [parse(process.cwd()).root, ...(storage === 'disk' ? [dataDir] : [])];
+    const ownPaths = [parse(process.execPath).root, ...(storage === 'disk' ? [dataDir] : [])];
     const { dev } = await stat(folder);
     const ownDisks = await Promise.all(ownPaths.map((path) => stat(path)));
     if (ownDisks.some((disk) => disk.dev === dev)) logger.warn({ archive: folder }, LOCAL_FOLDER);

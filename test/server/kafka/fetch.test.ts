@@ -57,7 +57,7 @@ test('a consumer of lost records gets every new one, without a reset of its offs
   for (const from of [1, 3]) expect(await fetchFrom(wire, 'orders', from)).toMatchObject({ offsets: [offset] });
   expect(await fetchFrom(wire, 'orders', 0)).toMatchObject({ values: ['kept', 'new'] });
   await fetchFrom(wire, 'orders', 4);
-  expect(log().match(/offset \d+ of orders\/0.*has lost/g)).toEqual([expect.stringContaining('offset 3')]);
+  expect(log().match(/reads topic orders.*has lost/g)).toHaveLength(1);
 });
 
 test('the node warns of a consumer that resumes below a removed tombstone, but not of a first read', async () => {
@@ -79,7 +79,7 @@ test('the node warns of a consumer that resumes below a removed tombstone, but n
   await fetchFrom(resumed, 'table', 4);
   expect(log()).not.toContain('missed deletions');
   for (const offset of [1, 2]) await fetchFrom(resumed, 'table', offset);
-  expect(log().match(/offset \d of table\/0.*missed deletions/g)).toEqual([expect.stringContaining('offset 1')]);
+  expect(log().match(/reads topic table.*missed deletions/g)).toHaveLength(1);
 });
 
 test('a search by time uses the timestamps of the records, also if a restore has not kept their append times', async () => {

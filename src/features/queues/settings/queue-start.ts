@@ -67,17 +67,22 @@ export async function warningsOfRewind(
   if (partitions.some((partition) => partition.hasMovedNames)) {
     warnings.push('a new queue runs the jobs from before its topic gained partitions without their names');
   }
-  if (await hasEarlierSteps(context, topic, queue)) {
-    warnings.push('the jobs of a recreated queue skip the steps that the deleted queue has stored for them');
+  if (await mayHaveEarlierSteps(context, topic, queue)) {
+    warnings.push('the jobs of a recreated queue skip the steps, if any, that the deleted queue has stored for them');
   }
   return warnings;
 }
 
-/** Only the newest streams are searched, because a history can have millions. */
-async function hasEarlierSteps({ host, streams }: QueueContext, topic: CatalogTopic, queue: string): Promise<boolean> {
+/** Only the newest streams are searched, because a history can have millions. A failed search counts as a find. */
+async function mayHaveEarlierSteps(
+  { host, streams }: QueueContext,
+  topic: CatalogTopic,
+  queue: string,
+): Promise<boolean> {
   const steps = host.catalog.topic(stepsTopicOf(topic.name));
   if (topic.hasDeletedQueues !== true || steps?.streams !== true) return false;
-  const page = await streams.listStreams({ topic: steps.name, max: STREAMS_PER_PAGE_MAX, partial: true });
+  const page = await streams.listStreams({ topic: steps.name, max: STREAMS_PER_PAGE_MAX }).catch(() => undefined);
+  if (page === undefined) return true;
   return page.streams.some(({ stream }) => {
     const [owner, id = ''] = stream.split('/', 2);
     return owner === queue && findJobOfStream(host.catalog, topic, id) !== undefined;
