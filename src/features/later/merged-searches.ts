@@ -4,10 +4,11 @@
  *
  * Invariant: a caller's result comes from a search that began after its call, and is what a search of its own would
  * find. Whether a batch is shared with other streams depends on the set that is searched. So a merged search only shows
- * that nothing is waiting, and a caller for whom it finds a record searches again alone.
+ * that nothing is waiting, and a caller for whom it finds a record searches again alone. So does a caller who
+ * has waited too long, because another stream may have many records.
  */
 import type { Timers } from '../../base/env.ts';
-import { endOfTick } from '../../base/waits.ts';
+import { endOfTick, orAfter } from '../../base/waits.ts';
 import type { Waiting } from '../../broker/appends/waiting-records.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import { STREAM_NAME_BYTES_MAX } from '../../protocol/index.ts';
@@ -18,6 +19,8 @@ interface MergedSearch {
   readonly streams: Set<string>;
   readonly found: Promise<readonly Waiting[]>;
 }
+
+const MERGED_WAIT_MS = 1_000;
 
 export class MergedSearches {
   readonly #timers: Timers;
@@ -35,9 +38,10 @@ export class MergedSearches {
     if (streams.length !== 1 || !isMergeable(stream!)) return await this.#search(topic, streams);
     const merged = this.#open.getOrInsertComputed(topic, () => this.#plan(topic));
     merged.streams.add(stream!);
-    const found = await merged.found;
-    if (merged.streams.size === 1) return found;
-    return found.some((waiting) => waiting.stream === stream) ? await this.#search(topic, streams) : [];
+    const found = await orAfter(this.#timers, MERGED_WAIT_MS, merged.found, undefined);
+    if (merged.streams.size === 1) return await merged.found;
+    const isClear = found?.every((waiting) => waiting.stream !== stream) === true;
+    return isClear ? [] : await this.#search(topic, streams);
   }
 
   #plan(topic: CatalogTopic): MergedSearch {

@@ -11,8 +11,15 @@ const USERS = { name: 'users' } as CatalogTopic;
 function setUp() {
   const due: (() => void)[] = [];
   const begun: string[][] = [];
-  const timers = { soon: (run: () => void) => void due.push(run) } as Timers;
-  const searches = new MergedSearches(timers, (topic, streams) => {
+  const delayed: (() => void)[] = [];
+  const timers: Pick<Timers, 'soon' | 'after'> = {
+    soon: (run) => void due.push(run),
+    after: (_, run) => {
+      delayed.push(run);
+      return { cancel: () => undefined };
+    },
+  };
+  const searches = new MergedSearches(timers as Timers, (topic, streams) => {
     begun.push([topic.name, ...streams]);
     return new Promise(() => {});
   });
@@ -20,7 +27,7 @@ function setUp() {
     for (const run of due.splice(0)) run();
     await Promise.resolve();
   };
-  return { searches, begun, endTick };
+  return { searches, begun, endTick, delayed };
 }
 
 test('a caller joins only a search of its own topic that has not begun', async () => {
@@ -35,6 +42,20 @@ test('a caller joins only a search of its own topic that has not begun', async (
     ['orders', 'a', 'c'],
     ['users', 'b'],
     ['orders', 'd'],
+  ]);
+});
+
+test('the callers of a slow merged search then search alone', async () => {
+  const { searches, begun, endTick, delayed } = setUp();
+  void searches.find(ORDERS, ['a']);
+  void searches.find(ORDERS, ['b']);
+  void searches.find(USERS, ['c']);
+  await endTick();
+  for (const run of delayed) run();
+  await endTick();
+  expect(begun.slice(2)).toEqual([
+    ['orders', 'a'],
+    ['orders', 'b'],
   ]);
 });
 
