@@ -47,7 +47,7 @@ export interface QueueSettings {
   readonly paused?: true | undefined;
   /** Deletes the queue after this long without workers. Default: never. */
   readonly expiresAfterMs?: number | undefined;
-  /** Keeps the outcome, result and steps of finished jobs in `TOPIC.steps`. Default: true only with `client.queue()`. */
+  /** Keeps the outcome, result and steps of finished jobs in `TOPIC.steps`. Default: true only in `client.queue()`. */
   readonly history?: boolean | undefined;
 }
 
