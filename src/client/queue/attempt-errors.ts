@@ -6,8 +6,6 @@ import { Reject } from './job.ts';
 export interface Failure {
   readonly step: string;
   readonly thrown: unknown;
-  /** The step whose function has called this one. */
-  readonly outer: object | undefined;
 }
 
 const CATCH_INSIDE =
@@ -45,9 +43,20 @@ export function callAfterFailure(call: string, failure: Failure): Reject {
   return new Reject(message, { cause: failure.thrown });
 }
 
-export function endlessLoop(cause: unknown): Reject {
-  const message = 'The handler keeps calling steps or waits that fail. Let the error of such a call leave the handler.';
-  return new Reject(message, { cause });
+/** The step could catch the error of that call, and store a result that depends on it. */
+export function callInsideStep(call: string, step: string): Reject {
+  return new Reject(
+    `Step ${JSON.stringify(step)} has called ${call}, but steps cannot be nested. Call that function directly from the ` +
+      'handler, as in await work() instead of await job.step(name, work).',
+  );
+}
+
+/** A warning, because the job has begun to wait before the call. */
+export function strandedStep(name: string, reason: string): string {
+  return (
+    `Step ${JSON.stringify(name)} does not run while its job ${reason}, because other work has delayed its call. If ` +
+    'the wait depends on this step, await the step first, and then call runJob() for the jobs that wait.'
+  );
 }
 
 export function failureBesideWait(failure: Failure): Reject {

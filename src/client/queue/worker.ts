@@ -399,10 +399,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
         outcome = afterSteps;
         void attempt.close().then(() => finish(afterSteps()));
       };
-      job.onAbandoned = (error) => {
-        late = { kind: 'failed', error };
-        finish(late);
-      };
+      job.onAbandoned = (error) => onEnd({ kind: 'failed', error });
       void Promise.resolve(result).then(
         (value) => onEnd({ kind: 'done', result: value }),
         (error: unknown) => onEnd({ kind: 'failed', error }),

@@ -168,13 +168,13 @@ describe('waitFor()', () => {
     await isDone();
   });
 
-  test('in Promise.any() continues through then(), inside a step, and with other work after it', async () => {
+  test('in Promise.any() continues through then(), and with other work after it', async () => {
     const { work, queue, id, slowly, isDone } = await scene();
     const verdicts: string[] = [];
     await queue.answer(id, 'canceled', true);
     work(async (job) => {
       const either = () => Promise.any(['approved', 'canceled'].map((name) => job.waitFor(name).then(() => name)));
-      verdicts.push(await job.step('verdict', either));
+      verdicts.push(await either());
       await slowly();
     });
     await isDone();

@@ -81,13 +81,3 @@ test('concurrent parts may work outside of steps, and end that work in another o
   expect(Date.now() - startMs).toBeLessThan(100);
   expect(effects).toEqual(done.result);
 });
-
-test('a call inside a step is not late, so no later attempt waits for it', async () => {
-  const { run, step } = scene();
-  const handler: Handler = (job) =>
-    Promise.all([step(job, 'mail'), job.step('pack', () => pause(1_000).then(() => step(job, 'label')))]);
-  await run(handler);
-  const startMs = Date.now();
-  expect(await run(handler)).toEqual({ kind: 'done', result: ['mail', 'label'] });
-  expect(Date.now() - startMs).toBeLessThan(100);
-});

@@ -108,7 +108,6 @@ const raceAndBob: Flow = (job) => Promise.all([Promise.race([job.waitFor('ann'),
 
 test.each<[string, Flow]>([
   ['race() in all()', raceAndBob],
-  ['race() in all() in a step', (job) => job.step('ask', () => raceAndBob(job))],
   ['all() in all() with a catch', (job) => Promise.all([both(job), job.sleep('now', 0)]).catch(() => undefined)],
 ])('%s keeps waiting for the missing answer', async (_, flow) => {
   const { queue, id, results, failures, reaches } = await scene(flow, ['ann']);

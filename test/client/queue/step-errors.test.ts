@@ -174,14 +174,19 @@ describe.each<[string, (job: Job<number, unknown>) => Promise<unknown>]>([
     for (;;) await call(job).catch(() => pause(5_000));
   };
 
-  test.each<[string, Handler]>([
-    ['in the handler', loop],
-    ['in a step', (job) => job.step('loop', () => loop(job))],
-  ])('%s makes a dead letter', async (_, handler) => {
-    const { queue, id, work, failures } = await scene();
-    work(handler);
-    await expect(queue.result(id)).rejects.toThrow();
-    expect(failures.map(String)).toEqual([expect.stringContaining('keeps calling steps or waits')]);
+  test('ends its job, but only after the running steps have ended', async () => {
+    const { queue, id, work, step, reaches } = await scene();
+    work((job) => Promise.all([step(job, 'pack', { ms: 60_000 }), loop(job)]));
+    await pause(55_000);
+    expect((await queue.getJob(id))?.state).toBe('running');
+    await pause(60_000);
+    await reaches('dead');
+  });
+
+  test('makes a dead letter inside a step', async () => {
+    const { queue, id, work } = await scene();
+    work((job) => job.step('loop', () => loop(job)));
+    await expect(queue.result(id)).rejects.toThrow('cannot be nested');
   });
 
   test('does not block the process', async () => {
@@ -196,27 +201,25 @@ describe.each<[string, (job: Job<number, unknown>) => Promise<unknown>]>([
   });
 });
 
-describe('a step that catches the error of a call inside it', () => {
-  test('is not stored if that call is a sleep, for which the job waits', async () => {
-    const { work, step, effects, failures, reaches } = await scene();
-    work(async (job) => {
-      const pay = () => step(job, 'card').then(() => job.sleep('settle', 2_000).then(() => true));
-      await step(job, (await job.step('pay', () => pay().catch(() => false))) ? 'ship' : 'wallet');
-    });
-    await reaches('completed');
-    expect([effects, failures]).toEqual([['card', 'ship'], []]);
-  });
+test.each<[string, (job: Job<number, unknown>) => Promise<unknown>]>([
+  ['step', (job) => job.step('card', () => true)],
+  ['sleep', (job) => job.sleep('card', 2_000)],
+])('a %s inside a step is refused, and the outer step is not stored', async (kind, call) => {
+  const { queue, id, work, step, effects, failures, reaches } = await scene();
+  work(async (job) => step(job, (await job.step('pay', () => call(job).catch(() => false))) ? 'ship' : 'wallet'));
+  await reaches('dead');
+  expect([effects, String(failures)]).toEqual([[], expect.stringContaining(`Step "pay" has called ${kind} "card"`)]);
+  expect((await queue.getJob(id))?.steps?.map((entry) => entry.kind)).toEqual(['attempt']);
+});
 
-  test('is stored if that call is a step, which never runs again', async () => {
-    const { work, step, effects, failures, reaches } = await scene();
-    work(async (job) => {
-      const isPaid = await job.step('pay', () => step(job, 'card', { fails: 1 }).catch(() => false));
-      await step(job, isPaid ? 'ship' : 'wallet');
-      await job.sleep('grace', 2_000);
-    });
-    await reaches('completed');
-    expect([effects, failures]).toEqual([['card', 'wallet'], []]);
-  });
+test('a step that other work delays until its job waits is reported', async () => {
+  const { work, step, effects, reaches } = await scene();
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+  work((job) => Promise.all([job.waitFor('approval'), pause(1_000).then(() => step(job, 'ask'))]));
+  await reaches('postponed');
+  await eventually(() => write.mock.calls.join().includes('Step "ask" does not run'), { what: 'the warning' });
+  expect(effects).toEqual([]);
 });
 
 describe('an error that ends the attempt is retried, and reported as it was thrown', () => {
