@@ -39,6 +39,10 @@ describe('shape', () => {
     expect(written.filter((file) => marks.test(file.text)).map((file) => file.path)).toEqual([]);
   });
 
+  test('every property of fast-check is awaited, because a test could otherwise end before it fails', () => {
+    expect(written.filter(({ text }) => /^\s*fc\.assert\(/m.test(text)).map((file) => file.path)).toEqual([]);
+  });
+
   test('file names are kebab-case and name a subject', () => {
     const names = written.map((file) => file.path.split('/').at(-1)!);
     expect(

@@ -129,7 +129,7 @@ test('the id of a lost job names nothing, and that of a released worker names it
   expect(['2-0-6', '2-0-7'].map((id) => find(upgraded, id))).toEqual([6, undefined]);
 });
 
-test('in any tree of copies, a record has one id, no two records share one, and forks are exact', () => {
+test('in any tree of copies, a record has one id, no two records share one, and forks are exact', async () => {
   const step = fc.record({ from: fc.nat(), copied: fc.nat(12), appended: fc.nat(4) });
   const property = fc.property(fc.array(step, { maxLength: 8 }), (steps) => {
     const root = new Cluster('c0');
@@ -155,7 +155,7 @@ test('in any tree of copies, a record has one id, no two records share one, and 
       }
     }
   });
-  fc.assert(property, { numRuns: 40 });
+  await fc.assert(property, { numRuns: 40 });
 });
 
 test('topics that were set up alike in two clusters have no fork', () => {

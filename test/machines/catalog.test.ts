@@ -205,8 +205,8 @@ describe('determinism', () => {
     expect(live.topic('t')?.partitions).toMatchObject([{ replicas: ['n4', 'n5', 'n3'], founders: ['n1', 'n2', 'n3'] }]);
   });
 
-  test('a catalog restored anywhere goes on as the one that was never stopped', () => {
-    fc.assert(
+  test('a catalog restored anywhere goes on as the one that was never stopped', async () => {
+    await fc.assert(
       fc.property(fc.array(command, { maxLength: 30 }), fc.nat(30), (commands, cut) => {
         // Commands travel as JSON: what is undefined is not there.
         const travelled = JSON.parse(JSON.stringify(commands)) as unknown[];

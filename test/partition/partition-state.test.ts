@@ -112,8 +112,8 @@ describe('a snapshot of the state', () => {
     fc.constant({ kind: 'no-op' as const }),
   ) as fc.Arbitrary<EntryFields & { readonly jump?: number }>;
 
-  test('at any index, plus the later entries, gives the same bytes as a full replay', () => {
-    fc.assert(
+  test('at any index, plus the later entries, gives the same bytes as a full replay', async () => {
+    await fc.assert(
       fc.property(fc.array(row, { maxLength: 30 }), fc.nat(30), (rows, cut) => {
         let appendTimeMs = 1;
         const timed = rows.map((one) => {

@@ -113,16 +113,16 @@ const SAMPLES: readonly [string, Uint8Array][] = [
 ];
 
 describe('a message', () => {
-  test('survives a round trip with arbitrary numbers', () => {
-    fc.assert(
+  test('survives a round trip with arbitrary numbers', async () => {
+    await fc.assert(
       fc.property(plain, (one) => {
         expect(decode(bytesOf(one)).message).toEqual(one);
       }),
     );
   });
 
-  test('without entries carries the chain when it has one', () => {
-    fc.assert(
+  test('without entries carries the chain when it has one', async () => {
+    await fc.assert(
       fc.property(id, u53, fc.option(chain, { nil: undefined }), (previous, commit, previousChain) => {
         const one: Message = { kind: 'append', from: 'n2', to: 'n1', term: 1, previous, commit, entries: [] };
         const decoded = decode(bytesOf(one, previousChain === undefined ? {} : { previousChain }));
@@ -142,8 +142,8 @@ describe('a message', () => {
     }
   });
 
-  test('carries a snapshot and its membership, with arbitrary node ids', () => {
-    fc.assert(
+  test('carries a snapshot and its membership, with arbitrary node ids', async () => {
+    await fc.assert(
       fc.property(nodes, nodes, fc.uint8Array({ maxLength: 200 }), (voters, learners, state) => {
         const membership = { voters, votersOutgoing: [], learners };
         const decoded = decode(bytesOf({ ...INSTALL, membership } as Message, { snapshot: { ...SNAPSHOT, state } }));
@@ -190,7 +190,7 @@ describe('a malformed message', () => {
     }
   });
 
-  test('random and corrupted bytes are either decoded or refused', () => {
+  test('random and corrupted bytes are either decoded or refused', async () => {
     const mutilated = fc
       .record({
         sample: fc.constantFrom(...SAMPLES.map(([, bytes]) => bytes)),
@@ -204,7 +204,7 @@ describe('a malformed message', () => {
         for (const { at, byte } of changes) bytes[at % bytes.length] = byte;
         return bytes;
       });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(mutilated, fc.uint8Array({ maxLength: 300 })), (bytes) => {
         classify(bytes);
       }),

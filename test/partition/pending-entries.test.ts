@@ -79,8 +79,8 @@ describe('compared with an array', () => {
     { weight: 1, arbitrary: fc.record({ back: fc.integer({ min: 1, max: 8 }) }) },
   );
 
-  test('every sequence of pushes, shifts and truncations gives the same entries', () => {
-    fc.assert(
+  test('every sequence of pushes, shifts and truncations gives the same entries', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const pending = new PendingEntries();
         let applied = 0;

@@ -175,14 +175,14 @@ describe('replicated state', () => {
     expect(table.check({ id: B, epoch: 0, sequence: 1 }, 1).kind).toBe('new');
   });
 
-  test('restoring a snapshot between random appends does not change the table', () => {
+  test('restoring a snapshot between random appends does not change the table', async () => {
     const row = fc.record({
       id: fc.constantFrom(A, B),
       epoch: fc.nat(2),
       sequence: fc.nat(6),
       recordCount: fc.integer({ min: 1, max: 3 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(row, { maxLength: 40 }), fc.nat(40), (rows, cut) => {
         let whole = new ProducerTable();
         let halves = new ProducerTable();

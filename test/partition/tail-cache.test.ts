@@ -92,8 +92,8 @@ describe('compared with an array', () => {
     fc.record({ do: fc.constant('clear' as const) }),
   );
 
-  test('every sequence of appends, truncations and evictions gives the same results', () => {
-    fc.assert(
+  test('every sequence of appends, truncations and evictions gives the same results', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const budget = new CacheBudget(1_000_000);
         const cache = new TailCache(budget);

@@ -13,8 +13,8 @@ test('each pause after a record, or around it, is left out of its age', () => {
   expect([50, 150, 220, 300, 450].map((timeMs) => ageStartOf(PAUSES, timeMs))).toEqual([300, 350, 370, 400, 450]);
 });
 
-test('a search by time finds the records that ageStartOf() calls older', () => {
-  fc.assert(
+test('a search by time finds the records that ageStartOf() calls older', async () => {
+  await fc.assert(
     fc.property(fc.nat(500), fc.nat(500), (appendTimeMs, timeMs) => {
       expect(appendTimeMs < appendTimeOf(PAUSES, timeMs)).toBe(ageStartOf(PAUSES, appendTimeMs) < timeMs);
     }),

@@ -13,8 +13,8 @@ const record = fc.record({
   offset: fc.constant(0),
 });
 
-test('joined batches that share slabs have the bytes of one batch of all their records', () => {
-  fc.assert(
+test('joined batches that share slabs have the bytes of one batch of all their records', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.array(record, { minLength: 1 }), { minLength: 1 }), (lists) => {
       const batches = lists.map((records) => encodeRecordBatch(records, { nowMs: 0, crc32c, isTransient: true }));
       const parts = batches.map((batch) => ({ batch, header: verifyBatch(batch, crc32c) }));

@@ -27,7 +27,6 @@ const rich = fc.oneof(
   fc.constantFrom(Number.NaN, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, new Date(Number.NaN)),
   fc.array(scalar).map((items) => new Set(items)),
   fc.array(fc.tuple(scalar, scalar)).map((pairs) => new Map(pairs)),
-  fc.tuple(text, scalar).map(([message, code]) => Object.assign(new RangeError(message, { cause: code }), { code })),
   fc.uint8Array(),
   fc.float64Array({ noNaN: true }),
 );
@@ -42,6 +41,7 @@ const opaque = fc
     () => new Blob(['a']),
     () => [1].values(),
     () => /a/,
+    () => Object.assign(new RangeError('declined'), { code: 402 }),
     () => [() => 1],
     () => [Symbol()],
   )
@@ -68,8 +68,8 @@ const codec = json();
 const asRecord = (value: unknown): unknown => codec.decodeValue(codec.encodeValue(value), {} as never);
 const asStep = (result: unknown): unknown => (decodeStored(encodeStored({ result })) as { result: unknown }).result;
 
-test('plain data with integers of any length comes back from a record', () => {
-  fc.assert(
+test('plain data with integers of any length comes back from a record', async () => {
+  await fc.assert(
     fc.property(treeOf(scalar), (value) => {
       expect(asRecord(value)).toStrictEqual(value);
       expect(parseExact(stringifyExact(value, undefined, 2))).toStrictEqual(value);
@@ -78,20 +78,20 @@ test('plain data with integers of any length comes back from a record', () => {
   );
 });
 
-test('a record refuses every other type, wherever it is', () => {
+test('a record refuses every other type, wherever it is', async () => {
   const property = fc.property(around(fc.oneof(rich, opaque)), (value) => {
     expect(() => asRecord(value)).toThrow(/^value.* which JSON cannot represent/);
   });
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });
 
-test('a step returns every type that it can store, and refuses the others', () => {
+test('a step returns every type that it can store, and refuses the others', async () => {
   const kept = treeOf(fc.oneof(scalar, rich, fc.bigInt(), fc.date(), fc.constant(undefined)));
-  fc.assert(
+  await fc.assert(
     fc.property(kept, (value) => void expect(asStep(value)).toStrictEqual(value)),
     SEEDED,
   );
-  fc.assert(
+  await fc.assert(
     fc.property(around(opaque), (value) => void expect(() => asStep(value)).toThrow('cannot be stored')),
     SEEDED,
   );
@@ -107,9 +107,9 @@ test('a long list of numbers hides no loss', () => {
   for (const whole of [bytes, { toJSON: () => bytes }]) expect(() => losslessJson(whole)).toThrow('Uint8Array');
 });
 
-test('a long integer is found at any place in a long or short text', () => {
+test('a long integer is found at any place in a long or short text', async () => {
   const id = 2n ** 53n + 1n;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(2_000), fc.nat(20), (chars, items) => {
       const value = { text: 'x'.repeat(chars), list: [...Array(items).fill(12), id] };
       expect(parseExact(losslessJson(value))).toEqual(value);

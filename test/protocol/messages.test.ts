@@ -72,8 +72,8 @@ describe('messages', () => {
     expect(decodeFrame(concat(chunks))).toEqual({ channel, message, payload: hasBatch ? BATCH : new Uint8Array(0) });
   });
 
-  test('come back as they were, whatever their fields hold', { tags: 'slow' }, () => {
-    fc.assert(
+  test('come back as they were, whatever their fields hold', { tags: 'slow' }, async () => {
+    await fc.assert(
       fc.property(arbitraryMessage, ({ channel, message, payload }) => {
         const bytes = concat(encodeFrame(channel, message, payload));
         expect(decodeFrame(bytes)).toEqual({ channel, message, payload: concat(payload) });
@@ -84,10 +84,10 @@ describe('messages', () => {
     );
   });
 
-  test('that are written by hand have the bytes of their rows', () => {
+  test('that are written by hand have the bytes of their rows', async () => {
     const rows = { append: rowsOf('append'), ack: rowsOf('ack') };
     const kinds = new Set<MessageKind>();
-    fc.assert(
+    await fc.assert(
       fc.property(arbitraryMessage, ({ message }) => {
         if (message.kind !== 'append' && message.kind !== 'ack') return;
         kinds.add(message.kind);

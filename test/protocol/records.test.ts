@@ -58,8 +58,8 @@ describe('decodeRecords', () => {
     expect(decodeRecords(batch)).toEqual(expected);
   });
 
-  test('gives back any records that were encoded', { tags: 'slow' }, () => {
-    fc.assert(
+  test('gives back any records that were encoded', { tags: 'slow' }, async () => {
+    await fc.assert(
       fc.property(fc.array(arbitraryRecord, { minLength: 1, maxLength: 20 }), (records) => {
         const batch = encodeRecordBatch(records, { nowMs: 0, crc32c });
         const header = checkProducedBatch(batch, { batchBytesMax: batch.length }, crc32c);
@@ -261,8 +261,8 @@ describe('RecordBatchBuilder', () => {
     expect(decodeRecords(batch)[0]!.headers).toEqual(headers);
   });
 
-  test('never takes more bytes for a record than recordBytes() says', () => {
-    fc.assert(
+  test('never takes more bytes for a record than recordBytes() says', async () => {
+    await fc.assert(
       fc.property(arbitraryRecord, (record) => {
         const batch = encodeRecordBatch([record], { nowMs: 0, crc32c });
         expect(batch.length - BATCH_OVERHEAD_BYTES).toBeLessThanOrEqual(recordBytes(record));

@@ -33,8 +33,8 @@ describe('zigzag varints', () => {
     }
   });
 
-  test('equal the textbook encoding for any safe integer', { tags: 'slow' }, () => {
-    fc.assert(
+  test('equal the textbook encoding for any safe integer', { tags: 'slow' }, async () => {
+    await fc.assert(
       fc.property(fc.maxSafeInteger(), (value) => {
         expect(encode(value)).toEqual(reference(value));
         expect(zigzagBytes(value)).toBe(reference(value).length);

@@ -37,8 +37,8 @@ describe('majorities', () => {
     expect(quorumIndex(membership(voters, outgoing), (voter) => matches[voter] ?? 0)).toBe(index);
   });
 
-  test('the highest index that a quorum reached equals that of a sorted list', () => {
-    fc.assert(
+  test('the highest index that a quorum reached equals that of a sorted list', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(20), { minLength: 1, maxLength: 9 }), (matches) => {
         const voters = matches.map((_, i) => String(i));
         const sorted = matches.toSorted((a, b) => b - a);

@@ -58,14 +58,14 @@ test('every change of one token has the outcome that it has for JSON.parse()', {
   }
 });
 
-test('random bodies have the outcome that they have for JSON.parse()', () => {
+test('random bodies have the outcome that they have for JSON.parse()', async () => {
   const soup = fc.array(fc.constantFrom(...TOKENS), { maxLength: 8 }).map((tokens) => tokens.join(''));
   const bodies = fc.oneof(
     fc.json({ stringUnit: 'binary' }),
     soup,
     soup.map((text) => `[${text}]`),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(bodies, (text) => expectLikeParser(Buffer.from(text))),
     { numRuns: 1_000 },
   );

@@ -26,13 +26,13 @@ function read(chunks: readonly Buffer[], frameBytesMax = 1 << 20): { kind: PeerF
 }
 
 describe('peer frames', () => {
-  test('are decoded identically however the stream is split', () => {
+  test('are decoded identically however the stream is split', async () => {
     const bodies = ['', 'x', 'y'.repeat(300), 'z'.repeat(5_000)];
     const stream = Buffer.concat(bodies.map((body, at) => frame('batch', at, Buffer.from(body))));
     const whole = read([stream]);
     expect(whole.map(({ body }) => body)).toEqual(bodies);
     const cuts = fc.array(fc.integer({ min: 0, max: stream.length }), { maxLength: 40 });
-    fc.assert(
+    await fc.assert(
       fc.property(cuts, (at) => {
         const edges = [0, ...at.sort((a, b) => a - b), stream.length];
         const chunks = edges.slice(1).map((end, i) => Buffer.from(stream.subarray(edges[i], end)));
@@ -77,9 +77,9 @@ describe('peer frames', () => {
 });
 
 describe('raft messages in a frame', () => {
-  test('survive a round trip', { tags: 'slow' }, () => {
+  test('survive a round trip', { tags: 'slow' }, async () => {
     const messages = fc.array(fc.tuple(fc.nat(), fc.uint8Array({ maxLength: 50 })), { minLength: 1, maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(messages, (list) => {
         const body = Buffer.concat(
           list.flatMap(([groupId, bytes]) => [encodeMessageHead(groupId, bytes.length), bytes]),

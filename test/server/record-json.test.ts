@@ -114,7 +114,7 @@ const batch = fc.record({
   spoiled: fc.oneof({ weight: 3, arbitrary: fc.constant(undefined) }, fc.tuple(fc.nat(), fc.nat(255))),
 });
 
-test('any page has the same bytes, or the same error', { tags: 'slow' }, () => {
+test('any page has the same bytes, or the same error', { tags: 'slow' }, async () => {
   const page = fc.record({
     batches: fc.array(batch, { maxLength: 3 }),
     first: fc.constantFrom(0, 98, 2 ** 40),
@@ -143,7 +143,7 @@ test('any page has the same bytes, or the same error', { tags: 'slow' }, () => {
       outcomeOf(() => expected(result, limit, isNdjson)),
     );
   });
-  fc.assert(property, { numRuns: 2_000 });
+  await fc.assert(property, { numRuns: 2_000 });
 });
 
 test.each([0x00, 0x22, 0x61, 0xff])('a page that outgrows its buffer with the byte %i is whole', (byte) => {

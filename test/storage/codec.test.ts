@@ -53,8 +53,8 @@ describe('CRC-32C', () => {
     expect(crc32c(new Uint8Array(0), 77)).toBe(77);
   });
 
-  test('is the same however it is computed, in one piece or in several', () => {
-    fc.assert(
+  test('is the same however it is computed, in one piece or in several', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 700 }), fc.nat(700), fc.nat(0xffff_ffff), (bytes, cut, seed) => {
         const whole = crc32c(bytes, seed);
         expect(crc32cPortable(bytes, seed)).toBe(whole);
@@ -76,8 +76,8 @@ describe('fields', () => {
     expect(getU64(view, 0)).toBeUndefined();
   });
 
-  test('fields survive a round trip, and a read past the end throws', () => {
-    fc.assert(
+  test('fields survive a round trip, and a read past the end throws', async () => {
+    await fc.assert(
       fc.property(fc.nat(255), fc.nat(0xffff_ffff), fc.maxSafeNat(), fc.string({ maxLength: 60 }), (a, b, c, text) => {
         const reader = new FieldReader(new FieldWriter().u8(a).u32(b).u64(c).text(text).finish());
         expect([reader.u8(), reader.u32(), reader.u64(), reader.text()]).toEqual([a, b, c, text]);
@@ -115,7 +115,7 @@ describe('the chain', () => {
 });
 
 describe('entries', () => {
-  test('survive a round trip with arbitrary fields', () => {
+  test('survive a round trip with arbitrary fields', async () => {
     const entry = fc.record({
       kind: fc.constantFrom('batch' as const, 'no-op' as const, 'membership' as const, 'control' as const),
       groupId: fc.nat(0xffff_ffff),
@@ -138,7 +138,7 @@ describe('entries', () => {
       ),
       payload: fc.uint8Array({ maxLength: 400 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(entry, (drawn) => {
         const isBatch = drawn.kind === 'batch';
         const fields = {
@@ -229,13 +229,13 @@ describe('entries', () => {
 });
 
 describe('term runs', () => {
-  test('match an array of terms through appends, truncations and trims', () => {
+  test('match an array of terms through appends, truncations and trims', async () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant('add' as const), raise: fc.nat(2), count: fc.integer({ min: 1, max: 5 }) }),
       fc.record({ kind: fc.constant('cut' as const), back: fc.nat(8), count: fc.constant(0), raise: fc.constant(0) }),
       fc.record({ kind: fc.constant('trim' as const), back: fc.nat(8), count: fc.constant(0), raise: fc.constant(0) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
         const runs = new TermRuns({ term: 0, index: 0 });
         let base = { term: 0, index: 0 };

@@ -51,19 +51,19 @@ describe('LineSplitter', () => {
     });
   }
 
-  test('the lines do not depend on the size of the chunks', () => {
+  test('the lines do not depend on the size of the chunks', async () => {
     const chunk = fc
       .uint8Array({ maxLength: 20 })
       .map((bytes) => Buffer.from(bytes.map((byte) => (byte % 3 === 0 ? 10 : byte))));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(chunk), (chunks) => {
         expect(split(chunks, 7)).toEqual(split([Buffer.concat(chunks)], 7));
       }),
     );
   });
 
-  test('the joined lines equal the input', () => {
-    fc.assert(
+  test('the joined lines equal the input', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 9 })), (chunks) => {
         const stream = Buffer.concat(chunks).toString('latin1');
         const { lines } = split(chunks.map((chunk) => Buffer.from(chunk)));

@@ -141,7 +141,7 @@ describe('a coordinator', () => {
     expect(() => log.apply({ kind: 'settle', group, slot: 0, serial: 7 })).toThrow(broken('groupOutlastsItsHold'));
   });
 
-  test('keeps its invariants whatever commands are lost, repeated or reordered', () => {
+  test('keeps its invariants whatever commands are lost, repeated or reordered', async () => {
     const small = fc.nat(2);
     const step = fc.record({ kind: fc.nat(13), slot: small, serial: fc.nat(6), partition: fc.nat(1), offset: small });
     let holdsSeen = 0;
@@ -177,7 +177,7 @@ describe('a coordinator', () => {
         holdsSeen += log.machine.holds.topicIds().length;
       }
     };
-    fc.assert(fc.property(fc.array(step, { minLength: 20, maxLength: 40 }), run), { numRuns: 200 });
+    await fc.assert(fc.property(fc.array(step, { minLength: 20, maxLength: 40 }), run), { numRuns: 200 });
     expect(holdsSeen).toBeGreaterThan(0);
   });
 });

@@ -10,7 +10,7 @@ import { atOnce } from '../../../partition/support/state-bytes.ts';
 
 const END = 3_000;
 
-test('a set of many blocks agrees with a plain set after any changes, and its copies do not change', () => {
+test('a set of many blocks agrees with a plain set after any changes, and its copies do not change', async () => {
   const kinds = fc.constantFrom('add', 'add-all', 'delete', 'pass');
   const change = fc.tuple(kinds, fc.nat(END), fc.constantFrom(0, 0, 1, 2, 700));
   const property = fc.property(fc.array(change, { maxLength: 30 }), (changes) => {
@@ -45,7 +45,7 @@ test('a set of many blocks agrees with a plain set after any changes, and its co
     expect([set.runs(), set.runCount, set.size, copy.runs()]).toEqual([runs, runs.length, model.size, copied]);
     expect([...runs.map((_, at) => set.runAt(at)), set.runAt(runs.length)]).toEqual([...runs, undefined]);
   });
-  fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: 60 });
 });
 
 test('a trim of many gaps does not rewrite a block for each of them', () => {

@@ -43,7 +43,7 @@ function commandOf({ kind, id, epoch, sequence, input, claimant, isSaved = false
   return { kind: 'claim', ...writer, claim: { group: 'g', consumer: 'm', generation: claimant!.generation, rows } };
 }
 
-test('the model has the rules of the code', () => {
+test('the model has the rules of the code', async () => {
   let laterCommits = 0;
   const run = (steps: (typeof STEP extends fc.Arbitrary<infer Step> ? Step : never)[]): void => {
     const [machine, state] = [new TransactionMachine(), { homes: {}, net: [] } as Pick<State, 'homes' | 'net'>];
@@ -83,6 +83,6 @@ test('the model has the rules of the code', () => {
     }
   };
   const steps = fc.array(STEP, { minLength: 40, maxLength: 60 });
-  fc.assert(fc.property(steps, run), { numRuns: amount(300, 5_000), seed: firstSeed() });
+  await fc.assert(fc.property(steps, run), { numRuns: amount(300, 5_000), seed: firstSeed() });
   expect(laterCommits).toBeGreaterThan(10);
 });

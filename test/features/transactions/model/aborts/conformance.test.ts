@@ -43,7 +43,7 @@ function contentOf({ parts, claim }: KafkaCommit): object {
   };
 }
 
-test('the model has the rules of the code', () => {
+test('the model has the rules of the code', async () => {
   let commitsAfterAborts = 0;
   const property = fc.property(fc.array(STEP, { minLength: 30, maxLength: 50 }), (steps) => {
     const machine = new TransactionMachine();
@@ -75,6 +75,6 @@ test('the model has the rules of the code', () => {
       expect(real.phase).toBe(home.phase);
     }
   });
-  fc.assert(property, { numRuns: amount(300, 5_000), seed: firstSeed() });
+  await fc.assert(property, { numRuns: amount(300, 5_000), seed: firstSeed() });
   expect(commitsAfterAborts).toBeGreaterThan(10);
 });
